@@ -59,15 +59,29 @@ pub trait Disk: Send + Sync + 'static {
 }
 
 /// A file that is open for reading.
-pub trait Opened: Send + 'static {
+pub trait Opened: Send + Sync + 'static {
     /// How long it is now.
     fn bytes(&self) -> io::Result<u64>;
 
     /// A part of it. Fails with `UnexpectedEof` if the file ends before it does.
     fn read_part(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>>;
+
+    /// The same if all of these bytes are in memory. Never waits for a device.
+    fn read_cached(&self, _at: u64, _bytes: usize) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 impl Opened for File {
+    #[cfg(target_os = "linux")]
+    fn read_cached(&self, at: u64, bytes: usize) -> Option<Vec<u8>> {
+        use rustix::io::{ReadWriteFlags, preadv2};
+        let mut content = vec![0; bytes];
+        let read =
+            preadv2(self, &mut [io::IoSliceMut::new(&mut content)], at, ReadWriteFlags::NOWAIT).ok()?;
+        (read == bytes).then_some(content)
+    }
+
     fn bytes(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
     }

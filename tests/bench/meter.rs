@@ -1,6 +1,7 @@
 //! A wire that counts: it carries TCP from an agent to an aggregator, unchanged, and counts the bytes of both
 //! directions. TLS passes through, so these are the bytes of the wire but for the heads of IP and TCP. Only the first
-//! connection counts, which is taken for the session. On a busy host a second one was seen; what opens it is not known.
+//! connection counts, which is the session: when an alert is pending the aggregator asks for evidence, and that comes
+//! by another.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,6 +33,7 @@ impl Bytes {
 
 #[derive(Debug, Default)]
 struct Counters {
+    connections: AtomicU64,
     up: AtomicU64,
     down: AtomicU64,
 }
@@ -60,6 +62,11 @@ impl Meter {
         let [up, down] = [&self.counters.up, &self.counters.down].map(|one| one.load(Ordering::Relaxed));
         Bytes { up, down }
     }
+
+    /// Connections so far.
+    pub fn connections(&self) -> u64 {
+        self.counters.connections.load(Ordering::Relaxed)
+    }
 }
 
 impl Drop for Meter {
@@ -70,11 +77,12 @@ impl Drop for Meter {
 
 /// The connections end with the wire: they belong to its task.
 async fn accept(listener: TcpListener, target: String, counters: Arc<Counters>) {
-    let (mut carried, mut session) = (tokio::task::JoinSet::new(), Some(counters));
+    let mut carried = tokio::task::JoinSet::new();
     while let Ok((near, _)) = listener.accept().await {
         let Ok(far) = TcpStream::connect(&target).await else { continue };
         near.set_nodelay(true).and(far.set_nodelay(true)).ok();
-        let counters = session.take().unwrap_or_default();
+        let is_session = counters.connections.fetch_add(1, Ordering::Relaxed) == 0;
+        let counters = if is_session { counters.clone() } else { Arc::default() };
         let ((up_in, down_out), (down_in, up_out)) = (near.into_split(), far.into_split());
         let (up, down) = (counters.clone(), counters.clone());
         carried.spawn(async move { carry(up_in, up_out, &up.up).await });

@@ -8,6 +8,7 @@
 //! A target is a port that answers; a process that was killed looks the same: the kernel refuses.
 
 use crate::report::Figure;
+use crate::store::rival::Bound;
 use anyhow::{Context, ensure};
 use futures_util::future::{join_all, try_join_all};
 use quorate_common::model::time::BootTime;
@@ -20,7 +21,7 @@ use quorate_tests::sink::{Sink, Turn, always};
 use std::ffi::OsStr;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -130,16 +131,7 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
     stream.shutdown().await
 }
 
-/// A program that ends when this is dropped.
-struct Peer(Child);
-
-impl Drop for Peer {
-    fn drop(&mut self) {
-        self.0.kill().and_then(|()| self.0.wait()).ok();
-    }
-}
-
-fn start(program: &str, args: &[String]) -> anyhow::Result<Option<Peer>> {
+fn start(program: &str, args: &[String]) -> anyhow::Result<Option<Bound>> {
     let mut command = Command::new(program);
     command
         .args(args.iter().map(OsStr::new))
@@ -148,7 +140,7 @@ fn start(program: &str, args: &[String]) -> anyhow::Result<Option<Peer>> {
         .stderr(Stdio::null());
     match command.spawn() {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        child => Ok(Some(Peer(child?))),
+        child => Ok(Some(Bound(child?))),
     }
 }
 

@@ -20,10 +20,14 @@ use anyhow::Context;
 use asked::Asked;
 use host::Host;
 use hour::{Hour, QUESTIONS, Question};
+use quorate_common::clock::{Clock, SystemClock};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Before the first measured call of each query, so that everybody has read what he reads.
 const WARM: usize = 3;
+/// A quick question is asked more often, or one bad moment of the machine would be its figure.
+const ASKED_MIN: Duration = Duration::from_secs(20);
 
 /// How much.
 #[derive(Clone, Debug, clap::Args)]
@@ -31,7 +35,7 @@ pub struct QueryFlags {
     /// Nodes of 500 series with an hour of samples, one in 15 s: 1,000 are 120 million samples.
     #[arg(long, default_value_t = 1_000)]
     pub query_nodes: usize,
-    /// Calls of each query.
+    /// Calls of each query, at least.
     #[arg(long, default_value_t = 200)]
     pub query_calls: usize,
     /// Without Prometheus and VictoriaMetrics.
@@ -55,13 +59,13 @@ pub async fn measure(flags: &QueryFlags, program: &Path) -> anyhow::Result<Vec<F
     for host in &mut hosts {
         host.settle().await?;
     }
-    let mut all = hosts.iter().map(Asked::connect).collect::<anyhow::Result<Vec<_>>>()?;
     let command = format!("make bench BENCH='--part query --query-nodes {}'", flags.query_nodes);
     let mut figures = Vec::new();
     for question in QUESTIONS.iter().filter(|question| question.p50.contains(&flags.query_only)) {
+        // VictoriaMetrics ends a connection after two minutes.
+        let mut all = hosts.iter().map(Asked::connect).collect::<anyhow::Result<Vec<_>>>()?;
         compare(&hour, question, &mut all, flags.query_calls)?;
         figures.extend(told(question, &all, &command));
-        all.iter_mut().for_each(Asked::forget);
     }
     figures.push(bomb::measure(&hour, hosts.first().context("nobody answers")?, &command)?);
     for host in hosts {
@@ -78,7 +82,10 @@ fn compare(hour: &Hour, question: &Question, all: &mut [Asked], calls: usize) ->
         asked::judge(&path, all, &answers, question.is_rate())?;
     }
     all.iter_mut().for_each(Asked::forget);
-    for turn in WARM..WARM + calls {
+    // No more than there are nodes: none is asked for twice.
+    let until = SystemClock.now().boot + ASKED_MIN;
+    let goes_on = |turn: &usize| *turn < WARM + calls || *turn < hour.nodes && SystemClock.now().boot < until;
+    for turn in (WARM..).take_while(goes_on) {
         let path = hour.path(question, turn)?;
         let answers = all.iter_mut().map(|asked| asked.ask(&path)).collect::<anyhow::Result<Vec<_>>>()?;
         asked::count(&path, &answers)?;

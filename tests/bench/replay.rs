@@ -116,8 +116,9 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     let before: Vec<(Tally, Bytes)> = look();
     until(between + Duration::from_secs(u64::from(plan.settle + plan.window)) - Duration::from_secs(1)).await;
     let after: Vec<(Tally, Bytes)> = look();
-    for (feed, (node, _, tally)) in feeds.into_iter().zip(&watched) {
+    for (feed, (node, meter, tally)) in feeds.into_iter().zip(&watched) {
         verify(&server, node, &feed.await??, tally).await.with_context(|| format!("node `{node}`"))?;
+        tally.borrow().check(meter).with_context(|| format!("node `{node}`"))?;
     }
     shutdown.ask();
     server.stop().await?;

@@ -50,7 +50,7 @@ async fn everything_arrives_and_not_slowly() {
 fn what_is_rolled_up_is_what_was_sampled() {
     let year = Year::pass(20, Days { hourly: 20, minutely: 1 }).unwrap();
     assert_eq!(year.files().unwrap(), 1);
-    let hours = year.hours();
+    let hours = year.hours().unwrap();
     (0..20).for_each(|slot| year.check(slot, &hours).unwrap());
 }
 

@@ -15,6 +15,7 @@ use crate::meter::{Bytes, Meter};
 use crate::record::Told;
 use crate::server::Server;
 use anyhow::ensure;
+use futures_util::stream::{BoxStream, StreamExt, TryStreamExt};
 use prost::Message;
 use quorate_aggregator::serve::listen::{Limits, Listener, serve};
 use quorate_common::cell::{Decoder, FrameHead};
@@ -48,6 +49,8 @@ const SECOND_NS: u64 = 1_000_000_000;
 pub struct Tally {
     /// Sessions that began.
     pub sessions: u64,
+    /// Requests of the aggregator.
+    asked: u64,
     ticks: u64,
     /// Samples in all frames.
     pub samples: u64,
@@ -60,6 +63,16 @@ pub struct Tally {
     register_bytes: u64,
     /// Why the rest was not read.
     pub broken: Option<String>,
+}
+
+impl Tally {
+    /// Whether what the meter counted is this session, and every other connection the answer to a request.
+    pub fn check(&self, meter: &Meter) -> anyhow::Result<()> {
+        let (connections, bytes) = (meter.connections(), meter.bytes());
+        ensure!(connections <= 1 + self.asked, "{connections} connections for {} requests", self.asked);
+        ensure!(bytes.up > self.cell_bytes, "{bytes:?} cannot have carried {self:?}");
+        Ok(())
+    }
 }
 
 /// What a run showed, of its window.
@@ -174,6 +187,7 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     ensure!((last.sessions, &last.broken) == (1, &None), "the session broke: {last:?}");
     let delivery = server.delivery(NODE).await?;
     ensure!(last.samples == delivery.collected, "read {last:?}, the aggregator counts {delivery:?}");
+    last.check(&meter)?;
     shutdown.ask();
     server.stop().await?;
     Ok(Outcome::between(&before, &after, wire))
@@ -211,7 +225,7 @@ struct Relay {
 
 #[tonic::async_trait]
 impl IngestService for Relay {
-    type SessionStream = Streaming<v1::SessionResponse>;
+    type SessionStream = BoxStream<'static, Result<v1::SessionResponse, Status>>;
 
     async fn session(
         &self,
@@ -231,7 +245,15 @@ impl IngestService for Relay {
                 }
             }
         });
-        IngestServiceClient::new(self.target.clone()).session(ReceiverStream::new(messages)).await
+        let publish = self.publish.clone();
+        let count = move |reply: &v1::SessionResponse| {
+            if let Some(v1::session_response::Message::Request(_)) = reply.message {
+                publish.send_modify(|tally| tally.asked += 1);
+            }
+        };
+        let replies =
+            IngestServiceClient::new(self.target.clone()).session(ReceiverStream::new(messages)).await?;
+        Ok(replies.map(|replies| replies.inspect_ok(count).boxed()))
     }
 
     type BackfillStream = Streaming<v1::BackfillResponse>;
@@ -247,7 +269,7 @@ impl IngestService for Relay {
         &self,
         _: Request<Streaming<v1::AnswerRequest>>,
     ) -> Result<Response<v1::AnswerResponse>, Status> {
-        Err(Status::unimplemented("nobody asks here"))
+        Err(Status::unimplemented("answers are not relayed"))
     }
 }
 

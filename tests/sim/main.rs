@@ -85,4 +85,5 @@ fn mutants_are_found() {
         let (seed, problem) = found.unwrap_or_else(|| panic!("{mutant:?} was not found"));
         println!("mutant {mutant:?} found by seed {seed}: {problem}");
     }
+    assert!(computed_s() <= 120.0, "all mutants took {:.0} s", computed_s());
 }

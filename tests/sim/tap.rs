@@ -115,6 +115,10 @@ impl Append for Tap {
         self.store.known(node)
     }
 
+    fn hurry(&self) {
+        self.store.hurry();
+    }
+
     fn ticket(&self) -> Ticket {
         self.store.ticket()
     }

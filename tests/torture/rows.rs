@@ -117,6 +117,19 @@ impl Agent {
         self.link.send(AgentMessage::Frame(frame)).await
     }
 
+    /// How the session ends after frame `seq`.
+    async fn refused(&mut self, seq: u64, first: BootTime) -> LinkError {
+        let ended = async {
+            self.frame(seq, &row(), first).await?;
+            loop {
+                self.link.next().await?;
+            }
+        };
+        let ended: Result<(), LinkError> =
+            tokio::time::timeout(DURABLE_MAX, ended).await.expect("it is refused");
+        ended.unwrap_err()
+    }
+
     /// Sends on until frame `seq` is durable; gives the next number.
     async fn until_durable(&mut self, mut seq: u64, row: &[i64], first: BootTime) -> u64 {
         let wanted = seq;
@@ -197,20 +210,14 @@ async fn rows_38_to_48_are_kept_as_they_came_or_refused() {
     agent.until_durable(next, &row(), first).await;
     check(&cluster).await;
 
-    // Row 43: a number again is refused, and so is one from nowhere, or it is a hole that can be told.
+    // Row 43: a number again is refused, and so is one from nowhere.
     agent.encoder = Encoder::new();
     agent.encoder.register(0, Window::Short, &vec![Form::Float; row().len()]).unwrap();
-    let ended = async {
-        agent.frame(1, &row(), first).await?;
-        loop {
-            agent.link.next().await?;
-        }
-    };
-    let ended: Result<(), LinkError> = tokio::time::timeout(DURABLE_MAX, ended).await.expect("it is refused");
-    assert!(ended.as_ref().is_err_and(LinkError::is_refusal), "{ended:?}");
-    let mut agent = Agent::begin(&cluster, &identity, next).await;
-    agent.frame(1 << 63, &row(), first).await.unwrap();
-    drop(agent);
+    let ended = agent.refused(1, first).await;
+    assert!(ended.is_refusal(), "{ended:?}");
+    let ended = Agent::begin(&cluster, &identity, next).await.refused(1 << 63, first).await;
+    let told = format!("{ended:?}");
+    assert!(told.contains("FailedPrecondition") && told.contains("seq 9223372036854775808"), "{told}");
     check(&cluster).await;
     let delivery = cluster.node(NODE).await.delivery.unwrap();
     let dropped: u64 = delivery.dropped_by_cause.values().sum();

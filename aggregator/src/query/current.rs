@@ -61,7 +61,8 @@ fn complete(
 ) -> Result<Vec<SourceSeries>, Error> {
     budget.read(all.len())?;
     budget.make(all.len(), 1)?;
-    for (owner, found) in rest {
+    for (owner, found) in rest.into_iter().filter(|(_, found)| !found.is_empty()) {
+        budget.fetch()?;
         stored.add((owner, &found), span_ms, &mut all, budget)?;
     }
     Ok(merged(all))

@@ -90,9 +90,12 @@ impl Source for Remembering<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
         let key = format!("{selection:?}");
-        let editions = self.editions(selection);
+        let before = self.held.get(&key);
+        // To find out whose series these are takes as long as to read them: not before they are asked for again.
+        let is_glimpse = before.is_none() && budget.is_in_memory();
+        let editions = if is_glimpse { Some(Vec::new()) } else { self.editions(selection) };
         let solid = |read: Arc<Read>| Some((self.solid_ms(&read, editions.as_deref())?, read));
-        let before = self.held.get(&key).and_then(solid);
+        let before = before.and_then(solid);
         if let Some((solid_ms, read)) = &before {
             if to_ms > *solid_ms && to_ms.saturating_sub(from_ms) < LONG_MS {
                 return self.stored.share(selection, from_ms, to_ms, budget);
@@ -249,15 +252,16 @@ fn cut(
     to_ms: i64,
     budget: &mut Budget<'_>,
 ) -> Result<Vec<SharedSeries>, Error> {
-    let mut found = Vec::with_capacity(series.len());
+    let (mut found, mut near) = (Vec::with_capacity(series.len()), (0, 0));
     for (labels, samples) in series {
-        let own: Run = samples.between(from_ms, to_ms);
+        let own: Run = samples.between((from_ms, to_ms), &mut near);
         if !own.is_empty() {
-            budget.read(own.len())?;
-            budget.take(size_of_val(&*own))?;
             found.push((labels.clone(), own));
         }
     }
+    let samples = count(&found);
+    budget.read(samples)?;
+    budget.take(samples.saturating_mul(size_of::<Sample>()))?;
     budget.make(found.len(), 0)?;
     Ok(found)
 }

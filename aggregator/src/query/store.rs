@@ -10,7 +10,7 @@
 //! clock.
 
 use super::promql::cell::is_stale;
-use super::promql::{Budget, Error, LabelSet, Need, Sample, Selection, Source, SourceSeries};
+use super::promql::{Budget, Error, LabelSet, Need, Overrun, Sample, Selection, Source, SourceSeries};
 use super::selector::{Owner, Selector, owners, seen};
 use super::sweep::LONG_MS;
 use crate::store::{self, Select, SeriesId};
@@ -23,6 +23,8 @@ use std::cell::Cell;
 const TOGETHER: usize = 64;
 /// How much time is read at once: of 64 series with a sample a second, a million samples.
 const SLICE_MS: i64 = 4 * 3_600_000;
+/// So many series of one node may be unpacked by a query that is answered where it came in.
+const CACHED_MAX: usize = 8;
 const MS: i64 = 1_000_000;
 /// Series that are looked at before it is asked whether the query may go on.
 const UNCHECKED_MAX: usize = 256;
@@ -82,7 +84,11 @@ impl<'a> Stored<'a> {
         let (mut next_ms, to_ms) = (from_ms, to_ms.min(i64::MAX - 1));
         while next_ms <= to_ms {
             let end_ms = next_ms.saturating_add(SLICE_MS - 1).min(to_ms);
-            let slice = self.store.samples(owner.id(), &ids, begin_of(next_ms), end_of(end_ms));
+            let (from, to) = (begin_of(next_ms), end_of(end_ms));
+            let slice = match budget.is_in_memory() {
+                true => self.store.cached(owner.id(), &ids, from, to).ok_or(Overrun::Absent)?,
+                false => self.store.samples(owner.id(), &ids, from, to),
+            };
             let count = slice.iter().map(Vec::len).sum::<usize>();
             budget.read(count)?;
             budget.take(count.saturating_mul(size_of::<Sample>()))?;
@@ -128,7 +134,9 @@ impl Stored<'_> {
         if found.is_empty() {
             return Ok(());
         }
-        budget.fetch()?;
+        if found.len() > CACHED_MAX {
+            budget.fetch()?;
+        }
         // A query may well ask for all of time, which has many slices with nothing in them.
         let from_ms = from_ms.max(self.store.oldest(owner.id()).as_millis());
         for some in found.chunks(TOGETHER) {
@@ -151,7 +159,9 @@ impl Source for Stored<'_> {
             return self.sweep(&selection.clone().into(), &Need::all(from_ms, to_ms), budget);
         }
         let selector = Selector::from(selection.clone());
-        budget.fetch()?;
+        if selector.node().is_none() {
+            budget.fetch()?;
+        }
         let (mut all, mut done) = (Vec::new(), Ok(()));
         selector.each(self.store, self.members_for(&selector), |member, found| {
             if done.is_ok() {
@@ -188,6 +198,7 @@ pub fn plain(value: f64) -> f64 {
 
 /// Adds what was read. Of the samples of a millisecond the last one counts.
 fn append(list: &mut Vec<Sample>, read: &[store::Sample]) {
+    list.reserve(read.len());
     for sample in read {
         let value = plain(sample.value);
         let at_ms = sample.at.as_millis();

@@ -20,6 +20,8 @@ use std::time::Duration;
 const AHEAD_MAX: Duration = Duration::from_secs(120);
 /// Nothing older is kept anywhere.
 const AGE_MAX: Duration = Duration::from_secs(30 * 86_400);
+/// No start of an agent gets this far: a thousand frames a second would take nine thousand years.
+const SEQ_MAX: u64 = 1 << 48;
 
 /// Why something was not taken.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +36,9 @@ pub enum IntakeError {
         /// How long it may be.
         limit: usize,
     },
+    /// A number from nowhere, which would leave a hole that nobody can fill.
+    #[error("seq {0} of a frame, limit {SEQ_MAX}")]
+    Seq(u64),
     /// A frame whose running total contradicts the frames before it.
     #[error("failed to count frame {seq}")]
     Count {
@@ -139,6 +144,9 @@ impl Intake {
         let (bytes, limit) = (frame.groups.len() + frame.cells.len(), self.limits.frame_bytes_max);
         if bytes > limit {
             return Err(IntakeError::Long { seq: frame.seq, bytes, limit });
+        }
+        if frame.seq > SEQ_MAX {
+            return Err(IntakeError::Seq(frame.seq));
         }
         let Frame { seq, predecessor, collected_total, ref groups, ref cells, .. } = *frame;
         let mut counted =

@@ -53,7 +53,7 @@ impl Refusal {
     /// What kind of failure this is.
     pub fn kind(&self) -> Kind {
         match self {
-            Refusal::Protocol { .. } => Kind::Conflict,
+            Refusal::Protocol { .. } | Refusal::Intake(IntakeError::Seq(_)) => Kind::Conflict,
             Refusal::OutOfTurn(..) | Refusal::Intake(_) => Kind::Invalid,
             Refusal::Rate(_) => Kind::Exhausted,
         }
@@ -63,7 +63,9 @@ impl Refusal {
     pub fn reason(&self) -> Reason {
         match self {
             Refusal::Protocol { .. } => Reason::Protocol,
-            Refusal::OutOfTurn(..) | Refusal::Intake(IntakeError::Count { .. }) => Reason::OutOfTurn,
+            Refusal::OutOfTurn(..) | Refusal::Intake(IntakeError::Count { .. } | IntakeError::Seq(_)) => {
+                Reason::OutOfTurn
+            }
             Refusal::Rate(_) => Reason::MessageRate,
             Refusal::Intake(IntakeError::Long { .. }) => Reason::FrameBytes,
             Refusal::Intake(IntakeError::Decode { .. }) => Reason::Decode,

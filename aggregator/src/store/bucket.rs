@@ -105,6 +105,9 @@ pub fn roll(resolution: Resolution, form: CellForm, parts: impl Iterator<Item = 
 
 /// Buckets in order of time. Of several at the same time the last counts.
 pub fn superseded(mut buckets: Vec<Bucket>) -> Vec<Bucket> {
+    if buckets.is_sorted_by(|one, next| one.at < next.at) {
+        return buckets;
+    }
     buckets.sort_by_key(|bucket| bucket.at);
     buckets.dedup_by(|next, kept| {
         let is_same = next.at == kept.at;
@@ -118,13 +121,14 @@ pub fn superseded(mut buckets: Vec<Bucket>) -> Vec<Bucket> {
 
 /// The sum of some values: by what their cells say as long as that is exact, so that tenths stay tenths.
 fn add<const N: usize>(form: CellForm, values: [f64; N]) -> f64 {
+    // Whole numbers are exact as they are.
+    if matches!(form, CellForm::Float | CellForm::Integer { scale: 0, .. }) {
+        return values.iter().sum();
+    }
     let cells = values.map(|value| form.cell(value));
     let exact = |cell: &i64| -EXACT_MAX < *cell && *cell < EXACT_MAX;
     let total: i64 = if cells.iter().all(exact) { cells.iter().sum() } else { i64::MAX };
-    match form {
-        CellForm::Integer { .. } if exact(&total) => form.value(total),
-        _ => values.iter().sum(),
-    }
+    if exact(&total) { form.value(total) } else { values.iter().sum() }
 }
 
 #[cfg(test)]

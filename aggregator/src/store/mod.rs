@@ -239,6 +239,8 @@ pub trait Append: Send + Sync + 'static {
     fn known(&self, node: NodeId) -> Vec<(Epoch, Ledger)>;
     /// The batch that has everything that was appended so far.
     fn ticket(&self) -> Ticket;
+    /// Somebody can do nothing until that batch is decided: it does not wait for more.
+    fn hurry(&self);
     /// Tells of every batch.
     fn commits(&self) -> watch::Receiver<Commits>;
     /// Lets go of what is older than `before`.
@@ -329,6 +331,16 @@ pub trait Select: Send + Sync + 'static {
     }
     /// The samples of some series of a node from `from` to `to`, both included, oldest first; one list for each.
     fn samples(&self, node: NodeId, series: &[SeriesId], from: WallTime, to: WallTime) -> Vec<Vec<Sample>>;
+    /// The same if no disk has to be waited for.
+    fn cached(
+        &self,
+        _node: NodeId,
+        _series: &[SeriesId],
+        _from: WallTime,
+        _to: WallTime,
+    ) -> Option<Vec<Vec<Sample>>> {
+        None
+    }
     /// The buckets of some series of a node that begin from `from` to `to`, both included, oldest first; one list
     /// for each. They reach back further than samples do.
     fn rolled(

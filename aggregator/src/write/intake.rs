@@ -87,6 +87,20 @@ impl Outcome {
         }
     }
 
+    /// Counts what the store made of a sample; says whether it is kept.
+    fn note(&mut self, spec: &SeriesSpec, at: WallTime, fate: Fate) -> bool {
+        let reason = match fate {
+            Fate::Kept | Fate::Known => {
+                self.kept += 1;
+                return true;
+            }
+            Fate::Conflict => Refusal::Conflict,
+            Fate::Full => Refusal::Room,
+        };
+        self.refuse(reason, 1, || said(spec, at, reason));
+        false
+    }
+
     /// What became of others.
     pub fn join(&mut self, other: Outcome) {
         self.kept += other.kept;
@@ -136,7 +150,7 @@ impl Intake {
         Intake { store, writers: Mutex::default() }
     }
 
-    /// Takes samples of a writer. What is kept is durable with the batch of [`Intake::ticket`].
+    /// Takes samples of a writer. What is kept is durable with the batch of [`Intake::commit`].
     pub fn take(&self, writer: &Writer, incoming: &[Incoming], terms: Terms) -> Outcome {
         let desk = self.desk(writer);
         let mut desk = lock(&desk);
@@ -150,28 +164,22 @@ impl Intake {
                 outcome.refuse(Refusal::Series, series.samples.len() as u64, why);
                 continue;
             };
+            let first = loose.len();
             for sample in &series.samples {
                 match place.judge(sample.at, terms.now) {
-                    Ok(()) => {
-                        loose.push(Loose { id: place.id, sample: *sample });
-                        whose.push(&series.spec);
-                    }
+                    Ok(()) => loose.push(Loose { id: place.id, sample: *sample }),
                     Err(reason) => outcome.refuse(reason, 1, || said(&series.spec, sample.at, reason)),
                 }
             }
+            whose.push((&series.spec, loose.len() - first));
         }
         let fates = self.store.put(writer.id(), writer.class(), &loose);
-        for ((loose, spec), fate) in loose.iter().zip(whose).zip(fates) {
-            let reason = match fate {
-                Fate::Kept | Fate::Known => {
-                    outcome.kept += 1;
-                    desk.wrote(spec, loose.sample.at);
-                    continue;
-                }
-                Fate::Conflict => Refusal::Conflict,
-                Fate::Full => Refusal::Room,
-            };
-            outcome.refuse(reason, 1, || said(spec, loose.sample.at, reason));
+        let mut fates = loose.iter().map(|loose| loose.sample.at).zip(fates);
+        for (spec, count) in whose {
+            let kept = fates.by_ref().take(count).filter(|(at, fate)| outcome.note(spec, *at, *fate));
+            if let Some(newest) = kept.map(|(at, _)| at).max() {
+                desk.wrote(spec, newest);
+            }
         }
         desk.count(&outcome);
         outcome
@@ -182,9 +190,12 @@ impl Intake {
         lock(&self.desk(writer)).count(outcome);
     }
 
-    /// The batch that has everything that was taken so far.
-    pub fn ticket(&self) -> Ticket {
-        self.store.ticket()
+    /// Has everything that was taken so far committed now, and gives its batch. Unlike an agent, a sender sends nothing
+    /// more before it has its answer.
+    pub fn commit(&self) -> Ticket {
+        let ticket = self.store.ticket();
+        self.store.hurry();
+        ticket
     }
 
     /// All who wrote since the start, by name.

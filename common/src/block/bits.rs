@@ -28,18 +28,13 @@ pub(super) fn take(bytes: &[u8], width: u32, count: usize) -> Option<Vec<u64>> {
         return None;
     }
     let mask = (1_u128 << width) - 1;
-    let (mut held, mut bits, mut bytes) = (0_u128, 0, bytes.iter());
-    let mut next = || {
-        while bits < width {
-            held |= u128::from(*bytes.next()?) << bits;
-            bits += 8;
-        }
-        let number = (held & mask) as u64;
-        held >>= width;
-        bits -= width;
-        Some(number)
+    // Room behind the last, so that each number is one load and waits for none before it.
+    let padded = [bytes, &[0; size_of::<u128>()]].concat();
+    let number = |bit: usize| {
+        let word = padded.get(bit / 8..).and_then(<[u8]>::first_chunk).copied().unwrap_or_default();
+        (u128::from_le_bytes(word) >> (bit % 8) & mask) as u64
     };
-    (0..count).map(|_| next()).collect()
+    Some((0..count).map(|at| number(at * width as usize)).collect())
 }
 
 #[cfg(test)]

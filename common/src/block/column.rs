@@ -183,7 +183,7 @@ fn put_shortest(out: &mut Vec<u8>, beside: &mut Vec<u8>, values: &[i64]) -> u8 {
 
 /// Bytes of numbers as varints.
 fn wide(numbers: &[i64]) -> usize {
-    numbers.iter().map(|number| length(zigzag(*number))).sum()
+    numbers.iter().map(|number| varint::length(zigzag(*number))).sum()
 }
 
 /// Whether so many bytes are fewer than a compressor makes of others, which finds no more than how often each comes.
@@ -231,9 +231,8 @@ impl Narrow {
 /// What [`Narrow::put`] wrote.
 fn take_narrow(bytes: &mut &[u8], beside: &[u8], heads: usize, count: usize) -> Result<Vec<i64>, BlockError> {
     let rest = count.checked_sub(heads).ok_or(BlockError::Damaged("fewer rows than first numbers"))?;
-    let mut next = || Ok::<_, BlockError>(unzigzag(varint::take(bytes)?));
-    let mut numbers = (0..heads).map(|_| next()).collect::<Result<Vec<_>, _>>()?;
-    let least = next()?;
+    let mut numbers = take_plain(bytes, heads)?;
+    let least = unzigzag(varint::take(bytes)?);
     let narrow =
         bits::take(beside, take_byte(bytes)?, rest).ok_or(BlockError::Damaged("bits are missing"))?;
     numbers.extend(narrow.into_iter().map(|number| least.wrapping_add(number.cast_signed())));
@@ -263,20 +262,20 @@ fn take_way(bytes: &mut &[u8], beside: &[u8], way: u8, count: usize) -> Result<V
         NARROW_TWICE => take_narrow(bytes, beside, 2, count).map(sums).map(sums),
         CONSTANT if count == 0 => Ok(Vec::new()),
         CONSTANT => Ok(vec![unzigzag(varint::take(bytes)?); count]),
-        PLAIN => (0..count).map(|_| Ok(unzigzag(varint::take(bytes)?))).collect(),
-        ONCE => take_once(bytes, count),
+        PLAIN => take_plain(bytes, count),
+        ONCE => take_plain(bytes, count).map(sums),
         TWICE => take_twice(bytes, count),
         _ => Err(BlockError::Damaged("a column of an unknown kind")),
     }
 }
 
-fn take_once(bytes: &mut &[u8], count: usize) -> Result<Vec<i64>, BlockError> {
-    let mut last = 0_i64;
-    let next = |_| {
-        last = last.wrapping_add(unzigzag(varint::take(bytes)?));
-        Ok(last)
-    };
-    (0..count).map(next).collect()
+fn take_plain(bytes: &mut &[u8], count: usize) -> Result<Vec<i64>, BlockError> {
+    let (mut numbers, mut rest) = (vec![0; count], *bytes);
+    for number in &mut numbers {
+        *number = unzigzag(varint::take(&mut rest)?);
+    }
+    *bytes = rest;
+    Ok(numbers)
 }
 
 /// Differences of differences.
@@ -285,13 +284,7 @@ pub(super) fn put_twice(out: &mut Vec<u8>, values: impl Iterator<Item = i64>) {
 }
 
 pub(super) fn take_twice(bytes: &mut &[u8], count: usize) -> Result<Vec<i64>, BlockError> {
-    let (mut last, mut step) = (0_i64, 0_i64);
-    let next = |_| {
-        step = step.wrapping_add(unzigzag(varint::take(bytes)?));
-        last = last.wrapping_add(step);
-        Ok(last)
-    };
-    (0..count).map(next).collect()
+    take_plain(bytes, count).map(sums).map(sums)
 }
 
 /// Writes doubles in the shorter of two ways, and says which.
@@ -367,9 +360,4 @@ fn undecimal(whole: i64, scale: u32) -> i64 {
 fn differences(values: impl Iterator<Item = i64>) -> impl Iterator<Item = i64> {
     let mut last = 0_i64;
     values.map(move |value| value.wrapping_sub(std::mem::replace(&mut last, value)))
-}
-
-/// Bytes of a varint.
-fn length(value: u64) -> usize {
-    (64 - (value | 1).leading_zeros() as usize).div_ceil(7)
 }

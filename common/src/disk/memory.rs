@@ -133,6 +133,10 @@ impl Opened for Content {
         Ok(self.0.len() as u64)
     }
 
+    fn read_cached(&self, at: u64, bytes: usize) -> Option<Vec<u8>> {
+        self.read_part(at, bytes).ok()
+    }
+
     fn read_part(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
         part(&self.0, at, bytes)
     }

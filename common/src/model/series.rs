@@ -68,24 +68,33 @@ impl CellForm {
     pub const COUNT: CellForm = CellForm::Integer { scale: 0, unit: 1 };
 
     /// The value that a cell stands for.
+    #[inline]
     pub fn value(self, cell: i64) -> f64 {
         match self {
             CellForm::Integer { scale: 0, unit } => cell as f64 * f64::from(unit),
-            CellForm::Integer { scale, unit } => cell as f64 * f64::from(unit) / 10f64.powi(i32::from(scale)),
+            CellForm::Integer { scale, unit } => cell as f64 * f64::from(unit) / power_of_ten(scale),
             CellForm::Float => f64::from_bits(cell.cast_unsigned()),
         }
     }
 
     /// The cell nearest to a value. Not a number and infinities have no integer cell and become 0, so sources
     /// that can be any of these are registered as [`CellForm::Float`].
+    #[inline]
     pub fn cell(self, value: f64) -> i64 {
         match self {
             CellForm::Integer { scale, unit } => {
-                (value * 10f64.powi(i32::from(scale)) / f64::from(unit)).round() as i64
+                (value * power_of_ten(scale) / f64::from(unit)).round() as i64
             }
             CellForm::Float => value.to_bits().cast_signed(),
         }
     }
+}
+
+/// From a table: it is asked for every sample that is read.
+#[inline]
+fn power_of_ten(scale: u8) -> f64 {
+    const POWERS: [f64; 10] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
+    POWERS.get(usize::from(scale)).copied().unwrap_or_else(|| (0..scale).map(|_| 10.0).product())
 }
 
 /// What is said once of a metric: its name and how its values are held.

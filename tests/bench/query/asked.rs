@@ -38,7 +38,7 @@ impl Asked {
         let request = format!("GET {path} HTTP/1.1\r\n{}\r\n", self.head);
         let begin = SystemClock.now().boot;
         self.stream.get_mut().write_all(request.as_bytes())?;
-        let (status, body) = answer(&mut self.stream)?;
+        let (status, body) = answer(&mut self.stream).context(self.about)?;
         self.took_ms.push(SystemClock.now().boot.since(begin).as_secs_f64() * 1e3);
         let text = || String::from_utf8_lossy(&body).chars().take(500).collect::<String>();
         ensure!(status / 100 == 2, "{}: {path} gives {status}: {}", self.about, text());

@@ -7,7 +7,8 @@ use crate::report::Figure;
 use anyhow::Context;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-const CALLS: usize = 300;
+/// Enough to outlast the beginning of a bomb, and for one in a hundred to be more than chance.
+const CALLS: usize = 10_000;
 /// Those who throw.
 const BOMBS: usize = 3;
 /// Every series there is, an hour of it on each step.

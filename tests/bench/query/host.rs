@@ -3,12 +3,11 @@
 use super::asked::Asked;
 use crate::server::{Place, Server};
 use crate::store::MAKES;
-use crate::store::rival::{Make, spawn};
+use crate::store::rival::{Bound, Make, spawn};
 use anyhow::{Context, ensure};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::Child;
 use std::time::Duration;
 
 /// A peer may have an hour of samples to read.
@@ -30,7 +29,7 @@ pub struct Host {
 
 enum Process {
     Own(Box<Server>),
-    Peer(Make, Child, Place),
+    Peer(Make, Bound, Place),
 }
 
 impl Host {
@@ -63,7 +62,7 @@ impl Host {
             child => child?,
         };
         let mark = place.path().join("written");
-        let process = Process::Peer(make, child, place);
+        let process = Process::Peer(make, Bound(child), place);
         let host = Host { about, address, token: String::new(), mark, process };
         let path = if make == Make::Prometheus { "/-/ready" } else { "/health" };
         let ready = async {
@@ -106,9 +105,9 @@ impl Host {
         match self.process {
             Process::Own(server) => server.stop().await,
             Process::Peer(_, mut child, _place) => {
-                let pid = rustix::process::Pid::from_child(&child);
+                let pid = rustix::process::Pid::from_child(&child.0);
                 rustix::process::kill_process(pid, rustix::process::Signal::TERM)?;
-                let status = tokio::task::spawn_blocking(move || child.wait()).await??;
+                let status = tokio::task::spawn_blocking(move || child.0.wait()).await??;
                 ensure!(status.success(), "{} ended with {status}", self.about);
                 Ok(())
             }

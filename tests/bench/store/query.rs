@@ -70,6 +70,8 @@ pub async fn newest(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
     for word in fleet.words() {
         keeper.take(&word?).await?;
     }
+    // Half a million new names are still being written, which no second of a running cluster has.
+    keeper.durable().await?;
     let members = (0..fleet.nodes).map(member).collect::<anyhow::Result<Vec<_>>>()?;
     let now = fleet.at(fleet.ticks);
     let profile = fleet.profile();
@@ -138,5 +140,5 @@ pub async fn hour(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
 pub fn year(series: usize, days: Days) -> anyhow::Result<Times> {
     let year = Year::pass(series, days)?;
     println!("a year lies in {} files of hours", year.files()?);
-    times(YEAR_CALLS, |turn| year.check(turn % series, &year.hours()))
+    times(YEAR_CALLS, |turn| year.check(turn % series, &year.hours()?))
 }

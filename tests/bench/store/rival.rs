@@ -35,10 +35,10 @@ pub enum Make {
 /// A running one. It dies with this value.
 pub struct Rival {
     make: Make,
+    child: Bound,
     dir: TempDir,
     /// Where it listens.
     pub address: SocketAddr,
-    child: Child,
 }
 
 /// What feeding showed.
@@ -64,7 +64,7 @@ impl Rival {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             child => child?,
         };
-        let rival = Rival { make, dir, address, child };
+        let rival = Rival { make, dir, address, child: Bound(child) };
         rival.ready().await?;
         Ok(Some(rival))
     }
@@ -134,10 +134,10 @@ impl Rival {
         if self.make == Make::VictoriaMetrics {
             tokio::time::sleep(WRITTEN_AFTER).await;
         }
-        self.child.kill()?;
-        self.child.wait()?;
+        self.child.0.kill()?;
+        self.child.0.wait()?;
         let begin = SystemClock.now().boot;
-        self.child = spawn(self.make, self.dir.path(), self.address)?;
+        self.child.0 = spawn(self.make, self.dir.path(), self.address)?;
         self.ready().await?;
         let answer = self.ask("GET", query).await?;
         let took = SystemClock.now().boot.since(begin);
@@ -150,7 +150,8 @@ impl Rival {
         for (name, text) in files {
             std::fs::write(self.dir.path().join(name), text)?;
         }
-        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).context("it has no number")?;
+        let pid =
+            i32::try_from(self.child.0.id()).ok().and_then(Pid::from_raw).context("it has no number")?;
         Ok(kill_process(pid, Signal::HUP)?)
     }
 
@@ -181,19 +182,21 @@ impl Rival {
 
     /// Processor time since its start.
     pub fn cpu(&self) -> anyhow::Result<Duration> {
-        usage::cpu(self.child.id())
+        usage::cpu(self.child.0.id())
     }
 
     /// Resident memory.
     pub fn resident_bytes(&self) -> anyhow::Result<u64> {
-        usage::resident_bytes(self.child.id())
+        usage::resident_bytes(self.child.0.id())
     }
 }
 
-impl Drop for Rival {
+/// A program that ends when this is dropped.
+pub struct Bound(pub Child);
+
+impl Drop for Bound {
     fn drop(&mut self) {
-        self.child.kill().ok();
-        self.child.wait().ok();
+        self.0.kill().and_then(|()| self.0.wait()).ok();
     }
 }
 

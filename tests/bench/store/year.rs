@@ -11,9 +11,11 @@
 
 use super::node::Node;
 use anyhow::ensure;
+use quorate_aggregator::query::promql::Grid;
+use quorate_aggregator::query::range::{self, Aggregate, Point, READ_MAX, Reading};
 use quorate_aggregator::store::embedded::{Config, Dice, Embedded};
 use quorate_aggregator::store::live::Live;
-use quorate_aggregator::store::{Bucket, Resolution, Select, SeriesId};
+use quorate_aggregator::store::{Resolution, Select, SeriesId};
 use quorate_common::clock::Clock;
 use quorate_common::disk::{Disk, MemoryDisk};
 use quorate_common::error::chain;
@@ -121,15 +123,18 @@ impl Year {
         Ok(names.iter().filter(|name| name.to_string_lossy().starts_with("chunks-hours-")).count())
     }
 
-    /// The hours of all series.
-    pub fn hours(&self) -> Vec<Vec<Bucket>> {
-        let (from, to) = (WallTime(0), WallTime(i64::MAX));
-        self.store.rolled(self.node, &self.series, Resolution::Hour, from, to)
+    /// The last value of each hour of all series, as a range query reads them.
+    pub fn hours(&self) -> anyhow::Result<Vec<Vec<Point>>> {
+        let (step_ms, count) = (HOUR / 1_000_000, self.expect.first().map_or(0, Vec::len));
+        let (grid, mut left) = (Grid { start_ms: FROM.as_millis() + step_ms, step_ms, count }, READ_MAX);
+        let source =
+            range::Source { store: &self.store, node: self.node, series: &self.series, is_over: &|| false };
+        Ok(range::read(&source, grid, Reading::Buckets(Resolution::Hour, Aggregate::Last), &mut left)?)
     }
 
     /// Whether one of them is what was sampled.
-    pub fn check(&self, slot: usize, hours: &[Vec<Bucket>]) -> anyhow::Result<()> {
-        let told = |bucket: &Bucket| (bucket.at, bucket.last);
+    pub fn check(&self, slot: usize, hours: &[Vec<Point>]) -> anyhow::Result<()> {
+        let told = |point: &Point| (WallTime(FROM.0 + i64::from(point.step) * HOUR), point.value);
         let (hours, expect) = (hours.get(slot), self.expect.get(slot));
         let is_right = hours
             .zip(expect)

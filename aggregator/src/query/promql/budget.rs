@@ -82,6 +82,11 @@ impl<'a> Budget<'a> {
         Budget { is_in_memory: true, ..self }
     }
 
+    /// Whether it must not wait for a disk.
+    pub fn is_in_memory(&self) -> bool {
+        self.is_in_memory
+    }
+
     /// History is about to be read.
     pub fn fetch(&self) -> Result<(), Overrun> {
         if self.is_in_memory { Err(Overrun::Absent) } else { self.check() }
@@ -108,14 +113,23 @@ impl<'a> Budget<'a> {
 
     /// Series with values on every step that are about to be made.
     pub fn make(&mut self, series: usize, steps: usize) -> Result<(), Overrun> {
-        if series > self.limits.series_max {
-            return Err(Overrun::Series(series, self.limits.series_max));
-        }
-        let values = series.saturating_mul(steps);
-        if values > self.limits.samples_max {
-            return Err(Overrun::Samples(self.limits.samples_max));
-        }
+        let values = self.values(series, steps)?;
         self.take(values.saturating_mul(size_of::<f64>()))
+    }
+
+    /// One more series, with labels of its own, beside some that are paid for.
+    pub fn grow(&mut self, beside: usize, steps: usize, label_bytes: usize) -> Result<(), Overrun> {
+        self.values(beside + 1, steps)?;
+        self.take(steps * size_of::<f64>() + label_bytes)
+    }
+
+    /// How many values some series have, if a query may hold them.
+    fn values(&self, series: usize, steps: usize) -> Result<usize, Overrun> {
+        let Limits { series_max, samples_max, .. } = self.limits;
+        if series > series_max {
+            return Err(Overrun::Series(series, series_max));
+        }
+        series.checked_mul(steps).filter(|values| *values <= samples_max).ok_or(Overrun::Samples(samples_max))
     }
 
     /// Bytes of anything else that has been made.

@@ -63,6 +63,11 @@ pub fn number(value: f64) -> f64 {
     if value.is_nan() { f64::NAN } else { value }
 }
 
+/// A value of the source, which must not look like none.
+pub fn clean(value: f64) -> f64 {
+    if is_histogram(value) { value } else { number(value) }
+}
+
 /// Applies a function to a number; there is no result for anything else.
 pub fn map(value: f64, function: impl Fn(f64) -> f64) -> f64 {
     if is_float(value) { number(function(value)) } else { ABSENT }

@@ -10,7 +10,7 @@ use super::note::Notes;
 use super::parse::{Query, bare};
 use super::select::{View, ms_of, value_of};
 use super::source::{Sample, Source, SourceSeries};
-use super::window::{Ranges, Samples};
+use super::window::{Range, Ranges, Samples};
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{Expr, SubqueryExpr};
 
@@ -141,10 +141,10 @@ impl Evaluator<'_, '_> {
         }
         let (query, grid) = (self.query, self.options.grid);
         let ranges = self.eval_ranges(query.expr(), grid, "")?;
-        let mut found = Vec::with_capacity(ranges.series.len());
+        let (mut found, mut samples) = (Vec::with_capacity(ranges.series.len()), Samples::default());
         for series in &ranges.series {
             let labels = if series.drops_name { series.labels.ignore(&[]) } else { series.labels.clone() };
-            ranges.sweep(series, grid, |window| {
+            ranges.sweep(samples.load(&series.run), grid, |window| {
                 let pairs = window.times.iter().zip(window.values);
                 let samples = pairs.map(|(at_ms, value)| Sample { at_ms: *at_ms, value: *value }).collect();
                 found.push((labels.clone(), samples));
@@ -223,7 +223,7 @@ impl Evaluator<'_, '_> {
         // Times and values, beside the matrix that they are made of.
         self.budget.make(matrix.len(), inner.count)?;
         self.budget.make(matrix.len(), inner.count)?;
-        let series = matrix.into_iter().map(|series| samples_of(series, inner)).collect();
+        let series = matrix.into_iter().map(|series| range_of(series, inner)).collect();
         Ok(Ranges { series, view, range_ms })
     }
 
@@ -236,14 +236,11 @@ impl Evaluator<'_, '_> {
     }
 }
 
-fn samples_of(series: Series, grid: Grid) -> Samples {
-    let mut samples = Samples::new(series.labels, series.drops_name, grid.count);
-    for (at_ms, value) in grid.times().zip(series.values) {
-        if !is_absent(value) {
-            samples.push(at_ms, value);
-        }
-    }
-    samples
+fn range_of(Series { labels, drops_name, values }: Series, grid: Grid) -> Range {
+    let mut samples: Vec<Sample> =
+        grid.times().zip(values).map(|(at_ms, value)| Sample { at_ms, value }).collect();
+    samples.retain(|sample| !is_absent(sample.value));
+    Range { labels, drops_name, run: samples.into() }
 }
 
 fn unfit<T>(kind: &str) -> Result<T, Error> {
@@ -344,6 +341,27 @@ mod tests {
             let expected =
                 "query processing would load too many samples into memory in query execution, limit 50000000";
             assert_eq!(error.to_string(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn what_multiplies_is_paid_for_before_it_is_made() {
+        let seed = r#"label_replace(vector(1), "a", "x", "", "")"#;
+        let nested = |call: &str, rest: &str| format!("{}{seed}{}", call.repeat(7), rest.repeat(7));
+        let turns = r#"count_values("v", vector(time()))"#;
+        for text in [
+            nested("label_join(", &format!(r#", "a", ""{})"#, r#", "a""#.repeat(8))),
+            nested("label_replace(", r#", "a", "$1$1$1$1$1$1$1$1", "a", "(.*)")"#),
+            format!("count_over_time({turns}[10m:10ms])"),
+            format!(
+                r#"count_over_time(({{__name__=~".+"}} @ 600 > bool on () group_left (v) {turns})[200s:1s])"#
+            ),
+        ] {
+            let mut budget = Budget::new(Limits { bytes_max: 1 << 20, ..Limits::default() }, &|| None);
+            let answer =
+                evaluate(&Query::parse(&text).unwrap(), &Names, Options::instant(600_000), &mut budget);
+            let error = answer.map(drop).expect_err(&text);
+            assert!(matches!(error, Error::Overrun(Overrun::Bytes(_))), "{text}: {error}");
         }
     }
 

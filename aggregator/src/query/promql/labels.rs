@@ -1,48 +1,41 @@
 //! The labels of a series in a query: sorted, `__name__` among them, and free to take any name.
+//!
+//! ```text
+//!   length │ name │ length │ value │ length │ name │ …        one text in one allocation
+//! ```
+//!
+//! A query looks at the labels of thousands of series once each, so what counts is how many places of memory it touches.
 
 use std::cmp::Ordering;
 use std::fmt;
-use std::hash::{BuildHasher, Hash, Hasher, RandomState};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::Arc;
 
 /// The label that holds the name of a metric.
 pub const NAME: &str = "__name__";
 
+/// A length is written six bits a byte, the lowest first, so that it is ASCII and the whole stays a text. This bit says
+/// that another byte follows.
+const MORE: u8 = 0x40;
+
 /// Labels sorted by name, none twice, none empty. A clone is the same set and no copy: a query hands the labels of
 /// thousands of series from part to part, and most reach the answer as they were read.
-#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-#[serde(from = "Pairs", into = "Pairs")]
-pub struct LabelSet(Arc<Shared>);
-
-type Pairs = Vec<(Arc<str>, Arc<str>)>;
-
-#[derive(Default)]
-struct Shared {
-    pairs: Pairs,
-    /// Found when it is asked for first.
-    hash: OnceLock<u64>,
-}
-
-/// Another one in every process: who writes series must not know which of them meet in a table.
-static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+#[derive(Clone, Default, PartialEq, Eq, Hash, serde::Deserialize)]
+#[serde(from = "Vec<(String, String)>")]
+pub struct LabelSet(Arc<str>);
 
 impl LabelSet {
     /// Sorts pairs; the first of those with the same name stays, those without a value do not.
-    pub fn new<N, V>(pairs: impl IntoIterator<Item = (N, V)>) -> LabelSet
-    where
-        N: Into<Arc<str>>,
-        V: Into<Arc<str>>,
-    {
-        let mut pairs: Pairs = pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        pairs.retain(|(_, value)| !value.is_empty());
-        pairs.sort_by(|left, right| left.0.cmp(&right.0));
-        pairs.dedup_by(|left, right| left.0 == right.0);
-        pairs.into()
+    pub fn new<N: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (N, V)>) -> LabelSet {
+        let mut pairs: Vec<(N, V)> = pairs.into_iter().collect();
+        pairs.retain(|(_, value)| !value.as_ref().is_empty());
+        pairs.sort_by(|left, right| left.0.as_ref().cmp(right.0.as_ref()));
+        pairs.dedup_by(|left, right| left.0.as_ref() == right.0.as_ref());
+        LabelSet::of_sorted(pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref())))
     }
 
     /// The value of a label; empty if it is absent.
     pub fn get(&self, name: &str) -> &str {
-        self.find(name).ok().and_then(|at| self.0.pairs.get(at)).map_or("", |(_, value)| value)
+        self.iter().find(|(own, _)| *own == name).map_or("", |(_, value)| value)
     }
 
     /// The name of the metric; empty if there is none.
@@ -52,17 +45,12 @@ impl LabelSet {
 
     /// Sets a label, or removes it if the value is empty.
     pub fn set(&mut self, name: &str, value: &str) {
-        let found = self.find(name);
-        if found.is_err() && value.is_empty() {
+        if self.get(name) == value {
             return;
         }
-        let mut pairs = self.0.pairs.clone();
-        match (found, value.is_empty()) {
-            (Ok(at), true) => drop(pairs.remove(at)),
-            (Ok(at), false) => pairs.get_mut(at).into_iter().for_each(|pair| pair.1 = value.into()),
-            (Err(at), _) => pairs.insert(at, (name.into(), value.into())),
-        }
-        *self = pairs.into();
+        let before = self.iter().take_while(|(own, _)| *own < name);
+        let behind = self.iter().skip_while(|(own, _)| *own <= name);
+        *self = LabelSet::of_sorted(before.chain((!value.is_empty()).then_some((name, value))).chain(behind));
     }
 
     /// The same without one label.
@@ -82,49 +70,79 @@ impl LabelSet {
 
     /// Only labels of some names.
     pub fn only(&self, is_kept: impl Fn(&str) -> bool) -> LabelSet {
-        self.0.pairs.iter().filter(|(own, _)| is_kept(own)).cloned().collect::<Pairs>().into()
+        LabelSet::of_sorted(self.iter().filter(|(own, _)| is_kept(own)))
     }
 
     /// Names and values, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.pairs.iter().map(|(name, value)| (&**name, &**value))
+        let mut rest = &*self.0;
+        std::iter::from_fn(move || Some((take(&mut rest)?, take(&mut rest)?)))
     }
 
-    fn find(&self, name: &str) -> Result<usize, usize> {
-        self.0.pairs.binary_search_by(|(own, _)| (**own).cmp(name))
+    /// What it takes of memory.
+    pub fn bytes(&self) -> usize {
+        self.0.len()
     }
-}
 
-/// These are sorted already.
-impl From<Pairs> for LabelSet {
-    fn from(pairs: Pairs) -> LabelSet {
-        LabelSet(Arc::new(Shared { pairs, hash: OnceLock::new() }))
-    }
-}
-
-impl From<LabelSet> for Pairs {
-    fn from(labels: LabelSet) -> Pairs {
-        labels.0.pairs.clone()
+    fn of_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> LabelSet {
+        let mut packed = String::with_capacity(256);
+        for (name, value) in pairs {
+            put(&mut packed, name);
+            put(&mut packed, value);
+        }
+        LabelSet(packed.into())
     }
 }
 
-impl PartialEq for LabelSet {
-    fn eq(&self, other: &LabelSet) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || self.0.pairs == other.0.pairs
+/// Appends a text behind its length.
+fn put(packed: &mut String, text: &str) {
+    let mut length = text.len();
+    while length >= MORE.into() {
+        packed.push(char::from(MORE | (length as u8 % MORE)));
+        length /= usize::from(MORE);
+    }
+    packed.push(char::from(length as u8));
+    packed.push_str(text);
+}
+
+/// What [`put`] wrote.
+#[inline]
+fn take<'a>(packed: &mut &'a str) -> Option<&'a str> {
+    let (mut length, mut head) = (0, 0);
+    loop {
+        let byte = *packed.as_bytes().get(head)?;
+        length |= usize::from(byte % MORE) << (6 * head);
+        head += 1;
+        if byte < MORE {
+            let text;
+            (text, *packed) = packed.get(head..)?.split_at_checked(length)?;
+            return Some(text);
+        }
     }
 }
 
-impl Eq for LabelSet {}
-
-impl Hash for LabelSet {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(*self.0.hash.get_or_init(|| KEYS.hash_one(&self.0.pairs)));
+impl From<Vec<(String, String)>> for LabelSet {
+    fn from(pairs: Vec<(String, String)>) -> LabelSet {
+        LabelSet::new(pairs)
     }
 }
 
+impl serde::Serialize for LabelSet {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.iter())
+    }
+}
+
+/// Pair by pair, by name and then by value.
 impl Ord for LabelSet {
     fn cmp(&self, other: &LabelSet) -> Ordering {
-        if Arc::ptr_eq(&self.0, &other.0) { Ordering::Equal } else { self.0.pairs.cmp(&other.0.pairs) }
+        let (mut own, mut others) = (&*self.0, &*other.0);
+        loop {
+            match (take(&mut own), take(&mut others)) {
+                (Some(left), Some(right)) if left == right => {}
+                (left, right) => return left.cmp(&right),
+            }
+        }
     }
 }
 
@@ -154,6 +172,8 @@ impl fmt::Display for LabelSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
+    use std::collections::BTreeMap;
 
     #[test]
     fn sets_removes_and_shows() {
@@ -164,5 +184,24 @@ mod tests {
         assert_eq!(labels.to_string(), r#"{__name__="x", b="2"}"#);
         assert_eq!(labels.ignore(&[]).to_string(), r#"{b="2"}"#);
         assert_eq!(labels.keep(&[NAME.to_owned()]).name(), "x");
+    }
+
+    fn drawn() -> impl Strategy<Value = BTreeMap<String, String>> {
+        proptest::collection::btree_map("[ab]{1,2}", "[a@é\0]{1,2}|a{62,66}|b{4094,4098}", 0..4)
+    }
+
+    proptest! {
+        #[test]
+        fn it_is_a_sorted_map(one in drawn(), other in drawn()) {
+            let (mut own, others) = (LabelSet::new(&one), LabelSet::new(&other));
+            prop_assert!(own.iter().eq(one.iter().map(|(name, value)| (&**name, &**value))));
+            prop_assert_eq!(own.cmp(&others), one.cmp(&other));
+            // Databases hold it so.
+            let text = serde_json::to_string(&Vec::from_iter(&one)).unwrap();
+            prop_assert_eq!(&serde_json::to_string(&own).unwrap(), &text);
+            prop_assert_eq!(&serde_json::from_str::<LabelSet>(&text).unwrap(), &own);
+            other.iter().for_each(|(name, value)| own.set(name, value));
+            prop_assert_eq!(own, LabelSet::new(other.iter().chain(&one)));
+        }
     }
 }

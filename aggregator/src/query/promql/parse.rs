@@ -44,12 +44,7 @@ impl Query {
         }
         lexer(text).map_err(Error::Parse)?;
         if let Some((at, quoted)) = span::quoted(text).find(|(_, quoted)| has_raw_bytes(quoted)) {
-            return Err(match span::is_first_argument(text, "count_values", at) {
-                true => Error::Evaluate(format!("invalid label name {quoted}")),
-                false => {
-                    Error::Parse(format!("{quoted} spells bytes beyond ASCII, which are not read as text"))
-                }
-            });
+            return Err(raw_bytes(text, at, quoted));
         }
         bound::check(text).map_err(|excess| Error::Parse(excess.to_string()))?;
         let expr = Box::new(parse(text).map_err(Error::Parse)?);
@@ -161,6 +156,16 @@ fn has_raw_bytes(quoted: &str) -> bool {
         }
     }
     false
+}
+
+/// Such a text is refused. As the name of a label Prometheus refuses it, too, but only when it evaluates.
+fn raw_bytes(text: &str, at: usize, quoted: &str) -> Error {
+    let names = [("count_values", 0), ("label_replace", 1), ("label_join", 1)];
+    match names.into_iter().find(|place| span::is_argument(text, *place, at)) {
+        Some(("count_values", _)) => Error::Evaluate(format!("invalid label name {quoted}")),
+        Some((call, _)) => Error::Evaluate(format!("invalid destination label name in {call}(): {quoted}")),
+        None => Error::Parse(format!("{quoted} spells bytes beyond ASCII, which are not read as text")),
+    }
 }
 
 /// An expression without the parentheses around it.

@@ -1,13 +1,13 @@
 //! Reading samples: the last one before every step, or all those in the ranges that end there.
 
-use super::cell::{ABSENT, is_absent, is_histogram, is_stale, number};
+use super::cell::{ABSENT, clean, is_absent, is_stale};
 use super::error::Error;
 use super::evaluate::Evaluator;
 use super::grid::Grid;
 use super::matrix::{Matrix, Series};
 use super::need::Need;
 use super::source::{Sample, SharedSeries};
-use super::window::{Ranges, Samples};
+use super::window::{Range, Ranges};
 use promql_parser::parser::{AtModifier, MatrixSelector, Offset, VectorSelector};
 use std::time::{Duration, SystemTime};
 
@@ -87,20 +87,14 @@ impl Evaluator<'_, '_> {
         Ok(matrix)
     }
 
-    /// All samples of the ranges that end at the steps, but the stale ones, for a function.
+    /// All samples of the ranges that end at the steps, for a function.
     pub fn ranges(&mut self, selector: &MatrixSelector, grid: Grid, function: &str) -> Result<Ranges, Error> {
         let view = View::new(selector.vs.at.as_ref(), selector.vs.offset.as_ref(), self.whole());
         let range_ms = ms_of(selector.range);
         let need = Need { ends: view.ends(grid), back_ms: range_ms, function: Some(function) };
         let found = self.read(&selector.vs, need)?;
-        let mut series = Vec::with_capacity(found.len());
-        for (labels, samples) in found {
-            let mut own = Samples::new(labels, false, samples.len());
-            for sample in samples.iter().filter(|sample| !is_stale(sample.value)) {
-                own.push(sample.at_ms, clean(sample.value));
-            }
-            series.push(own);
-        }
+        let series =
+            found.into_iter().map(|(labels, run)| Range { labels, drops_name: false, run }).collect();
         Ok(Ranges { series, view, range_ms })
     }
 
@@ -119,11 +113,6 @@ impl Evaluator<'_, '_> {
             _ => self.source.seen(&selection, &need, self.budget),
         }
     }
-}
-
-/// A value of the source, which must not look like none.
-fn clean(value: f64) -> f64 {
-    if is_histogram(value) { value } else { number(value) }
 }
 
 fn fill(

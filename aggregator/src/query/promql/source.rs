@@ -33,12 +33,25 @@ pub struct Run {
 }
 
 impl Run {
-    /// Those from one time to another, both included.
-    pub fn between(&self, from_ms: i64, to_ms: i64) -> Run {
-        let from = self.partition_point(|sample| sample.at_ms < from_ms);
-        let rest = self.get(from..).unwrap_or_default();
-        let count = rest.partition_point(|sample| sample.at_ms <= to_ms);
-        Run { all: self.all.clone(), from: self.from + from, to: self.from + from + count }
+    /// Those from one time to another, both included. `near` is where they lay in the run before, and then where they
+    /// lie in this one: neighbours have much the same times, and a search touches ten places of memory instead of two.
+    pub fn between(&self, (from_ms, to_ms): (i64, i64), near: &mut (usize, usize)) -> Run {
+        let from = self.boundary(near.0, |sample| sample.at_ms < from_ms);
+        let to = self.boundary(near.1, |sample| sample.at_ms <= to_ms).max(from);
+        *near = (from, to);
+        Run { all: self.all.clone(), from: self.from + from, to: self.from + to }
+    }
+
+    /// How many samples lie before something, which may well be `guess`.
+    fn boundary(&self, guess: usize, is_before: impl Fn(&Sample) -> bool) -> usize {
+        let Some((before, behind)) = self.split_at_checked(guess) else {
+            return self.partition_point(is_before);
+        };
+        match (before.last().is_none_or(&is_before), behind.first().is_some_and(&is_before)) {
+            (true, false) => guess,
+            (true, true) => guess + behind.partition_point(is_before),
+            (false, _) => before.partition_point(is_before),
+        }
     }
 }
 
@@ -202,9 +215,12 @@ mod tests {
     fn a_part_of_a_run_has_its_ends() {
         let run = Run::from((0..10).map(|at_ms| Sample { at_ms, value: 0.0 }).collect::<Vec<_>>());
         let times = |run: &Run| run.iter().map(|sample| sample.at_ms).collect::<Vec<_>>();
-        let part = run.between(2, 6);
-        assert_eq!(times(&part), [2, 3, 4, 5, 6]);
-        assert_eq!(times(&part.between(5, 9)), [5, 6]);
-        assert!(part.between(7, 9).is_empty() && run.between(5, 4).is_empty());
+        for near in (0..12).flat_map(|from| (0..12).map(move |to| (from, to))) {
+            let between = |run: &Run, span| run.between(span, &mut near.clone());
+            let part = between(&run, (2, 6));
+            assert_eq!(times(&part), [2, 3, 4, 5, 6]);
+            assert_eq!(times(&between(&part, (5, 9))), [5, 6]);
+            assert!(between(&part, (7, 9)).is_empty() && between(&run, (5, 4)).is_empty());
+        }
     }
 }

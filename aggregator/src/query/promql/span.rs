@@ -154,10 +154,10 @@ fn is_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte == b':'
 }
 
-/// Whether the token at an offset is the first argument of a call of some name, maybe in parentheses.
-pub fn is_first_argument(text: &str, name: &str, at: usize) -> bool {
+/// Whether the token at an offset is the n-th argument of a call of some name, maybe in parentheses.
+pub fn is_argument(text: &str, (name, nth): (&str, usize), at: usize) -> bool {
     words(text).iter().filter(|word| word.text.eq_ignore_ascii_case(name)).any(|word| {
-        let before = word.arguments.first().and_then(|start| text.get(*start..at));
+        let before = word.arguments.get(nth).and_then(|start| text.get(*start..at));
         before.is_some_and(|before| before.chars().all(|c| c == '(' || c.is_whitespace()))
     })
 }

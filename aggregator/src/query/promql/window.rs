@@ -1,17 +1,25 @@
 //! The ranges of a range vector: for every series, one window a step, moved over its samples in one pass.
 
-use super::cell::is_histogram;
+use super::cell::{clean, is_histogram, is_stale};
 use super::grid::Grid;
 use super::labels::LabelSet;
 use super::select::View;
+use super::source::{Run, Sample};
 
-/// The samples of one series, none stale.
+/// One series of a range vector, as it was read.
 #[derive(Debug)]
-pub struct Samples {
+pub struct Range {
     /// Its labels.
     pub labels: LabelSet,
     /// Whether its name goes at the end of the query.
     pub drops_name: bool,
+    /// Its samples, stale ones among them.
+    pub run: Run,
+}
+
+/// The samples of one series as functions want them: in columns, none stale. One serves all series in turn.
+#[derive(Debug, Default)]
+pub struct Samples {
     /// Times in order, milliseconds.
     pub times: Vec<i64>,
     /// Values, native histograms among them.
@@ -21,10 +29,15 @@ pub struct Samples {
 }
 
 impl Samples {
-    /// No samples.
-    pub fn new(labels: LabelSet, drops_name: bool, capacity: usize) -> Samples {
-        let (times, values) = (Vec::with_capacity(capacity), Vec::with_capacity(capacity));
-        Samples { labels, drops_name, times, values, has_histograms: false }
+    /// Holds these in place of what it held.
+    pub fn load(&mut self, run: &[Sample]) -> &Samples {
+        self.times.clear();
+        self.values.clear();
+        self.has_histograms = false;
+        for sample in run.iter().filter(|sample| !is_stale(sample.value)) {
+            self.push(sample.at_ms, clean(sample.value));
+        }
+        self
     }
 
     /// Adds a sample.
@@ -40,7 +53,7 @@ impl Samples {
 #[derive(Debug)]
 pub struct Ranges {
     /// Its series.
-    pub series: Vec<Samples>,
+    pub series: Vec<Range>,
     /// Where the ranges end.
     pub view: View,
     /// How long they are.
@@ -140,7 +153,7 @@ mod tests {
 
     #[test]
     fn ranges_are_left_open() {
-        let mut samples = Samples::new(LabelSet::default(), false, 4);
+        let mut samples = Samples::default();
         (0..4).for_each(|at| samples.push(at * 10, at as f64));
         let ranges = Ranges { series: Vec::new(), view: View { at_ms: None, offset_ms: 0 }, range_ms: 10 };
         let mut seen = Vec::new();

@@ -70,14 +70,19 @@ impl Engine {
     ) -> Result<(), SealError> {
         let mut forms = BTreeMap::new();
         for (volume, entry) in &mut chunks {
+            self.go_on()?;
             let Some(chunk) = self.shelf.chunk(volume, entry).map_err(SealError::Read)? else { continue };
             entry.series = chunk.series.iter().map(|(id, _)| *id).collect();
+            entry.series.sort_unstable();
             forms.extend(chunk.series);
         }
         self.tell_forms(nodes, node, &mut forms);
         let forms: Vec<(SeriesId, CellForm)> = forms.into_iter().collect();
         for batch in forms.chunks(BATCH) {
-            let series = self.build_batch(period, &chunks, batch)?;
+            self.go_on()?;
+            let own: Chunks =
+                chunks.iter().filter(|(_, entry)| has_any(&entry.series, batch)).cloned().collect();
+            let series = self.build_batch(period, &own, batch)?;
             let series: Vec<Buckets> =
                 series.into_iter().filter(|(_, _, buckets)| !buckets.is_empty()).collect();
             for series in series.chunks(SERIES_MAX) {
@@ -85,6 +90,10 @@ impl Engine {
             }
         }
         Ok(())
+    }
+
+    fn go_on(&self) -> Result<(), SealError> {
+        if self.log.is_over() { Err(SealError::Stopped) } else { Ok(()) }
     }
 
     /// How values are held says the dictionary; a roll-up may have had to hold them otherwise.
@@ -130,11 +139,7 @@ impl Engine {
         (from, to): (WallTime, WallTime),
     ) -> Result<Vec<Vec<Bucket>>, SealError> {
         let (mut samples, mut buckets) = (vec![Vec::new(); wanted.len()], vec![Vec::new(); wanted.len()]);
-        for (volume, entry) in chunks {
-            let is_asked = entry.first <= to && entry.last >= from;
-            if !is_asked || !entry.series.iter().any(|id| wanted.contains_key(id)) {
-                continue;
-            }
+        for (volume, entry) in chunks.iter().filter(|(_, entry)| entry.touches(from, to)) {
             let Some(chunk) = self.shelf.chunk(volume, entry).map_err(SealError::Read)? else { continue };
             let read = match volume.contents {
                 Contents::Raw(..) => chunk.samples(wanted, (from, to), &mut samples),
@@ -149,4 +154,11 @@ impl Engine {
         }
         Ok(samples.into_iter().map(|list| in_order(list).into_iter().map(Bucket::of).collect()).collect())
     }
+}
+
+/// Whether a chunk has series of a batch, which is all that there are from its first to its last. Both ascend. This is
+/// asked of every chunk for every batch, and a writer has thousands of each.
+fn has_any(series: &[SeriesId], batch: &[(SeriesId, CellForm)]) -> bool {
+    let Some(((first, _), (last, _))) = batch.first().zip(batch.last()) else { return false };
+    series.get(series.partition_point(|id| id < first)).is_some_and(|id| id <= last)
 }

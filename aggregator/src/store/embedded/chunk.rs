@@ -90,9 +90,12 @@ impl Chunk {
     ) -> Result<(), ChunkError> {
         let block = Block::open(&self.block)?;
         let times = block.times()?;
+        let rows =
+            times.iter().filter(|time| (from.0..=to.0).contains(&time.saturating_mul(TICK_NS))).count();
         for (position, (id, form)) in self.series.iter().enumerate() {
             let Some(list) = wanted.get(id).and_then(|list| samples.get_mut(*list)) else { continue };
             let column = block.column(position)?;
+            list.reserve(rows);
             for (row, (time, cell)) in times.iter().zip(&column.cells).enumerate() {
                 let at = WallTime(time.saturating_mul(TICK_NS));
                 let present = column.present.get(row).copied().unwrap_or(true);

@@ -8,7 +8,7 @@
 //! Every live series of a cluster stands here, so what an entry takes counts: of nodes that are alike, four bytes.
 
 use super::SeriesId;
-use super::lookup::{Lookup, SERIES_MIN};
+use super::lookup::{Lookup, Newest, SERIES_MIN};
 use super::pool::Pool;
 use crate::store::Exact;
 use quorate_common::model::series::SeriesSpec;
@@ -16,7 +16,7 @@ use quorate_common::model::time::WallTime;
 use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 const SECOND: i64 = 1_000_000_000;
 
@@ -46,7 +46,7 @@ pub struct Table {
     /// A series has two numbers.
     has_twins: bool,
     /// Where the series of a label are, once somebody has asked; of a table that grew since, of most of them.
-    lookup: OnceLock<Arc<Lookup>>,
+    lookup: Newest,
 }
 
 /// A series that has a number.
@@ -93,9 +93,6 @@ impl Dictionary {
         let table = Arc::make_mut(&mut self.table);
         table.order.insert(end, table.series.len() as u32);
         table.series.push((id, pool.share(spec)));
-        if table.lookup.get().is_some_and(|lookup| lookup.is_old(table.series.len())) {
-            table.lookup.take();
-        }
         self.seen.push(seconds(now));
         self.is_shared = false;
         (id, true)
@@ -206,7 +203,7 @@ impl Table {
         // Those of several values stand one behind another.
         places.sort_unstable();
         places.dedup();
-        let found = self.known(lookup, places.into_iter());
+        let found = self.known(&lookup, places.into_iter());
         let found = found.filter(|(_, spec)| *spec.metric.name == *name && matches(spec));
         found.map(|(id, spec)| (*id, (**spec).clone())).collect()
     }
@@ -215,7 +212,7 @@ impl Table {
     pub fn any(&self, name: &str, exact: &[Exact<'_>], matches: &dyn Fn(&SeriesSpec) -> bool) -> bool {
         match self.lookup(exact) {
             Some(lookup) => {
-                let mut found = self.known(lookup, lookup.find(exact));
+                let mut found = self.known(&lookup, lookup.find(exact));
                 found.any(|(_, spec)| *spec.metric.name == *name && matches(spec))
             }
             None => self.called(name).any(|(_, spec)| matches(spec)),
@@ -239,12 +236,11 @@ impl Table {
     }
 
     /// What finds series by these labels, if that is worth it.
-    fn lookup(&self, exact: &[Exact<'_>]) -> Option<&Lookup> {
+    fn lookup(&self, exact: &[Exact<'_>]) -> Option<Arc<Lookup>> {
         if exact.is_empty() || self.has_twins || self.series.len() < SERIES_MIN {
             return None;
         }
-        let all = || self.series.iter().map(|(_, spec)| &**spec);
-        Some(self.lookup.get_or_init(|| Arc::new(Lookup::of(all()))))
+        Some(self.lookup.of(self.series.iter().map(|(_, spec)| &**spec)))
     }
 
     /// The series at some places, and those that came after a lookup was made.

@@ -49,6 +49,9 @@ pub enum SealError {
     /// What is to be rolled up cannot be read.
     #[error("failed to read what is to be rolled up")]
     Read(#[source] io::Error),
+    /// A roll-up may take minutes: the next process makes it anew.
+    #[error("a roll-up was given up, for the store stops")]
+    Stopped,
     /// Chunks cannot be made.
     #[error("failed to make chunks")]
     Block(#[from] BlockError),

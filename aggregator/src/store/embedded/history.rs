@@ -241,6 +241,7 @@ impl History {
     /// Lets go of segments that ended before `before` and lie in a file that is not there.
     pub fn let_go(&mut self, before: WallTime, is_unlogged: &dyn Fn(FileNumber) -> bool) {
         self.closed.retain(|segment| segment.last >= before || !is_unlogged(segment.number));
+        self.piles.let_go(before);
     }
 
     /// Lets go of segments that ended before `before`, and of series that stand in none.

@@ -68,6 +68,13 @@ struct Bounds {
     reach: SeriesId,
 }
 
+impl Entry {
+    /// Whether it has anything between two moments.
+    pub fn touches(&self, from: WallTime, to: WallTime) -> bool {
+        self.first <= to && self.last >= from
+    }
+}
+
 impl Chunks {
     /// These, in any order.
     pub fn new(mut entries: Vec<Entry>) -> Chunks {

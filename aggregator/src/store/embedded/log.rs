@@ -114,6 +114,8 @@ struct Gathered {
     /// How many batches were taken, and what the last one says until it is decided.
     taken: u64,
     flying: Arc<Lesson>,
+    /// Somebody waits for what is gathered.
+    is_awaited: bool,
     is_over: bool,
 }
 
@@ -179,7 +181,7 @@ impl Log {
         if gathered.is_empty() {
             return None;
         }
-        gathered.bytes = 0;
+        (gathered.bytes, gathered.is_awaited) = (0, false);
         gathered.taken += 1;
         gathered.flying = Arc::new(std::mem::take(&mut gathered.lesson));
         let (names, parts) = (std::mem::take(&mut gathered.names), std::mem::take(&mut gathered.parts));
@@ -201,6 +203,13 @@ impl Log {
     pub fn ticket(&self) -> Ticket {
         let gathered = self.lock();
         Ticket(gathered.taken + u64::from(!gathered.is_empty()))
+    }
+
+    /// What came so far waits for nothing more. What comes while it is written is one batch again.
+    pub fn hurry(&self) {
+        let mut gathered = self.lock();
+        gathered.is_awaited = !gathered.is_empty();
+        self.changed.notify_all();
     }
 
     /// What is to be learned of a node, oldest first.
@@ -235,6 +244,11 @@ impl Log {
         self.changed.notify_all();
     }
 
+    /// Whether the store is stopping.
+    pub fn is_over(&self) -> bool {
+        self.lock().is_over
+    }
+
     /// Waits until there is something to write; false when nothing will come.
     pub fn wait(&self) -> bool {
         let waits = |gathered: &mut Gathered| gathered.bytes == 0 && !gathered.is_over;
@@ -242,9 +256,10 @@ impl Log {
         gathered.bytes > 0
     }
 
-    /// Waits for more, for as long as `least` allows, unless there is much already or nothing will come.
+    /// Waits for more, for as long as `least` allows, unless there is much already, somebody waits, or nothing will come.
     pub fn linger(&self, least: Duration, bytes: usize) {
-        let waits = |gathered: &mut Gathered| gathered.bytes < bytes && !gathered.is_over;
+        let waits =
+            |gathered: &mut Gathered| gathered.bytes < bytes && !gathered.is_awaited && !gathered.is_over;
         // Woken by time or by bytes: both mean the same.
         drop(self.changed.wait_timeout_while(self.lock(), least, waits));
     }
@@ -381,5 +396,16 @@ mod tests {
         log.note(SPAN, &retire(0), Learned::Ended(NODE, Epoch::default()));
         log.end();
         assert_eq!(waits.join().unwrap(), (true, 1, false));
+    }
+
+    #[test]
+    fn what_somebody_waits_for_does_not_linger() {
+        let log = Log::new(1);
+        log.push((SPAN, log.number(SPAN)), &retire(1), None);
+        std::thread::scope(|scope| {
+            scope.spawn(|| log.linger(Duration::from_secs(3_600), COMMIT_BYTES));
+            log.hurry();
+        });
+        assert!(log.take().is_some() && !log.lock().is_awaited, "the next batch gathers again");
     }
 }

@@ -5,19 +5,54 @@
 //!   label and value ─ 32 bits of a hash ─► places of series, ascending        one sorted list of numbers for all labels
 //! ```
 //!
-//! Two labels may have one hash: whoever asks looks at what he finds. It is made when somebody asks, and knows the
-//! series that there were then.
+//! Two labels may have one hash: whoever asks looks at what he finds. It is made when somebody asks, and learns the
+//! series that came since when somebody asks again.
 
 use crate::store::Exact;
 use quorate_common::model::series::SeriesSpec;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Fewer series are looked through.
 pub const SERIES_MIN: usize = 4_096;
+/// So many new series are looked through before they are learned, which copies all that is known.
+const UNKNOWN_MAX: usize = 512;
+
+/// The newest lookup of a list of series that only grows.
+#[derive(Debug, Default)]
+pub struct Newest {
+    known: Mutex<Arc<Lookup>>,
+    /// One reader learns, and others wait for him. Whoever writes does not.
+    learning: Mutex<()>,
+}
+
+impl Newest {
+    /// One that knows nearly all of these, whose places count from zero.
+    pub fn of<'a>(&self, specs: impl ExactSizeIterator<Item = &'a SeriesSpec>) -> Arc<Lookup> {
+        let _alone = self.learning.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known().clone();
+        if specs.len() <= known.count + UNKNOWN_MAX {
+            return known;
+        }
+        let grown = Arc::new(known.grown(specs));
+        *self.known() = grown.clone();
+        grown
+    }
+
+    fn known(&self) -> MutexGuard<'_, Arc<Lookup>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Clone for Newest {
+    fn clone(&self) -> Newest {
+        Newest { known: Mutex::new(self.known().clone()), learning: Mutex::default() }
+    }
+}
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Lookup {
     /// Hash and place of every label of every series.
     entries: Vec<u64>,
@@ -27,20 +62,17 @@ pub struct Lookup {
 }
 
 impl Lookup {
-    /// Of these, whose places count from zero.
-    pub fn of<'a>(specs: impl ExactSizeIterator<Item = &'a SeriesSpec>) -> Lookup {
-        let (keys, count) = (RandomState::new(), specs.len());
-        let mut entries = Vec::with_capacity(count * 6);
-        for (spec, place) in specs.zip(0_u32..) {
-            entries.extend(spec.labels.iter().map(|pair| first(&keys, pair) | u64::from(place)));
+    /// The same with all of these, the first of which it knows.
+    fn grown<'a>(&self, specs: impl ExactSizeIterator<Item = &'a SeriesSpec>) -> Lookup {
+        let (keys, count, mut new) = (self.keys.clone(), specs.len(), Vec::new());
+        for (spec, place) in specs.zip(0_u32..).skip(self.count) {
+            new.extend(spec.labels.iter().map(|pair| first(&keys, pair) | u64::from(place)));
         }
-        entries.sort_unstable();
+        new.sort_unstable();
+        let mut entries = [&*self.entries, &*new].concat();
+        // This sort merges two runs in one pass.
+        entries.sort();
         Lookup { entries, keys, count }
-    }
-
-    /// Whether so many series have come since that it should be made anew.
-    pub fn is_old(&self, count: usize) -> bool {
-        count > self.count + self.count / 4 + SERIES_MIN
     }
 
     /// The places of all series that may have some labels: those of the rarest that have the others, too. They ascend
@@ -91,7 +123,9 @@ mod tests {
         let specs: Vec<SeriesSpec> = (0..5_000)
             .map(|at| SeriesSpec { metric: metric.clone(), labels: Labels::new(labels(at)).unwrap() })
             .collect();
-        let lookup = Lookup::of(specs.iter());
+        let newest = Newest::default();
+        assert_eq!([4_200, 4_300].map(|count| newest.of(specs[..count].iter()).count), [4_200; 2]);
+        let lookup = newest.clone().of(specs.iter());
         let check = |exact: &[Exact<'_>], count: usize| {
             let mut found: Vec<u32> = lookup.find(exact).collect();
             found.sort_unstable();
@@ -108,6 +142,5 @@ mod tests {
         check(&[("node", vec!["3", "5"]), ("slot", vec!["7", "8"])], 4);
         check(&[("slot", vec!["none"])], 0);
         assert_eq!(lookup.find(&[]).count(), 0);
-        assert!(!lookup.is_old(5_000) && lookup.is_old(20_000));
     }
 }

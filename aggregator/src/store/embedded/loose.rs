@@ -38,13 +38,14 @@ pub struct Piles(Vec<Arc<Pile>>);
 #[derive(Clone, Debug)]
 pub struct Pile {
     span: Span,
-    /// 0 if there is no log.
+    /// 0 if no log has it.
     number: FileNumber,
     class: SeriesClass,
     series: BTreeMap<SeriesId, Track>,
     first: u32,
+    last: u32,
     count: usize,
-    /// What may not be durable yet: if its batch fails, it never was here.
+    /// What may not be durable yet: if its batch fails, this file never had it.
     unsure: Vec<(Ticket, SeriesId, u32)>,
 }
 
@@ -63,10 +64,17 @@ impl Piles {
             samples.get(*at).map(|loose| (span(loose), loose.id, loose.sample.at.as_millis()))
         });
         let mut fresh: Vec<(usize, Loose)> = Vec::new();
+        let (mut place, mut tracks) = (None, Vec::new());
         for at in order {
             let Some(loose) = samples.get(at) else { continue };
+            let span = span(loose);
+            if place.replace((span, loose.id)) != Some((span, loose.id)) {
+                tracks.clear();
+                tracks.extend(self.tracks(span, loose.id, log.is_some()));
+            }
             let same = fresh.last().filter(|(_, last)| is_same_moment(last, loose));
-            let there = same.map(|(_, last)| last.sample.value).or_else(|| self.value(loose));
+            let held = || tracks.iter().find_map(|track| track.value(offset(span, loose.sample.at)));
+            let there = same.map(|(_, last)| last.sample.value).or_else(held);
             match (there, fates.get_mut(at)) {
                 (None, _) => fresh.push((at, *loose)),
                 (Some(value), Some(fate)) => {
@@ -120,30 +128,37 @@ impl Piles {
         let place = self.0.iter().position(|pile| (pile.span, pile.number) == (span, number));
         let place = place.unwrap_or_else(|| {
             let (series, count, unsure) = Default::default();
-            self.0.push(Arc::new(Pile { span, number, class, series, first: u32::MAX, count, unsure }));
-            self.0.len() - 1
+            // Before those that no log has: of two values readers take the first.
+            let place = self.0.partition_point(|pile| pile.is_logged());
+            let pile = Pile { span, number, class, series, first: u32::MAX, last: 0, count, unsure };
+            self.0.insert(place, Arc::new(pile));
+            place
         });
         // Nobody shares a pile that still grows.
         let Some(pile) = self.0.get_mut(place).map(Arc::make_mut) else { return };
         if let Some(batch) = batch {
             // One batch is under way at most; what came with those before it is decided.
-            pile.unsure.retain(|(of, _, _)| of.0.saturating_add(1) >= batch.0);
+            let decided = pile.unsure.partition_point(|(of, _, _)| of.0.saturating_add(1) < batch.0);
+            pile.unsure.drain(..decided);
         }
-        for loose in samples {
-            let time = offset(span, loose.sample.at);
-            if pile.series.entry(loose.id).or_default().add(time, loose.sample.value) {
-                pile.count += 1;
-                pile.first = pile.first.min(time);
-                pile.unsure.extend(batch.map(|batch| (batch, loose.id, time)));
+        for own in samples.chunk_by(|one, next| one.id == next.id) {
+            let Some(id) = own.first().map(|loose| loose.id) else { continue };
+            let track = pile.series.entry(id).or_default();
+            for Loose { sample, .. } in own {
+                let time = offset(span, sample.at);
+                if track.add(time, sample.value) {
+                    pile.count += 1;
+                    (pile.first, pile.last) = (pile.first.min(time), pile.last.max(time));
+                    pile.unsure.extend(batch.map(|batch| (batch, id, time)));
+                }
             }
         }
     }
 
-    /// The value that a series has at the time of a sample.
-    fn value(&self, loose: &Loose) -> Option<f64> {
-        let (span, time) = (span(loose), offset(span(loose), loose.sample.at));
-        let mut piles = self.0.iter().filter(|pile| pile.span == span);
-        piles.find_map(|pile| pile.series.get(&loose.id)?.value(time))
+    /// What a series has in a window. Where there is a log, what it lacks is not known: it has to be taken again.
+    fn tracks(&self, span: Span, id: SeriesId, has_log: bool) -> impl Iterator<Item = &Track> {
+        let piles = self.0.iter().filter(move |pile| pile.span == span && pile.is_logged() == has_log);
+        piles.filter_map(move |pile| pile.series.get(&id))
     }
 
     /// Samples as a log file has them.
@@ -176,7 +191,7 @@ impl Piles {
 
     /// The windows that lie in log files, and how many samples each has.
     pub fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
-        self.0.iter().filter(|pile| pile.number > 0).map(|pile| (pile.span, pile.count))
+        self.0.iter().filter(|pile| pile.is_logged()).map(|pile| (pile.span, pile.count))
     }
 
     /// Where there are samples between two moments.
@@ -185,12 +200,21 @@ impl Piles {
         all.filter(move |(first, last)| *first <= to && *last >= from)
     }
 
-    /// Files lack a batch and all after it: whoever sent it is told, and sends it again.
+    /// Files lack a batch and all after it: whoever sent it is told, and sends it again. It stays for readers, as frames
+    /// do: that the disk fails is such a sample, too, and a rule has to see it.
     pub fn fail(&mut self, files: &[FileNumber], batch: Ticket) {
-        for pile in self.0.iter_mut().filter(|pile| files.contains(&pile.number)) {
-            Arc::make_mut(pile).fail(batch);
+        let hit = self.0.iter_mut().filter(|pile| files.contains(&pile.number));
+        let failed: Vec<_> =
+            hit.map(|pile| (pile.span, pile.class, Arc::make_mut(pile).fail(batch))).collect();
+        for (span, class, samples) in failed {
+            self.add((span, 0), class, &samples, None);
         }
         self.0.retain(|pile| pile.count > 0);
+    }
+
+    /// Lets go of what no log has, if it ended before `before`.
+    pub fn let_go(&mut self, before: WallTime) {
+        self.0.retain(|pile| pile.is_logged() || pile.at(pile.last) >= before);
     }
 
     /// All of a window that lies in log files below a number.
@@ -272,28 +296,39 @@ impl Pile {
         WallTime(self.span.start().0.saturating_add(i64::from(time) * TICK_NS))
     }
 
-    /// It may begin later than that, if its first batch failed.
+    /// It may be shorter than that, if a batch failed.
     fn bounds(&self) -> Option<(WallTime, WallTime)> {
-        let newest = self.series.values().map(Track::newest).max()?;
-        Some((self.at(self.first), self.at(newest)))
+        (self.count > 0).then(|| (self.at(self.first), self.at(self.last)))
+    }
+
+    fn is_logged(&self) -> bool {
+        self.number > 0
     }
 
     fn is_ripe(&self, span: Span, below: FileNumber) -> bool {
         self.span == span && (1..below).contains(&self.number)
     }
 
-    fn fail(&mut self, batch: Ticket) {
+    /// Takes out what came with a batch or after it.
+    fn fail(&mut self, batch: Ticket) -> Vec<Loose> {
         let mut gone: HashMap<SeriesId, HashSet<u32>> = HashMap::new();
         for (_, id, time) in self.unsure.extract_if(.., |(of, _, _)| *of >= batch) {
             gone.entry(id).or_default().insert(time);
             self.count -= 1;
         }
+        let mut failed = Vec::new();
         for (id, times) in gone {
-            if let Some(track) = self.series.get_mut(&id) {
-                *track = Track::of(track.points().filter(|(time, _)| !times.contains(time)));
-            }
+            let Some(track) = self.series.get_mut(&id) else { continue };
+            let (lost, kept): (Vec<Point>, Vec<Point>) =
+                track.points().partition(|(time, _)| times.contains(time));
+            *track = Track::of(kept);
+            failed.extend(
+                lost.into_iter()
+                    .map(|(time, value)| Loose { id, sample: Sample { at: self.at(time), value } }),
+            );
         }
         self.series.retain(|_, track| !track.is_empty());
+        failed
     }
 }
 

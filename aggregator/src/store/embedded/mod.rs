@@ -21,6 +21,7 @@ mod packed;
 mod period;
 mod pool;
 mod quarantine;
+mod recent;
 mod record;
 mod replay;
 mod reserve;
@@ -29,6 +30,7 @@ mod rolled;
 mod rollup;
 mod run;
 mod salvage;
+mod scan;
 mod seal;
 mod segment;
 mod select;
@@ -293,6 +295,10 @@ impl Append for Embedded {
 
     fn ticket(&self) -> Ticket {
         self.log().map_or(Ticket::default(), Log::ticket)
+    }
+
+    fn hurry(&self) {
+        self.log().into_iter().for_each(Log::hurry);
     }
 
     fn commits(&self) -> watch::Receiver<Commits> {

@@ -14,7 +14,8 @@ use std::io;
 pub const PACKED: u8 = 12;
 /// Less than this is not worth it.
 const LEAST_BYTES: usize = 4 << 10;
-const PIECE_BYTES: usize = 256 << 10;
+/// So much is packed together.
+pub const PIECE_BYTES: usize = 256 << 10;
 /// A piece, and one record more.
 const PIECE_BYTES_MAX: usize = 512 << 10;
 /// Kind and length.

@@ -54,21 +54,19 @@ pub fn buckets(
     lists: &mut [Vec<Bucket>],
 ) -> Result<(), ChunkError> {
     let block = Block::open(&chunk.block)?;
-    let times = block.times()?;
+    let times: Vec<WallTime> =
+        block.times()?.into_iter().map(|time| WallTime(time.saturating_mul(TICK_NS))).collect();
+    let rows = times.partition_point(|at| *at < from)..times.partition_point(|at| *at <= to);
     for (position, (id, form)) in chunk.series.iter().enumerate() {
         let Some(list) = wanted.get(id).and_then(|list| lists.get_mut(*list)) else { continue };
         let columns =
             (0..WIDTH).map(|at| block.column(position * WIDTH + at)).collect::<Result<Vec<_>, _>>()?;
-        for (row, time) in times.iter().enumerate() {
-            let at = WallTime(time.saturating_mul(TICK_NS));
-            // All columns of a series have the same rows.
-            let is_there =
-                columns.first().is_some_and(|column| column.present.get(row).copied().unwrap_or(true));
-            if is_there && from <= at && at <= to {
-                let cell = |column: &Column| column.cells.get(row).copied();
-                let cells = std::array::from_fn(|at| columns.get(at).and_then(cell).unwrap_or_default());
-                list.push(bucket(*form, at, cells));
-            }
+        // Every column has a cell for each time, and all of a series have the same rows.
+        let cells: [&[i64]; WIDTH] = std::array::from_fn(|at| &columns[at].cells[..times.len()]);
+        let present = columns[0].present.as_slice();
+        list.reserve(rows.len());
+        for row in rows.clone().filter(|row| present.get(*row) != Some(&false)) {
+            list.push(bucket(*form, times[row], |column| cells[column][row]));
         }
     }
     Ok(())
@@ -124,23 +122,18 @@ fn cells_of(form: CellForm, bucket: &Bucket) -> [i64; WIDTH] {
 }
 
 /// What [`cells_of`] said.
-fn bucket(
-    form: CellForm,
-    at: WallTime,
-    [first, last, min, max, sum, count, increase]: [i64; WIDTH],
-) -> Bucket {
-    let of = |[min, max, sum, first, last, increase]: [i64; 6]| {
-        let [min, max, sum, first, last, increase] =
-            [min, max, sum, first, last, increase].map(|cell| form.value(cell));
-        Bucket { at, min, max, sum, count: count.cast_unsigned(), first, last, increase }
-    };
-    if form == CellForm::Float {
-        return of([min, max, sum, first, last, increase]);
+#[inline]
+fn bucket(form: CellForm, at: WallTime, cell: impl Fn(usize) -> i64) -> Bucket {
+    let (first, count) = (cell(0), cell(COUNT));
+    let (mut last, mut min, mut max, mut sum, mut increase) = (cell(1), cell(2), cell(3), cell(4), cell(6));
+    if form != CellForm::Float {
+        (increase, last) = (increase.wrapping_add(last), last.wrapping_add(first));
+        (min, max) = (min.wrapping_add(first), max.wrapping_add(last));
+        sum = sum.wrapping_add(count.wrapping_mul(first));
     }
-    let (step, last) = (last, first.wrapping_add(last));
-    let sum = sum.wrapping_add(count.wrapping_mul(first));
-    let (min, max) = (min.wrapping_add(first), max.wrapping_add(last));
-    of([min, max, sum, first, last, increase.wrapping_add(step)])
+    let (min, max, sum) = (form.value(min), form.value(max), form.value(sum));
+    let (first, last, increase) = (form.value(first), form.value(last), form.value(increase));
+    Bucket { at, min, max, sum, count: count.cast_unsigned(), first, last, increase }
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::dictionary::Table;
 use super::rollup::{Fresh, Shelved, merged};
+use super::shelf::Shelf;
 use super::{Embedded, Engine};
 use crate::store::bucket::{roll, superseded};
 use crate::store::{Bucket, Edition, Exact, Listen, Resolution, Sample, Select, SeriesId, Standing};
@@ -125,21 +126,23 @@ impl Select for Embedded {
     }
 
     fn samples(&self, node: NodeId, series: &[SeriesId], from: WallTime, to: WallTime) -> Vec<Vec<Sample>> {
-        let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); series.len()];
-        let places = places(series);
-        let Some(history) = self.get(node) else { return samples };
-        // Segments are shared, so the lock is held for the copying of a list and not for the decoding.
-        let (segments, loose) = {
-            let history = history.lock().unwrap_or_else(PoisonError::into_inner);
-            (history.segments(from, to), history.piles.read(series, (from, to)))
+        let sealed = |shelf: &Shelf, places: &_, lists: &mut [_]| {
+            shelf.read(node, places, (from, to), lists);
+            Some(())
         };
-        segments.iter().for_each(|segment| segment.read(&places, (from, to), &mut samples));
-        if let Some(engine) = &self.engine {
-            engine.shelf.read(node, &places, (from, to), &mut samples);
-        }
-        // Behind what is sealed: of two values of one time the first that came counts.
-        samples.iter_mut().zip(loose).for_each(|(list, loose)| list.extend(loose));
-        samples.into_iter().map(in_order).collect()
+        self.gather((node, series), (from, to), sealed).unwrap_or_default()
+    }
+
+    fn cached(
+        &self,
+        node: NodeId,
+        series: &[SeriesId],
+        from: WallTime,
+        to: WallTime,
+    ) -> Option<Vec<Vec<Sample>>> {
+        self.gather((node, series), (from, to), |shelf, places, lists| {
+            shelf.read_cached(node, places, (from, to), lists)
+        })
     }
 
     fn rolled(
@@ -159,6 +162,30 @@ impl Select for Embedded {
 }
 
 impl Embedded {
+    /// The samples that are in memory and those that `sealed` adds, unless it gives up.
+    fn gather(
+        &self,
+        (node, series): (NodeId, &[SeriesId]),
+        (from, to): Range,
+        sealed: impl FnOnce(&Shelf, &HashMap<SeriesId, usize>, &mut [Vec<Sample>]) -> Option<()>,
+    ) -> Option<Vec<Vec<Sample>>> {
+        let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); series.len()];
+        let places = places(series);
+        let Some(history) = self.get(node) else { return Some(samples) };
+        // Segments are shared, so the lock is held for the copying of a list and not for the decoding.
+        let (segments, loose) = {
+            let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+            (history.segments(from, to), history.piles.read(series, (from, to)))
+        };
+        segments.iter().for_each(|segment| segment.read(&places, (from, to), &mut samples));
+        if let Some(engine) = &self.engine {
+            sealed(&engine.shelf, &places, &mut samples)?;
+        }
+        // Behind what is sealed: of two values of one time the first that came counts.
+        samples.iter_mut().zip(loose).for_each(|(list, loose)| list.extend(loose));
+        Some(samples.into_iter().map(in_order).collect())
+    }
+
     /// The series of a node. They are searched without its lock, for its session waits for that.
     fn table(&self, node: NodeId) -> Option<Arc<Table>> {
         let history = self.get(node)?;
@@ -246,7 +273,7 @@ impl Engine {
         let mut series = HashSet::new();
         for volume in self.shelf.of(from, to, |contents| !contents.is_raw()) {
             let Ok(entries) = self.shelf.entries(&volume) else { continue };
-            let touching = entries.of(node).iter().filter(|entry| entry.first <= to && entry.last >= from);
+            let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
             series.extend(touching.flat_map(|entry| entry.series.iter().copied()));
         }
         series

@@ -11,12 +11,14 @@
 
 use super::cache::{CACHE_BYTES_MAX, Cache};
 use super::chunk::{Chunk, ChunkError};
-use super::index::{Chunks, Cover, Entry, read_cover, read_index, write_cover, write_index};
+use super::index::{Chunks, Cover, Entry, read_index, write_cover, write_index};
+use super::recent::Recent;
 use super::rolled;
+use super::scan::{END, chunk_in, entry, kind_of, scan};
 use super::volume::{Contents, Volume, name_of};
 use crate::store::{Bucket, Sample, SeriesId};
 use quorate_common::disk::Disk;
-use quorate_common::journal::{self, Journal, JournalError, Piece, parse_name, pieces};
+use quorate_common::journal::{self, Journal, JournalError, parse_name};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::Rng;
@@ -26,9 +28,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-const CHUNK: u8 = 1;
-const END: u8 = 2;
-const ROLLED: u8 = 4;
 const LIST: u8 = 3;
 /// Longer files are not ours.
 pub const FILE_BYTES_MAX: u64 = 16 << 30;
@@ -42,6 +41,7 @@ pub struct Shelf {
     next: AtomicU64,
     /// For those who read.
     cache: Cache,
+    recent: Recent,
     /// Chunks and indices that could not be read.
     damaged: AtomicU64,
     /// The damaged places of chunk files: where they begin, and how many bytes each has.
@@ -59,9 +59,9 @@ pub struct Writing {
 impl Shelf {
     /// An empty one.
     pub fn new(disk: Arc<dyn Disk>, directory: &Path) -> Shelf {
-        let (volumes, next, damaged, spoilt) = Default::default();
+        let (volumes, next, recent, damaged, spoilt) = Default::default();
         let (directory, cache) = (directory.to_owned(), Cache::new(CACHE_BYTES_MAX));
-        Shelf { disk, directory, volumes, next, cache, damaged, spoilt }
+        Shelf { disk, directory, volumes, next, cache, recent, damaged, spoilt }
     }
 
     /// The order for volumes that are written now.
@@ -171,7 +171,7 @@ impl Shelf {
     pub fn present(&self, node: NodeId, (from, to): (WallTime, WallTime), present: &mut HashSet<SeriesId>) {
         for volume in self.of(from, to, Contents::is_raw) {
             let Ok(entries) = self.entries(&volume) else { continue };
-            let touching = entries.of(node).iter().filter(|entry| entry.first <= to && entry.last >= from);
+            let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
             present.extend(touching.flat_map(|entry| entry.series.iter().copied()));
         }
     }
@@ -186,9 +186,29 @@ impl Shelf {
     ) {
         for volume in self.of(from, to, Contents::is_raw) {
             self.each(&volume, (node, wanted), (from, to), |chunk| {
+                self.keep_open(&volume);
                 chunk.samples(wanted, (from, to), samples)
             });
         }
+    }
+
+    /// The same if it is all in memory, and whole. Damage is told by whoever can wait.
+    pub fn read_cached(
+        &self,
+        node: NodeId,
+        wanted: &HashMap<SeriesId, usize>,
+        (from, to): (WallTime, WallTime),
+        samples: &mut [Vec<Sample>],
+    ) -> Option<()> {
+        let ids = sorted(wanted);
+        for volume in self.of(from, to, Contents::is_raw) {
+            for entry in self.cache.get(&volume)?.with(node, &ids).filter(|entry| entry.touches(from, to)) {
+                let bytes = usize::try_from(entry.bytes.min(volume.bytes)).ok()?;
+                let content = self.recent.get(&volume)?.read_cached(entry.at, bytes)?;
+                chunk_in(&content, &volume, entry)?.samples(wanted, (from, to), samples).ok()?;
+            }
+        }
+        Some(())
     }
 
     /// Adds the buckets of some series of a node that begin from `from` to `to` to their lists, volume by volume.
@@ -204,6 +224,23 @@ impl Shelf {
         }
     }
 
+    fn keep_open(&self, volume: &Volume) {
+        if self.recent.get(volume).is_none()
+            && let Ok(file) = self.disk.open(&volume.path)
+        {
+            self.recent.put(volume, file);
+            // It may have been deleted meanwhile.
+            if !self.has(volume) {
+                self.recent.forget(volume);
+            }
+        }
+    }
+
+    fn has(&self, volume: &Volume) -> bool {
+        let volumes = self.volumes.read().unwrap_or_else(PoisonError::into_inner);
+        volumes.binary_search_by_key(&key(volume), |other| key(other)).is_ok()
+    }
+
     /// Reads every chunk of a volume that has any of some series of a node between two moments.
     fn each(
         &self,
@@ -213,9 +250,7 @@ impl Shelf {
         mut read: impl FnMut(&Chunk) -> Result<(), ChunkError>,
     ) {
         let Ok(entries) = self.entries(volume) else { return };
-        let mut ids: Vec<SeriesId> = wanted.keys().copied().collect();
-        ids.sort_unstable();
-        for entry in entries.with(node, &ids).filter(|entry| entry.first <= to && entry.last >= from) {
+        for entry in entries.with(node, &sorted(wanted)).filter(|entry| entry.touches(from, to)) {
             if let Ok(Some(chunk)) = self.chunk(volume, entry)
                 && read(&chunk).is_err()
             {
@@ -237,10 +272,7 @@ impl Shelf {
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
             content => content.unwrap_or_default(),
         };
-        let record = journal::record_at(&content, volume.salt, entry.at);
-        let payload = record.filter(|(kind, _)| *kind == kind_of(volume.contents));
-        let chunk = payload.and_then(|(_, payload)| Chunk::read(payload).ok());
-        let chunk = chunk.filter(|chunk| chunk.node == entry.node);
+        let chunk = chunk_in(&content, volume, entry);
         if chunk.is_none() {
             self.tell_spoilt(volume, (entry.at, entry.bytes));
         }
@@ -284,7 +316,7 @@ impl Shelf {
 
     /// A place of a chunk file cannot be read. Told once, and not at all if the file is gone.
     pub fn tell_spoilt(&self, volume: &Volume, (at, bytes): (u64, u64)) {
-        if !self.all().iter().any(|other| other.path == volume.path) {
+        if !self.has(volume) {
             return;
         }
         let is_new = {
@@ -313,6 +345,7 @@ impl Shelf {
             .unwrap_or_else(PoisonError::into_inner)
             .retain(|other| other.path != volume.path);
         self.cache.forget(volume);
+        self.recent.forget(volume);
         self.spoilt.lock().unwrap_or_else(PoisonError::into_inner).remove(&volume.path);
         // The chunks first: an index alone is nothing.
         self.disk.remove(&volume.path)?;
@@ -334,6 +367,12 @@ impl Writing {
     }
 }
 
+fn sorted(wanted: &HashMap<SeriesId, usize>) -> Vec<SeriesId> {
+    let mut ids: Vec<SeriesId> = wanted.keys().copied().collect();
+    ids.sort_unstable();
+    ids
+}
+
 fn key(volume: &Volume) -> (Contents, u64) {
     (volume.contents, volume.order)
 }
@@ -351,51 +390,6 @@ fn volume(writing: &Writing, index: &Journal) -> Volume {
         index: Some(index.path().to_owned()),
         path,
     }
-}
-
-fn entry(chunk: &Chunk, at: u64, bytes: u64) -> Result<Entry, ChunkError> {
-    let series = chunk.series.iter().map(|(id, _)| *id).collect();
-    let (first, last) = chunk.bounds()?;
-    Ok(Entry { node: chunk.node, at, bytes, first, last, series })
-}
-
-/// What records of a volume are called.
-fn kind_of(contents: Contents) -> u8 {
-    match contents {
-        Contents::Raw(..) => CHUNK,
-        Contents::Rolled(_) => ROLLED,
-    }
-}
-
-/// What a chunk file holds.
-#[derive(Debug, Default)]
-pub struct Scan {
-    /// What it covers; `None` if it is unfinished.
-    pub cover: Option<Cover>,
-    /// Its chunks.
-    pub entries: Vec<Entry>,
-    /// Bytes that are damaged.
-    pub damaged: u64,
-}
-
-/// Reads a chunk file from end to end.
-pub fn scan(content: &[u8], salt: u64) -> Scan {
-    let mut scan = Scan::default();
-    for piece in pieces(content, salt) {
-        match piece {
-            Piece::Record { kind: CHUNK | ROLLED, payload, at } => {
-                let bytes = payload.len() as u64;
-                match Chunk::read(payload).and_then(|chunk| entry(&chunk, at as u64, bytes + 13)) {
-                    Ok(entry) => scan.entries.push(entry),
-                    Err(_) => scan.damaged += bytes,
-                }
-            }
-            Piece::Record { kind: END, payload, .. } => scan.cover = read_cover(payload).ok(),
-            Piece::Record { payload, .. } => scan.damaged += payload.len() as u64,
-            Piece::Damage { bytes, .. } => scan.damaged += bytes as u64,
-        }
-    }
-    scan
 }
 
 #[cfg(test)]

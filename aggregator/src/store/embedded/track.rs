@@ -41,11 +41,6 @@ impl Track {
         self.bytes.is_empty()
     }
 
-    /// The time of the newest.
-    pub fn newest(&self) -> u32 {
-        self.last.time
-    }
-
     /// Takes a value. False if there is one at that time.
     pub fn add(&mut self, time: u32, value: f64) -> bool {
         if self.is_empty() || time > self.last.time {
@@ -124,6 +119,5 @@ mod tests {
         let track = Track::of((0..240).map(|at| (at * 15_000, 0.1)));
         assert!(track.bytes.len() < 500, "{}", track.bytes.len());
         assert_eq!(track.points().last(), Some((239 * 15_000, 0.1)));
-        assert_eq!(track.newest(), 239 * 15_000);
     }
 }

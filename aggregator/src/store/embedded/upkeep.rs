@@ -246,8 +246,7 @@ impl Engine {
         let mut writer = self.writer();
         self.commit_with(nodes, &mut writer, true)?;
         let oldest = self.shelf.all().iter().map(|volume| volume.contents.start()).min();
-        let mut records = Vec::new();
-        for history in all(nodes) {
+        let parts = all(nodes).into_iter().map(|history| {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             let kept = history.named();
             // What was seen is written once a day: it may be newer by as much.
@@ -256,9 +255,9 @@ impl Engine {
             let before = oldest.unwrap_or(now).min(now).0.saturating_sub(slack);
             history.dictionary.expire(WallTime(before), &kept);
             history.dictionary.seen(kept.into_iter(), now);
-            records.extend_from_slice(&names(&history));
-        }
-        Ok(writer.rewrite_names(&records)?)
+            names(&history)
+        });
+        Ok(writer.rewrite_names(parts)?)
     }
 }
 

@@ -11,7 +11,7 @@
 
 use super::ledgers::Ledgers;
 use super::log::{Batch, FileNumber, Part, each, frame};
-use super::packed::packed;
+use super::packed::{PIECE_BYTES, packed};
 use super::quarantine::Quarantine;
 use super::record::Record;
 use super::window::Span;
@@ -119,7 +119,7 @@ impl Writer {
 
     /// Makes a batch durable. When that fails, all files that it is for are over.
     pub fn commit(&mut self, mut batch: Batch) -> Result<(), CommitError> {
-        self.unnamed.append(&mut batch.names);
+        self.owe(std::mem::take(&mut batch.names));
         let written = self.mend().and_then(|()| self.write_names()).and_then(|()| self.write_parts(&batch));
         match written {
             Ok(()) => {
@@ -138,7 +138,7 @@ impl Writer {
 
     /// Does not make a batch durable, for there is no room. All files that it is for are over.
     pub fn refuse(&mut self, mut batch: Batch) -> CommitError {
-        self.unnamed.append(&mut batch.names);
+        self.owe(std::mem::take(&mut batch.names));
         let (path, source) = (self.directory.clone(), io::ErrorKind::StorageFull.into());
         self.over(&batch, JournalError::Disk { what: "write in", path, source })
     }
@@ -207,10 +207,18 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the dictionary anew; `records` is all of it, as [`frame`] writes them.
-    pub fn rewrite_names(&mut self, records: &[u8]) -> Result<(), JournalError> {
-        let mut journals = self.begin_names();
-        push_names(&mut journals, records)?;
+    /// Writes the dictionary anew; `parts` are all of it, as [`frame`] writes them. They are packed as they come: all
+    /// together would take a third as much memory as the series themselves.
+    pub fn rewrite_names(&mut self, parts: impl Iterator<Item = Vec<u8>>) -> Result<(), JournalError> {
+        let (mut journals, mut records) = (self.begin_names(), Vec::new());
+        for mut part in parts {
+            if records.len() + part.len() > PIECE_BYTES {
+                push_names(&mut journals, &records)?;
+                records.clear();
+            }
+            records.append(&mut part);
+        }
+        sync_names(&mut journals, &records)?;
         let old = std::mem::take(&mut self.old_names);
         self.use_names(journals);
         old.iter().for_each(|path| self.discard(path));
@@ -224,6 +232,12 @@ impl Writer {
         }
     }
 
+    /// Names wait for the disk. Those of a fleet that connects are many megabytes: they are not copied, and their room is
+    /// not kept.
+    fn owe(&mut self, mut names: Vec<u8>) {
+        if self.unnamed.is_empty() { self.unnamed = names } else { self.unnamed.append(&mut names) }
+    }
+
     fn write_names(&mut self) -> Result<(), JournalError> {
         if self.unnamed.is_empty() {
             return Ok(());
@@ -234,12 +248,12 @@ impl Writer {
         };
         let known = self.old_names.contains(&journals[0].path().to_owned());
         // Journals that failed are dropped here, and what they were to say is said by the next ones.
-        push_names(&mut journals, &self.unnamed).inspect_err(|_| {
+        sync_names(&mut journals, &self.unnamed).inspect_err(|_| {
             if !known {
                 journals.iter().for_each(|journal| drop(self.disk.remove(journal.path())));
             }
         })?;
-        self.unnamed.clear();
+        self.unnamed = Vec::new();
         if known {
             self.names = Some(journals)
         } else {
@@ -335,9 +349,14 @@ fn push_names(journals: &mut [Journal; 2], records: &[u8]) -> Result<(), Journal
     let records = packed(records).map_err(|error| failed(journals[0].path(), error))?;
     for journal in journals {
         records.iter().try_for_each(|(kind, payload)| journal.push(*kind, payload))?;
-        journal.sync()?;
     }
     Ok(())
+}
+
+/// The last records, and both copies onto the disk.
+fn sync_names(journals: &mut [Journal; 2], records: &[u8]) -> Result<(), JournalError> {
+    push_names(journals, records)?;
+    journals.iter_mut().try_for_each(Journal::sync)
 }
 
 /// Bytes of some records, for [`Writer::rewrite_names`].

@@ -1,17 +1,23 @@
 //! `count_values`: how many series have each value.
 
+use super::super::budget::Budget;
 use super::super::cell::is_absent;
 use super::super::error::Error;
 use super::super::evaluate::Evaluator;
-use super::super::grid::Grid;
 use super::super::labels::LabelSet;
 use super::super::matrix::{Matrix, Series};
-use super::super::native::Pool;
 use super::super::number::text_of;
 use super::super::parse::bare;
 use super::Group;
 use promql_parser::parser::{AggregateExpr, Expr};
 use std::collections::HashMap;
+
+/// The series that are counted into, and the place of each.
+#[derive(Default)]
+struct Counts {
+    places: HashMap<LabelSet, usize>,
+    series: Matrix,
+}
 
 impl Evaluator<'_, '_> {
     /// One series a value and group, with the value in a label.
@@ -20,7 +26,6 @@ impl Evaluator<'_, '_> {
         aggregate: &AggregateExpr,
         matrix: &Matrix,
         groups: &[Group],
-        grid: Grid,
     ) -> Result<Matrix, Error> {
         let label = match aggregate.param.as_deref().map(bare) {
             Some(Expr::StringLiteral(literal)) => literal.val.as_str(),
@@ -29,43 +34,59 @@ impl Evaluator<'_, '_> {
         if label.is_empty() || label.contains(char::REPLACEMENT_CHARACTER) {
             return Error::data(format!("invalid label name {label:?}"));
         }
-        let (mut places, mut result): (HashMap<LabelSet, usize>, Matrix) = (HashMap::new(), Vec::new());
+        let mut counts = Counts::default();
         for group in groups {
-            self.budget.make(result.len(), 0)?;
             for series in group.members.iter().filter_map(|at| matrix.get(*at)) {
-                count(series, group, label, grid, &self.pool, &mut places, &mut result);
+                self.count(series, (group, label), &mut counts)?;
             }
         }
-        self.budget.make(result.len(), grid.count)?;
-        Ok(result)
+        Ok(counts.series)
+    }
+
+    fn count(
+        &mut self,
+        series: &Series,
+        (group, label): (&Group, &str),
+        counts: &mut Counts,
+    ) -> Result<(), Error> {
+        let mut last: Option<(u64, usize)> = None;
+        for (step, value) in series.values.iter().enumerate().filter(|(_, value)| !is_absent(**value)) {
+            let place = match last.filter(|(bits, _)| *bits == value.to_bits()) {
+                Some((_, place)) => place,
+                None => {
+                    let mut labels = group.labels.clone();
+                    labels.set(
+                        label,
+                        &self.pool.get(*value).map_or_else(|| text_of(*value), |own| own.to_string()),
+                    );
+                    counts.place((labels, group.drops_name), series.values.len(), self.budget)?
+                }
+            };
+            last = Some((value.to_bits(), place));
+            if let Some(own) = counts.series.get_mut(place).and_then(|series| series.values.get_mut(step)) {
+                *own = if is_absent(*own) { 1.0 } else { *own + 1.0 };
+            }
+        }
+        Ok(())
     }
 }
 
-fn count(
-    series: &Series,
-    group: &Group,
-    label: &str,
-    grid: Grid,
-    pool: &Pool<'_>,
-    places: &mut HashMap<LabelSet, usize>,
-    result: &mut Matrix,
-) {
-    let mut last: Option<(u64, usize)> = None;
-    for (step, value) in series.values.iter().enumerate().filter(|(_, value)| !is_absent(**value)) {
-        let place = match last.filter(|(bits, _)| *bits == value.to_bits()) {
-            Some((_, place)) => place,
-            None => {
-                let mut labels = group.labels.clone();
-                labels.set(label, &pool.get(*value).map_or_else(|| text_of(*value), |own| own.to_string()));
-                *places.entry(labels).or_insert_with_key(|labels| {
-                    result.push(Series::empty(labels.clone(), group.drops_name, grid.count));
-                    result.len() - 1
-                })
-            }
-        };
-        last = Some((value.to_bits(), place));
-        if let Some(own) = result.get_mut(place).and_then(|series| series.values.get_mut(step)) {
-            *own = if is_absent(*own) { 1.0 } else { *own + 1.0 };
+impl Counts {
+    /// Every sample may begin a series with all steps, so each is paid for before it is made.
+    fn place(
+        &mut self,
+        (labels, drops_name): (LabelSet, bool),
+        steps: usize,
+        budget: &mut Budget<'_>,
+    ) -> Result<usize, Error> {
+        budget.check()?;
+        if let Some(place) = self.places.get(&labels) {
+            return Ok(*place);
         }
+        let place = self.series.len();
+        budget.grow(place, steps, labels.bytes())?;
+        self.places.insert(labels.clone(), place);
+        self.series.push(Series::empty(labels, drops_name, steps));
+        Ok(place)
     }
 }

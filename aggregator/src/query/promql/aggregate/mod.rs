@@ -19,7 +19,6 @@ use promql_parser::parser::token::{
 };
 use promql_parser::parser::{AggregateExpr, Expr, LabelModifier};
 use std::collections::HashMap;
-use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 
 /// Series that are aggregated into one.
 struct Group {
@@ -54,7 +53,7 @@ impl Evaluator<'_, '_> {
             None => Error::data("aggregation without its parameter"),
         };
         match op {
-            T_COUNT_VALUES => self.count_values(aggregate, &matrix, &groups, grid),
+            T_COUNT_VALUES => self.count_values(aggregate, &matrix, &groups),
             T_TOPK | T_BOTTOMK | T_LIMITK | T_LIMIT_RATIO => {
                 let parameter = parameter(self)?;
                 self.choose(expr, op, &parameter, matrix, &groups)
@@ -194,26 +193,28 @@ fn is_kept(name: &str, modifier: Option<&LabelModifier>) -> bool {
 
 /// Labels are made for a group, and not for each of its series.
 fn group(matrix: &Matrix, modifier: Option<&LabelModifier>) -> Vec<Group> {
-    let keys = RandomState::new();
-    let mut places: HashMap<u64, Vec<usize>> = HashMap::new();
+    let mut places: HashMap<Vec<(&str, &str)>, usize> = HashMap::new();
     let mut groups: Vec<Group> = Vec::new();
+    let (mut own, mut before, mut place) = (Vec::new(), Vec::new(), 0);
     for (at, series) in matrix.iter().enumerate() {
-        let own = || series.labels.iter().filter(|(name, _)| is_kept(name, modifier));
-        let mut hasher = keys.build_hasher();
-        own().for_each(|pair| pair.hash(&mut hasher));
-        let alike = places.entry(hasher.finish()).or_default();
-        let known = alike
-            .iter()
-            .find(|place| groups.get(**place).is_some_and(|group: &Group| group.labels.iter().eq(own())));
-        let place = known.copied().unwrap_or_else(|| {
-            let labels = series.labels.only(|name| is_kept(name, modifier));
-            groups.push(Group { labels, drops_name: false, members: Vec::new() });
-            alike.push(groups.len() - 1);
-            groups.len() - 1
-        });
+        std::mem::swap(&mut own, &mut before);
+        own.clear();
+        own.extend(series.labels.iter().filter(|(name, _)| is_kept(name, modifier)));
+        // Series come sorted by labels, so most belong to the group of the one before.
+        if at == 0 || own != before {
+            place = places.get(&own).copied().unwrap_or(groups.len());
+        }
+        if place == groups.len() {
+            places.insert(own.clone(), place);
+            groups.push(Group {
+                labels: LabelSet::new(own.iter().copied()),
+                drops_name: false,
+                members: Vec::new(),
+            });
+        }
         if let Some(group) = groups.get_mut(place) {
             group.members.push(at);
-            group.drops_name |= series.drops_name && !group.labels.name().is_empty();
+            group.drops_name |= series.drops_name && own.iter().any(|(name, _)| *name == NAME);
         }
     }
     groups

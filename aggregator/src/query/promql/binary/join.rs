@@ -3,7 +3,7 @@
 //! Counterparts are found once for all steps. Which of several is there may change from step to step; two at once
 //! is an error, in the words of Prometheus.
 
-use super::super::cell::ABSENT;
+use super::super::budget::Budget;
 use super::super::error::Error;
 use super::super::evaluate::Evaluator;
 use super::super::grid::Grid;
@@ -67,7 +67,6 @@ impl Evaluator<'_, '_> {
             return Err(Error::Unsupported("fill".to_owned()));
         }
         let (many, one) = if is_swapped { (right, left) } else { (left, right) };
-        self.budget.make(many.len(), grid.count)?;
         let mut groups: HashMap<LabelSet, Counterparts<'_>> = HashMap::with_capacity(one.len());
         for series in &one {
             groups.entry(signature(&series.labels, binary)).or_default().series.push(series);
@@ -79,7 +78,7 @@ impl Evaluator<'_, '_> {
         for series in &many {
             self.budget.check()?;
             if let Some(counterparts) = groups.get_mut(&signature(&series.labels, binary)) {
-                join.add(series, counterparts, grid)?;
+                join.add(series, counterparts, self.budget)?;
                 self.budget.take(join.natives.pool.take_bytes())?;
             }
         }
@@ -120,14 +119,21 @@ fn check_unique(
 }
 
 impl Join<'_, '_> {
-    fn add(&mut self, series: &Series, counterparts: &mut Counterparts<'_>, grid: Grid) -> Result<(), Error> {
+    fn add(
+        &mut self,
+        series: &Series,
+        counterparts: &mut Counterparts<'_>,
+        budget: &mut Budget<'_>,
+    ) -> Result<(), Error> {
+        let steps = series.values.len();
         let Counterparts { series: others, used } = counterparts;
         if self.include.is_none() && used.is_empty() {
-            used.resize(grid.count, false);
+            used.resize(steps, false);
         }
         for other in others.iter() {
-            let place = self.place(series, other, grid);
-            for step in 0..grid.count {
+            budget.check()?;
+            let mut place = None;
+            for step in 0..steps {
                 let (own, one) = (series.at(step), other.at(step));
                 let (left, right) = if self.is_swapped { (one, own) } else { (own, one) };
                 let outcome = self.operator.apply(left, right, &mut self.natives);
@@ -143,6 +149,10 @@ impl Join<'_, '_> {
                     );
                 }
                 if !matches!(outcome, Outcome::Nothing | Outcome::Misfit) {
+                    let place = match place {
+                        Some(place) => place,
+                        None => *place.insert(self.place(series, other, budget)?),
+                    };
                     self.put(place, step, outcome.value(left))?;
                 }
             }
@@ -161,20 +171,19 @@ impl Join<'_, '_> {
         Ok(())
     }
 
-    /// Where the result of two series goes.
-    fn place(&mut self, series: &Series, other: &Series, grid: Grid) -> usize {
+    /// Where the result of two series goes. Counterparts that take turns make more series than either side has, so each is
+    /// paid for before it is made.
+    fn place(&mut self, series: &Series, other: &Series, budget: &mut Budget<'_>) -> Result<usize, Error> {
         let labels = self.labels(&series.labels, &other.labels);
         // A test drops the name at the end; arithmetic has dropped it in the labels.
         let drops_name = matches!(self.operator, Operator::Test(_)) || series.drops_name;
-        let result = &mut self.result;
-        *self.places.entry((labels, drops_name)).or_insert_with_key(|(labels, drops_name)| {
-            result.push(Series {
-                labels: labels.clone(),
-                drops_name: *drops_name,
-                values: vec![ABSENT; grid.count],
-            });
-            result.len() - 1
-        })
+        let next = self.result.len();
+        let place = *self.places.entry((labels.clone(), drops_name)).or_insert(next);
+        if place == next {
+            budget.grow(next, series.values.len(), labels.bytes())?;
+            self.result.push(Series::empty(labels, drops_name, series.values.len()));
+        }
+        Ok(place)
     }
 
     fn labels(&self, many: &LabelSet, one: &LabelSet) -> LabelSet {

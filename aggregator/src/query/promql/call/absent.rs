@@ -7,6 +7,7 @@ use super::super::grid::Grid;
 use super::super::labels::{LabelSet, NAME};
 use super::super::matrix::{Matrix, Series};
 use super::super::parse::bare;
+use super::super::window::Samples;
 use promql_parser::label::MatchOp;
 use promql_parser::parser::{Expr, VectorSelector};
 
@@ -26,10 +27,10 @@ impl Evaluator<'_, '_> {
     /// One on the steps whose ranges are empty.
     pub(super) fn absent_over_time(&mut self, arg: &Expr, grid: Grid) -> Result<Matrix, Error> {
         let ranges = self.eval_ranges(arg, grid, "absent_over_time")?;
-        let mut values = vec![1.0; grid.count];
+        let (mut values, mut samples) = (vec![1.0; grid.count], Samples::default());
         for series in &ranges.series {
             self.budget.check()?;
-            ranges.sweep(series, grid, |window| {
+            ranges.sweep(samples.load(&series.run), grid, |window| {
                 if let Some(value) = values.get_mut(window.step) {
                     *value = ABSENT;
                 }

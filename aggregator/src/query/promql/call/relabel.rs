@@ -27,6 +27,8 @@ impl Evaluator<'_, '_> {
         change.check(name)?;
         let mut matrix = self.eval_vector(arg, grid)?;
         for series in &mut matrix {
+            // One call within another multiplies the length: it is paid for before it is made.
+            self.budget.take(change.bytes_max(&series.labels).saturating_add(series.labels.bytes()))?;
             if let Some(value) = change.value(&series.labels) {
                 series.labels.set(change.to(), &value);
                 series.drops_name &= change.to() != NAME;
@@ -60,6 +62,18 @@ impl Change<'_> {
             return Error::data(format!("invalid source label name in {name}(): {from}"));
         }
         Ok(())
+    }
+
+    /// The new value is no longer than this.
+    fn bytes_max(&self, labels: &LabelSet) -> usize {
+        match self {
+            Change::Replace { replacement, from, .. } => {
+                replacement.len() + replacement.matches('$').count() * labels.get(from).len()
+            }
+            Change::Join { separator, from, .. } => {
+                from.iter().map(|name| labels.get(name).len() + separator.len()).sum()
+            }
+        }
     }
 
     /// The new value, if there is one.

@@ -59,7 +59,6 @@ impl Growth {
 #[cfg(test)]
 mod tests {
     use super::super::super::cell::is_absent;
-    use super::super::super::labels::LabelSet;
     use super::super::super::select::View;
     use super::super::super::window::Window;
     use super::super::rate::{increase, rate};
@@ -68,7 +67,7 @@ mod tests {
     #[test]
     fn it_is_what_a_look_at_every_window_finds() {
         let series = |from: i64, step: i64, values: &[f64]| {
-            let mut samples = Samples::new(LabelSet::default(), false, values.len());
+            let mut samples = Samples::default();
             (0..).zip(values).for_each(|(at, value)| samples.push(from + at * step, *value));
             samples
         };

@@ -8,13 +8,13 @@ mod slide;
 mod trend;
 
 use super::budget::Budget;
-use super::cell::{ABSENT, is_float, is_histogram, number};
+use super::cell::{ABSENT, is_absent, is_float, is_histogram, number};
 use super::error::Error;
 use super::evaluate::{Evaluator, on_step};
 use super::grid::Grid;
 use super::matrix::{Matrix, Series};
 use super::note::{Notes, of_metric};
-use super::window::{Floats, Ranges, Samples, Window};
+use super::window::{Floats, Range, Ranges, Samples, Window};
 use growth::Growth;
 use native::Scene;
 use promql_parser::parser::Expr;
@@ -130,7 +130,7 @@ impl Evaluator<'_, '_> {
                 parameters.push(self.eval_scalar(arg, grid)?);
             }
         }
-        let Some(ranges) = ranges else { return Error::data(format!("{name} of nothing")) };
+        let Some(mut ranges) = ranges else { return Error::data(format!("{name} of nothing")) };
         self.check_parameters(expr, name, &parameters, !ranges.series.is_empty())?;
         self.budget.make(ranges.series.len(), grid.count)?;
         let place = self.query.spans().argument(expr, range_at).to_owned();
@@ -138,21 +138,22 @@ impl Evaluator<'_, '_> {
         let growth = Growth::of(name, ranges.range_ms);
         let mut room =
             Room { floats: Floats::default(), growth, slide: Slide::of(name), on_this: Vec::new() };
-        for samples in &ranges.series {
+        let mut samples = Samples::default();
+        for Range { labels, drops_name, run } in std::mem::take(&mut ranges.series) {
             self.budget.check()?;
-            let metric = samples.labels.name();
+            let (metric, samples) = (labels.name(), samples.load(&run));
             let mut scene = Scene { pool: &mut self.pool, notes: &mut self.notes, metric, place: &place };
             let of = Place { ranges: &ranges, samples, parameters: &parameters, grid };
-            let (series, mixed) = kernel.apply(of, &mut room, &mut scene, self.budget)?;
+            let (values, mixed) = kernel.apply(of, &mut room, &mut scene, self.budget)?;
             self.pay()?;
             if mixed {
                 kernel.say(&mut self.notes, metric, &place);
             }
-            if series.has_values() {
+            if values.iter().any(|value| !is_absent(*value)) {
                 if !samples.has_histograms {
                     self.doubt_counter(name, metric, &place);
                 }
-                matrix.push(series);
+                matrix.push(Series { labels, drops_name: drops_name || !kernel.keeps_name, values });
             }
         }
         Ok(matrix)
@@ -238,14 +239,13 @@ impl Kernel {
         room: &mut Room,
         scene: &mut Scene<'_, '_>,
         budget: &Budget<'_>,
-    ) -> Result<(Series, bool), Error> {
+    ) -> Result<(Vec<f64>, bool), Error> {
         let Place { ranges, samples, parameters, grid } = place;
-        let drops_name = samples.drops_name || !self.keeps_name;
         let Room { floats, growth, slide, on_this } = room;
         if let Some(values) = growth.as_mut().and_then(|growth| growth.values(ranges, samples, grid)) {
-            return Ok((Series { labels: samples.labels.clone(), drops_name, values }, false));
+            return Ok((values, false));
         }
-        let mut series = Series::empty(samples.labels.clone(), drops_name, grid.count);
+        let mut values = vec![ABSENT; grid.count];
         slide.iter_mut().for_each(Slide::clear);
         let mut slide = slide.as_mut().filter(|_| !samples.has_histograms);
         let (mut unchecked, mut is_mixed) = (0, false);
@@ -259,7 +259,7 @@ impl Kernel {
                 None => self.of_window(window, on_this, floats, scene),
             };
             is_mixed |= mixed;
-            if let Some(own) = series.values.get_mut(window.step) {
+            if let Some(own) = values.get_mut(window.step) {
                 *own = if is_float(value) { number(value) } else { value };
             }
             unchecked += window.values.len();
@@ -268,7 +268,7 @@ impl Kernel {
                 false => Ok(()),
             }
         })?;
-        Ok((series, is_mixed))
+        Ok((values, is_mixed))
     }
 
     fn of_window(

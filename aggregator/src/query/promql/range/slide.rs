@@ -153,14 +153,13 @@ fn find_resets(window: &Window<'_>, lost: &mut VecDeque<(usize, f64)>, seen: &mu
 mod tests {
     use super::super::super::error::Error;
     use super::super::super::grid::Grid;
-    use super::super::super::labels::LabelSet;
     use super::super::super::select::View;
     use super::super::super::window::{Ranges, Samples};
     use super::*;
 
     /// Values that go up and down, with some that are the same, and NaN.
     fn drawn(count: usize) -> Samples {
-        let mut samples = Samples::new(LabelSet::default(), false, count);
+        let mut samples = Samples::default();
         let mut state = 7_u64;
         for at in 0..count as i64 {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

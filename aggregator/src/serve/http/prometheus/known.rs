@@ -4,6 +4,7 @@
 use super::desk::Weight;
 use super::query::parse;
 use crate::query::promql::Query;
+use crate::query::selector::Selector;
 use crate::serve::http::envelope::Failure;
 use quorate_common::clock::worked;
 use std::collections::HashMap;
@@ -85,7 +86,11 @@ impl Queries {
             return Ok(known);
         }
         let (query, is_long, misses) = (parse(text)?, AtomicBool::default(), AtomicU32::default());
-        let known = Arc::new(Known { query, is_long, misses, skipped: AtomicU32::new(FIRST_SKIPPED) });
+        // One series or a few of one node are as soon unpacked as a thread is woken.
+        let is_narrow =
+            matches!(&*query.selections(), [(one, _)] if Selector::from(one.clone()).node().is_some());
+        let skipped = AtomicU32::new(if is_narrow { 0 } else { FIRST_SKIPPED });
+        let known = Arc::new(Known { query, is_long, misses, skipped });
         if text.len() <= TEXT_BYTES_MAX && known.query.patterns() <= PATTERNS_MAX {
             lately().put(text.to_owned(), known.clone());
         }
@@ -143,6 +148,7 @@ mod tests {
         assert!(missed(6_400) < 110);
         known.was_tried(true);
         assert_eq!(tried(10), 10);
+        assert!(Queries::default().parse("a{node='n1'}").unwrap().is_tried());
     }
 
     #[test]

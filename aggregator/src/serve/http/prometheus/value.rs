@@ -3,14 +3,15 @@
 use crate::query::promql::NativeHistogram;
 use serde::Serialize;
 use serde::ser::{SerializeStruct, Serializer};
+use std::io::Write;
 
 /// Appends a time in milliseconds as seconds.
 pub fn put_time(out: &mut Vec<u8>, at_ms: i64) {
-    let text = match at_ms % 1000 {
-        0 => (at_ms / 1000).to_string(),
-        _ => format!("{}", at_ms as f64 / 1000.0),
+    // Nothing fails that is written into memory.
+    match at_ms % 1000 {
+        0 => serde_json::to_writer(out, &(at_ms / 1000)).ok(),
+        _ => write!(out, "{}", at_ms as f64 / 1000.0).ok(),
     };
-    out.extend_from_slice(text.as_bytes());
 }
 
 /// Appends a number as a text. Most are whole or of a usual size, which takes no text of its own.

@@ -100,7 +100,7 @@ impl Writes {
             Ok(done) => done,
             Err(text) => return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0),
         };
-        let is_durable = outcome.kept == 0 || writes.is_durable(writes.intake.ticket(), failed).await;
+        let is_durable = outcome.kept == 0 || writes.is_durable(writes.intake.commit(), failed).await;
         writes.tell(&outcome, error.as_ref(), is_durable)
     }
 

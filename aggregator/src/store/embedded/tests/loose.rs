@@ -61,6 +61,20 @@ fn the_first_value_stays_in_memory_on_disk_and_after_a_restart() {
 }
 
 #[test]
+fn who_cannot_wait_gets_all_or_nothing() {
+    let world = World::new(4);
+    let id = world.store.intern(WRITER, &spec(1));
+    let cached = || world.store.cached(WRITER, &[id], ALL.0, ALL.1);
+    put(&world.store, &[loose(id, 1_000, 1.0), loose(id, (HOUR_S + 1) * 1_000, 2.0)]);
+    let all = world.store.samples(WRITER, &[id], ALL.0, ALL.1);
+    assert_eq!(cached().as_ref(), Some(&all));
+    assert!(world.commit() && world.keep_up(HOUR_S + 31));
+    assert_eq!(cached(), None, "nobody has read the index yet");
+    assert_eq!(values(&world.store, id).len(), 2);
+    assert_eq!(cached(), Some(all));
+}
+
+#[test]
 fn minutes_are_made_of_them_too() {
     let world = World::new(2);
     let id = world.store.intern(WRITER, &spec(1));
@@ -73,6 +87,21 @@ fn minutes_are_made_of_them_too() {
     assert_eq!((live.len(), live[0].count), (1, 4));
     assert!(world.commit() && world.keep_up(HOUR_S + 31));
     assert_eq!(buckets(&world), live, "sealed as well");
+}
+
+#[test]
+fn what_the_disk_did_not_take_is_read_for_a_while_and_is_not_known() {
+    let world = World::new(3);
+    let id = world.store.intern(WRITER, &spec(1));
+    put(&world.store, &[loose(id, 1_000, 1.0), loose(id, 2_000, 2.0)]);
+    world.disk.fail(Fault { operation: Operation::Sync, after: 0, error: io::ErrorKind::Other });
+    assert!(!world.commit());
+    assert_eq!(values(&world.store, id), [(1_000, 1.0), (2_000, 2.0)]);
+    assert_eq!(put(&world.store, &[loose(id, 2_000, 3.0)]), [Fate::Kept]);
+    assert!(world.commit());
+    assert_eq!(values(&world.store, id), [(1_000, 1.0), (2_000, 3.0)], "what was acknowledged counts");
+    assert!(world.keep_up(1_000));
+    assert_eq!(values(&world.store, id), [(2_000, 3.0)]);
 }
 
 /// Everything that became durable has the value that it had first.

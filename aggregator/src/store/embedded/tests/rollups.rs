@@ -234,3 +234,16 @@ fn in_memory_alone_there_are_buckets_too() {
     assert_eq!(buckets, [naive(&samples[0], MINUTE)]);
     assert_eq!(bucket::growth(buckets[0][0].last, buckets[0][1].first), 3.0);
 }
+
+#[test]
+fn a_stop_does_not_wait_for_a_roll_up() {
+    let world = World::new(1);
+    world.clock.put(0);
+    Feed::uncounted(&world.store, 1, 1).frame(&world.store, 1);
+    assert!(world.commit() && world.keep_up(FIRST_END_S + 200));
+    let failures = |world: &World, from_s| (1..5).filter(|look| !world.keep_up(from_s + look * 400)).count();
+    world.store.log().unwrap().end();
+    assert!(failures(&world, FIRST_END_S) > 0 && world.names("chunks-minutes").is_empty());
+    let world = world.restart();
+    assert_eq!((failures(&world, FIRST_END_S + 2_000), world.names("chunks-minutes").len()), (0, 1));
+}

@@ -158,7 +158,7 @@ fn names_that_failed_are_written_again() {
         }
         assert_eq!(found, (0..=6).collect(), "{stem}");
     }
-    world.writer.rewrite_names(&framed([name(9)].into_iter())).unwrap();
+    world.writer.rewrite_names([framed([name(9)].into_iter())].into_iter()).unwrap();
     assert_eq!(world.disk.list(Path::new("d")).unwrap().len(), 2, "the old ones are gone");
 }
 

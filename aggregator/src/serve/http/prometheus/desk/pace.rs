@@ -2,7 +2,7 @@
 //! waiting has taken nothing from others.
 //!
 //! ```text
-//!   turn ── works ── 5 ms ──► lower priority ── 50 ms ──► gives its turn back ─ waits for a seat ─► the lowest
+//!   turn ── works ── 20 ms ──► lower priority ── 50 ms ──► gives its turn back ─ waits for a seat ─► the lowest
 //! ```
 
 use super::Weight;
@@ -15,11 +15,12 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// Whoever works longer than this steps back behind those who have just begun: they would wait for his time slice.
-const BRIEF_MAX: Duration = Duration::from_millis(5);
+/// No sooner: he steps behind every other program of the host, too, and a panel over all nodes takes ten.
+const BRIEF_MAX: Duration = Duration::from_millis(20);
 /// A query that works longer than this is a long one.
 const SHORT_MAX: Duration = Duration::from_millis(50);
 /// To ask the clock takes longer than what is done between most calls.
-const LOOK_EVERY: u32 = 16;
+const LOOK_EVERY: u32 = 64;
 /// The priority of a query that is neither short nor long yet.
 const BEHIND: i32 = 10;
 /// The lowest priority there is.

@@ -39,6 +39,8 @@ impl Workers {
         if state.idle > 0 {
             state.idle -= 1;
             state.jobs.push_back(job);
+            // Whoever wakes would find the lock taken, and fall asleep once more.
+            drop(state);
             self.0.came.notify_one();
             return Ok(());
         }

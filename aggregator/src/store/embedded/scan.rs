@@ -1,0 +1,62 @@
+//! The records of a chunk file, found by its index or from end to end. It reads no disk.
+
+use super::chunk::{Chunk, ChunkError};
+use super::index::{Cover, Entry, read_cover};
+use super::volume::{Contents, Volume};
+use quorate_common::journal::{Piece, pieces, record_at};
+
+const CHUNK: u8 = 1;
+pub const END: u8 = 2;
+const ROLLED: u8 = 4;
+
+/// The chunk in the bytes that an entry points at; `None` if they are damaged.
+pub fn chunk_in(content: &[u8], volume: &Volume, entry: &Entry) -> Option<Chunk> {
+    let (kind, payload) = record_at(content, volume.salt, entry.at)?;
+    Chunk::read(payload).ok().filter(|chunk| kind == kind_of(volume.contents) && chunk.node == entry.node)
+}
+
+/// What an index says of a chunk.
+pub fn entry(chunk: &Chunk, at: u64, bytes: u64) -> Result<Entry, ChunkError> {
+    let series = chunk.series.iter().map(|(id, _)| *id).collect();
+    let (first, last) = chunk.bounds()?;
+    Ok(Entry { node: chunk.node, at, bytes, first, last, series })
+}
+
+/// What records of a volume are called.
+pub fn kind_of(contents: Contents) -> u8 {
+    match contents {
+        Contents::Raw(..) => CHUNK,
+        Contents::Rolled(_) => ROLLED,
+    }
+}
+
+/// What a chunk file holds.
+#[derive(Debug, Default)]
+pub struct Scan {
+    /// What it covers; `None` if it is unfinished.
+    pub cover: Option<Cover>,
+    /// Its chunks.
+    pub entries: Vec<Entry>,
+    /// Bytes that are damaged.
+    pub damaged: u64,
+}
+
+/// Reads a chunk file from end to end.
+pub fn scan(content: &[u8], salt: u64) -> Scan {
+    let mut scan = Scan::default();
+    for piece in pieces(content, salt) {
+        match piece {
+            Piece::Record { kind: CHUNK | ROLLED, payload, at } => {
+                let bytes = payload.len() as u64;
+                match Chunk::read(payload).and_then(|chunk| entry(&chunk, at as u64, bytes + 13)) {
+                    Ok(entry) => scan.entries.push(entry),
+                    Err(_) => scan.damaged += bytes,
+                }
+            }
+            Piece::Record { kind: END, payload, .. } => scan.cover = read_cover(payload).ok(),
+            Piece::Record { payload, .. } => scan.damaged += payload.len() as u64,
+            Piece::Damage { bytes, .. } => scan.damaged += bytes as u64,
+        }
+    }
+    scan
+}
