@@ -18,6 +18,7 @@ const FILES: &[&str] = &[
     "rule",
     "silence",
     "notify",
+    "live",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

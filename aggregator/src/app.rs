@@ -10,6 +10,7 @@ mod evidence;
 mod gap;
 mod history;
 mod leaf;
+mod live;
 mod pages;
 mod reload;
 mod restore;

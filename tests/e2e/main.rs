@@ -26,4 +26,5 @@ mod rate;
 mod reflection;
 mod restart;
 mod resume;
+mod topic;
 mod watch;

@@ -36,6 +36,7 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.ClusterService/ListNodes", VIEWER, "Ok"),
     row("/quorate.v1.ClusterService/GetNode", VIEWER, "InvalidArgument field `name` is missing"),
     row("/quorate.v1.ClusterService/Watch", VIEWER, "Ok"),
+    row("/quorate.v1.LiveService/WatchTopics", VIEWER, "Ok"),
     row("/quorate.v1.QueryService/QueryLatest", VIEWER, NO_SELECTOR),
     row("/quorate.v1.QueryService/QueryRecent", VIEWER, NO_SELECTOR),
     row("/quorate.v1.QueryService/QueryRange", VIEWER, NO_SELECTOR),

@@ -2,7 +2,7 @@
 //! whoever has a token.
 
 use super::certificate::{self, Certificate};
-use super::{evidence, web};
+use super::{evidence, live, web};
 use crate::config::{Advertise, Config};
 use crate::identity::ca::{Authority, CaError};
 use crate::identity::init::StatePaths;
@@ -24,6 +24,7 @@ use crate::serve::http::page;
 use crate::serve::http::session::Sessions;
 use crate::serve::issue::Issuer;
 use crate::serve::listen::{Listener, serve};
+use crate::serve::live::Updates;
 use crate::serve::notify::NotifyCalls;
 use crate::serve::query::Queries;
 use crate::serve::refusal;
@@ -40,6 +41,7 @@ use quorate_proto::v1::alert_service_server::AlertServiceServer;
 use quorate_proto::v1::cluster_service_server::ClusterServiceServer;
 use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
 use quorate_proto::v1::ingest_service_server::IngestServiceServer;
+use quorate_proto::v1::live_service_server::LiveServiceServer;
 use quorate_proto::v1::notify_service_server::NotifyServiceServer;
 use quorate_proto::v1::query_service_server::QueryServiceServer;
 use quorate_proto::v1::renewal_service_server::RenewalServiceServer;
@@ -260,14 +262,16 @@ impl Doors {
             clock: services.clusters.clock.clone(),
         };
         let port = http_door::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
-        http(port, &self.names, (&services, &diagnostics), &web, shutdown);
+        let updates = live::updates(&services, shutdown);
+        let router = web::router(&services, &diagnostics, updates.clone(), shutdown);
+        http_door::serve(port, router, http_gate(&self.names, &services), &web, shutdown);
         let issuer = Issuer {
             authority: self.certificate.authority(),
             aggregators: self.advertised.grpc.subscribe(),
             enrolment: self.advertised.enrol.subscribe(),
         };
         let enrolment = enrolment(&services, issuer.clone(), refused)?;
-        let own = (Arc::new(Renewal { registry, issuer, clock }), diagnostics);
+        let own = (Arc::new(Renewal { registry, issuer, clock }), diagnostics, updates);
         let stop = || shutdown.clone();
         shutdown.spawn("enrol", serve(enrol.start(shutdown), enrolment, stop()));
         shutdown.spawn("grpc", serve(grpc.start(shutdown), api(services, gate, own)?, stop()));
@@ -279,23 +283,16 @@ fn door(name: &'static str, address: SocketAddr, listener: &Listener) -> Door {
     Door { name, address, counters: listener.counters(), connections: listener.connections() }
 }
 
-/// Opens the HTTP door.
-fn http(
-    port: http_door::Port,
-    names: &[String],
-    (services, diagnostics): (&Services, &Diagnostics),
-    served: &http_door::Served,
-    shutdown: &Shutdown,
-) {
-    let gate = http_door::Gate {
+/// Who may pass the HTTP door.
+fn http_gate(names: &[String], services: &Services) -> http_door::Gate {
+    http_door::Gate {
         registry: services.registry.clone(),
         sessions: services.sessions.clone(),
         hosts: Hosts::new(names.iter().map(String::as_str)),
         limits: services.limits.clone(),
         refusals: services.refusals.clone(),
         clock: services.clock.clone(),
-    };
-    http_door::serve(port, web::router(services, diagnostics, shutdown), gate, served, shutdown);
+    }
 }
 
 fn guard(limits: CallLimits, calls: &Calls) -> GuardLayer {
@@ -321,7 +318,7 @@ fn enrolment(
 fn api(
     services: Services,
     gate: Gate,
-    (renewal, diagnostics): (Arc<Renewal>, Diagnostics),
+    (renewal, diagnostics, updates): (Arc<Renewal>, Diagnostics, Updates),
 ) -> Result<impl Fn(&Limits) -> Auth<Guard<Routes>>, DoorError> {
     let (health, health_service) = tonic_health::server::health_reporter();
     let shutdown = services.ingest.shutdown.clone();
@@ -341,6 +338,7 @@ fn api(
             .add_service(RuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
             .add_service(SilenceServiceServer::new(notify.clone()).max_decoding_message_size(small))
             .add_service(NotifyServiceServer::new(notify.clone()).max_decoding_message_size(small))
+            .add_service(LiveServiceServer::new(updates.clone()).max_decoding_message_size(small))
             .add_service(DiagnosticServiceServer::new(diagnostics.clone()).max_decoding_message_size(small))
             .add_service(health_service.clone().max_decoding_message_size(small))
             .add_service(new.clone().max_decoding_message_size(small))
@@ -358,28 +356,21 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET);
-    let served = METHODS.iter().filter(|(_, roles)| !roles.is_empty());
-    let services: BTreeSet<&str> = served.filter_map(|(path, _)| path.split('/').nth(1)).collect();
-    services.into_iter().fold(builder, tonic_reflection::server::Builder::with_service_name)
+    served().into_iter().fold(builder, tonic_reflection::server::Builder::with_service_name)
+}
+
+/// The services that anybody may call.
+fn served() -> BTreeSet<&'static str> {
+    let methods = METHODS.iter().filter(|(_, roles)| !roles.is_empty());
+    methods.filter_map(|(path, _)| path.split('/').nth(1)).collect()
 }
 
 /// Says SERVING while the program runs, and NOT_SERVING while it stops.
 async fn report(health: tonic_health::server::HealthReporter, shutdown: Shutdown) {
     use tonic_health::ServingStatus::{NotServing, Serving};
-    let services = [
-        "quorate.v1.IngestService",
-        "quorate.v1.RenewalService",
-        "quorate.v1.ClusterService",
-        "quorate.v1.QueryService",
-        "quorate.v1.AdminService",
-        "quorate.v1.DiagnosticService",
-        "quorate.v1.AlertService",
-        "quorate.v1.RuleService",
-        "quorate.v1.SilenceService",
-        "quorate.v1.NotifyService",
-        "",
-    ];
-    for service in services {
+    let services: Vec<&str> =
+        served().into_iter().filter(|name| name.starts_with("quorate.")).chain([""]).collect();
+    for service in &services {
         health.set_service_status(service, Serving).await;
     }
     shutdown.asked().await;

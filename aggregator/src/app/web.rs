@@ -4,18 +4,18 @@ use super::doors::Services;
 use crate::limit::Slots;
 use crate::serve::diagnostic::Diagnostics;
 use crate::serve::http::alertmanager::Alertmanager;
-use crate::serve::http::live::{AlertReporter, EscalationReporter, Feed, Performance, Reporter, Updates};
 use crate::serve::http::login::Login;
 use crate::serve::http::metric::Metrics;
 use crate::serve::http::page;
 use crate::serve::http::prometheus::{Missing, Prometheus};
 use crate::serve::http::rest::{self, Rest};
 use crate::serve::http::write::Writes;
+use crate::serve::live::Updates;
 use axum::Router;
 use quorate_common::shutdown::Shutdown;
 
 /// Everything.
-pub fn router(services: &Services, own: &Diagnostics, shutdown: &Shutdown) -> Router {
+pub fn router(services: &Services, own: &Diagnostics, updates: Updates, shutdown: &Shutdown) -> Router {
     let login = Login {
         sessions: services.sessions.clone(),
         limits: services.limits.clone(),
@@ -34,7 +34,7 @@ pub fn router(services: &Services, own: &Diagnostics, shutdown: &Shutdown) -> Ro
         .merge(alertmanager(services).router())
         .merge(metrics.router())
         .merge(writes(services).router())
-        .merge(updates(services, shutdown).router());
+        .merge(updates.router());
     rest::close(all)
 }
 
@@ -94,40 +94,5 @@ fn metrics(services: &Services, own: &Diagnostics) -> Metrics {
         pages: services.pages.clone(),
         clock: queries.clock.clone(),
         scrapes: Slots::default(),
-    }
-}
-
-/// Updates, and who reports them.
-fn updates(services: &Services, shutdown: &Shutdown) -> Updates {
-    let queries = &services.queries;
-    let feed = Feed::new(queries.clock.now().wall);
-    let reporter = Reporter {
-        feed: feed.clone(),
-        snapshots: queries.snapshots.clone(),
-        commits: services.admin.store.commits(),
-        clock: queries.clock.clone(),
-    };
-    shutdown.spawn("live", reporter.run(shutdown.clone()));
-    let performance = Performance {
-        feed: feed.clone(),
-        snapshots: queries.snapshots.clone(),
-        live: queries.live.clone(),
-        store: queries.store.clone(),
-        clock: queries.clock.clone(),
-    };
-    shutdown.spawn("live resources", performance.clone().resources(shutdown.clone()));
-    shutdown.spawn("live analyses", performance.analyses(shutdown.clone()));
-    let (shown, clock) = (services.alerts.board.alerts.shown(), queries.clock.clone());
-    let alerts = AlertReporter { feed: feed.clone(), shown, clock };
-    shutdown.spawn("live alerts", alerts.run(shutdown.clone()));
-    let escalations = EscalationReporter { feed: feed.clone(), pages: services.pages.clone() };
-    shutdown.spawn("live escalations", escalations.run(shutdown.clone()));
-    Updates {
-        feed,
-        limits: services.limits.clone(),
-        listeners: Slots::default(),
-        refusals: services.refusals.clone(),
-        clock: queries.clock.clone(),
-        shutdown: shutdown.clone(),
     }
 }

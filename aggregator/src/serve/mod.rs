@@ -19,6 +19,7 @@ pub mod http;
 pub mod issue;
 pub mod link;
 pub mod listen;
+pub mod live;
 mod message;
 pub mod notify;
 pub mod query;

@@ -66,7 +66,7 @@ impl Board {
     }
 
     /// How long an outage of a node lasts, in seconds. Nobody waits for a slow disk to hear it.
-    async fn outage(&self, node: NodeId) -> Option<f64> {
+    pub async fn outage(&self, node: NodeId) -> Option<f64> {
         let filter = GapFilter { node: Some(node), from: WallTime(0), to: self.clock.now().wall };
         let gaps = tokio::time::timeout(GAPS_WITHIN, self.registry.list_gaps(filter, GAPS_MAX)).await;
         let (gaps, _) = gaps.ok()?.ok()?;

@@ -4,7 +4,7 @@
 
 use super::record::{AlertRecord, node_of};
 use crate::alert::engine::Shown;
-use crate::serve::http::live::record::cluster_health;
+use crate::serve::live::record::cluster_health;
 use quorate_common::clock::Clock;
 use quorate_common::durable;
 use quorate_common::model::alert::AlertState;

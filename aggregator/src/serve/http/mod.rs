@@ -15,7 +15,6 @@ mod document;
 pub mod door;
 pub mod envelope;
 pub mod host;
-pub mod live;
 pub mod login;
 pub mod metric;
 pub mod page;

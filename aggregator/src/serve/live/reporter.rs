@@ -3,14 +3,20 @@
 use super::feed::{Feed, Subject};
 use super::record;
 use super::topic::Topic;
+use crate::serve::alert::board::Board;
 use crate::store::Commits;
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict, Snapshot};
-use quorate_common::model::node::{Liveness, Member};
+use quorate_common::model::node::{Liveness, Member, NodeId};
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+
+/// How long news of failures waits for estimates, however many nodes failed.
+const ESTIMATES_WITHIN: Duration = Duration::from_millis(250);
 
 /// What is looked at.
 pub struct Reporter {
@@ -20,6 +26,8 @@ pub struct Reporter {
     pub snapshots: watch::Receiver<Arc<Snapshot>>,
     /// How batches of history go.
     pub commits: watch::Receiver<Commits>,
+    /// Who knows how long outages last.
+    pub board: Board,
     /// The time.
     pub clock: Arc<dyn Clock>,
 }
@@ -35,7 +43,7 @@ impl Reporter {
                 () = shutdown.asked() => return,
                 Ok(()) = self.snapshots.changed() => {
                     let now = self.snapshots.borrow_and_update().clone();
-                    judged(&self.feed, &seen, &now);
+                    judged(&self.feed, &seen, &now, &self.outages(&seen, &now).await);
                     seen = now;
                 }
                 Ok(()) = self.commits.changed() => {
@@ -47,6 +55,22 @@ impl Reporter {
             }
         }
     }
+
+    /// How many seconds the outages have lasted of nodes that went down just now.
+    async fn outages(&self, before: &Snapshot, now: &Snapshot) -> HashMap<NodeId, f64> {
+        let is_down = |node: &NodeVerdict| node.liveness == Liveness::Down;
+        let mut outages = HashMap::new();
+        let all = async {
+            for node in &now.nodes {
+                let Member { id, name, .. } = &node.member;
+                if is_down(node) && !before.node(name.as_str()).is_some_and(is_down) {
+                    outages.extend(self.board.outage(*id).await.map(|seconds| (*id, seconds)));
+                }
+            }
+        };
+        tokio::time::timeout(ESTIMATES_WITHIN, all).await.ok();
+        outages
+    }
 }
 
 /// What is said of a node.
@@ -56,7 +80,7 @@ pub(super) fn of_node(member: &Member) -> Subject {
 }
 
 /// What changed from one snapshot to another.
-pub fn judged(feed: &Feed, before: &Snapshot, now: &Snapshot) {
+fn judged(feed: &Feed, before: &Snapshot, now: &Snapshot, outages: &HashMap<NodeId, f64>) {
     // What was said of members that are none any more holds no longer.
     feed.keep(|topic, subject| match (topic, &subject.cluster, &subject.node) {
         (Topic::ClusterHealth, Some(cluster), _) => now.cluster(cluster).is_some(),
@@ -83,13 +107,13 @@ pub fn judged(feed: &Feed, before: &Snapshot, now: &Snapshot) {
             None => !matches!(node.liveness, Liveness::Up | Liveness::Unknown),
         };
         if is_news {
-            fail(feed, node, now);
+            fail(feed, node, now, outages.get(&node.member.id).copied());
         }
     }
 }
 
-fn fail(feed: &Feed, node: &NodeVerdict, now: &Snapshot) {
-    let record = record::node_failure(node, now.cluster(&node.member.cluster), now.at);
+fn fail(feed: &Feed, node: &NodeVerdict, now: &Snapshot, outage_s: Option<f64>) {
+    let record = record::node_failure(node, now.cluster(&node.member.cluster), outage_s, now.at);
     let holds = node.liveness != Liveness::Up;
     feed.say(Topic::NodeFailure, of_node(&node.member), now.at, record, holds);
 }

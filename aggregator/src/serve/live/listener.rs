@@ -9,9 +9,9 @@
 use super::demand::Listening;
 use super::feed::{Feed, Message, News};
 use super::topic::Topic;
+use super::update::{Content, Update};
 use crate::serve::http::envelope::Failure;
 use quorate_common::model::time::WallTime;
-use serde_json::json;
 use tokio::sync::watch;
 
 /// What stands in the query of a request.
@@ -39,9 +39,6 @@ pub struct Listener {
     _listening: Listening,
 }
 
-/// A text and its number.
-pub type Told = (u64, String);
-
 impl Listener {
     /// Someone who wants this.
     ///
@@ -64,7 +61,7 @@ impl Listener {
     }
 
     /// What it is to be told now; waits until there is something. `now` stamps a full state.
-    pub async fn next(&mut self, now: impl Fn() -> WallTime) -> Vec<Told> {
+    pub async fn next(&mut self, now: impl Fn() -> WallTime) -> Vec<Update> {
         loop {
             // Before looking, so that what is said meanwhile is looked at next.
             self.newest.mark_unchanged();
@@ -85,34 +82,25 @@ impl Listener {
         }
     }
 
-    fn changes(&mut self, messages: &[std::sync::Arc<Message>]) -> Vec<Told> {
+    fn changes(&mut self, messages: &[std::sync::Arc<Message>]) -> Vec<Update> {
         self.after = messages.last().map(|message| message.number).or(self.after);
-        let wanted = messages.iter().filter(|message| self.wants(message));
-        let text = |message: &std::sync::Arc<Message>| {
-            let Message { number, topic, at, record, .. } = &**message;
-            let text = json!({
-                "number": number, "topic": topic.as_str(), "kind": "change", "timestamp": at.to_string(),
-                "record": record,
-            });
-            (*number, text.to_string())
-        };
-        wanted.map(text).collect()
+        messages.iter().filter(|message| self.wants(message)).map(Update::change).collect()
     }
 
     /// One message for each topic, all with the number of the last message, whichever topic that was of.
-    fn state(&mut self, missed: Option<u64>, now: WallTime) -> Vec<Told> {
+    fn state(&mut self, missed: Option<u64>, now: WallTime) -> Vec<Update> {
         let (number, holds) = self.feed.state(&self.topics);
         self.after = Some(number);
-        let text = |topic: &Topic| {
+        let update = |topic: &Topic| {
             let of_topic = holds.iter().filter(|message| message.topic == *topic && self.wants(message));
-            let records: Vec<_> = of_topic.map(|message| &message.record).collect();
-            let text = json!({
-                "number": number, "topic": topic.as_str(), "kind": "state", "timestamp": now.to_string(),
-                "missed": missed, "records": records,
-            });
-            (number, text.to_string())
+            Update {
+                number,
+                topic: *topic,
+                at: now,
+                content: Content::State { holds: of_topic.cloned().collect(), missed },
+            }
         };
-        self.topics.iter().map(text).collect()
+        self.topics.iter().map(update).collect()
     }
 
     fn wants(&self, message: &Message) -> bool {

@@ -64,7 +64,7 @@ fn say(feed: &Feed, alert: &Alert, at: WallTime) {
 mod tests {
     use super::*;
     use crate::alert::tests::alert;
-    use crate::serve::http::live::News;
+    use crate::serve::live::News;
 
     #[test]
     fn an_alert_is_said_when_it_fires_is_acknowledged_and_is_over() {

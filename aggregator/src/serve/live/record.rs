@@ -45,11 +45,16 @@ pub fn resource_usage(usage: &ResourceUsage) -> Value {
     })
 }
 
-/// A node that failed, or that is heard again.
-pub fn node_failure(node: &NodeVerdict, cluster: Option<&ClusterVerdict>, at: WallTime) -> Value {
+/// A node that failed, or that is heard again; `outage_s` is how long its outages have lasted.
+pub fn node_failure(
+    node: &NodeVerdict,
+    cluster: Option<&ClusterVerdict>,
+    outage_s: Option<f64>,
+    at: WallTime,
+) -> Value {
     let is_up = node.liveness == Liveness::Up;
     let name = node.member.name.as_str();
-    json!({
+    let mut record = json!({
         "node": name,
         "alert_type": "node_failure",
         "severity": if is_up { "info" } else if node.liveness == Liveness::Suspect { "warning" } else { "critical" },
@@ -63,7 +68,11 @@ pub fn node_failure(node: &NodeVerdict, cluster: Option<&ClusterVerdict>, at: Wa
             "quorum_status": cluster.map(|cluster| cluster.quorum.status.as_str()),
         },
         "timestamp": at.to_string(),
-    })
+    });
+    if let Some(seconds) = outage_s {
+        record["context"]["estimated_recovery_time"] = seconds.into();
+    }
+    record
 }
 
 /// History does not become durable, or does again; `failed` batches since the start.

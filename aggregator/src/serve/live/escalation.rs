@@ -46,7 +46,7 @@ fn tell(feed: &Feed, last: &[Escalation], next: &[Escalation]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::serve::http::live::News;
+    use crate::serve::live::News;
     use quorate_common::model::time::WallTime;
 
     #[test]

@@ -1,7 +1,7 @@
-//! Live updates: what holds first, then what changes, by WebSocket (`/ws`) or as events (`/api/v1/events`).
+//! Live updates: what holds first, then what changes, by WebSocket (`/ws`), as events (`/api/v1/events`) or over gRPC.
 //!
 //! ```text
-//!   reporter ─→ feed ─→ listener ─→ WebSocket │ events ─→ says why it ends: revoked, expired, stopping
+//!   reporter ─→ feed ─→ listener ─→ WebSocket │ events │ gRPC ─→ says why it ends: revoked, expired, stopping
 //!                          └ takes nothing for the stall time ─→ cut; with the last number it can come back
 //! ```
 //!
@@ -15,7 +15,9 @@ mod listener;
 mod performance;
 pub mod record;
 mod reporter;
+mod service;
 mod topic;
+mod update;
 
 pub use alert::AlertReporter;
 pub use escalation::EscalationReporter;
@@ -24,7 +26,7 @@ pub use performance::Performance;
 pub use reporter::Reporter;
 pub use topic::Topic;
 
-use super::envelope::{Failure, FailureKind};
+use super::http::envelope::{Failure, FailureKind};
 use crate::identity::ending::Ending;
 use crate::limit::{Current, Reason, Refusals, Slot, Slots, millis};
 use axum::extract::ws::{CloseFrame, Message as Frame, WebSocket, WebSocketUpgrade, close_code};
@@ -34,7 +36,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
-use listener::{Listener, Told, Wish};
+use listener::{Listener, Wish};
 use quorate_common::clock::Clock;
 use quorate_common::shutdown::Shutdown;
 use std::convert::Infallible;
@@ -44,6 +46,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
+use update::Update;
 
 /// A sign of life in a silent stream.
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(15);
@@ -67,6 +70,17 @@ pub struct Updates {
     pub clock: Arc<dyn Clock>,
     /// When to stop.
     pub shutdown: Shutdown,
+}
+
+/// Why a stream ends that its reader would have gone on with.
+#[derive(Debug, thiserror::Error)]
+enum Cut {
+    #[error("{0}")]
+    Credential(Arc<str>),
+    #[error("the aggregator stops")]
+    Stop,
+    #[error("slow consumer: nothing taken for {0:?}")]
+    Slow(Duration),
 }
 
 impl Updates {
@@ -105,7 +119,15 @@ impl Updates {
         let listener = Listener::new(&updates.feed, wish)?;
         let (sender, events) = mpsc::channel(1);
         let shutdown = updates.shutdown.clone();
-        shutdown.spawn("events", updates.pour(sender, listener, (ending, slot)));
+        shutdown.spawn("events", async move {
+            let event = |update: Update| Event::default().id(update.number.to_string()).data(update.text());
+            if let Some(cut) = updates.pour((&sender, event), listener, &ending).await {
+                timeout(FAREWELL, sender.send(Event::default().event("end").data(cut.to_string())))
+                    .await
+                    .ok();
+            }
+            drop(slot);
+        });
         let events = ReceiverStream::new(events).map(Ok::<Event, Infallible>);
         let alive = KeepAlive::new().interval(HEARTBEAT_EVERY).text("heartbeat");
         Ok(Sse::new(events).keep_alive(alive).into_response())
@@ -126,44 +148,40 @@ impl Updates {
         millis(limits.call.watch_stall_ms.min(limits.http2.write_deadline_ms / 2))
     }
 
-    /// Why a stream ends that its reader would have gone on with.
-    async fn ended(&self, ending: &Ending) -> Arc<str> {
+    async fn ended(&self, ending: &Ending) -> Cut {
         tokio::select! {
             biased;
-            reason = ending.told() => reason,
-            () = self.shutdown.asked() => "the aggregator stops".into(),
+            reason = ending.told() => Cut::Credential(reason),
+            () = self.shutdown.asked() => Cut::Stop,
         }
     }
 
-    /// Events until the reader goes, stalls, or may not go on.
-    async fn pour(
-        self,
-        events: mpsc::Sender<Event>,
+    /// Updates into a queue until the reader stalls or may not go on; nothing if it went.
+    async fn pour<T>(
+        &self,
+        (queue, said): (&mpsc::Sender<T>, impl Fn(Update) -> T),
         mut listener: Listener,
-        (ending, _slot): (Ending, Slot),
-    ) {
+        ending: &Ending,
+    ) -> Option<Cut> {
         loop {
-            let told = tokio::select! {
-                reason = self.ended(&ending) => return end(&events, &reason).await,
-                () = events.closed() => return,
-                told = listener.next(|| self.clock.now().wall) => told,
+            let updates = tokio::select! {
+                cut = self.ended(ending) => return Some(cut),
+                () = queue.closed() => return None,
+                updates = listener.next(|| self.clock.now().wall) => updates,
             };
-            for (number, text) in told {
-                let event = Event::default().id(number.to_string()).data(text);
-                match timeout(self.stall(), events.send(event)).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(_)) => return,
-                    Err(_) => {
-                        self.refusals.count(Reason::SlowConsumer, 1);
-                        return end(&events, &self.slow()).await;
-                    }
-                }
+            for update in updates {
+                let Ok(sent) = timeout(self.stall(), queue.send(said(update))).await else {
+                    return Some(self.slow());
+                };
+                sent.ok()?;
             }
         }
     }
 
-    fn slow(&self) -> String {
-        format!("slow consumer: nothing taken for {:?}", self.stall())
+    /// Counts a reader who stalls.
+    fn slow(&self) -> Cut {
+        self.refusals.count(Reason::SlowConsumer, 1);
+        Cut::Slow(self.stall())
     }
 
     /// Frames until the reader goes, stalls, or may not go on.
@@ -171,10 +189,7 @@ impl Updates {
         let mut heartbeat = tokio::time::interval(HEARTBEAT_EVERY);
         loop {
             let frames: Vec<Frame> = tokio::select! {
-                reason = self.ended(&ending) => {
-                    let code = if self.shutdown.is_asked() { close_code::AWAY } else { close_code::POLICY };
-                    return close(&mut socket, code, &reason).await;
-                }
+                cut = self.ended(&ending) => return close(&mut socket, cut).await,
                 heard = socket.recv() => match heard {
                     // What it says means nothing; pings are answered below us.
                     Some(Ok(Frame::Close(_)) | Err(_)) | None => return,
@@ -187,28 +202,21 @@ impl Updates {
                 match timeout(self.stall(), socket.send(frame)).await {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return,
-                    Err(_) => {
-                        self.refusals.count(Reason::SlowConsumer, 1);
-                        return close(&mut socket, close_code::POLICY, &self.slow()).await;
-                    }
+                    Err(_) => return close(&mut socket, self.slow()).await,
                 }
             }
         }
     }
 }
 
-fn frame((_, text): Told) -> Frame {
-    Frame::Text(text.into())
+fn frame(update: Update) -> Frame {
+    Frame::Text(update.text().into())
 }
 
 /// Says why, if it is taken at last.
-async fn end(events: &mpsc::Sender<Event>, reason: &str) {
-    let event = Event::default().event("end").data(reason);
-    timeout(FAREWELL, events.send(event)).await.ok();
-}
-
-async fn close(socket: &mut WebSocket, code: u16, reason: &str) {
-    let frame = Frame::Close(Some(CloseFrame { code, reason: reason.into() }));
+async fn close(socket: &mut WebSocket, cut: Cut) {
+    let code = if matches!(cut, Cut::Stop) { close_code::AWAY } else { close_code::POLICY };
+    let frame = Frame::Close(Some(CloseFrame { code, reason: cut.to_string().into() }));
     timeout(FAREWELL, socket.send(frame)).await.ok();
 }
 

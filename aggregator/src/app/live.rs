@@ -1,0 +1,42 @@
+//! Live updates, which both doors serve.
+
+use super::doors::Services;
+use crate::limit::Slots;
+use crate::serve::live::{AlertReporter, EscalationReporter, Feed, Performance, Reporter, Updates};
+use quorate_common::shutdown::Shutdown;
+
+/// Updates, and who reports them.
+pub fn updates(services: &Services, shutdown: &Shutdown) -> Updates {
+    let queries = &services.queries;
+    let feed = Feed::new(queries.clock.now().wall);
+    let reporter = Reporter {
+        feed: feed.clone(),
+        snapshots: queries.snapshots.clone(),
+        commits: services.admin.store.commits(),
+        board: services.alerts.board.clone(),
+        clock: queries.clock.clone(),
+    };
+    shutdown.spawn("live", reporter.run(shutdown.clone()));
+    let performance = Performance {
+        feed: feed.clone(),
+        snapshots: queries.snapshots.clone(),
+        live: queries.live.clone(),
+        store: queries.store.clone(),
+        clock: queries.clock.clone(),
+    };
+    shutdown.spawn("live resources", performance.clone().resources(shutdown.clone()));
+    shutdown.spawn("live analyses", performance.analyses(shutdown.clone()));
+    let (shown, clock) = (services.alerts.board.alerts.shown(), queries.clock.clone());
+    let alerts = AlertReporter { feed: feed.clone(), shown, clock };
+    shutdown.spawn("live alerts", alerts.run(shutdown.clone()));
+    let escalations = EscalationReporter { feed: feed.clone(), pages: services.pages.clone() };
+    shutdown.spawn("live escalations", escalations.run(shutdown.clone()));
+    Updates {
+        feed,
+        limits: services.limits.clone(),
+        listeners: Slots::default(),
+        refusals: services.refusals.clone(),
+        clock: queries.clock.clone(),
+        shutdown: shutdown.clone(),
+    }
+}
