@@ -225,3 +225,77 @@ tests:
         exp_alerts:
           - exp_labels: {job: chat, severity: info}
             exp_annotations: {summary: 200 messages a second in chat}
+
+  # The first loss of a cause is told, and so is a later one.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_samples_dropped_total{node="a",cause="overflow"}', values: '_x5 70x30 210x30'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: SamplesDropped
+        exp_alerts:
+          - exp_labels: {node: a, cause: overflow, severity: warning}
+            exp_annotations: {summary: "70 samples of a were not kept: overflow"}
+      - {eval_time: 30m, alertname: SamplesDropped}
+      - eval_time: 40m
+        alertname: SamplesDropped
+        exp_alerts:
+          - exp_labels: {node: a, cause: overflow, severity: warning}
+            exp_annotations: {summary: "150 samples of a were not kept: overflow"}
+
+  # Clocks, the aggregator itself, and applications: one that is well beside each that is not.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_node_clock_skew_seconds{node="a"}', values: '-3x10'}
+      - {series: 'quorate_node_clock_skew_seconds{node="b"}', values: '2x10'}
+      - {series: quorate_history_damaged_chunks_total, values: '0x4 1x5'}
+      - {series: quorate_config_last_reload_success, values: '1x4 0x5'}
+      - {series: 'quorate_queue_length{queue="q"}', values: '8x4 9x5'}
+      - {series: 'quorate_queue_capacity{queue="q"}', values: '10x10'}
+      - {series: 'pg_up{instance="a"}', values: '0x10'}
+      - {series: 'pg_up{instance="b"}', values: '1x10'}
+      - {series: 'http_request_duration_seconds_bucket{job="a",le="2"}', values: '0+60x15'}
+      - {series: 'http_request_duration_seconds_bucket{job="a",le="+Inf"}', values: '0+60x15'}
+      - {series: 'http_request_duration_seconds_bucket{job="b",le="1"}', values: '0+60x15'}
+      - {series: 'http_request_duration_seconds_bucket{job="b",le="+Inf"}', values: '0+60x15'}
+      - {series: 'chat_users_registered_total{job="a"}', values: '0+1200x15'}
+      - {series: 'chat_users_registered_total{job="b"}', values: '0+540x15'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: HistoryDamaged}
+      - {eval_time: 4m, alertname: ReloadFailed}
+      - {eval_time: 4m, alertname: QueueFull}
+      - eval_time: 10m
+        alertname: ClockSkew
+        exp_alerts:
+          - exp_labels: {node: a, severity: warning}
+            exp_annotations: {summary: "The clock of a is off by 3s"}
+      - eval_time: 10m
+        alertname: HistoryDamaged
+        exp_alerts:
+          - exp_labels: {severity: high}
+            exp_annotations: {summary: "History on the aggregator's disk is damaged"}
+      - eval_time: 10m
+        alertname: ReloadFailed
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "The last configuration was refused; the one before is in force"}
+      - eval_time: 10m
+        alertname: QueueFull
+        exp_alerts:
+          - exp_labels: {queue: q, severity: high}
+            exp_annotations: {summary: "The queue q of the aggregator is 90% full"}
+      - eval_time: 10m
+        alertname: PostgreSQLDown
+        exp_alerts:
+          - exp_labels: {instance: a, severity: critical}
+            exp_annotations: {summary: "PostgreSQL on a is down"}
+      - eval_time: 10m
+        alertname: HighResponseTime
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations: {summary: "One of twenty requests to a takes longer than 1.9s"}
+      - eval_time: 10m
+        alertname: HighUserRegistration
+        exp_alerts:
+          - exp_labels: {job: a, severity: info}
+            exp_annotations: {summary: "20 registrations a second in a"}
