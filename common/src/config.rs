@@ -68,6 +68,12 @@ pub const ALIASES: &[Alias] = &[
         key: "sample.interval_ms",
         convert: seconds_as_millis,
     },
+    Alias {
+        name: "PROMETHEUS_RETENTION",
+        programs: &["aggregator"],
+        key: "history.other",
+        convert: |text| Some(text.to_owned()),
+    },
     Alias { name: "DEBUG", programs: PROGRAMS, key: "log.level", convert: debug },
     Alias { name: "LOG_LEVEL", programs: PROGRAMS, key: "log.level", convert: level },
     Alias { name: "STRUCTURED_LOGGING", programs: PROGRAMS, key: "log.format", convert: structured },

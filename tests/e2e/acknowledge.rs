@@ -55,6 +55,18 @@ async fn an_alert_of_a_rule_file_is_acknowledged_and_resolved() {
     assert_eq!(detail["data"]["ack"]["auto_ack"], false, "{detail}");
     let groups = get(address, "/api/v1/rules?rule_name[]=IsHere", &token).await.json();
     assert_eq!(groups["data"]["groups"][0]["rules"][0]["state"], "firing", "{groups}");
+    for (query, least) in [
+        ("ALERTS{alertname='IsHere',alertstate='firing'}", 1.0),
+        ("ALERTS_FOR_STATE{alertname='IsHere'}", 1.7e9),
+    ] {
+        let form = format!("query={query}");
+        let value = async || {
+            let answer =
+                post(address, "/api/v1/query", &token, ("application/x-www-form-urlencoded", &form)).await;
+            answer.json()["data"]["result"][0]["value"][1].as_str()?.parse::<f64>().ok()
+        };
+        assert!(until(query, PATIENCE, value).await >= least, "{query}");
+    }
     let rule = r#"{"name": "IsHere", "expr": "up"}"#;
     let refused = post(address, "/api/v1/alert-rules", &token, ("application/json", rule)).await;
     assert!(refused.status == 409 && refused.body.contains("own.yml"), "{refused:?}");

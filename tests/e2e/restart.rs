@@ -126,3 +126,33 @@ async fn a_state_directory_has_one_process() {
     assert_eq!(again.code, Some(1), "{again:?}");
     assert!(again.stderr.contains("is in use by process"), "{}", again.stderr);
 }
+
+/// Row 73. Root gives the directory away and does without its right to enter all the same; others lock themselves out.
+#[tokio::test]
+async fn a_history_that_belongs_to_somebody_else_is_named() {
+    let (mut aggregator, dir) = Cluster::start(programs!()).await.into_parts();
+    aggregator.kill();
+    aggregator.ended().await;
+    let (state, program) = (dir.path().join("aggregator"), programs!().aggregator);
+    let history = state.join("history");
+    let permit = |mode| {
+        std::fs::set_permissions(&history, std::os::unix::fs::PermissionsExt::from_mode(mode)).unwrap()
+    };
+    let mut args = vec![program.as_os_str(), "run".as_ref(), "--dir".as_ref(), state.as_os_str()];
+    args.extend(
+        ["--listen-grpc=127.0.0.1:0", "--listen-enrol=127.0.0.1:0", "--listen-http=127.0.0.1:0"]
+            .map(OsStr::new),
+    );
+    match std::os::unix::fs::chown(&history, Some(65_534), None) {
+        Ok(()) => args.insert(0, "--bounding-set=-dac_override,-dac_read_search,-fowner".as_ref()),
+        Err(_) => permit(0),
+    }
+    args.insert(0, "--inh-caps=-all".as_ref());
+    let ended = Process::run(dir.path(), "stranger", Path::new("/usr/bin/setpriv"), &args).await;
+    permit(0o700);
+    assert_ne!(ended.code, Some(0));
+    assert!(
+        ended.stderr.contains("aggregator/history") && ended.stderr.contains("Permission denied"),
+        "{ended:?}"
+    );
+}

@@ -340,6 +340,7 @@ async fn listen(
     let (state, ready) = (dir.join("aggregator"), dir.join("ready.json"));
     // A file of an earlier start would be believed.
     std::fs::remove_file(&ready).ok();
+    let http = variables.iter().find(|(name, _)| name == "QUORATE_LISTEN__HTTP");
     let flags = [
         "run",
         "--stop-on-stdin-eof",
@@ -348,7 +349,7 @@ async fn listen(
         "--listen-enrol",
         enrol,
         "--listen-http",
-        "127.0.0.1:0",
+        http.map_or("127.0.0.1:0", |(_, address)| address),
     ]
     .map(OsStr::new);
     let files = [OsStr::new("--dir"), state.as_ref(), "--ready-file".as_ref(), ready.as_ref()];

@@ -224,3 +224,15 @@ async fn pair_in_force(cluster: &Cluster) -> (u64, u64) {
     let of = |key: &str| limits.iter().find(|limit| limit.key == key).unwrap().value;
     (of("limits.door.connections_max"), of("limits.enrol.addresses_max"))
 }
+
+#[tokio::test]
+async fn the_next_five_windows_are_shown() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("a.toml");
+    let window = "name = 'backup'\nmatch = ['node=\"a\"']\ndays = ['sat']\nfrom = '22:00'\nto = '01:00'\nzone = 'Asia/Tokyo'";
+    std::fs::write(&file, format!("[[notify.window]]\n{window}\n")).unwrap();
+    let args = [OsStr::new("check-config"), "--config".as_ref(), file.as_ref()];
+    let ended = Process::run(dir.path(), "check", &programs!().aggregator, &args).await;
+    let opening = regex::Regex::new(r"Sat \S+ 22:00 to Sun \S+ 01:00 \(\S+T13:00Z to \S+T16:00Z\)").unwrap();
+    assert_eq!(opening.find_iter(&ended.stdout).count(), 5, "{ended:?}");
+}

@@ -76,3 +76,37 @@ async fn every_api_tells_of_a_real_node() {
     let answer = get(address, "/api/v1/nothing", &token).await;
     assert_eq!((answer.status, &answer.json()["errorType"]), (404, &"not_found".into()));
 }
+
+#[tokio::test]
+async fn figures_and_processes_are_those_of_the_host() {
+    let (cluster, agents) = Cluster::with_voters(programs!(), &["n1"]).await;
+    let (address, token) = (&cluster.doors.http, token(&cluster, "tool", v1::Role::Viewer).await.token);
+    let find = async |path: &str, (key, value): (&str, Value)| {
+        let its =
+            |answer: &Answer| answer.json()["data"].as_array()?.iter().find(|one| one[key] == value).cloned();
+        its(&until(address, path, &token, |answer| its(answer).is_some()).await).unwrap()
+    };
+    let point =
+        find("/api/v1/metrics/system?hostname=n1&limit=1000", ("metric_type", "memory_percent".into())).await;
+    let used = "100*(1-node_memory_MemAvailable_bytes/node_memory_MemTotal_bytes)";
+    let asked = get(
+        address,
+        &format!("/api/v1/query?query={used}&time={}", point["timestamp"].as_str().unwrap()),
+        &token,
+    )
+    .await;
+    let expect: f64 = asked.json()["data"]["result"][0]["value"][1].as_str().unwrap().parse().unwrap();
+    // A frame may have come between two questions, and other tests take memory.
+    let is_near = |percent: &Value| (0.5..2.0).contains(&(percent.as_f64().unwrap() / expect));
+    assert!(is_near(&point["value"]), "{point} {expect}");
+    let spread = find("/api/v1/dashboard/metrics/summary", ("metric_type", "memory_percent".into())).await;
+    assert!(is_near(&spread["avg"]) && spread["max_node"] == "n1", "{spread} {expect}");
+    let agent = find(
+        "/api/v1/metrics/processes?hostname=n1&process_name=agent&limit=1000",
+        ("pid", agents[0].pid.into()),
+    )
+    .await;
+    assert_eq!(agent["parent_pid"], std::process::id(), "{agent}");
+    let health = get(address, "/api/v1/system/health", &token).await.json();
+    assert_eq!(health["data"]["clusters"][0]["total_nodes"], 1, "{health}");
+}

@@ -131,3 +131,26 @@ async fn what_is_too_large_or_too_slow_is_refused() {
     let ended = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut said)).await;
     assert!(ended.is_ok(), "a head that never ends is waited for");
 }
+
+#[tokio::test]
+async fn a_viewer_who_posts_what_can_only_be_got_is_told_so() {
+    let cluster = Cluster::start(programs!()).await;
+    let (address, token) = (&cluster.doors.http, token(&cluster, "grafana", v1::Role::Viewer).await.token);
+    for path in ["label/job/values", "metadata", "targets", "rules", "alertmanagers", "status/buildinfo"] {
+        for path in [format!("/api/v1/{path}"), format!("/prometheus/api/v1/{path}")] {
+            let posted = post(address, &path, &token, ("application/x-www-form-urlencoded", "")).await;
+            assert_eq!((posted.status, get(address, &path, &token).await.status), (405, 200), "{path}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn who_asks_too_much_at_once_is_told_when_to_come_again() {
+    let cluster = Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__PER_CALLER_MAX", "1")]).await;
+    let greedy = token(&cluster, "greedy", v1::Role::Viewer).await.token;
+    let other = token(&cluster, "other", v1::Role::Viewer).await.token;
+    let _stream = crate::live::listen(&cluster, &greedy, "alerts").await;
+    let answer = get(&cluster.doors.http, "/status", &greedy).await;
+    assert_eq!((answer.status, answer.header("retry-after")), (429, Some("1")), "{answer:?}");
+    assert_eq!(get(&cluster.doors.http, "/status", &other).await.status, 200);
+}

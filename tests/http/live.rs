@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// A stream of events that has begun.
-async fn listen(cluster: &Cluster, token: &str, topic: &str) -> TcpStream {
+pub async fn listen(cluster: &Cluster, token: &str, topic: &str) -> TcpStream {
     let address = &cluster.doors.http;
     let mut stream = TcpStream::connect(address).await.unwrap();
     let head = format!(

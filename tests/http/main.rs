@@ -3,7 +3,7 @@
 //! `door.rs` knocks in every wrong way, `row.rs` once more by the rows of `reliability.md`; `api.rs` asks what tools ask,
 //! `schema.rs` what our own document says, `grafana.rs` what dashboards ask, and `live.rs` listens; `tool.rs` lets the tools
 //! ask themselves, `write.rs` has a Prometheus write to it, `alertmanager.rs` has one send its alerts, `page.rs` opens the
-//! web page in a browser, and `reload.rs` has the configuration read again.
+//! web page in a browser, `tls.rs` speaks HTTPS, and `reload.rs` has the configuration read again.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test says by panicking what is wrong")]
 
@@ -17,6 +17,7 @@ mod page;
 mod reload;
 mod row;
 mod schema;
+mod tls;
 mod tool;
 mod write;
 

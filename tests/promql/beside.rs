@@ -1,13 +1,15 @@
-//! The same samples in Prometheus 2.42 and before our evaluator, and the same queries to both, at times that meet no
-//! sample. Answers have to be equal, but for what has changed since in Prometheus itself: that has to differ.
+//! The same samples remote-written into Prometheus 2.42 and into a real aggregator, and the same queries to both over
+//! HTTP, at times that meet no sample. Answers have to be equal, but for what has changed since in Prometheus itself:
+//! that has to differ.
 
-use super::demo::{self, BEGIN_MS};
-use super::memory::Memory;
-use super::peer::Peer;
-use quorate_aggregator::query::promql::cell::is_absent;
-use quorate_aggregator::query::promql::{
-    Answer, Budget, Data, Error, Grid, LabelSet, Limits, Options, Query, evaluate,
-};
+use super::demo;
+use super::peer::{Client, Peer};
+use quorate_aggregator::query::promql::{Grid, Options};
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_proto::v1;
+use quorate_proto::v1::create_token_request::Subject;
+use quorate_tests::cluster::Cluster;
+use quorate_tests::programs;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -16,6 +18,7 @@ const QUERIES: &str = include_str!("../data/promapi/queries.txt");
 const MOMENTS_MS: [i64; 2] = [1_801_037, 3_740_411];
 /// Beginning, end and step.
 const RANGES_MS: [(i64, i64, i64); 2] = [(900_037, 2_700_037, 60_000), (3_000_411, 4_000_000, 47_000)];
+const HOUR_MS: i64 = 3_600_000;
 /// Largest difference of two numbers, as a part of them.
 const PART_MAX: f64 = 1e-9;
 
@@ -50,14 +53,14 @@ type Line = (BTreeMap<String, String>, Vec<(i64, f64)>);
 
 /// An answer; nothing if there is none.
 #[derive(Debug)]
-#[allow(dead_code, reason = "why somebody refuses is shown where the other does not")]
 enum Said {
     Text(String),
     Lines(Vec<Line>),
-    Refused(String),
+    /// The type of the error, and its text.
+    Refused(String, #[allow(dead_code, reason = "it is shown where answers differ")] String),
 }
 
-fn theirs(answer: &Value) -> Said {
+fn said(answer: &Value) -> Said {
     let point = |pair: &Value| {
         ((pair[0].as_f64().unwrap() * 1000.0).round() as i64, pair[1].as_str().unwrap().parse().unwrap())
     };
@@ -71,32 +74,10 @@ fn theirs(answer: &Value) -> Said {
     };
     let data = &answer["data"];
     match data["resultType"].as_str() {
-        None => Said::Refused(answer["error"].to_string()),
+        None => Said::Refused(answer["errorType"].to_string(), answer["error"].to_string()),
         Some("string") => Said::Text(data["result"][1].as_str().unwrap().to_owned()),
         Some("scalar") => Said::Lines(vec![(BTreeMap::new(), vec![point(&data["result"])])]),
         Some(_) => Said::Lines(data["result"].as_array().unwrap().iter().map(line).collect()),
-    }
-}
-
-fn ours(answer: Result<Answer, Error>, grid: Grid) -> Said {
-    let labels = |own: &LabelSet| own.iter().map(|(name, value)| (name.into(), value.into())).collect();
-    let on_steps = |values: &[f64]| -> Vec<(i64, f64)> {
-        let there = grid.times().zip(values.iter().copied());
-        there.filter(|(_, value)| !is_absent(*value)).collect()
-    };
-    match answer.map(|answer| answer.data) {
-        Err(error) => Said::Refused(error.to_string()),
-        Ok(Data::Text(text)) => Said::Text(text),
-        Ok(Data::Scalar(values)) => Said::Lines(vec![(BTreeMap::new(), on_steps(&values))]),
-        Ok(Data::Vector(series)) => {
-            Said::Lines(series.iter().map(|own| (labels(&own.labels), on_steps(&own.values))).collect())
-        }
-        Ok(Data::Ranges(series)) => {
-            let points = series.iter().map(|(own, samples)| {
-                (labels(own), samples.iter().map(|sample| (sample.at_ms, sample.value)).collect())
-            });
-            Said::Lines(points.collect())
-        }
     }
 }
 
@@ -109,7 +90,7 @@ fn is_close(own: f64, other: f64) -> bool {
 fn is_same(own: &Said, other: &Said, has_order: bool) -> bool {
     let (mut own, mut other) = match (own, other) {
         // Each in his own words.
-        (Said::Refused(_), Said::Refused(_)) => return true,
+        (Said::Refused(own, _), Said::Refused(other, _)) => return own == other,
         (Said::Text(own), Said::Text(other)) => return own == other,
         (Said::Lines(own), Said::Lines(other)) => (own.clone(), other.clone()),
         _ => return false,
@@ -125,41 +106,46 @@ fn is_same(own: &Said, other: &Said, has_order: bool) -> bool {
     own.len() == other.len() && own.iter().zip(&other).all(is_line)
 }
 
-/// The answers of both on some steps.
-fn both(query: &str, options: Options, memory: &Memory, peer: &mut Peer) -> (Said, Said) {
+/// The answer on some steps.
+fn ask(client: &mut Client, query: &str, options: Options) -> Said {
     let grid = options.grid;
     let seconds = |ms: i64| format!("{}.{:03}", ms / 1000, ms % 1000);
     let (start, end, step) = (seconds(grid.start_ms), seconds(grid.end_ms()), seconds(grid.step_ms));
     let answer = match options.is_instant {
-        true => peer.ask("/api/v1/query", &[("query", query), ("time", &start)]),
-        false => peer.ask(
+        true => client.ask("/api/v1/query", &[("query", query), ("time", &start)]),
+        false => client.ask(
             "/api/v1/query_range",
             &[("query", query), ("start", &start), ("end", &end), ("step", &step)],
         ),
     };
-    let mut budget = Budget::new(Limits::default(), &|| None);
-    let own = Query::parse(query).and_then(|query| evaluate(&query, memory, options, &mut budget));
-    (ours(own, grid), theirs(&answer))
+    said(&answer)
 }
 
-#[test]
-fn answers_are_those_of_prometheus() {
-    let series = demo::series();
-    let mut peer = Peer::with(&series);
-    let memory = Memory::of(series);
-    let moments = MOMENTS_MS.map(|ms| Options::instant(BEGIN_MS + ms));
+#[tokio::test(flavor = "multi_thread")]
+async fn answers_are_those_of_prometheus() {
+    // The aggregator takes nothing older than a day. Always at the same minute of an hour, so that subqueries have the
+    // same steps on every run, and across the edge of two windows of the store.
+    let begin_ms = (SystemClock.now().wall.as_millis() / HOUR_MS - 3) * HOUR_MS + 800_000;
+    let (series, peer, cluster) = (demo::series(begin_ms), Peer::start(), Cluster::start(programs!()).await);
+    let writer = v1::HttpDeclaration { name: "beside".into(), role: v1::Role::Operator.into() };
+    let token = cluster.token(Subject::Http(writer)).await.token;
+    let mut ours = Client::with(cluster.doors.http.parse().unwrap(), &token, &series);
+    let mut theirs = Client::with(peer.address, "none", &series);
+    let begin_s = begin_ms / 1000;
+    let list = format!("let begin = {begin_s}\nlet middle = {}.037\n{QUERIES}", begin_s + 1800);
+    let moments = MOMENTS_MS.map(|ms| Options::instant(begin_ms + ms));
     let ranges = RANGES_MS.map(|(start, end, step)| {
-        Options::range(Grid::range(BEGIN_MS + start, BEGIN_MS + end, step).unwrap())
+        Options::range(Grid::range(begin_ms + start, begin_ms + end, step).unwrap())
     });
     let (mut count, mut wrong) = (0, Vec::new());
-    for Asked { text, has_changed } in queries(QUERIES) {
+    for Asked { text, has_changed } in queries(&list) {
         let mut differs = Vec::new();
         for options in moments.iter().chain(&ranges) {
-            let (own, other) = both(&text, *options, &memory, &mut peer);
+            let (own, other) = (ask(&mut ours, &text, *options), ask(&mut theirs, &text, *options));
             let has_order = options.is_instant && (text.starts_with("sort") || text.starts_with("topk("));
             if !is_same(&own, &other, has_order) {
                 let shown = |said: &Said| format!("{said:?}").chars().take(500).collect::<String>();
-                let (after_ms, steps) = (options.grid.start_ms - BEGIN_MS, options.grid.count);
+                let (after_ms, steps) = (options.grid.start_ms - begin_ms, options.grid.count);
                 let (own, other) = (shown(&own), shown(&other));
                 differs.push(format!(
                     "{text}\n  {steps} steps from {after_ms}\n  ours   {own}\n  theirs {other}"

@@ -6,8 +6,6 @@ use quorate_aggregator::query::promql::cell::STALE;
 use quorate_aggregator::query::promql::{LabelSet, Sample, SourceSeries};
 use std::f64::consts::TAU;
 
-/// Before the first sample.
-pub const BEGIN_MS: i64 = 1_700_000_000_000;
 /// Between two samples.
 const EVERY_MS: i64 = 15_000;
 const STEPS: i64 = 240;
@@ -19,8 +17,9 @@ const BOUNDS: [(&str, f64); 6] =
     [("0.05", 0.1), ("0.1", 0.35), ("0.25", 0.6), ("0.5", 0.8), ("1", 0.97), ("+Inf", 1.0)];
 
 /// Series that are drawn one after the other.
-#[derive(Default)]
 struct Drawn {
+    /// Before the first sample.
+    begin_ms: i64,
     series: Vec<SourceSeries>,
 }
 
@@ -31,7 +30,7 @@ impl Drawn {
         let mut state = number as u64 + 1;
         let samples = (0..STEPS).filter_map(|step| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            let at_ms = BEGIN_MS + step * EVERY_MS + number % 14 * 1000 + BESIDE_MS;
+            let at_ms = self.begin_ms + step * EVERY_MS + number % 14 * 1000 + BESIDE_MS;
             Some(Sample { at_ms, value: value(step, (state >> 40) as f64 / (1_u64 << 24) as f64)? })
         });
         let samples = samples.collect();
@@ -40,12 +39,12 @@ impl Drawn {
 
     fn of_instance(&mut self, at: usize, instance: &str) {
         let own = format!("instance=\"{instance}\",job=\"demo\"");
-        let size = (at + 1) as f64;
+        let (size, begin_s) = ((at + 1) as f64, self.begin_ms / 1000);
         self.add(&format!("up{{{own}}}"), |_, _| Some(1.0));
         self.add(&format!("cpus{{{own}}}"), |_, _| Some([4.0, 8.0, 2.0][at]));
         self.add(&format!("info{{{own},version=\"1.{at}\"}}"), |_, _| Some(1.0));
         self.add(&format!("last_success_timestamp_seconds{{{own}}}"), |step, _| {
-            Some((BEGIN_MS / 1000 + step / 20 * 300) as f64 - size * 7.25)
+            Some((begin_s + step / 20 * 300) as f64 - size * 7.25)
         });
         for (number, kind) in ["free", "used", "cached", "buffers"].into_iter().enumerate() {
             self.add(&format!("memory_bytes{{{own},type=\"{kind}\"}}"), |step, noise| {
@@ -147,9 +146,9 @@ impl Drawn {
     }
 }
 
-/// All of them.
-pub fn series() -> Vec<SourceSeries> {
-    let mut drawn = Drawn::default();
+/// All of them, from a moment on.
+pub fn series(begin_ms: i64) -> Vec<SourceSeries> {
+    let mut drawn = Drawn { begin_ms, series: Vec::new() };
     INSTANCES.iter().enumerate().for_each(|(at, instance)| drawn.of_instance(at, instance));
     drawn.odd_values();
     drawn.gaps();

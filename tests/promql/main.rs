@@ -27,6 +27,7 @@ const FILES: &[&str] = &[
     "collision",
     "functions",
     "histograms",
+    "limit",
     "literals",
     "name_label_dropping",
     "operators",
@@ -92,7 +93,7 @@ macro_rules! files {
 }
 
 files! {
-    aggregators at_modifier collision functions histograms literals name_label_dropping operators range_queries
+    aggregators at_modifier collision functions histograms limit literals name_label_dropping operators range_queries
     selectors staleness subquery trig_functions
 }
 
@@ -113,4 +114,5 @@ fn all_files_together() {
     // Of the files that are judged no case is left out.
     println!("promqltest: {} passed, {} failed, 0 skipped", sum.passed, sum.failed.len());
     assert!(sum.failed.is_empty(), "some cases fail");
+    assert!(sum.passed >= 1_211, "cases are missing");
 }

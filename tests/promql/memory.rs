@@ -20,15 +20,6 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// With these series.
-    pub fn of(series: Vec<SourceSeries>) -> Memory {
-        let mut memory = Memory::default();
-        for (labels, samples) in &series {
-            samples.iter().for_each(|sample| memory.series.put(labels, sample.at_ms, sample.value));
-        }
-        memory
-    }
-
     pub fn clear(&mut self) {
         *self = Memory::default();
     }

@@ -1,4 +1,4 @@
-//! Prometheus of Debian, on a loopback address of its own, with the samples that it is given by remote write.
+//! Prometheus of Debian, on a loopback address of its own, and a client of its API, which is ours as well.
 
 use prost::Message;
 use quorate_aggregator::query::promql::SourceSeries;
@@ -47,24 +47,37 @@ struct WriteRequest {
 /// A running one. It dies with this value.
 pub struct Peer {
     child: Child,
-    stream: BufReader<TcpStream>,
+    pub address: SocketAddr,
     _dir: TempDir,
 }
 
+/// One connection to whoever has the API.
+pub struct Client {
+    stream: BufReader<TcpStream>,
+    headers: String,
+}
+
 impl Peer {
-    /// Starts one, and gives it these series.
-    pub fn with(series: &[SourceSeries]) -> Peer {
+    pub fn start() -> Peer {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("prometheus.yml"), "").unwrap();
         let (child, address) = (0..STARTS_MAX).find_map(|_| start(&dir)).expect("prometheus starts");
+        Peer { child, address, _dir: dir }
+    }
+}
+
+impl Client {
+    /// Connects, and sends these series by remote write.
+    pub fn with(address: SocketAddr, token: &str, series: &[SourceSeries]) -> Client {
         let stream = BufReader::new(TcpStream::connect(address).unwrap());
-        let mut peer = Peer { child, stream, _dir: dir };
+        let mut client =
+            Client { stream, headers: format!("Host: {address}\r\nAuthorization: Bearer {token}") };
         let first = series.iter().filter_map(|(_, samples)| samples.first()).map(|it| it.at_ms).min();
         let last = series.iter().filter_map(|(_, samples)| samples.last()).map(|it| it.at_ms).max();
         for from_ms in (first.unwrap()..=last.unwrap()).step_by(SLICE_MS as usize) {
-            peer.write(series, from_ms);
+            client.write(series, from_ms);
         }
-        peer
+        client
     }
 
     fn write(&mut self, series: &[SourceSeries], from_ms: i64) {
@@ -101,7 +114,8 @@ impl Peer {
 
     fn post(&mut self, path: &str, kind: &str, body: &[u8]) -> (u16, String) {
         let head = format!(
-            "POST {path} HTTP/1.1\r\nHost: peer\r\nContent-Type: {kind}\r\nContent-Length: {}\r\n\r\n",
+            "POST {path} HTTP/1.1\r\n{}\r\nContent-Type: {kind}\r\nContent-Length: {}\r\n\r\n",
+            self.headers,
             body.len()
         );
         self.stream.get_mut().write_all(&[head.as_bytes(), body].concat()).unwrap();
@@ -132,7 +146,7 @@ fn start(dir: &TempDir) -> Option<(Child, SocketAddr)> {
             "--storage.tsdb.path=data",
             "--web.enable-remote-write-receiver",
         ])
-        .args(["--storage.tsdb.retention.time=100y", &format!("--web.listen-address={address}")])
+        .arg(format!("--web.listen-address={address}"))
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())

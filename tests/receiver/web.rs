@@ -10,7 +10,8 @@ use serde_json::json;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpSocket;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpSocket};
 
 #[tokio::test]
 async fn answers_decide_what_is_tried_again() {
@@ -217,4 +218,25 @@ async fn alertmanager_is_given_alerts_that_last() {
     assert_eq!(firing[0]["startsAt"], resolved[0]["startsAt"]);
     assert!(firing[0]["endsAt"].as_str() > Some(now.as_str()));
     assert_eq!(resolved[0]["endsAt"], "2020-01-01T00:00:00.000Z");
+}
+
+#[tokio::test]
+async fn row_66_a_body_of_a_gibibyte_is_not_read() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let webhook =
+        receiver(&format!("[webhook]\nurl = 'http://{}/'", listener.local_addr().unwrap()), Path::new(""));
+    let flood = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream.read_u8().await.unwrap();
+        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 1073741824\r\n\r\n").await.unwrap();
+        let (mebibyte, mut sent) = (vec![b'x'; 1 << 20], 0);
+        while sent < 1_024 && stream.write_all(&mebibyte).await.is_ok() {
+            sent += 1;
+        }
+        sent
+    };
+    let firing = page(Kind::Firing);
+    let (sent, outcome) = tokio::join!(flood, webhook.send(&firing, PATIENCE));
+    assert_eq!(verdict(outcome), "taken");
+    assert!(sent < 64, "{sent} MiB are more than the kernel holds");
 }

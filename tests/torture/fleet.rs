@@ -2,9 +2,9 @@
 //!
 //! Virtual agents hold in memory what is not durable, and outlive every kill of the aggregator; a real agent has its
 //! journal, and is killed, too. What a real one samples cannot be recomputed, but when: each second that it ran, and
-//! whatever its journal held when it was killed.
+//! whatever its journal held when it was killed, value by value.
 
-use crate::journal;
+use crate::journal::{self, Journaled};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
@@ -43,8 +43,8 @@ pub struct Fleet {
 struct Killed {
     /// When, in seconds of the wall clock.
     at: Vec<f64>,
-    /// When it had sampled what its journal held then, in nanoseconds of the wall clock.
-    journal: BTreeSet<i64>,
+    /// What its journal held then.
+    journal: Journaled,
 }
 
 /// What is not as it was collected.
@@ -172,7 +172,8 @@ impl Wrong {
 /// Of a real agent: each second that it ran is there, once, and all that its journal ever held.
 async fn real(cluster: &Cluster, name: &str, Killed { at: kills, journal }: &Killed) -> Wrong {
     let delivery = settled(cluster, name).await;
-    let times = arrived(cluster, name, journal).await;
+    let stored = arrived(cluster, name, journal).await;
+    let times: Vec<f64> = stored.iter().map(|(at, _)| *at).collect();
     assert!(times.len() > 3, "{name}: {times:?}");
     let gaps = times.windows(2).filter(|pair| pair[1] - pair[0] > APART_S_MAX);
     let is_killed = |from: f64, to: f64| {
@@ -180,7 +181,7 @@ async fn real(cluster: &Cluster, name: &str, Killed { at: kills, journal }: &Kil
             && to - from <= AGAIN_S_MAX + kills_in(kills, from, to)
     };
     Wrong {
-        missing: gaps.filter(|pair| !is_killed(pair[0], pair[1])).count() as u64 + lacking(journal, &times),
+        missing: gaps.filter(|pair| !is_killed(pair[0], pair[1])).count() as u64 + lacking(journal, &stored),
         duplicate: times.windows(2).filter(|pair| pair[1] <= pair[0]).count() as u64,
         declared: delivery.dropped_by_cause.values().sum(),
     }
@@ -205,36 +206,38 @@ async fn settled(cluster: &Cluster, name: &str) -> v1::Delivery {
     tokio::time::timeout(SETTLED_MAX, settled).await.unwrap_or_else(|_| panic!("{name} does not add up"))
 }
 
-/// When a node's load was sampled, once all that was in its journal is there, or does not come.
-async fn arrived(cluster: &Cluster, name: &str, journal: &BTreeSet<i64>) -> Vec<f64> {
+/// What is stored of a node, once all that was in its journal is there, or does not come.
+async fn arrived(cluster: &Cluster, name: &str, journal: &Journaled) -> Vec<(f64, f64)> {
     let mut look = tokio::time::interval(Duration::from_millis(200));
     let all = async {
-        while lacking(journal, &times(cluster, name).await) > 0 {
+        while lacking(journal, &stored(cluster, name).await) > 0 {
             look.tick().await;
         }
     };
     tokio::time::timeout(SETTLED_MAX, all).await.ok();
-    times(cluster, name).await
+    stored(cluster, name).await
 }
 
 /// How many samples of a journal are not there. Each that is there is one of them.
-fn lacking(journal: &BTreeSet<i64>, times: &[f64]) -> u64 {
-    let mut times = times.iter().peekable();
-    let is_there = |ns: &&i64| {
+fn lacking(journal: &Journaled, stored: &[(f64, f64)]) -> u64 {
+    let mut stored = stored.iter().peekable();
+    let is_there = |(ns, value): &(&i64, &f64)| {
         let at = **ns as f64 / 1e9;
-        while times.next_if(|time| **time < at - ALIGNED_S_MAX).is_some() {}
-        times.next_if(|time| **time <= at + ALIGNED_S_MAX).is_some()
+        while stored.next_if(|(time, own)| *time < at - ALIGNED_S_MAX || own < *value).is_some() {}
+        stored.next_if(|(time, own)| *time <= at + ALIGNED_S_MAX && own == *value).is_some()
     };
     journal.len() as u64 - journal.iter().filter(is_there).count() as u64
 }
 
-/// When a node's load was sampled, oldest first.
-async fn times(cluster: &Cluster, name: &str) -> Vec<f64> {
+/// Times and values of one series of a node, oldest first.
+async fn stored(cluster: &Cluster, name: &str) -> Vec<(f64, f64)> {
     let selector = format!("{}{{node=\"{name}\"}}", journal::SERIES);
     let request = v1::QueryRecentRequest { selector, seconds: 900, limit: 1 };
     let answer = cluster.query_service().query_recent(request).await.unwrap().into_inner();
-    let stamps = answer.series.iter().flat_map(|series| &series.samples).filter_map(|one| one.timestamp);
-    stamps.map(|at| at.seconds as f64 + f64::from(at.nanos) / 1e9).collect()
+    let samples = answer.series.iter().flat_map(|series| &series.samples);
+    samples
+        .filter_map(|one| one.timestamp.map(|at| (at.seconds as f64 + f64::from(at.nanos) / 1e9, one.value)))
+        .collect()
 }
 
 /// Now, in seconds of the wall clock.

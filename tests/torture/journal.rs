@@ -1,25 +1,29 @@
 //! What the journal of a killed agent holds. All of it must be stored in the end: its last ticks, too.
 
 use quorate_agent::spool::Log;
+use quorate_common::cell::{Decoder, FrameHead};
 use quorate_common::disk::SystemDisk;
 use quorate_common::model::backfill::{Backfill, Known, Piece};
-use quorate_common::model::session::{AgentMessage, Epoch, Frame, Register};
+use quorate_common::model::series::Window;
+use quorate_common::model::session::{AgentMessage, Epoch};
 use quorate_common::pack::unpack;
 use quorate_common::rng::SystemRng;
 use quorate_proto::convert::{RegisterLimits, SessionReader};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The series by which ticks are found again.
-pub const SERIES: &str = "node_load1";
+/// The series by which ticks are found again: each has another value.
+pub const SERIES: &str = "node_context_switches_total";
 /// More than any agent of a test has.
 const SERIES_MAX: usize = 100_000;
 const PIECE_BYTES_MAX: usize = 64 << 20;
 
-/// When [`SERIES`] was sampled, as far as the journal in the state directory of an agent that has ended says it, in
-/// nanoseconds of the wall clock.
-pub fn sampled(state: &Path) -> BTreeSet<i64> {
+/// Values by when they were sampled, in nanoseconds of the wall clock.
+pub type Journaled = BTreeMap<i64, f64>;
+
+/// What the journal in the state directory of an agent that has ended holds of [`SERIES`].
+pub fn sampled(state: &Path) -> Journaled {
     // Whoever reads a journal lets go of what is known.
     let copy = tempfile::tempdir().unwrap();
     for entry in std::fs::read_dir(state.join("spool")).unwrap() {
@@ -28,47 +32,52 @@ pub fn sampled(state: &Path) -> BTreeSet<i64> {
     }
     let me = (Epoch::default(), [0; 16]);
     let mut log = Log::open(Arc::new(SystemDisk), copy.path(), u64::MAX, me, Box::new(SystemRng)).unwrap();
-    let mut times = BTreeSet::new();
+    let mut samples = Journaled::new();
     while let Some(message) = log.due() {
         let (epoch, durable) = match message {
-            Backfill::Piece(piece) => (piece.epoch, read(&piece, &mut times)),
+            Backfill::Piece(piece) => (piece.epoch, read(&piece, &mut samples)),
             // A record that was cut off, behind the piece that was read before.
             Backfill::Loss(loss) => (loss.epoch, loss.last),
         };
         log.known(Known { epoch, durable, ..Known::default() });
     }
-    times
+    samples
 }
 
-/// Adds the times of a piece; gives the number of its last frame.
-fn read(piece: &Piece, times: &mut BTreeSet<i64>) -> u64 {
+/// Adds the samples of a piece; gives the number of its last frame.
+fn read(piece: &Piece, samples: &mut Journaled) -> u64 {
     let bytes = unpack(&piece.packed, PIECE_BYTES_MAX).unwrap();
     let messages = SessionReader::new(RegisterLimits { series_max: SERIES_MAX }).all(&bytes).unwrap();
-    let (mut group, mut last) = (None, 0);
+    let mut decoder = Decoder::new(SERIES_MAX as u32, SERIES_MAX as u32);
+    let (mut place, mut last) = (None, 0);
     for message in &messages {
         match message {
-            AgentMessage::Register(register) => group = group.or_else(|| group_in(register)),
+            AgentMessage::Register(register) => {
+                register.retire.iter().for_each(|index| decoder.retire(*index).unwrap());
+                for group in &register.groups {
+                    let forms: Vec<_> = group.series.iter().map(|spec| spec.metric.form.into()).collect();
+                    let window = Window::of_interval_ms(group.interval_ms);
+                    decoder.register(group.group, window, group.first_index, &forms).unwrap();
+                    if let Some(at) = group.series.iter().position(|spec| &*spec.metric.name == SERIES) {
+                        place = Some((
+                            group.group,
+                            group.first_index as usize + at,
+                            group.series[at].metric.form,
+                        ));
+                    }
+                }
+            }
             AgentMessage::Frame(frame) => {
                 last = frame.seq;
-                if group.is_some_and(|group| has_sampled(frame, group)) {
-                    times.insert(frame.wall_ns);
+                let Some(window) = frame.window else { continue };
+                let head = FrameHead { seq: frame.seq, predecessor: frame.predecessor, window };
+                let sampled = decoder.decode(head, &frame.groups, &frame.cells).unwrap().groups;
+                if let Some((_, index, form)) = place.filter(|(group, ..)| sampled.contains(group)) {
+                    samples.insert(frame.wall_ns, form.value(decoder.row()[index]));
                 }
             }
             other => panic!("{other:?}"),
         }
     }
     last
-}
-
-/// The group of [`SERIES`], if it begins here.
-fn group_in(register: &Register) -> Option<u32> {
-    let mut groups = register.groups.iter();
-    let found = groups.find(|group| group.series.iter().any(|series| &*series.metric.name == SERIES));
-    found.map(|group| group.group)
-}
-
-/// Frames have a bit for each group, the lowest first.
-fn has_sampled(frame: &Frame, group: u32) -> bool {
-    let byte = frame.groups.get(group as usize / 8).copied().unwrap_or(0);
-    (byte >> (group % 8)) & 1 == 1
 }

@@ -25,6 +25,7 @@
 //! | 73 | a disk that hangs | torture `hang` |
 //! | 73 | EMFILE | faults `descriptors` |
 //! | 73 | directory removed while running | torture `gone` |
+//! | 73 | directory of somebody else | e2e `restart::a_history_that_belongs_to_somebody_else_is_named` |
 //! | 73 | two aggregators on one directory | e2e `restart::a_state_directory_has_one_process` |
 //! | 74 | truncated, a bit turned | the store's `tests::torture::a_file_that_ends_anywhere_costs_what_lay_behind_and_no_more`, `a_bit_that_turned_costs_its_stretch_and_no_more` |
 //! | 74 | zeroed, swapped, wrong magic, empty | the store's `tests::torture::a_file_of_nonsense_is_told_and_never_deleted` |

@@ -1,0 +1,55 @@
+//! HTTPS, as curl speaks it: off loopback there is nothing else, and a certificate is replaced without a restart.
+
+use crate::token;
+use quorate_proto::v1;
+use quorate_tests::cluster::Cluster;
+use quorate_tests::programs;
+use std::path::Path;
+use tokio::process::Command;
+
+/// Head and body of an answer, if there is one from somebody whom `root` vouches for.
+async fn curl(root: &Path, args: &[&str]) -> Option<String> {
+    let mut curl = Command::new("curl");
+    curl.args(["--silent", "--include", "--fail", "--noproxy", "*", "--cacert"]).arg(root).args(args);
+    let ended = curl.output().await.expect("package curl");
+    ended.status.success().then(|| String::from_utf8_lossy(&ended.stdout).into_owned())
+}
+
+#[tokio::test]
+async fn off_loopback_nothing_is_said_in_the_clear() {
+    let cluster = Cluster::start_with(programs!(), &[("QUORATE_LISTEN__HTTP", "0.0.0.0:0")]).await;
+    let port = cluster.doors.http.strip_prefix("0.0.0.0:").unwrap();
+    let root = cluster.dir().join("aggregator/admin/ca.crt");
+    assert_eq!(curl(&root, &[&format!("http://127.0.0.1:{port}/-/ready")]).await, None);
+    for version in ["--http1.1", "--http2"] {
+        let answer =
+            curl(&root, &[version, &format!("https://127.0.0.1:{port}/-/ready")]).await.expect(version);
+        assert!(
+            answer.contains("strict-transport-security: max-age=") && answer.ends_with("ready\n"),
+            "{answer}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_reload_shows_the_next_certificate() {
+    let dir = tempfile::tempdir().unwrap();
+    let (chain, key) = (dir.path().join("web.crt"), dir.path().join("web.key"));
+    let issue = || {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        std::fs::write(&chain, made.cert.pem()).unwrap();
+        std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+        std::fs::set_permissions(&key, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+    };
+    issue();
+    let config = format!("[http]\ncertificate = {chain:?}\nkey = {key:?}\n");
+    let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
+    let admin = token(&cluster, "deploy", v1::Role::Admin).await.token;
+    let old = dir.path().join("old.crt");
+    std::fs::copy(&chain, &old).unwrap();
+    issue();
+    let [ready, reload] = ["ready", "reload"].map(|path| format!("https://{}/-/{path}", cluster.doors.http));
+    assert!(curl(&old, &["--request", "POST", "--oauth2-bearer", &admin, &reload]).await.is_some());
+    assert!(curl(&chain, &[&ready]).await.is_some());
+    assert_eq!(curl(&old, &[&ready]).await, None);
+}
