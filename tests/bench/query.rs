@@ -67,10 +67,13 @@ pub async fn measure(flags: &QueryFlags, program: &Path) -> anyhow::Result<Vec<F
         compare(&hour, question, &mut all, flags.query_calls)?;
         figures.extend(told(question, &all, &command));
     }
-    figures.push(bomb::measure(&hour, hosts.first().context("nobody answers")?, &command)?);
-    for host in hosts {
-        host.stop().await?;
+    // When a peer collects its garbage it moves the figure more than any bomb, one way or the other.
+    for peer in hosts.split_off(1) {
+        peer.stop().await?;
     }
+    let own = hosts.pop().context("nobody answers")?;
+    figures.push(bomb::measure(&hour, &own, &command)?);
+    own.stop().await?;
     Ok(figures)
 }
 
