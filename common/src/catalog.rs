@@ -84,6 +84,8 @@ catalog! {
     MEMORY_CMA_FREE = Gauge "node_memory_CmaFree_bytes" KIB "bytes" System "Free part of the contiguous allocator's area.";
     MEMORY_UNACCEPTED = Gauge "node_memory_Unaccepted_bytes" KIB "bytes" System "Memory not yet accepted by this virtual machine.";
     MEMORY_BALLOON = Gauge "node_memory_Balloon_bytes" KIB "bytes" System "Memory given back to the hypervisor.";
+    MEMORY_GPU_ACTIVE = Gauge "node_memory_GPUActive_bytes" KIB "bytes" System "Memory of the host that graphics processors use.";
+    MEMORY_GPU_RECLAIM = Gauge "node_memory_GPUReclaim_bytes" KIB "bytes" System "Memory in pools of graphics processors that can be taken back.";
     MEMORY_HUGE_PAGES_TOTAL = Gauge "node_memory_HugePages_Total" COUNT "pages" System "Huge pages in the pool.";
     MEMORY_HUGE_PAGES_FREE = Gauge "node_memory_HugePages_Free" COUNT "pages" System "Huge pages of the pool that nobody uses.";
     MEMORY_HUGE_PAGES_RSVD = Gauge "node_memory_HugePages_Rsvd" COUNT "pages" System "Huge pages promised and not yet used.";
