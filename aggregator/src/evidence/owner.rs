@@ -58,7 +58,7 @@ pub async fn open(database: Database, inputs: Inputs) -> Result<(Witness, Owner)
     let (asked, writes) = (JoinSet::new(), JoinSet::new());
     let owner = Owner { inputs, exhibits, docket, lines, asked, writes };
     owner.tell(&known);
-    Ok((Witness(told), owner))
+    Ok((Witness { lines: told, clock: owner.inputs.inquiry.clock.clone() }, owner))
 }
 
 impl Owner {

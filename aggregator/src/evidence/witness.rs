@@ -14,12 +14,14 @@ use crate::notify::owner::Settings;
 use crate::notify::page::{Kind, Page};
 use crate::notify::receiver::{Cache, Receipt, Receiver, Refused};
 use futures_util::future::BoxFuture;
+use quorate_common::clock::Clock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a page waits.
+/// How long a page waits, counted from when it was made: a receiver takes one after another, and the waits of a storm
+/// must not add up.
 const MOMENT: Duration = Duration::from_millis(750);
 /// The annotation.
 pub const NAME: &str = "evidence";
@@ -28,8 +30,11 @@ pub const NAME: &str = "evidence";
 pub type Lines = BTreeMap<Arc<str>, (Occasion, Told)>;
 
 /// Knows what is told of alerts. A clone is the same.
-#[derive(Clone, Debug)]
-pub struct Witness(pub(super) watch::Receiver<Lines>);
+#[derive(Clone)]
+pub struct Witness {
+    pub(super) lines: watch::Receiver<Lines>,
+    pub(super) clock: Arc<dyn Clock>,
+}
 
 impl Witness {
     /// The same settings, with the witness in front of each receiver.
@@ -53,16 +58,18 @@ impl Witness {
             let told = |alert: &Arc<Alert>| lines.get(&alert.id).is_some_and(|it| it.0 == Occasion::Firing);
             page.alerts.iter().filter(is_of_node).all(told)
         };
-        let mut lines = self.0.clone();
+        let mut lines = self.lines.clone();
+        let waited_ns = self.clock.now().wall.0.saturating_sub(page.at.0);
+        let left = MOMENT.saturating_sub(Duration::from_nanos(waited_ns.try_into().unwrap_or(0)));
         // Late or never: what there is counts.
-        drop(tokio::time::timeout(MOMENT, lines.wait_for(is_told)).await);
+        drop(tokio::time::timeout(left, lines.wait_for(is_told)).await);
         self.annotate(&mut page.alerts);
         page
     }
 
     /// Puts what is known now into alerts.
     fn annotate(&self, alerts: &mut [Arc<Alert>]) {
-        let lines = self.0.borrow();
+        let lines = self.lines.borrow();
         for alert in alerts {
             let told = lines.get(&alert.id).map(|(_, told)| &told.lines).filter(|text| !text.is_empty());
             if let Some(text) = told {
@@ -101,6 +108,7 @@ impl Receiver for Witnessed {
 mod tests {
     use super::*;
     use crate::alert::tests::alert;
+    use quorate_common::clock::SystemClock;
     use quorate_common::model::time::WallTime;
     use tokio::sync::mpsc;
 
@@ -123,6 +131,10 @@ mod tests {
         }
     }
 
+    fn witness_of(lines: watch::Receiver<Lines>) -> Witness {
+        Witness { lines, clock: Arc::new(SystemClock) }
+    }
+
     fn told(lines: &str) -> Told {
         Told { key: "k".into(), lines: lines.into(), was_up: true }
     }
@@ -133,8 +145,12 @@ mod tests {
         let (lines, witness) = watch::channel(Lines::from_iter(known));
         let (sink, mut pages) = mpsc::channel(1);
         let receivers = BTreeMap::from([("r".into(), Arc::new(Sink(sink)) as Arc<dyn Receiver>)]);
-        let settings = Witness(witness).before(Settings { receivers, ..Settings::default() });
-        let page = Page { kind, alerts: vec![Arc::new(alert("x"))], ..Page::test(&"r".into(), WallTime(0)) };
+        let settings = witness_of(witness).before(Settings { receivers, ..Settings::default() });
+        let page = Page {
+            kind,
+            alerts: vec![Arc::new(alert("x"))],
+            ..Page::test(&"r".into(), SystemClock.now().wall)
+        };
         let sending = settings.receivers["r"].send(&page, Duration::from_secs(1));
         let telling = async {
             if let Some(later) = later {
@@ -151,7 +167,7 @@ mod tests {
     fn whoever_keeps_values_does_so_behind_a_witness() {
         let receivers =
             BTreeMap::from([("r".into(), Arc::new(Sink(mpsc::channel(1).0)) as Arc<dyn Receiver>)]);
-        let witness = Witness(watch::channel(Lines::new()).1);
+        let witness = witness_of(watch::channel(Lines::new()).1);
         let settings = witness.before(Settings { receivers, ..Settings::default() });
         assert!(settings.receivers["r"].cache().is_some());
     }
@@ -167,5 +183,18 @@ mod tests {
         assert_eq!(sent(Kind::Reminder, None, None).await, [""; 0]);
         assert_eq!(sent(Kind::Firing, firing(""), None).await, [""; 0]);
         assert_eq!(sent(Kind::Resolved, firing("busy"), None).await, [""; 0]);
+    }
+
+    #[tokio::test]
+    async fn pages_that_have_waited_behind_others_wait_no_more() {
+        let (_nothing, lines) = watch::channel(Lines::new());
+        let (witness, alerts) = (witness_of(lines), vec![Arc::new(alert("x"))]);
+        let page = Page { kind: Kind::Firing, alerts, ..Page::test(&"r".into(), WallTime(0)) };
+        let storm = async {
+            for _ in 0..40 {
+                witness.testify(&page).await;
+            }
+        };
+        tokio::time::timeout(20 * MOMENT, storm).await.expect("waits do not add up");
     }
 }
