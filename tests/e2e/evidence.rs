@@ -23,6 +23,10 @@ and on (node) count_over_time(node_load1[1m]) >= 8"""
 severity = "critical"
 "#;
 
+/// These are pending in the first second on a busy host, and for 15 s every alert shares the evidence of then.
+const OF_THE_HOST: [&str; 5] =
+    ["CpuUsageHigh", "High CPU Usage", "HighMemoryUsage", "DiskUsageHigh", "DiskFullIn4Hours"];
+
 /// The evidence of the first page about this alert of `n1` that has any, and the alert's id.
 fn told(heard: &[Heard], name: &str) -> Option<(String, String)> {
     let alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
@@ -42,7 +46,7 @@ async fn a_page_names_the_process_that_burns_and_the_last_minute_of_a_node_that_
     let (sink, dir) = (Sink::web(None, always(Turn::status(200))).await, tempfile::tempdir().unwrap());
     durable::create(&dir.path().join("rules.toml"), RULES.as_bytes(), 0o600).unwrap();
     let config = format!(
-        "[rules]\nfiles = [\"{}/*.toml\"]\ninterval = \"1s\"\n\
+        "[rules]\nfiles = [\"{}/*.toml\"]\ninterval = \"1s\"\noff = {OF_THE_HOST:?}\n\
          [notify.egress]\nallow = [\"127.0.0.0/8\"]\n[notify.receiver.team.webhook]\nurl = \"http://{}/\"\n\
          [[notify.route]]\nname = \"all\"\nreceivers = [\"team\"]\nreminders = [\"2s\", \"2s\"]\n",
         dir.path().display(),
@@ -81,7 +85,7 @@ async fn a_page_names_the_process_that_burns_and_the_last_minute_of_a_node_that_
     assert!(state.total_memory > state.used_memory && state.process_count > Some(1), "{state:?}");
     let curves = &snapshot.evidence.as_ref().unwrap().curves;
     let busy = curves.iter().find(|curve| curve.name == "cpu_busy_percent").unwrap();
-    assert!(busy.values.iter().filter(|value| **value > 0.0).count() >= 3, "{busy:?}");
+    assert!(busy.values.iter().filter(|value| **value > 0.0).count() >= 5, "{busy:?}");
 
     agents[0].kill();
     let (evidence, _) = until_told(&sink, "NodeDown").await;
