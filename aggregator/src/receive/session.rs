@@ -190,7 +190,8 @@ impl Session {
         let (delivery, store) = (delivery.clone(), self.store.clone());
         let place = Place { node: *id, lane: Lane::Live, delivery, store };
         self.node.row.begin();
-        self.node.delivery.gaps.opened(hello.epoch, hello.boot_id);
+        let interval_ms = hello.interval_ms.min(self.limits.interval_ms_max);
+        self.node.delivery.gaps.opened(hello.epoch, hello.boot_id, interval_ms);
         self.live = Some(LiveSession {
             epoch: hello.epoch,
             intake: Intake::begin(place, self.limits),

@@ -45,8 +45,8 @@ pub struct Teller(OnceLock<Arc<Line>>);
 
 impl Teller {
     /// A session began.
-    pub fn opened(&self, epoch: Epoch, boot_id: [u8; 16]) {
-        self.tell(|line| line.opened(epoch, boot_id));
+    pub fn opened(&self, epoch: Epoch, boot_id: [u8; 16], interval_ms: u32) {
+        self.tell(|line| line.opened(epoch, boot_id, interval_ms));
     }
 
     /// A live frame was taken: when it was sampled on our time line, and how soon the next is due.
@@ -162,7 +162,7 @@ mod tests {
         delivery.gaps.frame(WallTime(5), 1);
         gaps.adopt(NodeId(1), &delivery);
         gaps.adopt(NodeId(2), &other);
-        delivery.gaps.opened(Epoch::default(), [0; 16]);
+        delivery.gaps.opened(Epoch::default(), [0; 16], 1000);
         delivery.gaps.frame(WallTime(1_000_000_000), 1000);
         let sight = Sight { now: WallTime(2_000_000_000), failing: &[], dropped: None };
         let nodes: HashMap<_, _> = gaps.nodes().into_iter().collect();

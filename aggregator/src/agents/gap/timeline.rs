@@ -44,6 +44,8 @@ pub struct Timeline {
     run: Run,
     last: Option<LastHeard>,
     session: Option<(Epoch, [u8; 16])>,
+    /// The usual distance between the frames of that session.
+    interval_ms: u32,
     farewell: Option<ByeReason>,
     holes: VecDeque<Hole>,
     silence: Option<Silence>,
@@ -103,8 +105,9 @@ impl Timeline {
     }
 
     /// A session began.
-    pub fn opened(&mut self, epoch: Epoch, boot_id: [u8; 16]) {
+    pub fn opened(&mut self, epoch: Epoch, boot_id: [u8; 16], interval_ms: u32) {
         self.session = Some((epoch, boot_id));
+        self.interval_ms = interval_ms;
         self.collectors.pause();
     }
 
@@ -116,7 +119,8 @@ impl Timeline {
     /// A live frame was taken: when it was sampled, and how soon the next is due.
     pub fn frame(&mut self, at: WallTime, due_ms: u32) {
         let Some((epoch, boot_id)) = self.session else { return };
-        let now = LastHeard { at, due_ms, epoch, boot_id };
+        // After a first frame, or one that was asked for, the next is due sooner than all those that would fill a hole.
+        let now = LastHeard { at, due_ms: due_ms.max(self.interval_ms), epoch, boot_id };
         match self.last {
             Some(last) if at <= last.at => return self.filled(at),
             Some(last) if !is_within(last.at, at, apart(last.due_ms)) => self.hole(last, now),

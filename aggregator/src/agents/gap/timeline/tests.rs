@@ -27,7 +27,7 @@ impl Life {
     }
 
     fn lives(mut self, epoch: Epoch, boot_id: [u8; 16], seconds: std::ops::RangeInclusive<i64>) -> Life {
-        self.line.opened(epoch, boot_id);
+        self.line.opened(epoch, boot_id, 1000);
         seconds.for_each(|second| self.line.frame(at(second), 1000));
         self
     }
@@ -85,6 +85,13 @@ fn what_is_sent_afterwards_closes_a_gap() {
     // The agent went on until 115, and was then away: that stays.
     let agent = life().lives(NEXT, BOOT, 120..=130).sends(111..=115).seen(130);
     agent.check(&["110-115 link_down*", "115-120 agent_stopped"]);
+}
+
+#[test]
+fn a_gap_behind_a_frame_out_of_turn_is_closed_too() {
+    let mut life = Life::new(Run::default()).lives(EPOCH, BOOT, 100..=110);
+    life.line.frame(WallTime(at(111).0 - SECOND / 10), 100);
+    life.lives(EPOCH, BOOT, 120..=130).sends(111..=119).seen(130).check(&["110-120 link_down*"]);
 }
 
 #[test]
