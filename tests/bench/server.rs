@@ -10,6 +10,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::query_service_client::QueryServiceClient;
+use quorate_tests::cluster::UNBOUND;
 use quorate_tests::process::Process;
 use quorate_tests::usage;
 use rustls::{ClientConfig, ServerConfig};
@@ -243,8 +244,7 @@ impl Server {
         std::fs::write(quorate_agent::enrol::paths(&state).aggregators, format!("{address}\n"))?;
         let args = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), state.as_ref()];
         // Without a budget: a figure that was reached by giving up detail would be none.
-        let budget = [("QUORATE_BUDGET__CPU", "0%"), ("QUORATE_BUDGET__MEMORY", "0B")];
-        Ok(Process::start_with(self.dir.path(), "agent", program, (&args, &budget)))
+        Ok(Process::start_with(self.dir.path(), "agent", program, (&args, &UNBOUND)))
     }
 
     /// What the aggregator shows on its gRPC port.

@@ -2,6 +2,7 @@
 //! first, through a killed aggregator.
 
 use crate::membership::until;
+use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, AlertState, Liveness};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
@@ -125,11 +126,12 @@ fn is_about_hosts(name: &str) -> bool {
     ["Absent ", "Old ", "Few ", "Node", "Quorum"].iter().any(|begin| name.starts_with(begin))
 }
 
-fn tells_of_hosts(page: &Heard) -> bool {
+fn tells_of_hosts(page: &Heard, since: &str) -> bool {
     let body = page.json();
-    let mut alerts = body["alerts"].as_array().unwrap().iter();
+    let alerts = body["alerts"].as_array().unwrap().iter();
+    let mut new = alerts.filter(|alert| alert["startsAt"].as_str().unwrap() >= since);
     body["kind"] == "firing"
-        && alerts.any(|alert| is_about_hosts(alert["labels"]["alertname"].as_str().unwrap()))
+        && new.any(|alert| is_about_hosts(alert["labels"]["alertname"].as_str().unwrap()))
 }
 
 #[tokio::test]
@@ -140,6 +142,7 @@ async fn a_dead_host_with_thirty_rules_on_it_is_one_page() {
     let sink = Sink::web(None, each(vec![Turn::status(200)])).await;
     let config = format!(
         "[rules]\nfiles = [{:?}]\n[notify.egress]\nallow = [\"127.0.0.0/8\"]\n\
+         [notify.receiver.team]\npages_per_minute_max = 600\n\
          [notify.receiver.team.webhook]\nurl = \"http://{}/\"\n",
         file.to_str().unwrap(),
         sink.address
@@ -154,7 +157,8 @@ async fn a_dead_host_with_thirty_rules_on_it_is_one_page() {
     cluster.until_all("up", &names, Liveness::Up, UP_MAX).await;
     // A rule that says that a host has nothing is right until it has sent something.
     until("no alert", UP_MAX, async || firing(&cluster).await.is_empty().then_some(())).await;
-    let before = sink.heard().len();
+    // Its pages may still be on their way.
+    let killed = SystemClock.now().wall.to_string();
 
     agents[0].kill();
     let at_risk = async || firing(&cluster).await.contains("QuorumAtRisk").then_some(());
@@ -165,7 +169,7 @@ async fn a_dead_host_with_thirty_rules_on_it_is_one_page() {
     AlertServiceClient::new(cluster.channel.clone()).create_alert(request).await.unwrap();
     let is_mark = |page: &Heard| page.body.contains("\"Mark\"");
     let heard = sink.until(|heard| heard.iter().any(is_mark)).await;
-    let told: Vec<&Heard> = heard[before..].iter().filter(|page| tells_of_hosts(page)).collect();
+    let told: Vec<&Heard> = heard.iter().filter(|page| tells_of_hosts(page, &killed)).collect();
     assert_eq!((told.len(), pages(&heard, "firing").len()), (1, 1), "{heard:#?}");
     assert!(told[0].body.contains("One more failure, and the cluster has no quorum."), "{told:?}");
 }

@@ -53,8 +53,7 @@ async fn a_dead_node_is_explained_and_would_be_paged_again() {
         agents.push(cluster.start_agent(name));
     }
     cluster.until_all("up", &names, Liveness::Up, UP_MAX).await;
-    let quiet = client(&cluster, &["explain", "NodeDown", "--node", "n1"]).await;
-    assert_eq!(quiet["outcome"], "quiet", "{quiet:#}");
+    explained(&cluster, "n1", "quiet").await;
 
     agents[0].kill();
     sink.until(|heard| !keys(heard, "firing", "n1").is_empty()).await;

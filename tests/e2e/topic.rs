@@ -1,5 +1,6 @@
 //! Topics over gRPC, and what the aggregator tells of its own trouble.
 
+use crate::gap::until_gap;
 use quorate_proto::convert::json::object;
 use quorate_proto::v1::live_service_client::LiveServiceClient;
 use quorate_proto::v1::watch_topics_response::Update;
@@ -49,12 +50,13 @@ async fn a_failure_is_told_with_how_long_the_last_one_took() {
     agents[0].kill();
     let (number, first) = until(&mut updates, "/context/liveness", "down").await;
     assert_eq!(first["context"].get("estimated_recovery_time"), None, "{first}");
-    // This is the outage that is to be remembered.
-    tokio::time::sleep(Duration::from_secs(4)).await;
+    // An outage is remembered that lasts as long as this.
+    until_gap(&cluster, "unknown", |gap| gap.to.is_none()).await;
     let agent = cluster.start_agent("n1");
     let back = until(&mut updates, "/context/liveness", "up").await;
     let mut again = watch(&cluster, "node_failure", Some(number)).await.unwrap();
     assert_eq!(until(&mut again, "/context/liveness", "up").await, back, "who comes back has missed nothing");
+    until_gap(&cluster, "agent_stopped", |gap| gap.to.is_some()).await;
     agent.kill();
     let (_, second) = until(&mut updates, "/context/liveness", "down").await;
     assert!(
@@ -67,9 +69,7 @@ async fn a_failure_is_told_with_how_long_the_last_one_took() {
 #[tokio::test]
 async fn history_that_does_not_become_durable_is_an_alert() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let history = cluster.dir().join("aggregator/history");
-    let gone = history.with_file_name("gone");
-    std::fs::rename(history, &gone).and_then(|()| std::fs::remove_dir_all(&gone)).unwrap();
+    cluster.take_history();
     until(&mut watch(&cluster, "persistence_failure", None).await.unwrap(), "/severity", "critical").await;
     until(&mut watch(&cluster, "alerts", None).await.unwrap(), "/labels/alertname", "HistoryNotDurable")
         .await;

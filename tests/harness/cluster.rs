@@ -22,10 +22,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 use tonic::transport::Channel;
 
 /// The aggregator listens this soon, and a whole cluster is up this soon, on a loaded machine too.
 pub const UP_MAX: Duration = Duration::from_secs(30);
+/// In the environment of an agent that keeps its interval, whatever that costs.
+pub const UNBOUND: [(&str, &str); 2] = [("QUORATE_BUDGET__CPU", "0%"), ("QUORATE_BUDGET__MEMORY", "0B")];
 const LOOPBACK: &str = "127.0.0.1";
 /// The aggregator's configuration, where there is one.
 const CONFIG: &str = "aggregator.toml";
@@ -44,6 +47,8 @@ pub struct Cluster {
     programs: Programs,
     /// In the aggregator's environment, at every start.
     variables: Vec<(String, String)>,
+    /// Its ports, see [`reserve`].
+    ports: [TcpSocket; 2],
     // Last, so that everybody who writes into it has ended.
     dir: TempDir,
 }
@@ -113,11 +118,12 @@ impl Cluster {
         }
         let variables: Vec<_> =
             variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let any_port = format!("{address}:0");
-        let (aggregator, doors) = listen(&programs, dir.path(), (&any_port, &any_port), &variables).await;
+        let ports = [address; 2].map(reserve);
+        let [grpc, enrol] = ports.each_ref().map(|port| port.local_addr().unwrap().to_string());
+        let (aggregator, doors) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
         let channel = Files::below(&state.join("admin"), "admin").open(&doors.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, doors, programs, variables, dir }
+        Cluster { aggregator, recorder, channel, doors, programs, variables, ports, dir }
     }
 
     /// Writes the configuration file anew; the aggregator reads it when it is told to.
@@ -153,7 +159,7 @@ impl Cluster {
 
     /// Waits for the end of an aggregator that was told to end, or killed, and starts it again where it was.
     pub async fn revive_aggregator(self) -> Cluster {
-        let Cluster { mut aggregator, recorder, channel, doors, programs, variables, dir } = self;
+        let Cluster { mut aggregator, recorder, channel, doors, programs, variables, ports, dir } = self;
         drop((recorder, channel));
         aggregator.ended().await;
         let at = (&*doors.grpc, &*doors.enrol);
@@ -161,12 +167,20 @@ impl Cluster {
         let admin = Files::below(&dir.path().join("aggregator/admin"), "admin");
         let channel = admin.open(&doors.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, doors, programs, variables, dir }
+        Cluster { aggregator, recorder, channel, doors, programs, variables, ports, dir }
     }
 
     /// The directory of everything.
     pub fn dir(&self) -> &Path {
         self.dir.path()
+    }
+
+    /// Takes the directory of history from the running aggregator, and says where it was. It is moved and not deleted:
+    /// a directory in which somebody makes files cannot be emptied.
+    pub fn take_history(&self) -> PathBuf {
+        let history = self.dir().join("aggregator/history");
+        std::fs::rename(&history, self.dir().join("taken")).unwrap();
+        history
     }
 
     /// The admin's credential.
@@ -328,6 +342,15 @@ impl Cluster {
         let at = self.recorder.until(&what, limit, |record| record.became(node, liveness, since)).await;
         at.since(since)
     }
+}
+
+/// A port that is given to no other test while the aggregator is away. This never listens, so the aggregator may, and
+/// without it callers are refused.
+fn reserve(address: &str) -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(format!("{address}:0").parse().unwrap()).unwrap();
+    socket
 }
 
 /// Starts the aggregator and waits until it listens.

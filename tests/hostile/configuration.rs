@@ -211,11 +211,13 @@ async fn row_78_signals_while_it_reloads() {
     cluster.configure(&pair(4242));
     let mut before = 0;
     // Signals that came while it was reloading are one: the last one of all is taken in the end.
-    while pair_in_force(&cluster).await != (4242, 4242) {
+    let went_well =
+        async || cluster.status().await.configuration.unwrap().last_reload.is_some_and(|last| last.ok);
+    while pair_in_force(&cluster).await != (4242, 4242) || !went_well().await {
         before = stamp(&reloaded(&cluster, before).await);
     }
     let status = cluster.status().await.configuration.unwrap();
-    assert!(status.last_reload.unwrap().ok && status.revision <= 36, "{}", status.revision);
+    assert!(status.revision <= 36, "{}", status.revision);
     cluster.aggregator.stop().await;
 }
 

@@ -42,7 +42,8 @@ async fn row_23_idle_connections(siege: &Siege) {
 }
 
 async fn row_24_rapid_reset(siege: &Siege) {
-    let before = siege.refused("http2").await + siege.refused("control_frames").await;
+    let refused = async || siege.refused("http2").await + siege.refused("control_frames").await;
+    let before = refused().await;
     let mut raw = siege.raw(24).await;
     let reset = |at: u32| {
         let stream = 2 * at + 1;
@@ -51,7 +52,8 @@ async fn row_24_rapid_reset(siege: &Siege) {
     };
     let closed = flood(&mut raw, 10_000, reset).await;
     assert!(matches!(closed.goaway, None | Some(wire::ENHANCE_YOUR_CALM)), "{closed:?}");
-    assert!(siege.refused("http2").await + siege.refused("control_frames").await > before);
+    let counted = async { while refused().await == before {} };
+    tokio::time::timeout(Duration::from_secs(20), counted).await.expect("it is counted");
 }
 
 async fn row_25_headers_without_end(siege: &Siege) {

@@ -72,6 +72,7 @@ async fn every_change_leaves_a_line() {
         let refused = AdminServiceClient::new(vera.clone()).forget_node(request).await.unwrap_err();
         assert_eq!(refused.code(), Code::PermissionDenied);
     }
+    until_told(&cluster, "refused").await;
     client(&["nodes", "forget", "n1", "-y"]).await;
     let expect = [
         "local init admin admin",
@@ -150,6 +151,7 @@ async fn a_stolen_token_is_told() {
     let args = ["enroll", "--token", &token, "--dir"].map(OsStr::new);
     let thief = cluster.run_agent("thief", &[&args, &[dir.as_os_str()][..]].concat()).await;
     assert_ne!(thief.code, Some(0));
+    until_told(&cluster, "refused").await;
     let lines = told(&cluster, &["--action", "refused"]).await;
     assert_eq!(lines, ["127.0.0.1 refused n1 enrolment"]);
 }

@@ -8,7 +8,7 @@ use crate::journal::{self, Journaled};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::{Cluster, UNBOUND, UP_MAX};
 use quorate_tests::process::Process;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::oracle::Oracle;
@@ -65,7 +65,7 @@ impl Fleet {
         let mut agents = Vec::new();
         for name in (0..real).map(|at| format!("real-{at}")) {
             cluster.enrol(&name, MemberRole::Voter, "").await;
-            agents.push(cluster.start_agent(&name));
+            agents.push(cluster.start_agent_with(&name, &UNBOUND));
         }
         let profile = Profile::new(5, Mix::Hard, series);
         let plan = Plan {
@@ -101,7 +101,7 @@ impl Fleet {
         let killed = self.killed.entry(agent.name.clone()).or_default();
         killed.at.push(wall_s());
         killed.journal.append(&mut journal::sampled(&cluster.agent_dir(&agent.name)));
-        *agent = cluster.start_agent(&agent.name.clone());
+        *agent = cluster.start_agent_with(&agent.name.clone(), &UNBOUND);
     }
 
     /// A real agent stood still until now: what it slept through was never sampled.

@@ -9,8 +9,7 @@ use std::time::Duration;
 #[tokio::test]
 async fn history_that_is_removed_is_told_and_costs_no_verdict() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2"]).await;
-    let history = cluster.dir().join("aggregator/history");
-    std::fs::remove_dir_all(&history).unwrap();
+    let history = cluster.take_history();
     let said = async {
         let mut look = tokio::time::interval(Duration::from_millis(100));
         while !cluster.aggregator.log().contains("frames do not become durable") {

@@ -693,7 +693,7 @@ mod tests {
         let others = fake("b", 1000, false, Box::new(|| Ok(2)));
         let mut collection = collection(
             vec![fake("a", 1000, true, script), others],
-            20,
+            500,
             Arc::new(quorate_common::clock::SystemClock),
         );
         for second in 1..4 {

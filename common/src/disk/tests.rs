@@ -107,3 +107,15 @@ fn a_full_disk_takes_a_part_and_says_so() {
     disk.append(path, b"6").unwrap();
     assert_eq!(disk.read(path, 9).unwrap(), b"543216");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn what_was_just_written_is_read_without_waiting() {
+    use rustix::io::{Errno, ReadWriteFlags, preadv2};
+    let mut file = tempfile::tempfile().unwrap();
+    file.write_all(b"12345").unwrap();
+    // Some file systems cannot promise it, and on those every reader has to be able to wait.
+    let probe = preadv2(&file, &mut [io::IoSliceMut::new(&mut [0])], 0, ReadWriteFlags::NOWAIT);
+    assert_eq!(file.read_cached(1, 3), (probe != Err(Errno::OPNOTSUPP)).then(|| b"234".to_vec()));
+    assert_eq!(file.read_cached(3, 3), None, "a part of it is nothing");
+}

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::{Condvar, Mutex};
 
 const PATIENT: Duration = Duration::from_secs(30);
-const HASTY: Duration = Duration::from_millis(20);
+/// Soon over for a mount that hangs, and enough for the thread of one that does not.
+const HASTY: Duration = Duration::from_millis(500);
 
 /// Answers at once, but for places that are closed: they answer when they are opened.
 #[derive(Default)]

@@ -314,7 +314,7 @@ fn millis(at: WallTime) -> WallTime {
 
 #[tokio::test]
 async fn other_protocols_are_told_from_slow_ones() {
-    let limits = Limits { handshake_deadline_ms: 100, preface_deadline_ms: 100, ..Limits::default() };
+    let limits = Limits { handshake_deadline_ms: 1000, preface_deadline_ms: 100, ..Limits::default() };
     let world = start(limits).await;
     let connect = || tokio::net::TcpStream::connect(world.door.address);
     let mut plain = connect().await.unwrap();

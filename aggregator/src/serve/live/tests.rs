@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limit::{CallLimits, Limits};
+use crate::peer::Peer;
 use crate::store::embedded::Embedded;
 use crate::store::live::Live;
 use crate::store::{Append, Column, Commits, NewColumns};
@@ -16,11 +17,14 @@ use quorate_common::model::label::Labels;
 use quorate_common::model::node::{Health, Liveness, Member, MemberRole, NodeId};
 use quorate_common::model::series::{SeriesClass, SeriesSpec, Window};
 use quorate_common::model::time::WallTime;
+use quorate_proto::v1::WatchTopicsRequest;
+use quorate_proto::v1::live_service_server::LiveService;
 use reporter::committed;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tonic::Code;
 use tower::ServiceExt;
 
 fn updates(call: CallLimits) -> Updates {
@@ -105,18 +109,22 @@ async fn only_so_many_may_listen_and_only_to_what_there_is() {
     assert_eq!(updates.refusals.counted(Reason::Watchers), 1);
 }
 
-#[tokio::test]
-async fn who_takes_nothing_is_cut_and_told_why() {
-    let updates = updates(CallLimits { watch_stall_ms: 50, ..CallLimits::default() });
-    let mut body = open(&updates, "/api/v1/events", None).await.into_body();
-    let (_, first) = event(&mut body).await;
-    assert_eq!(first["kind"], "state");
+async fn until_stalled(updates: &Updates) {
     let stalled = async {
         while updates.refusals.counted(Reason::SlowConsumer) == 0 {
             tokio::task::yield_now().await;
         }
     };
     timeout(Duration::from_secs(60), stalled).await.expect("it is cut");
+}
+
+#[tokio::test]
+async fn who_takes_nothing_is_cut_and_told_why() {
+    let updates = updates(CallLimits { watch_stall_ms: 50, ..CallLimits::default() });
+    let mut body = open(&updates, "/api/v1/events", None).await.into_body();
+    let (_, first) = event(&mut body).await;
+    assert_eq!(first["kind"], "state");
+    until_stalled(&updates).await;
     let mut text = String::new();
     while let Some(frame) = body.frame().await {
         text.push_str(std::str::from_utf8(frame.unwrap().data_ref().unwrap()).unwrap());
@@ -138,6 +146,33 @@ async fn who_may_not_go_on_is_told_why() {
     updates.shutdown.ask();
     let rest = body.collect().await.unwrap().to_bytes();
     assert_eq!(rest, "event: end\ndata: the aggregator stops\n\n");
+}
+
+/// How a stream over gRPC ends of which nothing is taken before something has happened.
+async fn last_word(updates: &Updates, happen: impl AsyncFnOnce(&Peer)) -> tonic::Status {
+    let peer = Arc::new(Peer::new(1, ([127, 0, 0, 1], 1).into(), None));
+    let mut request = tonic::Request::new(WatchTopicsRequest::default());
+    request.extensions_mut().insert(peer.clone());
+    let mut stream = updates.watch_topics(request).await.unwrap().into_inner().into_inner();
+    happen(&peer).await;
+    loop {
+        if let Err(status) = stream.recv().await.expect("it has a last word") {
+            return status;
+        }
+    }
+}
+
+#[tokio::test]
+async fn over_grpc_the_slow_and_the_revoked_are_told_why() {
+    let hasty = updates(CallLimits { watch_stall_ms: 50, ..CallLimits::default() });
+    let slow = last_word(&hasty, async |_| until_stalled(&hasty).await).await;
+    assert_eq!(
+        (slow.code(), slow.message()),
+        (Code::ResourceExhausted, "slow consumer: nothing taken for 50ms")
+    );
+    let revoked =
+        last_word(&updates(CallLimits::default()), async |peer| assert!(peer.ending.tell("revoked"))).await;
+    assert_eq!((revoked.code(), revoked.message()), (Code::Unauthenticated, "revoked"));
 }
 
 fn member() -> Member {

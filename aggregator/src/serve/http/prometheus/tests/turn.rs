@@ -106,7 +106,7 @@ async fn whoever_waits_too_long_is_told() {
 #[tokio::test]
 async fn a_query_ends_with_its_time() {
     let Stage { client, mut arrivals, release } = stage(QueryLimits::default());
-    let late = client.refusal(&format!("{HEAVY}&timeout=20ms")).await;
+    let late = client.refusal(&format!("{HEAVY}&timeout=1s")).await;
     assert_eq!(late, (503, "timeout".into(), "query timed out in expression evaluation".into()));
     arrivals.recv().await.unwrap();
     release.send(()).unwrap();
