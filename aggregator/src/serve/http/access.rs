@@ -1,6 +1,7 @@
 //! Who may ask for what: one table, deny by default. The first row that fits counts.
 //!
-//! In a pattern, `*` is one part of a path, `**` at its end is all that follows, at least one part.
+//! In a pattern, `*` is one part of a path, `**` at its end is all that follows, at least one part. What holds for
+//! `/api/v1` holds for `/prometheus/api/v1`.
 
 use crate::identity::access::rank;
 use axum::http::Method;
@@ -60,7 +61,6 @@ const ROWS: &[(&[Method], &str, Least)] = &[
     // What only admins may, before what everybody may.
     (POST, "/-/reload", ADMIN),
     (ANY, "/api/v1/admin/**", ADMIN),
-    (ANY, "/prometheus/api/v1/admin/**", ADMIN),
     (ANY, "/api/v1/audit", ADMIN),
     (ANY, "/api/v1/audit/**", ADMIN),
     (ANY, "/api/v1/tokens", ADMIN),
@@ -75,31 +75,10 @@ const ROWS: &[(&[Method], &str, Least)] = &[
     (ASK, "/api/v1/parse_query", VIEWER),
     (ASK, "/api/v1/labels", VIEWER),
     (ASK, "/api/v1/series", VIEWER),
-    (ASK, "/prometheus/api/v1/query", VIEWER),
-    (ASK, "/prometheus/api/v1/query_range", VIEWER),
-    (ASK, "/prometheus/api/v1/query_exemplars", VIEWER),
-    (ASK, "/prometheus/api/v1/format_query", VIEWER),
-    (ASK, "/prometheus/api/v1/parse_query", VIEWER),
-    (ASK, "/prometheus/api/v1/labels", VIEWER),
-    (ASK, "/prometheus/api/v1/series", VIEWER),
-    // These take no POST, and have to say so to a viewer, too: Grafana asks again by GET after 405, and not after 403.
-    (ASK, "/api/v1/label/*/values", VIEWER),
-    (ASK, "/api/v1/metadata", VIEWER),
-    (ASK, "/api/v1/targets", VIEWER),
-    (ASK, "/api/v1/rules", VIEWER),
-    (ASK, "/api/v1/alertmanagers", VIEWER),
-    (ASK, "/api/v1/status/*", VIEWER),
-    (ASK, "/prometheus/api/v1/label/*/values", VIEWER),
-    (ASK, "/prometheus/api/v1/metadata", VIEWER),
-    (ASK, "/prometheus/api/v1/targets", VIEWER),
-    (ASK, "/prometheus/api/v1/rules", VIEWER),
-    (ASK, "/prometheus/api/v1/alertmanagers", VIEWER),
-    (ASK, "/prometheus/api/v1/status/*", VIEWER),
     (GET, "/api/v1/**", VIEWER),
     (GET, "/prometheus/**", VIEWER),
     // Samples, acknowledgements, silences, maintenance.
     (CHANGE, "/api/v1/**", OPERATOR),
-    (CHANGE, "/prometheus/api/v1/**", OPERATOR),
     (GET, "/api/v2/**", VIEWER),
     (CHANGE, "/api/v2/**", OPERATOR),
     (GET, "/alertmanager/api/v2/**", VIEWER),
@@ -115,8 +94,22 @@ const ROWS: &[(&[Method], &str, Least)] = &[
     (GET, "/ws", VIEWER),
 ];
 
+/// What can only be read, and says so to everybody: Grafana asks again by GET after 405, and not after 403.
+const READ_ONLY: &[&str] = &[
+    "/api/v1/label/*/values",
+    "/api/v1/metadata",
+    "/api/v1/targets",
+    "/api/v1/rules",
+    "/api/v1/alertmanagers",
+    "/api/v1/status/*",
+];
+
 /// What is needed to ask for this.
 pub fn least(method: &Method, path: &str) -> Result<Least, Denied> {
+    let path = path.strip_prefix("/prometheus").filter(|rest| rest.starts_with("/api/v1/")).unwrap_or(path);
+    if !GET.contains(method) && READ_ONLY.iter().any(|pattern| fits(pattern, path)) {
+        return Err(Denied::Method);
+    }
     let mut denied = Denied::Path;
     for (methods, _, least) in ROWS.iter().filter(|(_, pattern, _)| fits(pattern, path)) {
         if methods.contains(method) {
@@ -189,6 +182,9 @@ mod tests {
         }
         for (path, expect) in [
             ("/-/healthy", Err(Denied::Method)),
+            ("/prometheus/api/v1/metadata", Err(Denied::Method)),
+            ("/prometheus/auth/session", Err(Denied::Method)),
+            ("/prometheus/api/v1/admin/tsdb/snapshot", Ok(ADMIN)),
             ("/auth/session", Ok(NOBODY)),
             ("/auth/ticket", Ok(VIEWER)),
             ("/api/v1/query", Ok(VIEWER)),
@@ -214,9 +210,7 @@ mod tests {
     fn the_document_has_what_may_be_asked_for_and_nothing_else() {
         let document = openapi::whole().unwrap();
         let paths = document["paths"].as_object().unwrap();
-        // Those of Prometheus are there under one of their two names.
-        let is_one = |path: &str| !path.contains('*') && !path.starts_with("/prometheus/");
-        let rows = ROWS.iter().map(|(_, path, _)| *path).filter(|path| is_one(path));
+        let rows = ROWS.iter().map(|(_, path, _)| *path).filter(|path| !path.contains('*'));
         let untold: BTreeSet<&str> = rows.filter(|path| !paths.contains_key(*path)).collect();
         assert_eq!(untold, BTreeSet::from(UNTOLD));
         for (path, methods) in paths {
