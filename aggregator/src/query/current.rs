@@ -48,20 +48,20 @@ pub fn current(
     if all.is_empty() || newer > NEWER_MAX {
         return None;
     }
-    rest.extend(stored.of_writers(selector, budget));
-    Some(complete(stored, (all, rest), (from_ms, to_ms), budget))
+    Some(complete((stored, selector), (all, rest), (from_ms, to_ms), budget))
 }
 
 /// What is now, and what history has of the others.
 fn complete(
-    stored: &Stored<'_>,
+    (stored, selector): (&Stored<'_>, &Selector),
     (mut all, rest): (Vec<SourceSeries>, Vec<(Owner<'_>, Vec<Found>)>),
     span_ms: (i64, i64),
     budget: &mut Budget<'_>,
 ) -> Result<Vec<SourceSeries>, Error> {
     budget.read(all.len())?;
     budget.make(all.len(), 1)?;
-    for (owner, found) in rest.into_iter().filter(|(_, found)| !found.is_empty()) {
+    let written = stored.of_writers(selector, budget)?;
+    for (owner, found) in rest.into_iter().chain(written).filter(|(_, found)| !found.is_empty()) {
         budget.fetch()?;
         stored.add((owner, &found), span_ms, &mut all, budget)?;
     }

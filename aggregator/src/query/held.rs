@@ -46,10 +46,14 @@ struct Kept {
     turn: u64,
 }
 
+/// Of everybody whose series a selection can have, in order.
+type Editions = Vec<(NodeId, Edition)>;
+
 /// What was read for a selection.
 struct Read {
     members: Arc<[Member]>,
-    editions: Vec<(NodeId, Edition)>,
+    /// Nothing if it is only noted that somebody asked.
+    editions: Option<Editions>,
     from_ms: i64,
     to_ms: i64,
     /// How many samples there were.
@@ -92,32 +96,26 @@ impl Source for Remembering<'_> {
         let key = format!("{selection:?}");
         let before = self.held.get(&key);
         // To find out whose series these are takes as long as to read them: not before they are asked for again.
-        let is_glimpse = before.is_none() && budget.is_in_memory();
-        let editions = if is_glimpse { Some(Vec::new()) } else { self.editions(selection) };
-        let solid = |read: Arc<Read>| Some((self.solid_ms(&read, editions.as_deref())?, read));
-        let before = before.and_then(solid);
-        if let Some((solid_ms, read)) = &before {
-            if to_ms > *solid_ms && to_ms.saturating_sub(from_ms) < LONG_MS {
-                return self.stored.share(selection, from_ms, to_ms, budget);
-            }
-            if let Some(found) = self.recall((*solid_ms, read), selection, (from_ms, to_ms), budget) {
-                return found;
-            }
+        if before.is_none() && budget.is_in_memory() {
+            return self.note((key, None), selection, (from_ms, to_ms), budget);
         }
-        let Some(editions) = editions else {
+        let selector = Selector::from(selection.clone());
+        self.stored.may_search(&selector, budget)?;
+        let editions = self.editions(&selector);
+        let solid = |read: Arc<Read>| Some((self.solid_ms(&read, editions.as_deref())?, read));
+        let Some((solid_ms, before)) = before.and_then(solid) else {
+            return self.note((key, editions), selection, (from_ms, to_ms), budget);
+        };
+        if to_ms > solid_ms && to_ms.saturating_sub(from_ms) < LONG_MS {
             return self.stored.share(selection, from_ms, to_ms, budget);
-        };
-        let members = self.members.clone();
-        let Some((_, before)) = before else {
-            let series = self.stored.share(selection, from_ms, to_ms, budget)?;
-            let samples = count(&series);
-            self.held.put(key, Read { members, editions, from_ms, to_ms, samples, series: None });
-            return Ok(series);
-        };
+        }
+        if let Some(found) = self.recall((solid_ms, &before), selection, (from_ms, to_ms), budget) {
+            return found;
+        }
         let (first_ms, last_ms) = before.widened(from_ms, to_ms);
         let series = self.stored.share(selection, first_ms, last_ms, &mut budget.beside())?;
         let found = cut(&series, from_ms, to_ms, budget)?;
-        let (samples, series) = (count(&series), Some(series));
+        let (members, samples, series) = (self.members.clone(), count(&series), Some(series));
         self.held.put(key, Read { members, editions, from_ms: first_ms, to_ms: last_ms, samples, series });
         Ok(found)
     }
@@ -138,6 +136,20 @@ impl Source for Remembering<'_> {
 }
 
 impl Remembering<'_> {
+    /// An answer of the store, of which no more is remembered than that it was asked for.
+    fn note(
+        &self,
+        (key, editions): (String, Option<Editions>),
+        selection: &Selection,
+        (from_ms, to_ms): (i64, i64),
+        budget: &mut Budget<'_>,
+    ) -> Result<Vec<SharedSeries>, Error> {
+        let series = self.stored.share(selection, from_ms, to_ms, budget)?;
+        let (members, samples) = (self.members.clone(), count(&series));
+        self.held.put(key, Read { members, editions, from_ms, to_ms, samples, series: None });
+        Ok(series)
+    }
+
     /// An answer of what is held, and of what came since if that is little.
     fn recall(
         &self,
@@ -162,22 +174,22 @@ impl Remembering<'_> {
     /// has changed.
     fn solid_ms(&self, read: &Read, editions: Option<&[(NodeId, Edition)]>) -> Option<i64> {
         let is_known = Arc::ptr_eq(&read.members, self.members) || read.members == *self.members;
-        let now = editions.filter(|now| is_known && now.len() == read.editions.len())?;
+        let then = read.editions.as_ref()?;
+        let now = editions.filter(|now| is_known && now.len() == then.len())?;
         let until = |((was, old), (is, now)): (&(NodeId, Edition), &(NodeId, Edition))| {
             let is_same = was == is && now.revisions == old.revisions;
             let has_grown = now.frames != old.frames;
             is_same.then(|| if has_grown { old.newest.as_millis().saturating_sub(1) } else { i64::MAX })
         };
-        read.editions.iter().zip(now).map(until).try_fold(i64::MAX, |least, until| Some(least.min(until?)))
+        then.iter().zip(now).map(until).try_fold(i64::MAX, |least, until| Some(least.min(until?)))
     }
 
     /// Those of everybody whose series can match, in order, if the store knows them. Whoever is no node has to have one
     /// that does: nothing else is known of him, and our own samples change all the time.
-    fn editions(&self, selection: &Selection) -> Option<Vec<(NodeId, Edition)>> {
-        let selector = Selector::from(selection.clone());
+    fn editions(&self, selector: &Selector) -> Option<Editions> {
         let store = self.stored.store;
         let has_any = |owner: &Owner<'_>| matches!(owner, Owner::Node(_)) || selector.has_any(store, *owner);
-        let near = owners(self.stored.members_for(&selector), store);
+        let near = owners(self.stored.members_for(selector), store);
         let fitting = near.filter(|owner| selector.matches_node(*owner)).filter(has_any);
         let mut editions: Vec<_> =
             fitting.map(|owner| Some((owner.id(), store.edition(owner.id())?))).collect::<Option<_>>()?;

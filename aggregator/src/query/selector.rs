@@ -155,6 +155,13 @@ impl Selector {
         }
     }
 
+    /// Whether a store has made all lists of labels that a search would look into.
+    pub fn is_indexed(&self, store: &dyn Select) -> bool {
+        self.0.metric().is_none()
+            || self.0.exact().is_empty()
+            || store.writers().into_iter().all(|writer| store.is_indexed(writer))
+    }
+
     /// Whether any series of somebody matches: one is enough.
     pub fn has_any<'a>(&self, store: &dyn Select, owner: impl Into<Owner<'a>>) -> bool {
         let owner = owner.into();

@@ -17,7 +17,7 @@ use crate::store::{self, Select, SeriesId};
 use quorate_common::model::node::Member;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 
 /// Series that are read at once: as many as a chunk holds.
 const TOGETHER: usize = 64;
@@ -108,19 +108,34 @@ impl Stored<'_> {
         place.and_then(|place| self.members.get(place..=place)).unwrap_or_default()
     }
 
-    /// The series of those that are no nodes, by whose they are. One may have millions, and to look at them takes long:
-    /// whoever may not go on is not shown all of them.
-    pub fn of_writers(&self, selector: &Selector, budget: &Budget<'_>) -> Vec<(Owner<'_>, Vec<Found>)> {
-        let writers = self.store.writers().into_iter().map(Owner::Writer);
-        let (seen, is_over) = (Cell::new(0_usize), Cell::new(false));
+    /// Whether a query may look for the series of those that are no nodes. To list the labels of one may take a second,
+    /// which nothing interrupts.
+    pub fn may_search(&self, selector: &Selector, budget: &Budget<'_>) -> Result<(), Overrun> {
+        if budget.is_in_memory() && !selector.is_indexed(self.store) { Err(Overrun::Absent) } else { Ok(()) }
+    }
+
+    /// The series of those that are no nodes, by whose they are: all that match, or why the search was ended. One may
+    /// have millions, and to look at them takes long.
+    pub fn of_writers(
+        &self,
+        selector: &Selector,
+        budget: &Budget<'_>,
+    ) -> Result<Vec<(Owner<'_>, Vec<Found>)>, Overrun> {
+        self.may_search(selector, budget)?;
+        let (seen, overrun) = (Cell::new(0_usize), OnceCell::new());
         let may_go_on = || {
             seen.set(seen.get() + 1);
-            if seen.get().is_multiple_of(UNCHECKED_MAX) && budget.check().is_err() {
-                is_over.set(true);
+            if seen.get().is_multiple_of(UNCHECKED_MAX)
+                && let Err(error) = budget.check()
+            {
+                overrun.get_or_init(|| error);
             }
-            !is_over.get()
+            overrun.get().is_none()
         };
-        writers.map(|writer| (writer, selector.select_while(self.store, writer, &may_go_on))).collect()
+        let writers = self.store.writers().into_iter().map(Owner::Writer);
+        let found =
+            writers.map(|writer| (writer, selector.select_while(self.store, writer, &may_go_on))).collect();
+        overrun.into_inner().map_or(Ok(found), Err)
     }
 
     /// Adds some series of somebody, however many, with their samples.
@@ -169,7 +184,7 @@ impl Source for Stored<'_> {
             }
         });
         done?;
-        for (writer, found) in self.of_writers(&selector, budget) {
+        for (writer, found) in self.of_writers(&selector, budget)? {
             self.add((writer, &found), (from_ms, to_ms), &mut all, budget)?;
         }
         Ok(merged(all))
@@ -217,4 +232,50 @@ pub fn begin_of(ms: i64) -> WallTime {
 /// The last nanosecond of a millisecond.
 pub fn end_of(ms: i64) -> WallTime {
     WallTime(ms.saturating_mul(MS).saturating_add(MS - 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::promql::{Limits, Query, Stop};
+    use super::*;
+    use crate::store::Append;
+    use crate::store::embedded::Embedded;
+    use quorate_common::catalog;
+    use quorate_common::model::label::Labels;
+    use quorate_common::model::node::NodeId;
+
+    /// With one writer, who has so many series that their labels are listed.
+    fn store() -> Embedded {
+        let store = Embedded::default();
+        for at in 0..5_000 {
+            let labels = Labels::new([("node", format!("n{at}"))]).unwrap();
+            store.intern(NodeId(-1), &SeriesSpec { metric: catalog::NODE_UP.metric(), labels });
+        }
+        store
+    }
+
+    fn overrun(store: &Embedded, matchers: &str, mut budget: Budget<'_>) -> Option<Overrun> {
+        let query = Query::parse(&format!("{}{{{matchers}}}", catalog::NODE_UP.name)).unwrap();
+        match (Stored { members: &[], store }).select(&query.selections()[0].0, 0, 1, &mut budget).err()? {
+            Error::Overrun(overrun) => Some(overrun),
+            other => panic!("{other}"),
+        }
+    }
+
+    /// Whoever stops a query need not say so twice.
+    #[test]
+    fn a_search_that_was_stopped_is_no_answer() {
+        let asked = Cell::new(0);
+        let once = || (asked.replace(asked.get() + 1) == 3).then_some(Stop::Cancelled);
+        let budget = Budget::new(Limits::default(), &once);
+        assert_eq!(overrun(&store(), "node=~'.*999'", budget), Some(Stop::Cancelled.into()));
+    }
+
+    #[test]
+    fn labels_are_listed_by_whoever_can_wait() {
+        let (store, budget) = (store(), || Budget::new(Limits::default(), &|| None));
+        assert_eq!(overrun(&store, "node='n7'", budget().in_memory()), Some(Overrun::Absent));
+        assert_eq!(overrun(&store, "node='n7'", budget()), None);
+        assert_eq!(overrun(&store, "node='n8'", budget().in_memory()), None);
+    }
 }

@@ -113,7 +113,7 @@ impl Stored<'_> {
         selector.each(self.store, self.members_for(selector), |member, found| {
             groups.extend(found.chunks(TOGETHER).map(|some| Group::new(Owner::Node(member), some)));
         });
-        for (writer, found) in self.of_writers(selector, budget) {
+        for (writer, found) in self.of_writers(selector, budget)? {
             groups.extend(found.chunks(TOGETHER).map(|some| Group::new(writer, some)));
         }
         let series: usize = groups.iter().map(|group| group.ids.len()).sum();

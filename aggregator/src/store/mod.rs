@@ -305,6 +305,10 @@ pub trait Select: Send + Sync + 'static {
     ) -> Vec<(SeriesId, SeriesSpec)> {
         self.named(node, name, matches)
     }
+    /// Whether that list is up to date. If not, the next to look into it makes it so, or waits for whoever does.
+    fn is_indexed(&self, _node: NodeId) -> bool {
+        true
+    }
     /// Whether there is any of those: an engine with such a list looks no further than the first.
     fn any(
         &self,

@@ -23,8 +23,10 @@ use std::sync::{Arc, PoisonError};
 const BATCH: usize = if cfg!(test) { 27 } else { 252 };
 const HOUR_NS: i64 = 3_600_000_000_000;
 
-/// The chunks of one node in a period, each with its volume.
-type Chunks = Vec<(Arc<Volume>, Entry)>;
+/// A chunk, and its volume.
+type Listed = (Arc<Volume>, Entry);
+/// Those of one node in a period.
+type Chunks = Vec<Listed>;
 
 impl Engine {
     /// Rolls up a period, or again those of its nodes that have come late.
@@ -78,10 +80,8 @@ impl Engine {
         }
         self.tell_forms(nodes, node, &mut forms);
         let forms: Vec<(SeriesId, CellForm)> = forms.into_iter().collect();
-        for batch in forms.chunks(BATCH) {
+        for (batch, own) in forms.chunks(BATCH).zip(dealt(&chunks, &forms)) {
             self.go_on()?;
-            let own: Chunks =
-                chunks.iter().filter(|(_, entry)| has_any(&entry.series, batch)).cloned().collect();
             let series = self.build_batch(period, &own, batch)?;
             let series: Vec<Buckets> =
                 series.into_iter().filter(|(_, _, buckets)| !buckets.is_empty()).collect();
@@ -110,7 +110,7 @@ impl Engine {
     fn build_batch(
         &self,
         period: Period,
-        chunks: &Chunks,
+        chunks: &[&Listed],
         batch: &[(SeriesId, CellForm)],
     ) -> Result<Vec<Buckets>, SealError> {
         let wanted: HashMap<SeriesId, usize> =
@@ -134,7 +134,7 @@ impl Engine {
     fn parts(
         &self,
         period: Period,
-        chunks: &Chunks,
+        chunks: &[&Listed],
         wanted: &HashMap<SeriesId, usize>,
         (from, to): (WallTime, WallTime),
     ) -> Result<Vec<Vec<Bucket>>, SealError> {
@@ -156,9 +156,17 @@ impl Engine {
     }
 }
 
-/// Whether a chunk has series of a batch, which is all that there are from its first to its last. Both ascend. This is
-/// asked of every chunk for every batch, and a writer has thousands of each.
-fn has_any(series: &[SeriesId], batch: &[(SeriesId, CellForm)]) -> bool {
-    let Some(((first, _), (last, _))) = batch.first().zip(batch.last()) else { return false };
-    series.get(series.partition_point(|id| id < first)).is_some_and(|id| id <= last)
+/// For each batch of series the chunks that have any of it, in one pass: a writer has thousands of each. Series ascend,
+/// here and in every chunk.
+fn dealt<'a>(chunks: &'a [Listed], series: &[(SeriesId, CellForm)]) -> Vec<Vec<&'a Listed>> {
+    let mut batches = vec![Vec::new(); series.len().div_ceil(BATCH)];
+    let batch_of = |id: &SeriesId| series.partition_point(|(other, _)| other < id) / BATCH;
+    for chunk in chunks {
+        let mut places: Vec<usize> = chunk.1.series.iter().map(batch_of).collect();
+        places.dedup();
+        for place in places {
+            batches.get_mut(place).into_iter().for_each(|batch| batch.push(chunk));
+        }
+    }
+    batches
 }

@@ -235,9 +235,18 @@ impl Table {
         })
     }
 
+    /// Whether nothing has to be learned before series are found by their labels.
+    pub fn is_indexed(&self) -> bool {
+        !self.has_lookup() || self.lookup.ready(self.series.len()).is_some()
+    }
+
+    fn has_lookup(&self) -> bool {
+        !self.has_twins && self.series.len() >= SERIES_MIN
+    }
+
     /// What finds series by these labels, if that is worth it.
     fn lookup(&self, exact: &[Exact<'_>]) -> Option<Arc<Lookup>> {
-        if exact.is_empty() || self.has_twins || self.series.len() < SERIES_MIN {
+        if exact.is_empty() || !self.has_lookup() {
             return None;
         }
         Some(self.lookup.of(self.series.iter().map(|(_, spec)| &**spec)))

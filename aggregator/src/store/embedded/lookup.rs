@@ -31,13 +31,17 @@ impl Newest {
     /// One that knows nearly all of these, whose places count from zero.
     pub fn of<'a>(&self, specs: impl ExactSizeIterator<Item = &'a SeriesSpec>) -> Arc<Lookup> {
         let _alone = self.learning.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = self.known().clone();
-        if specs.len() <= known.count + UNKNOWN_MAX {
-            return known;
-        }
-        let grown = Arc::new(known.grown(specs));
-        *self.known() = grown.clone();
-        grown
+        self.ready(specs.len()).unwrap_or_else(|| {
+            let known = self.known().clone();
+            let grown = Arc::new(known.grown(specs));
+            *self.known() = grown.clone();
+            grown
+        })
+    }
+
+    /// The same of so many series, if nothing has to be learned. Waits for nobody who learns.
+    pub fn ready(&self, count: usize) -> Option<Arc<Lookup>> {
+        Some(self.known().clone()).filter(|known| count <= known.count + UNKNOWN_MAX)
     }
 
     fn known(&self) -> MutexGuard<'_, Arc<Lookup>> {

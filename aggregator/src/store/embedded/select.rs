@@ -96,6 +96,10 @@ impl Select for Embedded {
         self.table(node).map_or_else(Vec::new, |table| table.exact(name, exact, matches))
     }
 
+    fn is_indexed(&self, node: NodeId) -> bool {
+        self.table(node).is_none_or(|table| table.is_indexed())
+    }
+
     fn any(
         &self,
         node: NodeId,

@@ -457,6 +457,17 @@ pub mod tests {
     }
 
     #[test]
+    fn a_file_that_was_read_is_open_until_it_is_deleted() {
+        let (_, shelf) = shelf();
+        write(&shelf, 1).unwrap();
+        read(&shelf, 1);
+        let volume = &shelf.all()[0];
+        let file = Arc::downgrade(&shelf.recent.get(volume).unwrap());
+        shelf.delete(volume).unwrap();
+        assert!(file.upgrade().is_none());
+    }
+
+    #[test]
     fn a_damaged_byte_costs_one_chunk_and_an_index_nothing() {
         let (disk, shelf) = shelf();
         write(&shelf, 3).unwrap();
