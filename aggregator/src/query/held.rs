@@ -16,8 +16,8 @@ use super::selector::{Owner, Selector, owners};
 use super::store::Stored;
 use crate::store::Edition;
 use crate::store::live::Live;
+use hashlink::LinkedHashMap;
 use quorate_common::model::node::{Member, NodeId};
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// All that is held.
@@ -40,10 +40,9 @@ pub struct Held(Mutex<Kept>);
 
 #[derive(Default)]
 struct Kept {
-    /// By selection, with the turn in which it was asked for last.
-    reads: HashMap<String, (u64, Arc<Read>)>,
+    /// By selection. What nobody asked for the longest stands first.
+    reads: LinkedHashMap<String, Arc<Read>>,
     bytes: usize,
-    turn: u64,
 }
 
 /// Of everybody whose series a selection can have, in order.
@@ -220,12 +219,7 @@ impl Held {
     }
 
     fn get(&self, key: &str) -> Option<Arc<Read>> {
-        let mut kept = self.kept();
-        kept.turn += 1;
-        let turn = kept.turn;
-        let (used, read) = kept.reads.get_mut(key)?;
-        *used = turn;
-        Some(read.clone())
+        self.kept().reads.to_back(key).cloned()
     }
 
     /// Remembers a read in place of those that nobody asked for the longest.
@@ -235,21 +229,13 @@ impl Held {
             return;
         }
         let mut kept = self.kept();
-        kept.drop_read(&key);
-        while kept.bytes + bytes > BYTES_MAX || kept.reads.len() >= SELECTIONS_MAX {
-            let oldest = kept.reads.iter().min_by_key(|(_, (used, _))| *used).map(|(key, _)| key.clone());
-            let Some(oldest) = oldest else { break };
-            kept.drop_read(&oldest);
-        }
-        let turn = kept.turn;
         kept.bytes += bytes;
-        kept.reads.insert(key, (turn, Arc::new(read)));
-    }
-}
-
-impl Kept {
-    fn drop_read(&mut self, key: &str) {
-        self.bytes -= self.reads.remove(key).map_or(0, |(_, read)| read.bytes());
+        kept.bytes -= kept.reads.insert(key, Arc::new(read)).map_or(0, |before| before.bytes());
+        while (kept.bytes > BYTES_MAX || kept.reads.len() > SELECTIONS_MAX)
+            && let Some((_, oldest)) = kept.reads.pop_front()
+        {
+            kept.bytes -= oldest.bytes();
+        }
     }
 }
 

@@ -171,12 +171,17 @@ fn cut<'a>(bytes: &'a [u8], ends: &[usize], at: usize) -> Result<&'a [u8], Block
 }
 
 fn take_lengths(bytes: &mut &[u8], count: usize) -> Result<Vec<u64>, BlockError> {
-    Ok((0..count).map(|_| varint::take(bytes)).collect::<Result<_, _>>()?)
+    let mut lengths = vec![0; count];
+    for length in &mut lengths {
+        *length = varint::take(bytes)?;
+    }
+    Ok(lengths)
 }
 
 /// Where parts begin and end that follow one another from `begin` on, exactly up to `end`.
 fn ends(begin: usize, lengths: Vec<u64>, end: usize) -> Result<Vec<usize>, BlockError> {
-    let mut ends = vec![begin];
+    let mut ends = Vec::with_capacity(lengths.len() + 1);
+    ends.push(begin);
     for length in lengths {
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         ends.push(ends[ends.len() - 1].saturating_add(length));

@@ -11,12 +11,13 @@ use super::rollup::Shelved;
 use super::select::in_order;
 use super::shelf::Writing;
 use super::volume::{Contents, Volume};
+use super::wanted::Wanted;
 use crate::store::bucket::{roll, superseded};
 use crate::store::{Bucket, Resolution, SeriesId};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::CellForm;
 use quorate_common::model::time::WallTime;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::{Arc, PoisonError};
 
 /// Series that are rolled up at once.
@@ -113,8 +114,7 @@ impl Engine {
         chunks: &[&Listed],
         batch: &[(SeriesId, CellForm)],
     ) -> Result<Vec<Buckets>, SealError> {
-        let wanted: HashMap<SeriesId, usize> =
-            batch.iter().enumerate().map(|(at, (id, _))| (*id, at)).collect();
+        let wanted: Wanted = batch.iter().map(|(id, _)| *id).collect();
         let mut series: Vec<Buckets> = batch.iter().map(|(id, form)| (*id, *form, Vec::new())).collect();
         let slice = if period.resolution == Resolution::Minute { HOUR_NS } else { 6 * HOUR_NS };
         let mut from = period.start();
@@ -135,10 +135,11 @@ impl Engine {
         &self,
         period: Period,
         chunks: &[&Listed],
-        wanted: &HashMap<SeriesId, usize>,
+        wanted: &Wanted,
         (from, to): (WallTime, WallTime),
     ) -> Result<Vec<Vec<Bucket>>, SealError> {
-        let (mut samples, mut buckets) = (vec![Vec::new(); wanted.len()], vec![Vec::new(); wanted.len()]);
+        let count = wanted.ids().len();
+        let (mut samples, mut buckets) = (vec![Vec::new(); count], vec![Vec::new(); count]);
         for (volume, entry) in chunks.iter().filter(|(_, entry)| entry.touches(from, to)) {
             let Some(chunk) = self.shelf.chunk(volume, entry).map_err(SealError::Read)? else { continue };
             let read = match volume.contents {

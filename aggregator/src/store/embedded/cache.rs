@@ -4,16 +4,12 @@
 //! put here, and neither is what is rolled up: both are read once.
 
 use super::index::Chunks;
-use super::volume::{Contents, Volume};
-use std::collections::HashMap;
-use std::mem::size_of;
+use super::volume::{Key, Volume};
+use hashlink::LinkedHashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// All lists together.
 pub const CACHE_BYTES_MAX: usize = 32 << 20;
-
-/// Which volume; nothing else has its contents and order.
-type Key = (Contents, u64);
 
 /// See the module.
 #[derive(Debug)]
@@ -24,18 +20,9 @@ pub struct Cache {
 
 #[derive(Debug, Default)]
 struct Kept {
-    lists: HashMap<Key, List>,
+    /// What nobody asked for the longest stands first.
+    lists: LinkedHashMap<Key, Arc<Chunks>>,
     bytes: usize,
-    /// Counts questions.
-    turn: u64,
-}
-
-#[derive(Debug)]
-struct List {
-    entries: Arc<Chunks>,
-    bytes: usize,
-    /// The last question that it answered.
-    used: u64,
 }
 
 impl Cache {
@@ -46,35 +33,29 @@ impl Cache {
 
     /// The chunks of a volume, if they are here.
     pub fn get(&self, volume: &Volume) -> Option<Arc<Chunks>> {
-        let mut kept = self.kept();
-        kept.turn += 1;
-        let turn = kept.turn;
-        let list = kept.lists.get_mut(&key(volume))?;
-        list.used = turn;
-        Some(list.entries.clone())
+        self.kept().lists.to_back(&volume.key()).cloned()
     }
 
     /// Keeps the chunks of a volume in place of those that nobody asked for the longest.
     pub fn put(&self, volume: &Volume, entries: Arc<Chunks>) {
-        let bytes = weight(&entries);
+        let bytes = entries.bytes();
         if bytes > self.bytes_max {
             return;
         }
         let mut kept = self.kept();
-        kept.drop_list(&key(volume));
-        while kept.bytes + bytes > self.bytes_max {
-            let oldest = kept.lists.iter().min_by_key(|(_, list)| list.used).map(|(key, _)| *key);
-            let Some(oldest) = oldest else { break };
-            kept.drop_list(&oldest);
+        kept.drop_list(&volume.key());
+        while kept.bytes + bytes > self.bytes_max
+            && let Some((_, oldest)) = kept.lists.pop_front()
+        {
+            kept.bytes -= oldest.bytes();
         }
-        let used = kept.turn;
         kept.bytes += bytes;
-        kept.lists.insert(key(volume), List { entries, bytes, used });
+        kept.lists.insert(volume.key(), entries);
     }
 
     /// A volume is no more.
     pub fn forget(&self, volume: &Volume) {
-        self.kept().drop_list(&key(volume));
+        self.kept().drop_list(&volume.key());
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
@@ -84,25 +65,14 @@ impl Cache {
 
 impl Kept {
     fn drop_list(&mut self, key: &Key) {
-        self.bytes -= self.lists.remove(key).map_or(0, |list| list.bytes);
+        self.bytes -= self.lists.remove(key).map_or(0, |list| list.bytes());
     }
-}
-
-fn key(volume: &Volume) -> Key {
-    (volume.contents, volume.order)
-}
-
-/// What a list takes of memory.
-fn weight(entries: &Chunks) -> usize {
-    let entries = entries.all();
-    let series: usize = entries.iter().map(|entry| entry.series.capacity()).sum();
-    let bounds = entries.len() * size_of::<[u32; 3]>();
-    size_of::<List>() + size_of_val(entries) + bounds + series * size_of::<u32>()
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::index::Entry;
+    use super::super::volume::Contents;
     use super::super::window::Span;
     use super::*;
     use crate::store::SeriesId;
@@ -124,7 +94,7 @@ mod tests {
 
     #[test]
     fn what_nobody_asks_for_goes_first() {
-        let cache = Cache::new(3 * weight(&entries(100)));
+        let cache = Cache::new(3 * entries(100).bytes());
         (0..3).for_each(|order| cache.put(&volume(order), entries(100)));
         assert!(cache.get(&volume(0)).is_some());
         cache.put(&volume(3), entries(100));
@@ -135,7 +105,7 @@ mod tests {
         cache.put(&volume(9), entries(100_000));
         assert_eq!(here(&cache).len(), 3, "what is too large changes nothing");
         cache.put(&volume(3), entries(50));
-        assert_eq!(cache.get(&volume(3)).unwrap().all()[0].series.len(), 50);
+        assert_eq!(cache.get(&volume(3)).unwrap().of(NodeId(1))[0].series.len(), 50);
         (0..4).for_each(|order| cache.forget(&volume(order)));
         assert_eq!((here(&cache), cache.kept().bytes), (vec![], 0));
     }

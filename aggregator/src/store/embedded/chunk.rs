@@ -8,13 +8,13 @@
 
 use super::record::write::{put_form, put_numbers};
 use super::record::{Reader, RecordError};
+use super::wanted::Wanted;
 use crate::store::{Sample, SeriesId};
-use quorate_common::block::{Block, BlockError};
+use quorate_common::block::{Block, BlockError, COLUMNS_MAX};
 use quorate_common::cell::varint::{put, unzigzag, zigzag};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::CellForm;
 use quorate_common::model::time::WallTime;
-use std::collections::HashMap;
 
 /// Times in blocks are milliseconds.
 pub const TICK_NS: i64 = 1_000_000;
@@ -62,9 +62,10 @@ impl Chunk {
     pub fn read(payload: &[u8]) -> Result<Chunk, ChunkError> {
         let mut reader = Reader(payload);
         let (node, count) = (reader.node()?, reader.count()?);
-        let mut before = 0;
-        let one = |_| Ok((take_id(&mut reader, &mut before)?, reader.form()?));
-        let series = (0..count).map(one).collect::<Result<Vec<_>, RecordError>>()?;
+        let (mut series, mut before) = (Vec::with_capacity(count.min(COLUMNS_MAX)), 0);
+        for _ in 0..count {
+            series.push((take_id(&mut reader, &mut before)?, reader.form()?));
+        }
         Ok(Chunk { node, series, block: reader.0.to_vec() })
     }
 
@@ -84,7 +85,7 @@ impl Chunk {
     /// A damaged block; lists may have some of it then.
     pub fn samples(
         &self,
-        wanted: &HashMap<SeriesId, usize>,
+        wanted: &Wanted,
         (from, to): (WallTime, WallTime),
         samples: &mut [Vec<Sample>],
     ) -> Result<(), ChunkError> {
@@ -93,7 +94,7 @@ impl Chunk {
         let rows =
             times.iter().filter(|time| (from.0..=to.0).contains(&time.saturating_mul(TICK_NS))).count();
         for (position, (id, form)) in self.series.iter().enumerate() {
-            let Some(list) = wanted.get(id).and_then(|list| samples.get_mut(*list)) else { continue };
+            let Some(list) = wanted.list(*id).and_then(|list| samples.get_mut(list)) else { continue };
             let column = block.column(position)?;
             list.reserve(rows);
             for (row, (time, cell)) in times.iter().zip(&column.cells).enumerate() {
@@ -148,7 +149,7 @@ mod tests {
         assert_eq!(read, chunk());
         assert_eq!(read.bounds().unwrap(), (WallTime(1_000_000_000), WallTime(3_000_000_000)));
         let mut lists = vec![Vec::new(), Vec::new()];
-        let wanted = HashMap::from([(SeriesId(2), 1), (SeriesId(3), 0)]);
+        let wanted = Wanted::from_iter([3, 2].map(SeriesId));
         let second = 1_000_000_000;
         read.samples(&wanted, (WallTime(0), WallTime(3 * second)), &mut lists).unwrap();
         let sample = |at, value| Sample { at: WallTime(at * second), value };

@@ -15,6 +15,7 @@ use quorate_common::cell::varint::{put, zigzag};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use std::collections::HashSet;
+use std::ops::Range;
 
 /// What was sealed together: log files count as covered when all the chunk files are there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,6 +58,17 @@ pub struct Chunks {
     entries: Vec<Entry>,
     /// A writer may have thousands of chunks in a volume, and these are looked at without them.
     bounds: Vec<Bounds>,
+    /// Most volumes have nothing of what is wanted, which these tell without either.
+    extents: Vec<Extent>,
+}
+
+/// All chunks of one node.
+#[derive(Debug)]
+struct Extent {
+    node: NodeId,
+    place: Range<usize>,
+    series: (SeriesId, SeriesId),
+    times: (WallTime, WallTime),
 }
 
 /// Which series a chunk can have.
@@ -80,49 +92,66 @@ impl Chunks {
     pub fn new(mut entries: Vec<Entry>) -> Chunks {
         let least = |entry: &Entry| entry.series.iter().min().copied().unwrap_or_default();
         entries.sort_by_cached_key(|entry| (entry.node, least(entry)));
-        let mut before: Option<(NodeId, SeriesId)> = None;
-        let bounds = entries.iter().map(|entry| {
-            let greatest = entry.series.iter().max().copied().unwrap_or_default();
-            let reach = before
-                .filter(|(node, _)| *node == entry.node)
-                .map_or(greatest, |(_, reach)| greatest.max(reach));
-            before = Some((entry.node, reach));
-            Bounds { least: least(entry), greatest, reach }
-        });
-        let bounds = bounds.collect();
-        Chunks { entries, bounds }
+        let (mut bounds, mut extents) = (Vec::with_capacity(entries.len()), Vec::new());
+        for own in entries.chunk_by(|one, next| one.node == next.node) {
+            let Some(head) = own.first() else { continue };
+            let (begin, mut reach, mut times) = (bounds.len(), least(head), (head.first, head.last));
+            for entry in own {
+                let greatest = entry.series.iter().max().copied().unwrap_or_default();
+                reach = reach.max(greatest);
+                times = (times.0.min(entry.first), times.1.max(entry.last));
+                bounds.push(Bounds { least: least(entry), greatest, reach });
+            }
+            extents.push(Extent {
+                node: head.node,
+                place: begin..bounds.len(),
+                series: (least(head), reach),
+                times,
+            });
+        }
+        Chunks { entries, bounds, extents }
     }
 
-    /// All of them.
-    pub fn all(&self) -> &[Entry] {
-        &self.entries
+    /// What it takes of memory.
+    pub fn bytes(&self) -> usize {
+        let series: usize = self.entries.iter().map(|entry| entry.series.capacity()).sum();
+        let lists = size_of_val(&*self.entries) + size_of_val(&*self.bounds) + size_of_val(&*self.extents);
+        size_of::<Chunks>() + lists + series * size_of::<SeriesId>()
     }
 
     /// Those of a node.
     pub fn of(&self, node: NodeId) -> &[Entry] {
-        self.entries.get(self.place(node)).unwrap_or_default()
+        self.extent(node).and_then(|extent| self.entries.get(extent.place.clone())).unwrap_or_default()
     }
 
-    /// Those of a node that have any of some series, whose numbers ascend.
-    pub fn with<'a>(&'a self, node: NodeId, wanted: &'a [SeriesId]) -> impl Iterator<Item = &'a Entry> {
-        let place = self.place(node);
+    /// Those of a node that have any of some series, whose numbers ascend, between two moments.
+    pub fn with<'a>(
+        &'a self,
+        node: NodeId,
+        wanted: &'a [SeriesId],
+        (from, to): (WallTime, WallTime),
+    ) -> impl Iterator<Item = &'a Entry> {
+        let is_near = |own: &&Extent| own.times.0 <= to && own.times.1 >= from && has_any(wanted, own.series);
+        let place = self.extent(node).filter(is_near).map_or(0..0, |extent| extent.place.clone());
         let bounds = self.bounds.get(place.clone()).unwrap_or_default();
         let [first, last] = [wanted.first(), wanted.last()].map(|id| id.copied().unwrap_or_default());
         // Those before cannot have the first, and those behind begin after the last.
         let begin = bounds.partition_point(|own| own.reach < first);
-        let end = bounds.partition_point(|own| own.least <= last).max(begin);
-        let bounds = bounds.get(begin..end).unwrap_or_default();
-        let near = bounds.iter().zip(place.start + begin..).filter_map(|(own, at)| {
-            let first = wanted.partition_point(|id| *id < own.least);
-            wanted.get(first).is_some_and(|id| *id <= own.greatest).then(|| self.entries.get(at))?
-        });
-        near.filter(|entry| entry.series.iter().any(|id| wanted.binary_search(id).is_ok()))
+        let near = bounds.iter().zip(place).skip(begin).take_while(move |(own, _)| own.least <= last);
+        near.filter(|(own, _)| has_any(wanted, (own.least, own.greatest)))
+            .filter_map(|(_, at)| self.entries.get(at))
+            .filter(move |entry| entry.touches(from, to))
+            .filter(|entry| entry.series.iter().any(|id| wanted.binary_search(id).is_ok()))
     }
 
-    fn place(&self, node: NodeId) -> std::ops::Range<usize> {
-        let first = self.entries.partition_point(|entry| entry.node < node);
-        first..self.entries.partition_point(|entry| entry.node <= node)
+    fn extent(&self, node: NodeId) -> Option<&Extent> {
+        self.extents.get(self.extents.binary_search_by_key(&node, |extent| extent.node).ok()?)
     }
+}
+
+/// Whether any of some numbers, which ascend, lies from one to another.
+fn has_any(ids: &[SeriesId], (least, greatest): (SeriesId, SeriesId)) -> bool {
+    ids.get(ids.partition_point(|id| *id < least)).is_some_and(|id| *id <= greatest)
 }
 
 /// The bytes of an index.
@@ -213,12 +242,20 @@ mod tests {
     fn those_with_a_series_are_found_wherever_they_lie() {
         let entry = |node: i64, at: u64, series: &[u32]| {
             let series = series.iter().copied().map(SeriesId).collect();
-            Entry { node: NodeId(node), at, bytes: 0, first: WallTime(0), last: WallTime(0), series }
+            let time = WallTime(at.cast_signed());
+            Entry { node: NodeId(node), at, bytes: 0, first: time, last: time, series }
         };
         let all =
             [(1, vec![9]), (2, vec![5, 6]), (2, vec![1, 90]), (2, vec![20, 3]), (2, vec![7]), (3, vec![6])];
         let entries = all.iter().zip(0..).map(|((node, series), at)| entry(*node, at, series));
         let chunks = Chunks::new(entries.collect());
+        let found = |wanted: &[u32], from, to| {
+            let wanted: Vec<SeriesId> = wanted.iter().copied().map(SeriesId).collect();
+            let with = chunks.with(NodeId(2), &wanted, (WallTime(from), WallTime(to)));
+            let mut found: Vec<u64> = with.map(|entry| entry.at).collect();
+            found.sort_unstable();
+            found
+        };
         for (wanted, expect) in [
             (&[6][..], &[1][..]),
             (&[90], &[2]),
@@ -228,10 +265,11 @@ mod tests {
             (&[], &[]),
             (&[1, 5, 6, 7, 20], &[1, 2, 3, 4]),
         ] {
-            let wanted: Vec<SeriesId> = wanted.iter().copied().map(SeriesId).collect();
-            let mut found: Vec<u64> = chunks.with(NodeId(2), &wanted).map(|entry| entry.at).collect();
-            found.sort_unstable();
-            assert_eq!(found, expect, "{wanted:?}");
+            assert_eq!(found(wanted, 0, 9), expect, "{wanted:?}");
+        }
+        for (from, to, expect) in [(0, 0, &[][..]), (0, 1, &[1]), (2, 3, &[2, 3]), (4, 9, &[4]), (5, 9, &[])]
+        {
+            assert_eq!(found(&[1, 5, 7, 20], from, to), expect, "{from} to {to}");
         }
     }
 

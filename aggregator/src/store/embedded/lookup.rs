@@ -18,6 +18,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub const SERIES_MIN: usize = 4_096;
 /// So many new series are looked through before they are learned, which copies all that is known.
 const UNKNOWN_MAX: usize = 512;
+/// Entries that fill a page of memory.
+const STRIDE: usize = 512;
 
 /// The newest lookup of a list of series that only grows.
 #[derive(Debug, Default)]
@@ -60,6 +62,8 @@ impl Clone for Newest {
 pub struct Lookup {
     /// Hash and place of every label of every series.
     entries: Vec<u64>,
+    /// One entry of every [`STRIDE`]: these stay in the processor's cache, which millions do not.
+    signs: Vec<u64>,
     keys: RandomState,
     /// So many series are known.
     pub count: usize,
@@ -76,7 +80,8 @@ impl Lookup {
         let mut entries = [&*self.entries, &*new].concat();
         // This sort merges two runs in one pass.
         entries.sort();
-        Lookup { entries, keys, count }
+        let signs = entries.iter().step_by(STRIDE).copied().collect();
+        Lookup { entries, signs, keys, count }
     }
 
     /// The places of all series that may have some labels: those of the rarest that have the others, too. They ascend
@@ -89,24 +94,53 @@ impl Lookup {
         let mut labels: Vec<Vec<&[u64]>> = exact.iter().map(of).collect();
         labels.sort_by_key(|lists| lists.iter().map(|list| list.len()).sum::<usize>());
         let mut labels = labels.into_iter();
-        let rarest = labels.next().unwrap_or_default();
+        let mut rarest = labels.next().unwrap_or_default();
         let others: Vec<Vec<&[u64]>> = labels.collect();
-        let has_others =
-            move |place: &u32| others.iter().all(|lists| lists.iter().any(|list| has(list, *place)));
-        rarest.into_iter().flatten().map(|entry| *entry as u32).filter(has_others)
+        std::iter::from_fn(move || {
+            loop {
+                if let Some(place) = take_common(rarest.last_mut()?, &others) {
+                    return Some(place);
+                }
+                rarest.pop();
+            }
+        })
     }
 
     fn places(&self, pair: (&str, &str)) -> &[u64] {
         let from = first(&self.keys, pair);
-        let begin = self.entries.partition_point(|entry| *entry < from);
-        let rest = self.entries.get(begin..).unwrap_or_default();
-        rest.get(..rest.partition_point(|entry| *entry <= from | u64::from(u32::MAX))).unwrap_or_default()
+        // No series has the last of all places.
+        self.entries.get(self.below(from)..self.below(from | u64::from(u32::MAX))).unwrap_or_default()
+    }
+
+    /// How many entries are less than this one.
+    fn below(&self, entry: u64) -> usize {
+        let page = self.signs.partition_point(|sign| *sign < entry).saturating_sub(1);
+        let near = self.entries.chunks(STRIDE).nth(page).unwrap_or_default();
+        page * STRIDE + near.partition_point(|other| *other < entry)
     }
 }
 
-/// Whether a place is in a list of one label.
-fn has(list: &[u64], place: u32) -> bool {
-    list.binary_search_by_key(&place, |entry| *entry as u32).is_ok()
+/// Takes places from a list up to the first that has one of the values of every other label. It leaps to where those go
+/// on: the series of one host came together, and one step passes all that are not wanted.
+fn take_common(list: &mut &[u64], others: &[Vec<&[u64]>]) -> Option<u32> {
+    let next = |lists: &Vec<&[u64]>, place| lists.iter().filter_map(|list| head(since(list, place))).min();
+    loop {
+        let place = head(list)?;
+        let least = others.iter().try_fold(place, |place, lists| next(lists, place))?;
+        if least == place {
+            return list.split_off_first().map(|_| place);
+        }
+        *list = since(list, least);
+    }
+}
+
+/// The list of one label, from a place on.
+fn since(list: &[u64], place: u32) -> &[u64] {
+    list.get(list.partition_point(|entry| (*entry as u32) < place)..).unwrap_or_default()
+}
+
+fn head(list: &[u64]) -> Option<u32> {
+    list.first().map(|entry| *entry as u32)
 }
 
 /// The first entry that a label may have.
@@ -145,6 +179,12 @@ mod tests {
         check(&[("slot", vec!["7"]), ("node", vec!["3"])], 1);
         check(&[("node", vec!["3", "5"]), ("slot", vec!["7", "8"])], 4);
         check(&[("slot", vec!["none"])], 0);
+        // Lists begin and end everywhere among the signs.
+        for (slot, node) in (0..100).map(|at| ((at % 50).to_string(), at.to_string())) {
+            check(&[("slot", vec![&slot])], 100);
+            check(&[("node", vec![&node])], 50);
+            check(&[("slot", vec![&slot, "0"]), ("node", vec![&node, "99"])], 4);
+        }
         assert_eq!(lookup.find(&[]).count(), 0);
     }
 }

@@ -44,6 +44,7 @@ mod transpose;
 mod upkeep;
 mod verify;
 mod volume;
+mod wanted;
 mod window;
 mod writer;
 

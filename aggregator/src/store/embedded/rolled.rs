@@ -9,13 +9,14 @@
 //! what is read is always what was written.
 
 use super::chunk::{Chunk, ChunkError, TICK_NS};
+use super::wanted::Wanted;
 use crate::store::{Bucket, SeriesId};
 use quorate_common::block::{self, Block, BlockError, COLUMNS_MAX, Column};
 use quorate_common::cell::Form;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::CellForm;
 use quorate_common::model::time::WallTime;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 /// Columns of a series.
 const WIDTH: usize = 7;
@@ -49,7 +50,7 @@ pub fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockError> {
 /// A damaged block; lists may have some of it then.
 pub fn buckets(
     chunk: &Chunk,
-    wanted: &HashMap<SeriesId, usize>,
+    wanted: &Wanted,
     (from, to): (WallTime, WallTime),
     lists: &mut [Vec<Bucket>],
 ) -> Result<(), ChunkError> {
@@ -58,7 +59,7 @@ pub fn buckets(
         block.times()?.into_iter().map(|time| WallTime(time.saturating_mul(TICK_NS))).collect();
     let rows = times.partition_point(|at| *at < from)..times.partition_point(|at| *at <= to);
     for (position, (id, form)) in chunk.series.iter().enumerate() {
-        let Some(list) = wanted.get(id).and_then(|list| lists.get_mut(*list)) else { continue };
+        let Some(list) = wanted.list(*id).and_then(|list| lists.get_mut(list)) else { continue };
         let columns =
             (0..WIDTH).map(|at| block.column(position * WIDTH + at)).collect::<Result<Vec<_>, _>>()?;
         // Every column has a cell for each time, and all of a series have the same rows.
@@ -153,7 +154,7 @@ mod tests {
     }
 
     fn read(chunk: &Chunk, series: &[Buckets]) -> Vec<Vec<Bucket>> {
-        let wanted = series.iter().enumerate().map(|(at, (id, _, _))| (*id, at)).collect();
+        let wanted = series.iter().map(|(id, _, _)| *id).collect();
         let mut lists = vec![Vec::new(); series.len()];
         buckets(chunk, &wanted, ALL, &mut lists).unwrap();
         lists
@@ -197,7 +198,7 @@ mod tests {
         assert_eq!((lists[8].len(), lists[8][1].increase, lists[8][1].count), (360, 177.0, 60));
         let mut part = vec![Vec::new()];
         let (from, to) = (WallTime(60 * SECOND), WallTime(120 * SECOND));
-        buckets(&chunk, &HashMap::from([(SeriesId(4), 0)]), (from, to), &mut part).unwrap();
+        buckets(&chunk, &Wanted::from_iter([SeriesId(4)]), (from, to), &mut part).unwrap();
         assert_eq!(part[0].iter().map(|bucket| bucket.at).collect::<Vec<_>>(), [from, to]);
     }
 }

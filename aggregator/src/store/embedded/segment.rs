@@ -11,8 +11,9 @@ use super::layout::Layout;
 use super::log::FileNumber;
 use super::record::write::put_bytes;
 use super::record::{Base, Frame, Reader, RecordError};
+use super::wanted::Wanted;
 use super::window::Span;
-use crate::store::{Column, NewColumns, Sample, SeriesId, Ticket};
+use crate::store::{Column, NewColumns, Sample, Ticket};
 use quorate_common::cell::{CellError, Decoder, FrameHead, Index, varint};
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::WallTime;
@@ -247,16 +248,11 @@ impl Segment {
     }
 
     /// Adds the samples of some series to their lists, from `from` to `to`.
-    pub fn read(
-        &self,
-        wanted: &HashMap<SeriesId, usize>,
-        (from, to): (WallTime, WallTime),
-        samples: &mut [Vec<Sample>],
-    ) {
+    pub fn read(&self, wanted: &Wanted, (from, to): (WallTime, WallTime), samples: &mut [Vec<Sample>]) {
         let found: Vec<(usize, usize, Column)> = self
             .columns()
             .enumerate()
-            .filter_map(|(index, column)| Some((index, *wanted.get(&column.id?)?, column)))
+            .filter_map(|(index, column)| Some((index, wanted.list(column.id?)?, column)))
             .collect();
         let done = self.replay(|at, sampled, decoder| {
             if at < from || at > to {

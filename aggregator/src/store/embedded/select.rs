@@ -3,6 +3,7 @@
 use super::dictionary::Table;
 use super::rollup::{Fresh, Shelved, merged};
 use super::shelf::Shelf;
+use super::wanted::Wanted;
 use super::{Embedded, Engine};
 use crate::store::bucket::{roll, superseded};
 use crate::store::{Bucket, Edition, Exact, Listen, Resolution, Sample, Select, SeriesId, Standing};
@@ -23,7 +24,7 @@ struct Asked<'a> {
     /// How the values of each are held.
     forms: Vec<CellForm>,
     /// The place of each.
-    places: HashMap<SeriesId, usize>,
+    places: Wanted,
 }
 
 impl Select for Embedded {
@@ -160,7 +161,8 @@ impl Select for Embedded {
         // Only whole buckets are given.
         let first = resolution.floor(WallTime(from.0.saturating_add(resolution.length_ns() - 1)));
         let last = resolution.last(resolution.floor(to));
-        let asked = Asked { node, series, forms: self.forms(node, series), places: places(series) };
+        let asked =
+            Asked { node, series, forms: self.forms(node, series), places: series.iter().copied().collect() };
         self.buckets(&asked, resolution, (first, last))
     }
 }
@@ -171,10 +173,10 @@ impl Embedded {
         &self,
         (node, series): (NodeId, &[SeriesId]),
         (from, to): Range,
-        sealed: impl FnOnce(&Shelf, &HashMap<SeriesId, usize>, &mut [Vec<Sample>]) -> Option<()>,
+        sealed: impl FnOnce(&Shelf, &Wanted, &mut [Vec<Sample>]) -> Option<()>,
     ) -> Option<Vec<Vec<Sample>>> {
         let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); series.len()];
-        let places = places(series);
+        let places: Wanted = series.iter().copied().collect();
         let Some(history) = self.get(node) else { return Some(samples) };
         // Segments are shared, so the lock is held for the copying of a list and not for the decoding.
         let (segments, loose) = {
@@ -282,10 +284,6 @@ impl Engine {
         }
         series
     }
-}
-
-fn places(series: &[SeriesId]) -> HashMap<SeriesId, usize> {
-    series.iter().enumerate().map(|(at, id)| (*id, at)).collect()
 }
 
 /// Samples in order of time. What was kept, not acknowledged and sent again is there twice, and counts once.

@@ -16,13 +16,14 @@ use super::recent::Recent;
 use super::rolled;
 use super::scan::{END, chunk_in, entry, kind_of, scan};
 use super::volume::{Contents, Volume, name_of};
+use super::wanted::Wanted;
 use crate::store::{Bucket, Sample, SeriesId};
 use quorate_common::disk::Disk;
 use quorate_common::journal::{self, Journal, JournalError, parse_name};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::Rng;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -140,7 +141,7 @@ impl Shelf {
     pub fn add(&self, volume: Volume) {
         self.pass(volume.order);
         let mut volumes = self.volumes.write().unwrap_or_else(PoisonError::into_inner);
-        let at = volumes.partition_point(|other| key(other) <= key(&volume));
+        let at = volumes.partition_point(|other| other.key() <= volume.key());
         volumes.insert(at, Arc::new(volume));
     }
 
@@ -180,7 +181,7 @@ impl Shelf {
     pub fn read(
         &self,
         node: NodeId,
-        wanted: &HashMap<SeriesId, usize>,
+        wanted: &Wanted,
         (from, to): (WallTime, WallTime),
         samples: &mut [Vec<Sample>],
     ) {
@@ -196,13 +197,12 @@ impl Shelf {
     pub fn read_cached(
         &self,
         node: NodeId,
-        wanted: &HashMap<SeriesId, usize>,
+        wanted: &Wanted,
         (from, to): (WallTime, WallTime),
         samples: &mut [Vec<Sample>],
     ) -> Option<()> {
-        let ids = sorted(wanted);
         for volume in self.of(from, to, Contents::is_raw) {
-            for entry in self.cache.get(&volume)?.with(node, &ids).filter(|entry| entry.touches(from, to)) {
+            for entry in self.cache.get(&volume)?.with(node, wanted.ids(), (from, to)) {
                 let bytes = usize::try_from(entry.bytes.min(volume.bytes)).ok()?;
                 let content = self.recent.get(&volume)?.read_cached(entry.at, bytes)?;
                 chunk_in(&content, &volume, entry)?.samples(wanted, (from, to), samples).ok()?;
@@ -215,7 +215,7 @@ impl Shelf {
     pub fn read_rolled<'a>(
         &self,
         volumes: impl Iterator<Item = &'a Volume>,
-        (node, wanted): (NodeId, &HashMap<SeriesId, usize>),
+        (node, wanted): (NodeId, &Wanted),
         range: (WallTime, WallTime),
         lists: &mut [Vec<Bucket>],
     ) {
@@ -225,7 +225,8 @@ impl Shelf {
     }
 
     fn keep_open(&self, volume: &Volume) {
-        if self.recent.get(volume).is_none()
+        if volume.contents.is_raw()
+            && self.recent.get(volume).is_none()
             && let Ok(file) = self.disk.open(&volume.path)
         {
             self.recent.put(volume, file);
@@ -238,19 +239,19 @@ impl Shelf {
 
     fn has(&self, volume: &Volume) -> bool {
         let volumes = self.volumes.read().unwrap_or_else(PoisonError::into_inner);
-        volumes.binary_search_by_key(&key(volume), |other| key(other)).is_ok()
+        volumes.binary_search_by_key(&volume.key(), |other| other.key()).is_ok()
     }
 
     /// Reads every chunk of a volume that has any of some series of a node between two moments.
     fn each(
         &self,
         volume: &Volume,
-        (node, wanted): (NodeId, &HashMap<SeriesId, usize>),
+        (node, wanted): (NodeId, &Wanted),
         (from, to): (WallTime, WallTime),
         mut read: impl FnMut(&Chunk) -> Result<(), ChunkError>,
     ) {
         let Ok(entries) = self.entries(volume) else { return };
-        for entry in entries.with(node, &sorted(wanted)).filter(|entry| entry.touches(from, to)) {
+        for entry in entries.with(node, wanted.ids(), (from, to)) {
             if let Ok(Some(chunk)) = self.chunk(volume, entry)
                 && read(&chunk).is_err()
             {
@@ -289,6 +290,8 @@ impl Shelf {
         }
         let entries = Arc::new(Chunks::new(self.index(volume)?.1));
         self.cache.put(volume, entries.clone());
+        // For the next reader, who may want another node and cannot wait.
+        self.keep_open(volume);
         Ok(entries)
     }
 
@@ -367,16 +370,6 @@ impl Writing {
     }
 }
 
-fn sorted(wanted: &HashMap<SeriesId, usize>) -> Vec<SeriesId> {
-    let mut ids: Vec<SeriesId> = wanted.keys().copied().collect();
-    ids.sort_unstable();
-    ids
-}
-
-fn key(volume: &Volume) -> (Contents, u64) {
-    (volume.contents, volume.order)
-}
-
 fn volume(writing: &Writing, index: &Journal) -> Volume {
     let Writing { chunks, contents, order, .. } = writing;
     let path = chunks.path().to_owned();
@@ -438,7 +431,7 @@ pub mod tests {
 
     fn read(shelf: &Shelf, node: i64) -> usize {
         let mut lists = vec![Vec::new()];
-        shelf.read(NodeId(node), &HashMap::from([(SeriesId(7), 0)]), ALL, &mut lists);
+        shelf.read(NodeId(node), &Wanted::from_iter([SeriesId(7)]), ALL, &mut lists);
         lists[0].len()
     }
 

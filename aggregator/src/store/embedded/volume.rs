@@ -131,7 +131,15 @@ pub fn name_of(path: &Path) -> Option<String> {
     Some(path.file_name()?.to_str()?.to_owned())
 }
 
+/// Which volume: no other has its contents and order.
+pub type Key = (Contents, u64);
+
 impl Volume {
+    /// Which one it is.
+    pub fn key(&self) -> Key {
+        (self.contents, self.order)
+    }
+
     /// Bytes on the disk.
     pub fn size(&self) -> u64 {
         self.bytes.saturating_add(self.index_bytes)

@@ -22,7 +22,7 @@ use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
 use serde::Serialize;
-use std::cell::Cell;
+use std::cell::{Cell, LazyCell};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -181,10 +181,11 @@ impl Prometheus {
         &self,
         work: impl FnOnce(&mut Work<'_>) -> Result<Written, Failure>,
     ) -> Option<Result<Written, Failure>> {
-        let (begun, asked) = (worked(), Cell::new(0_u32));
+        // Only the kernel knows how long a thread has worked, and the least work is done before it is asked.
+        let (begun, asked) = (LazyCell::new(worked), Cell::new(0_u32));
         let stop = || {
             asked.set(asked.get() + 1);
-            let is_over = asked.get().is_multiple_of(64) && worked().saturating_sub(begun) > AT_ONCE_MAX;
+            let is_over = asked.get().is_multiple_of(32) && *begun + AT_ONCE_MAX < worked();
             is_over.then_some(Stop::Cancelled)
         };
         let most = self.limits();

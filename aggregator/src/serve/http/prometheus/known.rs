@@ -6,14 +6,14 @@ use super::query::parse;
 use crate::query::promql::Query;
 use crate::query::selector::Selector;
 use crate::serve::http::envelope::Failure;
+use hashlink::LruCache;
 use quorate_common::clock::worked;
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Queries of a generation, of which there are two.
-const QUERIES_MAX: usize = 64;
+/// Of more, that goes which nobody asked for the longest.
+const QUERIES_MAX: usize = 128;
 /// Longer texts are parsed anew, and those with more patterns: each of these may take half a MiB.
 const TEXT_BYTES_MAX: usize = 1_024;
 const PATTERNS_MAX: usize = 4;
@@ -68,14 +68,13 @@ impl Known {
 }
 
 /// See the module. A clone is the same.
-#[derive(Clone, Default)]
-pub struct Queries(Arc<Mutex<Generations>>);
+#[derive(Clone)]
+pub struct Queries(Arc<Mutex<LruCache<String, Arc<Known>>>>);
 
-/// What was asked for since the last change of generations, and what was in the time before.
-#[derive(Default)]
-struct Generations {
-    young: HashMap<String, Arc<Known>>,
-    old: HashMap<String, Arc<Known>>,
+impl Default for Queries {
+    fn default() -> Queries {
+        Queries(Arc::new(Mutex::new(LruCache::new(QUERIES_MAX))))
+    }
 }
 
 impl Queries {
@@ -83,7 +82,7 @@ impl Queries {
     pub fn parse(&self, text: &str) -> Result<Arc<Known>, Failure> {
         let lately = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = lately().get(text) {
-            return Ok(known);
+            return Ok(known.clone());
         }
         let (query, is_long, misses) = (parse(text)?, AtomicBool::default(), AtomicU32::default());
         // One series or a few of one node are as soon unpacked as a thread is woken.
@@ -92,27 +91,9 @@ impl Queries {
         let skipped = AtomicU32::new(if is_narrow { 0 } else { FIRST_SKIPPED });
         let known = Arc::new(Known { query, is_long, misses, skipped });
         if text.len() <= TEXT_BYTES_MAX && known.query.patterns() <= PATTERNS_MAX {
-            lately().put(text.to_owned(), known.clone());
+            lately().insert(text.to_owned(), known.clone());
         }
         Ok(known)
-    }
-}
-
-impl Generations {
-    fn get(&mut self, text: &str) -> Option<Arc<Known>> {
-        if let Some(known) = self.young.get(text) {
-            return Some(known.clone());
-        }
-        let (text, known) = self.old.remove_entry(text)?;
-        self.put(text, known.clone());
-        Some(known)
-    }
-
-    fn put(&mut self, text: String, known: Arc<Known>) {
-        if self.young.len() >= QUERIES_MAX {
-            self.old = std::mem::take(&mut self.young);
-        }
-        self.young.insert(text, known);
     }
 }
 
@@ -128,9 +109,7 @@ mod tests {
             queries.parse(&format!("b{at}")).unwrap();
             assert!(Arc::ptr_eq(&first, &queries.parse("a").unwrap()), "{at}");
         }
-        let kept = queries.0.lock().unwrap();
-        assert!(kept.young.len() + kept.old.len() <= 2 * QUERIES_MAX);
-        drop(kept);
+        assert_eq!(queries.0.lock().unwrap().len(), QUERIES_MAX);
         let patterns = r#"a{b=~"c.",d=~"e.",f!~"g.",h=~"i.",j=~"k."}"#;
         assert!(!Arc::ptr_eq(&queries.parse(patterns).unwrap(), &queries.parse(patterns).unwrap()));
         assert!(queries.parse("(").is_err());

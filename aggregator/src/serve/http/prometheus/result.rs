@@ -143,7 +143,8 @@ struct Times {
 
 impl Times {
     fn of(grid: Grid) -> Times {
-        let mut times = Times { text: Vec::new(), ends: Vec::with_capacity(grid.count) };
+        let text = Vec::with_capacity(grid.count * "[1700000000.123,".len());
+        let mut times = Times { text, ends: Vec::with_capacity(grid.count) };
         for at_ms in grid.times() {
             times.text.push(b'[');
             put_time(&mut times.text, at_ms);

@@ -16,7 +16,7 @@ fn feed(world: &World, node: i64) -> Feed {
 /// Whether no sample of a node lies in two places.
 fn is_single(world: &World, node: NodeId) -> bool {
     let ids: Vec<SeriesId> = world.store.find(node, &|_| true).iter().map(|(id, _)| *id).collect();
-    let wanted: HashMap<SeriesId, usize> = ids.iter().enumerate().map(|(at, id)| (*id, at)).collect();
+    let wanted = ids.iter().copied().collect();
     let mut lists = vec![Vec::new(); ids.len()];
     let history = world.store.get(node).unwrap();
     let segments = history.lock().unwrap().segments(ALL.0, ALL.1);
