@@ -11,7 +11,7 @@ use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 const QUERIES: &str = include_str!("../data/promapi/queries.txt");
 /// After the beginning, in milliseconds: amid everything, and when the samples are over but still looked back to.
@@ -121,6 +121,18 @@ fn ask(client: &mut Client, query: &str, options: Options) -> Said {
     said(&answer)
 }
 
+/// What Grafana fills its variables with: the series and labels of a stretch, here right after they were written.
+fn compare_names(mut clients: [&mut Client; 2], begin_s: i64) {
+    let (start, end) = (begin_s.to_string(), (begin_s + 3_600).to_string());
+    for path in ["/api/v1/series", "/api/v1/labels"] {
+        let [own, other] = clients.each_mut().map(|client| {
+            let answer = client.ask(path, &[("match[]", "{job!=''}"), ("start", &start), ("end", &end)]);
+            answer["data"].as_array().unwrap().iter().cloned().collect::<HashSet<Value>>()
+        });
+        assert!(!own.is_empty() && own == other, "{path}: {own:?}\n{other:?}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn answers_are_those_of_prometheus() {
     // The aggregator takes nothing older than a day. Always at the same minute of an hour, so that subqueries have the
@@ -132,6 +144,7 @@ async fn answers_are_those_of_prometheus() {
     let mut ours = Client::with(cluster.doors.http.parse().unwrap(), &token, &series);
     let mut theirs = Client::with(peer.address, "none", &series);
     let begin_s = begin_ms / 1000;
+    compare_names([&mut ours, &mut theirs], begin_s);
     let list = format!("let begin = {begin_s}\nlet middle = {}.037\n{QUERIES}", begin_s + 1800);
     let moments = MOMENTS_MS.map(|ms| Options::instant(begin_ms + ms));
     let ranges = RANGES_MS.map(|(start, end, step)| {

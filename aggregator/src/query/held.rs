@@ -11,7 +11,7 @@
 //! is read anew, behind what is held. What is past is held until somebody changes it.
 
 use super::current::current;
-use super::promql::{Budget, Error, Run, Sample, Selection, SharedSeries, Source, SourceSeries};
+use super::promql::{Budget, Error, Overrun, Run, Sample, Selection, SharedSeries, Source, SourceSeries};
 use super::selector::{Owner, Selector, owners};
 use super::store::Stored;
 use crate::store::Edition;
@@ -112,9 +112,20 @@ impl Source for Remembering<'_> {
             return found;
         }
         let (first_ms, last_ms) = before.widened(from_ms, to_ms);
-        let series = self.stored.share(selection, first_ms, last_ms, &mut budget.beside())?;
+        let unread = self.stored.store.unread();
+        let series = match self.stored.share(selection, first_ms, last_ms, &mut budget.beside()) {
+            // What nobody asked for is no reason to refuse him. Whoever may not wait leaves it to one who may.
+            Err(Error::Overrun(Overrun::Samples(_) | Overrun::Series(..) | Overrun::Bytes(_)))
+                if !budget.is_in_memory() && (first_ms, last_ms) != (from_ms, to_ms) =>
+            {
+                return self.stored.share(selection, from_ms, to_ms, budget);
+            }
+            series => series?,
+        };
         let found = cut(&series, from_ms, to_ms, budget)?;
-        let (members, samples, series) = (self.members.clone(), count(&series), Some(series));
+        let (members, samples) = (self.members.clone(), count(&series));
+        // What the disk did not give it may give the next time.
+        let series = (self.stored.store.unread() == unread).then_some(series);
         self.held.put(key, Read { members, editions, from_ms: first_ms, to_ms: last_ms, samples, series });
         Ok(found)
     }
@@ -303,6 +314,8 @@ mod tests {
         edition: Mutex<Edition>,
         reads: AtomicUsize,
         asked: AtomicUsize,
+        /// So many reads lack something, from the first on.
+        failing: usize,
     }
 
     impl Minutes {
@@ -347,6 +360,10 @@ mod tests {
             let revisions = self.asked.fetch_add(1, Ordering::Relaxed) as u64;
             let restless = Edition { revisions, ..Edition::default() };
             Some(if node == WRITER { restless } else { *self.edition.lock().unwrap() })
+        }
+
+        fn unread(&self) -> u64 {
+            self.reads.load(Ordering::Relaxed).min(self.failing) as u64
         }
 
         fn writers(&self) -> Vec<NodeId> {
@@ -398,6 +415,30 @@ mod tests {
         store.change(|edition| (edition.frames, edition.newest) = (3, newest(110)));
         check((60, 110), 51, 9);
         check((60, 110), 51, 9);
+    }
+
+    /// Asks five times for the same ten minutes; how often the store is read.
+    fn reads_of_five(store: &Minutes, limits: Limits) -> usize {
+        store.change(|edition| edition.newest = WallTime(100 * MINUTE_MS * 1_000_000));
+        let (members, held, live) = (&members(), &Held::default(), &Live::default());
+        let source = Remembering { stored: Stored { members, store }, members, held, live };
+        let (selection, _) = Query::parse("x").unwrap().selections().remove(0);
+        for _ in 0..5 {
+            let found = source.share(&selection, 1, 10 * MINUTE_MS, &mut Budget::new(limits, &|| None));
+            assert_eq!(count(&found.unwrap()), 10);
+        }
+        store.reads.load(Ordering::Relaxed)
+    }
+
+    #[test]
+    fn what_lacks_something_is_not_held() {
+        let reads = |failing| reads_of_five(&Minutes { failing, ..Minutes::default() }, Limits::default());
+        assert_eq!([0, 3].map(reads), [2, 4]);
+    }
+
+    #[test]
+    fn what_was_within_the_limits_stays_so() {
+        assert!(reads_of_five(&Minutes::default(), Limits { samples_max: 20, ..Limits::default() }) >= 5);
     }
 
     #[test]

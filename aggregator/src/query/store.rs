@@ -191,6 +191,12 @@ impl Source for Stored<'_> {
     }
 }
 
+/// The warning for whoever read since [`Select::unread`] said this, if he needs one.
+pub fn unread_since(store: &dyn Select, before: u64) -> Option<String> {
+    let text = "a part of history could not be read, and this answer may lack it: see the aggregator's log";
+    (store.unread() != before).then(|| text.to_owned())
+}
+
 /// The same labels are one series, though a metric that was held in another form is another to the store.
 pub fn merged(mut series: Vec<SourceSeries>) -> Vec<SourceSeries> {
     series.sort_by(|left, right| left.0.cmp(&right.0));

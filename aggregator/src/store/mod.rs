@@ -277,6 +277,11 @@ pub trait Select: Send + Sync + 'static {
     fn present(&self, _node: NodeId, _from: WallTime, _to: WallTime) -> Option<HashSet<SeriesId>> {
         None
     }
+    /// How often a reader went without something that is damaged, or that the disk did not give. He gets the rest, so
+    /// that rules go on when a disk fails; if this grew while he read, what he has may not be all.
+    fn unread(&self) -> u64 {
+        0
+    }
     /// Which samples of a node there are now; an engine that does not know says nothing.
     fn edition(&self, _node: NodeId) -> Option<Edition> {
         None

@@ -80,6 +80,20 @@ impl<'a> Resolved<'a> {
         self.said.borrow_mut().insert(format!("{name} is read from buckets of {word}: {why}"));
     }
 
+    /// A function that buckets cannot answer sees less of a long range than one beside it that they can.
+    fn say_if_cut(&self, need: &Need<'_>, found: &[SharedSeries]) {
+        let Some(function) = need.function.filter(|_| self.asked != Asked::Samples) else { return };
+        let early_ms = need.from_ms().saturating_add(APART_MS);
+        let is_early = |(_, run): &SharedSeries| run.first().is_some_and(|first| first.at_ms <= early_ms);
+        if need.from_ms() < self.stored().store.thinned(None).as_millis() && !found.iter().any(is_early) {
+            let function = if function.is_empty() { "a range vector" } else { function };
+            let text = format!(
+                "{function} reads samples alone: those of the beginning of this range may not be kept"
+            );
+            self.said.borrow_mut().insert(text);
+        }
+    }
+
     fn stored(&self) -> &Stored<'a> {
         &self.samples.stored
     }
@@ -122,7 +136,9 @@ impl Source for Resolved<'_> {
             return self.buckets(selection, need, (taken, resolution), budget);
         }
         let count = self.weigh(selection, need, budget)?;
-        let Some(taken) = taken else { return self.read(selection, need, count, budget) };
+        let Some(taken) = taken else {
+            return self.read(selection, need, count, budget).inspect(|found| self.say_if_cut(need, found));
+        };
         if count <= self.each_max {
             let mut trial = budget.clone();
             match self.read(selection, need, count, &mut trial) {

@@ -266,6 +266,14 @@ fn what_is_older_than_samples_is_there_and_that_is_said() {
 }
 
 #[test]
+fn a_function_that_sees_only_a_part_says_so() {
+    let said = |text: &str| told((text, Asked::Auto), (3 * DAY_S, 3 * DAY_S, 1), MANY).unwrap().1;
+    let cut = "count_over_time reads samples alone: those of the beginning of this range may not be kept";
+    assert_eq!(said("count_over_time(x[2d])"), [cut]);
+    assert_eq!(said("count_over_time(x[12h])"), [""; 0]);
+}
+
+#[test]
 fn samples_are_read_as_long_as_they_are_not_too_many() {
     let day = (2 * DAY_S + 3_600, 3 * DAY_S - 600, 600);
     let ask = |text: &str, samples_max: usize| told((text, Asked::Auto), day, samples_max);

@@ -17,6 +17,7 @@ use crate::identity::registry::{GapFilter, Registry};
 use crate::limit::{Current, Reason, Slot, Slots, counted, millis};
 use crate::query::range::{self, Point, READ_MAX, RangeError};
 use crate::query::selector::{Owner, labels_of, owners};
+use crate::query::store::unread_since;
 use crate::store::{Select, SeriesId};
 use question::at;
 use quorate_common::model::node::{Member, NodeId};
@@ -177,7 +178,7 @@ impl Found {
         replies: &Replies,
     ) -> Result<(), Status> {
         send(replies, Part::Head(self.question.head())).await?;
-        let mut left = READ_MAX;
+        let (mut left, unread) = (READ_MAX, store.unread());
         for (node, series) in &self.nodes {
             for some in series.chunks(TOGETHER) {
                 let ids = some.iter().map(|(id, _)| *id).collect();
@@ -189,7 +190,9 @@ impl Found {
                 }
             }
         }
-        send(replies, Part::End(self.end(registry).await?)).await
+        let mut end = self.end(registry).await?;
+        end.warnings.extend(unread_since(&**store, unread));
+        send(replies, Part::End(end)).await
     }
 
     async fn end(&self, registry: &Registry) -> Result<v1::RangeEnd, Status> {

@@ -16,13 +16,14 @@ use super::reserve::{Reserve, is_full};
 use super::retain::Deletions;
 use super::seal;
 use super::segment::Segment;
-use super::shelf::{Shelf, Writing};
+use super::shelf::Shelf;
 use super::snapshot::Snapshot;
 use super::upkeep::Upkeep;
 use super::verify::Verify;
 use super::volume::Contents;
 use super::window::Span;
 use super::writer::{CommitError, Durable, Writer};
+use super::writing::Writing;
 use crate::store::{Commits, SeriesId, Ticket};
 use quorate_common::block::BlockError;
 use quorate_common::clock::Clock;
@@ -89,7 +90,9 @@ impl Engine {
         let Parts { log, shelf, durable, writer, clock, rng, reserve } = parts;
         let upkeep = Mutex::new(Upkeep::new(rng));
         let commits = watch::Sender::new(Commits::default());
-        let (writer, deletions, verify) = (Mutex::new(writer), Mutex::default(), Mutex::default());
+        let left: Vec<_> = shelf.all().iter().map(|volume| volume.contents).collect();
+        let deletions = Mutex::new(Deletions::recall(&left));
+        let (writer, verify) = (Mutex::new(writer), Mutex::default());
         Engine { log, shelf, durable, clock, commits, config, writer, upkeep, verify, deletions, reserve }
     }
 

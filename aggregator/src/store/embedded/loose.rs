@@ -189,6 +189,13 @@ impl Piles {
         self.0.iter().flat_map(|pile| pile.series())
     }
 
+    /// The series that may have samples between two moments.
+    pub fn present(&self, from: WallTime, to: WallTime) -> Vec<SeriesId> {
+        let touches =
+            |pile: &&Arc<Pile>| pile.bounds().is_some_and(|(first, last)| first <= to && last >= from);
+        self.0.iter().filter(touches).flat_map(|pile| pile.series()).collect()
+    }
+
     /// The windows that lie in log files, and how many samples each has.
     pub fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
         self.0.iter().filter(|pile| pile.is_logged()).map(|pile| (pile.span, pile.count))

@@ -47,6 +47,7 @@ mod volume;
 mod wanted;
 mod window;
 mod writer;
+mod writing;
 
 pub use config::Config;
 pub use engine::SealError;

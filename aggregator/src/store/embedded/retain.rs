@@ -51,6 +51,28 @@ pub struct Deletions {
 }
 
 impl Deletions {
+    /// How far what is fine went before the start, as what is left shows it: up to its oldest file, if a coarser one
+    /// ends before that. A class that began late looks the same, which costs a look into buckets and no more.
+    pub fn recall(left: &[Contents]) -> Deletions {
+        let rolled = |resolution| {
+            left.iter()
+                .filter(move |one| matches!(one, Contents::Rolled(period) if period.resolution == resolution))
+        };
+        let until = |fine: &mut dyn Iterator<Item = &Contents>, coarse| {
+            let oldest = fine.map(|one| one.start()).min();
+            oldest.filter(|oldest| rolled(coarse).any(|one| one.end() <= *oldest)).unwrap_or_default()
+        };
+        let of_class = |class| {
+            let mut raw = left.iter().filter(|one| matches!(one, Contents::Raw(_, own) if own == class));
+            until(&mut raw, Resolution::Minute)
+        };
+        Deletions {
+            samples_until: SeriesClass::ALL.iter().map(of_class).max().unwrap_or_default(),
+            minutes_until: until(&mut rolled(Resolution::Minute), Resolution::Hour),
+            ..Deletions::default()
+        }
+    }
+
     /// A volume went.
     pub fn add(&mut self, volume: &Volume, reason: Reason) {
         let tally = match reason {
@@ -67,8 +89,7 @@ impl Deletions {
         *until = volume.contents.end().max(*until);
     }
 
-    /// Since when all buckets of a resolution are there, or all samples. What had to go for want of room before the
-    /// start of this process is known as soon as more has to.
+    /// Since when all buckets of a resolution are there, or all samples.
     pub fn thinned(&self, config: &Config, resolution: Option<Resolution>, now: WallTime) -> WallTime {
         let (until, kept) = match resolution {
             None => (self.samples_until, config.system.min(config.process).min(config.other)),

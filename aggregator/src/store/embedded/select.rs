@@ -56,9 +56,12 @@ impl Select for Embedded {
     fn present(&self, node: NodeId, from: WallTime, to: WallTime) -> Option<HashSet<SeriesId>> {
         let mut present = HashSet::new();
         if let Some(history) = self.get(node) {
-            let segments = history.lock().unwrap_or_else(PoisonError::into_inner).segments(from, to);
+            let (segments, loose) = {
+                let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+                (history.segments(from, to), history.piles.present(from, to))
+            };
             let columns = segments.iter().flat_map(|segment| segment.columns());
-            present.extend(columns.filter_map(|column| column.id));
+            present.extend(columns.filter_map(|column| column.id).chain(loose));
         }
         // Only after the memory, as below.
         self.engine.iter().for_each(|engine| engine.shelf.present(node, (from, to), &mut present));
@@ -67,6 +70,10 @@ impl Select for Embedded {
         let old = self.engine.iter().filter(|_| from <= until);
         old.for_each(|engine| present.extend(engine.rolled_up(node, (from, until))));
         Some(present)
+    }
+
+    fn unread(&self) -> u64 {
+        self.engine.as_ref().map_or(0, |engine| engine.shelf.unread())
     }
 
     fn edition(&self, node: NodeId) -> Option<Edition> {

@@ -11,25 +11,23 @@
 
 use super::cache::{CACHE_BYTES_MAX, Cache};
 use super::chunk::{Chunk, ChunkError};
-use super::index::{Chunks, Cover, Entry, read_index, write_cover, write_index};
+use super::index::{Chunks, Cover, Entry, read_index};
 use super::recent::Recent;
 use super::rolled;
-use super::scan::{END, chunk_in, entry, kind_of, scan};
-use super::volume::{Contents, Volume, name_of};
+use super::scan::{chunk_in, scan};
+use super::volume::{Contents, Volume};
 use super::wanted::Wanted;
 use crate::store::{Bucket, Sample, SeriesId};
 use quorate_common::disk::Disk;
-use quorate_common::journal::{self, Journal, JournalError, parse_name};
+use quorate_common::journal::{self, parse_name};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
-use quorate_common::rng::Rng;
 use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-const LIST: u8 = 3;
 /// Longer files are not ours.
 pub const FILE_BYTES_MAX: u64 = 16 << 30;
 
@@ -45,91 +43,23 @@ pub struct Shelf {
     recent: Recent,
     /// Chunks and indices that could not be read.
     damaged: AtomicU64,
+    /// How often a reader went without a chunk or an index.
+    unread: AtomicU64,
     /// The damaged places of chunk files: where they begin, and how many bytes each has.
     spoilt: Mutex<BTreeMap<PathBuf, BTreeMap<u64, u64>>>,
-}
-
-/// A chunk file that is written.
-pub struct Writing {
-    chunks: Journal,
-    pub(super) contents: Contents,
-    order: u64,
-    entries: Vec<Entry>,
 }
 
 impl Shelf {
     /// An empty one.
     pub fn new(disk: Arc<dyn Disk>, directory: &Path) -> Shelf {
-        let (volumes, next, recent, damaged, spoilt) = Default::default();
+        let (volumes, next, recent, damaged, unread, spoilt) = Default::default();
         let (directory, cache) = (directory.to_owned(), Cache::new(CACHE_BYTES_MAX));
-        Shelf { disk, directory, volumes, next, cache, recent, damaged, spoilt }
+        Shelf { disk, directory, volumes, next, cache, recent, damaged, unread, spoilt }
     }
 
     /// The order for volumes that are written now.
     pub fn next_order(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed)
-    }
-
-    /// Begins a chunk file.
-    pub fn begin(&self, contents: Contents, order: u64, rng: &mut dyn Rng) -> Writing {
-        let stem = contents.chunks_stem(order);
-        let chunks = Journal::begin(self.disk.clone(), &self.directory, &stem, rng);
-        Writing { chunks, contents, order, entries: Vec::new() }
-    }
-
-    /// Makes chunk files durable that cover some log files together, and shows them to readers. Whatever fails
-    /// leaves nothing.
-    ///
-    /// # Errors
-    /// The disk.
-    pub fn finish(
-        &self,
-        mut writings: Vec<Writing>,
-        logs: Vec<String>,
-        rng: &mut dyn Rng,
-    ) -> Result<(), JournalError> {
-        let files = writings.iter().filter_map(|writing| name_of(writing.chunks.path())).collect();
-        let mut indices = Vec::new();
-        match self.seal(&mut writings, &Cover { logs, files }, &mut indices, rng) {
-            Ok(()) => {
-                let written = writings.iter().zip(&indices);
-                written.for_each(|(writing, index)| self.add(volume(writing, index)));
-                Ok(())
-            }
-            Err(error) => {
-                self.discard(&writings);
-                indices.iter().for_each(|index| drop(self.disk.remove(index.path())));
-                Err(error)
-            }
-        }
-    }
-
-    fn seal(
-        &self,
-        writings: &mut [Writing],
-        cover: &Cover,
-        indices: &mut Vec<Journal>,
-        rng: &mut dyn Rng,
-    ) -> Result<(), JournalError> {
-        for writing in &mut *writings {
-            writing.chunks.push(END, &write_cover(cover))?;
-            writing.chunks.sync()?;
-        }
-        for Writing { chunks, contents, order, entries } in writings {
-            let stem = contents.index_stem(*order, chunks.bytes());
-            let mut index = Journal::begin(self.disk.clone(), &self.directory, &stem, rng);
-            index.push(LIST, &write_index(cover, entries))?;
-            let done = index.sync();
-            indices.push(index);
-            done?;
-        }
-        Ok(())
-    }
-
-    /// Chunk files are not wanted.
-    pub fn discard(&self, writings: &[Writing]) {
-        // What stays is unfinished or half of a seal, and goes with the next start.
-        writings.iter().for_each(|writing| drop(self.disk.remove(writing.chunks.path())));
     }
 
     /// Nothing that is written from now on has this order.
@@ -166,6 +96,11 @@ impl Shelf {
     /// Chunks and indices that could not be read since the start.
     pub fn damaged(&self) -> u64 {
         self.damaged.load(Ordering::Relaxed)
+    }
+
+    /// See [`crate::store::Select::unread`].
+    pub fn unread(&self) -> u64 {
+        self.unread.load(Ordering::Relaxed)
     }
 
     /// Adds the series of a node whose chunks touch a stretch of time.
@@ -252,11 +187,22 @@ impl Shelf {
     ) {
         let Ok(entries) = self.entries(volume) else { return };
         for entry in entries.with(node, wanted.ids(), (from, to)) {
-            if let Ok(Some(chunk)) = self.chunk(volume, entry)
-                && read(&chunk).is_err()
-            {
-                self.tell_spoilt(volume, (entry.at, entry.bytes));
+            match self.chunk(volume, entry) {
+                Ok(Some(chunk)) if read(&chunk).is_ok() => {}
+                Ok(_) => {
+                    self.tell_spoilt(volume, (entry.at, entry.bytes));
+                    self.tell_unread(volume, &io::ErrorKind::InvalidData.into());
+                }
+                Err(error) => self.tell_unread(volume, &error),
             }
+        }
+    }
+
+    /// Counted unless the file has just been deleted, and told more and more seldom: a dashboard asks again and again.
+    fn tell_unread(&self, volume: &Volume, error: &io::Error) {
+        let count = self.has(volume).then(|| self.unread.fetch_add(1, Ordering::Relaxed) + 1);
+        if let Some(count) = count.filter(|count| count.is_power_of_two()) {
+            tracing::warn!(file = %volume.path.display(), %error, count, "an answer lacks a part of history");
         }
     }
 
@@ -288,7 +234,8 @@ impl Shelf {
         if let Some(entries) = self.cache.get(volume) {
             return Ok(entries);
         }
-        let entries = Arc::new(Chunks::new(self.index(volume)?.1));
+        let (_, entries) = self.index(volume).inspect_err(|error| self.tell_unread(volume, error))?;
+        let entries = Arc::new(Chunks::new(entries));
         self.cache.put(volume, entries.clone());
         // For the next reader, who may want another node and cannot wait.
         self.keep_open(volume);
@@ -356,43 +303,15 @@ impl Shelf {
     }
 }
 
-impl Writing {
-    /// Takes a chunk.
-    ///
-    /// # Errors
-    /// The disk, or a chunk that is too long.
-    pub fn push(&mut self, chunk: &Chunk) -> Result<(), JournalError> {
-        let at = self.chunks.bytes();
-        self.chunks.push(kind_of(self.contents), &chunk.write())?;
-        // A chunk that cannot be read has no place in an index.
-        self.entries.extend(entry(chunk, at, self.chunks.bytes() - at).ok());
-        self.chunks.write()
-    }
-}
-
-fn volume(writing: &Writing, index: &Journal) -> Volume {
-    let Writing { chunks, contents, order, .. } = writing;
-    let path = chunks.path().to_owned();
-    let salt = path.file_name().and_then(parse_name).map_or(0, |(_, salt)| salt);
-    Volume {
-        contents: *contents,
-        order: *order,
-        bytes: chunks.bytes(),
-        index_bytes: index.bytes(),
-        salt,
-        index: Some(index.path().to_owned()),
-        path,
-    }
-}
-
 #[cfg(test)]
 pub mod tests {
-    use super::super::volume::{parse_chunks, parse_index};
+    use super::super::volume::{name_of, parse_chunks, parse_index};
     use super::super::window::Span;
     use super::*;
     use quorate_common::block::{self, Column};
     use quorate_common::cell::Form;
     use quorate_common::disk::{Fault, MemoryDisk, Operation};
+    use quorate_common::journal::JournalError;
     use quorate_common::model::series::{CellForm, SeriesClass, Window};
     use quorate_common::rng::SeededRng;
 
@@ -461,6 +380,18 @@ pub mod tests {
     }
 
     #[test]
+    fn what_the_disk_does_not_give_is_counted() {
+        let (disk, shelf) = shelf();
+        write(&shelf, 1).unwrap();
+        // The index first, and when that is known the chunk.
+        for count in [1, 2] {
+            disk.fail(Fault { operation: Operation::Read, after: 0, error: io::ErrorKind::Other });
+            assert_eq!((read(&shelf, 1), shelf.unread()), (0, count));
+            assert_eq!((read(&shelf, 1), shelf.unread()), (3, count));
+        }
+    }
+
+    #[test]
     fn a_damaged_byte_costs_one_chunk_and_an_index_nothing() {
         let (disk, shelf) = shelf();
         write(&shelf, 3).unwrap();
@@ -482,7 +413,7 @@ pub mod tests {
             }
             disk.write_atomic(path, &whole).unwrap();
         }
-        assert!(shelf.damaged() > 0);
+        assert!(shelf.damaged() > 0 && shelf.unread() > 0);
     }
 
     #[test]

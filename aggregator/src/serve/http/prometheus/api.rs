@@ -8,7 +8,7 @@ use super::{exemplar, failure, format, label, metadata, query, receiver, series,
 use crate::limit::{Current, Reason, Refusals};
 use crate::query::held::{Held, Remembering};
 use crate::query::promql::{Budget, Error, Limits, Memory, Overrun, Share, Stop};
-use crate::query::store::Stored;
+use crate::query::store::{Stored, unread_since};
 use crate::serve::diagnostic::Configuration;
 use crate::serve::http::envelope::{Failure, FailureKind, Success};
 use crate::store::Select;
@@ -150,8 +150,10 @@ impl Prometheus {
         work: impl FnOnce(&mut Work<'_>) -> Result<Success<T>, Failure> + Send + 'static,
     ) -> Result<Written, Failure> {
         let write = |own: &mut Work<'_>| {
-            let text = serde_json::to_vec(&work(own)?);
-            text.map(Written).map_err(|error| unwritten(&error))
+            let unread = own.stored.store.unread();
+            let mut success = work(own)?;
+            success.warnings.extend(unread_since(own.stored.store, unread));
+            serde_json::to_vec(&success).map(Written).map_err(|error| unwritten(&error))
         };
         self.work(weight, parameters, write).await
     }

@@ -10,7 +10,7 @@ use super::result::Shown;
 use crate::query::promql::{Grid, Notes, Options, Query, evaluate};
 use crate::query::resolution::{Asked, Resolved};
 use crate::query::selector::Selector;
-use crate::query::store::Stored;
+use crate::query::store::{Stored, unread_since};
 use crate::serve::http::envelope::Failure;
 use axum::extract::State;
 use promql_parser::parser::value::ValueType;
@@ -78,6 +78,7 @@ fn answer(
     work: &mut Work<'_>,
 ) -> Result<Written, Failure> {
     let source = Resolved::new(&work.source, question.resolution, (samples_max, query.selectors()));
+    let unread = work.stored.store.unread();
     let outcome = evaluate(query, &source, question.options, &mut work.budget);
     let said = source.said();
     let mut answer = outcome.map_err(|error| work.fail(&error, "query"))?;
@@ -86,7 +87,7 @@ fn answer(
     let (shown, is_cut) = Shown::of(answer, grid, is_instant, question.limit);
     let missing = lacks(query, gaps, grid, &work.stored);
     let warnings = warnings.into_iter().chain(missing).chain(is_cut.then(|| TRUNCATED.to_owned()));
-    let warnings = warnings.collect();
+    let warnings = warnings.chain(unread_since(work.stored.store, unread)).collect();
     written(&shown, [("warnings", warnings), ("infos", infos.into_iter().chain(said).collect())])
         .map_err(|error| unwritten(&error))
 }

@@ -2,6 +2,7 @@
 
 mod bad;
 mod turn;
+mod unread;
 pub mod world;
 
 use super::missing::tests::gap;

@@ -157,3 +157,32 @@ fn whatever_fails_what_was_durable_stays() {
     }
     assert!(failures > 20 && sealed > 20 && known > 100, "{failures} {sealed} {known}");
 }
+
+#[test]
+fn a_series_is_present_before_it_is_sealed_and_after() {
+    let world = World::new(1);
+    let id = world.store.intern(WRITER, &spec(1));
+    put(&world.store, &[loose(id, 9_000, 1.0)]);
+    let is_present = |ms| {
+        let at = loose(id, ms, 0.0).sample.at;
+        world.store.present(WRITER, at, at).unwrap().contains(&id)
+    };
+    assert_eq!([8_999, 9_000, 9_001].map(is_present), [false, true, false]);
+    assert!(world.commit() && world.keep_up(HOUR_S + 31));
+    assert_eq!([8_999, 9_000, 9_001].map(is_present), [false, true, false]);
+}
+
+#[test]
+fn what_went_for_want_of_room_is_known_after_a_restart() {
+    const LATER_S: i64 = HOUR_S + 86_400;
+    let world = World::new(1);
+    let id = world.store.intern(WRITER, &spec(1));
+    let samples = [HOUR_S, LATER_S].map(|second| loose(id, second * 1_000, 1.0));
+    put(&world.store, &samples);
+    assert!(world.commit() && (1..9).all(|hours| world.keep_up(LATER_S + hours * 3_600)));
+    let world = world.restart();
+    assert!(world.store.thinned(None) < samples[0].sample.at, "nothing went");
+    let shelf = &world.engine().shelf;
+    shelf.delete(&shelf.all()[0]).unwrap();
+    assert_eq!(world.restart().store.thinned(None), samples[1].sample.at);
+}

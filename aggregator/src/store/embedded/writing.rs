@@ -1,0 +1,113 @@
+//! Writing: a chunk file and its index come onto the shelf whole, or not at all.
+
+use super::chunk::Chunk;
+use super::index::{Cover, Entry, write_cover, write_index};
+use super::scan::{END, entry, kind_of};
+use super::shelf::Shelf;
+use super::volume::{Contents, Volume, name_of};
+use quorate_common::journal::{Journal, JournalError, parse_name};
+use quorate_common::rng::Rng;
+
+const LIST: u8 = 3;
+
+/// A chunk file that is written.
+pub struct Writing {
+    chunks: Journal,
+    /// What it holds.
+    pub contents: Contents,
+    order: u64,
+    entries: Vec<Entry>,
+}
+
+impl Shelf {
+    /// Begins a chunk file.
+    pub fn begin(&self, contents: Contents, order: u64, rng: &mut dyn Rng) -> Writing {
+        let stem = contents.chunks_stem(order);
+        let chunks = Journal::begin(self.disk.clone(), &self.directory, &stem, rng);
+        Writing { chunks, contents, order, entries: Vec::new() }
+    }
+
+    /// Makes chunk files durable that cover some log files together, and shows them to readers. Whatever fails
+    /// leaves nothing.
+    ///
+    /// # Errors
+    /// The disk.
+    pub fn finish(
+        &self,
+        mut writings: Vec<Writing>,
+        logs: Vec<String>,
+        rng: &mut dyn Rng,
+    ) -> Result<(), JournalError> {
+        let files = writings.iter().filter_map(|writing| name_of(writing.chunks.path())).collect();
+        let mut indices = Vec::new();
+        match self.seal(&mut writings, &Cover { logs, files }, &mut indices, rng) {
+            Ok(()) => {
+                let written = writings.iter().zip(&indices);
+                written.for_each(|(writing, index)| self.add(volume(writing, index)));
+                Ok(())
+            }
+            Err(error) => {
+                self.discard(&writings);
+                indices.iter().for_each(|index| drop(self.disk.remove(index.path())));
+                Err(error)
+            }
+        }
+    }
+
+    fn seal(
+        &self,
+        writings: &mut [Writing],
+        cover: &Cover,
+        indices: &mut Vec<Journal>,
+        rng: &mut dyn Rng,
+    ) -> Result<(), JournalError> {
+        for writing in &mut *writings {
+            writing.chunks.push(END, &write_cover(cover))?;
+            writing.chunks.sync()?;
+        }
+        for Writing { chunks, contents, order, entries } in writings {
+            let stem = contents.index_stem(*order, chunks.bytes());
+            let mut index = Journal::begin(self.disk.clone(), &self.directory, &stem, rng);
+            index.push(LIST, &write_index(cover, entries))?;
+            let done = index.sync();
+            indices.push(index);
+            done?;
+        }
+        Ok(())
+    }
+
+    /// Chunk files are not wanted.
+    pub fn discard(&self, writings: &[Writing]) {
+        // What stays is unfinished or half of a seal, and goes with the next start.
+        writings.iter().for_each(|writing| drop(self.disk.remove(writing.chunks.path())));
+    }
+}
+
+impl Writing {
+    /// Takes a chunk.
+    ///
+    /// # Errors
+    /// The disk, or a chunk that is too long.
+    pub fn push(&mut self, chunk: &Chunk) -> Result<(), JournalError> {
+        let at = self.chunks.bytes();
+        self.chunks.push(kind_of(self.contents), &chunk.write())?;
+        // A chunk that cannot be read has no place in an index.
+        self.entries.extend(entry(chunk, at, self.chunks.bytes() - at).ok());
+        self.chunks.write()
+    }
+}
+
+fn volume(writing: &Writing, index: &Journal) -> Volume {
+    let Writing { chunks, contents, order, .. } = writing;
+    let path = chunks.path().to_owned();
+    let salt = path.file_name().and_then(parse_name).map_or(0, |(_, salt)| salt);
+    Volume {
+        contents: *contents,
+        order: *order,
+        bytes: chunks.bytes(),
+        index_bytes: index.bytes(),
+        salt,
+        index: Some(index.path().to_owned()),
+        path,
+    }
+}
