@@ -140,14 +140,16 @@ impl Evaluator<'_, '_> {
     }
 }
 
-/// The larger of two numbers, NaN if one is that.
+/// The larger of two numbers. NaN if one is that, unless the other is larger than anything it could stand for.
 fn larger(left: f64, right: f64) -> f64 {
-    if left.is_nan() || right.is_nan() { f64::NAN } else { left.max(right) }
+    let known = left.max(right);
+    if known != f64::INFINITY && (left.is_nan() || right.is_nan()) { f64::NAN } else { known }
 }
 
-/// The smaller of two numbers, NaN if one is that.
+/// The same for the smaller.
 fn smaller(left: f64, right: f64) -> f64 {
-    if left.is_nan() || right.is_nan() { f64::NAN } else { left.min(right) }
+    let known = left.min(right);
+    if known != f64::NEG_INFINITY && (left.is_nan() || right.is_nan()) { f64::NAN } else { known }
 }
 
 /// Takes the values of some steps away.
