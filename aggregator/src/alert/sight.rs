@@ -10,12 +10,13 @@
 //!
 //! [`super::glance`] makes the same [`Sight`] without reading, for rules that ask a plain question of each node.
 
+mod age;
 mod written;
 
+pub use age::{AGE_MAX, Ages, age};
 pub use written::{Trace, written};
 
 use super::present::{self, Ground};
-use crate::query::promql::cell::{is_absent, is_stale};
 use crate::query::promql::labels::NAME;
 use crate::query::promql::{
     Budget, Data, Error, LabelSet, Options, Query, Sample, Selection, Source, SourceSeries, evaluate,
@@ -28,9 +29,6 @@ use quorate_common::model::node::{Liveness, Member};
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-
-/// What is taken for the interval of a series of which one sample is there.
-const INTERVAL_MS: i64 = 60_000;
 
 /// What everybody is judged by who is judged at the same moment.
 #[derive(Debug)]
@@ -48,8 +46,9 @@ impl World {
         World { snapshot, members }
     }
 
+    /// Those that may have what nobody sees. One that said farewell has nothing.
     fn absent(&self) -> impl Iterator<Item = &NodeVerdict> {
-        self.snapshot.nodes.iter().filter(|node| node.liveness != Liveness::Up)
+        self.snapshot.nodes.iter().filter(|node| !matches!(node.liveness, Liveness::Up | Liveness::Left))
     }
 }
 
@@ -121,13 +120,13 @@ pub fn look(
     budget: &mut Budget<'_>,
 ) -> Result<Sight, Error> {
     let ground = Ground::of([Some(query), recover].into_iter().flatten());
-    let watched = Watched { scene, ground, inputs: RefCell::default() };
+    let watched = Watched { scene, ground, ages: RefCell::default() };
     let rows = watched.ask(query, budget)?;
     let recovered = match recover {
         Some(recover) => Some(watched.ask(recover, budget)?.into_iter().map(|(labels, _)| labels).collect()),
         None => None,
     };
-    let by_node: HashMap<String, Vec<Input>> = watched.inputs.into_inner();
+    let by_node = watched.ages.into_inner().by_node();
     let is_hidden = ground == Ground::History && is_hidden(scene, query);
     let (inputs, written) = (Inputs { by_node, is_hidden }, HashMap::new());
     Ok(Sight { ground, rows, recovered, inputs, written })
@@ -147,9 +146,7 @@ pub fn ask(
     if ground == Ground::Verdicts && Ground::of([&query].into_iter()) == Ground::History {
         return Err("a rule on verdicts alone reads no history".to_owned());
     }
-    Watched { scene, ground, inputs: RefCell::default() }
-        .ask(&query, budget)
-        .map_err(|error| error.to_string())
+    Watched { scene, ground, ages: RefCell::default() }.ask(&query, budget).map_err(|error| error.to_string())
 }
 
 /// Whether a node that is not up has series that are asked for; one that was not heard yet may have any.
@@ -168,7 +165,7 @@ pub fn is_hidden(scene: Scene<'_>, query: &Query) -> bool {
 struct Watched<'a> {
     scene: Scene<'a>,
     ground: Ground,
-    inputs: RefCell<HashMap<String, Vec<Input>>>,
+    ages: RefCell<Ages>,
 }
 
 impl Watched<'_> {
@@ -210,16 +207,6 @@ impl Watched<'_> {
             }
         }
     }
-
-    fn remember(&self, read: &[SourceSeries]) {
-        let mut inputs = self.inputs.borrow_mut();
-        for (labels, samples) in read {
-            if let Some(age) = age(samples, self.scene.at_ms) {
-                let input = Input { labels: labels.clone(), age };
-                inputs.entry(labels.get("node").to_owned()).or_default().push(input);
-            }
-        }
-    }
 }
 
 impl Source for Watched<'_> {
@@ -239,20 +226,14 @@ impl Source for Watched<'_> {
         if (from_ms..=to_ms).contains(&self.scene.at_ms) {
             self.add_made(selection, &mut read);
         }
-        self.remember(&read);
+        for (labels, samples) in &read {
+            self.ages.borrow_mut().add((labels, samples), to_ms, self.scene.at_ms);
+        }
         Ok(match present {
             Some(name) if read.is_empty() => self.verdicts(selection, name),
             _ => read,
         })
     }
-}
-
-/// How many of its intervals ago a series had its newest sample; `None` if it has ended.
-pub fn age(samples: &[Sample], now_ms: i64) -> Option<f64> {
-    let mut newest = samples.iter().rev();
-    let last = newest.next().filter(|last| !is_stale(last.value) && !is_absent(last.value))?;
-    let interval_ms = newest.next().map_or(INTERVAL_MS, |before| last.at_ms - before.at_ms);
-    Some((now_ms - last.at_ms) as f64 / interval_ms.max(1) as f64)
 }
 
 /// The name of an input's metric.

@@ -18,16 +18,13 @@
 //! nothing else begins about the cluster or those nodes. Another node of it that is lost later is told of.
 
 use super::present::Ground;
-use super::sight::{Input, Sight, Trace, World, metric};
+use super::sight::{AGE_MAX, Input, Sight, Trace, World, metric};
 use super::state::{Event, Finding, Life};
 use crate::query::promql::{LabelSet, Query};
 use quorate_common::catalog;
 use quorate_common::model::alert::Ending;
 use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict};
 use quorate_common::model::node::Liveness;
-
-/// How many of its intervals old a series may be.
-const AGE_MAX: f64 = 2.5;
 
 /// What one rule is judged by at one moment.
 #[derive(Clone, Copy, Debug)]

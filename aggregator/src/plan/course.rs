@@ -2,7 +2,7 @@
 //! Evaluated for all rounds at once, which reads each file once and not once a round.
 
 use crate::alert::present::Ground;
-use crate::alert::sight::{Input, Inputs, Scene, Sight, age, is_hidden};
+use crate::alert::sight::{Ages, Inputs, Scene, Sight, is_hidden};
 use crate::query::promql::cell::is_absent;
 use crate::query::promql::{
     Budget, Data, Error, Grid, LabelSet, Limits, Options, Query, STEPS_MAX, Sample, Selection, Series,
@@ -165,17 +165,15 @@ impl Course {
         scene: Scene<'_>,
         (expr, matters): (&Query, &dyn Fn(&str) -> bool),
     ) -> Sight {
-        let mut inputs = Inputs { is_hidden: is_hidden(scene, expr), ..Inputs::default() };
+        let mut ages = Ages::default();
         for read in &self.reads {
             let from_ms = read.from_ms + (scene.at_ms - self.grid.start_ms);
             let to_ms = read.to_ms - (self.grid.end_ms() - scene.at_ms);
             for (labels, samples) in read.series.iter().filter(|(labels, _)| matters(labels.get("node"))) {
-                if let Some(age) = age(cut(samples, from_ms, to_ms), scene.at_ms) {
-                    let input = Input { labels: labels.clone(), age };
-                    inputs.by_node.entry(labels.get("node").to_owned()).or_default().push(input);
-                }
+                ages.add((labels, cut(samples, from_ms, to_ms)), to_ms, scene.at_ms);
             }
         }
+        let inputs = Inputs { by_node: ages.by_node(), is_hidden: is_hidden(scene, expr) };
         let has = |series: &&Series| !is_absent(series.at(round));
         let labels = |rows: &Vec<Series>| rows.iter().filter(has).map(|one| one.labels.clone()).collect();
         let recovered = self.recovered.as_ref().map(labels);

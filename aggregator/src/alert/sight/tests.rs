@@ -74,11 +74,25 @@ fn results_are_judged_by_how_old_they_are() {
 }
 
 #[test]
+fn the_past_is_not_old_for_whoever_asks_for_it() {
+    for (expr, age_ms, finding) in [
+        ("max_over_time(load[5m:1m]) > 4", 500, Finding::Holds),
+        ("max_over_time(load[5m:1m]) > 4", 100_000, Finding::Unknown),
+        ("load offset 10m unless load", 400_000, Finding::Holds),
+        ("load >= load offset 10m", 500, Finding::Holds),
+        ("load >= load offset 10m", 10_000, Finding::Unknown),
+    ] {
+        check("a up", &[age_ms], (expr, None), &[("a", finding)]);
+    }
+}
+
+#[test]
 fn what_is_absent_may_only_be_out_of_sight() {
     let absent = ("absent(load)", None);
     check("a up, b up", &[], absent, &[("", Finding::Holds)]);
     check("a up, b up", &[1_000], absent, &[("", Finding::Clear)]);
     check("a down, b up", &[900_000], absent, &[("", Finding::Unknown)]);
+    check("a left, b up", &[900_000], absent, &[("", Finding::Holds)]);
     check("a unknown, b up", &[], absent, &[("", Finding::Unknown)]);
     check("a up, b down", &[], (r#"absent(load{node="a"})"#, None), &[("a", Finding::Holds)]);
 }

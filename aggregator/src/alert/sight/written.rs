@@ -8,9 +8,9 @@
 //!
 //! What we write ourselves has ended where it is missing: we never fall silent while we judge.
 
-use super::{Scene, Sight};
+use super::{AGE_MAX, Scene, Sight, age};
 use crate::alert::present::Ground;
-use crate::query::promql::{LabelSet, Options, Query};
+use crate::query::promql::{LabelSet, Options, Query, Sample};
 use crate::query::selector::{Owner, Selector, owners, value_of};
 use crate::store::SeriesId;
 use crate::write::Writer;
@@ -53,7 +53,8 @@ pub fn written(
                     continue;
                 }
                 let trace = traces.entry((*alert).clone()).or_insert(Trace::Lost);
-                if sight.inputs.behind(alert).next().is_some() || is_there(scene, (writer, &behind)) {
+                let was_read = || sight.inputs.behind(alert).next().is_some();
+                if is_there(scene, (writer, &behind)).unwrap_or_else(was_read) {
                     *trace = Trace::There;
                 }
             }
@@ -71,14 +72,19 @@ fn is_behind((writer, spec): (Owner<'_>, &SeriesSpec), alert: &LabelSet) -> bool
     alert.iter().all(is_same)
 }
 
-/// Whether any of these series has a sample that an expression could see: the last one may say that it ends.
-fn is_there(scene: Scene<'_>, (writer, series): (Owner<'_>, &[SeriesId])) -> bool {
+/// Whether any of these series goes on or says that it ends; nothing if none has a sample of the last minutes. A short
+/// range runs empty long before that.
+fn is_there(scene: Scene<'_>, (writer, series): (Owner<'_>, &[SeriesId])) -> Option<bool> {
     let at = |ms: i64| WallTime(ms.saturating_mul(1_000_000));
     let (from, to) = (at(scene.at_ms - Options::instant(0).lookback_ms), at(scene.at_ms));
-    let has_any = |some: &[SeriesId]| {
-        scene.store.samples(writer.id(), some, from, to).iter().any(|samples| !samples.is_empty())
-    };
-    series.chunks(TOGETHER).any(has_any)
+    let lists = series.chunks(TOGETHER).flat_map(|some| scene.store.samples(writer.id(), some, from, to));
+    let mut lists = lists.filter(|list| !list.is_empty()).peekable();
+    lists.peek()?;
+    Some(lists.any(|list| {
+        let list: Vec<_> =
+            list.iter().map(|one| Sample { at_ms: one.at.as_millis(), value: one.value }).collect();
+        age(&list, scene.at_ms).is_none_or(|age| age <= AGE_MAX)
+    }))
 }
 
 #[cfg(test)]

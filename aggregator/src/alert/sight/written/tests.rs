@@ -95,3 +95,14 @@ fn what_we_write_ourselves_has_ended_where_it_is_missing() {
     tale.fire();
     assert_eq!(tale.judge(400, "x > 5"), "resolved");
 }
+
+#[test]
+fn a_range_that_runs_empty_is_no_recovery() {
+    let (mut tale, rule) =
+        (Tale::new(Writer::caller("token:prometheus"), &[("instance", "i")]), "rate(x[1m]) > 1");
+    (0..5).for_each(|turn| tale.write(turn * 15, turn as f64 * 150.0));
+    assert_eq!(tale.judge(60, rule), "firing");
+    assert_eq!([110, 130, 400].map(|second| tale.judge(second, rule)), ["firing stale"; 3]);
+    [405, 420].into_iter().for_each(|second| tale.write(second, 600.0));
+    assert_eq!(tale.judge(421, rule), "resolved");
+}
