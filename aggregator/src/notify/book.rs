@@ -134,27 +134,45 @@ impl Book {
     }
 
     fn set(&mut self, case: &Arc<str>, alert: &Arc<Alert>) {
-        self.cases.change(case).into_iter().for_each(|case| case.alert = alert.clone());
-    }
-
-    /// Alerts that nobody was told of go where they belong by other terms.
-    pub fn route_again(&mut self, terms: &Terms, now: WallTime) {
-        let waiting = self.cases.all().iter().filter(|(_, case)| !case.is_called && !case.is_over());
-        let waiting: Vec<(Arc<str>, Case)> = waiting.map(|(key, case)| (key.clone(), case.clone())).collect();
-        for (key, case) in waiting {
-            let route = self.incidents.get(&case.incident).map(|incident| incident.route.clone());
-            if terms.routes(&case.alert).iter().any(|taken| Some(&taken.name) == route.as_ref()) {
-                continue;
-            }
-            self.cases.remove(&key);
-            let transition = Transition { seq: 0, at: now, change: Change::Fired, alert: case.alert };
-            self.enter(&transition, terms);
+        let Some(case) = self.cases.change(case) else { return };
+        let before = std::mem::replace(&mut case.alert, alert.clone());
+        // An Alertmanager knows an alert by its labels: with others it would never hear of its end.
+        if case.is_called && before.labels != alert.labels {
+            Arc::make_mut(&mut case.alert).labels = before.labels.clone();
         }
     }
 
+    /// Alerts that nobody was told of go where they belong by other terms, and so do those whose route is gone: nobody
+    /// would be reminded of them. A case that was told of stays, for its end.
+    pub fn route_again(&mut self, terms: &Terms, now: WallTime) {
+        let is_routed = |case: &Case| {
+            self.route_of(case).is_some_and(|name| match case.is_called {
+                true => terms.route(name).is_some(),
+                false => terms.routes(&case.alert).iter().any(|route| route.name == *name),
+            })
+        };
+        let astray = self.cases.all().iter().filter(|(_, case)| !case.is_over() && !is_routed(case));
+        let astray: Vec<(Arc<str>, Case)> = astray.map(|(key, case)| (key.clone(), case.clone())).collect();
+        for (key, case) in astray {
+            if !case.is_called {
+                self.cases.remove(&key);
+            }
+            self.enter(&Transition { seq: 0, at: now, change: Change::Fired, alert: case.alert }, terms);
+        }
+    }
+
+    fn route_of(&self, case: &Case) -> Option<&Arc<str>> {
+        self.incidents.get(&case.incident).map(|incident| &incident.route)
+    }
+
+    /// Puts an alert on those of its routes that it is not on.
     fn enter(&mut self, transition: &Transition, terms: &Terms) {
         let Transition { at, alert, .. } = transition;
         for route in terms.routes(alert) {
+            if self.of(&alert.id).any(|(_, case)| !case.is_over() && self.route_of(case) == Some(&route.name))
+            {
+                continue;
+            }
             let key: Arc<str> = format!("{}/{}/{}", alert.id, at.as_millis(), route.name).into();
             let incident = self.incident((&route.name, route.group(alert)), &key, &BTreeSet::new());
             let (alert, due) = (alert.clone(), later(*at, route.wait(alert)));

@@ -63,16 +63,21 @@ impl Turn<'_> {
         }
     }
 
-    /// For everybody who knows; for everybody who should if nobody does and no page is on its way.
-    fn remind(&self, key: &Arc<str>, cases: &[(&Arc<str>, &Case)], route: &Route) -> Grouped {
+    /// For everybody who knows. If nobody does, or one of them is no receiver any more, for everybody who should, unless
+    /// a page is on its way.
+    fn remind(&self, incident: &Arc<str>, cases: &[(&Arc<str>, &Case)], route: &Route) -> Grouped {
+        let audience = route.audience(self.book.incidents.get(incident).map_or(0, |own| own.clock.steps));
+        let is_there = |receiver: &Arc<str>| self.terms.receivers.contains_key(receiver);
         let mut pages = Grouped::default();
-        let (lost, known): (Vec<_>, Vec<_>) = cases.iter().partition(|(_, case)| case.told.is_empty());
-        for (key, case) in known {
-            case.told.iter().for_each(|(receiver, told)| pages.add(receiver, &told.incident, key));
+        for (key, case) in cases {
+            let knowing = case.told.iter().filter(|(receiver, _)| is_there(receiver));
+            knowing.for_each(|(receiver, told)| pages.add(receiver, &told.incident, key));
+            let is_lost = case.told.is_empty() || !case.told.keys().all(is_there);
+            if is_lost && !self.waiting.contains(*key) {
+                let others = audience.iter().filter(|receiver| !case.told.contains_key(*receiver));
+                others.for_each(|receiver| pages.add(receiver, incident, key));
+            }
         }
-        let lost: Vec<_> = lost.into_iter().filter(|(key, _)| !self.waiting.contains(*key)).collect();
-        let steps = self.book.incidents.get(key).map_or(0, |incident| incident.clock.steps);
-        pages.0.extend(self.tell(key, &lost, &route.audience(steps)).0);
         pages
     }
 

@@ -342,3 +342,37 @@ fn a_canary_sings_every_minute() {
     };
     assert_eq!((sings(true), sings(false)), (0, 1));
 }
+
+/// One that has told of an alert, and then got other terms, twice.
+fn changed(before: &str, after: &str) -> Pager {
+    let mut pager = Pager::new(Kept::default(), Arc::new(terms(before)), at(0));
+    pager.hear(&[transition(1, "fire", "crit1", at(0))]);
+    assert!(!pass(&mut pager, 0..4).is_empty());
+    [4, 5].into_iter().for_each(|second| pager.set_terms(Arc::new(terms(after)), at(second)));
+    pager
+}
+
+#[test]
+fn an_alert_whose_route_is_gone_takes_another() {
+    let mut pager = changed(ONE, "[[route]]\nname = 'other'\nreceivers = ['b']");
+    assert_eq!(pass(&mut pager, 5..910), ["7 firing b crit1", "907 reminder b crit1"]);
+    pager.hear(&[transition(2, "end", "crit1", at(910))]);
+    assert_eq!(pass(&mut pager, 910..920), ["912 resolved a crit1", "912 resolved b crit1"]);
+    assert_eq!(pass(&mut changed(ONE, ONE), 5..910), ["902 reminder a crit1"]);
+}
+
+#[test]
+fn who_takes_the_place_of_a_receiver_is_reminded_in_his_place() {
+    let before = "[[route]]\nname = 'r'\nreceivers = ['a', 'e']\n[receiver.e]";
+    let mut pager = changed(before, "[[route]]\nname = 'r'\nreceivers = ['a', 'b']");
+    assert_eq!(pass(&mut pager, 5..910), ["902 reminder a crit1", "902 reminder b crit1"]);
+}
+
+#[test]
+fn an_alert_ends_with_the_labels_that_it_was_told_with() {
+    let (mut pager, mut end) = (changed(ONE, ONE), transition(2, "end", "crit1", at(5)));
+    Arc::make_mut(&mut end.alert).labels.set("team", "db");
+    pager.hear(&[end]);
+    pager.advance(&Quiet::default(), at(5));
+    assert_eq!(pager.send(at(7))[0].1.alerts[0].labels, alert("crit1").labels);
+}
