@@ -121,6 +121,12 @@ fn recent_of<'a>(
     for owner in owners.filter(|owner| selector.matches_node(*owner)) {
         let mut series = selector.select(source.store, owner);
         let room = limit.saturating_sub(answer.series.len());
+        // Those that have ended are known for years, and stand first.
+        if series.len() > room
+            && let Some(present) = source.store.present(owner.id(), from, WallTime(i64::MAX))
+        {
+            series.retain(|(id, _)| present.contains(id));
+        }
         answer.left_out += series.len().saturating_sub(room) as u64;
         series.truncate(room);
         let ids: Vec<SeriesId> = series.iter().map(|(id, _)| *id).collect();

@@ -198,6 +198,11 @@ impl Intake {
         ticket
     }
 
+    /// A writer was told to send something again: its first samples are not late behind its own last ones.
+    pub fn expect_again(&self, writer: &Writer) {
+        lock(&self.desk(writer)).series.values_mut().for_each(|place| place.newest = WallTime(i64::MIN));
+    }
+
     /// All who wrote since the start, by name.
     pub fn told(&self) -> Vec<Told> {
         let writers: Vec<_> =
@@ -225,6 +230,10 @@ impl Desk {
         intern: impl FnOnce(&SeriesSpec) -> SeriesId,
     ) -> Option<Place> {
         let is_quiet = |place: &Place| terms.now.0.saturating_sub(place.heard.0) >= QUIET_NS_MAX;
+        if terms.now.0.saturating_sub(self.swept.0) >= SWEEP_EVERY_NS {
+            self.swept = terms.now;
+            self.series.retain(|_, place| !is_quiet(place));
+        }
         if let Some(place) = self.series.get_mut(spec) {
             // The store may have let go of what has no samples any more, and of its number.
             if is_quiet(place) {
@@ -232,11 +241,6 @@ impl Desk {
             }
             place.heard = terms.now;
             return Some(*place);
-        }
-        if self.series.len() >= terms.series_max && terms.now.0.saturating_sub(self.swept.0) >= SWEEP_EVERY_NS
-        {
-            self.swept = terms.now;
-            self.series.retain(|_, place| !is_quiet(place));
         }
         if self.series.len() >= terms.series_max {
             return None;

@@ -3,11 +3,14 @@
 use super::writer::series;
 use super::*;
 use crate::query::promql::cell::STALE;
+use crate::query::selector::Selector;
+use crate::query::series::{Source, recent_of_all};
 use crate::store::embedded::Embedded;
 use crate::store::{Sample, Select};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use std::sync::Arc;
+use std::time::Duration;
 
 const SECOND: i64 = 1_000_000_000;
 const NOW_S: i64 = 1_000_000;
@@ -95,6 +98,8 @@ fn a_quota_is_for_new_series_and_quiet_ones_leave() {
         Terms { series_max: 5, now: WallTime(NOW_S * SECOND) },
     );
     assert_eq!(other.kept, 1, "each has his own");
+    take(0..1, NOW_S + 20_000);
+    assert_eq!(intake.told()[0].series, 1, "they leave though nobody wants their places");
 }
 
 #[test]
@@ -137,4 +142,14 @@ fn our_own_samples_are_kept_and_end() {
     let values = values(&store, &Writer::own()).remove(0);
     assert_eq!(values[..2], [(NOW_S, 1.0), (NOW_S + 15, 2.0)]);
     assert_eq!((values[2].0, values[2].1.to_bits()), (NOW_S + 30, STALE.to_bits()));
+}
+
+#[test]
+fn what_has_ended_takes_no_room_in_an_answer() {
+    let (store, now) = (Arc::new(Embedded::default()), WallTime(NOW_S * SECOND));
+    let all = [incoming(1, &[(NOW_S - 20_000, 1.0)]), incoming(2, &[(NOW_S, 1.0)])];
+    Intake::new(store.clone()).take(&Writer::caller("token:a"), &all, Terms { series_max: 9, now });
+    let source = Source { members: &[], live: &Default::default(), store: &*store, now };
+    let found = recent_of_all(source, &Selector::parse("up").unwrap(), Duration::from_secs(60), 1);
+    assert_eq!((found.series.len(), found.left_out), (1, 0));
 }

@@ -15,12 +15,13 @@ use super::gap;
 use super::query::{labels, warnings};
 use crate::identity::registry::{GapFilter, Registry};
 use crate::limit::{Current, Reason, Slot, Slots, counted, millis};
-use crate::query::range::{self, Point, READ_MAX, RangeError};
+use crate::query::range::{self, LOOK_BACK, Point, READ_MAX, RangeError, Reading};
 use crate::query::selector::{Owner, labels_of, owners};
 use crate::query::store::unread_since;
 use crate::store::{Select, SeriesId};
 use question::at;
 use quorate_common::model::node::{Member, NodeId};
+use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_proto::v1::query_range_response::Part;
 use quorate_proto::{status, v1};
@@ -107,7 +108,14 @@ impl Found {
     async fn find(question: Question, store: Arc<dyn Select>, members: Vec<Member>) -> Result<Found, Status> {
         let search = move || {
             let mut found = Found { question, nodes: Vec::new(), names: gap::Names::new(), left_out: 0 };
-            owners(&members, &*store).for_each(|owner| found.search(&*store, owner));
+            owners(&members, &*store).for_each(|owner| found.search(&*store, owner, None));
+            // Series that have ended are known for years, and stand first. To tell them takes the lists of all files with
+            // samples, which whoever reads buckets is spared.
+            if found.left_out > 0 && found.question.reading == Reading::Samples {
+                let since = at(found.question.grid.start_ms.saturating_sub(LOOK_BACK.as_millis() as i64));
+                (found.nodes, found.left_out) = Default::default();
+                owners(&members, &*store).for_each(|owner| found.search(&*store, owner, Some(since)));
+            }
             found.settle(&*store);
             found
         };
@@ -123,7 +131,8 @@ impl Found {
         Ok(found)
     }
 
-    fn search(&mut self, store: &dyn Select, owner: Owner<'_>) {
+    /// Adds the series of somebody: all of them, or those that may have samples `since` then.
+    fn search(&mut self, store: &dyn Select, owner: Owner<'_>, since: Option<WallTime>) {
         if !self.question.selector.matches_node(owner) {
             return;
         }
@@ -133,6 +142,12 @@ impl Found {
         }
         let taken: usize = self.nodes.iter().map(|(_, series)| series.len()).sum();
         let room = self.question.limit.saturating_sub(taken);
+        let since = since.filter(|_| room > 0 && !series.is_empty());
+        if let Some(present) =
+            since.and_then(|from| store.present(owner.id(), from, at(self.question.end_ms)))
+        {
+            series.retain(|(id, _)| present.contains(id));
+        }
         self.left_out += series.len().saturating_sub(room) as u64;
         series.truncate(room);
         let named = series.iter().map(|(id, spec)| (*id, labels(labels_of(owner, spec)))).collect();
@@ -238,4 +253,28 @@ fn series_of(labels: Vec<v1::Label>, points: &[Point]) -> v1::RangeSeries {
 
 fn stopped(error: tokio::task::JoinError) -> Status {
     Status::internal(format!("a query failed: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::embedded::Embedded;
+    use crate::store::{Append, Loose, Sample};
+    use crate::write::writer::series;
+    use quorate_common::model::label::Labels;
+    use quorate_common::model::series::SeriesClass;
+
+    #[tokio::test]
+    async fn series_of_other_times_take_no_room() {
+        let (store, writer, now) = (Arc::new(Embedded::default()), NodeId(-1), at(86_400_000));
+        let [_, live] = [at(0), now].map(|at| {
+            let id =
+                store.intern(writer, &series("x".into(), Labels::new([("of", at.to_string())]).unwrap()));
+            store.put(writer, SeriesClass::Other, &[Loose { id, sample: Sample { at, value: 1.0 } }]);
+            id
+        });
+        let request = v1::QueryRangeRequest { selector: "x".into(), limit: 1, ..Default::default() };
+        let found = Found::find(Question::read(request, now).unwrap(), store, Vec::new()).await.unwrap();
+        assert_eq!((found.nodes[0].1[0].0, found.left_out), (live, 0));
+    }
 }

@@ -55,7 +55,11 @@ pub fn families(metrics: &Metrics, selectors: &[Selector]) -> Result<Vec<Family>
             let labels = one.labels().into_iter().map(|(name, value)| (name.into_owned(), value.to_owned()));
             Some((labels.collect::<Vec<_>>(), *one.samples.last()?))
         };
-        found.extend(answer.series.iter().filter_map(one));
+        // Two may write the same series, as when one takes over from the other.
+        for (labels, sample) in answer.series.iter().filter_map(one) {
+            let kept = found.entry(labels).or_insert(sample);
+            *kept = std::cmp::max_by_key(*kept, sample, |sample| sample.at);
+        }
     }
     let mut families: Vec<Family> = Vec::new();
     for (labels, sample) in found {

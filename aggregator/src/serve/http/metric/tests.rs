@@ -326,3 +326,20 @@ async fn a_real_prometheus_scrapes_both() {
     .await
     .unwrap();
 }
+
+#[tokio::test]
+async fn of_two_who_write_one_series_the_newer_is_federated() {
+    use crate::store::{Loose, Sample};
+    let metrics = metrics();
+    let (now, spec) = (metrics.clock.now().wall, crate::write::writer::series("x".into(), Labels::default()));
+    for (writer, age_s) in [(NodeId(-3), 5), (NodeId(-2), 1), (NodeId(-1), 9)] {
+        let sample = Sample { at: WallTime(now.0 - age_s * 1_000_000_000), value: age_s as f64 };
+        metrics.append.put(
+            writer,
+            SeriesClass::Other,
+            &[Loose { id: metrics.append.intern(writer, &spec), sample }],
+        );
+    }
+    let (_, _, text) = get(&metrics, "/federate?match[]=x", "").await;
+    assert!(text.contains("\nx 1 "), "{text}");
+}

@@ -101,7 +101,12 @@ impl Writes {
             Err(text) => return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0),
         };
         let is_durable = outcome.kept == 0 || writes.is_durable(writes.intake.commit(), failed).await;
-        writes.tell(&outcome, error.as_ref(), is_durable)
+        let answer = writes.tell(&outcome, error.as_ref(), is_durable);
+        if answer.status().is_server_error() {
+            let again = move || writes.intake.expect_again(&Writer::caller(&principal.name));
+            tokio::task::spawn_blocking(again).await.ok();
+        }
+        answer
     }
 
     /// Room for a body of this length; one that does not tell it takes as much as one may.

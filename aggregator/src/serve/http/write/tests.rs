@@ -9,8 +9,10 @@ use axum::body::Body;
 use axum::extract::DefaultBodyLimit;
 use axum::http::Request;
 use prost::Message;
+use quorate_common::disk::{Fault, MemoryDisk, Operation};
 use quorate_common::model::identity::Role;
 use quorate_common::model::time::{BootTime, Now, WallTime};
+use quorate_common::rng::{Rng, SeededRng};
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tower::ServiceExt;
@@ -63,7 +65,11 @@ struct World {
 
 impl World {
     fn new() -> World {
-        let (store, clock): (_, Arc<dyn Clock>) = (Arc::new(Embedded::default()), Arc::new(Still));
+        World::of(Embedded::default())
+    }
+
+    fn of(store: Embedded) -> World {
+        let (store, clock): (_, Arc<dyn Clock>) = (Arc::new(store), Arc::new(Still));
         let http = HttpLimits { series_per_token_max: 1_000, ..HttpLimits::default() };
         let limits = Limits { http, ..Limits::default() }.fixed();
         let intake = (Arc::new(Intake::new(store.clone())), store.commits());
@@ -189,4 +195,23 @@ async fn labels_are_kept_as_they_are_or_refused_by_name() {
     let found = world.store.find(Writer::caller("token:a").id(), &|_| true);
     let kept: Vec<(&str, &str)> = found[0].1.labels.iter().collect();
     assert_eq!(kept, [("instance", odd), ("job", "j"), ("node", "n1")]);
+}
+
+#[tokio::test]
+async fn what_is_sent_again_is_not_too_old_for_itself() {
+    let (disk, dice) =
+        (MemoryDisk::default(), [1, 2].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>));
+    let opened =
+        Embedded::open_on(Arc::new(disk.clone()), "d".as_ref(), Default::default(), Arc::new(Still), dice);
+    let world = World::of(opened.unwrap().0);
+    let mut hours = series(&[("__name__", "up")], &[1.0, 2.0]);
+    hours.samples[0].timestamp -= 7_200_000;
+    let body = packed(&First { series: vec![hours] });
+    disk.fail(Fault { operation: Operation::Sync, after: 0, error: std::io::ErrorKind::Other });
+    for expect in [(503, 0, "send it again"), (204, 2, "")] {
+        let mut answered = std::pin::pin!(world.check(ONE, body.clone(), expect));
+        while timeout(Duration::from_millis(10), &mut answered).await.is_err() {
+            world.store.commit().ok();
+        }
+    }
 }
