@@ -10,14 +10,13 @@
 //!
 //! [`super::glance`] makes the same [`Sight`] without reading, for rules that ask a plain question of each node.
 
-mod age;
+mod input;
 mod written;
 
-pub use age::{AGE_MAX, Ages, age};
+pub use input::{AGE_MAX, Input, Inputs, age, metric};
 pub use written::{Trace, written};
 
 use super::present::{self, Ground};
-use crate::query::promql::labels::NAME;
 use crate::query::promql::{
     Budget, Data, Error, LabelSet, Options, Query, Sample, Selection, Source, SourceSeries, evaluate,
 };
@@ -49,36 +48,6 @@ impl World {
     /// Those that may have what nobody sees. One that said farewell has nothing.
     fn absent(&self) -> impl Iterator<Item = &NodeVerdict> {
         self.snapshot.nodes.iter().filter(|node| !matches!(node.liveness, Liveness::Up | Liveness::Left))
-    }
-}
-
-/// A series that an expression read.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Input {
-    /// Its labels, its name among them.
-    pub labels: LabelSet,
-    /// How old its newest sample is, in intervals of its own.
-    pub age: f64,
-}
-
-/// All that an expression read.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Inputs {
-    /// By the value of `node`; empty for series without one.
-    pub by_node: HashMap<String, Vec<Input>>,
-    /// A node that is not up has more of it.
-    pub is_hidden: bool,
-}
-
-impl Inputs {
-    /// What could be behind an alert: nothing in its labels says otherwise.
-    pub fn behind<'a>(&'a self, alert: &'a LabelSet) -> impl Iterator<Item = &'a Input> {
-        let node = alert.get("node");
-        let of_node = self.by_node.get(node).into_iter().filter(move |_| !node.is_empty());
-        let of_all = self.by_node.values().filter(move |_| node.is_empty());
-        let agrees =
-            |input: &&Input| alert.iter().all(|(name, value)| ["", value].contains(&input.labels.get(name)));
-        of_node.chain(of_all).flatten().filter(agrees)
     }
 }
 
@@ -120,15 +89,14 @@ pub fn look(
     budget: &mut Budget<'_>,
 ) -> Result<Sight, Error> {
     let ground = Ground::of([Some(query), recover].into_iter().flatten());
-    let watched = Watched { scene, ground, ages: RefCell::default() };
+    let watched = Watched { scene, ground, inputs: RefCell::default() };
     let rows = watched.ask(query, budget)?;
     let recovered = match recover {
         Some(recover) => Some(watched.ask(recover, budget)?.into_iter().map(|(labels, _)| labels).collect()),
         None => None,
     };
-    let by_node = watched.ages.into_inner().by_node();
     let is_hidden = ground == Ground::History && is_hidden(scene, query);
-    let (inputs, written) = (Inputs { by_node, is_hidden }, HashMap::new());
+    let (inputs, written) = (Inputs { is_hidden, ..watched.inputs.into_inner() }, HashMap::new());
     Ok(Sight { ground, rows, recovered, inputs, written })
 }
 
@@ -146,7 +114,9 @@ pub fn ask(
     if ground == Ground::Verdicts && Ground::of([&query].into_iter()) == Ground::History {
         return Err("a rule on verdicts alone reads no history".to_owned());
     }
-    Watched { scene, ground, ages: RefCell::default() }.ask(&query, budget).map_err(|error| error.to_string())
+    Watched { scene, ground, inputs: RefCell::default() }
+        .ask(&query, budget)
+        .map_err(|error| error.to_string())
 }
 
 /// Whether a node that is not up has series that are asked for; one that was not heard yet may have any.
@@ -165,7 +135,7 @@ pub fn is_hidden(scene: Scene<'_>, query: &Query) -> bool {
 struct Watched<'a> {
     scene: Scene<'a>,
     ground: Ground,
-    ages: RefCell<Ages>,
+    inputs: RefCell<Inputs>,
 }
 
 impl Watched<'_> {
@@ -227,18 +197,13 @@ impl Source for Watched<'_> {
             self.add_made(selection, &mut read);
         }
         for (labels, samples) in &read {
-            self.ages.borrow_mut().add((labels, samples), to_ms, self.scene.at_ms);
+            self.inputs.borrow_mut().add((labels, samples), to_ms, self.scene.at_ms);
         }
         Ok(match present {
             Some(name) if read.is_empty() => self.verdicts(selection, name),
             _ => read,
         })
     }
-}
-
-/// The name of an input's metric.
-pub fn metric(input: &Input) -> &str {
-    input.labels.get(NAME)
 }
 
 #[cfg(test)]

@@ -99,7 +99,9 @@ impl Verdicts<'_> {
     /// ended without a word.
     fn is_old(&self, labels: &LabelSet, is_of_node: bool) -> bool {
         let inputs = &self.sight.inputs;
-        let own: Vec<&Input> = inputs.behind(labels).collect();
+        // That something was fresh once counts only where nothing is known of now.
+        let (past, now): (Vec<&Input>, Vec<&Input>) = inputs.behind(labels).partition(|input| input.is_past);
+        let own = if now.is_empty() { past } else { now };
         if !is_of_node {
             let has_fresh = own.iter().any(|input| input.age <= AGE_MAX);
             let is_hidden = inputs.is_hidden && labels.get("node").is_empty();

@@ -2,7 +2,7 @@
 //! Evaluated for all rounds at once, which reads each file once and not once a round.
 
 use crate::alert::present::Ground;
-use crate::alert::sight::{Ages, Inputs, Scene, Sight, is_hidden};
+use crate::alert::sight::{Inputs, Scene, Sight, is_hidden};
 use crate::query::promql::cell::is_absent;
 use crate::query::promql::{
     Budget, Data, Error, Grid, LabelSet, Limits, Options, Query, STEPS_MAX, Sample, Selection, Series,
@@ -165,15 +165,14 @@ impl Course {
         scene: Scene<'_>,
         (expr, matters): (&Query, &dyn Fn(&str) -> bool),
     ) -> Sight {
-        let mut ages = Ages::default();
+        let mut inputs = Inputs { is_hidden: is_hidden(scene, expr), ..Inputs::default() };
         for read in &self.reads {
             let from_ms = read.from_ms + (scene.at_ms - self.grid.start_ms);
             let to_ms = read.to_ms - (self.grid.end_ms() - scene.at_ms);
             for (labels, samples) in read.series.iter().filter(|(labels, _)| matters(labels.get("node"))) {
-                ages.add((labels, cut(samples, from_ms, to_ms)), to_ms, scene.at_ms);
+                inputs.add((labels, cut(samples, from_ms, to_ms)), to_ms, scene.at_ms);
             }
         }
-        let inputs = Inputs { by_node: ages.by_node(), is_hidden: is_hidden(scene, expr) };
         let has = |series: &&Series| !is_absent(series.at(round));
         let labels = |rows: &Vec<Series>| rows.iter().filter(has).map(|one| one.labels.clone()).collect();
         let recovered = self.recovered.as_ref().map(labels);

@@ -145,6 +145,10 @@ fn add(sight: &mut Sight, term: &Term, (labels, samples): (LabelSet, &[Sample]),
         }
     }
     if let Some(age) = age(samples, at_ms) {
-        sight.inputs.by_node.entry(labels.get("node").to_owned()).or_default().push(Input { labels, age });
+        sight.inputs.by_node.entry(labels.get("node").to_owned()).or_default().push(Input {
+            labels,
+            age,
+            is_past: false,
+        });
     }
 }

@@ -2,6 +2,7 @@ use super::*;
 use crate::alert::state::{Event, Finding, Life};
 use crate::alert::tests::snapshot;
 use crate::alert::verdict::Verdicts;
+use crate::query::promql::labels::NAME;
 use crate::store::{Bucket, Resolution, Sample as Stored, SeriesId};
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::NodeId;

@@ -53,7 +53,7 @@ pub fn written(
                     continue;
                 }
                 let trace = traces.entry((*alert).clone()).or_insert(Trace::Lost);
-                let was_read = || sight.inputs.behind(alert).next().is_some();
+                let was_read = || sight.inputs.behind(alert).any(|input| !input.is_past);
                 if is_there(scene, (writer, &behind)).unwrap_or_else(was_read) {
                     *trace = Trace::There;
                 }

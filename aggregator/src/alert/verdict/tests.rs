@@ -19,7 +19,7 @@ fn sight(ground: Ground, inputs: &[(&str, f64)]) -> Sight {
             labels.set(NAME, "m");
         }
         let node = labels.get("node").to_owned();
-        read.by_node.entry(node).or_default().push(Input { labels, age: *age });
+        read.by_node.entry(node).or_default().push(Input { labels, age: *age, is_past: false });
     }
     Sight { ground, rows: Vec::new(), recovered: None, inputs: read, written: HashMap::new() }
 }

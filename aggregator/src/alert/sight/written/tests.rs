@@ -106,3 +106,18 @@ fn a_range_that_runs_empty_is_no_recovery() {
     [405, 420].into_iter().for_each(|second| tale.write(second, 600.0));
     assert_eq!(tale.judge(421, rule), "resolved");
 }
+
+/// Simple rules and the one about full disks ask so whether there is a whole window.
+#[test]
+fn the_past_is_no_sign_of_life() {
+    let mut tale = Tale::new(Writer::caller("token:prometheus"), &[]);
+    for mode in ["idle", "user"] {
+        tale.labels = Labels::new([("instance", "i"), ("mode", mode)]).unwrap();
+        (0..=44).for_each(|turn| tale.write(turn * 15, 9.0));
+    }
+    let rule = r#"sum without (mode) (x{mode="idle"}) > 5 and count without (mode) (x offset 10m)"#;
+    assert_eq!(
+        [660, 900, 1_000].map(|second| tale.judge(second, rule)),
+        ["firing", "firing stale", "firing stale"]
+    );
+}
