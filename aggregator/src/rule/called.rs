@@ -19,8 +19,8 @@ const FILE: &str = "call.json";
 /// # Errors
 ///
 /// Everything that is wrong with it.
-pub fn called(definition: &str) -> Result<Vec<Group>, ConfigError> {
-    let mut groups = parse(Path::new(FILE), &format!("[{definition}]"), &Config::default())?;
+pub fn called(definition: &str, config: &Config) -> Result<Vec<Group>, ConfigError> {
+    let mut groups = parse(Path::new(FILE), &format!("[{definition}]"), config)?;
     for group in &mut groups {
         group.origin = Origin::Call;
         for rule in group.rules.iter_mut().filter_map(Arc::get_mut) {
@@ -79,6 +79,10 @@ mod tests {
             format!("{:?} {}: {rules}", group.origin, group.name)
         };
         set.groups.iter().map(of).collect()
+    }
+
+    fn called(definition: &str) -> Result<Vec<Group>, ConfigError> {
+        super::called(definition, &Config::default())
     }
 
     #[test]

@@ -122,12 +122,13 @@ impl Plan {
 }
 
 impl Asked<'_> {
-    /// It is over once it was 5 points, or 5 %, on the other side for a whole window.
+    /// It is over once it was 5 points, or 5 %, on the other side for a whole window; of a small threshold half, for
+    /// nothing falls below zero.
     pub fn plan(&self) -> Plan {
         let Asked { measure, program, minutes, threshold: Threshold { operator, over, value } } = self;
-        let margin = if measure.name.ends_with("percent") { 5.0 } else { value.abs() * 0.05 };
+        let margin = if measure.name.ends_with("percent") { 5.0_f64 } else { value.abs() * 0.05 };
         let recovered = match *operator {
-            ">" | ">=" => value - margin,
+            ">" | ">=" => value - margin.min(value.abs() / 2.0),
             "<" | "<=" => value + margin,
             _ => *value,
         };
@@ -173,4 +174,18 @@ fn quoted(name: &str) -> String {
 /// A name in a template, where braces would begin something.
 fn plain(name: &str) -> String {
     name.replace("{{", "{ {")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_threshold_can_be_recovered_from() {
+        for (value, end) in [(3.0, "<= 1.5"), (85.0, "<= 80")] {
+            let threshold = Threshold { operator: ">", over: "<=", value };
+            let plan = Asked { measure: &PROCESS_MEASURES[1], program: "x", minutes: 1, threshold }.plan();
+            assert!(plan.recover.ends_with(end), "{}", plan.recover);
+        }
+    }
 }

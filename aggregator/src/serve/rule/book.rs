@@ -260,7 +260,7 @@ fn compile(definition: &Definition) -> Result<String, RuleError> {
             text.len()
         )));
     }
-    let groups = called(&text).map_err(|error| {
+    let groups = called(&text, &Default::default()).map_err(|error| {
         // Places are those in a text that nobody wrote.
         let problems: Vec<&str> = error.problems.iter().map(|problem| &*problem.message).collect();
         RuleError::Invalid(problems.join("; "))
@@ -271,13 +271,19 @@ fn compile(definition: &Definition) -> Result<String, RuleError> {
 
 /// Rules of files, and beside them what calls made. What cannot be judged any more is told, and left out.
 fn merged(files: &RuleSet, made: &BTreeMap<String, Definition>) -> RuleSet {
-    let compiled = made.iter().filter_map(|(name, definition)| match called(&definition.to_string()) {
-        Ok(groups) => Some(groups),
-        Err(error) => {
-            tracing::error!(class = "failure", rule = name, error = chain(&error), "rule cannot be judged");
-            None
-        }
-    });
+    let compiled =
+        made.iter().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
+            Ok(groups) => Some(groups),
+            Err(error) => {
+                tracing::error!(
+                    class = "failure",
+                    rule = name,
+                    error = chain(&error),
+                    "rule cannot be judged"
+                );
+                None
+            }
+        });
     let set = beside(files, compiled.flatten().collect());
     let in_force = |name: &str| {
         let called = set.groups.iter().filter(|group| group.origin == Origin::Call);

@@ -207,6 +207,10 @@ async fn what_is_sent_again_is_not_too_old_for_itself() {
     let mut hours = series(&[("__name__", "up")], &[1.0, 2.0]);
     hours.samples[0].timestamp -= 7_200_000;
     let body = packed(&First { series: vec![hours] });
+    // The batch that fails is to have samples, and not just their name.
+    let spec = crate::write::writer::series("up".into(), Default::default());
+    world.store.intern(Writer::caller("token:a").id(), &spec);
+    world.store.commit().unwrap();
     disk.fail(Fault { operation: Operation::Sync, after: 0, error: std::io::ErrorKind::Other });
     for expect in [(503, 0, "send it again"), (204, 2, "")] {
         let mut answered = std::pin::pin!(world.check(ONE, body.clone(), expect));

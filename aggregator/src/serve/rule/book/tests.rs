@@ -113,3 +113,10 @@ async fn a_file_that_comes_later_wins_and_gives_back() {
     rules.changed().await.unwrap();
     assert_eq!(in_force(&book), ["Mine", "High CPU Usage"]);
 }
+
+#[test]
+fn a_rule_by_call_has_the_configured_interval() {
+    let config = Arc::new(toml::from_str("interval = '1m'").unwrap());
+    let made = [("High CPU Usage".to_owned(), definition(HIGH_CPU))].into();
+    assert_eq!(merged(&RuleSet { groups: Vec::new(), config }, &made).groups[0].interval_ms, 60_000);
+}
