@@ -4,7 +4,7 @@ use super::Term;
 use super::band::Band;
 use super::ear::{Ear, Heard};
 use super::plan::Plan;
-use crate::alert::sight::{Input, Scene, Sight, age};
+use crate::alert::sight::{Scene, Sight};
 use crate::query::promql::{LabelSet, Sample};
 use crate::query::selector::seen;
 use crate::store::{self, Listen, Select, SeriesId};
@@ -144,11 +144,5 @@ fn add(sight: &mut Sight, term: &Term, (labels, samples): (LabelSet, &[Sample]),
             _ => sight.rows.push((result, value)),
         }
     }
-    if let Some(age) = age(samples, at_ms) {
-        sight.inputs.by_node.entry(labels.get("node").to_owned()).or_default().push(Input {
-            labels,
-            age,
-            is_past: false,
-        });
-    }
+    sight.inputs.add((&labels, samples), at_ms, at_ms);
 }
