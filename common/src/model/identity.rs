@@ -1,6 +1,6 @@
 //! Peer identities: one SPIFFE URI, `spiffe://<trust domain>/<role>/<name>`.
 
-use super::node::is_name;
+use super::node::{is_dns_label, is_name};
 use super::words;
 use std::fmt;
 use std::str::FromStr;
@@ -96,7 +96,7 @@ impl FromStr for Identity {
 
 /// Whether a string is a valid trust domain: dot-separated names, at most 255 bytes.
 pub fn is_trust_domain(text: &str) -> bool {
-    text.len() <= 255 && text.split('.').all(is_name)
+    text.len() <= 255 && text.split('.').all(is_dns_label)
 }
 
 #[cfg(test)]

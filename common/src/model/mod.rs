@@ -9,6 +9,7 @@ pub mod gap;
 pub mod identity;
 pub mod label;
 pub mod node;
+pub mod node_attributes;
 pub mod process;
 pub mod resource;
 pub mod series;

@@ -1,29 +1,78 @@
 //! A node: one enrolled machine, identified by its certificate and never by its hostname.
 
+use super::label::Labels;
+use super::node_attributes::NodeAttributes;
 use super::time::WallTime;
 use super::words;
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// A node's row id in the registry. Stable for the life of the enrolment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct NodeId(pub i64);
 
-/// A valid node name: one to 63 of `[a-z0-9-]`, not beginning or ending with a dash.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize)]
+/// Maximum length of a name, which is that of a DNS name.
+pub const NAME_BYTES_MAX: usize = 253;
+
+/// What [`is_name`] accepts, for error messages.
+pub const NAME_RULE: &str =
+    "use 1 to 253 letters, digits, `_`, `-` and `.`, with no `-` or `.` at either end";
+
+/// A valid node name; see [`is_name`]. Names compare by their text alone.
+#[derive(Clone, serde::Serialize)]
 #[serde(transparent)]
-pub struct NodeName(Arc<str>);
+pub struct NodeName {
+    text: Arc<str>,
+    /// The attributes of the [`Member`] that has this name. They cannot be a field of `Member`, because programs
+    /// written against a release construct it with a struct literal.
+    #[serde(skip)]
+    attributes: Option<Arc<NodeAttributes>>,
+}
 
 /// A string that is not a valid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a name: 1 to 63 of a-z, 0-9 and dash, with no dash at either end")]
+#[error("`{0}` is not a valid name: {NAME_RULE}")]
 pub struct InvalidName(pub String);
 
 impl NodeName {
     /// The name as text.
     pub fn as_str(&self) -> &str {
-        &self.0
+        &self.text
+    }
+}
+
+impl PartialEq for NodeName {
+    fn eq(&self, other: &NodeName) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for NodeName {}
+
+impl Ord for NodeName {
+    fn cmp(&self, other: &NodeName) -> Ordering {
+        self.text.cmp(&other.text)
+    }
+}
+
+impl PartialOrd for NodeName {
+    fn partial_cmp(&self, other: &NodeName) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for NodeName {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
+
+impl fmt::Debug for NodeName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("NodeName").field(&self.text).finish()
     }
 }
 
@@ -32,7 +81,7 @@ impl FromStr for NodeName {
 
     fn from_str(text: &str) -> Result<Self, InvalidName> {
         if is_name(text) {
-            Ok(NodeName(text.into()))
+            Ok(NodeName { text: text.into(), attributes: None })
         } else {
             Err(InvalidName(text.chars().take(80).collect()))
         }
@@ -47,12 +96,22 @@ impl<'de> serde::Deserialize<'de> for NodeName {
 
 impl fmt::Display for NodeName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
+        f.pad(&self.text)
     }
 }
 
-/// Whether a string is a valid name for a node, cluster, zone or user.
+/// Whether a string is a valid name for a node, cluster, zone or user. Names are case-sensitive, and are safe as file
+/// names and in URL paths.
 pub fn is_name(text: &str) -> bool {
+    let is_allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'-' | b'.');
+    (1..=NAME_BYTES_MAX).contains(&text.len())
+        && text.bytes().all(is_allowed)
+        && !text.starts_with(['-', '.'])
+        && !text.ends_with(['-', '.'])
+}
+
+/// Whether a string is one lower-case label of a DNS name.
+pub fn is_dns_label(text: &str) -> bool {
     let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     (1..=63).contains(&text.len())
         && text.bytes().all(plain)
@@ -105,7 +164,7 @@ words! {
 }
 
 /// A cluster member as declared in the registry.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct Member {
     /// The node's registry id.
     pub id: NodeId,
@@ -124,6 +183,41 @@ pub struct Member {
     /// Why and when the node was revoked or frozen, for display. It remains a member, and its health is evaluated as
     /// usual.
     pub barred: Option<Arc<str>>,
+}
+
+impl Member {
+    /// The same member with these attributes.
+    #[must_use]
+    pub fn with_attributes(mut self, attributes: NodeAttributes) -> Member {
+        self.name.attributes = (attributes != NodeAttributes::default()).then(|| Arc::new(attributes));
+        self
+    }
+
+    /// Its labels and expiry.
+    pub fn attributes(&self) -> &NodeAttributes {
+        static NONE: LazyLock<NodeAttributes> = LazyLock::new(NodeAttributes::default);
+        self.name.attributes.as_deref().unwrap_or_else(|| &NONE)
+    }
+
+    /// The labels that an admin gave it.
+    pub fn labels(&self) -> &Labels {
+        &self.attributes().labels
+    }
+
+    /// Whether it is expected to disappear, so that its loss is no outage.
+    pub fn is_ephemeral(&self) -> bool {
+        self.attributes().expire_after.is_some()
+    }
+}
+
+impl PartialEq for Member {
+    fn eq(&self, other: &Member) -> bool {
+        let Member { id, name, cluster, role, zone, weight, maintenance, barred } = self;
+        (id, name, cluster, role) == (&other.id, &other.name, &other.cluster, &other.role)
+            && (zone, weight, maintenance, barred)
+                == (&other.zone, &other.weight, &other.maintenance, &other.barred)
+            && self.name.attributes == other.name.attributes
+    }
 }
 
 /// A node's maintenance window.
@@ -164,14 +258,35 @@ mod tests {
 
     #[test]
     fn validates_names() {
-        let longest = "a".repeat(63);
-        for good in ["a", "n1", "db-3", "0", longest.as_str()] {
+        let longest = "a".repeat(253);
+        for good in ["a", "n1", "db-3", "0", "DB_3", "ip-10-0-0-1.ec2.internal", "ada.l", longest.as_str()] {
             assert!(good.parse::<NodeName>().is_ok(), "{good}");
         }
-        let too_long = "a".repeat(64);
-        for bad in ["", "-a", "a-", "A", "a.b", "a b", "ä", "a/b", "..", "a\0", too_long.as_str()] {
+        let too_long = "a".repeat(254);
+        for bad in ["", "-a", "a-", ".a", "a.", "a:b", "a b", "ä", "a/b", "..", "a\0", too_long.as_str()] {
             assert!(bad.parse::<NodeName>().is_err(), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn attributes_distinguish_members_but_not_names() {
+        let plain = Member {
+            id: NodeId(1),
+            name: "n1".parse().unwrap(),
+            cluster: "db".into(),
+            role: MemberRole::Voter,
+            zone: None,
+            weight: 1,
+            maintenance: None,
+            barred: None,
+        };
+        let labels = Labels::new([("env", "prod")]).unwrap();
+        let labelled = plain.clone().with_attributes(NodeAttributes::new(labels, None));
+        assert_eq!((plain.labels().get("env"), labelled.labels().get("env")), (None, Some("prod")));
+        assert_ne!(plain, labelled);
+        assert_eq!(plain.name, labelled.name);
+        assert_eq!(serde_json::to_string(&labelled.name).unwrap(), "\"n1\"");
+        assert_eq!(labelled.with_attributes(NodeAttributes::default()), plain);
     }
 
     #[test]
