@@ -194,6 +194,25 @@ impl ActiveAlerts {
         self.rules.get(rule).into_iter().flat_map(HashMap::keys).cloned().collect()
     }
 
+    /// Gives an alert other result labels, unless an active alert has them.
+    pub(crate) fn move_to(&mut self, rule: &Arc<str>, from: &LabelSet, to: LabelSet) {
+        if self.instance(rule, &to).is_some_and(|other| other.life.is_active()) {
+            return;
+        }
+        let Some(all) = self.rules.get_mut(rule) else { return };
+        let Some(instance) = all.remove(from) else { return };
+        if let Some((_, labels)) = self.places.get_mut(&instance.alert.id) {
+            labels.clone_from(&to);
+            let memory = Some(AlertRuntimeState { labels: to.clone(), life: instance.life.clone() });
+            self.journal.keep(StoredAlert { alert: instance.alert.clone(), memory });
+        }
+        if let Some(Instance { alert, .. }) = all.insert(to, instance)
+            && self.places.remove(&alert.id).is_some()
+        {
+            self.journal.keep(StoredAlert { alert, memory: None });
+        }
+    }
+
     fn instance(&mut self, rule: &str, labels: &LabelSet) -> Option<&mut Instance> {
         self.rules.get_mut(rule)?.get_mut(labels)
     }

@@ -13,6 +13,7 @@ use crate::active_alerts::BackfilledAlert;
 use crate::engine::terms;
 use crate::eval::{ClusterContext, EvalContext, ask};
 use crate::health_series::DataSource;
+use crate::node_labels;
 use crate::render::{Expander, External};
 use crate::state::{Event, Finding, Lifecycle, Moment, RuleTimings, step};
 use crate::worker::{LIMITS, StopOnPanic, WorkerContext, ground, isolate};
@@ -192,14 +193,16 @@ impl BackfillQuery<'_> {
         (grid, series): (Grid, &Series),
         expander: &mut Expander<'_>,
     ) -> Vec<BackfilledAlert> {
-        let (labels, (first, last)) = (series.labels.ignore(&[]), self.stretch.span);
+        let (snapshot, (first, last)) = (&self.stretch.world.snapshot, self.stretch.span);
+        let key = node_labels::key(&series.labels.ignore(&[]), snapshot);
+        let labels = node_labels::completed(&key, snapshot);
         let told = lives(&terms(rule), grid, &series.values).into_iter();
         let past = |one: PastFiring| {
             let (store, at_ms) = (self.store, one.fired.as_millis());
             let scene = EvalContext { world: &self.stretch.world, store, at_ms, made: &[] };
             let ask = |text: &str| ask(scene, DataSource::History, text, &mut Budget::new(LIMITS, self.stop));
             let draft = expander.alert(condition, (&labels, one.value), &ask).ok()?;
-            let (rule, labels) = (rule.id.clone(), labels.clone());
+            let (rule, labels) = (rule.id.clone(), key.clone());
             Some(BackfilledAlert { rule, labels, draft, began: one.began, ended: one.ended.unwrap_or(last) })
         };
         told.filter(|one| one.fired >= first).map_while(past).collect()

@@ -14,11 +14,13 @@
 //! ```
 //!
 //! Rules on liveness (`up`, `quorate_node_*`, quorum) are evaluated while their node is down or stopped: the aggregator
-//! derives those series itself. They only wait while the node is suspect or its state is not known.
+//! derives those series itself. They only wait while the node is suspect or its state is not known, and
+//! while an ephemeral node is absent.
 
 use crate::active_alerts::{ActiveAlerts, AlertContent};
 use crate::eval::{AGE_MAX, ClusterContext, EvalResult, Input, WriterActivity, metric};
 use crate::health_series::{self, DataSource};
+use crate::node_labels;
 use crate::state::{Event, Finding, Lifecycle, Moment, RuleTimings};
 use quorate_common::catalog;
 use quorate_common::model::alert::Ending;
@@ -54,6 +56,7 @@ impl ConditionEvaluator<'_> {
             return Event::Gone(Ending::NodeGone);
         }
         let is_unknown = match (node, self.sight.ground) {
+            (Some(node), _) if node.is_departed() => true,
             (Some(node), _) if node.liveness == Liveness::Suspect || node.health == Health::Unknown => true,
             (Some(_), DataSource::Verdicts) => false,
             (None, DataSource::Verdicts) => self.is_undecided(labels, value),
@@ -92,6 +95,11 @@ impl ConditionEvaluator<'_> {
                 draft.annotations.extend(annotation);
             }
         }
+        node_labels::follow_moves(
+            (book, rule.0),
+            (&drafts, self.sight.recovered.as_ref()),
+            &self.world.snapshot,
+        );
         book.judge(rule, drafts, &|labels, value, life| self.of(labels, value, life), now);
     }
 

@@ -23,9 +23,10 @@ use quorate_common::model::node::{Liveness, Member};
 use quorate_promql::{
     Budget, Data, Error, LabelSet, Options, Query, Sample, Selection, Source, SourceSeries, evaluate,
 };
-use quorate_query::selector::Selector;
+use quorate_query::selector::{Owner, Selector, seen};
 use quorate_query::tsdb_source::TsdbSource;
 use quorate_tsdb::Select;
+use quorate_tsdb::owner::Writer;
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -49,11 +50,12 @@ impl ClusterContext {
         ClusterContext { snapshot, members }
     }
 
-    /// Nodes that may have unreported series. A cleanly stopped node has none, once that is confirmed.
+    /// Nodes that may have unreported series. A cleanly stopped or ephemeral node has none, once that is confirmed.
     fn absent(&self) -> impl Iterator<Item = &NodeVerdict> {
         self.snapshot
             .nodes
             .iter()
+            .filter(|node| !node.is_departed())
             .filter(|node| node.is_awaited() || !matches!(node.liveness, Liveness::Up | Liveness::Left))
     }
 }
@@ -209,6 +211,17 @@ impl InputTrackingSource<'_> {
         }
     }
 
+    /// Drops the aggregator's own series of edited and forgotten nodes, which would look like further nodes.
+    fn drop_outdated(&self, selection: &Selection, read: &mut Vec<SourceSeries>) {
+        let EvalContext { world, store, .. } = self.scene;
+        let writer = Owner::Writer(Writer::own().id());
+        let stored = Selector::from(selection.clone()).select(store, writer);
+        let stored = stored.iter().map(|(_, spec)| LabelSet::new(seen(writer, spec)));
+        let outdated: HashSet<LabelSet> =
+            stored.filter(|labels| health_series::is_outdated(&world.snapshot, labels)).collect();
+        read.retain(|(labels, _)| !outdated.contains(labels));
+    }
+
     /// Adds series recorded in this group evaluation, which the store may not have yet.
     fn add_made(&self, selection: &Selection, read: &mut Vec<SourceSeries>) {
         for (labels, value) in self.scene.made.iter().filter(|(labels, _)| selection.matches(labels)) {
@@ -244,6 +257,7 @@ impl Source for InputTrackingSource<'_> {
             self.add_made(selection, &mut read);
             // The snapshot says nothing about a time before it was taken.
             if let Some(name) = present.filter(|_| world.snapshot.at.as_millis() <= self.scene.at_ms) {
+                self.drop_outdated(selection, &mut read);
                 self.add_current(selection, name, &mut read);
             }
         }

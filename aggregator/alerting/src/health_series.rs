@@ -102,6 +102,16 @@ pub fn series(snapshot: &Snapshot, name: &str) -> Vec<(LabelSet, f64)> {
     of_node.chain(clusters.flat_map(|cluster| cluster_series(cluster, name))).collect()
 }
 
+/// Whether a stored series of one of these metrics is about a node that has since been edited or forgotten.
+pub(crate) fn is_outdated(snapshot: &Snapshot, labels: &LabelSet) -> bool {
+    let name = labels.get("node");
+    let is_current = |node: &NodeVerdict| {
+        let current = node_series(node, labels.name());
+        current.is_empty() || current.iter().any(|(own, _)| own == labels)
+    };
+    !name.is_empty() && !snapshot.node(name).is_some_and(is_current)
+}
+
 /// Converts a boolean to 1 or 0.
 pub fn yes(is: bool) -> f64 {
     f64::from(u8::from(is))
@@ -111,7 +121,7 @@ fn node_series(node: &NodeVerdict, name: &str) -> Vec<(LabelSet, f64)> {
     let member = &node.member;
     let labels = |more: &[(&str, &str)]| {
         let own = [(NAME, name), ("cluster", &*member.cluster), ("node", member.name.as_str())];
-        LabelSet::new(own.into_iter().chain(more.iter().copied()))
+        LabelSet::new(own.into_iter().chain(more.iter().copied()).chain(member.labels().iter()))
     };
     if name == catalog::NODE_UP.name {
         return vec![(labels(&[]), yes(node.liveness == Liveness::Up))];
@@ -124,7 +134,7 @@ fn node_series(node: &NodeVerdict, name: &str) -> Vec<(LabelSet, f64)> {
         return vec![(labels(&[]), yes(node.liveness == Liveness::Left))];
     }
     if name == catalog::NODE_PENDING_SINCE.name {
-        let since_ms = if node.never_connected() { node.since.as_millis() } else { 0 };
+        let since_ms = if node.never_connected() && !node.is_departed() { node.since.as_millis() } else { 0 };
         return vec![(labels(&[]), (since_ms / 1000) as f64)];
     }
     if name == catalog::NODE_HEALTH.name {

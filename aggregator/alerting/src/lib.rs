@@ -24,6 +24,7 @@ pub mod external;
 pub mod fast_path;
 pub mod handle;
 pub mod health_series;
+pub mod node_labels;
 pub mod recording;
 pub mod render;
 pub mod request;

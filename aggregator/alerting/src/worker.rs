@@ -11,6 +11,7 @@ use crate::active_alerts::AlertContent;
 use crate::eval::{ClusterContext, EvalContext, EvalResult, ask, look, written};
 use crate::fast_path::FastPath;
 use crate::health_series::DataSource;
+use crate::node_labels;
 use crate::render::{Expander, External};
 use quorate_common::clock::Clock;
 use quorate_common::model::time::WallTime;
@@ -225,7 +226,10 @@ pub fn judge(job: &mut Job, tools: &WorkerContext) -> Vec<(Duration, Result<Rule
         let sight = sights.get_mut(place).and_then(Option::take);
         let before = if sight.is_some() { share } else { Duration::ZERO };
         let found = isolate(|| match sight {
-            Some(sight) => find(rule, sight, (scene, manner), &stop),
+            Some(mut sight) => {
+                node_labels::use_keys(&mut sight, &scene.world.snapshot);
+                find(rule, sight, (scene, manner), &stop)
+            }
             None => {
                 let known = job.held.as_ref().and_then(|held| held.known.get(place));
                 let known = known.map(Vec::as_slice).unwrap_or_default();
@@ -263,6 +267,9 @@ pub fn evaluate(
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
     let mut sight = look(scene, (&rule.expr, rule.recovery()), &mut Budget::new(LIMITS, stop))?;
+    if matches!(rule.kind, Kind::Alert(_)) {
+        node_labels::use_keys(&mut sight, &scene.world.snapshot);
+    }
     sight.written = written((scene, &rule.expr), (&sight, known));
     find(rule, sight, (scene, manner), stop)
 }
@@ -283,7 +290,10 @@ fn find(
             RuleOutput::Series(rows.map(|row| expander.series(row, &ask)).collect::<Result<_, _>>()?)
         }
         Kind::Alert(condition) => {
-            let drafts = rows.map(|row| Ok((row.0.clone(), expander.alert(condition, row, &ask)?)));
+            let drafts = rows.map(|(key, value)| {
+                let labels = node_labels::completed(key, &scene.world.snapshot);
+                Ok((key.clone(), expander.alert(condition, (&labels, value), &ask)?))
+            });
             let drafts = drafts.collect::<Result<_, Error>>()?;
             RuleOutput::Alerts(drafts, Box::new(sight))
         }

@@ -1,7 +1,8 @@
 //! Prometheus series selectors: `node_load1{node="n1",cpu!~"1.*"}`.
 //!
 //! At read time, every series of a node gets labels that the agent does not send: `node`, `instance` (the same value),
-//! `cluster`, `zone` and `job="quorate"`. Series from non-node writers keep the labels that they were written with.
+//! `cluster`, `zone` and `job="quorate"`. It also gets the labels that an admin gave the node, unless it has its own
+//! label of that name. Series from non-node writers keep the labels that they were written with.
 
 use promql_parser::label::Matcher;
 use promql_parser::parser::{Expr, lexer, parse};
@@ -195,11 +196,12 @@ impl Selector {
         mut show: impl FnMut(&'a Member, &[(SeriesId, SeriesSpec)]),
     ) {
         let members: Vec<&Member> = members.iter().filter(|member| self.matches_node(*member)).collect();
-        let Some(name) = self.0.metric().filter(|_| self.0.matchers.or_matchers.is_empty()) else {
+        let is_uniform = self.0.matchers.or_matchers.is_empty() && !self.reads_labels_of(&members);
+        let Some(name) = self.0.metric().filter(|_| is_uniform) else {
             members.into_iter().for_each(|member| show(member, &self.select(store, member)));
             return;
         };
-        // Without `or`, node labels were checked above, and the remaining matchers are the same for all nodes.
+        // Node labels were checked above, and the remaining matchers give the same result on all nodes.
         let matches = |spec: &SeriesSpec| {
             self.0.all(|matcher| own_value(spec, &matcher.name).is_none_or(|value| matcher.is_match(value)))
         };
@@ -207,6 +209,11 @@ impl Selector {
         store.named_of_each(&nodes, (name, &matches), &mut |place, found| {
             members.get(place).into_iter().for_each(|member| show(member, found));
         });
+    }
+
+    /// Whether a matcher names a label that an admin gave one of these nodes.
+    fn reads_labels_of(&self, members: &[&Member]) -> bool {
+        !self.0.all(|matcher| members.iter().all(|member| member.labels().get(&matcher.name).is_none()))
     }
 }
 
@@ -231,7 +238,10 @@ pub fn value_of<'a>(owner: Owner<'a>, spec: &'a SeriesSpec, name: &str) -> &'a s
     match owner {
         Owner::Writer(_) if name == "__name__" => &spec.metric.name,
         Owner::Writer(_) => spec.labels.get(name).unwrap_or_default(),
-        Owner::Node(_) => identity(owner, name).or_else(|| own_value(spec, name)).unwrap_or_default(),
+        Owner::Node(member) => identity(owner, name)
+            .or_else(|| own_value(spec, name).filter(|value| !value.is_empty()))
+            .or_else(|| member.labels().get(name))
+            .unwrap_or_default(),
     }
 }
 
@@ -262,7 +272,13 @@ pub fn seen<'a>(
         let value = identity(owner, name).filter(|value| !value.is_empty())?;
         Some((Cow::Borrowed(name), value))
     });
-    std::iter::once((Cow::Borrowed("__name__"), &*spec.metric.name)).chain(given).chain(own)
+    let custom = match owner {
+        Owner::Node(member) => Some(member.labels().iter()),
+        Owner::Writer(_) => None,
+    };
+    let custom = custom.into_iter().flatten().filter(|(name, _)| spec.labels.get(name).is_none());
+    let custom = custom.map(|(name, value)| (Cow::Borrowed(name), value));
+    std::iter::once((Cow::Borrowed("__name__"), &*spec.metric.name)).chain(given).chain(custom).chain(own)
 }
 
 /// All labels of a series as users see them, metric name first, the rest sorted by name.
@@ -299,6 +315,7 @@ fn kind_of(expr: &Expr) -> &'static str {
 mod tests {
     use super::*;
     use quorate_common::model::node::MemberRole;
+    use quorate_common::model::node_attributes::NodeAttributes;
     use quorate_common::model::series::{CellForm, Metric, MetricKind};
     use quorate_tsdb::Append;
     use quorate_tsdb::db::Db;
@@ -347,12 +364,36 @@ mod tests {
     }
 
     #[test]
+    fn adds_node_labels_unless_the_series_has_its_own() {
+        let labels = Labels::new([("cpu", "fast"), ("env", "prod")]).unwrap();
+        let member = member().with_attributes(NodeAttributes::new(labels, None));
+        let series = spec(&[("cpu", "0")]);
+        let seen = labels_of(&member, &series);
+        let values =
+            |name: &str| seen.iter().filter(|(own, _)| own == name).map(|it| it.1).collect::<Vec<_>>();
+        assert_eq!((values("cpu"), values("env")), (vec!["0"], vec!["prod"]));
+        for (matcher, expect) in [
+            (r#"env="prod""#, true),
+            (r#"env!="prod""#, false),
+            (r#"env="""#, false),
+            (r#"cpu="0""#, true),
+            (r#"cpu="fast""#, false),
+        ] {
+            let selector = Selector::parse(&format!("node_x{{{matcher}}}")).unwrap();
+            let matches = selector.matches_node(&member) && selector.matches_series(&member, &series);
+            assert_eq!(matches, expect, "{matcher}");
+        }
+    }
+
+    #[test]
     fn batch_selection_matches_per_node_selection() {
         let store = Db::default();
         let nodes = ["n1", "n2", "n3", "n4"].into_iter().zip(1..);
-        let members: Vec<Member> = nodes
+        let mut members: Vec<Member> = nodes
             .map(|(name, id)| Member { id: NodeId(id), name: name.parse().unwrap(), ..member() })
             .collect();
+        let labels = Labels::new([("env", "prod")]).unwrap();
+        members[1] = members[1].clone().with_attributes(NodeAttributes::new(labels, None));
         for (node, labels) in [(1, ["0", "1"]), (2, ["0", "1"]), (4, ["1", "0"])] {
             for cpu in labels {
                 store.intern(NodeId(node), &spec(&[("cpu", cpu), ("job", "mine")]));
@@ -363,6 +404,8 @@ mod tests {
             (r#"node_x{cpu="0"}"#, 3),
             (r#"node_x{cpu="0",node!="n2",exported_job="mine"}"#, 2),
             (r#"node_x{job="mine"}"#, 0),
+            (r#"node_x{env="prod",cpu="0"}"#, 1),
+            (r#"node_x{env!="prod"}"#, 4),
             (r#"{node="n1",cpu="0" or node="n4"}"#, 3),
             (r#"{__name__=~"node_.*",zone="rack-a",node="n1"}"#, 2),
         ] {

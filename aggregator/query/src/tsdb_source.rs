@@ -99,11 +99,13 @@ impl<'a> TsdbSource<'a> {
 }
 
 impl TsdbSource<'_> {
-    /// The candidate nodes for a selector: only the named one, if it names one.
+    /// The candidate nodes for a selector: a span that holds all with the name, if it names one. Expired nodes may
+    /// share a name.
     pub fn members_for(&self, selector: &Selector) -> &[Member] {
         let Some(name) = selector.node() else { return self.members };
-        let place = self.members.iter().position(|member| member.name.as_str() == name);
-        place.and_then(|place| self.members.get(place..=place)).unwrap_or_default()
+        let is_named = |member: &Member| member.name.as_str() == name;
+        let span = self.members.iter().position(is_named).zip(self.members.iter().rposition(is_named));
+        span.and_then(|(first, last)| self.members.get(first..=last)).unwrap_or_default()
     }
 
     /// Checks that a query may search the series of non-node writers. Building a label index can take a second and

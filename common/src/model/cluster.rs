@@ -91,6 +91,12 @@ impl NodeVerdict {
         self.health == Health::Unknown && !self.never_connected()
     }
 
+    /// Whether the node is ephemeral and not connected. That is no outage: it raises no alert, and its cluster does
+    /// not count it.
+    pub fn is_departed(&self) -> bool {
+        self.member.is_ephemeral() && self.liveness != Liveness::Up && !self.is_awaited()
+    }
+
     /// Whether the node is sending frames again at `now`, but stays `down` until the recovery period has passed.
     pub fn is_recovering(&self, now: WallTime) -> bool {
         let is_recent = |heard: WallTime| heard > self.since && now.as_millis() - heard.as_millis() < 2_000;

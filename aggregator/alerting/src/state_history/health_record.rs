@@ -2,10 +2,13 @@
 
 use super::{Entry, Kind};
 use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict, Snapshot};
+use quorate_common::model::label::Labels;
 use quorate_common::model::node::{Health, Liveness, Maintenance, Member, MemberRole, NodeId};
+use quorate_common::model::node_attributes::NodeAttributes;
 use quorate_common::model::time::WallTime;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The stored form of a node's state.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
@@ -25,6 +28,10 @@ struct StoredNodeState {
     is_folded: bool,
     #[serde(default)]
     never_connected: bool,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    labels: BTreeMap<Arc<str>, Arc<str>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    expire_after: Option<Duration>,
 }
 
 /// The state of all nodes and clusters, by name.
@@ -105,6 +112,8 @@ fn portrait(node: &NodeVerdict) -> StoredNodeState {
         since: node.since,
         is_folded: node.is_folded,
         never_connected: node.never_connected(),
+        labels: node.member.labels().iter().map(|(name, value)| (name.into(), value.into())).collect(),
+        expire_after: node.member.attributes().expire_after,
     }
 }
 
@@ -120,7 +129,8 @@ fn verdict(name: &str, node: &StoredNodeState) -> Option<NodeVerdict> {
             weight: node.weight,
             maintenance,
             barred: None,
-        },
+        }
+        .with_attributes(NodeAttributes::new(Labels::new(node.labels.clone()).ok()?, node.expire_after)),
         liveness: node.liveness,
         health: node.health,
         reasons: node.reasons.clone(),

@@ -12,6 +12,12 @@ const AGE_MAX: f64 = 2.5;
 pub fn doubt(sight: &EvalResult, world: &ClusterContext, labels: &LabelSet) -> String {
     let node = world.snapshot.node(labels.get("node"));
     match node {
+        Some(node) if node.is_departed() => {
+            format!(
+                "{} was {}, and an absent ephemeral node raises no alerts",
+                node.member.name, node.liveness
+            )
+        }
         Some(node) if node.never_connected() => format!("{} had never connected", node.member.name),
         Some(node) if node.liveness == Liveness::Suspect || node.is_awaited() => {
             format!("{} was {}: its state was not confirmed yet", node.member.name, node.liveness)

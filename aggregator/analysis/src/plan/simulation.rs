@@ -20,6 +20,7 @@ use quorate_alerting::condition::ConditionEvaluator;
 use quorate_alerting::engine::rules::{Rules, is_mass_loss, terms};
 use quorate_alerting::eval::{ClusterContext, EvalContext, ask, written};
 use quorate_alerting::health_series::DataSource;
+use quorate_alerting::node_labels;
 use quorate_alerting::render::Expander;
 use quorate_alerting::state::Lifecycle;
 use quorate_alerting::worker::{EvalOptions, RuleOutput, check_limit, evaluate};
@@ -299,9 +300,10 @@ impl<'a> Simulation<'a> {
         let ask =
             |text: &str| ask(scene, DataSource::History, text, &mut Budget::new(Limits::default(), stop));
         let mut expander = Expander::new(rule, &external);
-        let drafts = rows
-            .iter()
-            .map(|(labels, value)| Ok((labels.clone(), expander.alert(condition, (labels, *value), &ask)?)));
+        let drafts = rows.iter().map(|(key, value)| {
+            let labels = node_labels::completed(key, &world.snapshot);
+            Ok((key.clone(), expander.alert(condition, (&labels, *value), &ask)?))
+        });
         let drafts = match drafts.collect::<Result<_, Error>>() {
             Ok(drafts) => drafts,
             Err(error) => return self.fail(rule, &error),

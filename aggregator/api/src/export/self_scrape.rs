@@ -7,8 +7,9 @@ use crate::http::metric::Metrics;
 use crate::http::metric::family::Family;
 use quorate_alerting::health_series;
 use quorate_common::catalog;
+use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::Labels;
-use quorate_common::model::node::Health;
+use quorate_common::model::node::{Health, Member};
 use quorate_common::shutdown::Shutdown;
 use quorate_ingest::connections::KnownNode;
 use quorate_ingest::samples::{InternalBatch, InternalWriter, Value};
@@ -30,11 +31,16 @@ impl Metrics {
         let mut period = tokio::time::interval(EVERY);
         period.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let rounds = Slots::default();
+        let mut snapshots = self.snapshots.clone();
+        let mut scraped = snapshots.borrow().clone();
         loop {
             tokio::select! {
                 () = shutdown.asked() => return,
                 _ = period.tick() => {}
+                // Queries and rules should not see a node's old labels for another interval.
+                true = async { snapshots.wait_for(|now| is_edited(&scraped, now)).await.is_ok() } => {}
             }
+            scraped = snapshots.borrow().clone();
             let Some(slot) = rounds.take(1) else { continue };
             let known = self.agents.roll().await;
             let (metrics, keeper) = (self.clone(), keeper.clone());
@@ -58,6 +64,7 @@ impl Metrics {
             node.is_none_or(|node| node.health != Health::Unknown)
         };
         values.retain(|value| *value.metric != *catalog::NODE_UP.name || is_known(value));
+        values.iter_mut().for_each(|value| add_node_labels(value, &snapshot));
         values.extend(health_series::series(&snapshot, health_series::UP).into_iter().filter_map(
             |(labels, value)| {
                 let labels = Labels::new(labels.iter().filter(|(name, _)| *name != NAME)).ok()?;
@@ -65,6 +72,26 @@ impl Metrics {
             },
         ));
         InternalBatch { source: SOURCE.into(), at: self.clock.now().wall, values }
+    }
+}
+
+/// Whether a node of `before` has since been forgotten, moved or relabelled.
+fn is_edited(before: &Snapshot, now: &Snapshot) -> bool {
+    let is_unchanged = |old: &Member| {
+        let new = now.node(old.name.as_str()).map(|node| &node.member);
+        new.is_some_and(|new| (&new.cluster, new.labels()) == (&old.cluster, old.labels()))
+    };
+    before.revision != now.revision && !before.nodes.iter().all(|node| is_unchanged(&node.member))
+}
+
+fn add_node_labels(value: &mut Value, snapshot: &Snapshot) {
+    let node = value.labels.get("node").and_then(|name| snapshot.node(name));
+    let Some(custom) = node.map(|node| node.member.labels()).filter(|labels| !labels.is_empty()) else {
+        return;
+    };
+    let added = custom.iter().filter(|(name, _)| value.labels.get(name).is_none());
+    if let Ok(labels) = Labels::new(value.labels.iter().chain(added)) {
+        value.labels = labels;
     }
 }
 

@@ -9,6 +9,7 @@ use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::node::Liveness;
 use quorate_query::selector::JOB;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// Go's zero time, for a node that has never reported.
 const NEVER: &str = "0001-01-01T00:00:00Z";
@@ -36,14 +37,11 @@ fn target(api: &Prometheus, node: &NodeVerdict) -> Value {
     let health = health(node.liveness);
     let interval_ms = api.live.get(node.member.id).map_or(0, |row| row.facts().next_due_ms);
     let error = if health == "down" { node.reasons.join("; ") } else { String::new() };
+    let own = [("cluster", &*node.member.cluster), ("instance", name), ("job", JOB), ("node", name)];
+    let labels: BTreeMap<&str, &str> = node.member.labels().iter().chain(own).collect();
     json!({
         "discoveredLabels": {"__address__": name, "job": JOB},
-        "labels": {
-            "cluster": &*node.member.cluster,
-            "instance": name,
-            "job": JOB,
-            "node": name,
-        },
+        "labels": labels,
         "scrapePool": JOB,
         "scrapeUrl": format!("{JOB}://{name}"),
         "globalUrl": format!("{JOB}://{name}"),
