@@ -12,6 +12,7 @@ mod gap;
 mod listeners;
 mod live;
 mod maintenance;
+mod node_expiry;
 mod pages;
 mod reload;
 mod reserve;
@@ -318,6 +319,8 @@ impl Aggregator {
         shutdown.spawn("gaps", gap::GapTask { gaps, registry, live, clock }.run(shutdown.clone()));
         let registry = self.services.registry.clone();
         shutdown.spawn("upkeep", maintenance::run(registry, self.clock.clone(), shutdown.clone()));
+        let expiry = node_expiry::NodeExpiry::new(&self.services, &self.settings.config.history);
+        shutdown.spawn("node expiry", expiry.run(shutdown.clone()));
         let (registry, clock) = (self.services.registry.clone(), self.services.clusters.clock.clone());
         let life = Duration::from_secs(self.settings.config.identity.node_leaf_s.into());
         let leaves =

@@ -137,6 +137,9 @@ fn health(quorum: QuorumStatus, members: &[&EvaluatedNode]) -> Health {
 /// Why a cluster is not healthy: the incident, the quorum, and each member that is not up and not in the incident.
 fn reasons(view: &View<'_>, quorum: &Quorum) -> Vec<String> {
     let mut lines: Vec<String> = view.mass_loss.iter().cloned().chain(quorum_reason(quorum)).collect();
+    if view.members.is_empty() {
+        lines.push("none of its ephemeral nodes is connected".to_owned());
+    }
     if let Some(need) = view.need.filter(|need| *need > quorum.total && quorum.total > 0) {
         lines.push(format!(
             "quorum_need is {need}, but the cluster has only {0} votes: using {0}",

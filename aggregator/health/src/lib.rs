@@ -13,6 +13,7 @@
 
 mod cluster;
 mod config;
+mod expiry;
 mod hysteresis;
 mod liveness;
 mod mass_loss;
@@ -29,6 +30,7 @@ pub mod task;
 mod tests;
 
 pub use config::Config;
+pub use expiry::Expiry;
 pub use node::NodeFacts;
 pub use quorum::{Vote, quorum};
 pub use restored_state::{PreviousState, previous_states};
@@ -58,6 +60,7 @@ pub struct HealthEvaluator {
     /// Sorted by name.
     nodes: Vec<Node>,
     clusters: BTreeMap<Arc<str>, Cluster>,
+    /// The number of permanent nodes in each cluster.
     sizes: BTreeMap<Arc<str>, usize>,
     mass_losses: MassLosses,
     last: Snapshot,
@@ -132,7 +135,8 @@ impl HealthEvaluator {
         self.nodes = nodes.into_values().collect();
         self.nodes.sort_by(|a, b| a.member.name.cmp(&b.member.name));
         for node in &self.nodes {
-            *self.sizes.entry(node.member.cluster.clone()).or_default() += 1;
+            *self.sizes.entry(node.member.cluster.clone()).or_default() +=
+                usize::from(!node.member.is_ephemeral());
         }
         self.clusters.retain(|name, _| self.sizes.contains_key(name));
         let declared: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.member.id).collect();
@@ -260,7 +264,8 @@ impl HealthEvaluator {
     ) -> Vec<ClusterVerdict> {
         let mut members: BTreeMap<&Arc<str>, Vec<&EvaluatedNode>> = BTreeMap::new();
         for judged in judged {
-            members.entry(&judged.verdict.member.cluster).or_default().push(judged);
+            let counted = members.entry(&judged.verdict.member.cluster).or_default();
+            counted.extend(Some(judged).filter(|judged| !judged.verdict.is_departed()));
         }
         members
             .into_iter()
@@ -283,9 +288,10 @@ impl HealthEvaluator {
     }
 }
 
-/// A node in maintenance is expected to disappear, so it is no sign of a common cause.
+/// An ephemeral node, or one in maintenance, is expected to disappear, so it is no sign of a common cause.
 fn node_loss(node: &Node, finding: &Finding) -> Option<NodeLoss> {
-    finding.loss.filter(|_| node.member.maintenance.is_none()).map(|loss| NodeLoss {
+    let is_expected = node.member.maintenance.is_some() || node.member.is_ephemeral();
+    finding.loss.filter(|_| !is_expected).map(|loss| NodeLoss {
         node: node.member.id,
         cluster: node.member.cluster.clone(),
         loss,

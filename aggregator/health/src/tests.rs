@@ -4,6 +4,7 @@ use super::*;
 use proptest::prelude::*;
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::{Health, Maintenance, MemberRole, NodeName};
+use quorate_common::model::node_attributes::NodeAttributes;
 use quorate_common::model::session::ByeReason;
 use quorate_common::model::stream::StreamEnd;
 use quorate_common::model::time::{BootTime, WallTime};
@@ -46,6 +47,8 @@ struct Player {
     shown: Snapshot,
     seen: BTreeSet<(String, Liveness)>,
     rebooted: BTreeSet<NodeName>,
+    expiry: Expiry,
+    expired: Vec<Member>,
 }
 
 impl Player {
@@ -61,6 +64,8 @@ impl Player {
             shown: Snapshot::empty(),
             seen: BTreeSet::new(),
             rebooted: BTreeSet::new(),
+            expiry: Expiry::default(),
+            expired: Vec::new(),
         }
     }
 
@@ -68,6 +73,14 @@ impl Player {
         let facts = NodeFacts { next_due_ms: 1000, ..NodeFacts::default() };
         self.actors.insert(member.id.0, Actor { beats_at_ms: None, interval_ms: 1000, facts });
         self.members.push(member);
+        self.judge.declare(&self.members);
+    }
+
+    /// Makes a node an observer that expires after a minute.
+    fn make_ephemeral(&mut self, node: i64) {
+        let member = self.members.iter_mut().find(|member| member.id.0 == node).unwrap();
+        let attributes = NodeAttributes::new(Default::default(), Some(Duration::from_secs(60)));
+        *member = Member { role: MemberRole::Observer, ..member.clone() }.with_attributes(attributes);
         self.judge.declare(&self.members);
     }
 
@@ -97,6 +110,7 @@ impl Player {
         let changed = !self.shown.transitions.is_empty();
         assert!(self.shown.revision - before <= 1 && (!changed || self.shown.revision > before));
         self.sweep_ms = ms + 250;
+        self.expired = self.expiry.expired(&self.shown, at(ms).boot);
         self.seen.extend(self.shown.nodes.iter().map(|n| (n.member.name.to_string(), n.liveness)));
         self.rebooted.extend(self.shown.transitions.iter().filter_map(|transition| match transition {
             Transition::Rebooted { node } => Some(node.clone()),
@@ -119,7 +133,7 @@ impl Player {
         let previous = previous_states(&self.shown, []);
         self.judge = HealthEvaluator::new(Config::default(), at(self.now_ms)).resume(previous);
         self.judge.declare(&self.members);
-        self.shown = Snapshot::empty();
+        (self.shown, self.expiry) = (Snapshot::empty(), Expiry::default());
         for actor in self.actors.values_mut() {
             (actor.beats_at_ms, actor.facts.last_frame, actor.facts.frames) = (None, None, 0);
         }
@@ -163,6 +177,19 @@ impl Player {
             "pace" => nodes(&rest[1..]).for_each(|node| self.pace(node, ms(rest[0]))),
             "open" => nodes(rest).for_each(|node| self.open(node, 1)),
             "reopen" => nodes(rest).for_each(|node| self.open(node, 2)),
+            "ephemeral" => nodes(rest).for_each(|node| self.make_ephemeral(node)),
+            "expired" => {
+                let expect: Vec<String> = if rest == ["none"] {
+                    Vec::new()
+                } else {
+                    nodes(rest).map(|node| format!("n{node}")).collect()
+                };
+                assert_eq!(
+                    self.expired.iter().map(|it| it.name.to_string()).collect::<Vec<_>>(),
+                    expect,
+                    "{line}"
+                );
+            }
             "stop" => nodes(rest).for_each(|node| self.stop(node)),
             "resume" => nodes(rest).for_each(|node| self.resume(node)),
             "lost" => nodes(rest).for_each(|node| self.end(node, StreamEnd::Lost)),

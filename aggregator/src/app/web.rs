@@ -47,6 +47,7 @@ fn prometheus(services: &Services) -> Prometheus {
         (queries.clock.clone(), services.configuration.clone()),
         (services.limits.clone(), services.refusals.clone()),
     )
+    .with_expired_nodes(services.registry.expired_nodes())
 }
 
 fn alertmanager(services: &Services) -> Alertmanager {

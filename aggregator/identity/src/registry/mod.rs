@@ -6,6 +6,7 @@
 mod api_token;
 mod audit;
 mod clock;
+mod expired_node;
 mod gap;
 mod keys;
 mod maintenance;
@@ -45,6 +46,7 @@ pub struct Registry {
     /// How long a node's previous key stays valid.
     grace: Duration,
     roster: watch::Sender<Arc<AuthCache>>,
+    expired: watch::Sender<Arc<[Member]>>,
     /// Held while loading and publishing a view, so that an older one never replaces a newer one.
     publishing: Arc<Mutex<()>>,
     /// Gaps were renumbered on load, and their rows are not yet updated.
@@ -140,6 +142,7 @@ impl Registry {
             trust_domain: trust_domain.into(),
             grace: GRACE_MAX,
             roster: watch::Sender::new(Arc::default()),
+            expired: watch::Sender::default(),
             publishing: Arc::default(),
             has_old_parts: Arc::default(),
             gap_revision: Arc::default(),

@@ -54,7 +54,9 @@ pub struct Prometheus {
     pub(super) configuration: watch::Receiver<Configuration>,
     /// Recorded gaps.
     pub(super) missing: GapWarnings,
-    /// The declared nodes, cached with the snapshot they came from.
+    /// Expired ephemeral nodes, whose history stays queryable.
+    expired: watch::Receiver<Arc<[Member]>>,
+    /// The declared and expired nodes, cached with the snapshot they came from.
     members: Arc<Mutex<Members>>,
     /// Cache of recently read samples.
     held: Arc<Held>,
@@ -114,11 +116,18 @@ impl Prometheus {
             started,
             configuration,
             missing,
+            expired: watch::Sender::default().subscribe(),
             members,
             held,
             memory,
             queries,
         }
+    }
+
+    /// Also serves the series of these nodes.
+    #[must_use]
+    pub fn with_expired_nodes(self, expired: watch::Receiver<Arc<[Member]>>) -> Prometheus {
+        Prometheus { expired, ..self }
     }
 
     /// Builds the router. It relies on the HTTP server for authorization.
@@ -128,14 +137,18 @@ impl Prometheus {
         Router::new().merge(routes.clone()).nest("/prometheus", routes).with_state(self)
     }
 
-    /// Returns the declared nodes. The same `Arc` is returned for as long as they do not change.
+    /// Returns the declared and expired nodes. The same `Arc` is returned for as long as they do not change.
     fn members(&self) -> Arc<[Member]> {
         let snapshot = self.snapshots.borrow().clone();
         let mut last = self.members.lock().unwrap_or_else(PoisonError::into_inner);
         let (of, members) = &mut *last;
         if !Arc::ptr_eq(of, &snapshot) {
-            if !members.iter().eq(snapshot.nodes.iter().map(|node| &node.member)) {
-                *members = snapshot.nodes.iter().map(|node| node.member.clone()).collect();
+            let expired = self.expired.borrow().clone();
+            let is_removed =
+                |old: &&Member| snapshot.node(old.name.as_str()).is_none_or(|new| new.member.id != old.id);
+            let all = snapshot.nodes.iter().map(|node| &node.member).chain(expired.iter().filter(is_removed));
+            if !members.iter().eq(all.clone()) {
+                *members = all.cloned().collect();
             }
             *of = snapshot;
         }

@@ -1,0 +1,85 @@
+//! Expired ephemeral nodes. They are no longer members, but their series stay queryable, so that the graphs of an
+//! autoscaling group do not lose their past whenever it shrinks.
+
+use super::audit::AGGREGATOR;
+use super::{Audit, Registry, RegistryError, word};
+use quorate_common::model::label::Labels;
+use quorate_common::model::node::{Member, MemberRole, NodeId};
+use quorate_common::model::node_attributes::NodeAttributes;
+use quorate_common::model::time::WallTime;
+use sqlx::Row;
+use sqlx::sqlite::SqliteRow;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Maximum expired nodes whose history is kept. Every query considers each of them.
+const EXPIRED_NODES_MAX: i64 = 10_000;
+
+impl Registry {
+    /// Removes an ephemeral node from its cluster. Returns false if it has been removed or enrolled again meanwhile.
+    pub async fn expire_node(&self, member: &Member, now: WallTime) -> Result<bool, RegistryError> {
+        let roster = self.roster.borrow().clone();
+        if !roster.members().contains(member) {
+            return Ok(false);
+        }
+        let labels: Vec<String> =
+            member.labels().iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let mut change = self.pool.begin().await?;
+        let sql = "INSERT INTO expired_nodes (id, name, cluster, zone, labels, expired_ms) \
+                   SELECT id, name, cluster, zone, $1, $2 FROM nodes WHERE id = $3";
+        let insert = sqlx::query(sql).bind(labels.join("\n")).bind(now.as_millis()).bind(member.id.0);
+        if insert.execute(&mut *change).await?.rows_affected() == 0 {
+            return Ok(false);
+        }
+        sqlx::query("DELETE FROM nodes WHERE id = $1").bind(member.id.0).execute(&mut *change).await?;
+        let subject = member.name.as_str();
+        let line = Audit { actor: AGGREGATOR, action: "expire_node", subject, detail: String::new() };
+        self.commit(change, line, now).await?;
+        self.expired.send_modify(|all| *all = all.iter().chain([member]).cloned().collect());
+        Ok(true)
+    }
+
+    /// The expired nodes whose history is kept, oldest first. Empty until [`Registry::trim_expired_nodes`] has run.
+    pub fn expired_nodes(&self) -> watch::Receiver<Arc<[Member]>> {
+        self.expired.subscribe()
+    }
+
+    /// Loads the expired nodes, and deletes those that expired before `before` or exceed the limit. Returns the
+    /// deleted ones, whose history can be dropped.
+    pub async fn trim_expired_nodes(&self, before: WallTime) -> Result<Vec<NodeId>, RegistryError> {
+        // Load first: history must be queryable even if a full disk refuses the deletion.
+        self.load_expired_nodes().await?;
+        let sql = "DELETE FROM expired_nodes WHERE expired_ms < $1 \
+                   OR id NOT IN (SELECT id FROM expired_nodes ORDER BY expired_ms DESC LIMIT $2) RETURNING id";
+        let delete = sqlx::query_scalar(sql).bind(before.as_millis()).bind(EXPIRED_NODES_MAX);
+        let deleted: Vec<i64> = delete.fetch_all(&self.pool).await?;
+        if !deleted.is_empty() {
+            self.load_expired_nodes().await?;
+        }
+        Ok(deleted.into_iter().map(NodeId).collect())
+    }
+
+    async fn load_expired_nodes(&self) -> Result<(), RegistryError> {
+        let rows =
+            sqlx::query("SELECT * FROM expired_nodes ORDER BY expired_ms").fetch_all(&self.pool).await?;
+        self.expired.send_replace(rows.iter().map(read).collect::<Result<_, _>>()?);
+        Ok(())
+    }
+}
+
+fn read(row: &SqliteRow) -> Result<Member, RegistryError> {
+    let text: &str = row.try_get("labels")?;
+    let labels = Labels::new(text.lines().filter_map(|line| line.split_once('=')))
+        .map_err(|_| RegistryError::Row { what: "labels", value: text.to_owned() })?;
+    let member = Member {
+        id: NodeId(row.try_get("id")?),
+        name: word("name", row.try_get("name")?)?,
+        cluster: row.try_get::<&str, _>("cluster")?.into(),
+        role: MemberRole::Observer,
+        zone: row.try_get::<Option<&str>, _>("zone")?.map(Into::into),
+        weight: 1,
+        maintenance: None,
+        barred: None,
+    };
+    Ok(member.with_attributes(NodeAttributes::new(labels, None)))
+}
