@@ -2,15 +2,28 @@
 //!
 //! See [`quorate_proto::enrol`] for the protocol and its behaviour when interrupted.
 
+mod args;
+mod ensure;
+
+pub use args::{Args, ArgsError, Request};
+pub(crate) use ensure::discard_stale_spool;
+pub use ensure::{EnsureError, Outcome, ensure};
+
 use quorate_common::clock::Clock;
 use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
+use quorate_common::rng::{Rng, SystemRng};
 use quorate_common::token::{InvalidToken, Token};
-use quorate_proto::enrol::exchange;
+use quorate_proto::enrol::{EnrolError as CallError, exchange_as};
 use quorate_proto::identity::IdentityError;
 pub use quorate_proto::identity::IdentityPaths;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tonic::Code;
+
+/// How often a call is repeated while the aggregator is busy, about a second apart.
+const RETRIES_MAX: u32 = 60;
 
 /// The result of enrolment.
 #[derive(Clone, Debug)]
@@ -81,7 +94,7 @@ pub fn lines(addresses: &[String]) -> String {
     addresses.iter().map(|address| format!("{address}\n")).collect()
 }
 
-/// Enrols this node and returns once the identity is durable.
+/// Enrols this node, even if it has an identity, and returns once the new one is durable.
 ///
 /// An interrupted enrolment can be repeated with the same token and gives the same result.
 pub async fn enrol(token: &str, state_dir: &Path, clock: &dyn Clock) -> Result<Enrolled, EnrolError> {
@@ -89,10 +102,47 @@ pub async fn enrol(token: &str, state_dir: &Path, clock: &dyn Clock) -> Result<E
     if token.role != Role::Agent {
         return Err(EnrolError::Person { role: token.role, name: token.name });
     }
-    let paths = paths(state_dir);
-    let issued = exchange(&token, &paths, clock.now().wall).await?;
+    exchange(&token, &args::default_name(&token), paths(state_dir), clock).await
+}
+
+async fn exchange(
+    token: &Token,
+    name: &str,
+    paths: IdentityPaths,
+    clock: &dyn Clock,
+) -> Result<Enrolled, EnrolError> {
+    let is_first = [&paths.key, &paths.pending_key].iter().all(|path| path.try_exists().is_ok_and(|it| !it));
+    let issued = retry(|| exchange_as(token, name, &paths, clock.now().wall)).await;
+    // A key from an earlier run stays: the aggregator may have registered it.
+    if let Err(CallError::Refused { status, .. }) = &issued
+        && is_first
+        && matches!(status.code(), Code::Unauthenticated | Code::AlreadyExists | Code::ResourceExhausted)
+    {
+        std::fs::remove_file(&paths.pending_key).ok();
+    }
+    let issued = issued?;
     issued.save(&paths, &lines(&issued.aggregators))?;
     Ok(Enrolled { name: issued.name, aggregators: issued.aggregators, not_after: issued.not_after, paths })
+}
+
+/// Repeats a call while the aggregator is busy. It admits few connections at a time from one address, which a whole
+/// fleet may share.
+async fn retry<T, F: Future<Output = Result<T, CallError>>>(call: impl Fn() -> F) -> Result<T, CallError> {
+    for attempt in 0..RETRIES_MAX {
+        match call().await {
+            Err(error) if error.is_busy() && attempt == 0 => {
+                tracing::warn!(
+                    reason = quorate_common::error::chain(&error),
+                    "the aggregator is busy, retrying"
+                );
+            }
+            Err(error) if error.is_busy() => {}
+            done => return done,
+        }
+        let jitter = Duration::from_millis(SystemRng.u64() % 2000);
+        tokio::time::sleep(jitter).await;
+    }
+    call().await
 }
 
 #[cfg(test)]

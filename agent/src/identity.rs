@@ -19,7 +19,7 @@ use tokio::sync::watch;
 pub enum LoadError {
     /// The node is not enrolled.
     #[error(
-        "this node is not enrolled: `{0}` is missing; run the command that `quorate token create --node NAME` prints"
+        "this node is not enrolled: `{0}` is missing; run the command that `quorate token create --join` prints"
     )]
     Absent(String),
     /// A file cannot be used.

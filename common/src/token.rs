@@ -1,11 +1,12 @@
-//! Single-use enrolment tokens for nodes and users.
+//! Enrolment tokens: single-use ones for a named node or user, and join tokens, whose name is `*`.
 //!
 //! ```text
 //!   q1.<base64url of:  id 8 | secret 32 | root hash 32 | role/name | addresses | checksum 4>
 //! ```
 //!
-//! Strings are a length byte and UTF-8; addresses are a count byte and that many strings. The checksum detects a
-//! mistyped token before anything is sent.
+//! Strings are a length byte and UTF-8; addresses are a count byte and that many strings. A `role/name` of more than
+//! 255 bytes has a zero byte and two length bytes instead. The checksum detects a mistyped token before anything is
+//! sent.
 
 use crate::model::identity::Role;
 use crate::model::node::is_name;
@@ -19,6 +20,8 @@ use zeroize::Zeroizing;
 pub const SECRET_BYTES: usize = 32;
 /// Maximum enrolment addresses in a token.
 pub const ADDRESSES_MAX: usize = 16;
+/// The name in a join token, with which each node chooses its own.
+pub const ANY_NAME: &str = "*";
 
 const PREFIX: &str = "q1.";
 const TEXT_BYTES_MAX: usize = 8192;
@@ -34,7 +37,7 @@ pub struct Token {
     pub root_spki_sha256: [u8; 32],
     /// What the certificate will be for.
     pub role: Role,
-    /// The node or user name that it is bound to.
+    /// The node or user name that it is bound to, or [`ANY_NAME`].
     pub name: String,
     /// Where to enrol, `host:port`, tried in order; at least one.
     pub addresses: Vec<String>,
@@ -55,6 +58,17 @@ pub enum InvalidToken {
 }
 
 impl Token {
+    /// Whether this is a join token.
+    pub fn is_join(&self) -> bool {
+        self.role == Role::Agent && self.name == ANY_NAME
+    }
+
+    /// The command that enrols with this token.
+    pub fn command(&self) -> Result<Zeroizing<String>, InvalidToken> {
+        let program = if self.role == Role::Agent { "quorate-agent" } else { "quorate" };
+        Ok(Zeroizing::new(format!("{program} enroll --token {}", *self.format()?)))
+    }
+
     /// Formats the token, which is shown once to its creator.
     pub fn format(&self) -> Result<Zeroizing<String>, InvalidToken> {
         let id = u64::from_str_radix(&self.id, 16).map_err(|_| InvalidToken::Part("id"))?;
@@ -62,10 +76,11 @@ impl Token {
         bytes.extend(id.to_be_bytes());
         bytes.extend(self.secret.expose());
         bytes.extend(self.root_spki_sha256);
-        put(&mut bytes, &format!("{}/{}", self.role, self.name), "name")?;
+        put_subject(&mut bytes, &format!("{}/{}", self.role, self.name))?;
         bytes.push(u8::try_from(self.addresses.len()).map_err(|_| InvalidToken::Part("address"))?);
         for address in &self.addresses {
-            put(&mut bytes, address, "address")?;
+            bytes.push(u8::try_from(address.len()).map_err(|_| InvalidToken::Part("address"))?);
+            bytes.extend(address.as_bytes());
         }
         let sum = checksum(&bytes);
         bytes.extend(sum);
@@ -94,10 +109,10 @@ fn read(content: &[u8]) -> Result<Token, InvalidToken> {
     let id = u64::from_be_bytes(rest.array()?);
     let secret = Secret::new(rest.array::<SECRET_BYTES>()?.to_vec());
     let root_spki_sha256 = rest.array()?;
-    let subject = rest.text()?;
+    let subject = rest.subject()?;
     let (role, name) = subject.split_once('/').ok_or(InvalidToken::Part("name"))?;
     let role = role.parse().map_err(|_| InvalidToken::Part("role"))?;
-    if !is_name(name) {
+    if !is_name(name) && (role, name) != (Role::Agent, ANY_NAME) {
         return Err(InvalidToken::Part("name"));
     }
     let addresses = rest.addresses()?;
@@ -116,8 +131,20 @@ impl<'a> Rest<'a> {
         Ok(*array)
     }
 
-    fn text(&mut self) -> Result<&'a str, InvalidToken> {
+    fn subject(&mut self) -> Result<&'a str, InvalidToken> {
+        let length = match self.array()? {
+            [0] => u16::from_be_bytes(self.array()?),
+            [length] => length.into(),
+        };
+        self.text(length)
+    }
+
+    fn address(&mut self) -> Result<String, InvalidToken> {
         let [length] = self.array()?;
+        self.text(length.into()).map(str::to_owned)
+    }
+
+    fn text(&mut self, length: u16) -> Result<&'a str, InvalidToken> {
         let (text, rest) = self.0.split_at_checked(length.into()).ok_or(InvalidToken::Damaged)?;
         self.0 = rest;
         std::str::from_utf8(text).map_err(|_| InvalidToken::Damaged)
@@ -128,12 +155,15 @@ impl<'a> Rest<'a> {
         if !(1..=ADDRESSES_MAX).contains(&count.into()) {
             return Err(InvalidToken::Part("address"));
         }
-        (0..count).map(|_| self.text().map(str::to_owned)).collect()
+        (0..count).map(|_| self.address()).collect()
     }
 }
 
-fn put(bytes: &mut Vec<u8>, text: &str, part: &'static str) -> Result<(), InvalidToken> {
-    bytes.push(u8::try_from(text.len()).map_err(|_| InvalidToken::Part(part))?);
+fn put_subject(bytes: &mut Vec<u8>, text: &str) -> Result<(), InvalidToken> {
+    match u16::try_from(text.len()).map_err(|_| InvalidToken::Part("name"))?.to_be_bytes() {
+        [0, length] => bytes.push(length),
+        [high, low] => bytes.extend([0, high, low]),
+    }
     bytes.extend(text.as_bytes());
     Ok(())
 }
@@ -170,6 +200,14 @@ mod tests {
     }
 
     #[test]
+    fn holds_names_of_every_length_and_join_tokens() {
+        for name in (1..=253).map(|length| "N".repeat(length)).chain([ANY_NAME.to_owned()]) {
+            let back = Token::parse(&Token { name: name.clone(), ..token() }.format().unwrap()).unwrap();
+            assert_eq!((back.is_join(), &back.name), (name == ANY_NAME, &name));
+        }
+    }
+
+    #[test]
     fn detects_every_typo_and_truncation() {
         let text = token().format().unwrap();
         for at in 0..text.len() {
@@ -189,6 +227,7 @@ mod tests {
             assert_eq!(error.to_string(), expect);
         };
         check(|t| t.name = "../x".into(), "token has an invalid name");
+        check(|t| (t.role, t.name) = (Role::Admin, ANY_NAME.into()), "token has an invalid name");
         check(|t| t.addresses.clear(), "token has an invalid address");
         check(|t| t.addresses = vec![String::new(); 17], "token has an invalid address");
         check(|t| t.addresses = vec!["a".repeat(256)], "token has an invalid address");

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test says by panicking what is wrong")]
 
+mod fleet;
+mod join;
+
 use quorate_agent::enrol::{EnrolError, Enrolled, IdentityPaths, enrol};
 use quorate_api::grpc::cert_issuer::Issuer;
 use quorate_api::grpc::enrol::Enrolment;
@@ -128,7 +131,7 @@ async fn used_token_rejects_another_key() {
     let (a, b) = tokio::join!(run(&token, first.path()), run(&token, second.path()));
     assert_eq!(usize::from(a.is_ok()) + usize::from(b.is_ok()), 1, "exactly one wins");
     let error = a.err().or(b.err()).unwrap();
-    assert!(chain(&error).ends_with("was refused: token was not accepted"), "{}", chain(&error));
+    assert!(chain(&error).contains("token was not accepted: it was already used"), "{}", chain(&error));
 }
 
 #[tokio::test]

@@ -49,6 +49,7 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.AdminService/ListUsers", ADMIN, "Ok"),
     row("/quorate.v1.AdminService/RevokeUser", ADMIN, "NotFound user `` is not known"),
     row("/quorate.v1.AdminService/RevokeNode", ADMIN, "NotFound node `` is not known"),
+    row("/quorate.v1.AdminService/UpdateNode", ADMIN, "NotFound node `` is not known"),
     row("/quorate.v1.AdminService/ForgetNode", ADMIN, "NotFound node `` is not known"),
     row("/quorate.v1.AdminService/SetMaintenance", OPERATOR, "NotFound node `` is not known"),
     row("/quorate.v1.AdminService/SetRate", OPERATOR, "NotFound node `` is not known"),
@@ -84,6 +85,8 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.NotifyService/ListReceivers", VIEWER, "Ok"),
     row("/quorate.v1.NotifyService/SendTest", OPERATOR, "NotFound receiver `` is not defined"),
     row("/quorate.v1.EnrolmentService/Enrol", NOBODY, ""),
+    row("/quorate.v1.EnrolmentService/Join", NOBODY, ""),
+    row("/quorate.v1.EnrolmentService/CheckEnrolment", NOBODY, ""),
     row("/quorate.v1.EnrolmentService/Challenge", NOBODY, ""),
     row("/quorate.v1.EnrolmentService/Rejoin", NOBODY, ""),
     row("/grpc.health.v1.Health/Check", VIEWER, "Ok"),
@@ -96,12 +99,12 @@ pub const ROWS: &[Row] = &[
 pub const ENROLMENT: &[(&str, &str)] = &[
     ("/quorate.v1.EnrolmentService/Enrol", NO_CSR),
     ("/quorate.v1.EnrolmentService/Challenge", "Ok"),
-    (
-        "/quorate.v1.EnrolmentService/Rejoin",
-        "InvalidArgument nonce was not issued by this aggregator, or is older than 60s",
-    ),
+    ("/quorate.v1.EnrolmentService/Join", NO_CSR),
+    ("/quorate.v1.EnrolmentService/CheckEnrolment", NO_NONCE),
+    ("/quorate.v1.EnrolmentService/Rejoin", NO_NONCE),
 ];
 
+const NO_NONCE: &str = "InvalidArgument nonce was not issued by this aggregator, or is older than 60s";
 const NO_CSR: &str = "InvalidArgument csr is not a valid DER-encoded PKCS#10 request";
 const NO_ALERT: &str = "NotFound alert `` not found";
 const NO_REASON: &str = "InvalidArgument field `rule` is missing: specify a rule or an alert";

@@ -189,9 +189,9 @@ pub struct AgentLimits {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct EnrolLimits {
-    /// Maximum failed attempts per address (IPv6: per /64) within `tries_window_ms`.
+    /// Maximum failed attempts per address (IPv6: per /64) within `tries_window_ms`. A valid token always passes.
     pub tries_max: u32,
-    /// The window for `tries_max`. After it, the address may try again.
+    /// The window for `tries_max`. After it, the count starts again.
     pub tries_window_ms: u32,
     /// Maximum addresses whose failed attempts are tracked. Beyond this, every failed attempt counts as over the limit.
     pub addresses_max: u32,

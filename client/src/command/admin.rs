@@ -1,14 +1,21 @@
-//! `quorate nodes revoke|forget|maintenance NAME`: change a node's membership or mute its pages.
+//! `quorate nodes edit|revoke|forget|maintenance NAME`: change a node's membership or labels, or mute its pages.
 
+use super::nodes::parse_label;
 use crate::confirm::Consent;
-use crate::conn::Connection;
+use crate::conn::{CallError, Connection, NodeSettings};
 use crate::output::Output;
 use crate::quantity::{parse_duration, span};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use quorate_common::error::chain;
+use quorate_common::model::node::MemberRole;
+use quorate_common::program::FAILURE;
 use std::time::Duration;
 
-/// A change to one node.
+/// A change to nodes.
 #[derive(Debug, clap::Subcommand)]
 pub enum Change {
+    /// Change the labels, cluster, zone, role or weight of nodes; everything else stays
+    Edit(Edit),
     /// Reject a node and close its streams; it remains a cluster member and counts as lost
     Revoke {
         /// Node name
@@ -20,10 +27,11 @@ pub enum Change {
         #[arg(short, long)]
         yes: bool,
     },
-    /// Remove a node from its cluster permanently
+    /// Remove nodes from their clusters permanently
     Forget {
-        /// Node name
-        name: String,
+        /// Node names
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
@@ -41,6 +49,55 @@ pub enum Change {
         #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
         lasts: Option<Duration>,
     },
+}
+
+/// The flags of `nodes edit`.
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+pub struct Edit {
+    /// Node names
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+    /// Add or change a label; repeat for several
+    #[arg(long = "label", group = "change", value_name = "NAME=VALUE", value_parser = parse_label)]
+    labels: Vec<(String, String)>,
+    /// Remove a label; repeat for several
+    #[arg(long = "remove-label", group = "change", value_name = "NAME")]
+    remove_labels: Vec<String>,
+    /// Move to this cluster
+    #[arg(long, group = "change", value_name = "NAME")]
+    cluster: Option<String>,
+    /// Move to this zone; an empty name removes the zone
+    #[arg(long, group = "change", value_name = "NAME")]
+    zone: Option<String>,
+    /// Whether the node counts towards quorum
+    #[arg(long, group = "change", value_parser = roles())]
+    role: Option<MemberRole>,
+    /// Number of quorum votes of a voter
+    #[arg(long, group = "change", value_parser = clap::value_parser!(u32).range(1..))]
+    weight: Option<u32>,
+}
+
+fn roles() -> impl TypedValueParser<Value = MemberRole> {
+    PossibleValuesParser::new(MemberRole::ALL.iter().map(|role| role.as_str()))
+        .try_map(|word| word.parse::<MemberRole>())
+}
+
+impl Edit {
+    async fn apply(&self, name: &str, conn: &Connection) -> Result<String, CallError> {
+        let settings = NodeSettings {
+            cluster: self.cluster.clone(),
+            role: self.role,
+            zone: self.zone.clone(),
+            weight: self.weight,
+            labels: self.labels.iter().cloned().collect(),
+        };
+        let changes = conn.update_node(name, settings, &self.remove_labels).await?;
+        Ok(match changes.is_empty() {
+            true => format!("node {name} is unchanged"),
+            false => format!("node {name}: {}", changes.join(", ")),
+        })
+    }
 }
 
 /// On or off.
@@ -64,10 +121,13 @@ impl Change {
             Change::Revoke { name, .. } => Some(format!(
                 "revoke node {name} (it will count as lost and need a token created with --replace to rejoin)"
             )),
-            Change::Forget { name, .. } => {
-                Some(format!("forget node {name} (this removes it from the cluster and drops its samples)"))
-            }
-            Change::Maintenance { .. } => None,
+            Change::Forget { names, .. } => Some(match names.as_slice() {
+                [name] => {
+                    format!("forget node {name} (this removes it from the cluster and drops its samples)")
+                }
+                _ => format!("forget nodes {} (this removes them and drops their samples)", names.join(", ")),
+            }),
+            Change::Edit(_) | Change::Maintenance { .. } => None,
         }
     }
 }
@@ -87,9 +147,13 @@ pub async fn run(
             conn.revoke_node(name, reason).await?;
             format!("node {name} is revoked")
         }
-        Change::Forget { name, .. } => {
-            conn.forget_node(name).await?;
-            format!("node {name} is forgotten")
+        Change::Edit(edit) => {
+            return each(&edit.names, async |name| edit.apply(name, conn).await, output).await;
+        }
+        Change::Forget { names, .. } => {
+            let forget =
+                async |name: &str| conn.forget_node(name).await.map(|()| format!("node {name} is forgotten"));
+            return each(names, forget, output).await;
         }
         Change::Maintenance { name, state: Switch::On, reason, lasts } => {
             conn.begin_maintenance(name, reason, *lasts).await?;
@@ -105,6 +169,26 @@ pub async fn run(
     Ok(0)
 }
 
+/// Applies a change to each node once. A failure is reported and does not stop the others.
+async fn each(
+    names: &[String],
+    change: impl AsyncFn(&str) -> Result<String, CallError>,
+    output: &mut Output,
+) -> anyhow::Result<u8> {
+    let (mut code, mut seen) = (0, std::collections::HashSet::new());
+    for name in names.iter().filter(|name| seen.insert(*name)) {
+        match change(name).await {
+            Ok(done) => output.message(&done),
+            Err(error) if names.len() == 1 => return Err(error.into()),
+            Err(error) => {
+                output.message(&format!("{name}: {}", chain(&error)));
+                code = FAILURE;
+            }
+        }
+    }
+    Ok(code)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,7 +202,7 @@ mod tests {
         let Command::Nodes(args) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
             panic!("{line} is no nodes command");
         };
-        let change = args.change.unwrap();
+        let Some(crate::command::nodes::Action::Change(change)) = args.action else { panic!("{line}") };
         let consent = match answer {
             _ if change.is_confirmed() => Consent::Given,
             Some(answer) => Consent::Ask(Box::new(answer.as_bytes())),

@@ -530,6 +530,7 @@ impl AdminService for Fake {
                 "create node {} cluster={} role={} zone={} weight={} replace={} lifetime={lifetime:?}",
                 node.name, node.cluster, node.role, node.zone, node.weight, node.replace
             ),
+            Subject::Join(join) => format!("create {join:?} lifetime={lifetime:?}"),
             Subject::User(user) => other("user", user.name, user.role),
             Subject::Http(http) => other("http", http.name, http.role),
         });
@@ -562,7 +563,7 @@ impl AdminService for Fake {
             expires: None,
             state: "unused".into(),
             kind: "enrolment".into(),
-            used: None,
+            ..Token::default()
         };
         Ok(Response::new(ListTokensResponse { tokens: vec![token] }))
     }
@@ -595,6 +596,14 @@ impl AdminService for Fake {
         let RevokeNodeRequest { name, reason } = request.into_inner();
         self.note(format!("revoke {name} {reason}"));
         Ok(Response::new(RevokeNodeResponse {}))
+    }
+
+    async fn update_node(
+        &self,
+        request: Request<UpdateNodeRequest>,
+    ) -> Result<Response<UpdateNodeResponse>, Status> {
+        self.note(format!("{:?}", request.into_inner()));
+        Ok(Response::new(UpdateNodeResponse::default()))
     }
 
     async fn forget_node(

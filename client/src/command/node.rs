@@ -1,12 +1,12 @@
 //! `quorate node NAME`: facts, components, resources and delivery of one node.
 
-use super::nodes::{heard, role, until_and_why};
+use super::nodes::{heard, label_list, role, until_and_why};
 use super::status::field;
 use crate::cli::Format;
 use crate::conn::Connection;
 use crate::mark::Marks;
 use crate::output::Output;
-use crate::quantity::{bytes, parse_duration};
+use crate::quantity::{bytes, parse_duration, span};
 use crate::table::{Table, left, right};
 use crate::text::{Style, Text};
 use crate::view::{Delivery, NodeDetail, NodeIdentity, ResourceUsage, Stamp};
@@ -102,6 +102,12 @@ fn head(detail: &NodeDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
             .with(Style::Plain, format!(", last seen {}", heard(node, now))),
         field("cluster").with(Style::Plain, format!("{}, {}{zone}", node.cluster, role(node))),
     ];
+    if !node.labels.is_empty() {
+        lines.push(field("labels").with(Style::Plain, label_list(&node.labels)));
+    }
+    if let Some(after) = node.expire_after_seconds.and_then(|after| Duration::try_from_secs_f64(after).ok()) {
+        lines.push(field("expires").with(Style::Plain, format!("after an absence of {}", span(after))));
+    }
     let muted = format!("maintenance, pages are muted{}", until_and_why(node));
     for (set, what) in [(node.maintenance, &*muted), (node.flapping, "flapping")] {
         if set {

@@ -1,6 +1,7 @@
 //! `quorate nodes`: lists the declared nodes; its subcommands change them.
 
 use super::admin;
+use crate::confirm::Consent;
 use crate::conn::Connection;
 use crate::mark::Marks;
 use crate::output::Output;
@@ -9,32 +10,81 @@ use crate::table::{Table, left, right};
 use crate::text::{Style, Text};
 use crate::view::{Node, NodeList, Stamp};
 use quorate_common::model::node::MemberRole;
+use std::collections::BTreeMap;
 
 /// Command-line arguments.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct Args {
+    /// Which nodes to list.
+    #[command(flatten)]
+    pub filter: Filter,
+    /// The subcommand; defaults to `list`.
+    #[command(subcommand)]
+    pub action: Option<Action>,
+}
+
+/// A `nodes` subcommand.
+#[derive(Debug, clap::Subcommand)]
+pub enum Action {
+    /// List the nodes (the default)
+    List(Filter),
+    /// Changes nodes instead of listing them.
+    #[command(flatten)]
+    Change(admin::Change),
+}
+
+/// Selects the nodes to list.
+#[derive(Debug, Default, clap::Args)]
+pub struct Filter {
     /// Filter by cluster
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
-    /// Changes a node instead of listing.
-    #[command(subcommand)]
-    pub change: Option<admin::Change>,
+    /// Filter by label; repeat to require several. An empty value matches nodes without the label
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
+    pub labels: Vec<(String, String)>,
 }
 
-/// Lists the nodes; a change is made by [`admin::run`].
+/// Lists or changes nodes.
 pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
-    let cluster = args.cluster.as_deref().unwrap_or_default();
+    let filter = match &args.action {
+        Some(Action::Change(change)) => {
+            return admin::run(change, Consent::new(change.is_confirmed()), conn, output).await;
+        }
+        Some(Action::List(filter)) => filter,
+        None => &args.filter,
+    };
+    let cluster = filter.cluster.as_deref().unwrap_or_default();
     // Ages use the aggregator's clock, which produced the timestamps.
-    let (health, nodes) = tokio::try_join!(conn.health(cluster), conn.nodes(cluster))?;
-    output.show(&nodes, |nodes, marks| draw(nodes, health.timestamp, marks))?;
+    let (health, mut list) = tokio::try_join!(conn.health(cluster), conn.nodes(cluster))?;
+    let has_nodes = !list.nodes.is_empty();
+    list.nodes.retain(|node| {
+        filter.labels.iter().all(|(name, value)| node.labels.get(name).map_or("", String::as_str) == value)
+    });
+    output.show(&list, |list, marks| match list.nodes.is_empty() {
+        true if has_nodes => vec![Text::plain("No node has these labels.")],
+        true => vec![Text::plain("No nodes. Enrol one: quorate token create --join")],
+        false => draw(list, health.timestamp, marks),
+    })?;
     Ok(0)
 }
 
+/// Parses `NAME=VALUE`. The aggregator validates both.
+pub fn parse_label(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, such as env=prod")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+/// `env=prod,team=db`. A value that contains a separator is quoted.
+pub fn label_list(labels: &BTreeMap<String, String>) -> String {
+    let pair = |(name, value): (&String, &String)| match value.contains([',', '=', ' ', '"']) {
+        true => format!("{name}={value:?}"),
+        false => format!("{name}={value}"),
+    };
+    labels.iter().map(pair).collect::<Vec<_>>().join(",")
+}
+
 fn draw(list: &NodeList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
-    if list.nodes.is_empty() {
-        return vec![Text::plain("No nodes. Enrol one: quorate token create --node NAME")];
-    }
     let mut table = Table::new(&[
         left("NODE"),
         left("CLUSTER"),
@@ -46,6 +96,7 @@ fn draw(list: &NodeList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
         right("CPUS").extra(),
         right("MEMORY").extra(),
         left("AGENT").extra(),
+        left("LABELS"),
         left("NOTES"),
     ]);
     for node in &list.nodes {
@@ -61,16 +112,18 @@ fn draw(list: &NodeList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
             Text::plain(facts.map_or_else(|| "-".to_owned(), |facts| facts.cpu_count.to_string())),
             Text::plain(facts.map_or_else(|| "-".to_owned(), |facts| bytes(facts.memory_bytes))),
             Text::plain(facts.map_or("-", |facts| &facts.agent_version)),
+            Text::plain(if node.labels.is_empty() { "-".to_owned() } else { label_list(&node.labels) }),
             Text::plain(notes(node, &[])),
         ]);
     }
     table.lines(marks)
 }
 
-/// `voter`, `voter x3`, `observer`.
+/// `voter`, `voter x3`, `observer`, `observer (ephemeral)`.
 pub fn role(node: &Node) -> String {
     match node.role {
         Some(MemberRole::Voter) if node.weight > 1 => format!("voter x{}", node.weight),
+        Some(role) if node.ephemeral => format!("{role} (ephemeral)"),
         Some(role) => role.to_string(),
         None => "-".to_owned(),
     }
@@ -114,15 +167,15 @@ mod tests {
     async fn renders_node_table() {
         let conn = Fake::default().serve().await;
         let (mut output, results, _) = captured(Format::Table);
-        run(&Args { cluster: None, change: None }, &conn, &mut output).await.unwrap();
+        run(&Args::default(), &conn, &mut output).await.unwrap();
         assert_eq!(
             results.text(),
             "\
-NODE  CLUSTER  ROLE      ZONE    LIVENESS   HEALTH            LAST SEEN  CPUS    MEMORY  AGENT  NOTES
-n1    prod     voter     rack-a  ✔ up       ✔ healthy               now     8  16.0 GiB  0.1.0
-n2    prod     voter x2  rack-a  ✔ up       ▲ degraded              now     8  16.0 GiB  0.1.0  maintenance until 2026-11-20T19:06:05.000Z: new disk; clock is 3 s off
-n3    prod     voter     rack-b  ✖ down     ✖ unhealthy  1 min 40 s ago     8  16.0 GiB  0.1.0  flapping; no heartbeat
-n4    prod     observer  -       ? unknown  ? unknown             never     -         -  -
+NODE  CLUSTER  ROLE      ZONE    LIVENESS   HEALTH            LAST SEEN  CPUS    MEMORY  AGENT  LABELS  NOTES
+n1    prod     voter     rack-a  ✔ up       ✔ healthy               now     8  16.0 GiB  0.1.0  -
+n2    prod     voter x2  rack-a  ✔ up       ▲ degraded              now     8  16.0 GiB  0.1.0  -       maintenance until 2026-11-20T19:06:05.000Z: new disk; clock is 3 s off
+n3    prod     voter     rack-b  ✖ down     ✖ unhealthy  1 min 40 s ago     8  16.0 GiB  0.1.0  -       flapping; no heartbeat
+n4    prod     observer  -       ? unknown  ? unknown             never     -         -  -      -
 "
         );
     }
@@ -131,7 +184,7 @@ n4    prod     observer  -       ? unknown  ? unknown             never     -   
     async fn json_reads_all_pages_and_omits_absent_fields() {
         let conn = Fake { page: 2, ..Fake::default() }.serve().await;
         let (mut output, results, _) = captured(Format::Json);
-        run(&Args { cluster: None, change: None }, &conn, &mut output).await.unwrap();
+        run(&Args::default(), &conn, &mut output).await.unwrap();
         let json: serde_json::Value = serde_json::from_str(&results.text()).unwrap();
         let nodes = json["nodes"].as_array().unwrap();
         assert_eq!(

@@ -1,12 +1,13 @@
-//! `quorate token create|list|revoke`: single-use enrolment tokens and HTTP API tokens.
+//! `quorate token create|list|revoke`: single-use enrolment tokens, join tokens and HTTP API tokens.
 
-use crate::conn::{Connection, NewToken, Subject};
+use super::nodes::{label_list, parse_label};
+use crate::conn::{Connection, NewToken, NodeSettings, Subject};
 use crate::mark::Marks;
 use crate::output::Output;
 use crate::quantity::parse_duration;
 use crate::table::{Table, left};
 use crate::text::Text;
-use crate::view::{CreatedToken, Token};
+use crate::view::{CreatedToken, Join, Token};
 use clap::{ArgGroup, ValueEnum};
 use quorate_common::model::identity::Role;
 use quorate_common::model::node::MemberRole;
@@ -24,7 +25,7 @@ pub struct Args {
 #[derive(Debug, clap::Subcommand)]
 pub enum Action {
     /// Create a token and print the enrolment command, or with --http the API token itself
-    Create(Create),
+    Create(Box<Create>),
     /// List the tokens, without their secrets
     List,
     /// Revoke a token; a node or user that already enrolled with it keeps its access
@@ -34,11 +35,17 @@ pub enum Action {
     },
 }
 
+/// The subjects that conflict with the flags of a join token.
+const NOT_JOIN: [&str; 3] = ["node", "user", "http"];
+
 /// The flags of `token create`.
 #[derive(Debug, clap::Args)]
-#[command(group = ArgGroup::new("subject").required(true).args(["node", "user", "http"]))]
+#[command(group = ArgGroup::new("subject").required(true).args(["join", "node", "user", "http"]))]
 pub struct Create {
-    /// Create an enrolment token for this node
+    /// Create a join token, with which any number of nodes enrol under their host names
+    #[arg(long)]
+    pub join: bool,
+    /// Create a single-use enrolment token for this node
     #[arg(long, value_name = "NAME")]
     pub node: Option<String>,
     /// Create an enrolment token for this user (a person or a tool)
@@ -47,7 +54,7 @@ pub struct Create {
     /// Create an API token for an HTTP client such as Grafana, to be sent as a Bearer token
     #[arg(long, value_name = "NAME", requires = "role")]
     pub http: Option<String>,
-    /// Role of the node, user or HTTP client [default for a node: voter]
+    /// Role of the node, user or HTTP client [default: voter with --node, observer with --join]
     #[arg(long, value_enum)]
     pub role: Option<TokenRole>,
     /// The cluster that the node joins [default: default]
@@ -59,10 +66,22 @@ pub struct Create {
     /// Number of quorum votes the node has [default: 1]
     #[arg(long, conflicts_with_all = ["user", "http"], value_parser = clap::value_parser!(u32).range(1..))]
     pub weight: Option<u32>,
+    /// A label for the node's series and alerts; repeat for several
+    #[arg(long = "label", value_name = "NAME=VALUE", conflicts_with_all = ["user", "http"], value_parser = parse_label)]
+    pub labels: Vec<(String, String)>,
     /// Re-enrol an existing node name with a new key; the old key is then rejected
-    #[arg(long, conflicts_with_all = ["user", "http"])]
+    #[arg(long, conflicts_with_all = ["join", "user", "http"])]
     pub replace: bool,
-    /// How long the token is valid [default: 15m, for HTTP 90d]
+    /// How many nodes can join [default: no limit]
+    #[arg(long, value_name = "N", conflicts_with_all = NOT_JOIN, value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_uses: Option<u32>,
+    /// Forget nodes that stay absent, without an alert; for autoscaling groups
+    #[arg(long, conflicts_with_all = NOT_JOIN)]
+    pub ephemeral: bool,
+    /// How long an ephemeral node may be absent [default: 10m]
+    #[arg(long, value_name = "DURATION", requires = "ephemeral", conflicts_with_all = NOT_JOIN, value_parser = parse_duration)]
+    pub expire_after: Option<Duration>,
+    /// How long the token is valid [default: 15m, with --join 24h, with --http 90d]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub lifetime: Option<Duration>,
 }
@@ -98,7 +117,7 @@ impl TryFrom<Args> for Request {
 
     fn try_from(args: Args) -> Result<Request, WrongRole> {
         Ok(match args.action {
-            Action::Create(create) => Request::Create(NewToken::try_from(&create)?),
+            Action::Create(create) => Request::Create(NewToken::try_from(&*create)?),
             Action::List => Request::List,
             Action::Revoke { token_id } => Request::Revoke(token_id),
         })
@@ -110,13 +129,18 @@ pub async fn run(request: Request, conn: &Connection, output: &mut Output) -> an
     match request {
         Request::Create(new) => {
             let is_http = matches!(new.subject, Subject::Http { .. });
+            let uses = match new.subject {
+                Subject::Http { .. } => "is valid".to_owned(),
+                Subject::Join { max_uses: None, .. } => "can be used by any number of nodes".to_owned(),
+                Subject::Join { max_uses: Some(uses @ 2..), .. } => format!("can be used by {uses} nodes"),
+                _ => "can be used once,".to_owned(),
+            };
             let token = conn.create_token(new).await?;
             let line =
                 |token: &CreatedToken| if is_http { token.token.clone() } else { token.command.clone() };
             output.show(&token, |token, _| vec![Text::plain(line(token))])?;
             if let Some(expires) = token.expires {
-                let once = if is_http { "is valid" } else { "can be used once," };
-                output.message(&format!("token {} {once} until {expires}", token.token_id));
+                output.message(&format!("token {} {uses} until {expires}", token.token_id));
             }
             warn(&token.warnings, output);
         }
@@ -145,28 +169,41 @@ impl TryFrom<&Create> for NewToken {
     type Error = WrongRole;
 
     fn try_from(create: &Create) -> Result<NewToken, WrongRole> {
-        let text = |text: &Option<String>| text.clone().unwrap_or_default();
         let subject = match (&create.user, &create.http) {
             (Some(name), _) => Subject::User { name: name.clone(), role: person(create.role)? },
             (None, Some(name)) => Subject::Http { name: name.clone(), role: person(create.role)? },
-            (None, None) => Subject::Node {
-                name: text(&create.node),
-                cluster: text(&create.cluster),
-                role: member(create.role)?,
-                zone: text(&create.zone),
-                weight: create.weight.unwrap_or(1),
-                replace: create.replace,
+            (None, None) => match &create.node {
+                Some(name) => {
+                    let settings = create.settings(MemberRole::Voter)?;
+                    Subject::Node { name: name.clone(), settings, replace: create.replace }
+                }
+                None => Subject::Join {
+                    settings: create.settings(MemberRole::Observer)?,
+                    max_uses: create.max_uses,
+                    ephemeral: create.ephemeral,
+                    expire_after: create.expire_after,
+                },
             },
         };
         Ok(NewToken { subject, lifetime: create.lifetime })
     }
 }
 
-fn member(role: Option<TokenRole>) -> Result<MemberRole, WrongRole> {
-    match role {
-        None | Some(TokenRole::Voter) => Ok(MemberRole::Voter),
-        Some(TokenRole::Observer) => Ok(MemberRole::Observer),
-        Some(_) => Err(WrongRole("node", "voter or observer")),
+impl Create {
+    fn settings(&self, default: MemberRole) -> Result<NodeSettings, WrongRole> {
+        let role = match self.role {
+            None => default,
+            Some(TokenRole::Voter) => MemberRole::Voter,
+            Some(TokenRole::Observer) => MemberRole::Observer,
+            Some(_) => return Err(WrongRole("node", "voter or observer")),
+        };
+        Ok(NodeSettings {
+            cluster: self.cluster.clone(),
+            role: Some(role),
+            zone: self.zone.clone(),
+            weight: self.weight,
+            labels: self.labels.iter().cloned().collect(),
+        })
     }
 }
 
@@ -190,6 +227,8 @@ pub(super) fn draw(tokens: &[Token], marks: Marks) -> Vec<Text> {
         left("CREATED").extra(),
         left("EXPIRES"),
         left("USED").extra(),
+        left("USES"),
+        left("NODES").extra(),
     ]);
     for token in tokens {
         let time =
@@ -203,9 +242,32 @@ pub(super) fn draw(tokens: &[Token], marks: Marks) -> Vec<Text> {
             time(token.created).into(),
             time(token.expires).into(),
             time(token.used).into(),
+            uses(token).into(),
+            token.join.as_ref().map_or_else(|| "-".to_owned(), settings).into(),
         ]);
     }
     table.lines(marks)
+}
+
+/// `3`, or `3/50` with a limit.
+fn uses(token: &Token) -> String {
+    match (token.uses, token.join.as_ref().and_then(|join| join.max_uses)) {
+        (Some(uses), Some(max)) => format!("{uses}/{max}"),
+        (Some(uses), None) => uses.to_string(),
+        (None, _) => "-".to_owned(),
+    }
+}
+
+/// What nodes become by joining.
+fn settings(join: &Join) -> String {
+    let parts = [
+        Some(format!("cluster {}", join.cluster)),
+        join.zone.as_ref().map(|zone| format!("zone {zone}")),
+        join.role.map(|role| role.to_string()),
+        join.ephemeral.then(|| "ephemeral".to_owned()),
+        (!join.labels.is_empty()).then(|| label_list(&join.labels)),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
@@ -258,8 +320,8 @@ mod tests {
     #[tokio::test]
     async fn list_and_revoke() {
         let table = "\
-ID    FOR  KIND       ROLE   STATE   CREATED                   EXPIRES  USED
-0123  n1   enrolment  agent  unused  2026-11-20T19:06:05.000Z  -        -
+ID    FOR  KIND       ROLE   STATE   CREATED                   EXPIRES  USED  USES  NODES
+0123  n1   enrolment  agent  unused  2026-11-20T19:06:05.000Z  -        -     -     -
 ";
         check("quorate token list", table, "", &[]).await;
         check("quorate token revoke 0123", "", "quorate: token 0123 is revoked\n", &["revoke token 0123"])

@@ -192,6 +192,9 @@ impl From<v1::Node> for view::Node {
             since: stamp(message.since),
             last_heard: stamp(message.last_heard),
             facts: message.facts.map(facts),
+            ephemeral: message.ephemeral,
+            expire_after_seconds: seconds(message.expire_after),
+            labels: message.labels.into_iter().collect(),
         }
     }
 }
@@ -352,6 +355,17 @@ impl From<v1::Token> for view::Token {
             state: message.state,
             kind: message.kind,
             used: stamp(message.used),
+            uses: message.uses,
+            join: message.join.map(|join| view::Join {
+                role: role(join.role()),
+                cluster: join.cluster,
+                zone: present(join.zone),
+                weight: join.weight,
+                max_uses: Some(join.max_uses).filter(|uses| *uses > 0),
+                ephemeral: join.ephemeral,
+                expire_after_seconds: seconds(join.expire_after),
+                labels: join.labels.into_iter().collect(),
+            }),
         }
     }
 }

@@ -26,7 +26,7 @@ pub use gap::GapFilter;
 pub use open::OpenError;
 pub use plan::{ExplainQuery, PlanEvent, Planning};
 pub use range::{Aggregate, RangeQuery, Resolution};
-pub use request::{AuditFilter, NewToken, Subject};
+pub use request::{AuditFilter, NewToken, NodeSettings, Subject};
 pub use silence::NewSilence;
 pub use user::RevokeUser;
 pub use watch::Watch;
@@ -203,6 +203,17 @@ impl Connection {
     pub async fn revoke_node(&self, name: &str, reason: &str) -> Result<(), CallError> {
         let request = v1::RevokeNodeRequest { name: name.to_owned(), reason: reason.to_owned() };
         self.call("revoke the node", self.admin().revoke_node(self.request(request))).await.map(drop)
+    }
+
+    /// Edits a node, and returns one line per change.
+    pub async fn update_node(
+        &self,
+        name: &str,
+        settings: NodeSettings,
+        remove_labels: &[String],
+    ) -> Result<Vec<String>, CallError> {
+        let request = self.request(settings.update(name, remove_labels));
+        Ok(self.call("edit the node", self.admin().update_node(request)).await?.changes)
     }
 
     /// Removes a node from its cluster.

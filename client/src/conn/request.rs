@@ -1,10 +1,11 @@
-//! Parameters of audit and token requests.
+//! Parameters of audit, token and node requests.
 
 use crate::view::Stamp;
 use quorate_common::model::identity::Role;
 use quorate_common::model::node::MemberRole;
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1::{self, create_token_request};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// An audit log filter; empty fields match everything.
@@ -32,6 +33,40 @@ impl AuditFilter {
     }
 }
 
+/// A node's membership and labels. What is not set gets its default in a token, and stays as it is in an edit.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct NodeSettings {
+    /// Its cluster.
+    pub cluster: Option<String>,
+    /// Voter or observer.
+    pub role: Option<MemberRole>,
+    /// Its zone; empty for none.
+    pub zone: Option<String>,
+    /// Its votes.
+    pub weight: Option<u32>,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl NodeSettings {
+    /// The request that applies these settings to a node.
+    pub(super) fn update(self, name: &str, remove_labels: &[String]) -> v1::UpdateNodeRequest {
+        v1::UpdateNodeRequest {
+            name: name.to_owned(),
+            role: self.role_number(),
+            labels: self.labels.into_iter().collect(),
+            remove_labels: remove_labels.to_vec(),
+            cluster: self.cluster,
+            zone: self.zone,
+            weight: self.weight,
+        }
+    }
+
+    fn role_number(&self) -> i32 {
+        self.role.map_or(v1::MemberRole::Unspecified, Into::into).into()
+    }
+}
+
 /// A token to create.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NewToken {
@@ -48,16 +83,21 @@ pub enum Subject {
     Node {
         /// Its name.
         name: String,
-        /// Its cluster; empty for `default`.
-        cluster: String,
-        /// Voter or observer.
-        role: MemberRole,
-        /// Its zone; empty for none.
-        zone: String,
-        /// Its votes; 0 means 1.
-        weight: u32,
+        /// Its membership and labels.
+        settings: NodeSettings,
         /// Whether it may take the name of an enrolled node.
         replace: bool,
+    },
+    /// Any number of nodes.
+    Join {
+        /// Their membership and labels.
+        settings: NodeSettings,
+        /// How many; `None` for no limit.
+        max_uses: Option<u32>,
+        /// Whether they are forgotten when they stay absent.
+        ephemeral: bool,
+        /// After how long; `None` for the aggregator's default.
+        expire_after: Option<Duration>,
     },
     /// A person or a tool.
     User {
@@ -85,13 +125,26 @@ impl From<NewToken> for v1::CreateTokenRequest {
 impl From<Subject> for create_token_request::Subject {
     fn from(subject: Subject) -> Self {
         match subject {
-            Subject::Node { name, cluster, role, zone, weight, replace } => {
-                let role = match role {
-                    MemberRole::Voter => v1::MemberRole::Voter,
-                    MemberRole::Observer => v1::MemberRole::Observer,
-                };
-                let role = role.into();
-                Self::Node(v1::NodeDeclaration { name, cluster, role, zone, weight, replace })
+            Subject::Node { name, settings, replace } => Self::Node(v1::NodeDeclaration {
+                name,
+                role: settings.role_number(),
+                cluster: settings.cluster.unwrap_or_default(),
+                zone: settings.zone.unwrap_or_default(),
+                weight: settings.weight.unwrap_or(1),
+                labels: settings.labels.into_iter().collect(),
+                replace,
+            }),
+            Subject::Join { settings, max_uses, ephemeral, expire_after } => {
+                Self::Join(v1::JoinDeclaration {
+                    role: settings.role_number(),
+                    cluster: settings.cluster.unwrap_or_default(),
+                    zone: settings.zone.unwrap_or_default(),
+                    weight: settings.weight.unwrap_or(1),
+                    labels: settings.labels.into_iter().collect(),
+                    max_uses: max_uses.unwrap_or(0),
+                    ephemeral,
+                    expire_after: expire_after.and_then(|after| after.try_into().ok()),
+                })
             }
             Subject::User { name, role } => Self::User(v1::UserDeclaration { name, role: number(role) }),
             Subject::Http { name, role } => Self::Http(v1::HttpDeclaration { name, role: number(role) }),

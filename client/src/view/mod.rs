@@ -39,7 +39,7 @@ pub use plan::{AlertSpan, Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, 
 pub use range::{RangeResult, RangeSeries};
 pub use rule::{Rule, RuleDetail, RuleList};
 pub use series::{LatestList, LatestSeries, Number, RecentList, RecentSeries, Sample, series_name};
-pub use token::{CreatedToken, Token, TokenList, WebLink};
+pub use token::{CreatedToken, Join, Token, TokenList, WebLink};
 pub use user::{Revocation, User, UserList};
 
 use quorate_common::model::time::WallTime;

@@ -38,6 +38,12 @@ pub struct Node {
     pub last_heard: Option<Stamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub facts: Option<HostFacts>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ephemeral: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expire_after_seconds: Option<f64>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
 }
 
 /// A node with its components, resources, delivery counts and identity.

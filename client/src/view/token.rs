@@ -3,7 +3,9 @@
 #![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
 
 use super::Stamp;
+use quorate_common::model::node::MemberRole;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// A newly created token; its secret is shown only this once.
 #[derive(Clone, PartialEq, Serialize)]
@@ -46,4 +48,25 @@ pub struct Token {
     pub kind: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub used: Option<Stamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uses: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub join: Option<Join>,
+}
+
+/// The settings of a join token.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Join {
+    pub cluster: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<MemberRole>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    pub weight: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_uses: Option<u32>,
+    pub ephemeral: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expire_after_seconds: Option<f64>,
+    pub labels: BTreeMap<String, String>,
 }

@@ -55,6 +55,7 @@ impl From<v1::HostFacts> for HostFacts {
 impl From<&NodeVerdict> for v1::Node {
     fn from(node: &NodeVerdict) -> Self {
         let maintenance = node.member.maintenance.as_ref();
+        let expire_after = node.member.attributes().expire_after;
         v1::Node {
             name: node.member.name.to_string(),
             cluster: node.member.cluster.to_string(),
@@ -71,6 +72,9 @@ impl From<&NodeVerdict> for v1::Node {
             facts: node.facts.as_deref().map(Into::into),
             maintenance_until: maintenance.and_then(|known| known.until).map(timestamp),
             maintenance_reason: maintenance.map(|known| known.reason.to_string()).unwrap_or_default(),
+            labels: node.member.labels().iter().map(|(name, value)| (name.into(), value.into())).collect(),
+            ephemeral: node.member.is_ephemeral(),
+            expire_after: expire_after.and_then(|after| after.try_into().ok()),
         }
     }
 }

@@ -3,23 +3,20 @@
 
 use super::backup::Backups;
 use super::login_link::Links;
-use super::{api_token, audit, user};
+use super::{api_token, audit, enrolment_token, user};
 use quorate_common::clock::Clock;
 use quorate_common::error::Kind;
-use quorate_common::model::identity::Role;
-use quorate_common::model::node::{Maintenance, MemberRole, NodeId, NodeName};
+use quorate_common::model::node::{Maintenance, NodeId, NodeName};
 use quorate_common::model::session::{
     RATE_FOR_MS_MAX, RATE_FOR_MS_MIN, RATE_INTERVAL_MS, Rate, ResponseBody,
 };
 use quorate_common::model::time::WallTime;
-use quorate_common::token::Token;
 use quorate_identity::auth_cache::{AuthCache, Principal};
 use quorate_identity::backup::Keys;
 use quorate_identity::ca::Authority;
-use quorate_identity::registry::{Declaration, Registry, RegistryError, Subject, TokenRow, TokenState};
+use quorate_identity::registry::{NodeEdit, Registry, RegistryError};
 use quorate_ingest::connections::Agents;
 use quorate_limits::Current;
-use quorate_proto::convert::timestamp;
 use quorate_proto::v1::admin_service_server::AdminService;
 use quorate_proto::v1::create_token_request::Subject as Wanted;
 use quorate_proto::{status, v1};
@@ -31,9 +28,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
-
-/// The cluster of a node declared without one.
-const CLUSTER_DEFAULT: &str = "default";
 
 /// Allowed durations of timed maintenance.
 const MAINTENANCE_LASTS: RangeInclusive<Duration> =
@@ -107,30 +101,7 @@ impl AdminService for Admin {
             let new = self.registry.create_access(&actor, &wanted, now).await.map_err(|e| refused(&e))?;
             return Ok(Response::new(api_token::made(&new)?));
         }
-        let subject = subject(request.subject)?;
-        let new =
-            self.registry.create_token(&actor, &subject, lifetime, now).await.map_err(|e| refused(&e))?;
-        let (role, name) = match &subject {
-            Subject::Node(name, _) => (Role::Agent, name.clone()),
-            Subject::User(name, role) => (*role, name.clone()),
-        };
-        let program = if role == Role::Agent { "quorate-agent" } else { "quorate" };
-        let token = Token {
-            id: new.id.clone(),
-            secret: new.secret,
-            root_spki_sha256: self.authority.borrow().root_spki_sha256(),
-            role,
-            name,
-            addresses: self.enrolment_addresses.borrow().to_vec(),
-        };
-        let token = token.format().map_err(|error| status::of(Kind::Internal, &error))?;
-        Ok(Response::new(v1::CreateTokenResponse {
-            token_id: new.id,
-            command: format!("{program} enroll --token {}", token.as_str()),
-            token: token.to_string(),
-            expires: Some(timestamp(new.expires)),
-            warnings: user::enrolment_warnings(&self.roster(), &subject, now),
-        }))
+        enrolment_token::create(self, &actor, (request.subject, lifetime), now).await.map(Response::new)
     }
 
     async fn list_tokens(
@@ -138,8 +109,7 @@ impl AdminService for Admin {
         _: Request<v1::ListTokensRequest>,
     ) -> Result<Response<v1::ListTokensResponse>, Status> {
         let now = self.clock.now().wall;
-        let rows = self.registry.list_tokens(now).await.map_err(|error| refused(&error))?;
-        let mut tokens: Vec<v1::Token> = rows.into_iter().map(token).collect();
+        let mut tokens = enrolment_token::list(&self.registry, now).await.map_err(|error| refused(&error))?;
         let mut http: Vec<_> =
             self.roster().grants().map(|grant| (grant.created, api_token::listed(grant, now))).collect();
         http.sort_by_key(|(created, _)| *created);
@@ -193,6 +163,17 @@ impl AdminService for Admin {
             self.agents.end(id, false).await;
         }
         Ok(Response::new(v1::RevokeNodeResponse {}))
+    }
+
+    async fn update_node(
+        &self,
+        request: Request<v1::UpdateNodeRequest>,
+    ) -> Result<Response<v1::UpdateNodeResponse>, Status> {
+        let (actor, now) = (actor(&request)?, self.clock.now().wall);
+        let name = request.get_ref().name.clone();
+        let changes = self.registry.update_node(&actor, &name, &edit(request.into_inner())?, now).await;
+        let changes = changes.map_err(|error| refused(&error))?;
+        Ok(Response::new(v1::UpdateNodeResponse { changes }))
     }
 
     async fn forget_node(
@@ -286,33 +267,22 @@ impl AdminService for Admin {
     }
 }
 
-fn subject(wanted: Option<Wanted>) -> Result<Subject, Status> {
-    match wanted {
-        None | Some(Wanted::Http(_)) => {
-            Err(status::field("subject", "field `subject`: expected a node or a user"))
+fn edit(request: v1::UpdateNodeRequest) -> Result<NodeEdit, Status> {
+    let mut edit = NodeEdit::default();
+    edit.role = enrolment_token::member_role("role", request.role)?;
+    (edit.cluster, edit.zone, edit.weight) = (request.cluster, request.zone, request.weight);
+    edit.labels.extend(request.labels);
+    for name in request.remove_labels {
+        let label = name.escape_debug();
+        let refuse = |text| Err(status::field("remove_labels", format!("field `remove_labels`: {text}")));
+        if name.contains('=') {
+            return refuse(format!("`{label}` is not a label name: leave out the value"));
+        } else if edit.labels.get(&name).is_some_and(|value| !value.is_empty()) {
+            return refuse(format!("label `{label}` is both set and removed"));
         }
-        Some(Wanted::User(user)) => {
-            let role = v1::Role::try_from(user.role).ok().and_then(|role| Role::try_from(role).ok());
-            let role = role.filter(|role| matches!(role, Role::Viewer | Role::Operator | Role::Admin));
-            let role = role.ok_or_else(|| {
-                status::field("user.role", "field `user.role`: expected viewer, operator or admin")
-            })?;
-            Ok(Subject::User(user.name, role))
-        }
-        Some(Wanted::Node(node)) => {
-            let role = match v1::MemberRole::try_from(node.role) {
-                Ok(v1::MemberRole::Unspecified | v1::MemberRole::Voter) => MemberRole::Voter,
-                Ok(v1::MemberRole::Observer) => MemberRole::Observer,
-                Err(_) => {
-                    return Err(status::field("node.role", "field `node.role`: expected voter or observer"));
-                }
-            };
-            let cluster = if node.cluster.is_empty() { CLUSTER_DEFAULT.to_owned() } else { node.cluster };
-            let zone = Some(node.zone).filter(|zone| !zone.is_empty());
-            let weight = node.weight.max(1);
-            Ok(Subject::Node(node.name, Declaration { cluster, role, zone, weight, replace: node.replace }))
-        }
+        edit.labels.insert(name, String::new());
     }
+    Ok(edit)
 }
 
 /// The requested maintenance; `None` ends it.
@@ -351,25 +321,6 @@ fn rate(request: &v1::SetRateRequest) -> Result<Rate, Status> {
 
 fn lifetime(wanted: prost_types::Duration) -> Result<Duration, Status> {
     Duration::try_from(wanted).map_err(|_| status::field("lifetime", "field `lifetime`: must be positive"))
-}
-
-pub(crate) fn token(row: TokenRow) -> v1::Token {
-    let state = match row.state {
-        TokenState::Unused => "unused",
-        TokenState::Used => "used",
-        TokenState::Expired => "expired",
-        TokenState::Revoked => "revoked",
-    };
-    v1::Token {
-        token_id: row.id,
-        subject: row.name,
-        role: row.role.to_string(),
-        created: Some(timestamp(row.created)),
-        expires: Some(timestamp(row.expires)),
-        state: state.to_owned(),
-        kind: "enrolment".to_owned(),
-        used: None,
-    }
 }
 
 pub(crate) fn refused(error: &RegistryError) -> Status {

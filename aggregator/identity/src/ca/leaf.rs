@@ -14,6 +14,9 @@ use std::time::Duration;
 /// Certificates are backdated by this much, or a tenth of their lifetime if less, because a peer's clock may lag.
 pub(super) const BACKDATED_MAX: Duration = Duration::from_secs(300);
 
+/// RFC 5280's limit. The common name is only displayed: the identity is the URI.
+const COMMON_NAME_CHARS_MAX: usize = 64;
+
 /// Start and lifetime.
 pub(super) type Validity = (WallTime, Duration);
 
@@ -25,8 +28,10 @@ pub(super) fn authority(
 ) -> Result<CertificateParams, CaError> {
     // Successive roots need distinct names.
     let mark = serial()?;
-    let name =
-        format!("Quorate {what} {trust_domain} {:02x}{:02x}{:02x}{:02x}", mark[1], mark[2], mark[3], mark[4]);
+    let name = format!(
+        "Quorate {what} {trust_domain:.32} {:02x}{:02x}{:02x}{:02x}",
+        mark[1], mark[2], mark[3], mark[4]
+    );
     let mut params = certificate(&name, validity)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(path_length));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -60,6 +65,7 @@ fn certificate(common_name: &str, (now, life): Validity) -> Result<CertificatePa
     params.serial_number = Some(SerialNumber::from_slice(&serial()?));
     params.use_authority_key_identifier_extension = true;
     params.distinguished_name = DistinguishedName::new();
+    let common_name: String = common_name.chars().take(COMMON_NAME_CHARS_MAX).collect();
     params.distinguished_name.push(DnType::CommonName, common_name);
     Ok(params)
 }

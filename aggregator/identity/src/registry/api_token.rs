@@ -12,7 +12,6 @@ use crate::api_token::{Grant, Grants, Hash};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quorate_common::model::identity::Role;
-use quorate_common::model::node::is_name;
 use quorate_common::model::time::WallTime;
 use quorate_common::secret::{NoRandomness, Secret};
 use quorate_common::tls::sha256;
@@ -170,10 +169,7 @@ pub(super) fn read(row: &SqliteRow) -> Result<(Hash, Grant), RegistryError> {
 /// Validates the parameters and returns the lifetime in milliseconds.
 fn check(wanted: &ApiTokenSpec) -> Result<i64, RegistryError> {
     let refuse = |field, problem: String| Err(RegistryError::Invalid { field, problem });
-    if !is_name(&wanted.name) {
-        let short: String = wanted.name.chars().take(80).collect();
-        return refuse("name", format!("`{short}` is not 1 to 63 characters from a-z, 0-9 and dash"));
-    }
+    super::node::check_name("name", &wanted.name)?;
     if !matches!(wanted.role, Role::Viewer | Role::Operator | Role::Admin) {
         return refuse("role", format!("`{}` is not viewer, operator or admin", wanted.role));
     }
@@ -241,7 +237,10 @@ mod tests {
         let registry = opened(&dir).await;
         let too_long = Some(ACCESS_LIFETIME_MAX + Duration::from_secs(1));
         for (wanted, expect) in [
-            (wanted("No Name"), "name `No Name` is not 1 to 63 characters from a-z, 0-9 and dash"),
+            (
+                wanted("No Name"),
+                &*format!("name `No Name` is not valid: {}", quorate_common::model::node::NAME_RULE),
+            ),
             (
                 ApiTokenSpec { role: Role::Agent, ..wanted("a") },
                 "role `agent` is not viewer, operator or admin",

@@ -4,10 +4,13 @@
 //! before a new [`AuthCache`] is published. Callers pass in the time. The SQL is portable to PostgreSQL.
 
 mod api_token;
+mod attributes;
 mod audit;
 mod clock;
+mod edit;
 mod expired_node;
 mod gap;
+mod join;
 mod keys;
 mod maintenance;
 mod node;
@@ -18,7 +21,9 @@ mod user;
 
 pub use api_token::{ApiTokenSpec, NewApiToken, secret_text};
 pub use audit::{AuditFilter, AuditLine, AuditRetention, PASSING, REFUSED};
+pub use edit::NodeEdit;
 pub use gap::{GapFilter, GapPart, GapRetention, SavedGaps};
+pub use join::{EXPIRE_AFTER_DEFAULT, JoinError, JoinSpec, JoinTokenRow, Joiner};
 pub use keys::{Claim, KeyUseOutcome, RenewError};
 pub use node::{NodeRow, Reason};
 pub use offboard::Revocation;
@@ -34,7 +39,7 @@ use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
 use sqlx::{ConnectOptions, Connection, Sqlite, SqliteConnection, SqlitePool, Transaction};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 
@@ -47,8 +52,10 @@ pub struct Registry {
     grace: Duration,
     roster: watch::Sender<Arc<AuthCache>>,
     expired: watch::Sender<Arc<[Member]>>,
-    /// Held while loading and publishing a view, so that an older one never replaces a newer one.
-    publishing: Arc<Mutex<()>>,
+    /// Held while loading and publishing a view, so that an older one never replaces a newer one. Contains the number of
+    /// reload requests that the published view covers.
+    publishing: Arc<Mutex<u64>>,
+    reload_requests: Arc<AtomicU64>,
     /// Gaps were renumbered on load, and their rows are not yet updated.
     has_old_parts: Arc<AtomicBool>,
     /// Incremented when gaps change.
@@ -144,6 +151,7 @@ impl Registry {
             roster: watch::Sender::new(Arc::default()),
             expired: watch::Sender::default(),
             publishing: Arc::default(),
+            reload_requests: Arc::default(),
             has_old_parts: Arc::default(),
             gap_revision: Arc::default(),
         };
@@ -165,7 +173,13 @@ impl Registry {
 
     /// Rebuilds the auth cache from the database, for example after `init --recover` changed it.
     pub async fn reload(&self) -> Result<(), RegistryError> {
-        let _turn = self.publishing.lock().await;
+        // Concurrent changes share one reload. Otherwise a fleet that joins at once would read every row once per node.
+        let request = self.reload_requests.fetch_add(1, Ordering::SeqCst) + 1;
+        let mut published = self.publishing.lock().await;
+        if *published >= request {
+            return Ok(());
+        }
+        let covered = self.reload_requests.load(Ordering::SeqCst);
         let rows = self.list_nodes().await?;
         let nodes = rows.iter().map(|row| (row.member.name.as_str().into(), row.entry())).collect();
         let members: Vec<Member> = rows.into_iter().map(|row| row.member).collect();
@@ -173,6 +187,7 @@ impl Registry {
         let roster =
             AuthCache::new(&self.trust_domain, members, nodes, people).with_grants(self.grants().await?);
         self.roster.send_replace(Arc::new(roster));
+        *published = covered;
         Ok(())
     }
 

@@ -1,11 +1,11 @@
 //! Node rows: created by redeeming a token, then managed by operators.
 
 use super::{
-    Audit, Entry, IdentityKeys, Keys, Registry, RegistryError, from_millis, keys, maintenance, to_hex, token,
-    word,
+    Audit, Declaration, Entry, IdentityKeys, Keys, Registry, RegistryError, attributes, from_millis, keys,
+    maintenance, to_hex, token, word,
 };
 use quorate_common::model::identity::Role;
-use quorate_common::model::node::{Member, NodeId};
+use quorate_common::model::node::{Member, NAME_RULE, NodeId, is_name};
 use quorate_common::model::time::WallTime;
 use sqlx::{Row, Sqlite, Transaction, sqlite::SqliteRow};
 use std::sync::Arc;
@@ -47,7 +47,7 @@ impl NodeRow {
         }
     }
 
-    fn read(row: &SqliteRow, grace: Duration) -> Result<NodeRow, RegistryError> {
+    pub(super) fn read(row: &SqliteRow, grace: Duration) -> Result<NodeRow, RegistryError> {
         let weight: i64 = row.try_get("weight")?;
         let member = Member {
             id: NodeId(row.try_get("id")?),
@@ -61,7 +61,7 @@ impl NodeRow {
             barred: barred(row)?,
         };
         Ok(NodeRow {
-            member,
+            member: member.with_attributes(attributes::read(row)?),
             keys: keys::read(row, grace)?,
             revoked: row.try_get::<Option<i64>, _>("revoked_ms")?.map(from_millis),
             frozen: row.try_get::<Option<i64>, _>("frozen_ms")?.map(from_millis),
@@ -156,8 +156,9 @@ pub(super) async fn enrol(
     let sql = "UPDATE nodes SET cluster = $1, role = $2, zone = $3, weight = $4, spki_sha256 = $5, \
                state = 'active', generation = 1, certified_ms = $6, revoked_ms = NULL, revoke_reason = NULL, \
                previous_spki = NULL, advanced_ms = NULL, pending_spki = NULL, frozen_ms = NULL, \
+               labels = $8, expire_after_ms = $9, \
                enrolled_ms = CASE WHEN enrolled_ms < $6 THEN $6 ELSE enrolled_ms + 1 END \
-               WHERE name = $7 AND $8 = 1 RETURNING enrolled_ms";
+               WHERE name = $7 AND $10 = 1 RETURNING enrolled_ms";
     let key = to_hex(spki_sha256);
     let bound = |sql: &'static str| {
         sqlx::query_scalar::<_, i64>(sql)
@@ -168,29 +169,47 @@ pub(super) async fn enrol(
             .bind(&key)
             .bind(now.as_millis())
             .bind(&token.name)
+            .bind(&token.labels)
+            .bind(token.expire_after_ms)
     };
     if let Some(enrolment) = bound(sql).bind(token.may_replace).fetch_optional(&mut **change).await? {
         return Ok(enrolment);
     }
-    if is_known(change, &token.name).await? {
-        return Err(RegistryError::Known(token.name.clone()));
+    if let Some(existing) = existing_name(change, &token.name).await? {
+        return Err(RegistryError::Known(existing));
     }
     let next = "UPDATE sequences SET last = last + 1 WHERE name = 'node' RETURNING last";
     let id: i64 = sqlx::query_scalar(next).fetch_one(&mut **change).await?;
     let sql = "INSERT INTO nodes (cluster, role, zone, weight, spki_sha256, created_ms, enrolled_ms, \
-               certified_ms, name, state, id) VALUES ($1, $2, $3, $4, $5, $6, $6, $6, $7, 'active', $8) \
-               RETURNING enrolled_ms";
+               certified_ms, name, state, labels, expire_after_ms, id) \
+               VALUES ($1, $2, $3, $4, $5, $6, $6, $6, $7, 'active', $8, $9, $10) RETURNING enrolled_ms";
     Ok(bound(sql).bind(id).fetch_one(&mut **change).await?)
 }
 
-/// Whether a name has a row, active or revoked.
-pub(super) async fn is_known(
+/// The node, active or revoked, that has this name in any case. Host names ignore case, so both would be one host.
+pub(super) async fn existing_name(
     change: &mut Transaction<'_, Sqlite>,
     name: &str,
-) -> Result<bool, RegistryError> {
-    let sql = "SELECT COUNT(*) FROM nodes WHERE name = $1";
-    let count: i64 = sqlx::query_scalar(sql).bind(name).fetch_one(&mut **change).await?;
-    Ok(count > 0)
+) -> Result<Option<String>, RegistryError> {
+    let sql = "SELECT name FROM nodes WHERE lower(name) = lower($1)";
+    Ok(sqlx::query_scalar(sql).bind(name).fetch_optional(&mut **change).await?)
+}
+
+pub(super) fn check_declaration(declared: &Declaration) -> Result<(), RegistryError> {
+    check_name("cluster", &declared.cluster)?;
+    declared.zone.as_deref().map_or(Ok(()), |zone| check_name("zone", zone))?;
+    if declared.weight == 0 {
+        return Err(RegistryError::Invalid { field: "weight", problem: "is 0, expected at least 1".into() });
+    }
+    Ok(())
+}
+
+pub(super) fn check_name(field: &'static str, text: &str) -> Result<(), RegistryError> {
+    if is_name(text) {
+        return Ok(());
+    }
+    let short: String = text.chars().take(80).collect();
+    Err(RegistryError::Invalid { field, problem: format!("`{short}` is not valid: {NAME_RULE}") })
 }
 
 /// Returns `NotFound` if no row was affected.

@@ -237,7 +237,7 @@ async fn rejects_invalid_declarations() {
     };
     check(node("../n1", false), None, "name `../n1` is not").await;
     check(with(|d| d.cluster = String::new()), None, "cluster `` is not").await;
-    check(with(|d| d.zone = Some("A".into())), None, "zone `A` is not").await;
+    check(with(|d| d.zone = Some("a b".into())), None, "zone `a b` is not").await;
     check(with(|d| d.weight = 0), None, "weight is 0").await;
     check(Subject::User("bob".into(), Role::Agent), None, "role `agent` is not").await;
     check(Subject::User("bob".into(), Role::Aggregator), None, "role `aggregator` is not").await;

@@ -1,4 +1,4 @@
-//! Enrolment tokens: created by an admin and redeemed once.
+//! Single-use enrolment tokens: created by an admin and redeemed once.
 //!
 //! ```text
 //!   unused ──redeem(key)──→ used ──same key, before expiry──→ used (same response)
@@ -6,13 +6,16 @@
 //!      └──revoke──→ revoked
 //! ```
 
-use super::{Audit, IdentityKeys, Registry, RegistryError, from_hex, from_millis, node, to_hex, user, word};
+use super::{
+    Audit, IdentityKeys, Registry, RegistryError, attributes, from_hex, from_millis, node, to_hex, user, word,
+};
 use quorate_common::model::identity::{Generation, Role};
-use quorate_common::model::node::{MemberRole, is_name};
+use quorate_common::model::label::Labels;
+use quorate_common::model::node::MemberRole;
 use quorate_common::model::time::WallTime;
 use quorate_common::secret::Secret;
 use quorate_common::tls::sha256;
-use quorate_common::token::{SECRET_BYTES, Token};
+use quorate_common::token::{ANY_NAME, SECRET_BYTES, Token};
 use sqlx::{Row, sqlite::SqliteRow};
 use std::time::Duration;
 
@@ -59,6 +62,14 @@ pub struct NewToken {
 }
 
 impl NewToken {
+    pub(super) fn random(lifetime: Duration, now: WallTime) -> Result<NewToken, RegistryError> {
+        Ok(NewToken {
+            id: Secret::random(8)?.expose().iter().map(|byte| format!("{byte:02x}")).collect(),
+            secret: Secret::random(SECRET_BYTES)?,
+            expires: from_millis(now.as_millis() + attributes::millis(lifetime)),
+        })
+    }
+
     /// Builds the token that is shown once to its creator. `addresses` are those of the enrolment port.
     pub fn into_token(self, subject: &Subject, root_spki_sha256: [u8; 32], addresses: Vec<String>) -> Token {
         let (role, name, _) = parts(subject);
@@ -107,7 +118,7 @@ pub struct Redeemed {
     pub generation: Option<Generation>,
 }
 
-/// Why a token was rejected. Logged only; the caller is not given the reason.
+/// Why a token was rejected. Only a caller with the right secret is given the reason.
 #[derive(Debug, thiserror::Error)]
 pub enum RedeemError {
     /// No such token.
@@ -149,10 +160,14 @@ pub(super) struct StoredToken {
     pub(super) zone: Option<String>,
     pub(super) weight: i64,
     pub(super) may_replace: i64,
+    pub(super) labels: String,
+    pub(super) expire_after_ms: Option<i64>,
     created: WallTime,
-    expires: WallTime,
+    pub(super) expires: WallTime,
     used_spki: Option<[u8; 32]>,
-    revoked: bool,
+    pub(super) revoked: bool,
+    pub(super) uses: u32,
+    uses_max: Option<u32>,
 }
 
 impl Registry {
@@ -164,25 +179,42 @@ impl Registry {
         lifetime: Option<Duration>,
         now: WallTime,
     ) -> Result<NewToken, RegistryError> {
+        self.create_labelled_token(actor, (subject, &Labels::default()), lifetime, now).await
+    }
+
+    /// [`Registry::create_token`], with labels for the node.
+    pub async fn create_labelled_token(
+        &self,
+        actor: &str,
+        (subject, labels): (&Subject, &Labels),
+        lifetime: Option<Duration>,
+        now: WallTime,
+    ) -> Result<NewToken, RegistryError> {
         check(subject)?;
-        let lifetime = check_lifetime(lifetime)?;
-        let token = NewToken {
-            id: Secret::random(8)?.expose().iter().map(|byte| format!("{byte:02x}")).collect(),
-            secret: Secret::random(SECRET_BYTES)?,
-            expires: from_millis(now.as_millis() + lifetime),
-        };
+        let column = attributes::labels_column(labels.iter())?;
+        let lifetime = lifetime.unwrap_or(LIFETIME_DEFAULT);
+        if lifetime < Duration::from_secs(1) || lifetime > LIFETIME_MAX {
+            let problem = format!("is {lifetime:?}, expected 1 s to 24 h");
+            return Err(RegistryError::Invalid { field: "lifetime", problem });
+        }
+        let token = NewToken::random(lifetime, now)?;
         let mut change = self.pool.begin().await?;
         user::check_caller(&mut change, actor).await?;
         if let Subject::Node(name, declared) = subject
-            && !declared.replace
-            && node::is_known(&mut change, name).await?
+            && let Some(existing) = node::existing_name(&mut change, name).await?
         {
-            return Err(RegistryError::Known(name.clone()));
+            if existing != *name {
+                let problem = format!("`{name}` differs only by case from node `{existing}`: choose another");
+                return Err(RegistryError::Invalid { field: "name", problem });
+            } else if !declared.replace {
+                return Err(RegistryError::Known(existing));
+            }
         }
-        insert(&token, subject, actor, now).execute(&mut *change).await?;
+        insert(&token, subject, actor, now).bind(column).execute(&mut *change).await?;
         let (role, name, declared) = parts(subject);
         let replaces = if declared.is_some_and(|node| node.replace) { ", may replace its key" } else { "" };
-        let detail = format!("{role}, id {}, expires {}{replaces}", token.id, token.expires);
+        let labels = if labels.is_empty() { String::new() } else { format!(", labels {labels}") };
+        let detail = format!("{role}, id {}, expires {}{replaces}{labels}", token.id, token.expires);
         self.commit(change, Audit { actor, action: "create_token", subject: name, detail }, now).await?;
         Ok(token)
     }
@@ -198,10 +230,11 @@ impl Registry {
         now: WallTime,
     ) -> Result<Redeemed, RedeemError> {
         let mut change = self.pool.begin().await?;
-        let row = sqlx::query("SELECT * FROM tokens WHERE id = $1").bind(id).fetch_optional(&mut *change);
+        let row = sqlx::query("SELECT * FROM tokens WHERE id = $1 AND name <> $2").bind(id).bind(ANY_NAME);
+        let row = row.fetch_optional(&mut *change);
         let token = StoredToken::read(&row.await?.ok_or(RedeemError::Unknown)?)?;
         let name = token.name.clone();
-        if !Secret::new(token.secret_sha256.to_vec()).matches(&sha256(secret.expose())) {
+        if !token.has_secret(secret) {
             return Err(RedeemError::Secret(name));
         } else if token.revoked {
             return Err(RedeemError::Revoked(name));
@@ -278,7 +311,11 @@ impl Registry {
 }
 
 impl StoredToken {
-    fn read(row: &SqliteRow) -> Result<StoredToken, RegistryError> {
+    pub(super) fn has_secret(&self, secret: &Secret) -> bool {
+        Secret::new(self.secret_sha256.to_vec()).matches(&sha256(secret.expose()))
+    }
+
+    pub(super) fn read(row: &SqliteRow) -> Result<StoredToken, RegistryError> {
         let used: Option<&str> = row.try_get("used_spki")?;
         Ok(StoredToken {
             secret_sha256: from_hex("secret_sha256", row.try_get("secret_sha256")?)?,
@@ -289,6 +326,10 @@ impl StoredToken {
             zone: row.try_get("zone")?,
             weight: row.try_get("weight")?,
             may_replace: row.try_get("may_replace")?,
+            labels: row.try_get("labels")?,
+            expire_after_ms: row.try_get("expire_after_ms")?,
+            uses: row.try_get("uses")?,
+            uses_max: row.try_get("uses_max")?,
             created: from_millis(row.try_get("created_ms")?),
             expires: from_millis(row.try_get("expires_ms")?),
             used_spki: used.map(|text| from_hex("used_spki", text)).transpose()?,
@@ -298,10 +339,12 @@ impl StoredToken {
 }
 
 pub(super) fn listed(row: &SqliteRow, now: WallTime) -> Result<TokenRow, RegistryError> {
-    let StoredToken { kind: role, name, created, expires, used_spki, revoked, .. } = StoredToken::read(row)?;
+    let StoredToken { kind: role, name, created, expires, used_spki, revoked, uses, uses_max, .. } =
+        StoredToken::read(row)?;
     let state = match () {
         () if used_spki.is_some() => TokenState::Used,
         () if revoked => TokenState::Revoked,
+        () if uses_max.is_some_and(|max| uses >= max) => TokenState::Used,
         () if now >= expires => TokenState::Expired,
         () => TokenState::Unused,
     };
@@ -310,10 +353,17 @@ pub(super) fn listed(row: &SqliteRow, now: WallTime) -> Result<TokenRow, Registr
 
 type Insert<'a> = sqlx::query::Query<'a, sqlx::Sqlite, <sqlx::Sqlite as sqlx::Database>::Arguments>;
 
-fn insert<'a>(token: &'a NewToken, subject: &'a Subject, actor: &'a str, now: WallTime) -> Insert<'a> {
+/// The caller binds the last parameter, `labels`.
+pub(super) fn insert<'a>(
+    token: &'a NewToken,
+    subject: &'a Subject,
+    actor: &'a str,
+    now: WallTime,
+) -> Insert<'a> {
     let (kind, name, declared) = parts(subject);
     let sql = "INSERT INTO tokens (id, secret_sha256, kind, name, cluster, role, zone, weight, may_replace, \
-               created_ms, expires_ms, created_by) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)";
+               created_ms, expires_ms, created_by, labels) \
+               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)";
     sqlx::query(sql)
         .bind(&token.id)
         .bind(to_hex(&sha256(token.secret.expose())))
@@ -337,36 +387,11 @@ fn parts(subject: &Subject) -> (Role, &str, Option<&Declaration>) {
 }
 
 fn check(subject: &Subject) -> Result<(), RegistryError> {
-    let refuse = |field, problem: String| Err(RegistryError::Invalid { field, problem });
     let (role, name, declared) = parts(subject);
-    let names = [
-        ("name", Some(name)),
-        ("cluster", declared.map(|node| node.cluster.as_str())),
-        ("zone", declared.and_then(|node| node.zone.as_deref())),
-    ];
-    for (field, text) in names {
-        if let Some(text) = text
-            && !is_name(text)
-        {
-            let short: String = text.chars().take(80).collect();
-            return refuse(field, format!("`{short}` is not 1 to 63 characters from a-z, 0-9 and dash"));
-        }
-    }
-    if declared.is_some_and(|node| node.weight == 0) {
-        return refuse("weight", "is 0, expected at least 1".to_owned());
-    }
+    node::check_name("name", name)?;
     if declared.is_none() && !matches!(role, Role::Viewer | Role::Operator | Role::Admin) {
-        return refuse("role", format!("`{role}` is not viewer, operator or admin"));
+        let problem = format!("`{role}` is not viewer, operator or admin");
+        return Err(RegistryError::Invalid { field: "role", problem });
     }
-    Ok(())
-}
-
-/// Validates a token lifetime and returns it in milliseconds.
-fn check_lifetime(lifetime: Option<Duration>) -> Result<i64, RegistryError> {
-    let lifetime = lifetime.unwrap_or(LIFETIME_DEFAULT);
-    if lifetime < Duration::from_secs(1) || lifetime > LIFETIME_MAX {
-        let problem = format!("is {lifetime:?}, expected 1 s to 24 h");
-        return Err(RegistryError::Invalid { field: "lifetime", problem });
-    }
-    Ok(i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX))
+    declared.map_or(Ok(()), node::check_declaration)
 }

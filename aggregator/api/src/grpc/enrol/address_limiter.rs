@@ -1,4 +1,4 @@
-//! Limits failed enrolment attempts per address. Tokens cannot be guessed, but attempts should also be cheap to reject.
+//! Limits failed enrolment attempts per address. Tokens cannot be guessed, but failures must not flood the log.
 
 use quorate_common::model::time::BootTime;
 use quorate_limits::peer::network;
@@ -12,14 +12,6 @@ use std::sync::{Mutex, PoisonError};
 pub(super) struct Tries(Mutex<HashMap<IpAddr, (BootTime, u32)>>);
 
 impl Tries {
-    /// Whether an address has reached its limit.
-    pub(super) fn are_used_up(&self, address: IpAddr, now: BootTime, limits: &EnrolLimits) -> bool {
-        let window = millis(limits.tries_window_ms);
-        let map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        map.get(&network(address))
-            .is_some_and(|(since, tries)| now.since(*since) < window && *tries >= limits.tries_max)
-    }
-
     /// Counts a failure and returns whether it is within the limit.
     pub(super) fn count(&self, address: IpAddr, now: BootTime, limits: &EnrolLimits) -> bool {
         let (window, addresses_max) = (millis(limits.tries_window_ms), limits.addresses_max as usize);
@@ -51,12 +43,11 @@ mod tests {
         let (one, other) = ("192.0.2.1".parse().unwrap(), "192.0.2.2".parse().unwrap());
         let at = |seconds: u64| BootTime(seconds * 1_000_000_000);
         for _ in 0..5 {
-            assert!(!tries.are_used_up(one, at(0), &limits));
             assert!(tries.count(one, at(0), &limits));
         }
-        assert!(tries.are_used_up(one, at(59), &limits) && !tries.count(one, at(59), &limits));
-        assert!(!tries.are_used_up(other, at(59), &limits));
-        assert!(!tries.are_used_up(one, at(60), &limits) && tries.count(one, at(60), &limits));
+        assert!(!tries.count(one, at(59), &limits));
+        assert!(tries.count(other, at(59), &limits));
+        assert!(tries.count(one, at(60), &limits));
         for number in 0..10_000_u32 {
             tries.count(IpAddr::V4(number.into()), at(61), &limits);
         }

@@ -1,8 +1,9 @@
 //! `EnrolmentService`: exchanges a token and a CSR for a certificate, and lets nodes with an expired certificate
 //! rejoin.
 //!
-//! Every rejected token gets the same error message; the reason appears only in the aggregator's log. The CSR is
-//! validated before the token, so that a malformed CSR does not consume it.
+//! Only a caller with the right secret learns why a token is rejected. The per-address limit never applies to such a
+//! caller, because a whole fleet may share one address. The CSR is validated before the token, so that a malformed CSR
+//! does not consume it.
 
 mod address_limiter;
 mod node_limiter;
@@ -13,10 +14,12 @@ use crate::server::denial_audit::Refusals;
 use address_limiter::Tries;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
+use quorate_common::model::identity::Role;
+use quorate_common::model::node::{InvalidName, NodeName};
 use quorate_common::model::time::Now;
 use quorate_common::secret::{NoRandomness, Secret};
 use quorate_identity::ca::Request as CertificateRequest;
-use quorate_identity::registry::{RedeemError, Registry, RegistryError};
+use quorate_identity::registry::{JoinError, Joiner, RedeemError, Registry, RegistryError, TokenState};
 use quorate_limits::peer::Peer;
 use quorate_limits::{Current, Limits};
 use quorate_proto::v1;
@@ -26,6 +29,8 @@ use rejoin::Rejoin;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
+
+const NOT_ACCEPTED: &str = "token was not accepted";
 
 /// Serves `quorate.v1.EnrolmentService`.
 pub struct Enrolment {
@@ -67,44 +72,63 @@ impl Enrolment {
     }
 
     async fn admit(&self, asked: EnrolRequest, address: SocketAddr, now: Now) -> Result<v1::Issued, Status> {
-        let request = CertificateRequest::parse(&asked.csr)
-            .map_err(|invalid| self.failed(address, now, Status::invalid_argument(invalid.to_string())))?;
+        let request = self.parse(&asked.csr, address, now)?;
         let secret = Secret::new(asked.token_secret);
         let redeemed = self.registry.redeem_token((&asked.token_id, &secret), &request.spki_sha256, now.wall);
         let made = redeemed.await.map_err(|error| self.refused(error, address, now))?;
         self.issuer.issue(&request, (made.role, &made.name, made.generation), now.wall)
     }
 
-    fn refused(&self, error: RedeemError, address: SocketAddr, now: Now) -> Status {
-        match error {
-            // The caller has a valid token, so the reason can be disclosed.
-            RedeemError::Registry(known @ RegistryError::Known(_)) => {
-                Status::already_exists(known.to_string())
+    fn parse(&self, csr: &[u8], address: SocketAddr, now: Now) -> Result<CertificateRequest, Status> {
+        CertificateRequest::parse(csr).map_err(|invalid| {
+            if self.count_failure(address, now) {
+                Status::invalid_argument(invalid.to_string())
+            } else {
+                exhausted()
             }
-            RedeemError::Registry(key @ RegistryError::Invalid { field: "key", .. }) => {
-                Status::failed_precondition(key.to_string())
-            }
-            RedeemError::Registry(error) => {
-                tracing::error!(%address, error = chain(&error), "failed to redeem a token");
-                Status::unavailable(error.advice())
-            }
-            refused => {
-                tracing::warn!(%address, reason = %refused, "enrolment refused");
-                if let Some(name) = holder(&refused) {
-                    self.refusals.tell(&address.ip().to_string(), name, &format!("enrolment: {refused}"));
-                }
-                self.failed(address, now, Status::unauthenticated("token was not accepted"))
-            }
-        }
+        })
     }
 
-    /// Counts a failed attempt. Over the limit, the error is replaced by a rate limit error.
-    fn failed(&self, address: SocketAddr, now: Now, status: Status) -> Status {
-        if self.tries.count(address.ip(), now.boot, &self.limits.borrow().enrol) {
-            status
-        } else {
-            exhausted()
+    fn refused(&self, error: RedeemError, address: SocketAddr, now: Now) -> Status {
+        let (name, reason) = match &error {
+            RedeemError::Registry(known @ RegistryError::Known(_)) => {
+                return Status::already_exists(known.to_string());
+            }
+            RedeemError::Registry(key @ RegistryError::Invalid { field: "key", .. }) => {
+                return Status::failed_precondition(key.to_string());
+            }
+            RedeemError::Registry(error) => return unavailable(error, address),
+            RedeemError::Unknown | RedeemError::Secret(_) => {
+                return self.unknown(&error.to_string(), address, now);
+            }
+            RedeemError::Expired(name) => (name, "it has expired"),
+            RedeemError::Revoked(name) => (name, "it was revoked"),
+            RedeemError::Used(name) | RedeemError::Gone(name) => (name, "it was already used"),
+        };
+        self.audit(name, &error.to_string(), address, now);
+        unusable(reason, "")
+    }
+
+    /// Rejects a caller who does not hold a token. Over the limit, nothing is logged.
+    fn unknown(&self, reason: &str, address: SocketAddr, now: Now) -> Status {
+        if !self.count_failure(address, now) {
+            return exhausted();
         }
+        tracing::warn!(%address, reason, "enrolment refused");
+        Status::unauthenticated(NOT_ACCEPTED)
+    }
+
+    /// Audits the rejection of a token with the right secret, which suggests that it leaked or is being reused.
+    fn audit(&self, subject: &str, reason: &str, address: SocketAddr, now: Now) {
+        if self.count_failure(address, now) {
+            tracing::warn!(%address, subject, reason, "enrolment refused");
+        }
+        self.refusals.tell(&address.ip().to_string(), subject, &format!("enrolment: {reason}"));
+    }
+
+    /// Counts a failed attempt and returns whether it is within the limit.
+    fn count_failure(&self, address: SocketAddr, now: Now) -> bool {
+        self.tries.count(address.ip(), now.boot, &self.limits.borrow().enrol)
     }
 }
 
@@ -112,11 +136,46 @@ impl Enrolment {
 impl EnrolmentService for Enrolment {
     async fn enrol(&self, request: Request<EnrolRequest>) -> Result<Response<EnrolResponse>, Status> {
         let (address, now) = (address(&request)?, self.clock.now());
-        if self.tries.are_used_up(address.ip(), now.boot, &self.limits.borrow().enrol) {
-            return Err(exhausted());
-        }
         let issued = self.admit(request.into_inner(), address, now).await?;
         Ok(Response::new(EnrolResponse { issued: Some(issued) }))
+    }
+
+    async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::JoinResponse>, Status> {
+        let (address, now) = (address(&request)?, self.clock.now());
+        let asked = request.into_inner();
+        let request = self.parse(&asked.csr, address, now)?;
+        let name: NodeName =
+            asked.name.parse().map_err(|error: InvalidName| Status::invalid_argument(error.to_string()))?;
+        let joiner = Joiner { name: &name, spki_sha256: &request.spki_sha256, address: address.ip() };
+        let (id, secret) = (&asked.token_id, Secret::new(asked.token_secret));
+        let joined = self.registry.join((id, &secret), joiner, now.wall).await;
+        let generation = joined.map_err(|error| match error {
+            JoinError::Unknown => self.unknown(&error.to_string(), address, now),
+            JoinError::Taken(_) => Status::already_exists(error.to_string()),
+            JoinError::Registry(error) => unavailable(&error, address),
+            _ => {
+                self.audit(id, &format!("join token: {error}"), address, now);
+                unusable(&error.to_string(), "--join")
+            }
+        })?;
+        let issued = self.issuer.issue(&request, (Role::Agent, name.as_str(), Some(generation)), now.wall)?;
+        Ok(Response::new(v1::JoinResponse { issued: Some(issued) }))
+    }
+
+    async fn check_enrolment(
+        &self,
+        request: Request<v1::CheckEnrolmentRequest>,
+    ) -> Result<Response<v1::CheckEnrolmentResponse>, Status> {
+        let (address, now) = (address(&request)?, self.clock.now());
+        let (asked, limits) = (request.into_inner(), self.limits.borrow().rejoin);
+        let (state, name) = self.rejoin.check(&asked, &limits, now)?;
+        let mut token_used = false;
+        if let Some(name) = name {
+            let token = self.registry.find_token(&asked.token_id, now.wall).await;
+            let token = token.map_err(|error| unavailable(&error, address))?;
+            token_used = token.is_some_and(|token| *token.name == *name && token.state == TokenState::Used);
+        }
+        Ok(Response::new(v1::CheckEnrolmentResponse { state: state.into(), token_used }))
     }
 
     async fn challenge(
@@ -147,18 +206,16 @@ fn address<T>(request: &Request<T>) -> Result<SocketAddr, Status> {
     peer.map(|peer| peer.address).ok_or_else(|| Status::internal("connection has no address"))
 }
 
-/// The token's subject, if the caller presented the correct secret. That suggests a leaked or reused token, which is
-/// worth auditing.
-fn holder(refused: &RedeemError) -> Option<&str> {
-    match refused {
-        RedeemError::Expired(name)
-        | RedeemError::Revoked(name)
-        | RedeemError::Used(name)
-        | RedeemError::Gone(name) => Some(name),
-        RedeemError::Unknown | RedeemError::Secret(_) | RedeemError::Registry(_) => None,
-    }
+fn unusable(reason: &str, flags: &str) -> Status {
+    let command = format!("quorate token create {flags}");
+    Status::unauthenticated(format!("{NOT_ACCEPTED}: {reason}; create another with `{}`", command.trim_end()))
+}
+
+fn unavailable(error: &RegistryError, address: SocketAddr) -> Status {
+    tracing::error!(%address, error = chain(error), "failed to redeem a token");
+    Status::unavailable(error.advice())
 }
 
 fn exhausted() -> Status {
-    Status::resource_exhausted("too many failed attempts from this address, wait a minute")
+    Status::resource_exhausted("too many failed attempts from this address; only a valid token is accepted")
 }

@@ -1,4 +1,4 @@
-//! Lets a node rejoin after its certificate expired while it was offline.
+//! Lets a node rejoin after its certificate expired while it was offline, or check that it is still enrolled.
 //!
 //! ```text
 //!   Challenge ─→ nonce (1 min) ─→ Rejoin: chain (this CA, expired ≤ 30 d), nonce and CSR signed by its key
@@ -34,6 +34,7 @@ use tonic::Status;
 
 const NONCE_HEAD: usize = 24;
 const NONCE_BYTES: usize = NONCE_HEAD + 32;
+const OTHER_CA: &str = "issued by another CA";
 
 /// Handles rejoin requests.
 pub(super) struct Rejoin {
@@ -67,11 +68,7 @@ impl Rejoin {
         (address, limits): (SocketAddr, &RejoinLimits),
         now: Now,
     ) -> Result<v1::Issued, Status> {
-        let life = millis(limits.challenge_life_ms);
-        if !self.is_fresh(&asked.nonce, life, now.boot) {
-            let text = format!("nonce was not issued by this aggregator, or is older than {life:?}");
-            return Err(counted(Reason::RejoinChallenge, Status::invalid_argument(text)));
-        }
+        self.check_nonce(&asked.nonce, limits, now.boot)?;
         let request = CertificateRequest::parse(&asked.csr)
             .map_err(|invalid| Status::invalid_argument(invalid.to_string()))?;
         let certificate = self.prove(&asked, limits).map_err(|reason| {
@@ -90,6 +87,42 @@ impl Rejoin {
         let generation = renewed.map_err(refused)?;
         tracing::info!(class = "success", node = &**name, %address, "node rejoined");
         self.issuer.issue(&request, (Role::Agent, name, Some(generation)), now.wall)
+    }
+
+    /// Whether a certificate belongs to a member that can connect, and if so its name.
+    pub(super) fn check(
+        &self,
+        asked: &v1::CheckEnrolmentRequest,
+        limits: &RejoinLimits,
+        now: Now,
+    ) -> Result<(v1::EnrolmentState, Option<Arc<str>>), Status> {
+        self.check_nonce(&asked.nonce, limits, now.boot)?;
+        let v1::CheckEnrolmentRequest { certificate_chain_pem, nonce, signature, .. } = asked.clone();
+        // An empty CSR is invalid in a rejoin, so the signature cannot be replayed there.
+        let proof = v1::RejoinRequest { certificate_chain_pem, nonce, csr: Vec::new(), signature };
+        let seen = ConnectionTimes { opened: now.wall, now: now.wall };
+        let certificate = match self.prove(&proof, limits) {
+            Ok(certificate) => certificate,
+            Err(OTHER_CA) => return Ok((v1::EnrolmentState::OtherCa, None)),
+            Err(_) => return Ok((v1::EnrolmentState::Denied, None)),
+        };
+        let authorized = self.registry.roster().borrow().authorize(&certificate, seen);
+        Ok(match authorized {
+            Ok(_) if check_age(certificate.not_after, limits, now.wall).is_ok() => {
+                (v1::EnrolmentState::Enrolled, Some(certificate.identity.name))
+            }
+            Err(Denied::Unknown { .. }) => (v1::EnrolmentState::Forgotten, None),
+            _ => (v1::EnrolmentState::Denied, None),
+        })
+    }
+
+    fn check_nonce(&self, nonce: &[u8], limits: &RejoinLimits, now: BootTime) -> Result<(), Status> {
+        let life = millis(limits.challenge_life_ms);
+        if self.is_fresh(nonce, life, now) {
+            return Ok(());
+        }
+        let text = format!("nonce was not issued by this aggregator, or is older than {life:?}");
+        Err(counted(Reason::RejoinChallenge, Status::invalid_argument(text)))
     }
 
     fn is_fresh(&self, nonce: &[u8], life: Duration, now: BootTime) -> bool {
@@ -142,7 +175,7 @@ impl Rejoin {
         let last_s = u64::try_from(certificate.not_after.as_millis() / 1000).unwrap_or(0).saturating_sub(1);
         let at = UnixTime::since_unix_epoch(Duration::from_secs(last_s));
         let verified = verifier.map_err(|_| "no roots")?.verify_client_cert(leaf, above, at);
-        verified.map(drop).map_err(|_| "issued by another CA")
+        verified.map(drop).map_err(|_| OTHER_CA)
     }
 
     /// Checks whether the node may rejoin. It has proven possession of its key, so errors may give the reason.

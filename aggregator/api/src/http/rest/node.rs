@@ -10,6 +10,7 @@ use crate::http::envelope::{Failure, Success};
 use axum::extract::State;
 use quorate_common::model::cluster::NodeVerdict;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Filters for listing nodes.
 #[derive(Deserialize, utoipa::IntoParams)]
@@ -41,6 +42,10 @@ pub struct Node {
     pub role: &'static str,
     /// Voting weight.
     pub weight: u32,
+    /// Labels that are added to its series and alerts.
+    pub labels: BTreeMap<String, String>,
+    /// Whether it is forgotten, without an alert, when it stays absent.
+    pub ephemeral: bool,
     /// `healthy`, `degraded`, `unhealthy` or `unknown`.
     pub status: &'static str,
     /// `up`, `suspect`, `down`, `left`, `isolated`, `agent_dead` or `unknown`.
@@ -74,6 +79,8 @@ impl From<&NodeVerdict> for Node {
             zone: node.member.zone.as_ref().map(ToString::to_string),
             role: node.member.role.as_str(),
             weight: node.member.weight,
+            labels: node.member.labels().iter().map(|(name, value)| (name.into(), value.into())).collect(),
+            ephemeral: node.member.is_ephemeral(),
             status: node.health.as_str(),
             liveness: node.liveness.as_str(),
             reasons: node.reasons.clone(),
