@@ -46,10 +46,10 @@ pub fn main(cli: Cli) -> Result<(), Failure> {
         Some(Command::Run(run)) => start(&run),
         Some(Command::Doctor { json, common }) => examine(&common, json),
         Some(Command::CheckConfig { common }) => configure(&common).map(drop),
-        Some(Command::Enroll { token, common }) => {
+        Some(Command::Enroll { args, common }) => {
             let config = configure(&common)?;
             telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
-            runtime()?.block_on(enroll(&token, &config.state_dir))
+            runtime()?.block_on(enroll(&args, &config.state_dir))
         }
     }
 }
@@ -132,11 +132,12 @@ fn print_once(config: &Config, format: OnceFormat) -> Result<(), Failure> {
         .map_err(|error| Failure::failed(&error))
 }
 
-async fn enroll(token: &str, state_dir: &Path) -> Result<(), Failure> {
-    let enrolled =
-        enrol::enrol(token, state_dir, &SystemClock).await.map_err(|error| Failure::failed(&error))?;
-    tracing::info!(class = "success", node = enrolled.name, dir = %state_dir.display(), "enrolled");
-    Ok(())
+async fn enroll(args: &enrol::Args, state_dir: &Path) -> Result<(), Failure> {
+    use std::io::Write;
+    let request = args.resolve().map_err(|error| Failure::failed(&error))?;
+    let outcome = enrol::ensure(&request, state_dir, &SystemClock).await;
+    let outcome = outcome.map_err(|error| Failure::failed(&error))?;
+    writeln!(std::io::stdout(), "{outcome}").map_err(|error| Failure::failed(&error))
 }
 
 /// An agent that is ready to run.
@@ -214,6 +215,9 @@ fn build(config: Config, shutdown: &Shutdown) -> Result<Agent, Failure> {
 fn keeper(config: &Config, me: (Epoch, [u8; 16]), shutdown: &Shutdown) -> Option<SpoolWorker> {
     let size_max = config.spool.size_max.bytes();
     let directory = config.state_dir.join("spool");
+    if let Err(error) = enrol::discard_stale_spool(&config.state_dir, &directory) {
+        tracing::warn!(class = "failure", %error, "failed to remove the spool of an earlier enrolment");
+    }
     let open = move || {
         atomic_file::create_directory(&directory)?;
         Log::open(Arc::new(SystemDisk), &directory, size_max, me, Box::new(SystemRng))

@@ -23,9 +23,9 @@ pub enum Command {
     Run(Run),
     /// Exchanges a token for a certificate.
     Enroll {
-        /// The token printed by `quorate token create`.
-        #[arg(long)]
-        token: String,
+        /// The token and the node's name.
+        #[command(flatten)]
+        args: crate::enrol::Args,
         /// Flags shared by all commands.
         #[command(flatten)]
         common: Common,

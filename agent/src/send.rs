@@ -199,6 +199,10 @@ impl Sender {
         if ended.says_expired() {
             self.expired.notify_one();
         }
+        if matches!(ended, Ended::Status(status) if status.message().ends_with("is not enrolled")) {
+            let advice = "run `quorate-agent enroll` with a valid token, then restart the agent";
+            tracing::warn!(class = "action", "this node was forgotten or has expired: {advice}");
+        }
         if let Some(doubt) = SkewHint::of(ended, *self.life.borrow(), self.clock.now().wall) {
             tracing::warn!(class = "action", address, %doubt, "possible clock skew");
         }

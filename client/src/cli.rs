@@ -85,7 +85,7 @@ pub enum Format {
 pub enum Command {
     /// Show the health and quorum of all clusters, with the reasons for any problem
     Status(crate::command::status::Args),
-    /// List, revoke or forget nodes, or set maintenance
+    /// List, edit, revoke or forget nodes, or set maintenance
     Nodes(crate::command::nodes::Args),
     /// Show a node's host facts, components, resources and sample delivery
     Node(crate::command::node::Args),

@@ -60,20 +60,22 @@ async fn invalid_tokens(siege: &Siege, stolen: &Stolen) {
     let mut elsewhere = request(&other, good_csr());
     elsewhere.token_id = used.id.clone();
     let cases = [
-        ("reused with another key", request(&used, good_csr())),
-        ("withdrawn", request(&short, good_csr())),
-        ("a bit changed", changed),
-        ("another's name", elsewhere),
-        ("nothing", v1::EnrolRequest { csr: good_csr(), ..v1::EnrolRequest::default() }),
+        ("reused with another key", request(&used, good_csr()), Some("it was already used")),
+        ("revoked", request(&short, good_csr()), Some("it was revoked")),
+        ("a bit changed", changed, None),
+        ("another's name", elsewhere, None),
+        ("nothing", v1::EnrolRequest { csr: good_csr(), ..v1::EnrolRequest::default() }, None),
     ];
     let mut raw = raw(siege, stolen, 172).await;
-    for (stream, (what, request)) in (1..).step_by(2).zip(cases) {
+    for (stream, (what, request, reason)) in (1..).step_by(2).zip(cases) {
         let answer = raw.call(stream, ENROL, &request.encode_to_vec()).await;
-        assert_eq!(answer.status(), (16, REFUSED.to_owned()), "{what}");
+        let reason = reason.map(|reason| format!(": {reason}; create another with `quorate token create`"));
+        assert_eq!(answer.status(), (16, format!("{REFUSED}{}", reason.unwrap_or_default())), "{what}");
     }
-    // All get the same message, and the sixth is rejected unchecked, even if valid.
-    let sixth = raw.call(99, ENROL, &request(&other, good_csr()).encode_to_vec()).await;
+    let sixth = raw.call(99, ENROL, &v1::EnrolRequest::default().encode_to_vec()).await;
     assert_eq!(sixth.status().0, 8, "{sixth:?}");
+    let valid = raw.call(101, ENROL, &request(&other, good_csr()).encode_to_vec()).await;
+    assert_eq!(valid.status().0, 0, "{valid:?}");
     siege.until_refused("tries", 0).await;
 }
 

@@ -9,6 +9,7 @@ pub mod cert_issuer;
 pub mod cluster;
 pub mod diagnostic;
 pub mod enrol;
+mod enrolment_token;
 pub(crate) mod gap;
 pub mod login_link;
 pub mod notify;

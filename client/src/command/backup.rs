@@ -143,7 +143,8 @@ fn name(begin: &BackupBegin) -> String {
     let created = begin.created.map(|created| created.to_string()).unwrap_or_default();
     let created: String =
         created.split('.').next().unwrap_or_default().chars().filter(|c| c.is_alphanumeric()).collect();
-    format!("quorate-{aggregator}-{created}Z.tar")
+    // A file name holds at most 255 bytes.
+    format!("quorate-{aggregator:.100}-{created}Z.tar")
 }
 
 fn described(file: PathBuf, Summary { about, files, bytes }: Summary) -> BackupFile {

@@ -120,6 +120,17 @@ mod tests {
 
     #[tonic::async_trait]
     impl EnrolmentService for Authority {
+        async fn join(&self, _: Request<v1::JoinRequest>) -> Result<Response<v1::JoinResponse>, Status> {
+            Err(Status::unimplemented("only for nodes"))
+        }
+
+        async fn check_enrolment(
+            &self,
+            _: Request<v1::CheckEnrolmentRequest>,
+        ) -> Result<Response<v1::CheckEnrolmentResponse>, Status> {
+            Err(Status::unimplemented("only for nodes"))
+        }
+
         async fn enrol(&self, request: Request<EnrolRequest>) -> Result<Response<EnrolResponse>, Status> {
             let csr = request.into_inner().csr.into();
             let mut asked = CertificateSigningRequestParams::from_der(&csr).unwrap();

@@ -36,7 +36,6 @@ pub mod fake;
 
 use crate::cli::{Cli, Command, Global};
 use crate::config::{self, Target};
-use crate::confirm::Consent;
 use crate::conn::Connection;
 use crate::output::Output;
 
@@ -45,10 +44,6 @@ pub async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
     let connect = || connect(&cli.global);
     match cli.command {
         Command::Status(args) => status::run(&args, &connect().await?, output).await,
-        Command::Nodes(nodes::Args { change: Some(change), .. }) => {
-            let consent = Consent::new(change.is_confirmed());
-            admin::run(&change, consent, &connect().await?, output).await
-        }
         Command::Nodes(args) => nodes::run(&args, &connect().await?, output).await,
         Command::Node(args) => node::run(&args, &connect().await?, output).await,
         Command::Watch(args) => {

@@ -128,7 +128,7 @@ fn token(input: &[u8]) -> u64 {
                 (&again.id, &again.name, &again.addresses),
                 (&token.id, &token.name, &token.addresses)
             );
-            assert!(is_name(&token.name) && token.secret.expose().len() == SECRET_BYTES);
+            assert!((is_name(&token.name) || token.is_join()) && token.secret.expose().len() == SECRET_BYTES);
         }
         ways ^= ended(&parsed, |token| token.addresses.len());
     }
@@ -159,7 +159,9 @@ fn name(input: &[u8]) -> u64 {
     }
     let node = text.parse::<NodeName>();
     assert_eq!(node.is_ok(), is_name(&text));
-    assert!(node.is_err() || text.len() <= 63 && !text.contains(['/', '.', '\0', '\n']));
+    assert!(
+        node.is_err() || text.len() <= 253 && !text.contains(['/', '\0', '\n']) && !text.starts_with('.')
+    );
     ended(&identity, |identity| identity.name.len()) ^ ended(&node, |node| node.as_str().len())
 }
 

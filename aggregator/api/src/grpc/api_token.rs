@@ -49,6 +49,7 @@ pub(crate) fn listed(grant: &Grant, now: WallTime) -> v1::Token {
         state: state.to_owned(),
         kind: "http".to_owned(),
         used: grant.used.map(timestamp),
+        ..v1::Token::default()
     }
 }
 

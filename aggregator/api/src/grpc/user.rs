@@ -1,9 +1,10 @@
 //! `ListUsers` and `RevokeUser`, and the warnings and hints about users that other admin calls return.
 
-use super::admin::{refused, token};
-use super::api_token;
+use super::admin::refused;
+use super::{api_token, enrolment_token};
 use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
+use quorate_common::token::ANY_NAME;
 use quorate_identity::api_token::rank;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{
@@ -106,6 +107,10 @@ pub(crate) fn enrolment_warnings(roster: &AuthCache, subject: &Subject, now: Wal
 /// The access that remains after revoking an enrolment token.
 pub(crate) fn remaining_access(roster: &AuthCache, token: &TokenRow) -> Option<String> {
     let name = &token.name;
+    if name == ANY_NAME {
+        let advice = "nodes that joined with it keep their access: `quorate audit --action enrol` lists them";
+        return Some(advice.to_owned());
+    }
     let (kind, entry) =
         if token.role == Role::Agent { ("node", roster.node(name)?) } else { ("user", roster.user(name)?) };
     (token.state == TokenState::Used && entry.revoked.is_none()).then(|| {
@@ -120,7 +125,7 @@ fn response(revocation: Revocation, now: WallTime) -> v1::RevokeUserResponse {
     let Revocation { user: row, already_revoked, enrolment_tokens, api_tokens, enrolled_users } = revocation;
     let api =
         api_tokens.iter().filter(|grant| now < grant.expires).map(|grant| api_token::listed(grant, now));
-    let enrolment = enrolment_tokens.into_iter().filter(|row| now < row.expires).map(token);
+    let enrolment = enrolment_tokens.into_iter().filter(|row| now < row.expires).map(enrolment_token::listed);
     let tokens = api.chain(enrolment).collect();
     v1::RevokeUserResponse { user: row.map(user), already_revoked, tokens, enrolled_users }
 }

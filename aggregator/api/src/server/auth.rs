@@ -81,6 +81,7 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.AdminService/ListUsers", ADMIN),
     ("/quorate.v1.AdminService/RevokeUser", ADMIN),
     ("/quorate.v1.AdminService/RevokeNode", ADMIN),
+    ("/quorate.v1.AdminService/UpdateNode", ADMIN),
     ("/quorate.v1.AdminService/ForgetNode", ADMIN),
     ("/quorate.v1.AdminService/SetMaintenance", OPERATOR),
     ("/quorate.v1.AdminService/SetRate", OPERATOR),
@@ -89,6 +90,8 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.AdminService/CreateWebLink", VIEWER),
     // Served on the enrolment port, where callers have no certificate yet.
     ("/quorate.v1.EnrolmentService/Enrol", NOBODY),
+    ("/quorate.v1.EnrolmentService/Join", NOBODY),
+    ("/quorate.v1.EnrolmentService/CheckEnrolment", NOBODY),
     ("/quorate.v1.EnrolmentService/Challenge", NOBODY),
     ("/quorate.v1.EnrolmentService/Rejoin", NOBODY),
     ("/grpc.health.v1.Health/Check", VIEWER),

@@ -3,7 +3,7 @@
 use super::process::{Program, Programs};
 use super::report::{AgentProcess, Done, Enrol, GrpcEndpoint, Http, NodeStatus, Process, Ready};
 use crate::config::{Partial, Target};
-use crate::conn::{Connection, NewToken, Subject};
+use crate::conn::{Connection, NewToken, NodeSettings, Subject};
 use crate::view::{ClusterHealth, WatchEvent};
 use anyhow::{Context, anyhow, bail};
 use quorate_common::model::cluster::QuorumStatus;
@@ -181,14 +181,8 @@ async fn start_agent(
     name: &str,
     role: MemberRole,
 ) -> anyhow::Result<Program> {
-    let subject = Subject::Node {
-        name: name.to_owned(),
-        cluster: CLUSTER.to_owned(),
-        role,
-        zone: String::new(),
-        weight: 1,
-        replace: false,
-    };
+    let settings = NodeSettings { cluster: Some(CLUSTER.to_owned()), role: Some(role), ..Default::default() };
+    let subject = Subject::Node { name: name.to_owned(), settings, replace: false };
     let token = conn.create_token(NewToken { subject, lifetime: None }).await?;
     let dir = plan.dir.join(name);
     let before = ["enroll", "--token", &token.token, "--dir"];

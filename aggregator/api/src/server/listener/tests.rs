@@ -202,7 +202,7 @@ async fn enrolled_node_connects_with_agent_role_only() {
 }
 
 #[tokio::test]
-async fn rejects_all_bad_tokens_with_same_message() {
+async fn only_the_right_secret_gets_a_reason_and_passes_the_limit() {
     let world = start(Limits::default()).await;
     let key = KeyPair::generate().unwrap();
     let good = world.token("n1").await;
@@ -215,16 +215,20 @@ async fn rejects_all_bad_tokens_with_same_message() {
     world.registry.revoke_token("test", &old.id, now()).await.unwrap();
     world.enrol(&good, &key).await.unwrap();
     let other = KeyPair::generate().unwrap();
-    let bad =
-        [&with("00", good.secret.expose()), &with(&good.id, &[0; 32]), &with(&good.id, b""), &old, &good];
-    for token in bad {
+    let bad = [with("00", good.secret.expose()), with(&good.id, &[0; 32]), with(&good.id, b"")];
+    for token in bad.iter().cycle().take(5) {
         let status = world.enrol(token, &other).await.err().unwrap();
         assert_eq!((status.code(), status.message()), (Code::Unauthenticated, "token was not accepted"));
     }
-    let fresh = world.token("n3").await;
-    let status = world.enrol(&fresh, &other).await.err().unwrap();
-    assert_eq!(status.code(), Code::ResourceExhausted, "the sixth try within a minute");
-    assert_eq!(world.registry.roster().borrow().members().len(), 1);
+    let status = world.enrol(&bad[0], &other).await.err().unwrap();
+    assert_eq!(status.code(), Code::ResourceExhausted, "the sixth failure within a minute");
+    for (token, reason) in [(&old, "it was revoked"), (&good, "it was already used")] {
+        let status = world.enrol(token, &other).await.err().unwrap();
+        let expect = format!("token was not accepted: {reason}; create another with `quorate token create`");
+        assert_eq!((status.code(), status.message()), (Code::Unauthenticated, &*expect));
+    }
+    world.enrol(&world.token("n3").await, &other).await.unwrap();
+    assert_eq!(world.registry.roster().borrow().members().len(), 2);
 }
 
 #[tokio::test]
