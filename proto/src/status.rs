@@ -8,6 +8,9 @@ use std::error::Error;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
+/// The compiled descriptors of `google.rpc` error details. Reflection serves them so that clients can decode errors.
+pub const DETAIL_DESCRIPTORS: &[u8] = tonic_types::pb::FILE_DESCRIPTOR_SET;
+
 /// The code for a kind.
 pub fn code(kind: Kind) -> Code {
     match kind {

@@ -190,6 +190,7 @@ async fn process_table_is_read_on_demand() {
     assert!(own.name.starts_with("e2e-"), "{own:?}");
     assert!(own.memory_bytes > 1 << 20 && own.threads >= 1 && own.parent_pid > 0, "{own:?}");
     assert!(own.started_unix_seconds < at && own.started_unix_seconds > at - 3600.0, "{own:?} at {at}");
+    assert_eq!(own.started.unwrap().seconds, own.started_unix_seconds as i64);
     assert_eq!(find(agents[0].pid).parent_pid, own.pid);
     assert_eq!(table.left_out, 0);
 

@@ -185,6 +185,13 @@ async fn both_reflection_versions_list_all_services() {
         let described = v1alpha::symbol(channel, service).await;
         assert!(described.is_ok_and(|files| !files.is_empty()), "{service} by v1alpha");
     }
+    // Without this type, grpcurl prints the details of an error as base64.
+    assert!(
+        describe(channel, "google.rpc.BadRequest")
+            .await
+            .get_message_by_name("google.rpc.BadRequest")
+            .is_some()
+    );
     assert_eq!(v1::symbol(channel, "quorate.v1.Nothing").await, Err(Code::NotFound.into()));
     assert_eq!(v1alpha::file(channel, "nothing.proto").await, Err(Code::NotFound.into()));
 }

@@ -37,6 +37,7 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.ClusterService/GetNode", VIEWER, "InvalidArgument field `name` is missing"),
     row("/quorate.v1.ClusterService/Watch", VIEWER, "Ok"),
     row("/quorate.v1.LiveService/WatchTopics", VIEWER, "Ok"),
+    row("/quorate.v1.QueryService/Evaluate", VIEWER, "InvalidArgument field `query` is missing"),
     row("/quorate.v1.QueryService/QueryLatest", VIEWER, NO_SELECTOR),
     row("/quorate.v1.QueryService/QueryRecent", VIEWER, NO_SELECTOR),
     row("/quorate.v1.QueryService/QueryRange", VIEWER, NO_SELECTOR),

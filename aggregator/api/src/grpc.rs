@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod diagnostic;
 pub mod enrol;
 mod enrolment_token;
+mod evaluate;
 pub(crate) mod gap;
 pub mod login_link;
 pub mod notify;

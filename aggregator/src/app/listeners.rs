@@ -223,7 +223,7 @@ impl Listeners {
     /// advertised addresses.
     pub fn serve(
         self,
-        services: Services,
+        mut services: Services,
         shutdown: &Shutdown,
     ) -> Result<(Certificate, Advertised), DoorError> {
         let under = |listener: Listener| listener.under(services.limits.clone(), services.refusals.clone());
@@ -263,7 +263,7 @@ impl Listeners {
         };
         let port = http_door::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
         let updates = live::updates(&services, shutdown);
-        let router = web::router(&services, &diagnostics, updates.clone(), shutdown);
+        let router = web::router(&mut services, &diagnostics, updates.clone(), shutdown);
         http_door::serve(port, router, http_gate(&self.names, &services), &web, shutdown);
         let issuer = Issuer {
             authority: self.certificate.authority(),
@@ -354,6 +354,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
     let builder = tonic_reflection::server::Builder::configure()
         .include_reflection_service(false)
         .register_encoded_file_descriptor_set(DESCRIPTORS)
+        .register_encoded_file_descriptor_set(quorate_proto::status::DETAIL_DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET);

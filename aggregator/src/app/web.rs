@@ -15,7 +15,11 @@ use quorate_common::shutdown::Shutdown;
 use quorate_limits::Slots;
 
 /// Builds the router and spawns its background tasks.
-pub fn router(services: &Services, own: &Diagnostics, updates: Updates, shutdown: &Shutdown) -> Router {
+///
+/// Also gives the gRPC query service the PromQL engine of the HTTP API.
+pub fn router(services: &mut Services, own: &Diagnostics, updates: Updates, shutdown: &Shutdown) -> Router {
+    let prometheus = prometheus(services);
+    services.queries.ranges = services.queries.ranges.clone().with_promql(prometheus.clone());
     let login = Login {
         sessions: services.sessions.clone(),
         limits: services.limits.clone(),
@@ -30,7 +34,7 @@ pub fn router(services: &Services, own: &Diagnostics, updates: Updates, shutdown
     let all = Router::new()
         .merge(ui::router())
         .merge(login.router())
-        .merge(prometheus(services).router())
+        .merge(prometheus.router())
         .merge(rest.router())
         .merge(alertmanager(services).router())
         .merge(metrics.router())

@@ -3,6 +3,7 @@
 mod alert;
 mod diagnostic;
 mod notify;
+mod promql;
 mod silence;
 mod user;
 
@@ -398,6 +399,13 @@ fn parts(selector: &str) -> Vec<query_range_response::Part> {
 
 #[tonic::async_trait]
 impl QueryService for Fake {
+    async fn evaluate(
+        &self,
+        request: Request<EvaluateRequest>,
+    ) -> Result<Response<EvaluateResponse>, Status> {
+        Ok(Response::new(promql::evaluate(self, request.get_ref())))
+    }
+
     async fn query_latest(
         &self,
         request: Request<QueryLatestRequest>,

@@ -18,6 +18,7 @@ impl From<&ProcessRow> for v1::Process {
             memory_percent: row.memory_percent,
             threads: row.threads,
             started_unix_seconds: row.started_unix_seconds,
+            started: None,
             read_bytes: row.read_bytes,
             written_bytes: row.written_bytes,
         }

@@ -1,19 +1,20 @@
-//! `QueryService`: latest, recent and range queries, gaps, process tables and the flight recorder.
+//! `QueryService`: PromQL, latest, recent and range queries, gaps, process tables and the flight recorder.
 
 use super::cluster::known_node;
-use super::gap;
 use super::range::{Answers, Question, Ranges};
+use super::{evaluate, gap};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::check_metric_name;
 use quorate_common::model::node::Member;
 use quorate_common::model::process::ProcessRow;
 use quorate_common::model::session::{RecordedSeries, RecorderRange, RequestKind, ResponseBody};
+use quorate_common::model::time::WallTime;
 use quorate_ingest::connections::Agents;
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1::query_service_server::QueryService;
 use quorate_proto::{status, v1};
-use quorate_query::selector::Selector;
+use quorate_query::selector::{Selector, SelectorError};
 use quorate_query::series::{Found, Source, latest_of_all, recent_of_all};
 use quorate_tsdb::latest::Live;
 use quorate_tsdb::{Sample, Select};
@@ -51,9 +52,8 @@ impl Queries {
         self.snapshots.borrow().nodes.iter().map(|node| node.member.clone()).collect()
     }
 
-    fn ask<T>(&self, selector: &str, run: impl FnOnce(Source<'_>, &Selector) -> T) -> Result<T, Status> {
-        let selector =
-            Selector::parse(selector).map_err(|error| status::field("selector", error.to_string()))?;
+    fn ask<T>(&self, text: &str, run: impl FnOnce(Source<'_>, &Selector) -> T) -> Result<T, Status> {
+        let selector = selector(text)?;
         let (members, now) = (self.members(), self.clock.now().wall);
         Ok(run(Source { members: &members, live: &self.live, store: &*self.store, now }, &selector))
     }
@@ -61,6 +61,14 @@ impl Queries {
 
 #[tonic::async_trait]
 impl QueryService for Queries {
+    async fn evaluate(
+        &self,
+        request: Request<v1::EvaluateRequest>,
+    ) -> Result<Response<v1::EvaluateResponse>, Status> {
+        let engine = self.ranges.promql().ok_or_else(|| Status::unimplemented("PromQL is not enabled"))?;
+        evaluate::run(engine, request.into_inner(), self.clock.now().wall).await.map(Response::new)
+    }
+
     async fn query_latest(
         &self,
         request: Request<v1::QueryLatestRequest>,
@@ -135,7 +143,7 @@ impl QueryService for Queries {
             node: member.name.to_string(),
             timestamp: Some(timestamp(self.clock.now().wall)),
             left_out: rows.len().saturating_sub(limit) as u64,
-            processes: rows.iter().take(limit).map(Into::into).collect(),
+            processes: rows.iter().take(limit).map(process).collect(),
         }))
     }
 
@@ -157,6 +165,19 @@ impl QueryService for Queries {
         let series = series.into_iter().map(recorded).collect();
         Ok(Response::new(v1::ReadRecorderResponse { node: member.name.to_string(), series }))
     }
+}
+
+/// Parses the field `selector`.
+pub(crate) fn selector(text: &str) -> Result<Selector, Status> {
+    Selector::parse(text).map_err(|error| {
+        let hint = match error {
+            SelectorError::Kind(_) | SelectorError::Modifier => {
+                "; for PromQL, use `quorate query promql` or QueryService/Evaluate"
+            }
+            _ => "",
+        };
+        status::field("selector", format!("{error}{hint}"))
+    })
 }
 
 /// Validates a numeric field: 0 selects `default`, and more than `max` is an error.
@@ -184,6 +205,11 @@ fn recorded(RecordedSeries { spec, samples }: RecordedSeries) -> v1::RecentSerie
     let name = ("__name__", &*spec.metric.name);
     let samples = samples.into_iter().map(|(at, value)| sample(&Sample { at, value })).collect();
     v1::RecentSeries { labels: labels(std::iter::once(name).chain(spec.labels.iter()).collect()), samples }
+}
+
+fn process(row: &ProcessRow) -> v1::Process {
+    let started_ms = (row.started_unix_seconds * 1000.0).round() as i64;
+    v1::Process { started: Some(timestamp(WallTime(started_ms.saturating_mul(1_000_000)))), ..row.into() }
 }
 
 /// Sorts by CPU and then memory, both descending, and then by pid.

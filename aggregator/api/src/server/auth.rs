@@ -45,6 +45,7 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.ClusterService/GetNode", VIEWER),
     ("/quorate.v1.ClusterService/Watch", VIEWER),
     ("/quorate.v1.LiveService/WatchTopics", VIEWER),
+    ("/quorate.v1.QueryService/Evaluate", VIEWER),
     ("/quorate.v1.QueryService/QueryLatest", VIEWER),
     ("/quorate.v1.QueryService/QueryRecent", VIEWER),
     ("/quorate.v1.QueryService/QueryRange", VIEWER),

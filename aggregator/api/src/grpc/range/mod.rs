@@ -13,6 +13,7 @@ pub use request::Question;
 
 use super::gap;
 use super::query::{labels, warnings};
+use crate::http::prometheus::Prometheus;
 use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
@@ -49,12 +50,23 @@ pub struct Ranges {
     slots: Slots,
     shutdown: Shutdown,
     registry: Registry,
+    promql: Option<Prometheus>,
 }
 
 impl Ranges {
     /// Creates a runner. `limits` bounds the number of concurrent queries and their duration.
     pub fn new(limits: Current, shutdown: Shutdown, registry: Registry) -> Ranges {
-        Ranges { limits, slots: Slots::default(), shutdown, registry }
+        Ranges { limits, slots: Slots::default(), shutdown, registry, promql: None }
+    }
+
+    /// Sets the engine that runs `Evaluate`. Pass a clone of the HTTP API's, so that both share its limits.
+    #[must_use]
+    pub fn with_promql(self, engine: Prometheus) -> Ranges {
+        Ranges { promql: Some(engine), ..self }
+    }
+
+    pub(super) fn promql(&self) -> Option<&Prometheus> {
+        self.promql.as_ref()
     }
 
     /// The registry, which stores gaps.

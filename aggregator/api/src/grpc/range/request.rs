@@ -1,6 +1,6 @@
 //! Parses and validates range query requests. Errors name the invalid field.
 
-use crate::grpc::query::within;
+use crate::grpc::query::{selector, within};
 use quorate_common::model::time::WallTime;
 use quorate_promql::{Grid, STEPS_MAX};
 use quorate_proto::convert::{timestamp, wall_time};
@@ -32,8 +32,7 @@ impl Question {
     /// # Errors
     /// `INVALID_ARGUMENT`, naming the invalid field.
     pub fn read(request: v1::QueryRangeRequest, now: WallTime) -> Result<Question, Status> {
-        let selector = Selector::parse(&request.selector)
-            .map_err(|error| status::field("selector", error.to_string()))?;
+        let selector = selector(&request.selector)?;
         let limit = within("limit", request.limit, 1000, 10_000)? as usize;
         let moment = |stamp: &prost_types::Timestamp| wall_time(stamp).as_millis();
         let end_ms = request.end.as_ref().map_or(now.as_millis(), moment);

@@ -168,17 +168,16 @@ impl Prometheus {
             success.warnings.extend(unread_since(own.stored.store, unread));
             serde_json::to_vec(&success).map(JsonResponse).map_err(|error| unwritten(&error))
         };
-        self.work(weight, parameters, write).await
+        self.work(weight, parameters.duration("timeout")?, write).await
     }
 
-    /// Like `answer`, for work that serializes its own response.
-    pub(super) async fn work(
+    /// Like `answer`, for work that encodes its own response.
+    pub(super) async fn work<T: Send + 'static>(
         &self,
         weight: Weight,
-        parameters: &Parameters,
-        work: impl FnOnce(&mut Work<'_>) -> Result<JsonResponse, Failure> + Send + 'static,
-    ) -> Result<JsonResponse, Failure> {
-        let timeout = parameters.duration("timeout")?;
+        timeout: Option<Duration>,
+        work: impl FnOnce(&mut Work<'_>) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
         let (means, refusals, limits) = (self.means(), self.desk.refusals(), self.limits());
         let share = self.share();
         let job = move |stop: &dyn Fn() -> Option<_>| {
@@ -192,10 +191,10 @@ impl Prometheus {
 
     /// Runs work inline if it is small and its data is in memory; otherwise returns `None`. Handing off to a thread
     /// takes longer than most such work, and much longer on a busy machine.
-    pub(super) fn at_once(
+    pub(super) fn at_once<T>(
         &self,
-        work: impl FnOnce(&mut Work<'_>) -> Result<JsonResponse, Failure>,
-    ) -> Option<Result<JsonResponse, Failure>> {
+        work: impl FnOnce(&mut Work<'_>) -> Result<T, Failure>,
+    ) -> Option<Result<T, Failure>> {
         // Reading thread CPU time takes a system call, so the smallest queries finish before the first check.
         let (begun, asked) = (LazyCell::new(worked), Cell::new(0_u32));
         let stop = || {

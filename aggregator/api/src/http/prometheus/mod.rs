@@ -32,6 +32,7 @@ mod value;
 
 pub use api::Prometheus;
 pub use gap_warnings::GapWarnings;
+pub(crate) use query::{PromQueryRequest, QueryResult};
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

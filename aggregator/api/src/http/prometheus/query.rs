@@ -1,4 +1,4 @@
-//! Instant and range queries.
+//! Instant and range queries. `QueryService/Evaluate` runs its queries here too.
 
 use super::api::{JsonResponse, Prometheus, Work, unwritten};
 use super::failure::{self, invalid};
@@ -15,16 +15,33 @@ use quorate_promql::{Grid, Notes, Options, Query, evaluate};
 use quorate_query::resolution::{RequestedResolution, ResolutionSource};
 use quorate_query::selector::Selector;
 use quorate_query::tsdb_source::{TsdbSource, unread_since};
+use std::time::Duration;
 
 /// Warning for a result truncated by `limit`.
 pub const TRUNCATED: &str = "results truncated due to limit";
 
 /// A parsed query request.
-struct PromQueryRequest {
-    text: String,
-    options: Options,
-    limit: usize,
-    resolution: RequestedResolution,
+pub struct PromQueryRequest {
+    /// The expression.
+    pub text: String,
+    /// The steps and the lookback.
+    pub options: Options,
+    /// Maximum number of series in the result.
+    pub limit: usize,
+    /// The resolution to read.
+    pub resolution: RequestedResolution,
+    /// Shortens the deadline. Inline queries do not use it.
+    pub timeout: Option<Duration>,
+}
+
+/// An evaluated query, before it is encoded for HTTP or gRPC.
+pub struct QueryResult {
+    /// The values and their steps.
+    pub values: ResultEncoder,
+    /// Problems that may affect the result.
+    pub warnings: Vec<String>,
+    /// Notes on how the result was computed.
+    pub infos: Vec<String>,
 }
 
 /// `GET` and `POST /api/v1/query`.
@@ -50,33 +67,46 @@ pub async fn range(State(api): State<Prometheus>, parameters: Parameters) -> Res
 }
 
 async fn ask(api: &Prometheus, parameters: &Parameters, options: Options) -> Result<JsonResponse, Failure> {
-    let question = PromQueryRequest::read(parameters, options)?;
-    let gaps = match options.is_instant {
-        true => Gaps::default(),
-        false => api.missing.within((options.grid.start_ms, options.grid.end_ms())).await,
-    };
-    // Parsing runs inline, because the query length is bounded.
-    let known = api.queries.parse(&question.text)?;
-    let weight = question.weight(&known)?;
-    let most = api.limits.borrow().query.samples_max as usize;
-    if weight == Weight::Light && known.is_tried() {
-        let answered = api.at_once(|work| answer(&known.query, &question, (&gaps, most), work));
-        known.was_tried(answered.is_some());
-        if let Some(answer) = answered {
-            return answer;
-        }
-    }
-    let job = move |work: &mut Work<'_>| known.timed(|| answer(&known.query, &question, (&gaps, most), work));
-    api.work(weight, parameters, job).await
+    let encode = |result| written(result).map_err(|error| unwritten(&error));
+    api.evaluate(PromQueryRequest::read(parameters, options)?, encode).await
 }
 
-/// Evaluates a query within `samples_max` and serializes the result.
+impl Prometheus {
+    /// Schedules and evaluates a query. `encode` runs on the query's thread, while its memory is still accounted for.
+    pub(crate) async fn evaluate<T: Send + 'static>(
+        &self,
+        question: PromQueryRequest,
+        encode: impl Fn(QueryResult) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (options, timeout) = (question.options, question.timeout);
+        let gaps = match options.is_instant {
+            true => Gaps::default(),
+            false => self.missing.within((options.grid.start_ms, options.grid.end_ms())).await,
+        };
+        // Parsing runs inline, because the query length is bounded.
+        let known = self.queries.parse(&question.text)?;
+        let weight = question.weight(&known)?;
+        let most = self.limits.borrow().query.samples_max as usize;
+        let run =
+            move |query: &Query, work: &mut Work<'_>| encode(answer(query, &question, (&gaps, most), work)?);
+        if weight == Weight::Light && known.is_tried() {
+            let answered = self.at_once(|work| run(&known.query, work));
+            known.was_tried(answered.is_some());
+            if let Some(answer) = answered {
+                return answer;
+            }
+        }
+        self.work(weight, timeout, move |work| known.timed(|| run(&known.query, work))).await
+    }
+}
+
+/// Evaluates a query within `samples_max`.
 fn answer(
     query: &Query,
     question: &PromQueryRequest,
     (gaps, samples_max): (&Gaps, usize),
     work: &mut Work<'_>,
-) -> Result<JsonResponse, Failure> {
+) -> Result<QueryResult, Failure> {
     let source = ResolutionSource::new(&work.source, question.resolution, (samples_max, query.selectors()));
     let unread = work.stored.store.unread();
     let outcome = evaluate(query, &source, question.options, &mut work.budget);
@@ -84,12 +114,11 @@ fn answer(
     let mut answer = outcome.map_err(|error| work.fail(&error, "query"))?;
     let Notes { warnings, infos } = std::mem::take(&mut answer.notes);
     let (grid, is_instant) = (question.options.grid, question.options.is_instant);
-    let (shown, is_cut) = ResultEncoder::of(answer, grid, is_instant, question.limit);
+    let (values, is_cut) = ResultEncoder::of(answer, grid, is_instant, question.limit);
     let missing = lacks(query, gaps, grid, &work.stored);
     let warnings = warnings.into_iter().chain(missing).chain(is_cut.then(|| TRUNCATED.to_owned()));
     let warnings = warnings.chain(unread_since(work.stored.store, unread)).collect();
-    written(&shown, [("warnings", warnings), ("infos", infos.into_iter().chain(said).collect())])
-        .map_err(|error| unwritten(&error))
+    Ok(QueryResult { values, warnings, infos: infos.into_iter().chain(said).collect() })
 }
 
 /// Builds gap warnings for the nodes whose series the query selects.
@@ -107,13 +136,11 @@ fn lacks(query: &Query, gaps: &Gaps, grid: Grid, stored: &TsdbSource<'_>) -> Vec
 }
 
 /// Wraps a result in the envelope, omitting empty lists.
-fn written(
-    shown: &ResultEncoder,
-    lists: [(&str, Vec<String>); 2],
-) -> Result<JsonResponse, serde_json::Error> {
-    let mut out = Vec::with_capacity(shown.room());
+fn written(QueryResult { values, warnings, infos }: QueryResult) -> Result<JsonResponse, serde_json::Error> {
+    let lists = [("warnings", warnings), ("infos", infos)];
+    let mut out = Vec::with_capacity(values.room());
     out.extend_from_slice(br#"{"status":"success","data":"#);
-    shown.write(&mut out)?;
+    values.write(&mut out)?;
     for (name, list) in lists.iter().filter(|(_, list)| !list.is_empty()) {
         out.extend_from_slice(format!(",\"{name}\":").as_bytes());
         serde_json::to_writer(&mut out, list)?;
@@ -128,10 +155,9 @@ impl PromQueryRequest {
             options.lookback_ms = lookback_ms;
         }
         let limit = parameters.limit("limit")?;
-        // Inline queries do not use the timeout, but it must still be valid.
-        parameters.duration("timeout")?;
+        let timeout = parameters.duration("timeout")?;
         let text = parameters.get("query").unwrap_or("").to_owned();
-        Ok(PromQueryRequest { text, options, limit, resolution: asked(parameters)? })
+        Ok(PromQueryRequest { text, options, limit, resolution: asked(parameters)?, timeout })
     }
 
     fn weight(&self, known: &CachedQuery) -> Result<Weight, Failure> {
