@@ -107,7 +107,7 @@ pub enum Command {
     Silence(crate::command::silence::Args),
     /// List notification receivers and their status, or send a test page
     Notify(crate::command::notify::Args),
-    /// Query samples
+    /// Evaluate PromQL, or query samples
     Query(crate::command::query::Args),
     /// List gaps in sample collection and their causes
     Gaps(crate::command::gaps::Args),

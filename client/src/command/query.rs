@@ -1,5 +1,7 @@
 //! `quorate query latest|recent SELECTOR`: the latest or recent samples. `quorate query recorder NODE METRIC`:
-//! full-rate samples fetched from the node. History queries are in [`super::range`].
+//! full-rate samples fetched from the node. History is in [`super::range`], PromQL in `promql`.
+
+mod promql;
 
 use crate::conn::Connection;
 use crate::mark::Marks;
@@ -21,6 +23,8 @@ pub struct Args {
 /// A `query` subcommand.
 #[derive(Debug, clap::Subcommand)]
 pub enum What {
+    /// Evaluate a PromQL expression: a table for an instant, a chart for a range
+    Promql(promql::Args),
     /// Show the latest value of each matching series
     Latest {
         /// Prometheus series selector, such as node_load1{node="n1"}
@@ -75,6 +79,7 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
             output.show(&list, draw_recent)?;
             (list.left_out, list.warnings)
         }
+        What::Promql(args) => return promql::run(args, conn, output).await,
         What::Range(args) => return super::range::run(args, conn, output).await,
         What::Recorder { node, metric, last } => {
             // Whole seconds, and at least one.

@@ -8,7 +8,7 @@ use crate::output::Output;
 use crate::quantity::{figure, parse_duration};
 use crate::text::{Style, Text};
 use crate::time_arg::{Moment, parse_moment};
-use crate::view::{Gap, RangeResult, RangeSeries, Stamp, series_name};
+use crate::view::{Gap, Number, RangeResult, RangeSeries, Stamp, series_name};
 use std::time::Duration;
 
 /// Maximum number of series charted; the rest are listed by name.
@@ -45,8 +45,7 @@ pub struct Args {
 
 /// Reads the values and shows them.
 pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
-    let now = conn.health("").await?.timestamp;
-    let now = now.ok_or(CallError::Answer { action: "read the time", problem: "has no timestamp" })?;
+    let now = aggregator_time(conn).await?;
     let question = RangeQuery {
         selector: args.selector.clone(),
         start: args.start.stamp(now),
@@ -68,7 +67,13 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
     Ok(0)
 }
 
-fn draw(answer: &RangeResult, marks: Marks) -> Vec<Text> {
+/// The aggregator's current time, which relative times refer to.
+pub(super) async fn aggregator_time(conn: &Connection) -> Result<Stamp, CallError> {
+    let now = conn.health("").await?.timestamp;
+    now.ok_or(CallError::Answer { action: "read the time", problem: "has no timestamp" })
+}
+
+pub(super) fn draw(answer: &RangeResult, marks: Marks) -> Vec<Text> {
     let mut lines = Vec::new();
     if answer.series.is_empty() {
         lines.push(Text::plain("No values."));
@@ -117,6 +122,7 @@ fn panel(series: &RangeSeries, gaps: &[Gap], frame: Frame) -> Vec<Text> {
     let name = Text::new().with(Style::Bold, series_name(&series.labels));
     let sum = values().next_back().map(|last| {
         let (low, high) = (values().fold(last, f64::min), values().fold(last, f64::max));
+        let figure = |value: f64| if value.is_finite() { figure(value) } else { Number(value).to_string() };
         format!("min {}   max {}   last {}", figure(low), figure(high), figure(last))
     });
     let mut lines = vec![name];

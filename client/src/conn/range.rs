@@ -59,14 +59,20 @@ pub enum Aggregate {
     Last,
 }
 
-impl From<RangeQuery> for v1::QueryRangeRequest {
-    fn from(question: RangeQuery) -> Self {
-        let resolution = match question.resolution {
+impl From<Resolution> for v1::Resolution {
+    fn from(resolution: Resolution) -> Self {
+        match resolution {
             Resolution::Auto => v1::Resolution::Unspecified,
             Resolution::Raw => v1::Resolution::Raw,
             Resolution::Minute => v1::Resolution::Minute,
             Resolution::Hour => v1::Resolution::Hour,
-        };
+        }
+    }
+}
+
+impl From<RangeQuery> for v1::QueryRangeRequest {
+    fn from(question: RangeQuery) -> Self {
+        let resolution = v1::Resolution::from(question.resolution);
         let aggregate = match question.aggregate {
             None => v1::Aggregate::Unspecified,
             Some(Aggregate::Avg) => v1::Aggregate::Avg,

@@ -12,6 +12,7 @@ mod gap;
 mod node;
 mod page;
 mod plan;
+mod promql;
 mod range;
 mod rule;
 mod series;
@@ -36,6 +37,7 @@ pub use node::{
 };
 pub use page::{DeadPage, Receiver, ReceiverList, Silence, SilenceList};
 pub use plan::{AlertSpan, Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, PlannedPage, Reason};
+pub(crate) use promql::{PromqlRange, PromqlResult, PromqlSeries};
 pub use range::{RangeResult, RangeSeries};
 pub use rule::{Rule, RuleDetail, RuleList};
 pub use series::{LatestList, LatestSeries, Number, RecentList, RecentSeries, Sample, series_name};

@@ -74,7 +74,11 @@ pub fn series_name(labels: &BTreeMap<String, String>) -> String {
         .filter(|(label, _)| *label != "__name__")
         .map(|(label, value)| format!("{label}=\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\"")))
         .collect();
-    if pairs.is_empty() { name.to_owned() } else { format!("{name}{{{}}}", pairs.join(",")) }
+    if pairs.is_empty() && !name.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{name}{{{}}}", pairs.join(","))
+    }
 }
 
 #[cfg(test)]
@@ -93,6 +97,7 @@ mod tests {
             pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
         };
         assert_eq!(series_name(&labels(&[("__name__", "up")])), "up");
+        assert_eq!(series_name(&labels(&[])), "{}");
         let all = labels(&[("__name__", "node_load1"), ("node", "n\"1"), ("cluster", "a")]);
         assert_eq!(series_name(&all), r#"node_load1{cluster="a",node="n\"1"}"#);
     }

@@ -11,6 +11,9 @@ use quorate_common::model::node::Health;
 use serde::Serialize;
 use std::path::PathBuf;
 
+/// The example query. It has a result from the first sample on.
+const EXPRESSION: &str = "avg by (node) (node_load1)";
+
 /// The report printed once the demo is up.
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename = "ready")]
@@ -137,6 +140,13 @@ impl Ready {
                 "The same with grpcurl",
                 format!("grpcurl {files} {address} quorate.v1.ClusterService/GetHealth"),
             ),
+            ("Chart a PromQL expression", format!("{program} query promql '{EXPRESSION}' --last 2m")),
+            (
+                "Evaluate it with grpcurl",
+                format!(
+                    r#"grpcurl {files} -d '{{"query": "{EXPRESSION}"}}' {address} quorate.v1.QueryService/Evaluate"#
+                ),
+            ),
             (
                 "Over HTTP, as Grafana or promtool would",
                 format!("curl -H 'Authorization: Bearer {token}' '{url}/api/v1/query?query=node_load1'"),
@@ -225,14 +235,18 @@ mod tests {
         assert!(lines[10].ends_with(" --config '/tmp/my demo/client.toml' status"), "{text}");
         let grpcurl = "grpcurl -cacert '/tmp/my demo/ca.crt' -cert /c -key /k 127.0.0.1:1 quorate.v1.ClusterService/GetHealth";
         assert_eq!(lines[13], grpcurl);
+        assert!(lines[16].ends_with(" query promql 'avg by (node) (node_load1)' --last 2m"), "{text}");
+        let evaluate =
+            r#" -d '{"query": "avg by (node) (node_load1)"}' 127.0.0.1:1 quorate.v1.QueryService/Evaluate"#;
+        assert!(lines[19].ends_with(evaluate), "{text}");
         let curl = "curl -H 'Authorization: Bearer qrt_1' 'http://127.0.0.1:3/api/v1/query?query=node_load1'";
-        assert_eq!(lines[16], curl);
+        assert_eq!(lines[22], curl);
         assert!(
-            lines[19].starts_with("kill -STOP 7; ") && lines[19].ends_with(" alerts; kill -CONT 7"),
+            lines[25].starts_with("kill -STOP 7; ") && lines[25].ends_with(" alerts; kill -CONT 7"),
             "{text}"
         );
-        assert_eq!(lines[25], "cat '/tmp/my demo/pages.log'");
-        assert_eq!(lines[27], "Ctrl-C stops everything.");
-        assert_eq!(lines[28], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
+        assert_eq!(lines[31], "cat '/tmp/my demo/pages.log'");
+        assert_eq!(lines[33], "Ctrl-C stops everything.");
+        assert_eq!(lines[34], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
     }
 }
