@@ -13,6 +13,7 @@ mod demo;
 mod doctor;
 mod evidence;
 mod explain;
+mod fleet;
 mod gap;
 mod identity;
 mod liveness;

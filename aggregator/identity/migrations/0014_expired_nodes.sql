@@ -4,7 +4,7 @@ CREATE TABLE expired_nodes (
     name TEXT NOT NULL,
     cluster TEXT NOT NULL,
     zone TEXT,
-    -- One `name=value` per line. Node labels have no control characters.
     labels TEXT NOT NULL,
+    expire_after_ms BIGINT,
     expired_ms BIGINT NOT NULL
 );

@@ -2,10 +2,8 @@
 //! autoscaling group do not lose their past whenever it shrinks.
 
 use super::audit::AGGREGATOR;
-use super::{Audit, Registry, RegistryError, word};
-use quorate_common::model::label::Labels;
+use super::{Audit, Registry, RegistryError, attributes, word};
 use quorate_common::model::node::{Member, MemberRole, NodeId};
-use quorate_common::model::node_attributes::NodeAttributes;
 use quorate_common::model::time::WallTime;
 use sqlx::Row;
 use sqlx::sqlite::SqliteRow;
@@ -22,12 +20,10 @@ impl Registry {
         if !roster.members().contains(member) {
             return Ok(false);
         }
-        let labels: Vec<String> =
-            member.labels().iter().map(|(name, value)| format!("{name}={value}")).collect();
         let mut change = self.pool.begin().await?;
-        let sql = "INSERT INTO expired_nodes (id, name, cluster, zone, labels, expired_ms) \
-                   SELECT id, name, cluster, zone, $1, $2 FROM nodes WHERE id = $3";
-        let insert = sqlx::query(sql).bind(labels.join("\n")).bind(now.as_millis()).bind(member.id.0);
+        let sql = "INSERT INTO expired_nodes (id, name, cluster, zone, labels, expire_after_ms, expired_ms) \
+                   SELECT id, name, cluster, zone, labels, expire_after_ms, $1 FROM nodes WHERE id = $2";
+        let insert = sqlx::query(sql).bind(now.as_millis()).bind(member.id.0);
         if insert.execute(&mut *change).await?.rows_affected() == 0 {
             return Ok(false);
         }
@@ -68,9 +64,6 @@ impl Registry {
 }
 
 fn read(row: &SqliteRow) -> Result<Member, RegistryError> {
-    let text: &str = row.try_get("labels")?;
-    let labels = Labels::new(text.lines().filter_map(|line| line.split_once('=')))
-        .map_err(|_| RegistryError::Row { what: "labels", value: text.to_owned() })?;
     let member = Member {
         id: NodeId(row.try_get("id")?),
         name: word("name", row.try_get("name")?)?,
@@ -81,5 +74,5 @@ fn read(row: &SqliteRow) -> Result<Member, RegistryError> {
         maintenance: None,
         barred: None,
     };
-    Ok(member.with_attributes(NodeAttributes::new(labels, None)))
+    Ok(member.with_attributes(attributes::read(row)?))
 }
