@@ -15,7 +15,7 @@ use crate::canary::Canaries;
 use crate::delivery_log::{DeliveryEvent, DeliveryLog};
 use crate::dirty_map::{Changes, DirtyMap};
 use crate::escalation::Escalations;
-use crate::incidents::{DeliveryState, Incident, Incidents, RoutedAlert};
+use crate::incidents::{DeliveryState, Incident, Incidents, Relabelled, RoutedAlert};
 use crate::mute::MuteInputs;
 use crate::outbox::{FailureOutcome, Folding, Outbox, QueuedPage};
 use crate::page::{Kind, Page};
@@ -79,6 +79,7 @@ pub struct Dispatcher {
     /// Rule evaluation is stalled, so canaries are withheld.
     pub is_blind: bool,
     lapsed: Arc<HashSet<Arc<str>>>,
+    relabelled: Relabelled,
 }
 
 impl Dispatcher {
@@ -103,9 +104,10 @@ impl Dispatcher {
         self.lapsed = lapsed;
     }
 
-    /// Takes the lapsed alerts from the engine's snapshot. An alert that holds again before its first notification
+    /// Takes current labels and the lapsed alerts from the engine's snapshot. An alert that holds again before its first notification
     /// gets its current annotations: the stored ones describe the earlier occurrence.
-    pub(crate) fn follow_engine(&mut self, snapshot: &AlertSnapshot) {
+    pub(crate) fn follow_engine(&mut self, snapshot: &AlertSnapshot, now: WallTime) {
+        self.relabelled = self.book.relabel(snapshot, &self.terms, now);
         let is_back = |id: &Arc<str>| self.lapsed.contains(id) && !snapshot.lapsed.contains(id);
         let outdated =
             self.book.cases.all().iter().filter(|(_, case)| !case.is_called && is_back(&case.alert.id));
@@ -173,7 +175,7 @@ impl Dispatcher {
         self.clear(now);
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
-        let drafts = self.book.plan_except((&terms, quiet), &waiting, &self.lapsed, now);
+        let drafts = self.book.plan_except((&terms, quiet), &waiting, (&self.lapsed, &self.relabelled), now);
         self.trail.mute(&self.book.muted, now);
         self.escalations.note(&drafts, (&self.book, &terms), now);
         for draft in self.readdress(drafts) {

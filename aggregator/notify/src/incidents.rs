@@ -13,8 +13,11 @@
 //! only if it got `firing`, regardless of later silences or config changes.
 
 mod flush;
+mod relabel;
 mod severity_rise;
 mod split;
+
+pub(crate) use relabel::Relabelled;
 
 use crate::dedup;
 use crate::dirty_map::DirtyMap;
@@ -218,7 +221,7 @@ impl Incidents {
         waiting: &BTreeSet<Arc<str>>,
         now: WallTime,
     ) -> Vec<Draft> {
-        self.plan_except((terms, quiet), waiting, &HashSet::new(), now)
+        self.plan_except((terms, quiet), waiting, (&HashSet::new(), &Relabelled::new()), now)
     }
 
     /// Like [`Incidents::plan`], without a first notification for the `lapsed` alerts, whose condition has ended.
@@ -226,12 +229,12 @@ impl Incidents {
         &mut self,
         (terms, quiet): (&RoutingConfig, &MuteInputs),
         waiting: &BTreeSet<Arc<str>>,
-        lapsed: &HashSet<Arc<str>>,
+        (lapsed, relabelled): (&HashSet<Arc<str>>, &Relabelled),
         now: WallTime,
     ) -> Vec<Draft> {
         self.part();
         let mut drafts = self.ends();
-        self.mute(terms, quiet, now);
+        self.mute((terms, quiet), relabelled, now);
         dedup::mute_duplicates(self, terms, waiting, lapsed);
         let heard = self.heard(lapsed);
         drafts.extend(self.acknowledged(&heard));
@@ -242,10 +245,16 @@ impl Incidents {
     }
 
     /// Applies silences, windows, maintenance and inhibit rules.
-    fn mute(&mut self, terms: &RoutingConfig, quiet: &MuteInputs, now: WallTime) {
+    fn mute(
+        &mut self,
+        (terms, quiet): (&RoutingConfig, &MuteInputs),
+        relabelled: &Relabelled,
+        now: WallTime,
+    ) {
         let open = self.cases.all().iter().filter(|(_, case)| !case.is_over());
-        let mutes = Mutes::new(terms, quiet, open.clone().map(|(_, case)| &*case.alert), now);
-        self.muted = open.filter_map(|(key, case)| Some((key.clone(), mutes.why(&case.alert)?))).collect();
+        let open = open.map(|(key, case)| (key, &**relabelled.get(key).unwrap_or(&case.alert)));
+        let mutes = Mutes::new(terms, quiet, open.clone().map(|(_, alert)| alert), now);
+        self.muted = open.filter_map(|(key, alert)| Some((key.clone(), mutes.why(alert)?))).collect();
     }
 
     /// The unresolved, unmuted cases, except lapsed ones that were never notified.

@@ -258,7 +258,7 @@ impl Owner {
         let (rules, shown) = &self.inputs.judged;
         let is_unread = self.unread.is_some_and(|since| later(since, UNREAD_MAX) <= now);
         self.pager.is_blind = is_unread || !is_judged(&rules.borrow(), &shown.borrow(), now);
-        self.pager.follow_engine(&shown.borrow());
+        self.pager.follow_engine(&shown.borrow(), now);
         self.pager.advance(&MuteInputs { silences, nodes }, now);
         self.notify.inhibited.send_replace(Arc::new(dedup::inhibited(self.pager.parts().0)));
         self.write();

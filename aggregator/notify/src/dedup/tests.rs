@@ -117,7 +117,7 @@ fn a_lapsed_alert_is_first_notified_when_it_holds_again_with_its_current_text() 
         let mut snapshot =
             quorate_alerting::engine::AlertSnapshot::new(vec![current.clone()], Arc::default(), false);
         snapshot.lapsed = Arc::new(is_lapsed.then(|| current.id.clone()).into_iter().collect());
-        pager.follow_engine(&snapshot);
+        pager.follow_engine(&snapshot, now);
         pager.advance(&MuteInputs::default(), now);
         pager.take();
         pager.settle(true);

@@ -31,7 +31,7 @@ fn transition(seq: u64, what: &str, id: &str, now: WallTime) -> Transition {
 fn play(config: &str, script: &str, (seconds, refusing): (i64, &[&str])) -> Vec<String> {
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms(config)), at(0));
     let (mut pages, mut silences, mut nodes, mut seq) = (Vec::new(), Vec::new(), BTreeSet::new(), 0);
-    let mut keys = BTreeSet::new();
+    let (mut keys, mut renamed) = (BTreeSet::new(), Vec::new());
     for second in 0..seconds {
         for line in script.lines().map(str::trim) {
             let words: Vec<&str> = line.split(' ').collect();
@@ -39,6 +39,11 @@ fn play(config: &str, script: &str, (seconds, refusing): (i64, &[&str])) -> Vec<
             match what {
                 _ if when != second.to_string() => {}
                 "silence" => silences.push(silence(node, second)),
+                "relabel" => {
+                    let mut alert = (*transition(0, "fire", node, at(second)).alert).clone();
+                    alert.labels.set("node", "new");
+                    renamed.push(Arc::new(alert));
+                }
                 "speak" => silences.clear(),
                 "maintain" => drop(nodes.insert(node.into())),
                 _ => {
@@ -50,6 +55,7 @@ fn play(config: &str, script: &str, (seconds, refusing): (i64, &[&str])) -> Vec<
         let quiet = MuteInputs { silences: silences.clone().into(), nodes: Arc::new(nodes.clone()) };
         // Three passes, so that the effects of a response appear within the same second.
         for _ in 0..3 {
+            pager.follow_engine(&AlertSnapshot::new(renamed.clone(), Arc::default(), false), at(second));
             pager.advance(&quiet, at(second));
             pager.take();
             pager.settle(true);
@@ -116,6 +122,15 @@ fn silence_delays_firing_but_not_resolved() {
     // It was notified before the silence, and still fires when that ends.
     let script = "0 fire crit1\n10 silence crit1\n2000 speak x";
     check(ONE, script, (2010, &[]), &["0 firing a crit1", "2000 reminder a crit1"]);
+}
+
+#[test]
+fn routes_and_silences_follow_edited_labels() {
+    let config = format!("{ONE}match = ['node=new']");
+    check(&config, "0 fire crit1\n30 relabel crit1", (40, &[]), &["30 firing a new"]);
+    let config = format!("{ONE}reminders = ['10s']");
+    let script = "0 fire crit1\n5 relabel crit1\n15 silence new\n45 end crit1";
+    check(&config, script, (50, &[]), &["0 firing a crit1", "10 reminder a crit1", "45 resolved a crit1"]);
 }
 
 #[test]
