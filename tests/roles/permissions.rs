@@ -37,7 +37,7 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.ClusterService/GetNode", VIEWER, "InvalidArgument field `name` is missing"),
     row("/quorate.v1.ClusterService/Watch", VIEWER, "Ok"),
     row("/quorate.v1.LiveService/WatchTopics", VIEWER, "Ok"),
-    row("/quorate.v1.QueryService/Evaluate", VIEWER, "InvalidArgument field `query` is missing"),
+    row("/quorate.v1.QueryService/Evaluate", VIEWER, NO_QUERY),
     row("/quorate.v1.QueryService/QueryLatest", VIEWER, NO_SELECTOR),
     row("/quorate.v1.QueryService/QueryRecent", VIEWER, NO_SELECTOR),
     row("/quorate.v1.QueryService/QueryRange", VIEWER, NO_SELECTOR),
@@ -110,6 +110,8 @@ const NO_CSR: &str = "InvalidArgument csr is not a valid DER-encoded PKCS#10 req
 const NO_ALERT: &str = "NotFound alert `` not found";
 const NO_REASON: &str = "InvalidArgument field `rule` is missing: specify a rule or an alert";
 const NO_RULE: &str = "NotFound rule `` is not known";
+const NO_QUERY: &str =
+    r#"InvalidArgument field `query` is missing: send a PromQL expression, such as {"query": "up"}"#;
 const NO_SELECTOR: &str = "InvalidArgument selector: no expression found in input";
 const NO_METRIC: &str = "InvalidArgument metric name `` is not [a-zA-Z_:][a-zA-Z0-9_:]*";
 const NO_SUBJECT: &str = "InvalidArgument field `subject`: expected a node or a user";
