@@ -1,5 +1,6 @@
 //! Malformed and abusive HTTP requests that need a real socket to test.
 
+use crate::browser::until;
 use crate::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
@@ -142,4 +143,25 @@ async fn expensive_queries_do_not_block_and_cancel_on_disconnect() {
     let long = caller.value("sum_over_time(vector(1)[2000s:1ms])");
     let answer = tokio::time::timeout(Duration::from_secs(15), long).await.expect("a seat becomes free");
     assert!(answer.body.contains("\"2000000\""), "{answer:?}");
+}
+
+/// `Evaluate` takes the slots of the HTTP API's scheduler, and frees them when the call is cancelled.
+#[tokio::test]
+async fn grpc_queries_share_the_scheduler_and_cancel() {
+    let limits =
+        [("QUORATE_LIMITS__QUERY__HEAVY_AT_ONCE_MAX", "1"), ("QUORATE_LIMITS__QUERY__WAIT_MS_MAX", "200")];
+    let (cluster, caller) = cluster(&limits).await;
+    let query = "stddev_over_time(vector(1)[1000s:1ms]) + count_over_time(vector(1)[1d:1h])".to_owned();
+    let [last, step] = [4000, 1].map(|seconds| Some(prost_types::Duration { seconds, nanos: 0 }));
+    let request = v1::EvaluateRequest { query, last, step, ..Default::default() };
+    let mut client = cluster.query_service();
+    let expensive = tokio::spawn(async move {
+        // The polls below can hold the slot for longer than a query waits.
+        while client.evaluate(request.clone()).await.is_err() {}
+    });
+    let heavy = async || caller.value("count_over_time(vector(1)[1d:1h])").await;
+    until("the slot is taken", async || heavy().await.body.contains("query queue").then_some(())).await;
+    expensive.abort();
+    until("the slot is free", async || (heavy().await.status == 200).then_some(())).await;
+    assert_eq!(cluster.run_client(&["query", "promql", "1 - 1"]).await.stdout, "0\n");
 }

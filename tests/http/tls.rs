@@ -3,6 +3,7 @@
 use crate::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
+use quorate_tests::http::get;
 use quorate_tests::programs;
 use std::path::Path;
 use tokio::process::Command;
@@ -20,7 +21,11 @@ async fn requires_tls_off_loopback() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_LISTEN__HTTP", "0.0.0.0:0")]).await;
     let port = cluster.doors.http.strip_prefix("0.0.0.0:").unwrap();
     let root = cluster.dir().join("aggregator/admin/ca.crt");
-    assert_eq!(curl(&root, &[&format!("http://127.0.0.1:{port}/-/ready")]).await, None);
+    let plain = get(&format!("127.0.0.1:{port}"), "/-/ready", "").await;
+    assert_eq!(
+        (plain.status, &*plain.body),
+        (400, "This port requires TLS: use https:// instead of http://.\n")
+    );
     for version in ["--http1.1", "--http2"] {
         let answer =
             curl(&root, &[version, &format!("https://127.0.0.1:{port}/-/ready")]).await.expect(version);

@@ -205,6 +205,7 @@ impl HttpLimits {
             bound("limits.http.connections_max", self.connections_max, COUNT, Reason::Connections),
             bound("limits.http.per_address_max", self.per_address_max, COUNT, Reason::Address),
             bound("limits.http.header_deadline_ms", self.header_deadline_ms, TIME_MS, Reason::RequestTimeout),
+            bound("limits.http.idle_timeout_ms", self.idle_timeout_ms, TIME_MS, None),
             bound("limits.http.header_bytes_max", self.header_bytes_max, header, Reason::Http),
             bound("limits.http.body_deadline_ms", self.body_deadline_ms, TIME_MS, Reason::MessageTimeout),
             bound("limits.http.body_bytes_max", self.body_bytes_max, BYTES, Reason::MessageBytes),

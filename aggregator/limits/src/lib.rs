@@ -8,6 +8,7 @@
 //! ```
 
 mod catalog;
+mod http_limits;
 pub mod peer;
 mod permits;
 mod reason;
@@ -16,6 +17,7 @@ mod status;
 mod token_bucket;
 
 pub use catalog::Bound;
+pub use http_limits::HttpLimits;
 pub use permits::{Slot, Slots};
 pub use reason::Reason;
 pub use rejection::Refusals;
@@ -218,35 +220,6 @@ pub struct RejoinLimits {
     pub chain_certificates_max: u32,
 }
 
-/// The section `[limits.http]`. `[limits.listener]` and `[limits.http2]` also apply to handshakes, frames and writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct HttpLimits {
-    /// Maximum open connections.
-    pub connections_max: u32,
-    /// Maximum open connections per address (IPv6: per /64). All clients behind a proxy count as one address.
-    pub per_address_max: u32,
-    /// Time allowed for a request's headers, from the start of the connection or from the previous response.
-    pub header_deadline_ms: u32,
-    /// Maximum size of a request's headers.
-    pub header_bytes_max: u32,
-    /// Time allowed from the end of the headers to the end of the body.
-    pub body_deadline_ms: u32,
-    /// Maximum size of a request body.
-    pub body_bytes_max: u32,
-    /// Maximum concurrent requests, including streams. Further ones are rejected with 429.
-    #[serde(alias = "concurrent_max")]
-    pub at_once_max: u32,
-    /// Maximum concurrent requests per credential.
-    pub per_caller_max: u32,
-    /// Maximum active API tokens.
-    pub tokens_max: u32,
-    /// Maximum series per API token through remote write. Samples of further series are rejected.
-    pub series_per_token_max: u32,
-    /// Maximum valid web sessions, login links and tickets, each counted separately.
-    pub sessions_max: u32,
-}
-
 impl Default for ListenerLimits {
     fn default() -> Self {
         ListenerLimits {
@@ -351,24 +324,6 @@ impl Default for RejoinLimits {
             nodes_max: 100_000,
             // Leaf, intermediate, the intermediate cross-signed by an older root, and one spare.
             chain_certificates_max: 4,
-        }
-    }
-}
-
-impl Default for HttpLimits {
-    fn default() -> Self {
-        HttpLimits {
-            connections_max: 2_000,
-            per_address_max: 200,
-            header_deadline_ms: 10_000,
-            header_bytes_max: 16 * 1024,
-            body_deadline_ms: 30_000,
-            body_bytes_max: 16 * 1024 * 1024,
-            at_once_max: 512,
-            per_caller_max: 64,
-            tokens_max: 1_000,
-            series_per_token_max: 20_000,
-            sessions_max: 1_000,
         }
     }
 }

@@ -103,6 +103,7 @@ pub struct Listeners {
     enrol: (TcpListener, SocketAddr),
     http: (TcpListener, SocketAddr),
     names: Vec<String>,
+    public_url: String,
     certificate: Certificate,
 }
 
@@ -201,7 +202,8 @@ impl Listeners {
         let page = ui::address(&config.http, http.1, (&names, certificate.http().is_some()));
         let advertised = Advertised::new(hosts, (grpc.1.port(), enrol.1.port()));
         advertised.set(&config.advertise);
-        Ok(Listeners { advertised, page: page.into(), grpc, enrol, http, names, certificate })
+        let public_url = config.http.url.clone();
+        Ok(Listeners { advertised, page: page.into(), grpc, enrol, http, names, public_url, certificate })
     }
 
     /// Subscribes to the active CA.
@@ -264,7 +266,7 @@ impl Listeners {
         let port = http_door::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
         let updates = live::updates(&services, shutdown);
         let router = web::router(&mut services, &diagnostics, updates.clone(), shutdown);
-        http_door::serve(port, router, http_gate(&self.names, &services), &web, shutdown);
+        http_door::serve(port, router, http_gate(&self.names, &self.public_url, &services), &web, shutdown);
         let issuer = Issuer {
             authority: self.certificate.authority(),
             aggregators: self.advertised.grpc.subscribe(),
@@ -284,11 +286,11 @@ fn door(name: &'static str, address: SocketAddr, listener: &Listener) -> Listene
 }
 
 /// Builds access control for the HTTP listener.
-fn http_gate(names: &[String], services: &Services) -> http_door::AuthContext {
+fn http_gate(names: &[String], url: &str, services: &Services) -> http_door::AuthContext {
     http_door::AuthContext {
         registry: services.registry.clone(),
         sessions: services.sessions.clone(),
-        hosts: Hosts::new(names.iter().map(String::as_str)),
+        hosts: Hosts::new(names.iter().map(String::as_str)).with_url(url),
         limits: services.limits.clone(),
         refusals: services.refusals.clone(),
         clock: services.clock.clone(),

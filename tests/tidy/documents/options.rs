@@ -64,7 +64,7 @@ pub const PROGRAMS: &[Program] = &[
             ("CallLimits", "aggregator/limits/src/lib.rs"),
             ("AgentLimits", "aggregator/limits/src/lib.rs"),
             ("EnrolLimits", "aggregator/limits/src/lib.rs"),
-            ("HttpLimits", "aggregator/limits/src/lib.rs"),
+            ("HttpLimits", "aggregator/limits/src/http_limits.rs"),
             ("QueryLimits", "aggregator/limits/src/lib.rs"),
             ("http::Config", "aggregator/api/src/http/config.rs"),
             ("quorate_health::Config", "aggregator/health/src/config.rs"),

@@ -1,13 +1,18 @@
 //! Validates the `Host` and `Origin` headers. This prevents DNS rebinding and cross-site requests, through which a web
 //! page could reach a listener on loopback.
 
+use super::public_url::PublicUrl;
 use axum::http::{HeaderMap, Uri, header};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Allowed hostnames, in lower case and without port.
+/// The hosts and origins that requests may use.
 #[derive(Clone, Debug, Default)]
-pub struct Hosts(Arc<[String]>);
+pub struct Hosts {
+    /// In lower case and without port.
+    names: Arc<[String]>,
+    url: PublicUrl,
+}
 
 /// Why a request fails the host or origin check.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +21,7 @@ pub enum HostError {
     #[error("host `{0}` is not allowed: add it to `[http] hosts`")]
     Host(String),
     /// The request is cross-site.
-    #[error("cross-site requests are not allowed")]
+    #[error("cross-site requests are not allowed; behind a proxy, set `[http] url` to the public URL")]
     Origin,
 }
 
@@ -26,7 +31,25 @@ const SHOWN_CHARS_MAX: usize = 100;
 impl Hosts {
     /// Creates the allow list, stripping any ports.
     pub fn new<'a>(names: impl IntoIterator<Item = &'a str>) -> Hosts {
-        Hosts(names.into_iter().map(|name| bare(name).to_ascii_lowercase()).collect())
+        let names = names.into_iter().map(|name| bare(name).to_ascii_lowercase()).collect();
+        Hosts { names, url: PublicUrl::default() }
+    }
+
+    /// Also trusts the public URL, `http.url`, unless it is empty.
+    #[must_use]
+    pub fn with_url(self, url: &str) -> Hosts {
+        let parsed = PublicUrl::parse(url);
+        if parsed.is_none() && !url.is_empty() {
+            tracing::warn!(
+                url,
+                "`http.url` is not a URL such as https://quorate.example/path, so it is not trusted"
+            );
+        }
+        Hosts { url: parsed.unwrap_or_default(), ..self }
+    }
+
+    pub(super) fn public_url(&self) -> &PublicUrl {
+        &self.url
     }
 
     /// Checks that the request uses an allowed hostname and is not cross-site. `local` is the address it arrived on;
@@ -47,8 +70,10 @@ impl Hosts {
         if !self.is_ours(bare(host), local) || named.any(|other| !other.eq_ignore_ascii_case(host)) {
             return Err(foreign());
         }
+        let is_trusted =
+            |origin| is_same(origin, host) || self.url.authority().is_some_and(|own| is_same(origin, own));
         match headers.get(header::ORIGIN) {
-            Some(origin) if !is_same(origin.to_str().unwrap_or_default(), host) => Err(HostError::Origin),
+            Some(origin) if !is_trusted(origin.to_str().unwrap_or_default()) => Err(HostError::Origin),
             Some(_) => Ok(()),
             // Cross-site navigation is allowed only to public paths, such as the web UI.
             None if !is_open && is_from_elsewhere(headers) => Err(HostError::Origin),
@@ -61,8 +86,16 @@ impl Hosts {
         let unbracketed = host.trim_start_matches('[').trim_end_matches(']');
         match unbracketed.parse::<IpAddr>() {
             Ok(address) if address.to_canonical() == local.to_canonical() => true,
-            _ => host == "localhost" || self.0.iter().any(|ours| *ours == host || *ours == unbracketed),
+            _ if host == "localhost" || self.is_proxied(&host) => true,
+            _ => self.names.iter().any(|ours| *ours == host || *ours == unbracketed),
         }
+    }
+
+    /// Whether the proxy at the public URL may send this host: its own, or the name of an upstream, as nginx does by
+    /// default. A name without a dot cannot be registered in public DNS, so a remote site cannot rebind it.
+    fn is_proxied(&self, host: &str) -> bool {
+        let is_label = !host.is_empty() && !host.contains(['.', ':']);
+        self.url.authority().is_some_and(|own| is_label || bare(own) == host)
     }
 }
 
@@ -122,6 +155,28 @@ mod tests {
         }
         check(&[], false, "host ``");
         check(&[("host", "localhost"), ("host", "evil.example")], false, "host `");
+    }
+
+    #[test]
+    fn trusts_the_public_url() {
+        let passes = |url: &str, host: &str, origin: &str| {
+            let headers = [(header::HOST, host.parse().unwrap()), (header::ORIGIN, origin.parse().unwrap())];
+            let local = "127.0.0.1".parse().unwrap();
+            Hosts::default()
+                .with_url(url)
+                .check(&Uri::from_static("/"), &headers.into_iter().collect(), (local, false))
+                .is_ok()
+        };
+        let (url, origin) = ("https://ops.example:8443/quorate", "https://ops.example:8443");
+        for host in ["ops.example:8443", "ops.example", "127.0.0.1:7444", "quorate_backend"] {
+            assert!(passes(url, host, origin), "{host}");
+            assert!(
+                !passes(url, host, "https://ops.example:9") && !passes(url, host, "https://other.example"),
+                "{host}"
+            );
+        }
+        assert!(!passes(url, "other.example", origin) && !passes(url, "", origin));
+        assert!(!passes("", "quorate_backend", "http://quorate_backend"));
     }
 
     #[test]

@@ -17,6 +17,7 @@ pub mod login;
 pub mod metric;
 mod openapi;
 pub mod prometheus;
+mod public_url;
 pub mod remote_write;
 pub mod rest;
 pub mod server;

@@ -7,14 +7,16 @@
 //!                └─ 421 403      └─ 404 405      └─ 401       └─ 403  └─ 429     └─ aborted if the credential ends
 //! ```
 //!
-//! The server is independent of the APIs, which it sees as a single router.
+//! Health probes are answered before the host check. The server is independent of the APIs, which it sees as a single router.
 
 mod accept;
+mod activity;
 mod body;
 mod connection;
 mod dispatch;
 mod header;
 mod in_flight;
+mod probe;
 
 pub use in_flight::InFlightRequests;
 
@@ -83,6 +85,7 @@ struct HttpServer {
     connections: Arc<Connections>,
     addresses: Arc<Addresses>,
     slots: Slots,
+    activities: activity::Activities,
     counters: Arc<Counters>,
 }
 
@@ -113,6 +116,7 @@ pub fn serve(port: Port, router: Router, gate: AuthContext, served: &HttpServerS
         connections: served.connections.clone(),
         addresses: Arc::default(),
         slots: Slots::default(),
+        activities: activity::Activities::default(),
         counters: served.counters.clone(),
         gate,
     });

@@ -1,18 +1,20 @@
 //! The accept loop, the TLS handshake and HTTP connection setup.
 
 use super::HttpServer;
+use super::activity::Activity;
 use super::connection::{HttpConnectionLimits, HttpStream};
 use super::dispatch::answer;
 use crate::server::listener::ConnectionContext;
 use crate::server::listener::Refusal;
 use crate::server::listener::Reserve;
-use crate::server::listener::set_options;
+use crate::server::listener::{AddressPermit, expect_tls, set_options};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use quorate_limits::ListenerLimits;
 use quorate_limits::{Http2Limits, HttpLimits, Limits, Reason, Slot, millis};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -25,10 +27,8 @@ const LAST_WORDS: Duration = Duration::from_millis(500);
 const BACK_OFF: Duration = Duration::from_millis(100);
 /// With `BACK_OFF`, logging every 50th accept error gives one line per five seconds.
 const ACCEPT_ERRORS_PER_LINE: u64 = 50;
-/// First byte of every TLS connection: the record type of a handshake.
-const TLS_HANDSHAKE: u8 = 0x16;
-/// Number of leading bytes logged when a client does not speak TLS.
-const QUOTED_BYTES: usize = 8;
+/// The response to plain HTTP on a TLS listener.
+const PLAIN_HTTP_HINT: &str = "This port requires TLS: use https:// instead of http://.";
 
 /// Accepts connections until shutdown, then briefly drains the open ones.
 pub(super) async fn run(tcp: TcpListener, door: Arc<HttpServer>) {
@@ -61,8 +61,11 @@ pub(super) async fn run(tcp: TcpListener, door: Arc<HttpServer>) {
 fn admit(door: &Arc<HttpServer>, (stream, address): (TcpStream, SocketAddr), open: &mut JoinSet<()>) {
     door.counters.count_accepted();
     let limits = door.gate.limits.borrow().clone();
-    let Some(slot) = door.slots.take(limits.http.connections_max) else {
-        return door.refuse(address, &Refusal::Connections(limits.http.connections_max));
+    let max = limits.http.connections_max;
+    // An evicted connection holds its slot until it has closed, so its replacement briefly exceeds the limit.
+    let replace_idle = || door.slots.take(max.saturating_mul(2)).filter(|_| door.activities.evict(None));
+    let Some(slot) = door.slots.take(max).or_else(replace_idle) else {
+        return door.refuse(address, &Refusal::Connections(max));
     };
     let door = door.clone();
     open.spawn(async move {
@@ -75,7 +78,22 @@ fn admit(door: &Arc<HttpServer>, (stream, address): (TcpStream, SocketAddr), ope
 
 impl HttpServer {
     fn refuse(&self, address: SocketAddr, refusal: &Refusal) {
-        self.counters.refusals().refuse(refusal.reason(), address, refusal);
+        self.counters.refuse(address, refusal);
+    }
+
+    /// Takes one of the address's permits, from an idle connection if none is free.
+    async fn address_permit(&self, address: IpAddr, limits: &Limits) -> Result<AddressPermit, Refusal> {
+        let HttpLimits { connections_max, per_address_max, .. } = limits.http;
+        let limits =
+            ListenerLimits { connections_max, unproven_per_address_max: per_address_max, ..limits.door };
+        if self.addresses.is_full(address) {
+            self.activities.evict(Some(address));
+        }
+        match self.addresses.enter(address, &limits).await {
+            // A connection may have become idle during the wait.
+            Err(_) if self.activities.evict(Some(address)) => self.addresses.enter(address, &limits).await,
+            entered => entered,
+        }
     }
 
     async fn open(
@@ -84,10 +102,7 @@ impl HttpServer {
         address: SocketAddr,
         (slot, limits): (Slot, Arc<Limits>),
     ) -> Result<HttpStream, Refusal> {
-        let HttpLimits { connections_max, per_address_max, .. } = limits.http;
-        let places =
-            ListenerLimits { connections_max, unproven_per_address_max: per_address_max, ..limits.door };
-        let place = self.addresses.enter(address.ip(), &places).await?;
+        let activity = Activity::new(address.ip(), self.address_permit(address.ip(), &limits).await?);
         set_options(&stream).map_err(Refusal::Socket)?;
         let local = stream.local_addr().map_err(Refusal::Socket)?.ip();
         let config = self.tls.as_ref().map(|tls| tls.borrow().clone());
@@ -102,7 +117,7 @@ impl HttpServer {
         self.counters.count_opened();
         let peer = self.connections.add(address, None);
         let (connections, counters) = (self.connections.clone(), self.counters.clone());
-        let beginning = HttpConnectionLimits::new((peer.clone(), local), &limits, (slot, place));
+        let beginning = HttpConnectionLimits::new((peer.clone(), local), &limits, (slot, activity));
         Ok(HttpStream::new(stream, beginning, ConnectionContext { peer, connections, counters, limits }))
     }
 
@@ -114,11 +129,20 @@ impl HttpServer {
             Box::pin(async move { Ok::<_, std::convert::Infallible>(answer(&door, line, request).await) })
         });
         let mut served = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(wire), service));
-        let ended = tokio::select! {
-            ended = &mut served => ended,
-            () = self.shutdown.asked() => {
+        let idle_timeout = millis(limits.http.idle_timeout_ms);
+        self.activities.insert(line.peer.number(), line.activity.clone());
+        let outcome = tokio::select! {
+            ended = &mut served => ControlFlow::Break(ended),
+            () = self.shutdown.asked() => ControlFlow::Continue(LAST_WORDS),
+            // A request that has just arrived may still finish.
+            () = line.activity.expired(idle_timeout) => ControlFlow::Continue(millis(limits.query.deadline_ms_max)),
+        };
+        self.activities.remove(line.peer.number());
+        let ended = match outcome {
+            ControlFlow::Break(ended) => ended,
+            ControlFlow::Continue(grace) => {
                 served.as_mut().graceful_shutdown();
-                tokio::time::timeout(LAST_WORDS, served).await.unwrap_or(Ok(()))
+                tokio::time::timeout(grace, served).await.unwrap_or(Ok(()))
             }
         };
         if let Err(error) = ended
@@ -140,16 +164,11 @@ impl HttpServer {
 }
 
 async fn handshake(
-    stream: TcpStream,
+    mut stream: TcpStream,
     acceptor: TlsAcceptor,
 ) -> Result<Box<dyn super::connection::Stream>, Refusal> {
-    let mut first = [0; QUOTED_BYTES];
-    let length = stream.peek(&mut first).await.map_err(Refusal::Socket)?;
-    match first.first() {
-        _ if length == 0 => Err(Refusal::Hung),
-        Some(&TLS_HANDSHAKE) => Ok(Box::new(acceptor.accept(stream).await.map_err(Refusal::Tls)?)),
-        _ => Err(Refusal::NotTls(first.into_iter().take(length).collect())),
-    }
+    expect_tls(&mut stream, PLAIN_HTTP_HINT).await?;
+    Ok(Box::new(acceptor.accept(stream).await.map_err(Refusal::Tls)?))
 }
 
 fn builder(http: &HttpLimits, http2: &Http2Limits) -> Builder<TokioExecutor> {
@@ -157,7 +176,8 @@ fn builder(http: &HttpLimits, http2: &Http2Limits) -> Builder<TokioExecutor> {
     builder
         .http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(millis(http.header_deadline_ms))
+        // This timeout would include idle time. `HttpConnectionLimits` enforces the header deadline instead.
+        .header_read_timeout(None)
         .max_buf_size(http.header_bytes_max as usize);
     builder
         .http2()

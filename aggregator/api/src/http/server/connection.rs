@@ -1,13 +1,15 @@
-//! Per-connection limits: a deadline for the first request, and a rate limit on HTTP/2 control frames.
+//! Per-connection limits: a deadline for the headers of each request, and a rate limit on HTTP/2 control frames.
 //!
 //! ```text
-//!   awaiting first headers ──received──→ established ──→ closed ←── too many control frames
-//!        └──── deadline ────────→ closed
+//!   awaiting headers ──received──→ established ──→ closed ←── too many control frames
+//!      │      ↑                        │
+//!      │      └── first byte of the next HTTP/1 request
+//!      └── deadline ──→ closed
 //! ```
 
-use crate::server::listener::Meter;
-use crate::server::listener::{AddressPermit, Refusal};
+use super::activity::Activity;
 use crate::server::listener::{ConnectionContext, ConnectionPolicy, Watched};
+use crate::server::listener::{Meter, Refusal};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_limits::peer::Peer;
 use quorate_limits::{Limits, Slot, millis};
@@ -39,17 +41,18 @@ pub(super) struct HttpConnectionInfo {
     pub local: IpAddr,
     /// Cancelled when the connection closes, even after an upgrade.
     pub gone: CancellationToken,
+    /// Whether it is serving requests.
+    pub activity: Arc<Activity>,
 }
 
 /// A connection's limit state, and the permits that it holds until dropped.
 pub(super) struct HttpConnectionLimits {
-    /// Deadline for the first request.
-    first: Option<Pin<Box<Sleep>>>,
+    /// The deadline for the headers being read, and the number of requests before them.
+    headers: Option<(Pin<Box<Sleep>>, u64)>,
     frames: Frames,
     line: HttpConnectionInfo,
     _gone: DropGuard,
     _slot: Slot,
-    _place: AddressPermit,
 }
 
 /// Protocol detection state.
@@ -66,21 +69,24 @@ impl HttpConnectionLimits {
     pub(super) fn new(
         (peer, local): (Arc<Peer>, IpAddr),
         limits: &Limits,
-        (slot, place): (Slot, AddressPermit),
+        (slot, activity): (Slot, Arc<Activity>),
     ) -> HttpConnectionLimits {
         let gone = CancellationToken::new();
         HttpConnectionLimits {
-            first: Some(Box::pin(tokio::time::sleep(millis(limits.http.header_deadline_ms)))),
+            headers: Some((header_deadline(limits), 0)),
             frames: Frames::Preface(0),
-            line: HttpConnectionInfo { peer, local, gone: gone.clone() },
+            line: HttpConnectionInfo { peer, local, gone: gone.clone(), activity },
             _gone: gone.drop_guard(),
             _slot: slot,
-            _place: place,
         }
     }
 
     pub(super) fn line(&self) -> HttpConnectionInfo {
         self.line.clone()
+    }
+
+    fn clear_met_deadline(&mut self) {
+        self.headers.take_if(|(_, before)| self.line.activity.requests_begun() > *before);
     }
 
     /// Detects the protocol and returns the bytes after the preface.
@@ -100,19 +106,29 @@ impl HttpConnectionLimits {
     }
 }
 
+fn header_deadline(limits: &Limits) -> Pin<Box<Sleep>> {
+    Box::pin(tokio::time::sleep(millis(limits.http.header_deadline_ms)))
+}
+
 impl ConnectionPolicy for HttpConnectionLimits {
     fn poll_over(&mut self, cx: &mut Context<'_>, kept: &ConnectionContext) -> Poll<Refusal> {
-        let Some(first) = &mut self.first else { return Poll::Pending };
-        ready!(first.as_mut().poll(cx));
-        self.first = None;
-        if kept.peer.has_called() {
-            return Poll::Pending;
-        }
+        self.clear_met_deadline();
+        let Some((deadline, _)) = &mut self.headers else { return Poll::Pending };
+        ready!(deadline.as_mut().poll(cx));
+        self.headers = None;
         Poll::Ready(Refusal::Request(millis(kept.limits.http.header_deadline_ms)))
     }
 
     fn look(&mut self, bytes: &[u8], kept: &ConnectionContext) -> Result<(), Refusal> {
         let rest = self.meet(bytes, kept);
+        // Clients may send an empty line after a request.
+        if matches!(self.frames, Frames::None)
+            && !bytes.trim_ascii().is_empty()
+            && self.line.activity.is_idle()
+        {
+            let before = self.line.activity.requests_begun();
+            self.headers.get_or_insert_with(|| (header_deadline(&kept.limits), before));
+        }
         let is_fine = match &mut self.frames {
             Frames::Http2(meter) => meter.read(rest, || SystemClock.now().boot),
             _ => true,

@@ -3,18 +3,21 @@
 use super::HttpServer;
 use super::body::{BodyLimitError, BodyLimitFlag, GuardedBody, LimitedBody};
 use super::connection::HttpConnectionInfo;
-use super::header;
 use super::in_flight::InFlightGuard;
+use super::{header, probe};
 use crate::http::access::{self, Denied, RequiredAccess};
 use crate::http::credential::{self, Credential};
 use crate::http::envelope::{Failure, FailureKind};
+use crate::http::host::HostError;
+use crate::http::public_url::Routed;
 use crate::http::{remote_write, ui};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request};
 use axum::http::{self as headers, HeaderValue, Method, StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use futures_util::FutureExt;
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use quorate_identity::auth_cache::Principal;
 use quorate_limits::{Reason, millis};
@@ -51,30 +54,52 @@ pub(super) async fn answer(
     request: headers::Request<Incoming>,
 ) -> Response {
     line.peer.call();
-    let request = ui::opened(request.map(Body::new));
-    let path: String = request.uri().path().chars().take(PATH_CHARS_MAX).collect();
-    let is_write = remote_write::PATHS.contains(&request.uri().path());
-    let answered = door.answer(&line, request).await;
-    let mut response = answered.unwrap_or_else(|turned| {
-        let turned = if is_write { turned.for_sender() } else { turned };
-        let text = format!("{path}: {}", turned.failure.error);
-        door.gate.refusals.refuse(turned.reason, line.peer.address, &text);
-        turned.into_response()
-    });
+    let busy = line.activity.begin_request();
+    let response = match door.gate.hosts.public_url().route(request.map(Body::new)) {
+        Routed::Request(request) => respond(door, &line, ui::opened(request)).await,
+        Routed::Redirect(location) => Redirect::temporary(&location).into_response(),
+    };
+    let mut response = if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        drop(tokio::spawn(async move {
+            line.gone.cancelled().await;
+            drop(busy);
+        }));
+        response
+    } else {
+        // The closure owns the guard, so the connection is busy until the body has been sent.
+        response.map(|body| {
+            Body::new(body.map_err(move |error| {
+                let _busy = &busy;
+                error
+            }))
+        })
+    };
     header::set(response.headers_mut(), door.tls.is_some());
     response
 }
 
+async fn respond(door: &HttpServer, line: &HttpConnectionInfo, request: Request) -> Response {
+    let path: String = request.uri().path().chars().take(PATH_CHARS_MAX).collect();
+    let is_write = remote_write::PATHS.contains(&request.uri().path());
+    door.answer(line, request).await.unwrap_or_else(|turned| {
+        let turned = if is_write { turned.for_sender() } else { turned };
+        let text = format!("{path}: {}", turned.failure.error);
+        door.gate.refusals.refuse(turned.reason, line.peer.address, &text);
+        turned.into_response()
+    })
+}
+
 impl HttpServer {
     async fn answer(&self, line: &HttpConnectionInfo, request: Request) -> Result<Response, RejectedRequest> {
-        let least = access::least(request.method(), request.uri().path());
-        let is_open = least == Ok(RequiredAccess::Nobody) && request.method() != Method::POST;
-        self.gate
-            .hosts
-            .check(request.uri(), request.headers(), (line.local, is_open))
-            .map_err(|foreign| RejectedRequest::foreign(&foreign))?;
-        if let Some(answer) = self.probe(&request) {
+        let path = request.uri().path();
+        if let Some(answer) = probe::answer(request.method(), path, self.shutdown.is_asked()) {
             return Ok(answer);
+        }
+        let least = access::least(request.method(), path);
+        let is_open = least == Ok(RequiredAccess::Nobody) && request.method() != Method::POST;
+        match self.gate.hosts.check(request.uri(), request.headers(), (line.local, is_open)) {
+            Err(HostError::Host(_)) if probe::needs_token(path) => {}
+            checked => checked.map_err(|foreign| RejectedRequest::foreign(&foreign))?,
         }
         let passed = match self.judge(least, &request) {
             Err(turned) if turned.status == StatusCode::METHOD_NOT_ALLOWED => {
@@ -90,6 +115,7 @@ impl HttpServer {
                 self.hand_on(request).await
             }
             AuthorizedAs::Caller(credential, principal) => {
+                line.activity.release_address();
                 let limits = self.gate.limits.borrow().http;
                 let call = self.calls.enter(credential, &limits).map_err(RejectedRequest::busy)?;
                 self.used(credential);
@@ -99,20 +125,6 @@ impl HttpServer {
         match watched.breach() {
             Some(breach) if response.status().is_client_error() => Err(RejectedRequest::breach(breach)),
             _ => Ok(response),
-        }
-    }
-
-    /// Answers liveness and readiness probes with a single word.
-    fn probe(&self, request: &Request) -> Option<Response> {
-        let is_asked = matches!(*request.method(), Method::GET | Method::HEAD);
-        match request.uri().path() {
-            "/-/healthy" if is_asked => Some("healthy\n".into_response()),
-            "/-/ready" if is_asked && self.shutdown.is_asked() => {
-                Some((StatusCode::SERVICE_UNAVAILABLE, "stopping\n").into_response())
-            }
-            // The port is only bound once storage is open.
-            "/-/ready" if is_asked => Some("ready\n".into_response()),
-            _ => None,
         }
     }
 
@@ -220,13 +232,11 @@ impl RejectedRequest {
         RejectedRequest::of(Reason::Unauthenticated, FailureKind::Unauthorized, text)
     }
 
-    fn foreign(foreign: &crate::http::host::HostError) -> RejectedRequest {
+    fn foreign(foreign: &HostError) -> RejectedRequest {
         let turned = RejectedRequest::of(Reason::Host, FailureKind::Forbidden, foreign.to_string());
         match foreign {
-            crate::http::host::HostError::Origin => turned,
-            crate::http::host::HostError::Host(_) => {
-                RejectedRequest { status: StatusCode::MISDIRECTED_REQUEST, ..turned }
-            }
+            HostError::Origin => turned,
+            HostError::Host(_) => RejectedRequest { status: StatusCode::MISDIRECTED_REQUEST, ..turned },
         }
     }
 

@@ -1,4 +1,4 @@
-//! Security headers added to every response.
+//! Security and caching headers added to every response.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 
@@ -23,6 +23,10 @@ pub(super) fn set(headers: &mut HeaderMap, is_tls: bool) {
     }
     if is_tls {
         headers.insert(header::STRICT_TRANSPORT_SECURITY, HeaderValue::from_static(HSTS));
+    }
+    // nginx buffers responses by default, which would hold events back.
+    if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == "text/event-stream") {
+        headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     }
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
 }

@@ -132,9 +132,10 @@ mod tests {
         };
         let (links, scripts) = (named(page, "href=\""), named(page, "src=\""));
         let own = FILES.iter().flat_map(|(_, _, text)| named(text, "from \"./"));
-        let own: Vec<String> = own.map(|name| format!("/page/{name}")).collect();
-        let all: BTreeSet<&str> =
-            links.into_iter().chain(scripts).chain(own.iter().map(String::as_str)).collect();
+        // Links are relative, so that the page works under a sub-path.
+        let paths = links.into_iter().chain(scripts).map(|link| format!("/{link}"));
+        let paths: Vec<String> = paths.chain(own.map(|name| format!("/page/{name}"))).collect();
+        let all: BTreeSet<&str> = paths.iter().map(String::as_str).collect();
         assert_eq!(all.len(), FILES.len() - 1, "every file is named: {all:?}");
         assert!(all.is_subset(&served), "{all:?}");
     }

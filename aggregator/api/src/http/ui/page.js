@@ -2,6 +2,7 @@
 // Clusters, nodes and alerts are then fetched in full, so that a missed message cannot leave stale state.
 //
 //   enter ─→ listen ─→ read, draw ←─ message
+//     │         ├─ no WebSocket ─→ read, draw ─→ listen again
 //     │         └─ disconnected ─→ dim the page ─→ listen again
 //     └─ no session ─→ show login instructions
 
@@ -67,14 +68,26 @@ function hear(socket, { topic, record, records }) {
   drawUsage(byId("nodes"), usage);
 }
 
-/** Runs until the stream ends for any reason. */
+/** Runs until the stream ends for any reason. Returns whether it had opened. */
 async function follow() {
   const socket = await listen();
   const ended = new Promise((resolve) => socket.addEventListener("close", resolve));
-  socket.addEventListener("open", () => tell("good", "live"));
+  let hasOpened = false;
+  socket.addEventListener("open", () => {
+    hasOpened = true;
+    tell("good", "live");
+  });
   socket.addEventListener("message", ({ data }) => hear(socket, JSON.parse(data)));
   await ended;
   clearTimeout(waiting);
+  return hasOpened;
+}
+
+/** The fallback behind a proxy that does not pass WebSockets. Resource usage comes only from the stream. */
+async function poll() {
+  usage.clear();
+  await read();
+  tell("", "polling: no WebSocket connection");
 }
 
 async function run() {
@@ -84,11 +97,12 @@ async function run() {
   byId("person").querySelector("span").textContent = name === role ? name : `${name}, ${role}`;
   for (;;) {
     try {
-      await follow();
+      if (await follow()) tellBroken();
+      else await poll();
     } catch (error) {
       if (error instanceof LoggedOut) throw error;
+      tellBroken();
     }
-    tellBroken();
     await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
   }
 }

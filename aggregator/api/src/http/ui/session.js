@@ -3,7 +3,9 @@
 //
 //   link behind `#` ─POST /auth/session→ token ─POST /auth/ticket→ ticket ─→ /ws
 
-const KEY = "quorate-session";
+// The aggregator's root, which is a sub-path behind some proxies. One host may serve several aggregators.
+const BASE = new URL("../", import.meta.url);
+const KEY = `quorate-session ${BASE.pathname}`;
 // Longer than a healthy aggregator needs for any of these requests.
 const PATIENCE_MS = 8000;
 
@@ -33,8 +35,10 @@ export async function ask(method, path, body) {
   if (!token && path !== "/auth/session") throw new LoggedOut("This tab has no session.");
   const headers = token ? { authorization: `Bearer ${token}` } : {};
   const signal = AbortSignal.timeout(PATIENCE_MS);
-  const response = await fetch(path, { method, body, headers, signal, cache: "no-store" });
-  const answer = await response.json();
+  const response = await fetch(new URL(`.${path}`, BASE), { method, body, headers, signal, cache: "no-store" });
+  const answer = await response.json().catch(() => {
+    throw new Error(`Got HTTP ${response.status} without JSON. Check the proxy in front of the aggregator.`);
+  });
   if (response.status === 401) throw new LoggedOut(`Your session has ended: ${answer.error}.`);
   if (!response.ok) throw new Error(answer.error);
   return answer.data;
@@ -47,7 +51,7 @@ const TOPICS = "cluster_health,node_failure,persistence_failure,alerts,escalatio
 export async function listen() {
   const { ticket } = await ask("POST", "/auth/ticket");
   const scheme = location.protocol === "https:" ? "wss:" : "ws:";
-  return new WebSocket(`${scheme}//${location.host}/ws?ticket=${ticket}&topics=${TOPICS}`);
+  return new WebSocket(`${scheme}//${BASE.host}${BASE.pathname}ws?ticket=${ticket}&topics=${TOPICS}`);
 }
 
 /** Ends the session locally and on the aggregator. */

@@ -5,7 +5,7 @@ use quorate_limits::{ListenerLimits, Reason, Refusals, millis};
 use quorate_proto::connect::tls_error;
 use std::collections::HashMap;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub enum Refusal {
     #[error("out of file descriptors")]
     Descriptors,
     /// This address has too many connections without a certificate.
-    #[error("too many connections from this address without a certificate, the limit is {0}")]
+    #[error("too many unauthenticated connections from this address, the limit is {0}")]
     Address(u32),
     /// The first bytes were not a TLS handshake.
     #[error("not a TLS client (first bytes \"{}\")", .0.escape_ascii())]
@@ -126,6 +126,20 @@ impl Counters {
         &self.refusals
     }
 
+    /// Counts a rejected connection and logs it, unless it looks like a health check: it closed without sending
+    /// anything, or was reset during the handshake.
+    pub(crate) fn refuse(&self, address: SocketAddr, refusal: &Refusal) {
+        let is_reset = |error: &io::Error| {
+            matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe)
+        };
+        if matches!(refusal, Refusal::Hung) || matches!(refusal, Refusal::Tls(error) if is_reset(error)) {
+            self.refusals.count(refusal.reason(), 1);
+            tracing::debug!(%address, "{refusal}");
+        } else {
+            self.refusals.refuse(refusal.reason(), address, refusal);
+        }
+    }
+
     pub(crate) fn count_accepted(&self) {
         self.accepted.fetch_add(1, Ordering::Relaxed);
     }
@@ -175,6 +189,12 @@ impl Addresses {
         let permit = tokio::time::timeout(wait, places.acquire_owned()).await.map_err(|_| full())?;
         place.permit = Some(permit.map_err(|_| full())?);
         Ok(place)
+    }
+
+    /// Whether a new connection from this address would have to wait.
+    pub(crate) fn is_full(&self, address: IpAddr) -> bool {
+        let rooms = self.rooms.lock().unwrap_or_else(PoisonError::into_inner);
+        rooms.get(&network(address)).is_some_and(|room| room.places.available_permits() == 0)
     }
 
     fn call(&self, address: IpAddr, limits: &ListenerLimits) -> Option<Arc<Semaphore>> {

@@ -12,6 +12,7 @@
 //! is closed after `limits.listener.anonymous_life_ms`. The listener does no authorisation.
 
 mod connection;
+mod first_bytes;
 mod frame_limiter;
 mod http2;
 mod limit;
@@ -24,6 +25,7 @@ pub use limit::Counters;
 pub use quorate_limits::ListenerLimits as Limits;
 pub use quorate_limits::peer::{Peer, network};
 // The HTTP listener has its own accept loop, built from the same parts.
+pub(crate) use first_bytes::expect_tls;
 pub(crate) use frame_limiter::Meter;
 pub(crate) use limit::{AddressPermit, Addresses, Refusal};
 pub(crate) use limited_stream::{ConnectionContext, ConnectionPolicy, Watched};
@@ -51,10 +53,8 @@ const READY_MAX: usize = 64;
 const BACK_OFF: Duration = Duration::from_millis(100);
 /// With the 100 ms back-off, logging every fiftieth failure gives one line per five seconds.
 const ACCEPT_ERRORS_PER_LINE: u64 = 50;
-/// How many bytes of a non-TLS connection are quoted in the log.
-const QUOTED_BYTES: usize = 8;
-/// First byte of every TLS connection: the record type of a handshake.
-const TLS_HANDSHAKE: u8 = 0x16;
+/// The response to plain HTTP.
+const PLAIN_HTTP_HINT: &str = "This port serves gRPC over TLS. The status page and the HTTP API are at `listen.http`, port 7444 by default.";
 
 /// A TLS listener. Built from a bound socket and run with [`Listener::start`].
 pub struct Listener {
@@ -193,15 +193,9 @@ impl Shared {
         handshakes.1.clone()
     }
 
-    async fn handshake(&self, stream: TcpStream, turns: &Semaphore) -> Result<connection::Tls, Refusal> {
+    async fn handshake(&self, mut stream: TcpStream, turns: &Semaphore) -> Result<connection::Tls, Refusal> {
         set_options(&stream).map_err(Refusal::Socket)?;
-        let mut first = [0; QUOTED_BYTES];
-        let length = stream.peek(&mut first).await.map_err(Refusal::Socket)?;
-        match first.first() {
-            _ if length == 0 => return Err(Refusal::Hung),
-            Some(&TLS_HANDSHAKE) => {}
-            _ => return Err(Refusal::NotTls(first[..length].to_vec())),
-        }
+        expect_tls(&mut stream, PLAIN_HTTP_HINT).await?;
         if turns.available_permits() == 0 {
             self.counters.refusals().count(Reason::HandshakeQueued, 1);
         }
@@ -212,7 +206,7 @@ impl Shared {
     }
 
     fn refuse(&self, address: SocketAddr, refusal: &Refusal) {
-        self.counters.refusals().refuse(refusal.reason(), address, refusal);
+        self.counters.refuse(address, refusal);
     }
 
     /// Logs a failed accept, such as for lack of descriptors, and waits.

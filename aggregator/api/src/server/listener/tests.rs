@@ -329,7 +329,7 @@ async fn distinguishes_non_tls_from_slow_clients() {
     closed(&mut silent).await;
     assert_eq!(world.door.refused("handshake_timeout"), 1);
     let mut slow = connect().await.unwrap();
-    slow.write_all(&[TLS_HANDSHAKE, 3, 1]).await.unwrap();
+    slow.write_all(&[first_bytes::TLS_HANDSHAKE, 3, 1]).await.unwrap();
     closed(&mut slow).await;
     assert_eq!(world.door.refused("handshake_timeout"), 2);
     drop(connect().await.unwrap());
