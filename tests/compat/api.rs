@@ -126,7 +126,7 @@ fn metric_names_are_kept() {
 #[tokio::test]
 async fn shipped_rule_names_are_kept() {
     let cluster = Cluster::start(programs!()).await;
-    let request = v1::ListRulesRequest { origin: v1::RuleOrigin::Shipped.into() };
+    let request = v1::ListRulesRequest { origin: v1::RuleOrigin::Shipped.into(), include_disabled: true };
     let response = RuleServiceClient::new(cluster.channel.clone()).list_rules(request).await.unwrap();
     let current = response.into_inner().rules.into_iter().map(|rule| rule.name).collect();
     for release in Release::all() {

@@ -75,6 +75,13 @@ async fn check_state(release: &Release, upgrade: &Upgrade) {
     let state = recorded(release, "state.jsonl");
     release.assert_kept(&replay(upgrade, &state).await);
 
+    let active = upgrade.request("rules").await["rules"].take();
+    let is_active = |name: &&str| active.as_array().unwrap().iter().any(|rule| rule["name"] == *name);
+    let names = release.text("rules.txt");
+    let config = release.text("aggregator.toml");
+    let lost = names.lines().filter(|name| !is_active(name) && !config.contains(&format!("\"{name}\"")));
+    release.assert_kept(&lost.map(str::to_owned).collect::<Vec<_>>());
+
     let id = alert_id(&state, "Undelivered");
     let heard = upgrade.webhook.until(|heard| heard.iter().any(|one| one.body.contains(&id))).await;
     // The same key shows that this is the queued notification, not a new one.

@@ -13,6 +13,7 @@ use quorate_common::error::{Kind, chain};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::registry::{Registry, RegistryError, RuleRow};
+use quorate_rules::preset::{self, DefaultPresets};
 use quorate_rules::{Group, Origin, Rule, RuleSet, beside, called};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -82,6 +83,7 @@ pub type Placed = (Group, Arc<Rule>);
 pub struct RuleManager {
     registry: Registry,
     files: watch::Receiver<Arc<RuleSet>>,
+    default: DefaultPresets,
     clock: Arc<dyn Clock>,
     in_force: watch::Sender<Arc<RuleSet>>,
     /// Definitions of API-created rules, by name. This lock serialises all rule changes.
@@ -109,9 +111,19 @@ impl RuleManager {
                 }
             }
         }
-        let in_force = watch::Sender::new(Arc::new(merged(&files.borrow(), &made)));
+        let default =
+            if registry.uses_core_presets().await? { DefaultPresets::Core } else { DefaultPresets::All };
+        let in_force = watch::Sender::new(Arc::new(merged(&files.borrow(), &made, default)));
         log_warnings(&in_force.borrow());
-        Ok(RuleManager { registry, files, clock, in_force, made: Arc::new(Mutex::new(made)), fleet: None })
+        Ok(RuleManager {
+            registry,
+            files,
+            default,
+            clock,
+            in_force,
+            made: Arc::new(Mutex::new(made)),
+            fleet: None,
+        })
     }
 
     /// Sets the source of node and cluster state for rule listings.
@@ -138,14 +150,14 @@ impl RuleManager {
             }
             let made = self.made.lock().await;
             let files = self.files.borrow_and_update().clone();
-            self.in_force.send_replace(Arc::new(merged(&files, &made)));
+            self.in_force.send_replace(Arc::new(merged(&files, &made, self.default)));
             log_warnings(&self.in_force.borrow());
         }
     }
 
     /// The rules that would be active with these rule files, including the API-created ones.
     pub async fn beside(&self, files: &RuleSet) -> RuleSet {
-        merged(files, &*self.made.lock().await)
+        merged(files, &*self.made.lock().await, self.default)
     }
 
     /// Definitions of API-created rules, by name.
@@ -239,7 +251,7 @@ impl RuleManager {
 
     fn publish(&self, made: &BTreeMap<String, Definition>) {
         let files = self.files.borrow().clone();
-        self.in_force.send_replace(Arc::new(merged(&files, made)));
+        self.in_force.send_replace(Arc::new(merged(&files, made, self.default)));
     }
 
     /// The name of an API-created rule. Fails for rules of other origins.
@@ -296,8 +308,8 @@ fn log_warning(rule: &Rule) {
     }
 }
 
-/// Merges rules from files with API-created ones. Logs and skips any that fail to compile.
-fn merged(files: &RuleSet, made: &BTreeMap<String, Definition>) -> RuleSet {
+/// Merges rules from files with API-created ones and applies the presets. Logs and skips any that fail to compile.
+fn merged(files: &RuleSet, made: &BTreeMap<String, Definition>, default: DefaultPresets) -> RuleSet {
     let compiled =
         made.iter().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
             Ok(groups) => Some(groups),
@@ -311,7 +323,8 @@ fn merged(files: &RuleSet, made: &BTreeMap<String, Definition>) -> RuleSet {
                 None
             }
         });
-    let set = beside(files, compiled.flatten().collect());
+    let mut set = beside(files, compiled.flatten().collect());
+    preset::select(&mut set.groups, &files.config, default);
     let in_force = |name: &str| {
         let called = set.groups.iter().filter(|group| group.origin == Origin::Call);
         called.flat_map(|group| &group.rules).any(|rule| *rule.name == *name)

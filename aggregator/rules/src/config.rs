@@ -13,7 +13,13 @@ pub struct Config {
     pub files: Vec<String>,
     /// Evaluation interval for rules that do not set their own.
     pub interval: Period,
-    /// Names of rules to disable.
+    /// Presets of built-in rules to enable: `cluster`, `host`, `quorate`, `host-extra`, `service`, `http`,
+    /// `postgresql`, `redis`, `chat`, or `all`. `default` stands for the first three, or for all if the state directory
+    /// was created by version 0.1.0.
+    pub presets: Vec<String>,
+    /// Names of built-in rules to enable in addition to the presets.
+    pub enabled: Vec<String>,
+    /// Names of rules to disable. Takes precedence over `presets` and `enabled`.
     #[serde(alias = "disabled")]
     pub off: Vec<String>,
     /// The value of `externalURL` in templates: this aggregator's public URL, such as `https://quorate.example.org`.
@@ -34,6 +40,8 @@ impl Default for Config {
         Config {
             files: vec!["/etc/quorate/rules.d/*".to_owned()],
             interval: Period::from_secs(15),
+            presets: vec![crate::preset::DEFAULT.to_owned()],
+            enabled: Vec::new(),
             off: Vec::new(),
             external_url: String::new(),
             external_labels: BTreeMap::new(),

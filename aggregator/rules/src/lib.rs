@@ -5,7 +5,8 @@
 //! ```
 //!
 //! [`document`] parses a file and [`field_reader`] reads its tables. `native_format`, `prometheus` and `simple`
-//! implement the formats, and `overlay` adds API-created rules. [`template`] expands labels and annotations.
+//! implement the formats, and `overlay` adds API-created rules. [`preset`] selects built-in rules, and [`template`]
+//! expands labels and annotations.
 
 pub mod config;
 pub mod document;
@@ -14,6 +15,7 @@ mod load;
 mod native_format;
 mod overlay;
 mod parser;
+pub mod preset;
 mod prometheus;
 mod recovery;
 mod render;
@@ -21,7 +23,7 @@ mod simple;
 pub mod template;
 mod threshold;
 
-pub use load::is_shipped_name;
+pub use load::{disabled, is_shipped_name};
 pub use load::{load, parse, read, revise, shipped, text};
 pub use overlay::{beside, called};
 pub use parser::meaning;

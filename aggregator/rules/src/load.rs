@@ -3,6 +3,7 @@
 use crate::config::Config;
 use crate::document::{self, FILE_BYTES_MAX, Value};
 use crate::field_reader::{Findings, Table};
+use crate::preset::{self, DefaultPresets};
 use crate::{Group, Origin, RuleSet, native_format, prometheus, simple};
 use quorate_common::config::{ConfigError, Problem, nearest};
 use std::collections::{HashMap, HashSet};
@@ -19,7 +20,8 @@ const SHIPPED_NAME: &str = "shipped.toml";
 /// File extensions that a wildcard matches.
 const ENDINGS: [&str; 5] = ["toml", "yml", "yaml", "json", "rules"];
 
-/// Loads all enabled rules.
+/// Loads all enabled rules. The preset `default` counts as every preset here, because its meaning is stored in the
+/// registry; [`preset::select`] narrows the result.
 ///
 /// # Errors
 /// Returns every problem in the rule files and in the `[rules]` section.
@@ -36,12 +38,14 @@ pub fn revise(config: &Config, revised: &[(String, String)]) -> Result<RuleSet, 
     let mut groups = shipped(config)?;
     let (mut own, mut problems) = files(config, revised);
     problems.extend(unknown(&config.off, &groups, &own));
+    problems.extend(preset::problems(config, &names(&groups).collect::<Vec<_>>()));
     if !problems.is_empty() {
         return Err(ConfigError { problems });
     }
     let replaced: HashSet<&str> = names(&own).collect();
     keep(&mut groups, |name| !replaced.contains(name));
     drop(replaced);
+    preset::select(&mut groups, config, DefaultPresets::All);
     groups.append(&mut own);
     keep(&mut groups, |name| !config.off.iter().any(|off| off == name));
     identify(&mut groups);
@@ -97,6 +101,15 @@ pub fn shipped(config: &Config) -> Result<Vec<Group>, ConfigError> {
         }
     }
     Ok(groups)
+}
+
+/// The built-in rules that are neither in the `active` set nor overridden by one of its rules.
+pub fn disabled(active: &RuleSet) -> Vec<Group> {
+    let mut groups = shipped(&active.config).unwrap_or_default();
+    let active: HashSet<&str> = names(&active.groups).collect();
+    keep(&mut groups, |name| !active.contains(name));
+    identify(&mut groups);
+    groups
 }
 
 /// Whether a built-in rule has this name.

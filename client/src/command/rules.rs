@@ -1,6 +1,7 @@
 //! `quorate rules`: lists alert rules, and exports, adds and deletes API-created rules.
 
 use super::alerts::state;
+use super::presets::PresetList;
 use super::status::field;
 use crate::conn::Connection;
 use crate::mark::Marks;
@@ -29,8 +30,14 @@ pub struct Args {
 /// A `rules` subcommand.
 #[derive(Debug, clap::Subcommand)]
 pub enum Action {
-    /// List all active rules (the default)
-    List,
+    /// List the active rules (the default)
+    List {
+        /// Also list the disabled built-in rules
+        #[arg(long)]
+        all: bool,
+    },
+    /// List the presets of built-in rules, and which rules are enabled
+    Presets,
     /// Show one rule and its alerts
     Show {
         /// Rule ID, or name if it is unique
@@ -53,8 +60,17 @@ pub enum Action {
 /// Runs the subcommand.
 pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match &args.action {
-        None | Some(Action::List) => output.show(&conn.rules(false).await?, draw)?,
-        Some(Action::Show { rule }) => output.show(&conn.rule_detail(rule).await?, draw_one)?,
+        None | Some(Action::List { all: false }) => {
+            let (disabled, rules): (Vec<_>, _) =
+                conn.rules(false).await?.rules.into_iter().partition(|rule| rule.disabled);
+            output
+                .show(&RuleList { rules }, |list, marks| [draw(list, marks), footer(&disabled)].concat())?;
+        }
+        Some(Action::List { all: true }) => output.show(&conn.rules(false).await?, draw)?,
+        Some(Action::Presets) => {
+            output.show(&PresetList::new(conn.rules(false).await?.rules), PresetList::draw)?;
+        }
+        Some(Action::Show { rule }) => output.show(&detail(conn, rule).await?, draw_one)?,
         Some(Action::Export) => {
             let made = conn.rules(true).await?.rules;
             let definitions: Vec<_> = made.into_iter().filter_map(|rule| rule.definition).collect();
@@ -75,6 +91,26 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
         }
     }
     Ok(0)
+}
+
+/// An active rule, or else the disabled built-in rule with this ID or name.
+async fn detail(conn: &Connection, wanted: &str) -> anyhow::Result<RuleDetail> {
+    let error = match conn.rule_detail(wanted).await {
+        Err(error) if !error.is_passing() => error,
+        found => return Ok(found?),
+    };
+    let mut rules = conn.rules(false).await.into_iter().flat_map(|list| list.rules);
+    let rule = rules.find(|rule| rule.disabled && (rule.id == wanted || rule.name == wanted));
+    Ok(RuleDetail { rule: rule.ok_or(error)?, active: Vec::new() })
+}
+
+fn footer(disabled: &[Rule]) -> Vec<Text> {
+    if disabled.is_empty() {
+        return Vec::new();
+    }
+    let text =
+        format!("{} disabled: see `quorate rules presets`", count(disabled.len() as u64, "built-in rule"));
+    vec![Text::new(), Text::new().with(Style::Dim, text)]
 }
 
 /// Reads the whole file, so that malformed input fails before any rule is created.
@@ -108,6 +144,7 @@ fn draw(list: &RuleList, marks: Marks) -> Vec<Text> {
         left("SEVERITY"),
         right("ALERTS"),
         right("EVAL"),
+        left("PRESET"),
         left("FROM"),
         left("NOTES"),
     ]);
@@ -124,6 +161,7 @@ fn draw(list: &RuleList, marks: Marks) -> Vec<Text> {
             Text::plain(
                 rule.evaluation_seconds.map_or_else(|| "-".to_owned(), |s| format!("{:.1} ms", s * 1e3)),
             ),
+            Text::plain(rule.preset.as_deref().unwrap_or("-")),
             Text::plain(place(rule)),
             notes,
         ]);
@@ -157,6 +195,7 @@ fn notes(rule: &Rule) -> Vec<(Style, String)> {
 /// The rule's state with its mark. An evaluation error takes precedence over firing.
 fn word(rule: &Rule, marks: Marks) -> Text {
     let (style, word) = match (rule.health.as_str(), rule.state.as_deref()) {
+        _ if rule.disabled => (Style::Dim, "disabled"),
         ("err", _) => (Style::Unsure, "failing"),
         (_, Some("firing")) => (Style::Bad, "firing"),
         (_, Some("pending")) => (Style::Warn, "pending"),
@@ -187,6 +226,7 @@ fn draw_one(detail: &RuleDetail, marks: Marks) -> Vec<Text> {
         field("from").with(Style::Plain, place(rule)),
         field("expr").with(Style::Plain, &rule.expr),
     ];
+    lines.extend(rule.preset.as_ref().map(|preset| field("preset").with(Style::Plain, preset)));
     let times = [("every", rule.interval_seconds), ("for", rule.for_seconds.filter(|s| *s > 0.0))];
     for (name, text) in times.into_iter().filter_map(|(name, s)| Some((name, seconds(s)?))) {
         lines.push(field(name).with(Style::Plain, text));
@@ -222,13 +262,11 @@ mod tests {
         assert_eq!(
             results,
             "\
-RULE            STATE       SEVERITY    ALERTS    EVAL  FROM                NOTES
-NodeDown        ✖ firing    ✖ critical       1  0.5 ms  built-in
-High CPU Usage  ✔ inactive    high           0       -  API
-Odd             ? failing     warning        0       -  /etc/own.toml:7     many
+RULE            STATE       SEVERITY    ALERTS    EVAL  PRESET  FROM             NOTES
+NodeDown        ✖ firing    ✖ critical       1  0.5 ms  -       built-in
+High CPU Usage  ✔ inactive    high           0       -  -       API
+Odd             ? failing     warning        0       -  -       /etc/own.toml:7  many
 "
-            .replace("FROM                NOTES", "FROM             NOTES")
-            .replace("7     many", "7  many")
         );
         let show = Action::Show { rule: "NodeDown".into() };
         let (results, _) = said(&Fake::default(), Some(show), Format::Table).await;

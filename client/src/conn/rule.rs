@@ -10,10 +10,10 @@ use serde_json::{Map, Value};
 use tonic::transport::Channel;
 
 impl Connection {
-    /// Lists the active rules; only API-created ones if `is_made`.
+    /// Lists all rules, including disabled built-in ones; only API-created ones if `is_made`.
     pub async fn rules(&self, is_made: bool) -> Result<view::RuleList, CallError> {
         let origin = if is_made { v1::RuleOrigin::Call } else { v1::RuleOrigin::Unspecified };
-        let request = self.request(v1::ListRulesRequest { origin: origin.into() });
+        let request = self.request(v1::ListRulesRequest { origin: origin.into(), include_disabled: true });
         let answer = self.call("list rules", self.rule().list_rules(request)).await?;
         Ok(view::RuleList { rules: all(answer.rules) })
     }
@@ -80,6 +80,8 @@ impl From<v1::Rule> for view::Rule {
             unmatched_selectors: message.unmatched_selectors,
             replaces_shipped: message.replaces_shipped,
             warnings: message.warnings,
+            preset: present(message.preset),
+            disabled: message.disabled,
         }
     }
 }

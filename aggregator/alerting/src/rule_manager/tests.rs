@@ -118,5 +118,32 @@ async fn file_rule_shadows_api_rule_until_removed() {
 fn api_rule_uses_configured_interval() {
     let config = Arc::new(toml::from_str("interval = '1m'").unwrap());
     let made = [("High CPU Usage".to_owned(), definition(HIGH_CPU))].into();
-    assert_eq!(merged(&RuleSet { groups: Vec::new(), config }, &made).groups[0].interval_ms, 60_000);
+    assert_eq!(
+        merged(&RuleSet { groups: Vec::new(), config }, &made, DefaultPresets::All).groups[0].interval_ms,
+        60_000
+    );
+}
+
+#[tokio::test]
+async fn only_init_narrows_the_default_presets() {
+    use quorate_identity::init::{Options, init, recover};
+    let config = quorate_rules::config::Config { files: Vec::new(), ..Default::default() };
+    let (rig, now) = (Rig::new(), SystemClock.now().wall);
+    rig.files.send_replace(Arc::new(quorate_rules::load(&config).unwrap()));
+    let has_chat_rule = async || {
+        let manager = rig.open().await;
+        let planned = manager.beside(&quorate_rules::load(&config).unwrap()).await;
+        assert_eq!(planned.groups.iter().flat_map(|group| &group.rules).count(), in_force(&manager).len());
+        manager.registry.close().await;
+        in_force(&manager).contains(&"ChatAppDown".to_owned())
+    };
+    let dir = rig.dir.path().to_owned();
+    let (name, hosts) = ("aggregator".to_owned(), vec!["localhost".to_owned()]);
+    init(&Options { dir: dir.clone(), name, hosts, trust_domain: "quorate".into() }, now).await.unwrap();
+    recover(&dir, now).await.unwrap();
+    assert!(!has_chat_rule().await);
+
+    std::fs::remove_file(dir.join("registry.db")).unwrap();
+    recover(&dir, now).await.unwrap();
+    assert!(has_chat_rule().await, "an empty registry is not a new installation");
 }

@@ -1,4 +1,5 @@
-//! Stores API-created rules as submitted. They are validated and evaluated elsewhere.
+//! Stores API-created rules as submitted, and the installation's default rule presets. Rules are validated and
+//! evaluated elsewhere.
 
 use super::node::found;
 use super::{Audit, Registry, RegistryError};
@@ -14,6 +15,19 @@ pub struct RuleRow {
 }
 
 impl Registry {
+    /// Marks a new installation, which enables only the core presets by default.
+    pub(crate) async fn use_core_presets(&self) -> Result<(), RegistryError> {
+        let sql = "INSERT INTO default_presets (name) VALUES ('core') ON CONFLICT DO NOTHING";
+        sqlx::query(sql).execute(&self.pool).await?;
+        Ok(())
+    }
+
+    /// Whether only the core presets are enabled by default. False for an installation that predates presets.
+    pub async fn uses_core_presets(&self) -> Result<bool, RegistryError> {
+        let row = sqlx::query("SELECT name FROM default_presets WHERE name = 'core'");
+        Ok(row.fetch_optional(&self.pool).await?.is_some())
+    }
+
     /// All rules, by name.
     pub async fn list_rules(&self) -> Result<Vec<RuleRow>, RegistryError> {
         let rows = sqlx::query_as("SELECT name, definition FROM rules ORDER BY name");

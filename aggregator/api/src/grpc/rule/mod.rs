@@ -13,7 +13,7 @@ use quorate_analysis::plan::planner::Planner;
 use quorate_proto::convert::{json, timestamp};
 use quorate_proto::v1::rule_service_server::RuleService;
 use quorate_proto::{status, v1};
-use quorate_rules::Origin;
+use quorate_rules::{Origin, RuleSet, preset};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
@@ -38,6 +38,13 @@ impl RuleHandler {
     /// All rules.
     pub fn all(&self) -> Vec<Judged> {
         all(&self.book.in_force().borrow(), &self.alerts.shown().borrow())
+    }
+
+    /// The built-in rules that are not evaluated.
+    fn disabled(&self) -> Vec<Judged> {
+        let active = self.book.in_force().borrow().clone();
+        let set = RuleSet { groups: quorate_rules::disabled(&active), config: active.config.clone() };
+        all(&set, &self.alerts.shown().borrow())
     }
 
     /// Pairs each rule with its notes. Runs on a blocking thread, because the store's index may be on disk.
@@ -83,10 +90,16 @@ impl RuleService for RuleHandler {
         &self,
         request: Request<v1::ListRulesRequest>,
     ) -> Result<Response<v1::ListRulesResponse>, Status> {
-        let wanted = request.into_inner().origin();
+        let request = request.into_inner();
+        let wanted = request.origin();
         let is_wanted =
             |judged: &Judged| wanted == v1::RuleOrigin::Unspecified || wanted == origin(&judged.group.origin);
-        let rules = self.messages(self.all().into_iter().filter(is_wanted).collect()).await;
+        let mut rules = self.messages(self.all().into_iter().filter(is_wanted).collect()).await;
+        if request.include_disabled {
+            let message = |judged| rule(&judged, Notes::default(), &BTreeMap::new());
+            let disabled = self.disabled().into_iter().filter(is_wanted).map(message);
+            rules.extend(disabled.map(|rule| v1::Rule { disabled: true, ..rule }));
+        }
         Ok(Response::new(v1::ListRulesResponse { rules }))
     }
 
@@ -187,5 +200,7 @@ fn rule(judged: &Judged, notes: Notes, made: &BTreeMap<String, Definition>) -> v
         unmatched_selectors: notes.unmatched_selectors,
         replaces_shipped: notes.replaces_shipped,
         warnings: notes.warnings,
+        preset: preset::of(group, &rule.name).unwrap_or_default().to_owned(),
+        disabled: false,
     }
 }
