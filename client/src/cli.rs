@@ -101,7 +101,7 @@ pub enum Command {
     Explain(crate::command::explain::Args),
     /// Replay history against changed rules to preview their alerts and pages
     Plan(crate::command::plan::Args),
-    /// List alert rules; export, add and delete API-created rules
+    /// List alert rules and presets; export, add and delete API-created rules
     Rules(crate::command::rules::Args),
     /// List, add and end silences
     Silence(crate::command::silence::Args),
@@ -135,6 +135,8 @@ pub enum Command {
     Enroll(crate::command::enroll::Args),
     /// Validate client configuration files
     CheckConfig(crate::command::check_config::Args),
+    /// Print the version of this CLI and, if it is reachable, of the aggregator
+    Version,
     /// Print a shell completion script
     Completions {
         /// Shell to generate the script for
@@ -148,7 +150,7 @@ impl Command {
     pub fn failure_code(&self) -> u8 {
         match self {
             Command::Status(args) if args.exit_code => 3,
-            Command::Alerts(args) if args.exit_code => 3,
+            Command::Alerts(args) if args.list().exit_code => 3,
             Command::Explain(args) if args.exit_code => 3,
             Command::Plan(args) if args.exit_code => 3,
             _ => 1,
@@ -225,7 +227,14 @@ mod tests {
 
     #[test]
     fn failure_exits_unknown_with_exit_code_flag() {
-        for (line, code) in [("quorate status", 1), ("quorate status --exit-code", 3), ("quorate nodes", 1)] {
+        for (line, code) in [
+            ("quorate status", 1),
+            ("quorate status --exit-code", 3),
+            ("quorate nodes", 1),
+            ("quorate alerts --exit-code", 3),
+            ("quorate alerts list --exit-code", 3),
+            ("quorate alerts list", 1),
+        ] {
             assert_eq!(Cli::try_parse_from(line.split(' ')).unwrap().command.failure_code(), code);
         }
     }

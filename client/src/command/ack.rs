@@ -12,7 +12,7 @@ use std::time::Duration;
 /// The flags of `ack`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Alert ID, as listed by `quorate alerts`
+    /// Alert ID as listed by `quorate alerts`, or a unique prefix of it
     pub id: String,
     /// Comment to record
     #[arg(short, long, value_name = "TEXT", default_value = "")]
@@ -25,7 +25,7 @@ pub struct Args {
 /// The flags of `resolve`.
 #[derive(Debug, clap::Args)]
 pub struct ResolveArgs {
-    /// Alert ID, as listed by `quorate alerts`
+    /// Alert ID as listed by `quorate alerts`, or a unique prefix of it
     pub id: String,
     /// Comment to record
     #[arg(short, long, value_name = "TEXT", default_value = "")]

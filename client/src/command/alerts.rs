@@ -15,6 +15,17 @@ use std::time::Duration;
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct Args {
+    /// The flags of `list`.
+    #[command(flatten)]
+    pub list: ListArgs,
+    /// The subcommand [default: list].
+    #[command(subcommand)]
+    pub action: Option<Action>,
+}
+
+/// The flags of `alerts list`.
+#[derive(Debug, clap::Args)]
+pub struct ListArgs {
     /// Filter by state: pending, firing, acknowledged, resolved [default: all but resolved]
     #[arg(long, value_name = "STATE", value_delimiter = ',')]
     pub state: Vec<AlertState>,
@@ -36,17 +47,26 @@ pub struct Args {
     /// Exit with the highest firing severity: 0 none, 1 info or warning, 2 high or critical, 3 unknown
     #[arg(long)]
     pub exit_code: bool,
-    /// Shows one alert instead of the list.
-    #[command(subcommand)]
-    pub one: Option<One>,
 }
 
-/// Subcommands for a single alert.
+impl Args {
+    /// The flags of `list`, whether or not the subcommand is spelled out.
+    pub fn list(&self) -> &ListArgs {
+        match &self.action {
+            Some(Action::List(list)) => list,
+            _ => &self.list,
+        }
+    }
+}
+
+/// An `alerts` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum One {
+pub enum Action {
+    /// List alerts (the default)
+    List(ListArgs),
     /// Show an alert and its history
     Show {
-        /// Alert ID, as listed by `quorate alerts`
+        /// Alert ID as listed by `quorate alerts`, or a unique prefix of it
         id: String,
     },
 }
@@ -55,10 +75,11 @@ pub enum One {
 pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     // Ages use the aggregator's clock, which produced the timestamps.
     let now = conn.health("").await?.timestamp;
-    if let Some(One::Show { id }) = &args.one {
+    if let Some(Action::Show { id }) = &args.action {
         output.show(&conn.alert_detail(id).await?, |detail, marks| draw_one(detail, now, marks))?;
         return Ok(0);
     }
+    let args = args.list();
     let labels = [("node", &args.node), ("alertname", &args.name)].into_iter();
     let question = AlertFilter {
         states: args.state.clone(),

@@ -18,7 +18,7 @@ const ID_DIGITS: usize = 16;
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Rule name, rule ID or alert ID
+    /// Rule name, rule ID, alert ID, or a unique prefix of an alert ID
     #[arg(value_name = "RULE|ALERT")]
     pub what: String,
     /// Node to explain [default: the node that has an alert]

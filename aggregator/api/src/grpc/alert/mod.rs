@@ -9,6 +9,7 @@
 pub mod convert;
 #[cfg(test)]
 pub(crate) mod fixture;
+mod id_prefix;
 pub mod pagination;
 pub mod watch;
 
@@ -53,6 +54,15 @@ impl AlertHandler {
     fn now(&self) -> WallTime {
         self.board.clock.now().wall
     }
+
+    /// Expands a unique prefix of an alert ID. Any other text is returned unchanged.
+    async fn full_id(&self, id: String) -> Result<String, Status> {
+        if id_prefix::is_too_short(&id) {
+            return Err(Status::not_found(format!("alert `{id}` not found: give at least four digits")));
+        }
+        let expanded = id_prefix::expand(&self.board.alerts, &id).await;
+        Ok(expanded.map_err(|error| refused(&error))?.unwrap_or(id))
+    }
 }
 
 #[tonic::async_trait]
@@ -78,7 +88,7 @@ impl AlertService for AlertHandler {
         &self,
         request: Request<v1::GetAlertRequest>,
     ) -> Result<Response<v1::GetAlertResponse>, Status> {
-        let alert = self.board.alerts.get(&request.into_inner().alert_id).await;
+        let alert = self.board.alerts.get(&self.full_id(request.into_inner().alert_id).await?).await;
         let alert = alert.map_err(|error| refused(&error))?;
         let system_alert = Some(convert::system(self.board.system_alert(&alert).await));
         let metric_alert = self.board.metric_alert(&alert).map(convert::metric);
@@ -92,7 +102,7 @@ impl AlertService for AlertHandler {
         &self,
         request: Request<v1::GetAlertHistoryRequest>,
     ) -> Result<Response<v1::GetAlertHistoryResponse>, Status> {
-        let id = request.into_inner().alert_id;
+        let id = self.full_id(request.into_inner().alert_id).await?;
         let history = self.board.alerts.history(&id).await.map_err(|error| refused(&error))?;
         let escalations = self.board.alerts.escalations(&id).await.map_err(|error| refused(&error))?;
         let changes = history.iter().map(convert::change).collect();
@@ -136,6 +146,7 @@ impl AlertService for AlertHandler {
         let lasts = lasts.map_err(|_| status::field("lasts", "field `lasts`: must be positive"))?;
         let new =
             NewAck { by, message, is_auto: auto_ack, until: lasts.map(|lasts| self.board.after(lasts)) };
+        let alert_id = self.full_id(alert_id).await?;
         let alert = self.board.alerts.acknowledge(&alert_id, &new).await.map_err(|error| refused(&error))?;
         Ok(Response::new(v1::AcknowledgeAlertResponse { alert: Some(convert::alert(&alert)) }))
     }
@@ -146,7 +157,7 @@ impl AlertService for AlertHandler {
     ) -> Result<Response<v1::ResolveAlertResponse>, Status> {
         let by = actor(&request)?;
         let v1::ResolveAlertRequest { alert_id, message } = request.into_inner();
-        let alert = self.board.alerts.resolve(&alert_id, &by, &message).await;
+        let alert = self.board.alerts.resolve(&self.full_id(alert_id).await?, &by, &message).await;
         let alert = Some(convert::alert(&*alert.map_err(|error| refused(&error))?));
         Ok(Response::new(v1::ResolveAlertResponse { alert }))
     }
@@ -167,7 +178,15 @@ impl AlertService for AlertHandler {
     ) -> Result<Response<v1::ExplainAlertResponse>, Status> {
         let v1::ExplainAlertRequest { alert_id, rule, labels, at } = request.into_inner();
         let (labels, at) = (labels.into_iter().collect(), at.map(|at| wall_time(&at)));
-        let explained = self.archive.explain(ExplainQuery { alert: alert_id, rule, labels, at }).await;
+        let query = ExplainQuery { alert: self.full_id(alert_id).await?, rule, labels, at };
+        let mut explained = self.archive.explain(query.clone()).await;
+        // A client cannot distinguish a rule name such as `dead` from an ID prefix. The rule takes precedence.
+        if let Err(ExplainError::Rule(_)) = explained {
+            let expanded = id_prefix::expand(&self.board.alerts, &query.rule).await;
+            if let Some(alert) = expanded.map_err(|error| refused(&error))? {
+                explained = self.archive.explain(ExplainQuery { alert, ..query }).await;
+            }
+        }
         let explained = explained.map_err(|error| status::of(unexplained(&error), &error))?;
         Ok(Response::new(convert::explanation(explained)))
     }
