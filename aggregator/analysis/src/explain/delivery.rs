@@ -4,6 +4,7 @@ use super::{Mark, Outcome, Reason, Stage};
 use quorate_notify::delivery_log::{DeliveryEvent, DeliveryLogEntry};
 use quorate_notify::mute::MuteReason;
 use quorate_notify::silence::Silence;
+use quorate_promql::LabelSet;
 
 /// Silences, for their author and comment.
 pub type Silences<'a> = &'a [Silence];
@@ -33,6 +34,18 @@ pub fn outcome(steps: &[DeliveryLogEntry]) -> Option<Outcome> {
     })
 }
 
+/// Names an inhibiting alert, such as `NodeDown (node=db-3)`.
+pub fn inhibitor(labels: &LabelSet) -> String {
+    let name = labels.get("alertname");
+    match ["node", "service", "instance", "job", "cluster"]
+        .into_iter()
+        .find(|label| !labels.get(label).is_empty())
+    {
+        Some(label) => format!("{name} ({label}={})", labels.get(label)),
+        None => name.to_owned(),
+    }
+}
+
 fn reason(step: &DeliveryLogEntry, silences: Silences<'_>) -> Reason {
     let DeliveryLogEntry { receiver, text, .. } = step;
     let kind = step.kind.map(|kind| kind.as_str()).unwrap_or_default();
@@ -49,7 +62,7 @@ fn reason(step: &DeliveryLogEntry, silences: Silences<'_>) -> Reason {
             };
             Reason::new(Stage::Route, Mark::Pass, format!("route `{}` matched{others}", step.route))
         }
-        DeliveryEvent::Muted => muted(step.muted.as_ref(), silences),
+        DeliveryEvent::Muted => muted(step, silences),
         DeliveryEvent::Heard => Reason::new(Stage::Mute, Mark::Pass, "no longer muted"),
         DeliveryEvent::Told => {
             let others = if step.others > 0 { format!(", with {} more", step.others) } else { String::new() };
@@ -72,9 +85,9 @@ fn reason(step: &DeliveryLogEntry, silences: Silences<'_>) -> Reason {
     }
 }
 
-fn muted(why: Option<&MuteReason>, silences: Silences<'_>) -> Reason {
+fn muted(step: &DeliveryLogEntry, silences: Silences<'_>) -> Reason {
     let stop = |text: String| Reason::new(Stage::Mute, Mark::Stop, text);
-    match why {
+    match &step.muted {
         Some(MuteReason::Silence(id)) => {
             let silence = silences.iter().find(|silence| silence.id == *id);
             let whose = silence.map_or_else(String::new, |silence| {
@@ -90,7 +103,8 @@ fn muted(why: Option<&MuteReason>, silences: Silences<'_>) -> Reason {
             stop(format!("{node} is in maintenance")).change(format!("quorate nodes maintenance {node} off"))
         }
         Some(MuteReason::Inhibited(alert)) => {
-            stop(format!("inhibited by alert {alert}")).change(format!("quorate explain {alert}"))
+            let name = if step.text.is_empty() { String::new() } else { format!("{}, ", step.text) };
+            stop(format!("inhibited by {name}alert {alert}")).change(format!("quorate explain {alert}"))
         }
         None => stop("muted".to_owned()),
     }

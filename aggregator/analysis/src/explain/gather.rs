@@ -2,6 +2,7 @@
 
 use super::Explanation;
 use super::condition::{Measured, parts};
+use super::delivery::inhibitor;
 use super::diagnosis::{Account, ConditionResult, RuleAtTime, explain};
 use super::unknown_reason::doubt;
 use crate::plan::{PlanContext, RecordedData, rehearse};
@@ -17,9 +18,10 @@ use quorate_common::clock::Clock;
 use quorate_common::model::alert::AlertState;
 use quorate_common::model::time::WallTime;
 use quorate_notify::delivery_log::{DeliveryEvent, DeliveryLogEntry};
+use quorate_notify::mute::MuteReason;
 use quorate_notify::silence::Silence;
 use quorate_promql::{Budget, LabelSet, Limits, Stop};
-use quorate_rules::{Group, Origin, Rule, RuleSet};
+use quorate_rules::{Group, Origin, Rule, RuleSet, is_shipped_name};
 use quorate_tsdb::Select;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -56,7 +58,7 @@ pub enum ExplainError {
     #[error("field `at`: {0} is in the future")]
     Future(WallTime),
     /// The rule exists neither at that time nor now.
-    #[error("rule `{0}` not found, at that time or now")]
+    #[error("rule `{0}` not found, at that time or now{hint}", hint = disabled_hint(.0))]
     Rule(String),
     /// There is no such alert.
     #[error(transparent)]
@@ -67,6 +69,10 @@ pub enum ExplainError {
     /// The query of stored series did not complete.
     #[error("the history query did not complete")]
     Slow,
+}
+
+fn disabled_hint(rule: &str) -> &'static str {
+    if is_shipped_name(rule) { ": this built-in rule is disabled, see `quorate rules presets`" } else { "" }
 }
 
 /// The data sources for explanations.
@@ -150,7 +156,15 @@ impl Explainer {
     /// An alert's transitions and delivery events.
     async fn way(&self, alert: &Alert) -> Result<(Vec<Transition>, Vec<DeliveryLogEntry>), ExplainError> {
         let history = self.alerts.history(&alert.id).await?;
-        let steps = self.steps(alert, &history).await?;
+        let mut steps = self.steps(alert, &history).await?;
+        for step in &mut steps {
+            // The log has only the ID, and retention may have deleted that alert.
+            if let Some(MuteReason::Inhibited(id)) = &step.muted
+                && let Ok(source) = self.alerts.get(id).await
+            {
+                step.text = inhibitor(&source.labels).into();
+            }
+        }
         Ok((history, steps))
     }
 

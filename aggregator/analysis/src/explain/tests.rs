@@ -121,6 +121,16 @@ fn explains_delivery_outcomes() {
     let muted = |why| DeliveryLogEntry { muted: Some(why), ..step(101, DeliveryEvent::Muted) };
     let rest = "no page was sent: n1 is in maintenance";
     says(vec![routed.clone(), muted(MuteReason::Maintenance("n1".into()))], Outcome::Muted, rest);
+    let inhibited = muted(MuteReason::Inhibited("00ff".into()));
+    says(
+        vec![routed.clone(), inhibited.clone()],
+        Outcome::Muted,
+        "no page was sent: inhibited by alert 00ff",
+    );
+    let source = LabelSet::new([("alertname", "NodeDown"), ("cluster", "eu"), ("node", "n3")]);
+    let named = DeliveryLogEntry { text: super::delivery::inhibitor(&source).into(), ..inhibited };
+    let rest = "no page was sent: inhibited by NodeDown (node=n3), alert 00ff";
+    says(vec![routed.clone(), named], Outcome::Muted, rest);
     let silence = Silence {
         id: "s1".into(),
         matchers: Vec::new(),
