@@ -235,6 +235,15 @@ impl Egress {
         within(self.timeout, "the TLS handshake with", host, handshake).await?.map_err(fail)
     }
 
+    /// Why connections to a host will be blocked, if that is known without resolving it: for an IP address or
+    /// `localhost`.
+    pub(super) fn blocks(&self, host: &str) -> Option<EgressError> {
+        if host.eq_ignore_ascii_case("localhost") {
+            return self.blocks("::1").and(self.blocks("127.0.0.1"));
+        }
+        self.judge(host.trim_matches(['[', ']']).parse().ok()?).err()
+    }
+
     fn judge(&self, address: IpAddr) -> Result<(), EgressError> {
         let address = network::meant(address);
         match network::special(address) {

@@ -4,7 +4,7 @@ use crate::config::Config;
 use quorate_alerting::handle::Alerts;
 use quorate_analysis::evidence::enricher::Enricher;
 use quorate_analysis::evidence::task as evidence;
-use quorate_common::config::{ConfigError, Loaded};
+use quorate_common::config::{ConfigError, Loaded, Problem};
 use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
@@ -47,9 +47,32 @@ pub fn settings(loaded: &Loaded<Config>) -> Result<Settings, ConfigError> {
     });
     let receivers: BTreeMap<Arc<str>, Arc<dyn Receiver>> = opened.collect();
     if problems.is_empty() {
+        for warning in warnings(loaded) {
+            tracing::warn!(class = "action", %warning, "a receiver is blocked by the egress policy");
+        }
         Ok(Settings { terms: Arc::new(terms), receivers })
     } else {
         Err(ConfigError { problems })
+    }
+}
+
+/// Receivers that the egress policy blocks. They are not errors, because one such receiver must not keep the aggregator
+/// from starting and notifying the others.
+fn warnings(loaded: &Loaded<Config>) -> Vec<Problem> {
+    let config = &loaded.value.notify;
+    let Ok(egress) = Egress::new(&config.egress) else { return Vec::new() };
+    let warning = |(name, receiver)| {
+        let (key, error) = receiver::blocked(receiver, &egress)?;
+        let key = format!("notify.receiver.{name}.{key}");
+        Some(loaded.problem("aggregator", &key, &format!("`{key}`: {error}")))
+    };
+    config.receiver.iter().filter_map(warning).collect()
+}
+
+/// Prints the warnings for `check-config`, which has no log.
+pub fn show_warnings(loaded: &Loaded<Config>) {
+    for warning in warnings(loaded) {
+        writeln!(io::stderr(), "warning: {warning}").ok();
     }
 }
 

@@ -3,6 +3,7 @@
 //! A receiver renders a page and makes one delivery attempt. Persistence and retries are the outbox's job.
 
 pub mod alertmanager;
+mod blocked;
 mod escape;
 pub mod heartbeat;
 pub mod log;
@@ -16,6 +17,7 @@ pub mod smtp;
 mod summary;
 pub mod webhook;
 
+pub use blocked::blocked;
 pub use reason::{Code, Reason};
 
 use crate::egress::Egress;
