@@ -14,6 +14,8 @@ pub struct Config {
     pub aggregators: Vec<String>,
     /// Collectors and sampling intervals.
     pub sample: sample::Config,
+    /// Where the host's filesystems are mounted, for an agent in a container.
+    pub path: sample::HostPaths,
     /// CPU and memory budget of the agent.
     pub budget: sample::BudgetConfig,
     /// The flight recorder: recent full-rate samples, held in memory.
@@ -32,11 +34,38 @@ impl Default for Config {
             state_dir: PathBuf::from("/var/lib/quorate-agent"),
             aggregators: Vec::new(),
             sample: sample::Config::default(),
+            path: sample::HostPaths::default(),
             budget: sample::BudgetConfig::default(),
             recorder: recorder::Config::default(),
             evidence: evidence::Config::default(),
             spool: spool::Config::default(),
             log: telemetry::Config::default(),
+        }
+    }
+}
+
+/// The flags that override `[path]`, named as in node_exporter.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(crate) struct PathFlags {
+    /// Mount point of the host's /proc [default: /proc].
+    #[arg(long = "path.procfs", value_name = "DIR")]
+    procfs: Option<PathBuf>,
+    /// Mount point of the host's /sys [default: /sys].
+    #[arg(long = "path.sysfs", value_name = "DIR")]
+    sysfs: Option<PathBuf>,
+    /// Mount point of the host's root filesystem [default: /].
+    #[arg(long = "path.rootfs", value_name = "DIR")]
+    rootfs: Option<PathBuf>,
+}
+
+impl PathFlags {
+    /// Overrides the paths whose flag was given.
+    pub(crate) fn apply(&self, paths: &mut sample::HostPaths) {
+        let sample::HostPaths { procfs, sysfs, rootfs } = paths;
+        for (flag, path) in [(&self.procfs, procfs), (&self.sysfs, sysfs), (&self.rootfs, rootfs)] {
+            if let Some(flag) = flag {
+                path.clone_from(flag);
+            }
         }
     }
 }

@@ -4,7 +4,9 @@
 //! Needs no aggregator, certificate or state. Every process group gets its own series, which count lifetime usage
 //! because there is no previous round to subtract.
 
-use crate::sample::{Collection, Config, ConfigError, Due, NewSeries, Round, Setup, collectors};
+use crate::sample::{
+    Collection, Config, ConfigError, Due, HostPaths, NewSeries, Round, Setup, collectors_at,
+};
 use quorate_common::catalog;
 use quorate_common::clock::Clock;
 use serde::Serialize;
@@ -36,7 +38,7 @@ pub enum OnceError {
     Write(#[from] std::io::Error),
 }
 
-/// Samples everything once and writes it. `root` is `/` except in tests.
+/// Samples everything once and writes it. `root` contains `proc` and `sys`.
 ///
 /// # Errors
 /// The configuration is invalid or writing failed. A failed collector is not an error: it appears as
@@ -48,12 +50,23 @@ pub fn once(
     format: Format,
     out: &mut impl Write,
 ) -> Result<(), OnceError> {
+    once_at(config, &HostPaths::below(root), clock, format, out)
+}
+
+/// As [`once`], with the host's files at `root`.
+pub(crate) fn once_at(
+    config: &Config,
+    root: &HostPaths,
+    clock: Arc<dyn Clock>,
+    format: Format,
+    out: &mut impl Write,
+) -> Result<(), OnceError> {
     config.check()?;
     let mut config = config.clone();
     (config.process.enter_life_ms, config.process.whole_life) = (0, true);
     let at = clock.now();
     let setup = Setup {
-        collectors: collectors(&config, root),
+        collectors: collectors_at(&config, root),
         interval_ms: config.interval_ms,
         deadline_ms: config.deadline_ms,
         clock,

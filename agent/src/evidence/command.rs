@@ -2,9 +2,9 @@
 //!
 //! Arguments are split into words, so the password in `sh -c "mysql -phunter2"` is found too.
 
+use crate::sample::HostPaths;
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
 
 /// Maximum length of a command line that is read.
 const BYTES_MAX: u64 = 4096;
@@ -35,7 +35,7 @@ const USER: [&str; 3] = ["-u", "-U", "--user"];
 const RANDOM_CHARS_MIN: usize = 20;
 
 /// The redacted command line; `None` if the process has exited, is a kernel thread or is not readable.
-pub fn of(root: &Path, pid: u32) -> Option<String> {
+pub fn of(root: &HostPaths, pid: u32) -> Option<String> {
     let mut bytes = Vec::new();
     let file = File::open(root.join(format!("proc/{pid}/cmdline"))).ok()?;
     file.take(BYTES_MAX).read_to_end(&mut bytes).ok()?;
@@ -151,8 +151,8 @@ mod tests {
         let text = format!("app\0{}\0--token\0hunter2", "x ".repeat(95));
         quorate_common::atomic_file::create(&dir.path().join("proc/7/cmdline"), text.as_bytes(), 0o600)
             .unwrap();
-        let told = of(dir.path(), 7).unwrap();
+        let told = of(&HostPaths::below(dir.path()), 7).unwrap();
         assert!(told.len() <= CHARS_MAX && !told.contains("hunt"), "{told}");
-        assert_eq!(of(dir.path(), 8), None);
+        assert_eq!(of(&HostPaths::below(dir.path()), 8), None);
     }
 }

@@ -12,6 +12,7 @@ mod command;
 mod socket;
 
 use crate::recorder::Recording;
+use crate::sample::HostPaths;
 use quorate_common::host_stats;
 use quorate_common::model::evidence::{Evidence, Program};
 use quorate_common::model::process::ProcessRow;
@@ -34,8 +35,18 @@ pub struct Config {
     pub command_lines: bool,
 }
 
-/// Collects the evidence; blocks on file reads. `root` contains `proc`, and is `/` except in tests.
+/// Collects the evidence; blocks on file reads. `root` contains `proc`.
 pub fn take(rows: Vec<ProcessRow>, recording: Option<&Recording>, config: Config, root: &Path) -> Evidence {
+    take_at(rows, recording, config, &HostPaths::below(root))
+}
+
+/// As [`take`], with the host's files at `root`.
+pub(crate) fn take_at(
+    rows: Vec<ProcessRow>,
+    recording: Option<&Recording>,
+    config: Config,
+    root: &HostPaths,
+) -> Evidence {
     let read = |seconds: &usize| {
         let span = Duration::from_secs(*seconds as u64);
         Some((recording?.select(&host_stats::is_source, span).ok()?, *seconds))

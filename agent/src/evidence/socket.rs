@@ -1,9 +1,9 @@
 //! TCP sockets by state, counted in the kernel's tables.
 
+use crate::sample::HostPaths;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
 
 /// Read limit per table: about 50,000 sockets.
 const BYTES_MAX: u64 = 8 << 20;
@@ -24,7 +24,7 @@ const STATES: [&str; 12] = [
 ];
 
 /// Counts sockets by state, omitting states without any.
-pub fn by_state(root: &Path) -> BTreeMap<String, u32> {
+pub fn by_state(root: &HostPaths) -> BTreeMap<String, u32> {
     let mut counts = BTreeMap::new();
     for table in ["proc/net/tcp", "proc/net/tcp6"] {
         let Ok(file) = File::open(root.join(table)) else { continue };
@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn sockets_are_counted() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(by_state(dir.path()), BTreeMap::new());
+        assert_eq!(by_state(&HostPaths::below(dir.path())), BTreeMap::new());
         std::fs::create_dir_all(dir.path().join("proc/net")).unwrap();
         let text = "  sl  local_address rem_address   st tx_queue\n\
                     0: 0100007F:1D13 00000000:0000 0A 00000000:00000000\n\
@@ -60,6 +60,6 @@ mod tests {
         quorate_common::atomic_file::create(&dir.path().join("proc/net/tcp"), text.as_bytes(), 0o600)
             .unwrap();
         let expect = [("established".to_owned(), 2), ("listen".to_owned(), 1)];
-        assert_eq!(by_state(dir.path()), expect.into());
+        assert_eq!(by_state(&HostPaths::below(dir.path())), expect.into());
     }
 }

@@ -1,11 +1,11 @@
 //! Connection tracking, from `/proc/sys/net/netfilter`. Absent unless the kernel module is loaded.
 
 use super::scalar::{Parse, Scalars, one};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{CONNTRACK_ENTRIES, CONNTRACK_LIMIT};
-use std::path::Path;
 
 /// Reads two files below `root`, every `interval_ms`.
-pub(super) fn new(root: &Path, interval_ms: u32) -> Scalars {
+pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
     let files: [(&str, Parse); 2] = [
         ("proc/sys/net/netfilter/nf_conntrack_count", |lines, fields| one(lines, fields, &CONNTRACK_ENTRIES)),
         ("proc/sys/net/netfilter/nf_conntrack_max", |lines, fields| one(lines, fields, &CONNTRACK_LIMIT)),

@@ -5,11 +5,11 @@ use super::keyed::Keyed;
 use super::reader::File;
 use super::text::{Line, Lines, cell};
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::Path;
 
 /// The columns of a CPU line. The last two are guest time, which has its own metric.
 const MODES: [&str; 10] =
@@ -44,7 +44,7 @@ struct Stat {
 
 impl Cpu {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Cpu {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Cpu {
         Cpu {
             file: File::new(root, "proc/stat"),
             interval_ms,

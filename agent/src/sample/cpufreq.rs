@@ -7,11 +7,12 @@ use super::labelled::Labelled;
 use super::reader::{attribute, names};
 use super::text::digits;
 use super::{Sampler, Sink};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The kernel's own limit.
 const PROCESSORS_MAX: usize = 8192;
@@ -33,7 +34,7 @@ pub(super) struct Cpufreq {
 
 impl Cpufreq {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Cpufreq {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Cpufreq {
         Cpufreq { directory: root.join("sys/devices/system/cpu"), interval_ms, said: Labelled::default() }
     }
 }

@@ -5,11 +5,11 @@ use super::keyed::Keyed;
 use super::reader::File;
 use super::text::{Line, Lines, cell, digits};
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::{Path, PathBuf};
 
 /// The columns after the name, in order. Discards were added in Linux 4.18, flushes in 5.5.
 const COLUMNS: [&MetricDef; 17] = [
@@ -44,7 +44,7 @@ const PROPERTIES: [(&str, &[&str]); 5] = [
 
 /// Reads `/proc/diskstats`.
 pub(super) struct Diskstats {
-    root: PathBuf,
+    root: HostPaths,
     file: File,
     interval_ms: u32,
     parsed: Vec<(Slot, i64)>,
@@ -59,9 +59,9 @@ struct Disk {
 
 impl Diskstats {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Diskstats {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Diskstats {
         let file = File::new(root, "proc/diskstats");
-        Diskstats { root: root.to_owned(), file, interval_ms, parsed: Vec::new(), disks: Keyed::default() }
+        Diskstats { root: root.clone(), file, interval_ms, parsed: Vec::new(), disks: Keyed::default() }
     }
 
     fn parse(&mut self, out: &mut Sink) -> Result<(), SampleError> {
@@ -96,7 +96,7 @@ fn columns(mut line: Line<'_>) -> Result<([i64; COLUMNS.len()], usize), SampleEr
 }
 
 fn register(
-    root: &Path,
+    root: &HostPaths,
     (name, number): (&[u8], (u64, u64)),
     count: usize,
     out: &mut Sink,
@@ -109,7 +109,7 @@ fn register(
 }
 
 /// A disk's labels from udev. Without udev, only the name and device numbers are known.
-fn info_labels(root: &Path, device: &str, (major, minor): (u64, u64)) -> Result<Labels, SampleError> {
+fn info_labels(root: &HostPaths, device: &str, (major, minor): (u64, u64)) -> Result<Labels, SampleError> {
     let mut file = File::new(root, &format!("run/udev/data/b{major}:{minor}"));
     let text = file.read().map(|(_, bytes)| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default();
     let property = |name: &&str| {

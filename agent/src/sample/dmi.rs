@@ -4,11 +4,12 @@ use super::error::SampleError;
 use super::labelled::Labelled;
 use super::reader::attribute;
 use super::{Sampler, Sink};
+use crate::sample::HostPaths;
 use quorate_common::catalog::DMI_INFO;
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Label names, which match the file names except for the system vendor.
 const LABELS: [&str; 20] = [
@@ -44,7 +45,7 @@ pub(super) struct Dmi {
 
 impl Dmi {
     /// Reads below `root`, and reports every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Dmi {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Dmi {
         Dmi { directory: root.join("sys/class/dmi/id"), interval_ms, labels: None, said: Labelled::default() }
     }
 

@@ -1,11 +1,11 @@
 //! Entropy of the random number generator: `/proc/sys/kernel/random`. Constant on kernels from 5.18 on.
 
 use super::scalar::{Parse, Scalars, one};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{ENTROPY_AVAILABLE, ENTROPY_POOL_SIZE};
-use std::path::Path;
 
 /// Reads two files below `root`, every `interval_ms`.
-pub(super) fn new(root: &Path, interval_ms: u32) -> Scalars {
+pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
     let files: [(&str, Parse); 2] = [
         ("proc/sys/kernel/random/entropy_avail", |lines, fields| one(lines, fields, &ENTROPY_AVAILABLE)),
         ("proc/sys/kernel/random/poolsize", |lines, fields| one(lines, fields, &ENTROPY_POOL_SIZE)),

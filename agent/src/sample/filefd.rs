@@ -3,11 +3,11 @@
 use super::error::SampleError;
 use super::scalar::{Fields, Scalars};
 use super::text::{Lines, cell};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{FILEFD_ALLOCATED, FILEFD_MAXIMUM};
-use std::path::Path;
 
 /// Reads `/proc/sys/fs/file-nr` below `root`, every `interval_ms`.
-pub(super) fn new(root: &Path, interval_ms: u32) -> Scalars {
+pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
     Scalars::new("filefd", root, interval_ms, &[("proc/sys/fs/file-nr", parse)])
 }
 

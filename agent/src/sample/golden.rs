@@ -12,28 +12,31 @@ pub(super) const AT: Now =
     Now { boot: BootTime(1_000_000_000_000), wall: WallTime(1_795_203_000_125_000_000) };
 
 /// A temporary root directory.
-pub(super) struct Tree(tempfile::TempDir);
+pub(super) struct Tree {
+    dir: tempfile::TempDir,
+    paths: super::HostPaths,
+}
 
 impl Tree {
     /// With an empty `proc`.
     pub fn empty() -> Tree {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("proc")).unwrap();
-        Tree(dir)
+        Tree { paths: super::HostPaths::below(dir.path()), dir }
     }
 
-    pub fn root(&self) -> &Path {
-        self.0.path()
+    pub fn root(&self) -> &super::HostPaths {
+        &self.paths
     }
 
     /// The root as it appears in error messages.
     pub fn display(&self) -> String {
-        self.root().display().to_string()
+        self.dir.path().display().to_string()
     }
 
     /// Writes in place, so that open descriptors see the change.
     pub fn write(&self, path: &str, text: &str) {
-        let path = self.root().join(path);
+        let path = self.dir.path().join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
@@ -129,7 +132,7 @@ fn odd_values_and_garbage() {
 #[test]
 fn only_essential_collectors_fail_when_their_source_is_missing() {
     let tree = Tree::empty();
-    let all = super::collectors(&Config::default(), tree.root()).into_iter();
+    let all = super::collectors_at(&Config::default(), tree.root()).into_iter();
     let failed =
         all.filter_map(|mut one| sample(&mut *one, &mut Board::default()).is_err().then(|| one.name()));
     assert_eq!(failed.collect::<Vec<_>>(), ["cpu", "memory", "load", "network", "filesystem"]);

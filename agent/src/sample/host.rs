@@ -3,19 +3,25 @@
 //! sysinfo is the portable base: static facts, and all metrics on systems other than Linux. On Linux the per-second
 //! metrics are parsed directly, at a fifth of the cost.
 
+use super::HostPaths;
 use quorate_common::model::node::HostFacts;
 use sysinfo::{CpuRefreshKind, MemoryRefreshKind, RefreshKind, System};
 
 /// Host information for the start of each session. Takes a few milliseconds.
 pub fn host_facts() -> HostFacts {
+    host_facts_at(&HostPaths::default())
+}
+
+/// As [`host_facts`], with the host's files at `root`.
+pub fn host_facts_at(root: &HostPaths) -> HostFacts {
     let kinds = RefreshKind::nothing()
         .with_cpu(CpuRefreshKind::nothing())
         .with_memory(MemoryRefreshKind::nothing().with_ram());
     // A session is still useful without even the CPU count.
     let system = System::new_with_specifics(kinds).ok();
     let cpus = system.as_ref().map(System::cpus).unwrap_or_default();
-    HostFacts {
-        hostname: System::host_name().unwrap_or_default(),
+    let own = HostFacts {
+        hostname: root.hostname().or_else(|| System::host_name().ok()).unwrap_or_default(),
         os: System::long_os_version().unwrap_or_default(),
         kernel: System::kernel_version().unwrap_or_default(),
         arch: System::cpu_arch(),
@@ -23,27 +29,49 @@ pub fn host_facts() -> HostFacts {
         cpu_count: u32::try_from(cpus.len()).unwrap_or(u32::MAX),
         memory_bytes: system.as_ref().map_or(0, System::total_memory),
         agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-        missing_rights: missing_rights(),
+        missing_rights: missing_rights(root),
+    };
+    #[cfg(target_os = "linux")]
+    if *root != HostPaths::default() {
+        return of_host(root, own);
+    }
+    own
+}
+
+/// Replaces the facts that sysinfo reads from the container's files.
+#[cfg(target_os = "linux")]
+fn of_host(root: &HostPaths, own: HostFacts) -> HostFacts {
+    let stat = std::fs::read_to_string(root.join("proc/stat")).unwrap_or_default();
+    let cpus = stat.lines().filter(|line| line.starts_with("cpu") && !line.starts_with("cpu ")).count();
+    HostFacts {
+        os: super::os::description(root),
+        cpu_count: u32::try_from(cpus).ok().filter(|count| *count > 0).unwrap_or(own.cpu_count),
+        memory_bytes: super::memory::total_bytes(root).unwrap_or(own.memory_bytes),
+        ..own
     }
 }
 
 /// Sources that the agent lacks permission to read, one line each.
 #[cfg(target_os = "linux")]
-fn missing_rights() -> Vec<String> {
-    let denied = |path: &str| {
+fn missing_rights(root: &HostPaths) -> Vec<String> {
+    let denied = |path: &std::path::Path| {
         let read =
             std::fs::File::open(path).and_then(|mut file| std::io::Read::read(&mut file, &mut [0; 64]));
         matches!(read, Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied)
     };
     let rights = [
-        ("/proc/1/io", "bytes read and written by processes of other users (needs CAP_SYS_PTRACE)"),
-        ("/proc/1/fd", "open files of processes of other users (needs CAP_SYS_PTRACE)"),
+        (root.join("proc/1/io"), "bytes read and written by processes of other users (needs CAP_SYS_PTRACE)"),
+        (root.join("proc/1/fd"), "open files of processes of other users (needs CAP_SYS_PTRACE)"),
     ];
-    rights.iter().filter(|(path, _)| denied(path)).map(|(path, what)| format!("{path}: {what}")).collect()
+    rights
+        .iter()
+        .filter(|(path, _)| denied(path))
+        .map(|(path, what)| format!("{}: {what}", path.display()))
+        .collect()
 }
 
 #[cfg(not(target_os = "linux"))]
-fn missing_rights() -> Vec<String> {
+fn missing_rights(_root: &HostPaths) -> Vec<String> {
     Vec::new()
 }
 

@@ -7,6 +7,7 @@ use super::error::SampleError;
 use super::labelled::Labelled;
 use super::reader::{attribute, names};
 use super::{Sampler, Sink};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, HWMON_CHIP_NAMES, HWMON_SENSOR_LABEL, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
@@ -39,7 +40,7 @@ pub(super) struct Hwmon {
 
 impl Hwmon {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Hwmon {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Hwmon {
         Hwmon { directory: root.join("sys/class/hwmon"), interval_ms, said: Labelled::default() }
     }
 

@@ -4,11 +4,11 @@ use super::error::SampleError;
 use super::reader::File;
 use super::text::Line;
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{LOAD1, LOAD5, LOAD15};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::Path;
 
 /// Reads `/proc/loadavg`.
 pub(super) struct Load {
@@ -19,7 +19,7 @@ pub(super) struct Load {
 
 impl Load {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Load {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Load {
         Load { file: File::new(root, "proc/loadavg"), interval_ms, slots: None }
     }
 }

@@ -5,11 +5,11 @@ use super::keyed::Keyed;
 use super::reader::File;
 use super::text::{Lines, cell};
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::Path;
 
 /// Reads `/proc/meminfo`.
 pub(super) struct Memory {
@@ -21,7 +21,7 @@ pub(super) struct Memory {
 
 impl Memory {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Memory {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Memory {
         Memory {
             file: File::new(root, "proc/meminfo"),
             interval_ms,
@@ -71,7 +71,7 @@ impl Sampler for Memory {
 ///
 /// # Errors
 /// The file could not be read or parsed.
-pub(super) fn total_bytes(root: &Path) -> Result<u64, SampleError> {
+pub(super) fn total_bytes(root: &HostPaths) -> Result<u64, SampleError> {
     let mut file = File::new(root, "proc/meminfo");
     let (path, bytes) = file.read()?;
     let mut lines = Lines::new(path, bytes);

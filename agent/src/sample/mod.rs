@@ -19,6 +19,7 @@ mod error;
 mod host;
 #[cfg(target_os = "linux")]
 mod keyed;
+mod paths;
 mod rate;
 mod round;
 mod runner;
@@ -90,10 +91,11 @@ pub use config::{Config, ConfigError, ProcessConfig};
 pub use error::SampleError;
 #[cfg(target_os = "linux")]
 pub use filesystem::is_remote;
-pub use host::host_facts;
+pub use host::{host_facts, host_facts_at};
+pub use paths::{HostPathError, HostPaths};
 pub use rate::RateError;
 pub use round::{GroupInfo, Moment, NewSeries, Round, Tap};
-pub use schedule::{CommandError, Outlet, Sampling, StartError, start};
+pub use schedule::{CommandError, Outlet, Sampling, StartError, start, start_at};
 pub use sink::{Sink, Slot};
 
 use quorate_common::model::process::ProcessRow;
@@ -137,9 +139,14 @@ pub trait Sampler: Send {
     }
 }
 
-/// All enabled collectors for this system. `root` contains `proc`, and is `/` except in tests.
-#[cfg(target_os = "linux")]
+/// All enabled collectors for this system. `root` contains `proc` and `sys`.
 pub fn collectors(config: &Config, root: &Path) -> Vec<Box<dyn Sampler>> {
+    collectors_at(config, &HostPaths::below(root))
+}
+
+/// All enabled collectors, reading the host's files at `root`.
+#[cfg(target_os = "linux")]
+pub(crate) fn collectors_at(config: &Config, root: &HostPaths) -> Vec<Box<dyn Sampler>> {
     let every = |ms: u32| ms.max(config.interval_ms);
     let tick = config.interval_ms;
     // Enough for a healthy network, while leaving time for the rest of the collector.
@@ -164,7 +171,7 @@ pub fn collectors(config: &Config, root: &Path) -> Vec<Box<dyn Sampler>> {
         Box::new(filesystem::Filesystem::new(root, every(10_000), patience)),
         Box::new(netclass::Netclass::new(root, every(30_000))),
         Box::new(cpufreq::Cpufreq::new(root, every(30_000))),
-        Box::new(uptime::Uname::new(every(30_000))),
+        Box::new(uptime::Uname::new(root, every(30_000))),
         Box::new(os::Os::new(root, every(60_000))),
         Box::new(dmi::Dmi::new(root, every(60_000))),
     ];
@@ -173,6 +180,6 @@ pub fn collectors(config: &Config, root: &Path) -> Vec<Box<dyn Sampler>> {
 
 /// The collectors of a system that is not Linux, through sysinfo.
 #[cfg(not(target_os = "linux"))]
-pub fn collectors(config: &Config, _root: &Path) -> Vec<Box<dyn Sampler>> {
+pub(crate) fn collectors_at(config: &Config, _root: &HostPaths) -> Vec<Box<dyn Sampler>> {
     host::portable(config)
 }

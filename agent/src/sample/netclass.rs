@@ -7,6 +7,7 @@ use super::error::SampleError;
 use super::labelled::Labelled;
 use super::reader::{attribute, names};
 use super::{Sampler, Sink};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
@@ -37,7 +38,7 @@ pub(super) struct Netclass {
 
 impl Netclass {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Netclass {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Netclass {
         Netclass { directory: root.join("sys/class/net"), interval_ms, said: Labelled::default() }
     }
 

@@ -6,8 +6,8 @@
 use super::error::SampleError;
 use super::scalar::{Fields, Parse, Scalars};
 use super::text::{Line, Lines, cell};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
-use std::path::Path;
 
 /// Protocol and counter names, as they appear in the files.
 const COUNTERS: [(&str, &str, &MetricDef); 40] = [
@@ -54,7 +54,7 @@ const COUNTERS: [(&str, &str, &MetricDef); 40] = [
 ];
 
 /// Reads three files below `root`, every `interval_ms`. The IPv6 file may be missing.
-pub(super) fn new(root: &Path, interval_ms: u32) -> Scalars {
+pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
     let files: &[(&str, Parse)] =
         &[("proc/net/snmp", pairs), ("proc/net/netstat", pairs), ("proc/net/snmp6", single)];
     Scalars::new("netstat", root, interval_ms, files)

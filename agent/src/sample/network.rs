@@ -5,11 +5,11 @@ use super::keyed::Keyed;
 use super::reader::File;
 use super::text::{Line, Lines, cell};
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::Path;
 
 /// The columns of the file, in their order.
 const COLUMNS: [&MetricDef; 16] = [
@@ -41,7 +41,7 @@ pub(super) struct Network {
 
 impl Network {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Network {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Network {
         let file = File::new(root, "proc/net/dev");
         Network { file, interval_ms, parsed: Vec::new(), devices: Keyed::default() }
     }

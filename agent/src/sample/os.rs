@@ -4,12 +4,12 @@ use super::error::SampleError;
 use super::labelled::Labelled;
 use super::reader::File;
 use super::{Sampler, Sink};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{OS_INFO, OS_VERSION};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
 use std::collections::BTreeMap;
-use std::path::Path;
 
 /// Label names, which are the file's keys in lowercase.
 const LABELS: [&str; 12] = [
@@ -27,6 +27,8 @@ const LABELS: [&str; 12] = [
     "version_id",
 ];
 
+const FILES: [&str; 2] = ["etc/os-release", "usr/lib/os-release"];
+
 /// Reads one of two files.
 pub(super) struct Os {
     files: [File; 2],
@@ -36,8 +38,8 @@ pub(super) struct Os {
 
 impl Os {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Os {
-        let files = ["etc/os-release", "usr/lib/os-release"].map(|path| File::new(root, path));
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Os {
+        let files = FILES.map(|path| File::new(root, path));
         Os { files, interval_ms, said: Labelled::default() }
     }
 }
@@ -75,6 +77,15 @@ impl Sampler for Os {
         self.said.finish(out);
         Ok(())
     }
+}
+
+/// The distribution in the form that sysinfo uses, such as `Linux (Debian GNU/Linux 12)`.
+pub(super) fn description(root: &HostPaths) -> String {
+    let release =
+        FILES.iter().find_map(|file| Some(read(File::new(root, file).read().ok()?.1))).unwrap_or_default();
+    let parts: Vec<&str> =
+        ["name", "version_id"].iter().filter_map(|key| Some(release.get(*key)?.as_str())).collect();
+    if parts.is_empty() { "Linux".to_owned() } else { format!("Linux ({})", parts.join(" ")) }
 }
 
 /// Parses shell-style `KEY="value"` lines. Other lines are skipped, since this file is edited by hand.

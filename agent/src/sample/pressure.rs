@@ -5,11 +5,11 @@
 use super::error::SampleError;
 use super::scalar::{Fields, Parse, Scalars};
 use super::text::{Lines, cell};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
-use std::path::Path;
 
 /// Reads the files below `root`, every `interval_ms`.
-pub(super) fn new(root: &Path, interval_ms: u32) -> Scalars {
+pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
     let files: &[(&str, Parse)] = &[
         ("proc/pressure/cpu", |lines, fields| {
             // The CPU `full` line exists only for uniformity and is meaningless for a whole host.

@@ -3,6 +3,7 @@
 //! Opening and closing a file costs more than reading it, and the reused buffer avoids allocation.
 
 use super::error::SampleError;
+use crate::sample::HostPaths;
 use rustix::fd::OwnedFd;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::{Errno, pread};
@@ -23,7 +24,7 @@ pub(super) struct File {
 
 impl File {
     /// Creates a handle that opens the file on first read.
-    pub fn new(root: &Path, path: &str) -> File {
+    pub fn new(root: &HostPaths, path: &str) -> File {
         File { path: root.join(path), descriptor: None, buffer: Vec::new(), is_missing: false }
     }
 
@@ -126,7 +127,7 @@ mod tests {
     fn rereads_current_contents() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x");
-        let mut file = File::new(dir.path(), "x");
+        let mut file = File::new(&HostPaths::below(dir.path()), "x");
         let error = file.read().unwrap_err().to_string();
         assert_eq!(error, format!("failed to read `{}`", path.display()));
         for bytes in [0, 1, 4095, 4096, 4097, 100_000, 5] {
@@ -138,7 +139,7 @@ mod tests {
 
     #[test]
     fn rejects_oversized_file() {
-        let error = File::new(Path::new("/dev"), "zero").read().unwrap_err().to_string();
+        let error = File::new(&HostPaths::below(Path::new("/dev")), "zero").read().unwrap_err().to_string();
         assert_eq!(error, "failed to read `/dev/zero`: more than 8388608 bytes");
     }
 }

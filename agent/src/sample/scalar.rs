@@ -8,11 +8,11 @@ use super::keyed::Keyed;
 use super::reader::File;
 use super::text::{Lines, cell};
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::MetricDef;
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::Path;
 
 /// Parses one file into the fields.
 pub(super) type Parse = fn(Lines<'_>, &mut Fields<'_>) -> Result<(), SampleError>;
@@ -40,7 +40,7 @@ pub(super) struct Fields<'a> {
 
 impl Scalars {
     /// Reads `files` below `root`, every `interval_ms`.
-    pub fn new(name: &'static str, root: &Path, interval_ms: u32, files: &[(&str, Parse)]) -> Scalars {
+    pub fn new(name: &'static str, root: &HostPaths, interval_ms: u32, files: &[(&str, Parse)]) -> Scalars {
         let source = |(path, parse): &(&str, Parse)| Source {
             file: File::new(root, path),
             parse: *parse,
@@ -115,7 +115,7 @@ pub(super) fn one(
 
 /// For tests: a collector's output for the given files, or its error.
 #[cfg(test)]
-pub(super) fn say(make: fn(&Path, u32) -> Scalars, files: &[(&str, &str)]) -> String {
+pub(super) fn say(make: fn(&HostPaths, u32) -> Scalars, files: &[(&str, &str)]) -> String {
     use super::golden::{Board, Tree, sample};
     let tree = Tree::empty();
     files.iter().for_each(|(path, text)| tree.write(path, text));

@@ -3,11 +3,12 @@
 //! Ticks missed during a slow round or a suspend are skipped and counted, so that a node does not fall further behind.
 //! If the encoder's queue is full, the tick is skipped before anything is read, so no registration is ever lost.
 
+use super::HostPaths;
 use super::budget::{self, BudgetConfig, BudgetController, Meter};
 use super::collect::{Collection, Due, Setup};
 use super::round::{Round, Tap};
 use super::ticker::Ticker;
-use super::{Config, RateError, collectors};
+use super::{Config, RateError, collectors_at};
 use quorate_common::clock::Clock;
 use quorate_common::model::process::ProcessRow;
 use quorate_common::model::session::Rate;
@@ -125,7 +126,7 @@ impl Sampling {
 }
 
 /// Starts the sampling thread, which writes to `outlet`. Must be called within a runtime: a task stops the thread on
-/// `shutdown`, and stops the program if the thread dies. `root` is `/` except in tests.
+/// `shutdown`, and stops the program if the thread dies. `root` contains `proc` and `sys`.
 ///
 /// # Errors
 /// The configuration is invalid, or a thread could not be started.
@@ -136,9 +137,23 @@ pub fn start(
     outlet: impl Into<Outlet>,
     shutdown: &Shutdown,
 ) -> Result<Sampling, StartError> {
+    start_at(config, &HostPaths::below(root), clock, outlet, shutdown)
+}
+
+/// As [`start`], with the host's files at `root`.
+///
+/// # Errors
+/// As for [`start`].
+pub fn start_at(
+    config: &Config,
+    root: &HostPaths,
+    clock: Arc<dyn Clock>,
+    outlet: impl Into<Outlet>,
+    shutdown: &Shutdown,
+) -> Result<Sampling, StartError> {
     config.check()?;
     let setup = Setup {
-        collectors: collectors(config, root),
+        collectors: collectors_at(config, root),
         interval_ms: config.interval_ms,
         deadline_ms: config.deadline_ms,
         clock: Arc::clone(&clock),
@@ -367,7 +382,7 @@ fn own_usage() -> (Duration, Option<u64>) {
     let cpu =
         Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), u32::try_from(time.tv_nsec).unwrap_or(0));
     // Size, resident, shared, …, in pages.
-    let mut file = super::reader::File::new(Path::new("/"), "proc/self/statm");
+    let mut file = super::reader::File::new(&HostPaths::default(), "proc/self/statm");
     let pages = file.read().ok().and_then(|(path, bytes)| {
         let mut line = super::text::Line::whole(path, bytes);
         line.skip(1);

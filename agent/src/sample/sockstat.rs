@@ -3,8 +3,8 @@
 use super::error::SampleError;
 use super::scalar::{Fields, Parse, Scalars};
 use super::text::{Lines, cell};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
-use std::path::Path;
 
 /// Protocol and field names, as they appear in the files.
 const FIELDS: [(&str, &str, &MetricDef); 18] = [
@@ -29,7 +29,7 @@ const FIELDS: [(&str, &str, &MetricDef); 18] = [
 ];
 
 /// Reads two files below `root`, every `interval_ms`. The IPv6 file may be missing.
-pub(super) fn new(root: &Path, interval_ms: u32) -> Scalars {
+pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
     let files: &[(&str, Parse)] = &[("proc/net/sockstat", parse), ("proc/net/sockstat6", parse)];
     Scalars::new("sockstat", root, interval_ms, files)
 }

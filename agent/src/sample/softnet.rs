@@ -5,11 +5,11 @@ use super::keyed::Keyed;
 use super::reader::File;
 use super::text::{Lines, cell};
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::Path;
 
 /// The columns that are wanted: the first three.
 const COLUMNS: [&MetricDef; 3] =
@@ -27,7 +27,7 @@ pub(super) struct Softnet {
 
 impl Softnet {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32) -> Softnet {
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Softnet {
         let file = File::new(root, "proc/net/softnet_stat");
         Softnet { file, interval_ms, parsed: Vec::new(), cores: Keyed::default() }
     }

@@ -2,7 +2,7 @@
 
 use super::error::SampleError;
 use super::labelled::Labelled;
-use super::{Sampler, Sink, Slot};
+use super::{HostPaths, Sampler, Sink, Slot};
 use quorate_common::catalog::{TIME, UNAME_INFO};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
@@ -44,14 +44,15 @@ impl Sampler for Time {
 
 /// Reports kernel and host names. A hostname change starts a new series.
 pub(super) struct Uname {
+    root: HostPaths,
     interval_ms: u32,
     said: Labelled,
 }
 
 impl Uname {
     /// Reports every `interval_ms`.
-    pub fn new(interval_ms: u32) -> Uname {
-        Uname { interval_ms, said: Labelled::default() }
+    pub fn new(root: &HostPaths, interval_ms: u32) -> Uname {
+        Uname { root: root.clone(), interval_ms, said: Labelled::default() }
     }
 }
 
@@ -73,7 +74,7 @@ impl Sampler for Uname {
         let text = |text: &CStr| text.to_string_lossy().into_owned();
         let labels = Labels::new([
             ("sysname", text(uname.sysname())),
-            ("nodename", text(uname.nodename())),
+            ("nodename", self.root.hostname().unwrap_or_else(|| text(uname.nodename()))),
             ("release", text(uname.release())),
             ("version", text(uname.version())),
             ("machine", text(uname.machine())),
@@ -100,7 +101,7 @@ mod tests {
 
     #[test]
     fn reports_uname() {
-        let text = sample(&mut Uname::new(30_000), &mut Board::default()).unwrap();
+        let text = sample(&mut Uname::new(&HostPaths::default(), 30_000), &mut Board::default()).unwrap();
         for label in ["sysname=\"Linux\"", "nodename=", "release=", "version=", "machine=", "domainname="] {
             assert!(text.contains(label), "{text}");
         }

@@ -3,8 +3,8 @@
 use super::error::SampleError;
 use super::scalar::{Fields, Scalars};
 use super::text::{Lines, cell};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
-use std::path::Path;
 
 /// The lines that are wanted, of more than a hundred.
 const LINES: [(&str, &MetricDef); 7] = [
@@ -18,7 +18,7 @@ const LINES: [(&str, &MetricDef); 7] = [
 ];
 
 /// Reads `/proc/vmstat` below `root`, every `interval_ms`.
-pub(super) fn new(root: &Path, interval_ms: u32) -> Scalars {
+pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
     Scalars::new("vmstat", root, interval_ms, &[("proc/vmstat", parse)])
 }
 

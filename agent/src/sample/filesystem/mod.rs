@@ -8,21 +8,23 @@ mod mount;
 mod worker;
 
 pub use self::mount::is_remote;
-use self::mount::{Mount, parse};
+use self::mount::{Mount, parse, parse_below};
 use self::worker::{Answer, Failure, Statvfs, Workers};
 use super::error::SampleError;
 use super::keyed::Keyed;
 use super::reader::{File, attribute};
 use super::text::{Lines, cell};
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
 use rustix::io::Errno;
+use std::collections::HashSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +41,7 @@ const READ_ONLY: usize = worker::CELLS - 1;
 
 /// Collects every mount that holds data.
 pub(super) struct Filesystem {
-    root: PathBuf,
+    root: HostPaths,
     /// Mounts of the host; a sandboxed agent may see only its own.
     files: [File; 2],
     interval_ms: u32,
@@ -66,28 +68,50 @@ struct Kernel;
 
 impl Filesystem {
     /// Reads below `root`, every `interval_ms`. All network mounts share the timeout `patience`.
-    pub fn new(root: &Path, interval_ms: u32, patience: Duration) -> Filesystem {
+    pub fn new(root: &HostPaths, interval_ms: u32, patience: Duration) -> Filesystem {
         Filesystem::with(Arc::new(Kernel), root, (interval_ms, patience))
     }
 
-    fn with(kernel: Arc<dyn Statvfs>, root: &Path, (interval_ms, patience): (u32, Duration)) -> Filesystem {
+    fn with(
+        kernel: Arc<dyn Statvfs>,
+        root: &HostPaths,
+        (interval_ms, patience): (u32, Duration),
+    ) -> Filesystem {
         let files = ["proc/1/mounts", "proc/self/mounts"].map(|path| File::new(root, path));
         let workers = Workers::new(Arc::clone(&kernel));
-        let (root, mounts) = (root.to_owned(), Keyed::default());
+        let (root, mounts) = (root.clone(), Keyed::default());
         Filesystem { root, files, interval_ms, patience, kernel, workers, mounts }
     }
 
-    fn list(&mut self) -> Result<Vec<Mount>, SampleError> {
+    /// The host's mounts, and the mount points among them that are not mounted below `rootfs`. `statvfs` on such a
+    /// mount point would report the filesystem that contains it.
+    fn list(&mut self) -> Result<(Vec<Mount>, HashSet<Vec<u8>>), SampleError> {
         let [host, own] = &mut self.files;
+        if self.root.has_rootfs()
+            && let Ok((path, table)) = own.read()
+            && let Ok(visible) = parse_below(Lines::new(path, table), Some(self.root.rootfs.as_path()))
+            && !visible.is_empty()
+        {
+            // PID 1 may be hidden, or be the container's own.
+            let Some((path, bytes)) = host.read().ok().filter(|(_, bytes)| *bytes != table) else {
+                return Ok((visible, HashSet::new()));
+            };
+            let mounts = parse(Lines::new(path, bytes))?;
+            let mut missing: HashSet<Vec<u8>> = mounts.iter().map(|mount| mount.point.clone()).collect();
+            for mount in &visible {
+                missing.remove(&mount.point);
+            }
+            return Ok((mounts, missing));
+        }
         let (path, bytes) = host.read().or_else(|_| own.read())?;
-        parse(Lines::new(path, bytes))
+        Ok((parse(Lines::new(path, bytes))?, HashSet::new()))
     }
 
     /// Queries each mount: local ones inline while the network workers run.
     fn ask(&mut self, mounts: &[Mount]) -> Vec<Answer> {
         let place = |mount: &Mount| {
             let below = mount.point.strip_prefix(b"/").unwrap_or(&mount.point);
-            self.root.join(OsStr::from_bytes(below))
+            self.root.rootfs.join(OsStr::from_bytes(below))
         };
         let remote = |mount: &&Mount| mount.is_remote();
         mounts.iter().filter(remote).for_each(|mount| self.workers.call(mount.key(), &place(mount)));
@@ -122,9 +146,10 @@ impl Sampler for Filesystem {
     }
 
     fn sample(&mut self, _now: Now, out: &mut Sink) -> Result<(), SampleError> {
-        let mounts = self.list()?;
+        let (mounts, missing) = self.list()?;
         let answers = self.ask(&mounts);
         for (mount, answer) in mounts.iter().zip(answers) {
+            let answer = if missing.contains(&mount.point) { Err(Failure::Inaccessible) } else { answer };
             let answer = answer.map(|mut cells| {
                 cells[READ_ONLY] = i64::from(mount.is_read_only);
                 cells
@@ -145,7 +170,7 @@ impl Sampler for Filesystem {
 
 /// Whether the kernel may have made a mount read-only after errors. It does that only on block devices, and to every
 /// mount of the device. An administrator who remounts a whole device looks the same.
-fn is_forced_read_only(root: &Path, (mount, all): (&Mount, &[Mount]), was_writable: bool) -> bool {
+fn is_forced_read_only(root: &HostPaths, (mount, all): (&Mount, &[Mount]), was_writable: bool) -> bool {
     let Some(device) = mount.device.strip_prefix(b"/dev/").filter(|_| mount.is_read_only) else {
         return mount.is_emergency_read_only;
     };
@@ -156,7 +181,7 @@ fn is_forced_read_only(root: &Path, (mount, all): (&Mount, &[Mount]), was_writab
 }
 
 /// Whether ext4 has recorded errors on a device. This finds a remount from before the agent started.
-fn has_ext4_errors(root: &Path, device: &[u8]) -> bool {
+fn has_ext4_errors(root: &HostPaths, device: &[u8]) -> bool {
     let path = root.join("dev").join(OsStr::from_bytes(device));
     // sysfs knows `/dev/mapper/root` as `dm-0`.
     let path = std::fs::read_link(&path).unwrap_or(path);

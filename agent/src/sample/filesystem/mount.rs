@@ -2,6 +2,9 @@
 
 use super::super::error::SampleError;
 use super::super::text::Lines;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 /// Pseudo filesystems, which node_exporter also excludes.
 const PSEUDO: &[&str] = &[
@@ -100,6 +103,11 @@ impl Mount {
 
 /// The mounts that hold data. A later mount on the same mount point hides the earlier one.
 pub(super) fn parse(lines: Lines<'_>) -> Result<Vec<Mount>, SampleError> {
+    parse_below(lines, None)
+}
+
+/// As [`parse`]. With `root`, only the mounts at or below it, with their mount points as seen from there.
+pub(super) fn parse_below(lines: Lines<'_>, root: Option<&Path>) -> Result<Vec<Mount>, SampleError> {
     let mut mounts: Vec<Mount> = Vec::new();
     for mut line in lines {
         let (Some(device), Some(point), Some(kind)) = (line.word(), line.word(), line.word()) else {
@@ -109,7 +117,11 @@ pub(super) fn parse(lines: Lines<'_>) -> Result<Vec<Mount>, SampleError> {
         let has = |wanted: &[u8]| options.split(|byte| *byte == b',').any(|option| option == wanted);
         let is_emergency_read_only = has(b"emergency_ro");
         let is_read_only = has(b"ro") || is_emergency_read_only;
-        let (device, point) = (unescape(device), unescape(point));
+        let (device, mut point) = (unescape(device), unescape(point));
+        if let Some(root) = root {
+            let Ok(rest) = Path::new(OsStr::from_bytes(&point)).strip_prefix(root) else { continue };
+            point = [b"/", rest.as_os_str().as_bytes()].concat();
+        }
         let mount = Mount { device, point, kind: kind.to_owned(), is_read_only, is_emergency_read_only };
         mounts.retain(|earlier| earlier.point != mount.point);
         if mount.is_wanted() {
@@ -144,7 +156,6 @@ fn unescape(text: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::Path;
 
     #[test]
     fn keeps_only_data_mounts() {

@@ -3,6 +3,7 @@
 use super::super::golden::{Board, Tree, sample};
 use super::*;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Condvar, Mutex};
 
 const PATIENT: Duration = Duration::from_secs(30);
@@ -55,7 +56,7 @@ impl Host {
     }
 
     fn place(&self, name: &str) -> PathBuf {
-        self.tree.root().join(name)
+        self.tree.root().rootfs.join(name)
     }
 
     /// Mount points with numbers, and those in error.
@@ -109,7 +110,7 @@ fn hung_mounts_share_one_timeout() {
     let places: Vec<PathBuf> = (0..50).map(|n| host.place(&format!("{n:02}"))).collect();
     host.fake.close(&places);
     let mut patience = Duration::from_millis(10);
-    let all = host.filesystem.list().unwrap();
+    let all = host.filesystem.list().unwrap().0;
     all.iter().zip(&places).for_each(|(mount, place)| host.filesystem.workers.call(mount.key(), place));
     assert_eq!(host.filesystem.workers.wait(&all[0].key(), &mut patience), None);
     assert_eq!(patience, Duration::ZERO);
@@ -207,4 +208,25 @@ fn distinguishes_forced_from_deliberate_read_only() {
     let at_start = ["/dev/c /new ext4 rw,emergency_ro", "/dev/mapper/old /old ext4 ro"];
     assert_eq!(forced(&at_start), ["/new", "/old"]);
     assert_eq!(forced(&[root]), [""; 0]);
+}
+
+#[test]
+fn reports_the_hosts_mount_points_from_a_container() {
+    let tree = Tree::empty();
+    tree.write("data/file", "");
+    tree.write("late/file", "");
+    let root = tree.display();
+    let own = format!("/dev/c /etc/hosts ext4 rw\n/dev/a {root} ext4 ro\n/dev/b {root}/data xfs ro\n");
+    tree.write("proc/self/mounts", &own);
+    let check = |init: &str, metric: &str, expect: &[&str]| {
+        tree.write("proc/1/mounts", init);
+        let mut filesystem = Filesystem::new(tree.root(), 10_000, PATIENT);
+        let text = sample(&mut filesystem, &mut Board::default()).unwrap();
+        let lines = text.lines().filter(|line| line.starts_with(metric));
+        assert_eq!(lines.map(|line| line.rsplit('"').nth(1).unwrap()).collect::<Vec<_>>(), expect, "{text}");
+    };
+    let host = "/dev/a / ext4 rw\n/dev/b /data xfs rw\n/dev/d /late ext4 rw\n";
+    check(host, "node_filesystem_size_bytes", &["/", "/data"]);
+    check(host, "quorate_filesystem_inaccessible", &["/late"]);
+    check(&own, "node_filesystem_size_bytes", &["/", "/data"]);
 }

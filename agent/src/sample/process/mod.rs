@@ -23,17 +23,17 @@ use super::keyed::Keyed;
 use super::memory;
 use super::text::cell;
 use super::{Sampler, Sink, Slot};
+use crate::sample::HostPaths;
 use entry::{Process as One, Traffic};
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
 use quorate_common::model::process::ProcessRow;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
-use std::path::{Path, PathBuf};
 
 /// Reads `/proc/PID`.
 pub(super) struct Process {
-    root: PathBuf,
+    root: HostPaths,
     interval_ms: u32,
     table: Table,
     groups: Groups,
@@ -88,9 +88,9 @@ const KIB: u64 = 1024;
 
 impl Process {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &Path, interval_ms: u32, config: &ProcessConfig) -> Process {
+    pub fn new(root: &HostPaths, interval_ms: u32, config: &ProcessConfig) -> Process {
         Process {
-            root: root.to_owned(),
+            root: root.clone(),
             interval_ms,
             table: Table::new(root, config),
             groups: Groups::new(config.clone()),

@@ -9,6 +9,7 @@ use super::descriptor;
 use super::entry::{Process, Traffic, Units};
 use super::stat;
 use super::watch::Watch;
+use crate::sample::HostPaths;
 use quorate_common::model::time::BootTime;
 use rustix::fd::OwnedFd;
 use rustix::fs::{Mode, OFlags, RawDir, SeekFrom};
@@ -51,12 +52,12 @@ struct Budget {
 
 impl Table {
     /// Creates an empty table for `root`/proc.
-    pub fn new(root: &Path, config: &ProcessConfig) -> Table {
+    pub fn new(root: &HostPaths, config: &ProcessConfig) -> Table {
         // Leave half of the agent's descriptor limit for other uses.
         let allowed = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
         let half = allowed.map_or(usize::MAX, |most| usize::try_from(most / 2).unwrap_or(usize::MAX));
         Table {
-            root: root.join("proc"),
+            root: root.procfs.clone(),
             directory: None,
             list: vec![MaybeUninit::uninit(); LIST_BYTES],
             pids: Vec::new(),
@@ -315,7 +316,8 @@ mod tests {
     #[test]
     fn failures_name_the_file() {
         let tree = Tree::empty();
-        let mut nowhere = Table::new(Path::new("/does/not/exist"), &ProcessConfig::default());
+        let mut nowhere =
+            Table::new(&HostPaths::below(Path::new("/does/not/exist")), &ProcessConfig::default());
         assert_eq!(nowhere.refresh(at(1)).unwrap_err().to_string(), "failed to read `/does/not/exist/proc`");
         let mut table = Table::new(tree.root(), &ProcessConfig::default());
         tree.write("proc/5/stat", "5 (x) S 1 garbage");
@@ -334,7 +336,7 @@ mod tests {
 
     #[test]
     fn lists_own_process() {
-        let mut table = Table::new(Path::new("/"), &ProcessConfig::default());
+        let mut table = Table::new(&HostPaths::default(), &ProcessConfig::default());
         for _ in 0..2 {
             table.refresh(at(2)).unwrap();
             let own = table.processes().find(|one| one.pid == std::process::id()).unwrap();
@@ -346,7 +348,7 @@ mod tests {
     fn an_ended_process_is_noticed() {
         let mut child =
             std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
-        let mut table = Table::new(Path::new("/"), &ProcessConfig::default());
+        let mut table = Table::new(&HostPaths::default(), &ProcessConfig::default());
         table.refresh(at(2)).unwrap();
         assert!(table.processes().any(|one| one.pid == child.id()));
         drop(child.stdin.take());

@@ -7,7 +7,7 @@
 use super::super::error::SampleError;
 use super::super::reader::File;
 use super::super::text::Lines;
-use std::path::Path;
+use crate::sample::HostPaths;
 
 /// Reads the host's busy time and tracks the difference.
 pub(super) struct Unattributed {
@@ -26,7 +26,7 @@ struct Balance {
 
 impl Unattributed {
     /// Reads below `root`. With `whole_life`, usage counts from boot instead of from the first round.
-    pub fn new(root: &Path, whole_life: bool) -> Unattributed {
+    pub fn new(root: &HostPaths, whole_life: bool) -> Unattributed {
         let balance = Balance { busy: whole_life.then_some(0), ..Balance::default() };
         Unattributed { file: File::new(root, "proc/stat"), balance }
     }

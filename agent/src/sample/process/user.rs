@@ -1,5 +1,6 @@
 //! User names from `/etc/passwd`. Users from a directory service are shown by UID.
 
+use crate::sample::HostPaths;
 use rustix::fs::{AtFlags, CWD, statat};
 use std::collections::HashMap;
 use std::io::Read;
@@ -12,7 +13,7 @@ pub(super) struct Users(HashMap<u32, String>);
 
 impl Users {
     /// Those known below `root`; none if the file cannot be read.
-    pub fn load(root: &Path) -> Users {
+    pub fn load(root: &HostPaths) -> Users {
         let mut text = Vec::new();
         let read = std::fs::File::open(root.join("etc/passwd"))
             .and_then(|file| file.take(PASSWD_BYTES_MAX).read_to_end(&mut text));
@@ -51,6 +52,10 @@ mod tests {
         let names =
             parse("root:x:0:0:root:/root:/bin/sh\ntoor:x:0:0::/:\n\nx:y\nbad:x:abc:\ndb:x:100:1::/:\n");
         assert_eq!((names.len(), names[&0].as_str(), names[&100].as_str()), (2, "root", "db"));
-        assert_eq!(Users::load(Path::new("/does/not/exist")).of_process(Path::new("/does/not/exist"), 1), "");
+        assert_eq!(
+            Users::load(&HostPaths::below(Path::new("/does/not/exist")))
+                .of_process(Path::new("/does/not/exist"), 1),
+            ""
+        );
     }
 }
