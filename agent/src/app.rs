@@ -85,6 +85,7 @@ fn configure(common: &Common) -> Result<Config, Failure> {
     let mut config = loaded.map_err(|error| Failure::configuration(&error))?.value;
     apply(common, &mut config);
     config.sample.check().map_err(|error| Failure::configuration(&error))?;
+    config.path.check().map_err(|error| Failure::configuration(&error))?;
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
     Ok(config)
 }
@@ -94,6 +95,7 @@ fn apply(common: &Common, config: &mut Config) {
     if let Some(dir) = &common.dir {
         config.state_dir.clone_from(dir);
     }
+    common.path.apply(&mut config.path);
     config.log.level = common.log_level.unwrap_or(config.log.level);
     config.log.format = common.log_format.unwrap_or(config.log.format);
 }
@@ -128,7 +130,7 @@ fn print_once(config: &Config, format: OnceFormat) -> Result<(), Failure> {
         OnceFormat::Json => once::Format::Json,
     };
     let mut out = std::io::stdout().lock();
-    once::once(&config.sample, Path::new("/"), Arc::new(SystemClock), format, &mut out)
+    once::once_at(&config.sample, &config.path, Arc::new(SystemClock), format, &mut out)
         .map_err(|error| Failure::failed(&error))
 }
 
@@ -161,9 +163,9 @@ fn build(config: Config, shutdown: &Shutdown) -> Result<Agent, Failure> {
     let epoch = epoch::begin(&config.state_dir, &mut SystemRng).map_err(|error| Failure::failed(&error))?;
     let me = AgentInfo {
         epoch,
-        boot_id: epoch::boot_id().map_err(|error| Failure::failed(&error))?,
+        boot_id: epoch::boot_id_at(&config.path.procfs).map_err(|error| Failure::failed(&error))?,
         interval_ms: config.sample.interval_ms,
-        facts: sample::host_facts(),
+        facts: sample::host_facts_at(&config.path),
     };
     let keeper = keeper(&config, (me.epoch, me.boot_id), shutdown);
     let (rounds, inbox) = mpsc::channel(ROUNDS_MAX);
@@ -171,7 +173,7 @@ fn build(config: Config, shutdown: &Shutdown) -> Result<Agent, Failure> {
     let recorder = recorder::Shared::begin(config.recorder);
     let tap = recorder.clone().map(|shared| Box::new(shared) as _);
     let outlet = sample::Outlet { rounds, tap, budget: Some(config.budget) };
-    let sampling = sample::start(&config.sample, Path::new("/"), clock.clone(), outlet, shutdown)
+    let sampling = sample::start_at(&config.sample, &config.path, clock.clone(), outlet, shutdown)
         .map_err(|error| Failure::failed(&error))?;
     let round_max = Duration::from_millis(config.sample.interval_ms.into()) + HANG_MIN;
     let progress =
@@ -196,7 +198,8 @@ fn build(config: Config, shutdown: &Shutdown) -> Result<Agent, Failure> {
             sampling,
             (recorder, config.evidence),
             shutdown.clone(),
-        ),
+        )
+        .with_paths(config.path),
         spool: Spool::new(config.spool),
         keeper,
         kept: 0,

@@ -79,6 +79,9 @@ pub struct Common {
     /// Log format: auto, text or json.
     #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<Format>,
+    /// Where the host's filesystems are mounted.
+    #[command(flatten)]
+    pub(crate) path: crate::config::PathFlags,
 }
 
 /// Output format of `--once`.

@@ -23,7 +23,7 @@ pub enum EpochError {
         text: String,
     },
     /// The kernel's boot id is malformed.
-    #[error("`{BOOT_ID}` does not contain a boot id")]
+    #[error("`sys/kernel/random/boot_id` in procfs does not contain a boot id")]
     BootId,
 }
 
@@ -48,11 +48,15 @@ pub fn begin(state: &Path, rng: &mut dyn Rng) -> Result<Epoch, EpochError> {
     Ok(Epoch { order, nonce: rng.u64() })
 }
 
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-
 /// The kernel's random id for this boot.
 pub fn boot_id() -> Result<[u8; 16], EpochError> {
-    let text = std::fs::read_to_string(BOOT_ID).map_err(|error| EpochError::Read(BOOT_ID.into(), error))?;
+    boot_id_at(Path::new("/proc"))
+}
+
+/// As [`boot_id`], from the host's `procfs`. Some container runtimes replace the id in the container's own.
+pub(crate) fn boot_id_at(procfs: &Path) -> Result<[u8; 16], EpochError> {
+    let path = procfs.join("sys/kernel/random/boot_id");
+    let text = std::fs::read_to_string(&path).map_err(|error| EpochError::Read(path, error))?;
     let digits: String = text.chars().filter(char::is_ascii_hexdigit).collect();
     let number = u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32);
     number.map(u128::to_be_bytes).ok_or(EpochError::BootId)

@@ -2,7 +2,7 @@
 //!
 //! Only the requests in [`RequestKind`] exist, and none names a path or a command.
 
-use crate::sample::Sampling;
+use crate::sample::{HostPaths, Sampling};
 use crate::{evidence, recorder};
 use quorate_common::error::chain;
 use quorate_common::model::evidence::Evidence;
@@ -13,7 +13,6 @@ use quorate_proto::connect::{Options, channel};
 use quorate_proto::v1;
 use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use rustls::ClientConfig;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -41,6 +40,7 @@ pub struct RequestHandler {
     sampling: Sampling,
     recorder: Option<recorder::Shared>,
     evidence: evidence::Config,
+    paths: Arc<HostPaths>,
     room: Arc<Semaphore>,
     shutdown: Shutdown,
 }
@@ -54,7 +54,12 @@ impl RequestHandler {
         shutdown: Shutdown,
     ) -> RequestHandler {
         let room = Arc::new(Semaphore::new(ANSWERS_MAX));
-        RequestHandler { tls, sampling, recorder, evidence, room, shutdown }
+        RequestHandler { tls, sampling, recorder, evidence, paths: Arc::default(), room, shutdown }
+    }
+
+    /// Reads evidence from the host's files at `paths`.
+    pub(crate) fn with_paths(self, paths: HostPaths) -> RequestHandler {
+        RequestHandler { paths: Arc::new(paths), ..self }
     }
 
     /// Spawns a task that sends the response to the aggregator at `address`.
@@ -132,8 +137,9 @@ impl RequestHandler {
     async fn observed(&self) -> Result<Evidence, String> {
         let rows = self.sampling.process_table().await.map_err(|error| chain(&error))?;
         let (recording, config) = (self.recorder.as_ref().map(recorder::Shared::recording), self.evidence);
+        let paths = self.paths.clone();
         // Blocking: replays a recording and reads files.
-        let take = move || evidence::take(rows, recording.as_ref(), config, Path::new("/"));
+        let take = move || evidence::take_at(rows, recording.as_ref(), config, &paths);
         tokio::task::spawn_blocking(take).await.map_err(|error| chain(&error))
     }
 

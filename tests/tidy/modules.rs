@@ -27,7 +27,7 @@ const AGENT: &[Layer] = &[
     ("spool", &["encode"]),
     ("session", &["encode", "spool"]),
     ("recorder", &["sample"]),
-    ("evidence", &["recorder"]),
+    ("evidence", &["sample", "recorder"]),
     ("requests", &["sample", "recorder", "evidence"]),
     ("send", &["identity", "skew", "encode", "spool", "session", "requests"]),
     ("backfill", &["spool", "session", "send"]),

@@ -72,6 +72,7 @@ fn changed(old: &Config, new: &Config) -> Vec<&'static str> {
         ("state_dir", old.state_dir != new.state_dir),
         ("aggregators", old.aggregators != new.aggregators),
         ("sample", old.sample != new.sample),
+        ("path", old.path != new.path),
         ("recorder", old.recorder != new.recorder),
         ("budget", old.budget != new.budget),
         ("spool", old.spool != new.spool),
@@ -94,6 +95,6 @@ mod tests {
         assert_eq!(changed(&old, &new), ["aggregators", "sample"]);
         // The key count catches a new key that is missing from `changed`.
         let keys = serde_json::to_value(&old).unwrap().as_object().unwrap().len();
-        assert_eq!(keys, 8, "every key of the configuration is compared");
+        assert_eq!(keys, 9, "every key of the configuration is compared");
     }
 }

@@ -88,7 +88,7 @@ pub fn findings(vantage: &ContainerInfo) -> Vec<Finding> {
     let text = format!("container ({runtime}): processes and mounts are the container's, not the host's");
     let mut findings = vec![
         Finding::warning(CHECK, text)
-            .advise("for host metrics, run an agent on the host; this one monitors the container"),
+            .advise("for host metrics, set --path.procfs, --path.sysfs and --path.rootfs"),
     ];
     findings.push(match lxcfs.as_slice() {
         [] => Finding::warning(CHECK, "/proc shows the host's load, memory and CPUs")

@@ -8,6 +8,7 @@
 //! directory. A check that cannot run becomes a finding instead of an error.
 
 mod container;
+mod host_paths;
 mod identity;
 mod mount;
 mod state;
@@ -59,8 +60,9 @@ pub async fn examine(examined: &CheckedConfig, environment: &Environment, clock:
     let identity = identity::Identity::load(&config.state_dir);
     findings.extend(identity.findings(clock.now().wall));
     findings.extend(reach(config, &identity, clock).await);
-    findings.extend(rights(&sample::host_facts().missing_rights));
-    findings.extend(container::findings(&container::ContainerInfo::read(root)));
+    findings.extend(rights(&sample::host_facts_at(&config.path).missing_rights));
+    let in_container = || container::findings(&container::ContainerInfo::read(root));
+    findings.extend(host_paths::findings(&config.path).unwrap_or_else(in_container));
     findings.extend(mount::check(root));
     findings.push(supervisor::finding(environment, config.sample.interval_ms));
     Report { findings }

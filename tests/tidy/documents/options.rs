@@ -42,6 +42,7 @@ pub const PROGRAMS: &[Program] = &[
             ("Config", "agent/src/config.rs"),
             ("sample::Config", "agent/src/sample/config.rs"),
             ("ProcessConfig", "agent/src/sample/config.rs"),
+            ("sample::HostPaths", "agent/src/sample/paths.rs"),
             ("spool::Config", "agent/src/spool.rs"),
             ("recorder::Config", "agent/src/recorder/config.rs"),
             ("evidence::Config", "agent/src/evidence/mod.rs"),
