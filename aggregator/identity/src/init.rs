@@ -169,6 +169,9 @@ async fn admin(
         authority.issue_client(&authority.identity(Role::Admin, ADMIN), now)?;
     let registry = Registry::open(&paths.registry, authority.trust_domain()).await?;
     registry.put_user(("local", action), (ADMIN, Role::Admin), &spki_sha256, now).await?;
+    if action == "init" {
+        registry.use_core_presets().await?;
+    }
     registry.close().await;
     if let Some(parent) = paths.admin_key.parent() {
         directory(parent)?;
