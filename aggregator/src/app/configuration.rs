@@ -78,6 +78,7 @@ pub fn check(common: &Common) -> Result<(), Failure> {
     let (loaded, mut problems) = read(common);
     match loaded.as_ref().map(made) {
         Some(Ok((_, settings))) if problems.is_empty() => {
+            loaded.iter().for_each(pages::show_warnings);
             return pages::show_windows(&settings, SystemClock.now().wall);
         }
         Some(Err(error)) => problems.extend(error.problems),
