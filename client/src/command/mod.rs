@@ -19,6 +19,7 @@ pub mod node;
 pub mod nodes;
 pub mod notify;
 pub mod plan;
+pub mod presets;
 pub mod processes;
 pub mod query;
 pub mod range;
@@ -28,6 +29,7 @@ pub mod snapshot;
 pub mod status;
 pub mod token;
 pub mod users;
+pub mod version;
 pub mod watch;
 pub mod web;
 
@@ -77,6 +79,7 @@ pub async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
         Command::Doctor => doctor::run(target(&cli.global), output).await,
         Command::Enroll(args) => enroll::run(&args, output).await,
         Command::CheckConfig(args) => check_config::run(&args, output),
+        Command::Version => version::run(connect().await, output).await,
         Command::Completions { shell } => completions::run(shell, output),
     }
 }

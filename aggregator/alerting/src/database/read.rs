@@ -125,6 +125,16 @@ impl Database {
         row.await?.map(alert).transpose()
     }
 
+    /// Up to `limit` alert ids that start with `prefix`, in order.
+    ///
+    /// # Errors
+    /// The read fails.
+    pub async fn ids_with_prefix(&self, prefix: &str, limit: u32) -> Result<Vec<String>, DatabaseError> {
+        // A range uses the primary key's index, which LIKE would not. Ids are hexadecimal.
+        let ids = sqlx::query_scalar("SELECT id FROM alerts WHERE id >= $1 AND id < $2 ORDER BY id LIMIT $3");
+        Ok(ids.bind(prefix).bind(format!("{prefix}g")).bind(limit).fetch_all(&self.reader).await?)
+    }
+
     /// Up to `limit` final alerts, newest first. The others are in memory.
     ///
     /// # Errors
