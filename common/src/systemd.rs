@@ -36,6 +36,8 @@ const TELL_EVERY_MAX: Duration = Duration::from_secs(5);
 const TELL_EVERY_MIN: Duration = Duration::from_millis(10);
 /// Pings per watchdog timeout, so that one or two can be late.
 const TELLS_PER_WATCHDOG: u32 = 4;
+/// How often the status is checked for a change of state between reports.
+const STATE_POLL: Duration = Duration::from_millis(500);
 /// Send timeout. A working service manager drains its queue immediately.
 const SEND_DEADLINE: Duration = Duration::from_millis(250);
 /// How often a slow shutdown asks to extend the timeout, and by how much.
@@ -139,18 +141,24 @@ impl Notifier {
         let step = step.clamp(TELL_EVERY_MIN, TELL_EVERY_MAX);
         let mut every = tokio::time::interval(step);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut stalled = None;
+        let (mut stalled, mut sent) = (None, String::new());
         loop {
             tokio::select! {
                 biased;
                 () = shutdown.asked() => return,
                 _ = every.tick() => {}
+                () = state_changed(&status, &sent), if stalled.is_none() => {
+                    sent = status();
+                    self.tell(&[State::Status(&sent)]);
+                    continue;
+                }
             }
+            sent = status();
             let was = std::mem::replace(&mut stalled, progress.stalled(step));
             match stalled {
-                None if line.watchdog.is_some() => self.tell(&[State::Status(&status()), State::Watchdog]),
-                None => self.tell(&[State::Status(&status())]),
-                Some(part) => self.tell(&[State::Status(&format!("{part} is stalled, {}", status()))]),
+                None if line.watchdog.is_some() => self.tell(&[State::Status(&sent), State::Watchdog]),
+                None => self.tell(&[State::Status(&sent)]),
+                Some(part) => self.tell(&[State::Status(&format!("{part} is stalled, {sent}"))]),
             }
             if let Some(part) = stalled.filter(|_| stalled != was) {
                 tracing::error!(class = "failure", part, "task stalled, withholding watchdog pings");
@@ -167,6 +175,17 @@ impl Notifier {
                 Ok(done) => return done,
                 Err(_) => self.tell(&[State::ExtendTimeout(EXTENSION)]),
             }
+        }
+    }
+}
+
+/// Completes when the first clause of the status, such as `not connected`, differs from that of `sent`. The other
+/// clauses have counters that change all the time, and wait for the next regular report.
+async fn state_changed(status: &impl Fn() -> String, sent: &str) {
+    loop {
+        tokio::time::sleep(STATE_POLL).await;
+        if status().split(',').next() != sent.split(',').next() {
+            return;
         }
     }
 }
@@ -296,6 +315,13 @@ mod tests {
         assert!(shutdown.finished(PATIENCE).await);
         assert_eq!(notifier.stopping(async { 7 }).await, 7);
         while receive(&socket) != "STOPPING=1\nSTATUS=stopping\n" {}
+    }
+
+    #[tokio::test]
+    async fn only_a_change_of_state_is_reported_early() {
+        let left = std::cell::RefCell::new(vec!["connected to a:1, spool 0", "not connected, spool 2"]);
+        state_changed(&|| left.borrow_mut().pop().unwrap().to_owned(), "not connected, spool 1").await;
+        assert!(left.borrow().is_empty());
     }
 
     #[tokio::test]
