@@ -4,6 +4,7 @@
 //! codec converts rows of values to and from bytes. The rest is runtime support: configuration, TLS, clocks, logging
 //! and shutdown.
 
+pub mod account;
 pub mod archive;
 pub mod atomic_file;
 pub mod backoff;
@@ -28,6 +29,7 @@ pub mod rejoin;
 pub mod rng;
 pub mod sample_counts;
 pub mod secret;
+pub mod service;
 pub mod shutdown;
 pub mod systemd;
 pub mod telemetry;

@@ -3,6 +3,7 @@
 use crate::error::chain;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::error::Error;
+use std::io::Write;
 use std::process::ExitCode;
 
 /// Exit code for success.
@@ -45,6 +46,11 @@ pub fn raise_descriptors() -> Option<u64> {
     if raised.is_ok() { maximum } else { current }
 }
 
+/// Prints a command's result on standard output. A closed pipe does not fail a command whose work is done.
+pub fn print(text: &str) {
+    writeln!(std::io::stdout(), "{text}").ok();
+}
+
 /// Prints the failure, if any, and returns the exit code.
 #[allow(clippy::print_stderr, reason = "the final error must be printed even if logging is not set up")]
 pub fn exit(program: &str, result: Result<(), Failure>) -> ExitCode {
@@ -55,7 +61,10 @@ pub fn exit(program: &str, result: Result<(), Failure>) -> ExitCode {
         Err(Failure::Failed(text)) => (text, FAILURE),
     };
     for line in text.lines() {
-        eprintln!("{program}: {line}");
+        match crate::telemetry::fatal_json(line, code) {
+            Some(json) => eprint!("{json}"),
+            None => eprintln!("{program}: {line}"),
+        }
     }
     ExitCode::from(code)
 }

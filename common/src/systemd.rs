@@ -9,6 +9,8 @@
 //!                                        └─ no WATCHDOG=1 while a task is stalled
 //! ```
 //!
+//! A slow start also sends `EXTEND_TIMEOUT_USEC`, for as long as it reads or writes data.
+//!
 //! Without a service manager nothing is sent, and behaviour is otherwise the same. The watchdog is pinged only while
 //! tasks make progress: a plain timer would hide the hangs that it exists to detect.
 
@@ -43,6 +45,11 @@ const SEND_DEADLINE: Duration = Duration::from_millis(250);
 /// How often a slow shutdown asks to extend the timeout, and by how much.
 const EXTEND_EVERY: Duration = Duration::from_secs(1);
 const EXTENSION: Duration = Duration::from_secs(5);
+/// How often a slow start is checked for progress, and how long it may then take to make more.
+const START_CHECK_EVERY: Duration = Duration::from_secs(2);
+const START_EXTENSION: Duration = Duration::from_secs(90);
+/// Less I/O than this between two checks is not progress: the check itself reads a few bytes.
+const START_PROGRESS_BYTES: u64 = 4096;
 /// Longer status lines are cut.
 const STATUS_CHARS_MAX: usize = 500;
 
@@ -76,7 +83,7 @@ pub enum State<'a> {
         /// The current [`crate::clock::monotonic_us`]. systemd requires it in the same datagram.
         at_us: u64,
     },
-    /// Extends the shutdown timeout to this long from now.
+    /// Extends the start or shutdown timeout to this long from now.
     ExtendTimeout(Duration),
 }
 
@@ -166,6 +173,31 @@ impl Notifier {
         }
     }
 
+    /// Extends the start timeout while `started` is pending and the process reads or writes data, as it does when it
+    /// replays the WAL or migrates a database. A start that hangs still times out.
+    pub async fn starting<T>(&self, started: impl Future<Output = T>) -> T {
+        self.extend_on_progress(started, START_CHECK_EVERY, transferred_bytes).await
+    }
+
+    async fn extend_on_progress<T>(
+        &self,
+        started: impl Future<Output = T>,
+        every: Duration,
+        mut bytes: impl FnMut() -> u64,
+    ) -> T {
+        tokio::pin!(started);
+        let mut before = bytes();
+        loop {
+            if let Ok(done) = tokio::time::timeout(every, &mut started).await {
+                return done;
+            }
+            let now = bytes();
+            if now.saturating_sub(std::mem::replace(&mut before, now)) >= START_PROGRESS_BYTES {
+                self.tell(&[State::ExtendTimeout(START_EXTENSION), State::Status("loading stored data")]);
+            }
+        }
+    }
+
     /// Sends STOPPING and extends the timeout until `finished` completes.
     pub async fn stopping<T>(&self, finished: impl Future<Output = T>) -> T {
         self.tell(&[State::Stopping, State::Status("stopping")]);
@@ -188,6 +220,16 @@ async fn state_changed(status: &impl Fn() -> String, sent: &str) {
             return;
         }
     }
+}
+
+/// The bytes that this process has read and written; 0 where the kernel does not count them.
+fn transferred_bytes() -> u64 {
+    let counters = std::fs::read_to_string("/proc/self/io").unwrap_or_default();
+    let counters = counters.lines().filter_map(|line| line.split_once(": "));
+    counters
+        .filter(|(name, _)| matches!(*name, "rchar" | "wchar"))
+        .filter_map(|(_, bytes)| bytes.parse::<u64>().ok())
+        .sum()
 }
 
 /// The watchdog timeout; `None` if it is disabled or meant for another process than `pid`.
@@ -322,6 +364,31 @@ mod tests {
         let left = std::cell::RefCell::new(vec!["connected to a:1, spool 0", "not connected, spool 2"]);
         state_changed(&|| left.borrow_mut().pop().unwrap().to_owned(), "not connected, spool 1").await;
         assert!(left.borrow().is_empty());
+    }
+
+    #[tokio::test]
+    async fn slow_start_extends_timeout_only_while_it_makes_progress() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("notify");
+        let socket = UnixDatagram::bind(&path).unwrap();
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        let notifier = notifier(path.to_str().unwrap(), "").unwrap();
+        let (mut totals, done) =
+            ([0, 10_000, 10_100, 10_200, 90_000].into_iter(), tokio::sync::Notify::new());
+        let bytes = || {
+            totals.next().unwrap_or_else(|| {
+                done.notify_one();
+                90_000
+            })
+        };
+        notifier.extend_on_progress(done.notified(), Duration::from_millis(1), bytes).await;
+        notifier.tell(&[State::Ready]);
+        let extend = "EXTEND_TIMEOUT_USEC=90000000\nSTATUS=loading stored data\n";
+        assert_eq!([(); 3].map(|()| receive(&socket)), [extend, extend, "READY=1\n"]);
+
+        let before = transferred_bytes();
+        std::fs::write(dir.path().join("data"), [0; 8192]).unwrap();
+        assert!(transferred_bytes() >= before + 8192);
     }
 
     #[tokio::test]

@@ -18,6 +18,8 @@ use crate::config::Environment;
 use crate::model::words;
 use line::{Fields, Style};
 use std::io::{IsTerminal, Write};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Subscriber};
@@ -108,15 +110,59 @@ impl LogLevelHandle {
 /// Starts logging to standard error. Call it once per process.
 pub fn start(config: Config, environment: &Environment) -> Result<LogLevelHandle, TelemetryError> {
     let terminal = std::io::stderr().is_terminal();
-    let style = match config.format {
-        Format::Auto if !terminal => Style::Json,
-        Format::Json => Style::Json,
-        _ => Style::Text { coloured: colour_choice(config.colour, environment, terminal) },
+    let style = match is_json(config.format) {
+        true => Style::Json,
+        false => Style::Text { coloured: colour_choice(config.colour, environment, terminal) },
     };
     let (filter, handle) = reload::Layer::new(targets(config.level));
     let subscriber = subscriber(filter, style, SystemClock, std::io::stderr());
     tracing::subscriber::set_global_default(subscriber).map_err(TelemetryError::Started)?;
     Ok(LogLevelHandle(handle))
+}
+
+/// Starts logging for a command that prints its own summary. On a terminal, that replaces the `info` lines.
+pub fn start_quietly(
+    mut config: Config,
+    environment: &Environment,
+) -> Result<LogLevelHandle, TelemetryError> {
+    if config.level == Level::Info && !is_json(config.format) {
+        config.level = Level::Warn;
+    }
+    start(config, environment)
+}
+
+/// Whether the error that ends the program is printed as JSON.
+static IS_FATAL_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Makes the error that ends the program follow the log format: `flag`, or else the configured one, which is found
+/// even if the rest of the configuration is invalid. Only a daemon's errors are JSON under `auto`, because those of
+/// other commands are read by people even when they are piped.
+pub fn format_fatal_errors(program: &str, config: Option<&Path>, flag: Option<Format>, is_daemon: bool) {
+    #[derive(Default, serde::Deserialize)]
+    #[serde(default)]
+    struct Document {
+        log: Section,
+    }
+    #[derive(Default, serde::Deserialize)]
+    #[serde(default)]
+    struct Section {
+        format: Option<Format>,
+    }
+    let configured =
+        || crate::config::survey::<Document>(program, config, &Environment::capture()).0?.value.log.format;
+    let format = flag.or_else(configured).unwrap_or(Format::Auto);
+    IS_FATAL_JSON.store(format == Format::Json || is_daemon && is_json(format), Ordering::Relaxed);
+}
+
+/// One line of a fatal error as a log event; `None` if such errors are plain text.
+pub(crate) fn fatal_json(error: &str, exit_code: u8) -> Option<String> {
+    let fields = || Fields::of("fatal error", vec![("error", error.into()), ("exit_code", exit_code.into())]);
+    let write = || line::write(Style::Json, SystemClock.now().wall, tracing::Level::ERROR, &fields());
+    IS_FATAL_JSON.load(Ordering::Relaxed).then(write)
+}
+
+fn is_json(format: Format) -> bool {
+    format == Format::Json || format == Format::Auto && !std::io::stderr().is_terminal()
 }
 
 /// Decides whether to colour output, from the setting, the environment and whether the output is a terminal.

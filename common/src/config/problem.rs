@@ -79,11 +79,33 @@ pub(super) fn phrase(key: &str, message: &str) -> String {
     let line = message.lines().next().unwrap_or_default();
     let Some((field, known)) = line.strip_prefix("unknown field `").and_then(|rest| rest.split_once("`, "))
     else {
-        return if key.is_empty() { line.to_owned() } else { format!("`{key}`: {line}") };
+        let line = without_rust_types(line);
+        return if key.is_empty() { line } else { format!("`{key}`: {line}") };
     };
     let section = key.strip_suffix(field).and_then(|section| section.strip_suffix('.'));
     let place = section.map(|section| format!(" in [{section}]")).unwrap_or_default();
     format!("unknown key `{field}`{place}, {}", advice(field, known))
+}
+
+/// Replaces the Rust type at the end of the parser's message with what to write instead.
+fn without_rust_types(line: &str) -> String {
+    let Some((found, expected)) = line.rsplit_once(", expected ") else { return line.to_owned() };
+    let (min, name) = expected.strip_prefix("a nonzero ").map_or((0, expected), |name| (1, name));
+    let expected = match name {
+        "u8" => format!("a whole number from {min} to {}", u8::MAX),
+        "u16" => format!("a whole number from {min} to {}", u16::MAX),
+        "u32" => format!("a whole number from {min} to {}", u32::MAX),
+        "u64" | "usize" => format!("a whole number, {min} or more"),
+        "i8" | "i16" | "i32" | "i64" | "isize" => "a whole number".to_owned(),
+        "f32" | "f64" => "a number".to_owned(),
+        "a boolean" => "true or false".to_owned(),
+        "a sequence" => "a list in square brackets".to_owned(),
+        "path string" => "a path in quotes".to_owned(),
+        "socket address" => "an IP address and port in quotes".to_owned(),
+        _ if name == "a map" || name.starts_with("struct ") => "a table".to_owned(),
+        _ => expected.to_owned(),
+    };
+    format!("{found}, expected {expected}")
 }
 
 /// The known name that was probably meant.

@@ -168,7 +168,7 @@ fn problems_have_location_and_message() {
         "",
         &[("QUORATE_SAMPLE__INTERVALL", "5s"), ("METRICS_COLLECTION_INTERVAL", "soon")],
         &[
-            "METRICS_COLLECTION_INTERVAL: `sample.interval_ms`: invalid type: string \"soon\", expected u32",
+            "METRICS_COLLECTION_INTERVAL: `sample.interval_ms`: invalid type: string \"soon\", expected a whole number from 0 to 4294967295",
             "QUORATE_SAMPLE__INTERVALL: unknown key `intervall` in [sample], did you mean `interval`?",
         ],
     );

@@ -21,6 +21,10 @@ pub(super) struct Fields {
 }
 
 impl Fields {
+    pub(super) fn of(message: &str, named: Vec<(&'static str, Value)>) -> Fields {
+        Fields { message: message.to_owned(), named }
+    }
+
     /// Adds the fields of an enclosing span. Inner fields take precedence.
     pub(super) fn inherit(&mut self, around: &Fields) {
         for (name, value) in &around.named {
