@@ -139,11 +139,17 @@ impl Sender {
         if self.meanwhile(looked(self.keeper.clone()), &shutdown).await.is_none() {
             return;
         }
-        let (mut turn, mut before) = (0, None);
+        let (mut addresses, mut before) = (Vec::new(), None);
         loop {
-            let address = self.address(turn);
-            let opening = open(address.clone(), self.tls.borrow_and_update().clone());
+            self.refresh(&mut addresses);
+            let opening = open(addresses.clone(), self.tls.borrow_and_update().clone());
             let Some(opened) = self.meanwhile(opening, &shutdown).await else { return };
+            let used = opened
+                .as_ref()
+                .ok()
+                .and_then(|stream| addresses.iter().position(|one| *one == stream.address));
+            addresses.rotate_left(used.unwrap_or(0));
+            let address = addresses.first().cloned().unwrap_or_default();
             let next = match opened {
                 Ok(stream) => self.session(stream, before.take(), &shutdown).await,
                 Err(ended) => Next::Again(ended),
@@ -166,7 +172,10 @@ impl Sender {
                 return shutdown.fail("send");
             }
             before = None;
-            turn += 1;
+            // An address that worked stays first; one that connects but gives no session goes last.
+            if !self.was_live && !matches!(ended, Ended::Connect(_)) && !addresses.is_empty() {
+                addresses.rotate_left(1);
+            }
             let wait = self.rest(&address, &ended);
             if self.meanwhile(tokio::time::sleep(wait), &shutdown).await.is_none() {
                 return;
@@ -174,10 +183,12 @@ impl Sender {
         }
     }
 
-    /// The aggregator whose turn it is.
-    fn address(&self, turn: usize) -> String {
+    /// Takes over the current aggregator addresses, keeping the order in which they are tried if they are the same.
+    fn refresh(&self, addresses: &mut Vec<String>) {
         let all = self.aggregators.borrow();
-        all.get(turn % all.len().max(1)).cloned().unwrap_or_default()
+        if all.len() != addresses.len() || all.iter().any(|address| !addresses.contains(address)) {
+            *addresses = all.to_vec();
+        }
     }
 
     /// Awaits a future while spooling incoming rounds; `None` on shutdown.

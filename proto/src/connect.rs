@@ -31,6 +31,10 @@ const CONNECTION_WINDOW: u32 = 4 << 20;
 /// How long to wait for the server's first bytes before sending.
 const FIRST_WORD: Duration = Duration::from_secs(2);
 
+/// The head start of each of a server's addresses over the next. It is long enough that a busy server does not get
+/// several handshakes from every client.
+const STAGGER: Duration = Duration::from_secs(2);
+
 /// How to connect.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -81,6 +85,70 @@ pub async fn channel(
     options: Options,
 ) -> Result<Channel, ConnectError> {
     channel_with(Resolver::system(), address, tls, options).await
+}
+
+/// Connects to whichever of a server's addresses works, and returns that address too. An address is tried when the one
+/// before it has failed or stalled. Failed ones are retried while another is pending, so that a name without a DNS
+/// answer does not delay the return to a server that has restarted.
+///
+/// # Errors
+/// Every address failed. The error is that of an address at which a server answered, or else of the first.
+pub async fn any_channel(
+    addresses: &[String],
+    tls: Arc<ClientConfig>,
+    options: Options,
+) -> Result<(String, Channel), ConnectError> {
+    let connect = |address: String| {
+        let tls = tls.clone();
+        async move { channel(&address, tls, options).await }
+    };
+    race(addresses, STAGGER, connect).await
+}
+
+async fn race<T: Send + 'static, F: Future<Output = Result<T, ConnectError>> + Send + 'static>(
+    addresses: &[String],
+    stagger: Duration,
+    connect: impl Fn(String) -> F,
+) -> Result<(String, T), ConnectError> {
+    let (mut attempts, mut errors) = (tokio::task::JoinSet::new(), std::collections::BTreeMap::new());
+    let start = |at: usize, address: &String, delay: Option<Duration>| {
+        let (address, attempt) = (address.clone(), connect(address.clone()));
+        async move {
+            if let Some(delay) = delay {
+                tokio::time::sleep(delay).await;
+            }
+            (at, address, attempt.await)
+        }
+    };
+    let mut untried = addresses.iter().enumerate().peekable();
+    while errors.len() < addresses.len() {
+        if let Some((at, address)) = untried.next() {
+            attempts.spawn(start(at, address, None));
+        }
+        let ended = tokio::select! {
+            ended = attempts.join_next() => ended,
+            () = tokio::time::sleep(stagger), if untried.peek().is_some() => continue,
+        };
+        match ended {
+            Some(Ok((_, address, Ok(connected)))) => return Ok((address, connected)),
+            Some(Ok((at, address, Err(error)))) => {
+                errors.insert(at, error);
+                attempts.spawn(start(at, &address, Some(stagger)));
+            }
+            // Cancelled: the runtime is shutting down.
+            _ => break,
+        }
+    }
+    let error = errors.into_values().min_by_key(|error| !has_answered(error));
+    Err(error.unwrap_or_else(|| ConnectError::Address(String::new())))
+}
+
+/// Whether the TCP connection was accepted, and then closed or failed in TLS.
+fn has_answered(error: &ConnectError) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, InvalidData, UnexpectedEof};
+    std::iter::successors(Some(error as &(dyn std::error::Error + 'static)), |error| (*error).source())
+        .filter_map(|error| error.downcast_ref::<io::Error>())
+        .any(|error| matches!(error.kind(), BrokenPipe | ConnectionReset | InvalidData | UnexpectedEof))
 }
 
 async fn channel_with(
@@ -189,6 +257,36 @@ fn host(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// `silent` never answers, `closed…` always fails, and `restarting` fails once.
+    async fn race_of(addresses: &[&str]) -> Result<String, String> {
+        let restarted = std::sync::atomic::AtomicBool::new(false);
+        let connect = |address: String| {
+            let is_down =
+                address == "restarting" && !restarted.swap(true, std::sync::atomic::Ordering::Relaxed);
+            async move {
+                match &*address {
+                    "silent" => std::future::pending().await,
+                    name if is_down || name.starts_with("closed") => Err(ConnectError::Address(address)),
+                    _ => Ok(()),
+                }
+            }
+        };
+        let addresses: Vec<String> = addresses.iter().map(|&address| address.to_owned()).collect();
+        let raced = tokio::time::timeout(
+            Duration::from_secs(60),
+            race(&addresses, Duration::from_millis(5), connect),
+        );
+        raced.await.unwrap().map(|(address, ())| address).map_err(|error| error.to_string())
+    }
+
+    #[tokio::test]
+    async fn dead_addresses_do_not_hide_a_working_one() {
+        assert_eq!(race_of(&["silent", "closed", "silent", "good"]).await.unwrap(), "good");
+        assert_eq!(race_of(&["restarting", "silent"]).await.unwrap(), "restarting");
+        assert!(race_of(&["closed-a", "closed-b"]).await.unwrap_err().contains("closed-a"));
+        assert!(race_of(&[]).await.is_err());
+    }
     use quorate_common::tls;
     use tokio::net::TcpListener;
 

@@ -3,7 +3,7 @@
 use super::Ended;
 use crate::session::{ACK_DEADLINE, SessionError};
 use quorate_common::model::session::{AgentMessage, AggregatorMessage};
-use quorate_proto::connect::{Options, channel};
+use quorate_proto::connect::{Options, any_channel};
 use quorate_proto::convert::SessionWriter;
 use quorate_proto::v1;
 use quorate_proto::v1::ingest_service_client::IngestServiceClient;
@@ -30,9 +30,9 @@ pub(super) struct Stream {
     inbound: Streaming<v1::SessionResponse>,
 }
 
-/// Connects and begins the call.
-pub(super) async fn open(address: String, tls: Arc<ClientConfig>) -> Result<Stream, Ended> {
-    let channel = channel(&address, tls, Options::AGENT).await.map_err(Ended::Connect)?;
+/// Connects to the first address that works and begins the call.
+pub(super) async fn open(addresses: Vec<String>, tls: Arc<ClientConfig>) -> Result<Stream, Ended> {
+    let (address, channel) = any_channel(&addresses, tls, Options::AGENT).await.map_err(Ended::Connect)?;
     let mut client = IngestServiceClient::new(channel)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
