@@ -47,8 +47,8 @@ pub struct Global {
     /// Output format
     #[arg(short, long, global = true, value_name = "FORMAT", default_value = "table")]
     pub output: Format,
-    /// When to use colour; auto uses it on a terminal and honours NO_COLOR, CLICOLOR_FORCE and TERM=dumb
-    #[arg(long, global = true, value_name = "WHEN", default_value = "auto", value_parser = colours())]
+    /// When to use color; auto uses it on a terminal and honours NO_COLOR, CLICOLOR_FORCE and TERM=dumb
+    #[arg(long, visible_alias = "colour", global = true, value_name = "WHEN", default_value = "auto", value_parser = colours())]
     pub color: Colour,
 }
 
@@ -132,6 +132,7 @@ pub enum Command {
     /// Diagnose client, connection and node problems; exits with 0 (ok), 1 (warnings) or 2 (failures)
     Doctor,
     /// Exchange a token for a client certificate and save the connection settings
+    #[command(visible_alias = "enrol")]
     Enroll(crate::command::enroll::Args),
     /// Validate client configuration files
     CheckConfig(crate::command::check_config::Args),

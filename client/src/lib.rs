@@ -69,7 +69,7 @@ fn report(error: &anyhow::Error, failure: u8, output: &mut Output) -> u8 {
         _ => output.message(&format!("{error:#}")),
     }
     let credential = matches!(error.downcast_ref(), Some(OpenError::Credential(_)));
-    if error.is::<ConfigError>() || credential {
+    if error.is::<ConfigError>() || error.is::<config::local::NoCredential>() || credential {
         CONFIGURATION
     } else if error.is::<WrongRole>() || matches!(error.downcast_ref(), Some(Unconfirmed::Nobody(_))) {
         USAGE

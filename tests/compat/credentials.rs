@@ -42,7 +42,12 @@ pub async fn issue(aggregator: &Path, agent: &Path) {
     };
 
     let mut server = params("server", "/aggregator/aggregator");
-    server.subject_alt_names.push(SanType::IpAddress([127, 0, 0, 1].into()));
+    // With other names, the aggregator would replace the certificate.
+    server.subject_alt_names.extend([
+        SanType::IpAddress([127, 0, 0, 1].into()),
+        SanType::IpAddress(std::net::Ipv6Addr::LOCALHOST.into()),
+        SanType::DnsName("localhost".try_into().unwrap()),
+    ]);
     leaf(&aggregator.join("server"), server);
     write(&aggregator.join("hosts"), "127.0.0.1\n");
 

@@ -31,5 +31,6 @@ mod reflection;
 mod restart;
 mod resume;
 mod rules;
+mod setup;
 mod topic;
 mod watch;

@@ -109,7 +109,7 @@ impl Cluster {
         if let Some(place) = place {
             std::os::unix::fs::symlink(place, &state).unwrap();
         }
-        let init = ["init", "--address", address, "--dir"].map(OsStr::new);
+        let init = ["init", "--no-token", "--address", address, "--dir"].map(OsStr::new);
         let init = [&init, &[state.as_os_str()][..]].concat();
         let ended = Process::run(dir.path(), "init", &programs.aggregator, &init).await;
         assert_eq!(ended.code, Some(0), "init: {}", ended.stderr);

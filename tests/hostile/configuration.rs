@@ -37,11 +37,11 @@ async fn rejects_invalid_config_files() {
         ),
         (
             b"[limits.door]\nconnections_max = \"many\"",
-            "a.toml:2:19: `limits.door.connections_max`: invalid type: string \"many\", expected u32",
+            "a.toml:2:19: `limits.door.connections_max`: invalid type: string \"many\", expected a whole number from 0 to 4294967295",
         ),
         (
             b"[limits.door]\nconnections_max = -1",
-            "a.toml:2:19: `limits.door.connections_max`: invalid value: integer `-1`, expected u32",
+            "a.toml:2:19: `limits.door.connections_max`: invalid value: integer `-1`, expected a whole number from 0 to 4294967295",
         ),
         (
             b"\n[limits]\ndoor = { connections_max = 0 }",

@@ -47,6 +47,7 @@ pub struct Limits {
     /// Limits per agent.
     pub agent: AgentLimits,
     /// Limits on enrolment with a token.
+    #[serde(alias = "enroll")]
     pub enrol: EnrolLimits,
     /// Limits on nodes that rejoin with an expired certificate.
     pub rejoin: RejoinLimits,

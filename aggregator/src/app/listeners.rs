@@ -2,6 +2,7 @@
 //! certificate, and HTTP with token authentication.
 
 use super::certificate::{self, Certificate};
+use super::local_admin::with_port;
 use super::{evidence, live, web};
 use crate::config::{Advertise, Config};
 use quorate_api::grpc::admin::Admin;
@@ -109,8 +110,8 @@ pub struct Listeners {
 
 /// The addresses advertised to agents and users, each `host:port`.
 pub struct Advertised {
-    /// The hosts that `init` was given.
-    hosts: Vec<String>,
+    /// The lines of the `hosts` file.
+    pub hosts: Vec<String>,
     /// The gRPC and enrolment ports.
     ports: (u16, u16),
     grpc: watch::Sender<Arc<[String]>>,
@@ -197,7 +198,7 @@ impl Listeners {
         let http = bind(config.listen.http).await?;
         let hosts = std::fs::read_to_string(&paths.hosts)
             .map_err(|error| DoorError::Hosts(paths.hosts.clone(), error))?;
-        let hosts: Vec<String> = hosts.lines().map(str::to_owned).collect();
+        let hosts: Vec<String> = hosts.split_whitespace().map(str::to_owned).collect();
         let names: Vec<String> = config.http.hosts.iter().chain(&hosts).cloned().collect();
         let page = ui::address(&config.http, http.1, (&names, certificate.http().is_some()));
         let advertised = Advertised::new(hosts, (grpc.1.port(), enrol.1.port()));
@@ -387,8 +388,4 @@ async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), DoorErro
     let listener = TcpListener::bind(address).await.map_err(|error| DoorError::Bind(address, error))?;
     let bound = listener.local_addr().map_err(|error| DoorError::Bind(address, error))?;
     Ok((listener, bound))
-}
-
-fn with_port(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

@@ -90,5 +90,5 @@ async fn connect(global: &Global) -> anyhow::Result<Connection> {
 
 fn target(global: &Global) -> anyhow::Result<Target> {
     let file = global.config.as_deref();
-    Ok(Target::resolve(global.target(), file, config::directory().as_deref())?)
+    config::local::resolve(global.target(), file, config::directory().as_deref())
 }
