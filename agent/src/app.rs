@@ -1,5 +1,6 @@
 //! Builds and runs the agent. The only module that depends on every pipeline stage.
 
+mod address;
 mod reload;
 
 use crate::backfill::Backfiller;
@@ -13,18 +14,19 @@ use crate::send::{SendStatus, Sender};
 use crate::session::AgentInfo;
 use crate::spool::{Log, Spool, SpoolWorker};
 use crate::{doctor, enrol, epoch, once, recorder, sample};
-use quorate_common::atomic_file;
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::config::{Environment, load};
 use quorate_common::disk::SystemDisk;
 use quorate_common::lock::StateLock;
 use quorate_common::model::session::Epoch;
-use quorate_common::program::Failure;
+use quorate_common::program::{Failure, print};
 use quorate_common::rng::SystemRng;
+use quorate_common::service::Service;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, Progress, Pulse};
 use quorate_common::telemetry;
+use quorate_common::{account, atomic_file};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,18 +42,42 @@ const ROUNDS_MAX: usize = 4;
 const HANG_MIN: Duration = Duration::from_secs(15);
 
 /// Runs the subcommand given on the command line.
-pub fn main(cli: Cli) -> Result<(), Failure> {
+pub fn main(mut cli: Cli) -> Result<(), Failure> {
+    locate_config(&mut cli);
     match cli.command {
         None => start(&cli.run),
         Some(Command::Run(run)) => start(&run),
         Some(Command::Doctor { json, common }) => examine(&common, json),
-        Some(Command::CheckConfig { common }) => configure(&common).map(drop),
+        Some(Command::CheckConfig { common }) => check(&common),
+        Some(Command::SetAddress(flags)) => address::set(&flags),
         Some(Command::Enroll { args, common }) => {
             let config = configure(&common)?;
             telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
             runtime()?.block_on(enroll(&args, &config.state_dir))
         }
     }
+}
+
+/// Fills in the default of `--config`, and makes fatal errors follow the log format.
+fn locate_config(cli: &mut Cli) {
+    let is_daemon = matches!(cli.command, None | Some(Command::Run(_)));
+    let is_check = matches!(cli.command, Some(Command::CheckConfig { .. } | Command::Doctor { .. }));
+    let common = match &mut cli.command {
+        // `--once` works for any user, whatever state the service is in.
+        None if cli.run.once => return,
+        Some(Command::Run(run)) if run.once => return,
+        None => &mut cli.run.common,
+        Some(Command::Run(run)) => &mut run.common,
+        Some(Command::SetAddress(flags)) => &mut flags.common,
+        Some(
+            Command::Enroll { common, .. } | Command::Doctor { common, .. } | Command::CheckConfig { common },
+        ) => common,
+    };
+    common.config = match common.config.take() {
+        None if is_check => Service::AGENT.default_config(),
+        given => Service::AGENT.config(given.as_deref(), common.dir.as_deref()),
+    };
+    telemetry::format_fatal_errors("agent", common.config.as_deref(), common.log_format, is_daemon);
 }
 
 fn start(run: &Run) -> Result<(), Failure> {
@@ -62,12 +88,17 @@ fn start(run: &Run) -> Result<(), Failure> {
     let environment = Environment::capture();
     let telling = telemetry::start(config.log, &environment).map_err(|error| Failure::failed(&error))?;
     let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
+    // Before any other thread starts, so that all of them inherit the user.
+    if let Some(owner) = Service::AGENT.account(&config.state_dir) {
+        owner.enter()?;
+    }
     let runtime = runtime()?;
     runtime.block_on(async {
         let shutdown = Shutdown::new();
         // Install the handler first: by default SIGHUP terminates the process.
         let hangups = signal(SignalKind::hangup()).map_err(|error| Failure::failed(&error))?;
-        let agent = build(config.clone(), &shutdown)?;
+        let agent = build(config.clone(), &shutdown)
+            .map_err(|failure| account::explain(failure, &config.state_dir))?;
         let reload =
             reload::Reload { common: run.common.clone(), config, telling, notifier: notifier.clone() };
         shutdown.spawn("reload", reload.run(hangups, shutdown.clone()));
@@ -100,15 +131,40 @@ fn apply(common: &Common, config: &mut Config) {
     config.log.format = common.log_format.unwrap_or(config.log.format);
 }
 
-/// Runs `doctor`, even if the configuration is invalid.
+/// Runs `check-config`.
+fn check(common: &Common) -> Result<(), Failure> {
+    let config = configure(common)?;
+    // The service's own file is read as its user, who may not have root's access to it.
+    let is_installed = common.config.is_some() && common.config == Service::AGENT.default_config();
+    let owner = Service::AGENT.account(&config.state_dir).filter(|_| is_installed);
+    let loaded = account::run_as(owner.as_ref(), || {
+        load::<Config>("agent", common.config.as_deref(), &Environment::capture())
+            .map_err(|error| Failure::configuration(&error))
+    })?;
+    Service::AGENT.describe_config(&loaded.files).iter().for_each(|line| print(line));
+    Ok(())
+}
+
+/// Runs `doctor` as the agent's user, even if the configuration is invalid.
 fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let environment = Environment::capture();
-    let loaded = load("agent", common.config.as_deref(), &environment).map(|loaded| loaded.value);
-    let examined = doctor::CheckedConfig::new(loaded, |config| apply(common, config));
+    let read = || {
+        let loaded = load::<Config>("agent", common.config.as_deref(), &environment);
+        let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
+        (doctor::CheckedConfig::new(loaded.map(|loaded| loaded.value), |config| apply(common, config)), files)
+    };
+    if let Some(owner) = Service::AGENT.account(&read().0.config.state_dir) {
+        owner.enter()?;
+    }
+    let (examined, files) = read();
     let runtime = runtime()?;
-    let report = runtime.block_on(doctor::examine(&examined, &environment, &SystemClock));
+    let mut report = runtime.block_on(doctor::examine(&examined, &environment, &SystemClock));
     // A hung DNS lookup or mount must not delay the exit.
     runtime.shutdown_background();
+    if let Some(files) = files.filter(|_| examined.errors.is_empty()) {
+        let findings = report.findings.iter_mut().filter(|finding| finding.check == "configuration");
+        findings.for_each(|finding| finding.text = files.join("; "));
+    }
     doctor::print(&report, json, &environment).map_err(|error| Failure::failed(&error))?;
     match report.exit_code() {
         0 => Ok(()),
@@ -243,7 +299,11 @@ fn renewer(config: &Config, clock: Arc<dyn Clock>) -> Result<Renewer, Failure> {
 impl Agent {
     async fn run(self, notifier: Notifier, shutdown: Shutdown) -> Result<(), Failure> {
         let Agent { sender, backfiller, renewer, progress, standing, _lock } = self;
-        tracing::info!(class = "success", aggregators = ?*sender.aggregators.borrow(), "agent started");
+        tracing::info!(
+            class = "success",
+            aggregators = sender.aggregators.borrow().join(", "),
+            "agent started"
+        );
         shutdown.spawn("renew", renewer.run(shutdown.clone()));
         shutdown.spawn("send", sender.run(shutdown.clone()));
         if let Some(backfiller) = backfiller {

@@ -39,7 +39,9 @@ pub enum Command {
         #[command(flatten)]
         common: Common,
     },
-    /// Validates the configuration.
+    /// Points this node at its aggregator's new address.
+    SetAddress(SetAddress),
+    /// Validates the configuration and lists its files.
     CheckConfig {
         /// Flags shared by all commands.
         #[command(flatten)]
@@ -64,10 +66,26 @@ pub struct Run {
     pub common: Common,
 }
 
+/// Flags of `set-address`.
+#[derive(Args, Clone, Debug)]
+pub struct SetAddress {
+    /// A host name or IP address from the aggregator's `hosts` file.
+    pub host: String,
+    /// The aggregator's gRPC port [default: unchanged].
+    #[arg(long, value_name = "PORT")]
+    pub grpc_port: Option<u16>,
+    /// The aggregator's enrolment port [default: unchanged].
+    #[arg(long, alias = "enrol-port", value_name = "PORT")]
+    pub enroll_port: Option<u16>,
+    /// Flags shared by all commands.
+    #[command(flatten)]
+    pub common: Common,
+}
+
 /// Flags shared by all commands.
 #[derive(Args, Clone, Debug)]
 pub struct Common {
-    /// Configuration file, or a directory of `*.toml` files.
+    /// Configuration file, or a directory of `*.toml` files [default: /etc/quorate/agent.toml, if it exists].
     #[arg(long, value_name = "PATH")]
     pub config: Option<PathBuf>,
     /// State directory, which holds the certificate, key and epoch.

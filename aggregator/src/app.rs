@@ -7,10 +7,14 @@ mod certificate;
 mod clock;
 mod config_diff;
 mod configuration;
+mod doctor;
 mod evidence;
 mod gap;
+mod host_addresses;
+mod init;
 mod listeners;
 mod live;
+mod local_admin;
 mod maintenance;
 mod node_expiry;
 mod pages;
@@ -23,7 +27,7 @@ mod status;
 mod storage;
 mod web;
 
-use crate::cli::{Cli, Command, Init, Run};
+use crate::cli::{Cli, Command, Run};
 use crate::config::Config;
 use configuration::{ConfigSource, configure, made};
 use listeners::{Listeners, Services};
@@ -37,14 +41,15 @@ use quorate_common::lock::StateLock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::{Failure, raise_descriptors};
+use quorate_common::service::Service;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, Progress};
 use quorate_common::telemetry::LogLevelHandle;
-use quorate_common::{atomic_file, telemetry};
+use quorate_common::{account, atomic_file, telemetry};
 use quorate_health::task;
 use quorate_identity::ca::Authority;
 use quorate_identity::generation::grace;
-use quorate_identity::init::{self, StatePaths};
+use quorate_identity::init::StatePaths;
 use quorate_identity::registry::Registry;
 use quorate_ingest::connections::Agents;
 use quorate_ingest::samples::{Intake, InternalWriter};
@@ -64,7 +69,8 @@ const STOP_DEADLINE: Duration = Duration::from_secs(10);
 const HANG_MIN: Duration = Duration::from_secs(10);
 
 /// Runs the command given on the command line.
-pub fn main(cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
+pub fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
+    configuration::locate(&mut cli);
     match cli.command {
         None => start(&cli.run, wall),
         Some(Command::Run(run)) => start(&run, wall),
@@ -73,11 +79,8 @@ pub fn main(cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         Some(Command::Ca(change)) => authority::change(&change),
         Some(Command::Restore(flags)) => restore::run(&flags),
         Some(Command::ResetClock { force, common }) => clock::reset(&common, force, &*wall),
-        Some(Command::Init(init)) => {
-            let config = configure(&(&init.common).into())?.value;
-            telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
-            runtime()?.block_on(initialise(config, init, wall.now().wall))
-        }
+        Some(Command::Init(flags)) => init::run(&flags, wall.now().wall),
+        Some(Command::Doctor { json, common }) => doctor::run(&common, json, wall.now().wall),
     }
 }
 
@@ -93,10 +96,16 @@ fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
     // Each agent connection needs a file descriptor.
     let descriptors = raise_descriptors();
     tracing::info!(descriptors, "open file limit");
+    let dir = loaded.value.state_dir.clone();
+    // Before any other thread starts, so that all of them inherit the user.
+    if let Some(owner) = Service::AGGREGATOR.account(&dir) {
+        owner.enter()?;
+    }
     let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
     runtime()?.block_on(async {
         let shutdown = Shutdown::new();
-        let aggregator = build(loaded, telling, wall, &shutdown).await?;
+        let aggregator = notifier.starting(build(loaded, telling, wall, &shutdown)).await;
+        let aggregator = aggregator.map_err(|failure| account::explain(failure, &dir))?;
         shutdown.ask_on_signal().map_err(|error| Failure::failed(&error))?;
         if run.stop_on_stdin_eof {
             shutdown.ask_on_stdin_eof().map_err(|error| Failure::failed(&error))?;
@@ -123,29 +132,6 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .max_blocking_threads(8)
         .build()
         .map_err(|error| Failure::failed(&error))
-}
-
-async fn initialise(config: Config, flags: Init, now: WallTime) -> Result<(), Failure> {
-    let made = if flags.recover {
-        init::recover(&config.state_dir, now).await
-    } else {
-        let options = init::Options {
-            dir: config.state_dir,
-            name: flags.name,
-            hosts: flags.address,
-            trust_domain: flags.trust_domain,
-        };
-        init::init(&options, now).await
-    };
-    let made = made.map_err(|error| Failure::failed(&error))?;
-    tracing::info!(
-        class = "success",
-        certificate = %made.paths.admin_chain.display(),
-        key = %made.paths.admin_key.display(),
-        ca = %made.paths.admin_roots.display(),
-        "the admin credential is ready"
-    );
-    Ok(())
 }
 
 /// An aggregator that has bound its ports and is ready to run.
@@ -231,8 +217,10 @@ async fn build(
     let (own, last) = clock::resume(&registry, wall.clone()).await?;
     let clock: Arc<dyn Clock> = own.clone();
     let started = wall.now().wall;
+    certificate::prepare(&paths, started);
     let doors =
         Listeners::open(&loaded.value, &paths, started).await.map_err(|error| Failure::failed(&error))?;
+    local_admin::write_config(&paths, doors.ready().grpc);
     let settings = Settings::new(loaded, telling, started)?;
     let history = History::open(&paths.history, settings.config.history, own, last).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;

@@ -22,7 +22,7 @@ pub struct Cli {
 pub enum Command {
     /// Runs the aggregator (the default).
     Run(Run),
-    /// Creates the CA, server certificate, registry and first admin credential.
+    /// Creates the CA and the admin credential, starts the service, and prints the command that enrolls nodes.
     Init(Init),
     /// Rotates the root CA.
     #[command(subcommand)]
@@ -44,7 +44,16 @@ pub enum Command {
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
     },
-    /// Validates the configuration and the rules.
+    /// Checks the configuration, state files and certificates; exits with 0 (ok), 1 (warnings) or 2 (failures).
+    Doctor {
+        /// Prints one JSON object.
+        #[arg(long)]
+        json: bool,
+        /// Flags shared by all commands.
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Validates the configuration and the rules, and lists their files.
     CheckConfig {
         /// Flags shared by all commands.
         #[command(flatten)]
@@ -79,7 +88,7 @@ pub struct Run {
     #[arg(long, value_name = "ADDRESS")]
     pub listen_grpc: Option<SocketAddr>,
     /// Listen address for enrolment.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long = "listen-enroll", visible_alias = "listen-enrol", value_name = "ADDRESS")]
     pub listen_enrol: Option<SocketAddr>,
     /// Listen address for HTTP.
     #[arg(long, value_name = "ADDRESS")]
@@ -101,8 +110,9 @@ pub struct Init {
     /// The name of this aggregator, in its certificate.
     #[arg(long, default_value = "aggregator")]
     pub name: String,
-    /// Host names and IP addresses, without port, that agents and clients use to reach the aggregator.
-    #[arg(long, value_delimiter = ',', required_unless_present = "recover")]
+    /// Host names and IP addresses, without port, that agents and clients use to reach the aggregator [default: this
+    /// host's IP addresses and names].
+    #[arg(long, value_delimiter = ',')]
     pub address: Vec<String>,
     /// The trust domain of the CA, as in `spiffe://DOMAIN/`.
     #[arg(long, default_value = "quorate")]
@@ -110,6 +120,12 @@ pub struct Init {
     /// Only issues a new admin credential; the previous one stops working.
     #[arg(long, conflicts_with = "address")]
     pub recover: bool,
+    /// Does not enable and start the systemd unit.
+    #[arg(long)]
+    pub no_start: bool,
+    /// Does not create a join token.
+    #[arg(long)]
+    pub no_token: bool,
     /// Flags shared by all commands.
     #[command(flatten)]
     pub common: Common,
@@ -135,7 +151,7 @@ pub struct Restore {
 /// Flags shared by all commands.
 #[derive(Args, Clone, Debug)]
 pub struct Common {
-    /// Configuration file, or a directory of `*.toml` files.
+    /// Configuration file, or a directory of `*.toml` files [default: /etc/quorate/aggregator.toml, if it exists].
     #[arg(long, value_name = "PATH")]
     pub config: Option<PathBuf>,
     /// State directory, which holds the CA, certificates, databases and history.

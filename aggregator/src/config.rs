@@ -43,6 +43,7 @@ pub struct Listen {
     /// gRPC with mutual TLS, for agents and clients.
     pub grpc: SocketAddr,
     /// Enrolment, for nodes and users that have a token but no certificate yet.
+    #[serde(alias = "enroll")]
     pub enrol: SocketAddr,
     /// HTTP, for the web UI, tools and scripts. Always uses TLS, except on a loopback address with no certificate set
     /// in `[http]`.
@@ -63,16 +64,17 @@ pub struct ConfigError {
     pub max: u64,
 }
 
-/// The section `[advertise]`: addresses as `host:port`. An empty list means the hosts given to `init`, with the listen
+/// The section `[advertise]`: addresses as `host:port`. An empty list means those in the `hosts` file, with the listen
 /// ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Advertise {
-    /// The addresses that agents are given at enrolment, each `host:port`. If empty, the hosts given to `init`, with
+    /// The addresses that agents are given at enrolment, each `host:port`. If empty, those in the `hosts` file, with
     /// the gRPC listen port.
     pub grpc: Vec<String>,
-    /// The enrolment addresses embedded in tokens, each `host:port`. If empty, the hosts given to `init`, with the
+    /// The enrolment addresses embedded in tokens, each `host:port`. If empty, those in the `hosts` file, with the
     /// enrolment listen port.
+    #[serde(alias = "enroll")]
     pub enrol: Vec<String>,
 }
 

@@ -8,6 +8,8 @@
 //! timeout = "10s"
 //! ```
 
+pub(crate) mod local;
+
 use crate::quantity::parse_duration;
 use quorate_common::config::{self, Environment, environment_path};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};

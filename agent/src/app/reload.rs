@@ -54,7 +54,7 @@ impl Reload {
     fn apply(&mut self, new: &Config) {
         self.telling.set_level(new.log.level);
         self.config.log.level = new.log.level;
-        tracing::info!(class = "success", level = %new.log.level, "reloaded");
+        tracing::info!(class = "success", log_level = %new.log.level, "reloaded");
         let waiting = changed(&self.config, new).join(", ");
         if !waiting.is_empty() {
             tracing::warn!(

@@ -23,7 +23,7 @@ use quorate_common::clock::Clock;
 use quorate_common::config::{ConfigError, Environment};
 use quorate_common::error::chain;
 use quorate_common::telemetry::{Colour, colour_choice};
-use quorate_common::terminal::finding::{Finding, Report};
+use quorate_common::terminal::finding::{Finding, Level, Report};
 use quorate_common::terminal::mark::Marks;
 use quorate_common::tls;
 use quorate_proto::probe::{clock_finding, probe};
@@ -48,6 +48,7 @@ impl CheckedConfig {
         };
         flags(&mut config);
         errors.extend(config.sample.check().err().map(|error| chain(&error)));
+        errors.extend(config.recorder.check().err().map(|error| chain(&error)));
         CheckedConfig { config, errors }
     }
 }
@@ -102,19 +103,32 @@ async fn reach(config: &Config, identity: &identity::Identity, clock: &dyn Clock
         (Err(error), _) => vec![Finding::failed("aggregators", chain(&error)).advise(ENROL)],
         (Ok(_), Err(error)) => vec![Finding::failed("aggregators", format!("not tried: {error}"))],
         (Ok(addresses), Ok(tls)) => {
-            let mut findings = Vec::new();
+            let mut probed = Vec::new();
             let mut tells_time = false;
             for address in addresses {
                 let probe = probe(&address, tls.clone(), clock).await;
                 tells_time |= probe.skew.is_some();
-                findings.extend(probe.findings());
+                probed.push(probe.findings());
             }
+            let mut findings =
+                if config.aggregators.is_empty() { any_suffices(probed) } else { probed.concat() };
             if !tells_time {
                 findings.extend(time_elsewhere(&config.state_dir, clock).await);
             }
             findings
         }
     }
+}
+
+/// The addresses from enrolment all lead to one aggregator, so those that fail are no fault while another works.
+fn any_suffices(probed: Vec<Vec<Finding>>) -> Vec<Finding> {
+    let is_failed = |finding: &Finding| finding.level == Level::Failed;
+    let is_reachable = probed.iter().any(|steps| !steps.iter().any(is_failed));
+    let excuse = |finding: Finding| match is_reachable && is_failed(&finding) {
+        true => Finding::ok(finding.check, format!("skipped, another address works: {}", finding.text)),
+        false => finding,
+    };
+    probed.into_iter().flatten().map(excuse).collect()
 }
 
 /// Measures clock skew through the enrolment listener, which needs no certificate. A wrong clock can be why every
@@ -132,7 +146,7 @@ async fn time_elsewhere(state_dir: &Path, clock: &dyn Clock) -> Option<Finding> 
     None
 }
 
-const ENROL: &str = "run the command that `quorate token create --node NAME` prints";
+const ENROL: &str = "run the command that `quorate token create --join` prints";
 
 /// Reports each missing permission as a warning, not a failure.
 fn rights(missing: &[String]) -> Vec<Finding> {
@@ -150,7 +164,6 @@ mod tests {
     use super::*;
     use quorate_common::clock::SystemClock;
     use quorate_common::config::Problem;
-    use quorate_common::terminal::finding::Level;
 
     #[test]
     fn reports_all_configuration_errors() {
@@ -163,6 +176,16 @@ mod tests {
         assert_eq!(texts, ["agent.toml:1:1: one", "agent.toml:1:1: two", range]);
         assert!(findings.iter().all(|finding| finding.level == Level::Failed));
         assert_eq!(configuration(&[])[0].level, Level::Ok);
+    }
+
+    #[test]
+    fn one_working_address_is_enough() {
+        let (good, bad) = (vec![Finding::ok("a tls", "fine")], vec![Finding::failed("b name", "unknown")]);
+        let level = |probed| Report { findings: any_suffices(probed) }.level();
+        assert_eq!(
+            [level(vec![bad.clone(), good]), level(vec![bad.clone(), bad])],
+            [Level::Ok, Level::Failed]
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Checks that the state directory supports durable writes.
 
+use quorate_common::account::check_access;
 use quorate_common::atomic_file;
 use quorate_common::terminal::finding::Finding;
 use std::io;
@@ -9,9 +10,10 @@ const CHECK: &str = "state directory";
 /// Probe file; the agent uses this name for nothing else.
 const TRIAL: &str = "doctor.trial";
 
-/// Writes a small file, fsyncs it and its directory, and removes it.
+/// Writes a small file, fsyncs it and its directory, and removes it. Also looks for files that cannot be read.
 pub fn check(dir: &Path) -> Vec<Finding> {
-    vec![finding(dir, try_out(dir))]
+    let access = dir.is_dir().then(|| check_access(dir));
+    [finding(dir, try_out(dir))].into_iter().chain(access).collect()
 }
 
 fn try_out(dir: &Path) -> io::Result<()> {
@@ -30,7 +32,7 @@ fn finding(dir: &Path, tried: io::Result<()>) -> Finding {
     };
     let advice = match error.kind() {
         io::ErrorKind::NotFound => "enrol first, or choose another directory with --dir",
-        io::ErrorKind::PermissionDenied => "run as the agent's user, or fix the directory's owner and mode",
+        io::ErrorKind::PermissionDenied => "run with sudo, or fix the directory's owner and mode",
         io::ErrorKind::StorageFull => "free disk space, or state will be lost on restart",
         io::ErrorKind::ReadOnlyFilesystem => "remount it read-write; disk errors can force it read-only",
         _ => "check the filesystem and the kernel log",
@@ -56,7 +58,7 @@ mod tests {
     #[test]
     fn every_cause_has_its_advice() {
         for (kind, advice) in [
-            (io::ErrorKind::PermissionDenied, "run as the agent's user"),
+            (io::ErrorKind::PermissionDenied, "run with sudo"),
             (io::ErrorKind::StorageFull, "free disk space"),
             (io::ErrorKind::ReadOnlyFilesystem, "remount it read-write"),
             (io::ErrorKind::Other, "check the filesystem"),

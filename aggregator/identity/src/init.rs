@@ -190,7 +190,7 @@ fn create(path: &Path, text: &str) -> Result<(), InitError> {
         .map_err(|source| InitError::Write { path: path.to_owned(), source })
 }
 
-fn replace(path: &Path, text: &str) -> Result<(), InitError> {
+pub(crate) fn replace(path: &Path, text: &str) -> Result<(), InitError> {
     atomic_file::replace(path, text.as_bytes(), atomic_file::PRIVATE)
         .map_err(|source| InitError::Write { path: path.to_owned(), source })
 }

@@ -65,6 +65,14 @@ pub enum RestoreError {
 /// # Errors
 /// The backup is unreadable, incomplete or corrupt.
 pub fn check(from: &Path) -> Result<Summary, RestoreError> {
+    check_opened((from, open(from)?))
+}
+
+/// As [`check`], for a backup that is already open.
+///
+/// # Errors
+/// As for [`check`].
+pub fn check_opened(from: (&Path, File)) -> Result<Summary, RestoreError> {
     read(from, &mut ())
 }
 
@@ -75,6 +83,19 @@ pub fn check(from: &Path) -> Result<Summary, RestoreError> {
 /// Any failure leaves `dir` unchanged, except that a disk failure during the final renames may leave it without a CA.
 pub fn restore(
     from: &Path,
+    dir: &Path,
+    force: bool,
+    progress: &mut dyn FnMut(u64),
+) -> Result<Summary, RestoreError> {
+    restore_opened((from, open(from)?), dir, force, progress)
+}
+
+/// As [`restore`], for a backup that is already open, so that the caller needs no permission to read it.
+///
+/// # Errors
+/// As for [`restore`].
+pub fn restore_opened(
+    from: (&Path, File),
     dir: &Path,
     force: bool,
     progress: &mut dyn FnMut(u64),
@@ -95,8 +116,11 @@ pub fn restore(
     Ok(summary)
 }
 
-fn read(from: &Path, take: &mut dyn ArchiveSink) -> Result<Summary, RestoreError> {
-    let file = File::open(from).map_err(|error| RestoreError::Open(from.to_owned(), error))?;
+fn open(from: &Path) -> Result<File, RestoreError> {
+    File::open(from).map_err(|error| RestoreError::Open(from.to_owned(), error))
+}
+
+fn read((from, file): (&Path, File), take: &mut dyn ArchiveSink) -> Result<Summary, RestoreError> {
     let archive = BufReader::with_capacity(BUFFER_BYTES, file);
     archive::read(archive, take).map_err(|error| RestoreError::Archive(from.to_owned(), error))
 }
@@ -120,7 +144,11 @@ fn clear(staging: &Path) -> Result<(), RestoreError> {
     }
 }
 
-fn unpack(from: &Path, staging: &Path, progress: &mut dyn FnMut(u64)) -> Result<Summary, RestoreError> {
+fn unpack(
+    from: (&Path, File),
+    staging: &Path,
+    progress: &mut dyn FnMut(u64),
+) -> Result<Summary, RestoreError> {
     atomic_file::create_directory(staging).map_err(|error| failed("create", staging, error))?;
     let mut unpacking = Unpacking { root: staging.to_owned(), file: None, bytes: 0, progress };
     let summary = read(from, &mut unpacking)?;

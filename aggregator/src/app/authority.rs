@@ -6,6 +6,7 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::config::Environment;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
+use quorate_common::service::Service;
 use quorate_common::telemetry;
 use quorate_identity::ca::rotation::{retire, roll, rolled_at};
 use quorate_identity::init::StatePaths;
@@ -19,12 +20,15 @@ pub fn change(change: &Ca) -> Result<(), Failure> {
     let (Ca::Roll { common } | Ca::Retire { common, .. }) = change;
     let config = configure(&common.into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
-    let paths = StatePaths::below(&config.state_dir);
+    Service::AGGREGATOR.with_state(&config.state_dir, || apply(change, &StatePaths::below(&config.state_dir)))
+}
+
+fn apply(change: &Ca, paths: &StatePaths) -> Result<(), Failure> {
     let now = SystemClock.now().wall;
     match change {
         Ca::Roll { .. } => {
-            roll(&paths, now).map_err(|error| Failure::failed(&error))?;
-            note(&paths, "roll_ca", now)?;
+            roll(paths, now).map_err(|error| Failure::failed(&error))?;
+            note(paths, "roll_ca", now)?;
             tracing::info!(
                 class = "success",
                 "created a new root CA, both are trusted: reload the aggregator"
@@ -32,10 +36,10 @@ pub fn change(change: &Ca) -> Result<(), Failure> {
         }
         Ca::Retire { force, .. } => {
             if !force {
-                refuse_if_needed(&paths)?;
+                refuse_if_needed(paths)?;
             }
-            retire(&paths).map_err(|error| Failure::failed(&error))?;
-            note(&paths, "retire_ca", now)?;
+            retire(paths).map_err(|error| Failure::failed(&error))?;
+            note(paths, "retire_ca", now)?;
             tracing::info!(class = "success", "the old root is no longer trusted: reload the aggregator");
         }
     }

@@ -13,8 +13,9 @@ use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::{self, Credential, Validity};
 use quorate_identity::ca::Authority;
+use quorate_identity::ca::local::{read_hosts, renew_admin, sync_server};
 use quorate_identity::ca::rotation::renew_server;
-use quorate_identity::init::StatePaths;
+use quorate_identity::init::{InitError, StatePaths};
 use rustls::ServerConfig;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -134,9 +135,15 @@ impl Certificate {
         *self.fingerprint.borrow()
     }
 
-    /// Renews the server certificate if it is close to expiry.
+    /// Makes the server certificate on disk match the `hosts` file, and returns the hosts.
+    pub fn follow_hosts(&self, now: WallTime) -> Result<Vec<String>, InitError> {
+        follow_hosts(&Authority::load(&self.paths.authority)?, &self.paths, now)
+    }
+
+    /// Renews the server and local admin certificates if they are close to expiry.
     pub fn renew(&self, now: WallTime) {
         let authority = self.authority.borrow().clone();
+        renew_local_admin(&authority, &self.paths, now);
         match renew_server(&authority, &self.paths, now) {
             Ok(false) => {}
             Ok(true) => match self.read(now) {
@@ -165,6 +172,39 @@ impl Certificate {
         }
         self.validities.send_replace(shown.validities);
         self.fingerprint.send_replace(shown.fingerprint);
+    }
+}
+
+/// Updates the certificates on disk before they are loaded at startup. A failure, as on a full disk, leaves the
+/// existing ones in use.
+pub fn prepare(paths: &StatePaths, now: WallTime) {
+    // Loading the certificates reports this error.
+    let Ok(authority) = Authority::load(&paths.authority) else { return };
+    if let Err(error) = follow_hosts(&authority, paths, now) {
+        tracing::error!(class = "failure", error = chain(&error), "failed to reissue the server certificate");
+    }
+    renew_local_admin(&authority, paths, now);
+}
+
+fn follow_hosts(authority: &Authority, paths: &StatePaths, now: WallTime) -> Result<Vec<String>, InitError> {
+    let hosts = read_hosts(paths)?;
+    if sync_server(authority, paths, &hosts, now)? {
+        tracing::info!(class = "success", hosts = hosts.join(", "), "reissued the server certificate");
+    }
+    Ok(hosts)
+}
+
+fn renew_local_admin(authority: &Authority, paths: &StatePaths, now: WallTime) {
+    match renew_admin(authority, paths, now) {
+        Ok(false) => {}
+        Ok(true) => tracing::info!(class = "success", "renewed the local admin certificate"),
+        Err(error) => {
+            tracing::error!(
+                class = "failure",
+                error = chain(&error),
+                "failed to renew the local admin certificate"
+            );
+        }
     }
 }
 

@@ -5,11 +5,13 @@ mod rewind;
 use super::storage::OwnClock;
 use super::{State, configure, runtime};
 use crate::cli::Common;
+use crate::config::Config;
 use quorate_alerting::database::Database;
 use quorate_common::clock::{Clock, SlewedClock};
 use quorate_common::config::Environment;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
+use quorate_common::service::Service;
 use quorate_common::telemetry;
 use quorate_identity::ca::Authority;
 use quorate_identity::ca::rotation::renew_server_if;
@@ -35,8 +37,13 @@ pub async fn resume(
 pub fn reset(common: &Common, force: bool, wall: &dyn Clock) -> Result<(), Failure> {
     let config = configure(&common.into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(failed)?;
+    let now = wall.now().wall;
+    Service::AGGREGATOR.with_state(&config.state_dir, || reset_state(&config, force, now))
+}
+
+fn reset_state(config: &Config, force: bool, now: WallTime) -> Result<(), Failure> {
     runtime()?.block_on(async {
-        let (state, now) = (State::open(&config).await?, wall.now().wall);
+        let state = State::open(config).await?;
         match state.registry.last_time().await.map_err(failed)?.filter(|last| *last > now) {
             Some(last) => set_back(&state, last, now, force).await?,
             None => tracing::info!(%now, "the aggregator's clock is not ahead of the system time"),

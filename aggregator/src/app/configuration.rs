@@ -7,13 +7,16 @@
 //! ```
 
 use super::pages;
-use crate::cli::Common;
+use crate::cli::{Ca, Cli, Command, Common, Init, Restore};
 use crate::config::Config;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::config::{ConfigError, Environment, Loaded, Problem, survey};
-use quorate_common::program::Failure;
+use quorate_common::program::{Failure, print};
+use quorate_common::service::Service;
+use quorate_common::{account, telemetry};
 use quorate_notify::task::Settings;
-use quorate_rules::RuleSet;
+use quorate_rules::{Origin, RuleSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -29,6 +32,30 @@ impl From<&Common> for ConfigSource {
     fn from(common: &Common) -> ConfigSource {
         ConfigSource { common: common.clone(), listen: [None; 3] }
     }
+}
+
+/// Fills in the default of `--config`, and makes fatal errors follow the log format.
+pub fn locate(cli: &mut Cli) {
+    let is_daemon = matches!(cli.command, None | Some(Command::Run(_)));
+    let is_check = matches!(cli.command, Some(Command::CheckConfig { .. } | Command::Doctor { .. }));
+    let common = match &mut cli.command {
+        None => &mut cli.run.common,
+        Some(Command::Run(run)) => &mut run.common,
+        Some(Command::TestRules { .. }) => return,
+        Some(
+            Command::Init(Init { common, .. })
+            | Command::Ca(Ca::Roll { common } | Ca::Retire { common, .. })
+            | Command::Restore(Restore { common, .. })
+            | Command::ResetClock { common, .. }
+            | Command::CheckConfig { common }
+            | Command::Doctor { common, .. },
+        ) => common,
+    };
+    common.config = match common.config.take() {
+        None if is_check => Service::AGGREGATOR.default_config(),
+        given => Service::AGGREGATOR.config(given.as_deref(), common.dir.as_deref()),
+    };
+    telemetry::format_fatal_errors("aggregator", common.config.as_deref(), common.log_format, is_daemon);
 }
 
 /// Loads and validates the configuration, and applies the flags.
@@ -73,15 +100,39 @@ pub fn made(loaded: &Loaded<Config>) -> Result<(Arc<RuleSet>, Settings), ConfigE
     }
 }
 
-/// Runs `check-config`: reports all errors or, if there are none, prints the upcoming maintenance windows.
+/// One line for each file of a valid configuration.
+pub fn describe(loaded: &Loaded<Config>, rules: &RuleSet) -> Vec<String> {
+    let mut counts = BTreeMap::new();
+    for group in &rules.groups {
+        if let Origin::File(file) = &group.origin {
+            *counts.entry(file).or_insert(0) += group.rules.len();
+        }
+    }
+    let plural = |count: usize| if count == 1 { "" } else { "s" };
+    let rule_files = counts
+        .iter()
+        .map(|(file, count)| format!("{}: valid, {count} rule{}", file.display(), plural(*count)));
+    Service::AGGREGATOR.describe_config(&loaded.files).into_iter().chain(rule_files).collect()
+}
+
+/// Runs `check-config`: reports all errors or, if there are none, prints the files and the upcoming maintenance windows.
 pub fn check(common: &Common) -> Result<(), Failure> {
+    // The service's own files are read as its user, who may not have root's access to them.
+    let is_installed = common.config.is_some() && common.config == Service::AGGREGATOR.default_config();
+    let dir =
+        is_installed.then(|| configure(&common.into()).ok()).flatten().map(|loaded| loaded.value.state_dir);
+    account::run_as(dir.and_then(|dir| Service::AGGREGATOR.account(&dir)).as_ref(), || check_files(common))
+}
+
+fn check_files(common: &Common) -> Result<(), Failure> {
     let (loaded, mut problems) = read(common);
-    match loaded.as_ref().map(made) {
-        Some(Ok((_, settings))) if problems.is_empty() => {
-            loaded.iter().for_each(pages::show_warnings);
+    match loaded.as_ref().map(|loaded| (loaded, made(loaded))) {
+        Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
+            describe(loaded, &rules).iter().for_each(|line| print(line));
+            pages::show_warnings(loaded);
             return pages::show_windows(&settings, SystemClock.now().wall);
         }
-        Some(Err(error)) => problems.extend(error.problems),
+        Some((_, Err(error))) => problems.extend(error.problems),
         _ => {}
     }
     Err(Failure::configuration(&ConfigError { problems }))

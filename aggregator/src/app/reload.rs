@@ -1,5 +1,5 @@
-//! Reload on SIGHUP: the configuration, the CA (changed by `ca roll`), the server certificate and key, and the registry
-//! (changed by `init --recover`).
+//! Reload on SIGHUP: the configuration, the CA (changed by `ca roll`), the `hosts` file, the server certificate and
+//! key, and the registry (changed by `init --recover`).
 //!
 //! ```text
 //!   read configuration, rules ─┐
@@ -113,12 +113,14 @@ impl Reload {
         let (rules, pages) = made(&loaded).map_err(|error| ("configuration", error.to_string()))?;
         let Loaded { value: config, files, .. } = loaded;
         let now = self.clock.now().wall;
+        let hosts = self.certificate.follow_hosts(now).map_err(|error| ("certificate", chain(&error)))?;
         let certificate = self.certificate.read(now).map_err(|error| ("certificate", chain(&error)))?;
         // From here on nothing fails.
         let needs_restart = self.config.needs_restart(&config);
         self.config = self.config.merged(config);
         self.live.rules.send_replace(rules);
         self.live.notify.set(pages);
+        self.live.advertised.hosts = hosts;
         self.put(&files);
         self.certificate.show(certificate);
         Ok(needs_restart)

@@ -25,7 +25,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// File to create, or directory to create it in; an existing file is never overwritten
+    /// File to create, or existing directory to create it in; an existing file is never overwritten
     #[arg(value_name = "PATH")]
     pub to: PathBuf,
     /// Exclude all private keys; they must be supplied separately on restore
@@ -40,6 +40,12 @@ pub struct Args {
 pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     if !args.to.is_dir() {
         refuse(&args.to)?;
+        if names_directory(&args.to) {
+            let path = args.to.display();
+            anyhow::bail!(
+                "directory `{path}` does not exist: create it, or give a file name such as `backup.tar`"
+            );
+        }
     }
     let taken = take(args, conn.backup(args.without_keys).await?, output);
     let file = tokio::select! {
@@ -128,6 +134,13 @@ fn keep(out: Out, place: TempPath, path: &Path) -> std::io::Result<()> {
     place.persist_noclobber(path).map_err(|error| error.error)?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+}
+
+/// Whether a path that does not exist is meant as a directory. Other names without an extension remain file names,
+/// as scripts use them.
+fn names_directory(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    path.as_os_str().as_encoded_bytes().ends_with(b"/") || name == "backup" || name.ends_with("backups")
 }
 
 fn refuse(path: &Path) -> anyhow::Result<()> {

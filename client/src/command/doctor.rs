@@ -3,6 +3,7 @@
 //!
 //! It is read-only. A check that cannot run is reported as a finding, not an error.
 
+use crate::config::local::NoCredential;
 use crate::config::{ConfigError, Target};
 use crate::conn::{CallError, Connection};
 use crate::output::Output;
@@ -39,12 +40,16 @@ fn configuration(error: &anyhow::Error) -> Vec<Finding> {
     let failed = |text: String| Finding::failed("configuration", text).advise(advice);
     match error.downcast_ref() {
         Some(ConfigError::File(file)) => file.problems.iter().map(|one| failed(one.to_string())).collect(),
+        _ if error.is::<NoCredential>() => vec![Finding::failed("configuration", error.to_string())],
         _ => vec![failed(format!("{error:#}"))],
     }
 }
 
 async fn examine(target: &Target, findings: &mut Vec<Finding>) {
-    findings.push(Finding::ok("configuration", format!("aggregator at {}", target.address)));
+    findings.push(Finding::ok(
+        "configuration",
+        format!("aggregator at {}, certificate {}", target.address, target.cert.display()),
+    ));
     let now = SystemClock.now().wall;
     findings.extend(credential(target, now));
     let roots = load_certificates(&target.ca);

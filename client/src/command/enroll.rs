@@ -11,7 +11,9 @@ use anyhow::{Context, bail};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
+use quorate_common::tls::pinned_config;
 use quorate_common::token::Token;
+use quorate_proto::connect::{Options, any_channel};
 use quorate_proto::enrol::exchange;
 use quorate_proto::identity::{IdentityPaths, Issued};
 use std::io;
@@ -58,7 +60,8 @@ async fn enrol(token: &Token, dir: &Path, force: bool, now: WallTime) -> anyhow:
         refuse_overwriting(&paths)?;
     }
     let issued = exchange(token, &paths, now).await?;
-    issued.save(&paths, &settings(&issued)?)?;
+    let address = preferred(&issued, token).await.context("enrolment server sent no aggregator address")?;
+    issued.save(&paths, &settings(address)?)?;
     Ok(issued)
 }
 
@@ -84,9 +87,21 @@ fn is_there(path: &Path) -> anyhow::Result<bool> {
     }
 }
 
-/// Contents of `client.toml`: the first aggregator's address and relative paths to the credential.
-fn settings(issued: &Issued) -> anyhow::Result<String> {
-    let address = issued.aggregators.first().context("enrolment server sent no aggregator address")?;
+/// The aggregator's address on the host that this machine can reach, or else its first.
+async fn preferred<'a>(issued: &'a Issued, token: &Token) -> Option<&'a String> {
+    let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.to_owned());
+    if issued.aggregators.len() > 1
+        && let Ok(tls) = pinned_config(token.root_spki_sha256)
+        && let Ok((reached, _)) = any_channel(&token.addresses, tls.into(), Options::CALL).await
+        && let Some(same) = issued.aggregators.iter().find(|address| host(address) == host(&reached))
+    {
+        return Some(same);
+    }
+    issued.aggregators.first()
+}
+
+/// Contents of `client.toml`: the aggregator's address and relative paths to the credential.
+fn settings(address: &str) -> anyhow::Result<String> {
     let address =
         address.parse().map_err(|error| anyhow::anyhow!("enrolment server sent a bad address: {error}"))?;
     let file = |name: &str| Some(name.into());

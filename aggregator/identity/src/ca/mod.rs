@@ -10,6 +10,7 @@
 
 mod csr;
 mod leaf;
+pub mod local;
 pub mod rotation;
 
 pub use csr::{InvalidRequest, REQUEST_BYTES_MAX, Request};
@@ -206,7 +207,7 @@ impl Authority {
         Identity { trust_domain: self.trust_domain.as_str().into(), role, name: name.into() }
     }
 
-    /// Issues a server certificate and key for the aggregator's name and host names.
+    /// Issues a server certificate and key for the aggregator's name and host names, and for loopback.
     pub fn issue_server(&self, name: &str, hosts: &[String], now: WallTime) -> Result<Issued, CaError> {
         self.issue_with_new_key(&self.server(name, hosts, now)?)
     }
@@ -226,8 +227,8 @@ impl Authority {
 
     fn server(&self, name: &str, hosts: &[String], now: WallTime) -> Result<CertificateParams, CaError> {
         let mut params = leaf(&self.identity(Role::Aggregator, name), None, (now, SERVER_LEAF))?;
-        for host in hosts {
-            params.subject_alt_names.push(host_name(host)?);
+        for host in local::server_names(hosts) {
+            params.subject_alt_names.push(host_name(&host)?);
         }
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

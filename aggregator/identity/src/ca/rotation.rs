@@ -12,16 +12,15 @@
 //! running aggregator picks it up at its next reload. Requires the current root key.
 
 use super::leaf::BACKDATED_MAX;
+use super::local::read_hosts;
 use super::{
     Authority, CaError, Files, Paths, intermediate, new_key, new_root, read, sign_intermediate,
     trust_domain_of,
 };
-use crate::init::{InitError, StatePaths};
+use crate::init::{InitError, StatePaths, replace};
 use quorate_common::atomic_file;
 use quorate_common::model::time::WallTime;
-use quorate_common::tls::{
-    Credential, Validity, certificates_from_pem, load_certificates, load_key, peer_identity, validity,
-};
+use quorate_common::tls::{Credential, Validity, load_certificates, load_key, peer_identity, validity};
 use rcgen::{Issuer, KeyPair};
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
@@ -34,6 +33,8 @@ const END: &str = "-----END CERTIFICATE-----\n";
 pub fn roll(paths: &StatePaths, now: WallTime) -> Result<Authority, InitError> {
     let dir = &paths.authority;
     let files = follow(dir, now)?;
+    // Before the CA changes, because the server certificate must follow it.
+    read_hosts(paths)?;
     let next = beside(dir, "next");
     remove(&next)?;
     files.write(&next)?;
@@ -63,8 +64,7 @@ pub fn renew_server_if(
     is_due: impl Fn(&Validity) -> bool,
 ) -> Result<bool, InitError> {
     let chain = load_certificates(&paths.server_chain).map_err(CaError::Load)?;
-    let ours = certificates_from_pem(authority.intermediate_pem.as_bytes(), "intermediate");
-    let is_ours = ours.map_err(CaError::Load)?.iter().any(|ours| chain.get(1) == Some(ours));
+    let is_ours = authority.has_issued(&chain)?;
     let Some(Ok(dates)) = chain.first().map(validity) else { return Ok(false) };
     if !is_ours || !is_due(&dates) {
         return Ok(false);
@@ -136,9 +136,7 @@ fn certify_server(authority: &Authority, paths: &StatePaths, now: WallTime) -> R
     let own = Credential::load(&paths.server_chain, &paths.server_key).map_err(CaError::Load)?;
     let foreign = |_| CaError::Foreign(paths.server_chain.clone());
     let name = peer_identity(&own.chain).map_err(foreign)?.identity.name;
-    let text = std::fs::read_to_string(&paths.hosts)
-        .map_err(|source| InitError::Read { path: paths.hosts.clone(), source })?;
-    let hosts: Vec<String> = text.lines().map(str::to_owned).collect();
+    let hosts = read_hosts(paths)?;
     replace(&paths.server_chain, &authority.issue_server_again((&name, &hosts), &own.key, now)?)
 }
 
@@ -167,11 +165,6 @@ fn remove(path: &Path) -> Result<(), CaError> {
     }
 }
 
-fn replace(path: &Path, text: &str) -> Result<(), InitError> {
-    atomic_file::replace(path, text.as_bytes(), atomic_file::PRIVATE)
-        .map_err(|source| InitError::Write { path: path.to_owned(), source })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -180,7 +173,7 @@ mod tests {
     use crate::ca::csr::tests::request;
     use crate::init::{Options, init};
     use quorate_common::model::identity::Role;
-    use quorate_common::tls::provider;
+    use quorate_common::tls::{certificates_from_pem, provider};
     use rustls::RootCertStore;
     use rustls::client::WebPkiServerVerifier;
     use rustls::client::danger::ServerCertVerifier;

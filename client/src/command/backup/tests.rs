@@ -73,6 +73,17 @@ async fn never_overwrites_existing_file() {
 }
 
 #[tokio::test]
+async fn missing_directory_does_not_become_a_file() {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["backup", "quorate-backups", "nightly/"] {
+        let error = take(&Fake::default(), &[], &dir.path().join(name)).await.unwrap_err().to_string();
+        assert!(error.contains(&format!("{name}` does not exist: create it")), "{error}");
+    }
+    take(&Fake::default(), &[], &dir.path().join("2026-11-20")).await.unwrap();
+    assert_eq!(names(dir.path()), ["2026-11-20"]);
+}
+
+#[tokio::test]
 async fn interrupted_backup_leaves_no_file() {
     let dir = tempfile::tempdir().unwrap();
     for backup_parts in 0..7 {

@@ -1,0 +1,132 @@
+//! The `init` command: creates the state, starts the service and prints how to add nodes.
+
+use super::{configuration, host_addresses, local_admin, runtime};
+use crate::cli::Init;
+use crate::config::Config;
+use quorate_common::config::Environment;
+use quorate_common::model::time::WallTime;
+use quorate_common::program::{Failure, print};
+use quorate_common::service::Service;
+use quorate_common::telemetry;
+use quorate_common::terminal::text::quoted;
+use quorate_identity::init::{self, InitError, Initialised, StatePaths};
+
+const SERVICE: Service = Service::AGGREGATOR;
+
+/// Runs `init`.
+pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
+    let config = configuration::configure(&(&flags.common).into())?.value;
+    telemetry::start_quietly(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
+    if flags.recover {
+        return recover(&config, now);
+    }
+    let dir = &config.state_dir;
+    let (hosts, token) = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, flags, now)))?;
+    print(&format!("Created the CA and the admin credential in {}.", dir.display()));
+    let hosts_file = StatePaths::below(dir).hosts;
+    print(&format!("Nodes will connect to {} (listed in {}).", hosts.join(", "), hosts_file.display()));
+    let started = if flags.no_start { Ok(false) } else { SERVICE.start(dir, true) };
+    match started {
+        Ok(true) => print("Started quorate-aggregator and enabled it at boot."),
+        Ok(false) => print(&format!("\nStart the aggregator:\n\n  {}", start_command(&config, flags))),
+        Err(_) => {}
+    }
+    // Even if the start failed: the token is shown only once.
+    if let Some(token) = token {
+        print(&format!(
+            "\nNext, install the agent on each node and run this there as root:\n\n  quorate-agent enroll --token {token}\n\n\
+             The token enrolls any number of non-voting nodes for 24 hours. Keep it secret."
+        ));
+    }
+    let cli = cli_command(&config);
+    print(&format!("To create a token: {cli} token create --join (with --role voter for quorum members)"));
+    print(&format!("To see the nodes:  {cli} status"));
+    started.map(drop)
+}
+
+/// Creates the state. Returns the aggregator's hosts and the join token.
+async fn create(
+    config: &Config,
+    flags: &Init,
+    now: WallTime,
+) -> Result<(Vec<String>, Option<String>), Failure> {
+    let hosts = match flags.address.is_empty() {
+        true => host_addresses::find(config.listen.grpc.ip()).await,
+        false => flags.address.clone(),
+    };
+    let (dir, name, trust_domain) =
+        (config.state_dir.clone(), flags.name.clone(), flags.trust_domain.clone());
+    let options = init::Options { dir, name, hosts, trust_domain };
+    let made = init::init(&options, now).await.map_err(|error| match error {
+        InitError::Present(_) => already_initialised(config, flags),
+        error => Failure::failed(&error),
+    })?;
+    finish(&made, config);
+    let token = if flags.no_token { None } else { join_token(config, &options, &made, now).await? };
+    Ok((options.hosts, token))
+}
+
+async fn join_token(
+    _: &Config,
+    _: &init::Options,
+    _: &Initialised,
+    _: WallTime,
+) -> Result<Option<String>, Failure> {
+    Ok(None)
+}
+
+fn recover(config: &Config, now: WallTime) -> Result<(), Failure> {
+    let dir = &config.state_dir;
+    SERVICE.with_state(dir, || {
+        let made = runtime()?.block_on(init::recover(dir, now)).map_err(|error| Failure::failed(&error))?;
+        finish(&made, config);
+        Ok(())
+    })?;
+    print(&format!("Created a new admin credential in {}.", dir.join("admin").display()));
+    if !SERVICE.if_running(dir, "reload")? {
+        print("If the aggregator is running, reload it (SIGHUP) so that it accepts the credential.");
+    }
+    print(&format!("Next: {} status", cli_command(config)));
+    Ok(())
+}
+
+fn finish(made: &Initialised, config: &Config) {
+    // An existing file has the port that the aggregator really bound.
+    if !local_admin::config_path(&made.paths).is_file() {
+        local_admin::write_config(&made.paths, config.listen.grpc);
+    }
+    tracing::info!(
+        class = "success",
+        certificate = %made.paths.admin_chain.display(),
+        key = %made.paths.admin_key.display(),
+        ca = %made.paths.admin_roots.display(),
+        "the admin credential is ready"
+    );
+}
+
+fn already_initialised(config: &Config, flags: &Init) -> Failure {
+    let dir = &config.state_dir;
+    Failure::Failed(format!(
+        "already initialised: `{}` already contains a CA, so nothing was changed\n\
+         to start the aggregator: {}\n\
+         to add nodes: {} token create --join\n\
+         to change its address: edit `{}` and reload it\n\
+         to replace the admin credential: add --recover",
+        dir.display(),
+        start_command(config, flags),
+        cli_command(config),
+        StatePaths::below(dir).hosts.display(),
+    ))
+}
+
+fn start_command(config: &Config, flags: &Init) -> String {
+    SERVICE.start_command(&config.state_dir, flags.common.config.as_deref())
+}
+
+/// How to run the CLI with this aggregator's admin credential.
+fn cli_command(config: &Config) -> String {
+    if config.state_dir == SERVICE.default_dir() {
+        return "quorate".to_owned();
+    }
+    format!("quorate --config {}", quoted(&local_admin::config_path(&StatePaths::below(&config.state_dir))))
+}
