@@ -50,11 +50,7 @@ pub fn main(mut cli: Cli) -> Result<(), Failure> {
         Some(Command::Doctor { json, common }) => examine(&common, json),
         Some(Command::CheckConfig { common }) => check(&common),
         Some(Command::SetAddress(flags)) => address::set(&flags),
-        Some(Command::Enroll { args, common }) => {
-            let config = configure(&common)?;
-            telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
-            runtime()?.block_on(enroll(&args, &config.state_dir))
-        }
+        Some(Command::Enroll { args, no_start, common }) => enroll(&args, no_start, &common),
     }
 }
 
@@ -190,12 +186,32 @@ fn print_once(config: &Config, format: OnceFormat) -> Result<(), Failure> {
         .map_err(|error| Failure::failed(&error))
 }
 
-async fn enroll(args: &enrol::Args, state_dir: &Path) -> Result<(), Failure> {
-    use std::io::Write;
+/// Runs `enroll`, then starts the service.
+fn enroll(args: &enrol::Args, no_start: bool, common: &Common) -> Result<(), Failure> {
+    let config = configure(common)?;
+    telemetry::start_quietly(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
+    // Before switching users: only root may be able to read the token file.
     let request = args.resolve().map_err(|error| Failure::failed(&error))?;
-    let outcome = enrol::ensure(&request, state_dir, &SystemClock).await;
-    let outcome = outcome.map_err(|error| Failure::failed(&error))?;
-    writeln!(std::io::stdout(), "{outcome}").map_err(|error| Failure::failed(&error))
+    let dir = &config.state_dir;
+    let outcome = Service::AGENT.with_state(dir, || {
+        runtime()?
+            .block_on(enrol::ensure(&request, dir, &SystemClock))
+            .map_err(|error| Failure::failed(&error))
+    })?;
+    if let enrol::Outcome::Enrolled(enrolled) = &outcome {
+        tracing::info!(class = "success", node = enrolled.name, dir = %dir.display(), "enrolled");
+    }
+    print(&outcome.to_string());
+    if !no_start && Service::AGENT.start(dir, outcome.is_changed())? {
+        print("quorate-agent is running and enabled at boot.");
+    } else {
+        let command = Service::AGENT.start_command(dir, common.config.as_deref());
+        print(&format!(
+            "Start the agent, or restart it if it runs with an earlier identity:\n\n  {command}\n"
+        ));
+    }
+    print("Next, on the aggregator's host: quorate status");
+    Ok(())
 }
 
 /// An agent that is ready to run.

@@ -21,11 +21,15 @@ pub struct Cli {
 pub enum Command {
     /// Samples the host and streams to the aggregator until stopped.
     Run(Run),
-    /// Exchanges a token for a certificate.
+    /// Exchanges a token for a certificate, and starts the service.
+    #[command(visible_alias = "enrol")]
     Enroll {
         /// The token and the node's name.
         #[command(flatten)]
         args: crate::enrol::Args,
+        /// Does not enable and start the systemd unit.
+        #[arg(long)]
+        no_start: bool,
         /// Flags shared by all commands.
         #[command(flatten)]
         common: Common,

@@ -36,7 +36,7 @@ pub enum EnrolError {
     /// TLS could not be set up.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// None of the token's addresses was reachable. Holds the last error.
+    /// None of the token's addresses was reachable.
     #[error("no enrolment server could be reached")]
     Unreachable(#[source] ConnectError),
     /// The server rejected the request.
@@ -84,9 +84,9 @@ pub async fn exchange_as(
         (token.id.clone(), token.secret.expose().to_vec(), pending.csr.clone());
     let issued = if token.is_join() {
         let request = v1::JoinRequest { token_id, token_secret, csr, name: name.to_owned() };
-        call(address, client.join(request)).await?.issued
+        call(&address, client.join(request)).await?.issued
     } else {
-        call(address, client.enrol(v1::EnrolRequest { token_id, token_secret, csr })).await?.issued
+        call(&address, client.enrol(v1::EnrolRequest { token_id, token_secret, csr })).await?.issued
     };
     let issued = issued.ok_or(IdentityError::Answer("nothing"))?;
     check_roots(&issued, token)?;
@@ -99,29 +99,19 @@ pub async fn check(token: &Token, paths: &IdentityPaths) -> Result<v1::CheckEnro
     let certificate_chain_pem = std::fs::read_to_string(&paths.chain)
         .map_err(|source| TlsError::Read { path: paths.chain.clone(), source })?;
     let (mut client, address) = open(token).await?;
-    let nonce = call(address, client.challenge(v1::ChallengeRequest {})).await?.nonce;
+    let nonce = call(&address, client.challenge(v1::ChallengeRequest {})).await?.nonce;
     let signature = key.sign(&signed_bytes(&nonce, &[])).map_err(IdentityError::Request)?;
     let request =
         v1::CheckEnrolmentRequest { certificate_chain_pem, nonce, signature, token_id: token.id.clone() };
-    call(address, client.check_enrolment(request)).await
+    call(&address, client.check_enrolment(request)).await
 }
 
 /// Connects to the first address that answers. All addresses lead to the same aggregator.
-async fn open(token: &Token) -> Result<(EnrolmentServiceClient<Channel>, &str), EnrolError> {
+async fn open(token: &Token) -> Result<(EnrolmentServiceClient<Channel>, String), EnrolError> {
     let config = Arc::new(tls::pinned_config(token.root_spki_sha256)?);
-    let mut unreachable = EnrolError::Token(InvalidToken::Part("address"));
-    for address in &token.addresses {
-        match connect::channel(address, config.clone(), connect::Options::CALL).await {
-            Ok(channel) => {
-                let client = EnrolmentServiceClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-                return Ok((client, address));
-            }
-            // An address that is only busy is worth a retry, so later failures must not hide it.
-            Err(_) if unreachable.is_busy() => {}
-            Err(error) => unreachable = EnrolError::Unreachable(error),
-        }
-    }
-    Err(unreachable)
+    let connected = connect::any_channel(&token.addresses, config, connect::Options::CALL).await;
+    let (address, channel) = connected.map_err(EnrolError::Unreachable)?;
+    Ok((EnrolmentServiceClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX), address))
 }
 
 async fn call<T>(

@@ -17,10 +17,9 @@ const VIRTUAL: [&str; 7] = ["docker", "br-", "virbr", "lxcbr", "lxdbr", "cni", "
 /// The host's addresses on which `listen` accepts connections, then its names; at least one.
 pub async fn find(listen: IpAddr) -> Vec<String> {
     let networks = sysinfo::Networks::new_with_refreshed_list().ok();
-    let interfaces = networks
-        .iter()
-        .flatten()
-        .flat_map(|(name, data)| data.ip_networks().iter().map(|net| (&**name, net.addr)));
+    let interfaces = networks.iter().flatten().flat_map(|(name, data)| {
+        data.ip_networks().iter().map(|net| (name.to_str().unwrap_or_default(), net.addr))
+    });
     let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
     let names = [fqdn().await, sysinfo::System::host_name().ok()].into_iter().flatten();
     choose(listen, interfaces.collect(), default_interface(&routes), names.collect())

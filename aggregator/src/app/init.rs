@@ -9,7 +9,9 @@ use quorate_common::program::{Failure, print};
 use quorate_common::service::Service;
 use quorate_common::telemetry;
 use quorate_common::terminal::text::quoted;
+use quorate_common::token::ADDRESSES_MAX;
 use quorate_identity::init::{self, InitError, Initialised, StatePaths};
+use quorate_identity::registry::{JoinSpec, Registry};
 
 const SERVICE: Service = Service::AGGREGATOR;
 
@@ -21,7 +23,7 @@ pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
         return recover(&config, now);
     }
     let dir = &config.state_dir;
-    let (hosts, token) = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, flags, now)))?;
+    let (hosts, enroll) = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, flags, now)))?;
     print(&format!("Created the CA and the admin credential in {}.", dir.display()));
     let hosts_file = StatePaths::below(dir).hosts;
     print(&format!("Nodes will connect to {} (listed in {}).", hosts.join(", "), hosts_file.display()));
@@ -32,9 +34,9 @@ pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
         Err(_) => {}
     }
     // Even if the start failed: the token is shown only once.
-    if let Some(token) = token {
+    if let Some(enroll) = enroll {
         print(&format!(
-            "\nNext, install the agent on each node and run this there as root:\n\n  quorate-agent enroll --token {token}\n\n\
+            "\nNext, install the agent on each node and run this there as root:\n\n  {enroll}\n\n\
              The token enrolls any number of non-voting nodes for 24 hours. Keep it secret."
         ));
     }
@@ -44,7 +46,7 @@ pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
     started.map(drop)
 }
 
-/// Creates the state. Returns the aggregator's hosts and the join token.
+/// Creates the state. Returns the aggregator's hosts and the command that enrols a node.
 async fn create(
     config: &Config,
     flags: &Init,
@@ -62,17 +64,30 @@ async fn create(
         error => Failure::failed(&error),
     })?;
     finish(&made, config);
-    let token = if flags.no_token { None } else { join_token(config, &options, &made, now).await? };
-    Ok((options.hosts, token))
+    let enroll = if flags.no_token { None } else { enroll_command(config, &options, &made, now).await? };
+    Ok((options.hosts, enroll))
 }
 
-async fn join_token(
-    _: &Config,
-    _: &init::Options,
-    _: &Initialised,
-    _: WallTime,
+/// Creates a join token and returns the command that uses it; `None` if the enrolment port is only chosen at startup.
+async fn enroll_command(
+    config: &Config,
+    options: &init::Options,
+    made: &Initialised,
+    now: WallTime,
 ) -> Result<Option<String>, Failure> {
-    Ok(None)
+    let mut addresses = match (&config.advertise.enrol[..], config.listen.enrol.port()) {
+        ([], 0) => return Ok(None),
+        ([], port) => options.hosts.iter().map(|host| local_admin::with_port(host, port)).collect(),
+        (advertised, _) => advertised.to_vec(),
+    };
+    addresses.truncate(ADDRESSES_MAX);
+    let registry = Registry::open(&made.paths.registry, &options.trust_domain).await;
+    let registry = registry.map_err(|error| Failure::failed(&error))?;
+    let created = registry.create_join_token("local", &JoinSpec::default(), now).await;
+    registry.close().await;
+    let token =
+        created.map_err(|error| Failure::failed(&error))?.into_join_token(made.root_spki_sha256, addresses);
+    Ok(Some(token.command().map_err(|error| Failure::failed(&error))?.to_string()))
 }
 
 fn recover(config: &Config, now: WallTime) -> Result<(), Failure> {
