@@ -27,7 +27,6 @@ use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, Progress, Pulse};
 use quorate_common::telemetry;
 use quorate_common::{account, atomic_file};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
