@@ -72,6 +72,13 @@ impl Leaf {
             None => {
                 let names = self.uris.iter().map(|uri| SanType::URI(uri.clone().try_into().unwrap()));
                 params.subject_alt_names = names.collect();
+                // Without these, the aggregator would replace its certificate.
+                if self.purpose == ExtendedKeyUsagePurpose::ServerAuth {
+                    let loopback = ["localhost", "127.0.0.1", "::1"].map(String::from);
+                    params
+                        .subject_alt_names
+                        .extend(CertificateParams::new(loopback).unwrap().subject_alt_names);
+                }
             }
         }
         params

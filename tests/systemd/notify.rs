@@ -120,7 +120,12 @@ async fn aggregator_notifies_from_start_to_stop() {
     let supervisor = Supervisor::new();
     let aggregator = supervisor.supervise(&programs!().aggregator, WATCHDOG, "");
     let cluster = Cluster::start(Programs { aggregator, ..programs!() }).await;
-    is_first(&supervisor.next().await);
+    // A slow start asks for more time first.
+    let mut first = supervisor.next().await;
+    while first.contains_key("EXTEND_TIMEOUT_USEC") {
+        first = supervisor.next().await;
+    }
+    is_first(&first);
     tokio::net::TcpStream::connect(&cluster.doors.grpc).await.unwrap();
     supervisor.until_status("that of no nodes", |status| status == "no nodes are declared").await;
     cluster.enrol("a", MemberRole::Voter, "").await;
