@@ -217,7 +217,7 @@ async fn agents_and_users_follow_the_aggregator_to_a_new_address() {
 }
 
 #[tokio::test]
-async fn agent_stays_with_the_address_that_works() {
+async fn agent_passes_over_an_address_that_stalls() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     agents.remove(0).stop().await;
     // Accepts connections but never answers.

@@ -23,7 +23,8 @@ pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
         return recover(&config, now);
     }
     let dir = &config.state_dir;
-    let (hosts, enroll) = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, flags, now)))?;
+    let created = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, flags, now)))?;
+    let (hosts, enroll) = created.ok_or_else(|| already_initialised(&config, flags))?;
     print(&format!("Created the CA and the admin credential in {}.", dir.display()));
     let hosts_file = StatePaths::below(dir).hosts;
     print(&format!("Nodes will connect to {} (listed in {}).", hosts.join(", "), hosts_file.display()));
@@ -46,12 +47,12 @@ pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
     started.map(drop)
 }
 
-/// Creates the state. Returns the aggregator's hosts and the command that enrols a node.
+/// Creates the state. Returns the aggregator's hosts and the command that enrols a node; `None` if it exists.
 async fn create(
     config: &Config,
     flags: &Init,
     now: WallTime,
-) -> Result<(Vec<String>, Option<String>), Failure> {
+) -> Result<Option<(Vec<String>, Option<String>)>, Failure> {
     let hosts = match flags.address.is_empty() {
         true => host_addresses::find(config.listen.grpc.ip()).await,
         false => flags.address.clone(),
@@ -59,13 +60,13 @@ async fn create(
     let (dir, name, trust_domain) =
         (config.state_dir.clone(), flags.name.clone(), flags.trust_domain.clone());
     let options = init::Options { dir, name, hosts, trust_domain };
-    let made = init::init(&options, now).await.map_err(|error| match error {
-        InitError::Present(_) => already_initialised(config, flags),
-        error => Failure::failed(&error),
-    })?;
+    let made = match init::init(&options, now).await {
+        Err(InitError::Present(_)) => return Ok(None),
+        made => made.map_err(|error| Failure::failed(&error))?,
+    };
     finish(&made, config);
     let enroll = if flags.no_token { None } else { enroll_command(config, &options, &made, now).await? };
-    Ok((options.hosts, enroll))
+    Ok(Some((options.hosts, enroll)))
 }
 
 /// Creates a join token and returns the command that uses it; `None` if the enrolment port is only chosen at startup.
