@@ -155,7 +155,7 @@ fn problems_have_location_and_message() {
         "[sample]\nenabled = 'yes'\nmemory = 5",
         &[],
         &[
-            "agent.toml:2:11: `sample.enabled`: invalid type: string \"yes\", expected a boolean",
+            "agent.toml:2:11: `sample.enabled`: invalid type: string \"yes\", expected true or false",
             "agent.toml:3:10: `sample.memory`: invalid type: integer `5`, expected a string",
         ],
     );

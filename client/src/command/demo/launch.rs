@@ -100,7 +100,7 @@ pub async fn start(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Runni
 async fn start_aggregator(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Listening> {
     let (dir, ready) = (plan.dir.join("aggregator"), plan.dir.join("ready.json"));
     let init =
-        words(&["init", "--no-token", "--dir"], &dir, &["--name", "aggregator", "--address", "127.0.0.1"]);
+        words(&["init", "--dir"], &dir, &["--name", "aggregator", "--address", "127.0.0.1", "--no-token"]);
     Program::once("aggregator init", &plan.aggregator, &init, &plan.log("init")).await?;
     let listen = ["--listen-grpc", LISTEN, "--listen-enrol", LISTEN, "--listen-http", LISTEN, "--ready-file"];
     let config = write_receiver(plan)?;
