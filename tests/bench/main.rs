@@ -14,6 +14,7 @@ mod fleet;
 mod full;
 mod host;
 mod ingest;
+mod join;
 mod load;
 mod meter;
 mod outage;
@@ -66,6 +67,9 @@ struct Flags {
     /// Number of virtual agents in the real-time swarm.
     #[arg(long, default_value_t = 5_000)]
     swarm_nodes: usize,
+    /// Number of nodes in `--part join`.
+    #[arg(long, default_value_t = 1_000)]
+    join_nodes: u64,
     /// Runs per figure; the median is reported.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     repeats: u32,
@@ -135,6 +139,8 @@ enum Part {
     Record,
     /// Thousands of virtual agents in real time.
     Swarm,
+    /// A fleet that joins at once with one token.
+    Join,
     /// Time to detect a lost node.
     Detect,
     /// Time to page, compared with Prometheus and Alertmanager.
@@ -225,17 +231,17 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
         figures.extend(swarm(flags, program, core).await?);
     }
     if is_asked(Part::Outage) {
-        let (aggregator, recording) = (program.to_owned(), flags.replay.recording.clone());
-        let plan = outage::Plan { aggregator, recording, hours: flags.hours };
-        let outcome = outage::measure(&plan).await.context("outage benchmark failed")?;
-        println!("outage: {outcome}; load average: {}", machine_load()?);
-        figures.extend(outcome.figures());
+        figures.extend(outage(flags, program).await?);
     }
     let programs = Programs {
         agent: plan.agent.clone(),
         aggregator: plan.aggregator.clone(),
         client: program.with_file_name("client"),
     };
+    if is_asked(Part::Join) {
+        let joined = join::measure(programs.clone(), flags.join_nodes).await;
+        figures.extend(joined.context("join benchmark failed")?);
+    }
     if is_asked(Part::Detect) {
         figures.extend(full::trials(programs.clone()).await);
     }
@@ -286,6 +292,14 @@ async fn swarm(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Re
     let outcome = fleet::measure(&plan).await.context("swarm benchmark failed")?;
     println!("swarm: {outcome}; load average: {}", machine_load()?);
     Ok(outcome.figures())
+}
+
+async fn outage(flags: &Flags, program: &Path) -> anyhow::Result<Vec<Figure>> {
+    let (aggregator, recording) = (program.to_owned(), flags.replay.recording.clone());
+    let plan = outage::Plan { aggregator, recording, hours: flags.hours };
+    let outcome = outage::measure(&plan).await.context("outage benchmark failed")?;
+    println!("outage: {outcome}; load average: {}", machine_load()?);
+    Ok(outcome.figures().to_vec())
 }
 
 fn machine_load() -> anyhow::Result<String> {
