@@ -168,5 +168,6 @@ async fn rejects_expired_token() {
     tokio::time::sleep(Duration::from_millis(1100)).await;
     let mut raw = raw(&siege, &stolen, 175).await;
     let answer = raw.call(1, ENROL, &request(&late, good_csr()).encode_to_vec()).await;
-    assert_eq!(answer.status(), (16, REFUSED.to_owned()));
+    let expect = format!("{REFUSED}: it has expired; create another with `quorate token create`");
+    assert_eq!(answer.status(), (16, expect));
 }

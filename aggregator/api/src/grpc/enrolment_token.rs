@@ -149,5 +149,5 @@ fn declaration(cluster: String, role: MemberRole, zone: String, weight: u32) -> 
 }
 
 fn labels(field: &str, pairs: HashMap<String, String>) -> Result<Labels, Status> {
-    node_labels(pairs).map_err(|error| status::field(field, error.to_string()))
+    node_labels(pairs).map_err(|error| status::field(field, format!("field `{field}`: {error}")))
 }
