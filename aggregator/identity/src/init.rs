@@ -7,7 +7,7 @@ use crate::ca::{Authority, CaError, Issued};
 use crate::registry::{Registry, RegistryError};
 use quorate_common::atomic_file;
 use quorate_common::model::identity::Role;
-use quorate_common::model::node::is_name;
+use quorate_common::model::node::{NAME_RULE, is_name};
 use quorate_common::model::time::WallTime;
 use std::path::{Path, PathBuf};
 
@@ -87,7 +87,7 @@ pub enum InitError {
     #[error("`{}` already contains a CA, which is never overwritten (--recover issues a new admin credential)", .0.display())]
     Present(PathBuf),
     /// The aggregator's name is invalid.
-    #[error("name `{0}` is not valid: use 1 to 63 characters from a-z, 0-9 and dash")]
+    #[error("name `{0}` is not valid: {NAME_RULE}")]
     Name(String),
     /// No address was given.
     #[error("address is missing: give at least one host name or IP address")]
@@ -272,7 +272,7 @@ mod tests {
             assert!(chain(&error).contains(expect), "{}", chain(&error));
             assert!(!options.dir.try_exists().unwrap());
         }
-        check(|o| o.name = "Agg".into(), "name `Agg` is not").await;
+        check(|o| o.name = "a b".into(), "name `a b` is not").await;
         check(|o| o.hosts.clear(), "address is missing").await;
         check(|o| o.hosts = vec!["a b".into()], "address `a b` is neither").await;
         check(|o| o.trust_domain = "a/b".into(), "trust domain `a/b` is not").await;
