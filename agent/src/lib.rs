@@ -33,10 +33,13 @@ mod testing;
 #[doc(hidden)]
 pub use compat::*;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use std::process::ExitCode;
 
 /// The agent's entry point.
 pub fn main() -> ExitCode {
+    if let Some(code) = quorate_common::manual::write_if_requested(cli::Cli::command) {
+        return code;
+    }
     quorate_common::program::exit("quorate-agent", app::main(cli::Cli::parse()))
 }

@@ -23,14 +23,15 @@ pub mod config;
 #[doc(hidden)]
 pub use compat::*;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use quorate_common::clock::{Clock, SystemClock};
 use std::process::ExitCode;
 use std::sync::Arc;
 
 /// The program.
 pub fn main() -> ExitCode {
-    main_with_clock(Arc::new(SystemClock))
+    quorate_common::manual::write_if_requested(cli::Cli::command)
+        .unwrap_or_else(|| main_with_clock(Arc::new(SystemClock)))
 }
 
 /// The program with an injected wall clock, for tests. TLS handshakes still use the system's.

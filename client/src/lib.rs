@@ -40,6 +40,11 @@ pub fn words() -> clap::Command {
 
 /// Runs the CLI and returns its exit code: 0 success, 1 failure, 2 usage error, 78 invalid configuration.
 pub fn main() -> ExitCode {
+    // The man page of `quorate aggregator` must not replace that of the program `quorate-aggregator`.
+    let documented = || words().mut_subcommand("aggregator", |it| it.display_name("quorate-cli-aggregator"));
+    if let Some(code) = quorate_common::manual::write_if_requested(documented) {
+        return code;
+    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {

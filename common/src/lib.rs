@@ -21,6 +21,8 @@ pub mod host_stats;
 pub mod journal;
 pub mod ledger;
 pub mod lock;
+#[doc(hidden)]
+pub mod manual;
 pub mod model;
 pub mod net;
 pub mod program;
