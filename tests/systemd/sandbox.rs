@@ -1,12 +1,12 @@
 //! The agent reports the same metrics inside its sandbox as outside. The test recreates systemd's mounts.
 //!
-//! Only settings that affect visibility are recreated: read-only file systems, a private `/tmp` and read-only kernel
-//! files. System call filters and capabilities deny access but do not change values.
+//! Only settings that affect visibility are recreated: read-only file systems and read-only kernel files.
+//! System call filters and capabilities deny access but do not change values.
 
 use std::collections::BTreeMap;
 use std::process::Command;
 
-/// `ProtectSystem=strict`, `ProtectHome=read-only`, `ProtectKernelTunables`, `ProtectControlGroups`, `PrivateTmp`.
+/// `ProtectSystem=strict`, `ProtectHome=read-only`, `ProtectKernelTunables`, `ProtectControlGroups`.
 const SANDBOX: &str = "set -e
 mount --make-rprivate /
 mount --bind / /
@@ -14,8 +14,6 @@ mount -o remount,bind,ro /
 for place in /proc/sys /sys/fs/cgroup /home; do
   if [ -d $place ]; then mount --bind $place $place; mount -o remount,bind,ro $place; fi
 done
-mount --bind \"$1\" /tmp
-shift
 exec \"$@\"";
 
 /// Metrics with stable values. The rest are compared by name and labels only.
@@ -49,11 +47,8 @@ fn sandbox_does_not_change_metrics() {
     let agent = env!("CARGO_BIN_EXE_agent");
     let once = ["run", "--once"];
     let outside = figures(Command::new(agent).args(once)).unwrap();
-    let tmp = tempfile::tempdir().unwrap();
-    // The build may be below /tmp, which the sandbox hides, so copy the program.
-    std::fs::copy(agent, tmp.path().join("agent")).unwrap();
     let mut sandboxed = Command::new("unshare");
-    sandboxed.args(["--mount", "sh", "-c", SANDBOX, "sh"]).arg(tmp.path()).arg("/tmp/agent").args(once);
+    sandboxed.args(["--mount", "sh", "-c", SANDBOX, "sh", agent]).args(once);
     let Some(inside) = figures(&mut sandboxed) else {
         println!("SKIPPED agent-sandbox: mount namespaces are unavailable");
         return;

@@ -11,8 +11,8 @@ const PROGRAMS: [&str; 2] = ["quorate-agent", "quorate-aggregator"];
 const BOTH: &str = "\
     Type=notify NotifyAccess=main WatchdogSec=30 Restart=on-failure RestartSec=2 StartLimitIntervalSec=0 \
     RestartPreventExitStatus=78 UMask=0077 ConfigurationDirectory=quorate \
-    NoNewPrivileges=yes ProtectSystem=strict PrivateTmp=yes ProtectKernelTunables=yes ProtectKernelModules=yes \
-    ProtectKernelLogs=yes ProtectControlGroups=yes ProtectClock=yes ProtectHostname=yes LockPersonality=yes \
+    NoNewPrivileges=yes ProtectSystem=strict ProtectKernelTunables=yes ProtectKernelModules=yes \
+    ProtectKernelLogs=yes ProtectControlGroups=yes ProtectClock=yes LockPersonality=yes \
     RestrictSUIDSGID=yes RestrictRealtime=yes RestrictNamespaces=yes MemoryDenyWriteExecute=yes \
     SystemCallArchitectures=native SystemCallFilter=@system-service RemoveIPC=yes KeyringMode=private \
     CapabilityBoundingSet= AmbientCapabilities= Nice=5 OOMScoreAdjust=-500";
@@ -20,7 +20,7 @@ const BOTH: &str = "\
 const LIMITS: &str = "MemoryHigh MemoryMax CPUWeight IOSchedulingClass TasksMax LimitNOFILE TimeoutStopSec";
 /// Settings that would hide from the agent what it measures.
 const HIDES: &str = "ProtectProc ProcSubset PrivateMounts PrivateDevices PrivateNetwork PrivateUsers RootDirectory RootImage \
-    InaccessiblePaths TemporaryFileSystem PrivatePIDs PrivateIPC DynamicUser";
+    InaccessiblePaths TemporaryFileSystem PrivatePIDs PrivateIPC DynamicUser PrivateTmp ProtectHostname";
 
 pub fn deploy() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().join("deploy")
@@ -46,7 +46,6 @@ fn units_have_required_settings() {
         let short = program.strip_prefix("quorate-").unwrap();
         for expect in [
             format!("ExecStart=/usr/bin/{program} run --config /etc/quorate/{short}.toml"),
-            "ExecReload=/bin/kill -HUP $MAINPID".to_owned(),
             format!("User={program}"),
             format!("StateDirectory={program}"),
             format!("CacheDirectory={program}"),
@@ -54,6 +53,40 @@ fn units_have_required_settings() {
         ] {
             assert!(set.contains(&expect), "{program}: lacks {expect}");
         }
+    }
+}
+
+#[test]
+fn reload_checks_the_configuration_before_it_signals() {
+    for program in PROGRAMS {
+        let text = fs::read_to_string(deploy().join(format!("systemd/{program}.service"))).unwrap();
+        let commands: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("ExecReload=")).collect();
+        let short = program.strip_prefix("quorate-").unwrap();
+        let check = format!("/usr/bin/{program} check-config --config /etc/quorate/{short}.toml");
+        assert_eq!(commands, [check.as_str(), "/bin/kill -HUP $MAINPID"]);
+    }
+}
+
+#[test]
+fn installed_config_sets_nothing_and_has_valid_examples() {
+    for (name, program) in
+        [("agent", env!("CARGO_BIN_EXE_agent")), ("aggregator", env!("CARGO_BIN_EXE_aggregator"))]
+    {
+        let text = fs::read_to_string(deploy().join(format!("etc/{name}.toml"))).unwrap();
+        assert!(text.parse::<toml::Table>().unwrap().is_empty(), "{name}.toml pins a value");
+
+        // Examples have no space after the `#`.
+        let examples: Vec<_> = text
+            .lines()
+            .filter_map(|line| line.strip_prefix('#'))
+            .filter(|line| !line.starts_with(' '))
+            .collect();
+        assert!(examples.len() > 2, "{examples:?}");
+        let file = tempfile::NamedTempFile::with_suffix(".toml").unwrap();
+        fs::write(&file, examples.join("\n")).unwrap();
+        let checked =
+            Command::new(program).args(["check-config", "--config"]).arg(file.path()).output().unwrap();
+        assert!(checked.status.success(), "{name}: {}", String::from_utf8_lossy(&checked.stderr));
     }
 }
 
@@ -81,6 +114,8 @@ fn aggregator_unit_allows_only_network_access() {
         "PrivateMounts=yes",
         "PrivateDevices=yes",
         "PrivateUsers=yes",
+        "PrivateTmp=yes",
+        "ProtectHostname=yes",
         "ProtectHome=yes",
         "RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6",
     ] {
@@ -105,15 +140,16 @@ fn systemd_version() -> u32 {
 fn verify(program: &str, drop_ins: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
     let unit = format!("{program}.service");
-    let text = fs::read_to_string(deploy().join("systemd").join(&unit)).unwrap();
-    let ours = PathBuf::from(env!("CARGO_BIN_EXE_agent"));
-    let text =
-        text.replace(&format!("ExecStart=/usr/bin/{program}"), &format!("ExecStart={}", ours.display()));
-    fs::write(dir.path().join(&unit), text).unwrap();
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_agent"), dir.path().join(program)).unwrap();
+    let copy = |name: &str, to: &Path| {
+        let text = fs::read_to_string(deploy().join("systemd").join(name)).unwrap();
+        fs::write(to.join(name), text.replace("=/usr/bin/", &format!("={}/", dir.path().display()))).unwrap();
+    };
+    copy(&unit, dir.path());
     let below = dir.path().join(format!("{unit}.d"));
     fs::create_dir(&below).unwrap();
     for name in drop_ins {
-        fs::copy(deploy().join("systemd").join(name), below.join(name)).unwrap();
+        copy(name, &below);
     }
     let judged = analyze(&["verify", "--man=no", "--recursive-errors=no"], &dir.path().join(&unit));
     let said = [judged.stdout, judged.stderr].concat();

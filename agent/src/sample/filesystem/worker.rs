@@ -157,3 +157,22 @@ impl Worker {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// systemd counts threads as tasks. Without a spare one for DNS, the agent runs but never connects.
+    #[test]
+    fn systemd_unit_allows_every_thread() {
+        // A reload starts new collectors while the threads of the old ones may still hang.
+        let collectors = crate::sample::collectors(&crate::sample::Config::default(), Path::new("/")).len();
+        let sampling = 2 * (WORKERS_MAX + collectors);
+        // The resolver's limit, then the main, scheduler and config threads and tokio's blocking pool.
+        let others = 256 + 16;
+        let unit = include_str!("../../../../deploy/systemd/quorate-agent.service");
+        let tasks_max: usize =
+            unit.lines().find_map(|line| line.strip_prefix("TasksMax=")).unwrap().parse().unwrap();
+        assert!(tasks_max >= sampling + others, "TasksMax={tasks_max}, need {}", sampling + others);
+    }
+}
