@@ -1,14 +1,30 @@
 # Common commands. `make help` lists them.
 .DEFAULT_GOAL := help
 TARGET := $(or $(CARGO_TARGET_DIR),target)
+# Set BIN to a directory of prebuilt programs to package or install those instead of building.
+BIN_DIR := $(or $(BIN),$(TARGET)/release)
+BUILD := $(if $(BIN),,build)
+PREFIX ?= /usr/local
+PROGRAMS ?= quorate quorate-aggregator quorate-agent
+INSTALL_SH = PREFIX="$(PREFIX)" DESTDIR="$(DESTDIR)" BIN="$(BIN_DIR)" deploy/install.sh
 
-.PHONY: help build demo test promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help build package install uninstall demo test test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
-	@sed -nE 's/^([a-z]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 18
+	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
 
 build: ## Builds the three programs, optimised, into target/release
 	cargo build --release --locked -p quorate-agent -p quorate-aggregator -p quorate
+
+package: $(BUILD) ## Writes .deb and .rpm packages and tarballs to target/package; FORMATS selects some
+	deploy/package/build "$(BIN_DIR)" "$(TARGET)/package"
+
+# Under sudo, cargo is usually not on the path, and a build would leave files that only root can change.
+install: $(if $(SUDO_USER),,$(BUILD)) ## Installs PROGRAMS below DESTDIR and PREFIX (/usr/local)
+	$(INSTALL_SH) $(PROGRAMS)
+
+uninstall: ## Removes what `make install` installed, and keeps configuration and state
+	$(INSTALL_SH) --uninstall $(PROGRAMS)
 
 demo: ## Runs an aggregator and three agents on this machine until Ctrl-C
 	cargo build --locked -p quorate-agent -p quorate-aggregator -p quorate
@@ -16,6 +32,9 @@ demo: ## Runs an aggregator and three agents on this machine until Ctrl-C
 
 test: ## Installs the test dependencies and runs all tests
 	@.ci/test
+
+test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
+	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)
 
 # pipefail makes the exit status that of the tests, not of grep.
 promqltest: SHELL := bash
