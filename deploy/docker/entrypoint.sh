@@ -19,13 +19,15 @@ init_aggregator() {
 }
 
 enrol_agent() {
-  [ ! -e "${QUORATE__STATE_DIR:-/var/lib/quorate-agent}/agent.key" ] || return 0
+  key=${QUORATE__STATE_DIR:-/var/lib/quorate-agent}/agent.key
   set -- enroll --no-start --config "$config" ${NODE_NAME:+--name "$NODE_NAME"}
   if [ -z "${QUORATE_TOKEN:-}" ]; then
+    [ ! -e "$key" ] || return 0
     unset QUORATE_TOKEN
     [ -z "${TOKEN_FILE:-}" ] || set -- "$@" --token-file "$TOKEN_FILE"
   fi
-  quorate-agent "$@"
+  # With a token, a node that was forgotten or has expired joins again. A failure must not stop one that has a key.
+  quorate-agent "$@" > /dev/null || [ -e "$key" ]
 }
 
 program=$1

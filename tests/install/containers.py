@@ -184,7 +184,7 @@ class Network:
         for host in self.hosts:
             # pytest shows this output only if a test has failed.
             if host.init and host.nspawn.poll() is None:
-                print(host.run("journalctl --no-pager -n 60 -u 'quorate-*' -u 'cloud-*'", check=False).stdout)
+                print(host.run("journalctl --no-pager -n 30 -u 'quorate-*' -u 'cloud-*'", check=False).stdout)
             host.destroy()
         run("ip", "netns", "delete", self.switch)
         run("umount", "--lazy", self.directory)

@@ -75,6 +75,11 @@ def test_ansible_changes_nothing_the_second_time(network, aggregator, download, 
     assert recap(play(node, tmp_path, **settings | {"config": "[spool]\nticks_max = 98\n"})) == (2, 0)
     assert node.unit("quorate-agent", "MainPID") not in ("0", process)
 
+    aggregator.run("quorate nodes forget db-3.example --yes")
+    assert recap(play(node, tmp_path, token=token, **settings))[1] == 0
+    now = node.output("date +%s")
+    wait_for("the node to join again", lambda: evaluate(aggregator, f"timestamp(node_load1) > {now} + 1"))
+
 
 def test_ansible_reports_why_enrolment_failed(network, aggregator, download, tmp_path):
     node = network.host("db-3").boot()

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from cluster import call, evaluate, join_token, wait_until_up
-from containers import REPOSITORY, Network, run, wait_for
+from containers import REPOSITORY, Network, wait_for
 
 AGGREGATOR_CONFIG = """
 [rules]
@@ -171,4 +171,4 @@ def test_aggregator_package_replaces_the_cli_package(network):
     host = network.host("agg").boot()
     host.run("apt-get install -y ./quorate-cli_*.deb && quorate --version")
     host.run("apt-get install -y ./quorate-aggregator_*.deb && quorate --version")
-    assert "install ok installed" not in run(*host.shell(), "dpkg -s quorate-cli", check=False).stdout
+    assert "install ok installed" not in host.run("dpkg -s quorate-cli", check=False).stdout

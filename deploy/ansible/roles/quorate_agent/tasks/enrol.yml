@@ -14,6 +14,7 @@
   register: quorate_agent_enrolment
   changed_when: quorate_agent_enrolment.rc == 0 and 'Already enrolled' not in quorate_agent_enrolment.stdout
   failed_when: false
+  notify: Restart quorate-agent
 
 # no_log would hide the reason.
 - name: Report a failed enrolment

@@ -27,7 +27,8 @@
 
     - name: Enrol the node
       ansible.builtin.import_tasks: enrol.yml
-      when: not quorate_agent_key.stat.exists
+      # With a token, a node that was forgotten or has expired joins again.
+      when: quorate_agent_token | length > 0 or not quorate_agent_key.stat.exists
 
     - name: Start the service
       ansible.builtin.systemd:
