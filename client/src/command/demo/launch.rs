@@ -61,6 +61,7 @@ pub struct Running {
     http: Http,
     web: String,
     config: PathBuf,
+    agent: PathBuf,
     health: ClusterHealth,
     nodes: Vec<String>,
 }
@@ -94,7 +95,8 @@ pub async fn start(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Runni
     };
     // Created last, because it is valid for only a minute.
     let web = conn.web_link().await?.url;
-    Ok(Running { conn, target, enrol: listening.enrol, http, web, config, health, nodes: plan.nodes() })
+    let (agent, nodes) = (plan.agent.clone(), plan.nodes());
+    Ok(Running { conn, target, enrol: listening.enrol, http, web, config, agent, health, nodes })
 }
 
 async fn start_aggregator(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Listening> {
@@ -266,6 +268,7 @@ impl Running {
             agents: agents.map(|(node, it)| AgentProcess { node: node.clone(), pid: it.pid() }).collect(),
             aggregator: Process { pid: programs.aggregator.as_ref().map_or(0, Program::pid) },
             config: self.config.clone(),
+            agent: self.agent.clone(),
             health: self.health.clone(),
         }
     }

@@ -33,6 +33,9 @@ pub struct Ready {
     /// A client configuration file.
     #[serde(skip)]
     pub config: PathBuf,
+    /// The agent executable.
+    #[serde(skip)]
+    pub agent: PathBuf,
     /// The cluster's health at startup.
     #[serde(skip)]
     pub health: ClusterHealth,
@@ -132,6 +135,11 @@ impl Ready {
         let program = format!("{} --config {}", quoted(&own), quoted(&self.config));
         let pids: Vec<String> = self.agents.iter().map(|agent| agent.pid.to_string()).collect();
         let freeze = |pids: &str| format!("kill -STOP {pids}; sleep 8; {program} alerts; kill -CONT {pids}");
+        let (agent, dir) = (quoted(&self.agent), quoted(&self.config.with_file_name("web-1")));
+        let join = format!(
+            "{program} token create --join --ephemeral --expire-after 30s --label env=prod \
+             | {agent} enroll --token-file - --name web-1 --dir {dir} && timeout 10 {agent} run --dir {dir}"
+        );
         for (what, command) in [
             ("Open the web UI (single-use link, valid for one minute)", self.web.clone()),
             ("Get a new link", format!("{program} web")),
@@ -154,6 +162,8 @@ impl Ready {
             ("Take one node down for a moment", freeze(pids.first().map_or("", String::as_str))),
             ("Lose contact with the whole cluster", freeze(&pids.join(" "))),
             ("See the notifications", format!("cat {}", quoted(&self.config.with_file_name("pages.log")))),
+            ("Let a labelled, ephemeral node join for 10 s", join),
+            ("Query by its label", format!(r#"{program} query promql 'node_load1{{env="prod"}}' --last 2m"#)),
         ] {
             lines.extend([
                 Text::new(),
@@ -200,6 +210,7 @@ mod tests {
             agents: vec![AgentProcess { node: "n1".into(), pid: 7 }],
             aggregator: Process { pid: 6 },
             config: file("client.toml"),
+            agent: "/a".into(),
             health,
         }
     }
@@ -246,7 +257,8 @@ mod tests {
             "{text}"
         );
         assert_eq!(lines[31], "cat '/tmp/my demo/pages.log'");
-        assert_eq!(lines[33], "Ctrl-C stops everything.");
-        assert_eq!(lines[34], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
+        assert!(lines[34].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
+        assert_eq!(lines[39], "Ctrl-C stops everything.");
+        assert_eq!(lines[40], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
     }
 }
