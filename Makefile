@@ -47,7 +47,7 @@ torture: ## Tests data integrity under kills, power cuts and disk faults (needs 
 	@.ci/torture
 
 bench: ## Runs the benchmarks and writes target/bench/results.json; flags in BENCH
-	cargo build --release --locked -p quorate-tests --bin bench --bin agent --bin aggregator
+	cargo build --release --locked -p quorate-tests --bin bench --bin agent --bin aggregator --bin client
 	$(TARGET)/release/bench $(BENCH)
 
 fuzz: ## Fuzzes every decoder for 10 minutes in total; flags in FUZZ, such as --seconds 3600
