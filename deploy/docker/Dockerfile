@@ -17,7 +17,7 @@ RUN useradd --uid 17443 --home-dir /var/lib/quorate-aggregator quorate-aggregato
  && useradd --uid 17444 --home-dir /var/lib/quorate-agent quorate-agent \
  && install -d -m 700 -o quorate-aggregator -g quorate-aggregator /var/lib/quorate-aggregator /var/log/quorate \
  && install -d -m 700 -o quorate-agent -g quorate-agent /var/lib/quorate-agent \
- && install -d -m 2750 -o quorate-aggregator -g quorate-agent /var/lib/quorate-join
+ && install -d -m 750 -o quorate-aggregator -g quorate-agent /var/lib/quorate-join
 COPY --from=build /out/etc/quorate /etc/quorate
 
 FROM base AS agent

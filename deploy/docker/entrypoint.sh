@@ -11,9 +11,9 @@ set -eu
 init_aggregator() {
   [ ! -e "${QUORATE__STATE_DIR:-/var/lib/quorate-aggregator}/registry.db" ] || return 0
   output=$(quorate-aggregator init --no-start --config "$config" ${INIT_ADDRESS:+--address "$INIT_ADDRESS"})
-  # The output is not printed, because container logs are often shipped elsewhere.
+  # The token stays out of the container log. Only the two services can enter the directory of TOKEN_FILE.
   if [ -n "${TOKEN_FILE:-}" ]; then
-    (umask 027 && echo "$output" | sed -n 's/.*--token \([^ ]*\).*/\1/p' > "$TOKEN_FILE")
+    (umask 022 && echo "$output" | sed -n 's/.*--token \([^ ]*\).*/\1/p' > "$TOKEN_FILE")
   fi
   echo "Initialised the aggregator. To add nodes, run in this container: quorate token create --join" >&2
 }
