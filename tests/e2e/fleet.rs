@@ -68,15 +68,27 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
     db.kill();
     sink.until(|heard| !notified(heard).is_empty()).await;
     quorate(&cluster, "nodes edit DB_1.example.net --label team=storage --cluster db --zone b").await;
-    let has_label = async || (nodes(&cluster, r#"up{team="storage"} == 0"#).await.len() == 1).then_some(());
+    let has_label =
+        async || (nodes(&cluster, r#"up{team="storage",zone="b"} == 0"#).await.len() == 1).then_some(());
     until("`up` has the new label", UP_MAX, has_label).await;
     assert_eq!(nodes(&cluster, r#"node_load1{team="storage"} offset 1s"#).await, ["DB_1.example.net"]);
 
     lab.kill();
     cluster.until_all("is down", &["lab-1"], Liveness::Down, UP_MAX).await;
     let cluster = cluster.restart_aggregator().await;
+    quorate(&cluster, "nodes edit DB_1.example.net --label team=dba").await;
+    let explained = quorate(&cluster, "explain NodeDown --node DB_1.example.net").await;
+    assert!(explained.contains("`quorate_node_up` was 0"), "{explained}");
     let _db = cluster.start_agent("DB_1.example.net");
     let heard = sink.until(|heard| notified(heard).len() > 1).await;
     assert_eq!(notified(&heard), ["NodeDown DB_1.example.net firing", "NodeDown DB_1.example.net resolved"]);
     assert_eq!(nodes(&cluster, history).await, ["web-1"]);
+    // An edit makes the aggregator record `up` without waiting for its interval.
+    quorate(&cluster, "nodes edit lab-1 --zone a").await;
+    let is_replaced = async || {
+        let (old, new) =
+            (nodes(&cluster, r#"up{team="storage"}"#).await, nodes(&cluster, r#"up{team="dba"}"#).await);
+        (old.is_empty() && new.len() == 1).then_some(())
+    };
+    until("the `up` of the previous run has ended", UP_MAX, is_replaced).await;
 }

@@ -247,6 +247,8 @@ impl ActiveAlerts {
         };
         alert::show(&mut alert, &life, change, place.now.at);
         instance.life = life;
+        // Silences match labels, also before the first evaluation after a restart.
+        let is_relabelled = alert.labels != before.labels;
         if alert != *before {
             instance.alert = Arc::new(alert);
             self.is_changed = true;
@@ -256,7 +258,7 @@ impl ActiveAlerts {
             self.journal.keep(StoredAlert { alert: before, memory: None });
         }
         // A changed value alone is not written: the next evaluation replaces it.
-        if !is_same || change.is_some() {
+        if !is_same || change.is_some() || is_relabelled {
             self.note(place, change);
         }
     }

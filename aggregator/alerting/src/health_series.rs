@@ -120,7 +120,9 @@ pub fn yes(is: bool) -> f64 {
 fn node_series(node: &NodeVerdict, name: &str) -> Vec<(LabelSet, f64)> {
     let member = &node.member;
     let labels = |more: &[(&str, &str)]| {
-        let own = [(NAME, name), ("cluster", &*member.cluster), ("node", member.name.as_str())];
+        let zone = member.zone.as_deref().unwrap_or_default();
+        let own =
+            [(NAME, name), ("cluster", &*member.cluster), ("node", member.name.as_str()), ("zone", zone)];
         LabelSet::new(own.into_iter().chain(more.iter().copied()).chain(member.labels().iter()))
     };
     if name == catalog::NODE_UP.name {

@@ -107,7 +107,7 @@ impl Dispatcher {
     /// Takes current labels and the lapsed alerts from the engine's snapshot. An alert that holds again before its first notification
     /// gets its current annotations: the stored ones describe the earlier occurrence.
     pub(crate) fn follow_engine(&mut self, snapshot: &AlertSnapshot, now: WallTime) {
-        self.relabelled = self.book.relabel(snapshot, &self.terms, now);
+        self.relabelled = self.book.relabel(snapshot, (&self.terms, &mut self.trail), now);
         let is_back = |id: &Arc<str>| self.lapsed.contains(id) && !snapshot.lapsed.contains(id);
         let outdated =
             self.book.cases.all().iter().filter(|(_, case)| !case.is_called && is_back(&case.alert.id));

@@ -90,6 +90,23 @@ fn alert_keeps_its_id_through_edits_of_its_node_and_then_resolves() {
 }
 
 #[test]
+fn edited_labels_are_stored() {
+    let mut fixture = Fixture::new("quorate_node_up == 0", None);
+    fixture.firing("down", "env=a");
+    let mut stored = |labels: &str| {
+        fixture.alerts.journal = Default::default();
+        fixture.firing("down", labels);
+        let batch = fixture.alerts.journal.take(Moment::default());
+        batch
+            .iter()
+            .flat_map(|batch| &batch.alerts)
+            .map(|it| it.alert.labels.get("env").to_owned())
+            .collect::<Vec<_>>()
+    };
+    assert_eq!((stored("env=a"), stored("env=b")), (vec![], vec!["b".to_owned()]));
+}
+
+#[test]
 fn rules_select_by_node_label() {
     for (expr, liveness) in
         [(r#"load{env="prod"} > 1"#, "up"), (r#"quorate_node_up{env="prod"} == 0"#, "down")]

@@ -288,9 +288,17 @@ impl PastEvaluation<'_> {
                 return (ConditionResult { error, ..ConditionResult::default() }, about, Some(world));
             }
         };
-        let row = sight.rows.iter().find(|(labels, _)| agree(labels, &about)).cloned();
+        // The node may have been edited since, and its name identifies it.
+        let is_editable = |name: &str| {
+            let node = world.snapshot.node(about.get("node"));
+            node.is_some_and(|node| {
+                ["cluster", "zone"].contains(&name) || node.member.labels().get(name).is_some()
+            })
+        };
+        let stable = about.only(|name| !is_editable(name));
+        let row = sight.rows.iter().find(|(labels, _)| agree(labels, &stable)).cloned();
         let (labels, value) = row.map_or_else(
-            || (about.without("alertname").without("severity"), None),
+            || (stable.without("alertname").without("severity"), None),
             |(labels, value)| (labels, Some(value)),
         );
         sight.written = written((scene, &rule.expr), (&sight, std::slice::from_ref(&labels)));

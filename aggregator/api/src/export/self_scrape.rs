@@ -3,8 +3,11 @@
 //! Collection runs on a detached thread, because some values come from components that write to disk. If the disk
 //! hangs, only that thread blocks, and scrapes are skipped until it returns.
 
+mod leftovers;
+
 use crate::http::metric::Metrics;
 use crate::http::metric::family::Family;
+use leftovers::Leftovers;
 use quorate_alerting::health_series;
 use quorate_common::catalog;
 use quorate_common::model::cluster::Snapshot;
@@ -15,7 +18,7 @@ use quorate_ingest::connections::KnownNode;
 use quorate_ingest::samples::{InternalBatch, InternalWriter, Value};
 use quorate_limits::Slots;
 use quorate_promql::labels::NAME;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
@@ -31,6 +34,7 @@ impl Metrics {
         let mut period = tokio::time::interval(EVERY);
         period.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let rounds = Slots::default();
+        let leftovers = Arc::new(Mutex::new(None));
         let mut snapshots = self.snapshots.clone();
         let mut scraped = snapshots.borrow().clone();
         loop {
@@ -44,14 +48,25 @@ impl Metrics {
             let Some(slot) = rounds.take(1) else { continue };
             let known = self.agents.roll().await;
             let (metrics, keeper) = (self.clone(), keeper.clone());
+            let (leftovers, snapshot) = (leftovers.clone(), scraped.clone());
             let gather = move || {
-                keeper.keep(metrics.round(&known));
+                let mut round = metrics.round(&known);
+                let mut leftovers = leftovers.lock().unwrap_or_else(PoisonError::into_inner);
+                leftovers.get_or_insert_with(|| metrics.leftovers()).end(&mut round.values, &snapshot);
+                keeper.keep(round);
                 drop(slot);
             };
             if let Err(error) = thread::Builder::new().name("own metrics".into()).spawn(gather) {
                 tracing::warn!(%error, "failed to start self-scrape thread");
             }
         }
+    }
+
+    fn leftovers(&self) -> Leftovers {
+        let families = self.families(&[]);
+        let is_scraped =
+            |name: &str| name == health_series::UP || families.iter().any(|it| *it.name == *name);
+        Leftovers::find(&*self.store, &is_scraped, self.clock.now().wall)
     }
 
     /// Collects one scrape.
@@ -75,22 +90,27 @@ impl Metrics {
     }
 }
 
-/// Whether a node of `before` has since been forgotten, moved or relabelled.
+/// Whether a node of `before` has since been forgotten, moved or relabelled, or `before` predates the first nodes.
 fn is_edited(before: &Snapshot, now: &Snapshot) -> bool {
     let is_unchanged = |old: &Member| {
         let new = now.node(old.name.as_str()).map(|node| &node.member);
-        new.is_some_and(|new| (&new.cluster, new.labels()) == (&old.cluster, old.labels()))
+        new.is_some_and(|new| {
+            (&new.cluster, &new.zone, new.labels()) == (&old.cluster, &old.zone, old.labels())
+        })
     };
-    before.revision != now.revision && !before.nodes.iter().all(|node| is_unchanged(&node.member))
+    before.revision != now.revision
+        && (before.revision == 0 || !before.nodes.iter().all(|node| is_unchanged(&node.member)))
 }
 
 fn add_node_labels(value: &mut Value, snapshot: &Snapshot) {
     let node = value.labels.get("node").and_then(|name| snapshot.node(name));
-    let Some(custom) = node.map(|node| node.member.labels()).filter(|labels| !labels.is_empty()) else {
-        return;
-    };
-    let added = custom.iter().filter(|(name, _)| value.labels.get(name).is_none());
-    if let Ok(labels) = Labels::new(value.labels.iter().chain(added)) {
+    let Some(member) = node.map(|node| &node.member) else { return };
+    let zone = member.zone.as_deref().map(|zone| ("zone", zone));
+    let added: Vec<_> =
+        member.labels().iter().chain(zone).filter(|(name, _)| value.labels.get(name).is_none()).collect();
+    if !added.is_empty()
+        && let Ok(labels) = Labels::new(value.labels.iter().chain(added))
+    {
         value.labels = labels;
     }
 }

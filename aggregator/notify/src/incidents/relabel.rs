@@ -4,11 +4,12 @@
 //! must still match the labels that users see.
 
 use super::Incidents;
+use crate::delivery_log::DeliveryLog;
 use crate::routing::RoutingConfig;
 use quorate_alerting::Alert;
 use quorate_alerting::engine::AlertSnapshot;
 use quorate_common::model::time::WallTime;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// The current form of alerts whose cases have older labels, by case key.
@@ -19,7 +20,7 @@ impl Incidents {
     pub(crate) fn relabel(
         &mut self,
         snapshot: &AlertSnapshot,
-        terms: &RoutingConfig,
+        (terms, log): (&RoutingConfig, &mut DeliveryLog),
         now: WallTime,
     ) -> Relabelled {
         let open = self.cases.all().iter().filter(|(_, case)| !case.is_over());
@@ -41,7 +42,11 @@ impl Incidents {
             is_notified
         });
         if changed.len() < before {
+            let known: HashSet<Arc<str>> = self.cases.all().keys().cloned().collect();
             self.route_again(terms, now);
+            let new = self.cases.all().iter().filter(|(key, _)| !known.contains(*key));
+            let routed: HashSet<&str> = new.map(|(_, case)| &*case.alert.id).collect();
+            routed.into_iter().for_each(|alert| log.route(alert, self, now));
         }
         changed
     }
