@@ -201,6 +201,11 @@ fn enroll(args: &enrol::Args, no_start: bool, common: &Common) -> Result<(), Fai
         tracing::info!(class = "success", node = enrolled.name, dir = %dir.display(), "enrolled");
     }
     print(&outcome.to_string());
+    if !outcome.is_changed() {
+        print(
+            "Its name, cluster and labels are unchanged. To change the last two, use `quorate nodes edit`.",
+        );
+    }
     if !no_start && Service::AGENT.start(dir, outcome.is_changed())? {
         print("quorate-agent is running and enabled at boot.");
     } else {

@@ -211,7 +211,7 @@ impl Sender {
             self.expired.notify_one();
         }
         if matches!(ended, Ended::Status(status) if status.message().ends_with("is not enrolled")) {
-            let advice = "run `quorate-agent enroll` with a valid token, then restart the agent";
+            let advice = "run `quorate-agent enroll` with a valid token";
             tracing::warn!(class = "action", "this node was forgotten or has expired: {advice}");
         }
         if let Some(doubt) = SkewHint::of(ended, *self.life.borrow(), self.clock.now().wall) {

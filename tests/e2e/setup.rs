@@ -175,6 +175,8 @@ async fn agents_and_users_follow_the_aggregator_to_a_new_address() {
     agents.remove(0).stop().await;
     let Cluster { aggregator, .. } = &cluster;
     std::fs::write(state.join("hosts"), "new.example:7443\n").unwrap();
+    let checked = cluster.run_aggregator(&["check-config"]).await;
+    assert!(checked.code == Some(78) && checked.stderr.contains("hosts: line 1"), "{}", checked.stderr);
     aggregator.signal(Signal::HUP);
     until("the failed reload", || aggregator.log().contains("line 1: address `new.example:7443`")).await;
     std::fs::write(state.join("hosts"), "127.0.0.2\n").unwrap();

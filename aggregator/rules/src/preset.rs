@@ -62,6 +62,14 @@ pub fn select(groups: &mut Vec<Group>, config: &Config, default: DefaultPresets)
     groups.retain(|group| !group.rules.is_empty());
 }
 
+/// Warns if `rules.presets` leaves out the rules on nodes and quorum, as a list of only the presets to add does.
+pub fn warning(config: &Config) -> Option<&'static str> {
+    let has_cluster = config.presets.iter().any(|name| [ALL, DEFAULT, "cluster"].contains(&name.as_str()));
+    (!has_cluster && !config.presets.is_empty()).then_some(
+        "`rules.presets` leaves out `cluster`, so NodeDown and QuorumLost are disabled: add `default` to keep them",
+    )
+}
+
 /// Reports unknown names in `rules.presets` and `rules.enabled`: a typo would leave the intended rules disabled.
 pub(crate) fn problems(config: &Config, built_in: &[&str]) -> Vec<Problem> {
     let problem = |key: &str, message| Problem { place: format!("rules.{key}"), message };
@@ -114,6 +122,12 @@ mod tests {
         for name in EXCEPTIONS.iter().flat_map(|(_, rules)| *rules) {
             assert!(names(&groups).contains(name), "{name}");
         }
+    }
+
+    #[test]
+    fn warns_if_the_cluster_preset_is_left_out() {
+        assert!(warning(&config(&["postgresql"], &[], &[])).unwrap().contains("NodeDown"));
+        assert_eq!(warning(&config(&["default", "postgresql"], &[], &[])), None);
     }
 
     #[test]

@@ -14,10 +14,14 @@ use quorate_common::config::{ConfigError, Environment, Loaded, Problem, survey};
 use quorate_common::program::{Failure, print};
 use quorate_common::service::Service;
 use quorate_common::{account, telemetry};
+use quorate_identity::ca::local::read_hosts;
+use quorate_identity::init::StatePaths;
 use quorate_notify::task::Settings;
 use quorate_rules::{Origin, RuleSet};
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 /// The configuration's location and the flags that override it. Used at startup and for each reload.
@@ -126,16 +130,30 @@ pub fn check(common: &Common) -> Result<(), Failure> {
 
 fn check_files(common: &Common) -> Result<(), Failure> {
     let (loaded, mut problems) = read(common);
+    let dir = common.dir.as_ref().or(loaded.as_ref().map(|loaded| &loaded.value.state_dir));
+    problems.extend(dir.and_then(|dir| hosts_problem(dir)));
     match loaded.as_ref().map(|loaded| (loaded, made(loaded))) {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
             describe(loaded, &rules).iter().for_each(|line| print(line));
             pages::show_warnings(loaded);
+            if let Some(warning) = quorate_rules::preset::warning(&loaded.value.rules) {
+                writeln!(io::stderr(), "warning: {warning}").ok();
+            }
             return pages::show_windows(&settings, SystemClock.now().wall);
         }
         Some((_, Err(error))) => problems.extend(error.problems),
         _ => {}
     }
     Err(Failure::configuration(&ConfigError { problems }))
+}
+
+/// A reload also reads the `hosts` file. It is absent before `init`, and unreadable for other users.
+fn hosts_problem(dir: &Path) -> Option<Problem> {
+    let paths = StatePaths::below(dir);
+    std::fs::File::open(&paths.hosts).ok()?;
+    let error = read_hosts(&paths).err()?;
+    let message = std::error::Error::source(&error).map_or_else(|| error.to_string(), ToString::to_string);
+    Some(Problem { place: paths.hosts.display().to_string(), message })
 }
 
 #[cfg(test)]

@@ -72,6 +72,9 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
 /// Parses `NAME=VALUE`. The aggregator validates both.
 pub fn parse_label(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, such as env=prod")?;
+    if value.split(',').skip(1).any(|part| part.contains('=')) {
+        return Err("give one label per flag, as in --label env=prod --label team=db");
+    }
     Ok((name.to_owned(), value.to_owned()))
 }
 
@@ -197,6 +200,12 @@ n4    prod     observer  -       ? unknown  ? unknown             never     -   
         for absent in ["zone", "facts", "last_heard", "since"] {
             assert!(!keys.contains(&absent.to_owned()), "{absent}");
         }
+    }
+
+    #[test]
+    fn a_label_flag_holds_one_label() {
+        assert_eq!(parse_label("owners=ann,bo"), Ok(("owners".into(), "ann,bo".into())));
+        assert!(parse_label("env=prod,team=db").unwrap_err().starts_with("give one label per flag"));
     }
 
     #[tokio::test]

@@ -92,7 +92,7 @@ fn draw(list: &SilenceList, marks: Marks) -> Vec<Text> {
     let mut table = Table::new(&[
         left("ID"),
         left("STATE"),
-        left("ALERTS"),
+        left("MATCHERS"),
         left("FROM").extra(),
         left("UNTIL"),
         left("BY"),
@@ -147,7 +147,7 @@ mod tests {
     async fn renders_silence_table() {
         let (results, _) = said(&Fake::default(), &[], Format::Table).await;
         let expect = "\
-ID    STATE    ALERTS                FROM                      UNTIL                     BY    COMMENT
+ID    STATE    MATCHERS              FROM                      UNTIL                     BY    COMMENT
 0a0a  active   node=\"db-3\"           2026-11-20T18:06:05.000Z  2026-11-20T20:06:05.000Z  ada   new disk
 0b0b  pending  team=\"db\" job=\"cron\"  2026-11-20T20:06:05.000Z  2026-11-20T21:06:05.000Z  otto
 ";

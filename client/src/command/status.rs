@@ -42,7 +42,7 @@ fn exit_code(report: &HealthReport) -> u8 {
 /// Renders one paragraph per cluster.
 pub fn draw(report: &HealthReport, marks: Marks) -> Vec<Text> {
     if report.clusters.is_empty() {
-        return vec![Text::plain("No clusters. Enrol a node: quorate token create --node NAME")];
+        return vec![Text::plain("No node has enrolled yet. To add nodes: quorate token create --join")];
     }
     let mut lines = Vec::new();
     for cluster in &report.clusters {
@@ -61,7 +61,7 @@ fn paragraph(cluster: &ClusterHealth, now: Option<Stamp>, marks: Marks) -> Vec<T
         let name = if zone.zone.is_empty() { "without a zone" } else { &zone.zone };
         lines.push(more(marks).with(Style::Warn, format!("losing zone {name} would break quorum")));
     }
-    let respond = format!("{} of {} respond", cluster.healthy_nodes, cluster.total_nodes);
+    let respond = format!("{} of {} responding", cluster.healthy_nodes, cluster.total_nodes);
     lines.push(field("nodes").with(Style::Plain, respond));
     for (names, health) in [
         (&cluster.unhealthy_nodes, Health::Unhealthy),
@@ -97,12 +97,15 @@ fn heading(cluster: &ClusterHealth, now: Option<Stamp>, marks: Marks) -> Text {
 }
 
 fn quorum(cluster: &ClusterHealth, marks: Marks) -> Text {
+    if cluster.quorum_status == QuorumStatus::NotApplicable {
+        return field("quorum")
+            .with(Style::Plain, "no voters")
+            .with(Style::Dim, "  add one: quorate nodes edit NODE --role voter");
+    }
     let line = field("quorum").then(marks.word(cluster.quorum_status));
     match &cluster.quorum {
-        Some(quorum) if cluster.quorum_status != QuorumStatus::NotApplicable => {
-            line.with(Style::Plain, format!("  {}", votes(quorum)))
-        }
-        _ => line,
+        Some(quorum) => line.with(Style::Plain, format!("  {}", votes(quorum))),
+        None => line,
     }
 }
 
@@ -150,12 +153,12 @@ mod tests {
             "\
 ✔ demo  healthy for 2 h 46 min
   quorum    ✔ available  3 of 3 votes, 2 needed, margin 1
-  nodes     3 of 3 respond
+  nodes     3 of 3 responding
 
 ▲ prod  degraded for 1 min 40 s
   quorum    ▲ at_risk  2 of 3 votes, 2 needed, margin 0
             ▲ losing zone rack-a would break quorum
-  nodes     2 of 3 respond
+  nodes     2 of 3 responding
             ✖ unhealthy  n3
             ▲ degraded  n2
   why       • node n3 is down: no heartbeat for 4 s

@@ -228,7 +228,7 @@ pub(super) fn draw(tokens: &[Token], marks: Marks) -> Vec<Text> {
         left("EXPIRES"),
         left("USED").extra(),
         left("USES"),
-        left("NODES").extra(),
+        left("SETTINGS").extra(),
     ]);
     for token in tokens {
         let time =
@@ -320,7 +320,7 @@ mod tests {
     #[tokio::test]
     async fn list_and_revoke() {
         let table = "\
-ID    FOR  KIND       ROLE   STATE   CREATED                   EXPIRES  USED  USES  NODES
+ID    FOR  KIND       ROLE   STATE   CREATED                   EXPIRES  USED  USES  SETTINGS
 0123  n1   enrolment  agent  unused  2026-11-20T19:06:05.000Z  -        -     -     -
 ";
         check("quorate token list", table, "", &[]).await;

@@ -32,6 +32,7 @@ pub fn read_hosts(paths: &StatePaths) -> Result<Vec<String>, InitError> {
 }
 
 fn parse_hosts(text: &str) -> Result<Vec<String>, String> {
+    let text = text.trim_start_matches('\u{feff}');
     let lines = (1..).zip(text.lines().map(str::trim)).filter(|(_, line)| !line.is_empty());
     let host = |(number, line): (u32, &str)| match host_name(line) {
         Ok(_) => Ok(line.to_owned()),
@@ -163,7 +164,7 @@ mod tests {
 
     #[test]
     fn parses_hosts() {
-        assert_eq!(parse_hosts(" a.example\r\n\n::1\n").unwrap(), ["a.example", "::1"]);
+        assert_eq!(parse_hosts("\u{feff} a.example\r\n\n::1\n").unwrap(), ["a.example", "::1"]);
         assert!(parse_hosts("a\n\nb:7443\n").unwrap_err().starts_with("line 3: address `b:7443` is neither"));
         assert_eq!(parse_hosts("\n").unwrap_err(), "it lists no host name or IP address");
     }

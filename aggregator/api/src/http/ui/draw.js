@@ -84,7 +84,7 @@ export function drawClusters(parent, clusters) {
     element.querySelector(".reasons").append(...reasons.map(line));
     return element;
   };
-  const none = () => fill("cluster", "unknown", "No node is enrolled yet", "To add one, run quorate token create --node NAME.");
+  const none = () => fill("cluster", "unknown", "No node is enrolled yet", "To add one, run quorate token create --join.");
   show(parent, clusters.length > 0 ? clusters.map(one) : [none()]);
 }
 

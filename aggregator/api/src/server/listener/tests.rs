@@ -261,7 +261,8 @@ async fn client_requires_pinned_root_and_matching_name() {
         assert!(text.contains(expect), "{text}");
     };
     check([7; 32], "127.0.0.1", "UnknownIssuer").await;
-    check(world.made.root_spki_sha256, "localhost", "not valid for name").await;
+    // This reaches the listener on loopback, but is not in its certificate.
+    check(world.made.root_spki_sha256, "0.0.0.0", "not valid for name").await;
     // Pinning the leaf instead of a root does not work.
     let own = Credential::load(&world.made.paths.server_chain, &world.made.paths.server_key).unwrap();
     check(tls::spki_sha256(&own.chain[0]).unwrap(), "127.0.0.1", "UnknownIssuer").await;
