@@ -15,6 +15,7 @@ use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::sink::{Sink, Turn, always};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Identity, Plan, Profile, Swarm};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,10 +27,18 @@ const CONNECT_MAX: Duration = Duration::from_secs(120);
 const QUIET: Duration = Duration::from_secs(30);
 
 /// Reports the seconds until all nodes are connected, and the number of notifications.
-pub async fn measure(programs: Programs, nodes: u64) -> anyhow::Result<Vec<Figure>> {
+pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
     quorate_common::program::raise_descriptors();
     let sink = Sink::web(None, always(Turn::status(200))).await;
+    // The aggregator inherits this thread's affinity, and must not share the load generator's core.
+    let own = sched_getaffinity(None)?;
+    if let Some(core) = core {
+        let mut server = CpuSet::new();
+        server.set(core);
+        sched_setaffinity(None, &server)?;
+    }
     let cluster = Cluster::configured(programs, &[], Some(&sink.receiver())).await;
+    sched_setaffinity(None, &own)?;
     let token = cluster.token(Subject::Join(JoinDeclaration::default())).await.token;
     // Real nodes each have their own disk, so their fsyncs must not queue up with the aggregator's.
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;

@@ -239,7 +239,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
         client: program.with_file_name("client"),
     };
     if is_asked(Part::Join) {
-        let joined = join::measure(programs.clone(), flags.join_nodes).await;
+        let joined = join::measure(programs.clone(), flags.join_nodes, core).await;
         figures.extend(joined.context("join benchmark failed")?);
     }
     if is_asked(Part::Detect) {
