@@ -22,7 +22,7 @@ pub struct Cli {
 pub enum Command {
     /// Runs the aggregator (the default).
     Run(Run),
-    /// Creates the CA and the admin credential, starts the service, and prints the command that enrolls nodes.
+    /// Creates the CA and the admin credential, starts the service, and prints the `enroll` command for nodes.
     Init(Init),
     /// Rotates the root CA.
     #[command(subcommand)]
@@ -88,7 +88,7 @@ pub struct Run {
     #[arg(long, value_name = "ADDRESS")]
     pub listen_grpc: Option<SocketAddr>,
     /// Listen address for enrolment.
-    #[arg(long = "listen-enroll", visible_alias = "listen-enrol", value_name = "ADDRESS")]
+    #[arg(long, visible_alias = "listen-enroll", value_name = "ADDRESS")]
     pub listen_enrol: Option<SocketAddr>,
     /// Listen address for HTTP.
     #[arg(long, value_name = "ADDRESS")]

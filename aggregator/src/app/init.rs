@@ -38,7 +38,7 @@ pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
     if let Some(enroll) = enroll {
         print(&format!(
             "\nNext, install the agent on each node and run this there as root:\n\n  {enroll}\n\n\
-             The token enrolls any number of non-voting nodes for 24 hours. Keep it secret."
+             The token is valid for 24 hours, for any number of non-voting nodes. Keep it secret."
         ));
     }
     let cli = cli_command(&config);
