@@ -110,6 +110,14 @@ async fn a_cut_link_to_a_small_cluster_is_one_notification_and_an_unknown_quorum
         agents.push(cluster.start_agent_with(name, &quorate_tests::cluster::UNBOUND));
     }
     cluster.until_all("are up", &names, Liveness::Up, UP_MAX).await;
+    // An agent's first frame announces the next one for the coming full second. Cut off after that frame, the node
+    // would be overdue well before the others, and so be lost alone.
+    for name in names {
+        let heard = async || cluster.node(name).await.node?.last_heard;
+        let first = heard().await.unwrap().seconds;
+        until("a regular heartbeat", UP_MAX, async || heard().await.filter(|at| at.seconds > first + 1))
+            .await;
+    }
 
     link.set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Hold, ..Way::default() }) });
     sink.until(|heard| reported(heard).contains("MassLoss - firing")).await;

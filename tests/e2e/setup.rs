@@ -138,7 +138,9 @@ async fn root_needs_no_flags_and_leaves_no_files_of_its_own() {
     host.expect("AGENT enroll --token-file token --name n1", 0, "quorate-agent run").await;
     let agent = host.start("agent", "AGENT run");
     until("a session", || agent.log().contains("session is live")).await;
-    host.expect("CLI nodes", 0, "n1").await;
+    // The node is listed from the next health sweep on.
+    let is_listed = async || host.expect("CLI nodes", 0, "").await.contains("n1").then_some(());
+    crate::membership::until("n1 is listed", UP_MAX, is_listed).await;
     host.expect("setpriv --reuid 64003 --regid 64003 --clear-groups CLI status", 78, "with sudo").await;
     host.expect("CLI backup today.tar", 0, "today.tar").await;
     agent.stop().await;
