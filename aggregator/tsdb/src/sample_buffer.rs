@@ -40,6 +40,19 @@ impl SampleBuffer {
         self.bytes.is_empty()
     }
 
+    /// The number of samples.
+    pub fn len(&self) -> usize {
+        self.points().count()
+    }
+
+    /// Appends all samples, oldest first, with times in milliseconds since the epoch. `start_ms` is the window's start.
+    pub fn append_to(&self, start_ms: i64, times: &mut Vec<i64>, values: &mut Vec<f64>) {
+        for (time, value) in self.points() {
+            times.push(start_ms + i64::from(time));
+            values.push(value);
+        }
+    }
+
     /// Inserts a sample. Returns false if one exists at that time.
     pub fn add(&mut self, time: u32, value: f64) -> bool {
         if self.is_empty() || time > self.last.time {
