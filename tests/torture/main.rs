@@ -19,6 +19,7 @@
 //! | host names | torture `unusual_input` |
 //! | no space or inodes, at runtime and at startup | torture `full_disk`; the store's `tests::torture` |
 //! | EIO, EROFS | torture `power_cut` (the old disk keeps failing after the cut); the store's `tests::torture` |
+//! | a kill, a power cut or an I/O error during compaction | torture `compaction`; the store's `tests::compaction` |
 //! | hung disk | torture `hung_disk` |
 //! | EMFILE | faults `descriptors` |
 //! | directory deleted at runtime | torture `deleted_history` |
@@ -30,6 +31,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test says by panicking what is wrong")]
 
+mod compaction;
 mod deleted_history;
 mod fleet;
 mod full_disk;

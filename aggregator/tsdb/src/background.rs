@@ -1,4 +1,4 @@
-//! The background threads of a persistent store: commit, seal and delete, and roll up. They only wait, call the engine
+//! The background threads of a persistent store: commit, seal and delete, compact and roll up. They only wait, call the engine
 //! and log failures.
 
 use crate::db::Db;
@@ -92,8 +92,12 @@ fn keep_up(store: &Db, engine: &Engine, over: &StopFlag) {
 }
 
 fn roll_up(store: &Db, engine: &Engine, over: &StopFlag) {
-    every_second(over, "failed to roll up history", || {
-        engine.roll_up(&store.nodes, engine.clock.now()).err().into_iter().collect()
+    every_second(over, "failed to compact or roll up history", || {
+        let compacted = engine.compact(engine.clock.now());
+        [compacted, engine.roll_up(&store.nodes, engine.clock.now())]
+            .into_iter()
+            .filter_map(Result::err)
+            .collect()
     });
 }
 

@@ -2,16 +2,17 @@
 //!
 //! ```text
 //!   chunks-<window>-<start>-<class>-<order>-<salt>.qj1          samples of a window and class
+//!   chunks-compacted-<start>-<class>-<order>-<salt>.qj1         an hour of five-minute windows, merged
 //!   chunks-<minutes|hours>-<start>-<order>-<salt>.qj1           buckets of a period
 //!   index-<as above, to the order>-<bytes>-<salt>.qj1           location of each chunk
 //! ```
 //!
-//! The order is a sequence number across all blocks: a higher one was created later.
+//! The order is a sequence number across all blocks: a higher one has data that was sealed later.
 
 use crate::period::Period;
 use crate::window::Span;
 use quorate_common::journal::parse_name;
-use quorate_common::model::series::SeriesClass;
+use quorate_common::model::series::{SeriesClass, Window};
 use quorate_common::model::time::WallTime;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -55,6 +56,12 @@ impl Contents {
             Contents::Raw(span, _) => Some(span),
             Contents::Rolled(_) => None,
         }
+    }
+
+    /// The block that compaction merges it into, if it is a five-minute window.
+    pub fn compacted(self) -> Option<Contents> {
+        let Contents::Raw(span, class) = self else { return None };
+        (span.window == Window::Short).then(|| Contents::Raw(Span::compacted(span.start()), class))
     }
 
     /// Whether it holds raw samples rather than buckets.

@@ -12,6 +12,7 @@
 use crate::block_meta::{BlockMeta, Contents};
 use crate::chunk::{Chunk, ChunkError};
 use crate::chunk_index::{Chunks, Cover, Entry, read_index};
+use crate::chunk_reader::ChunkReader;
 use crate::file_cache::Recent;
 use crate::index_cache::{CACHE_BYTES_MAX, Cache};
 use crate::projection::Projection;
@@ -36,6 +37,10 @@ pub struct BlockStore {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) directory: PathBuf,
     volumes: RwLock<Vec<Arc<BlockMeta>>>,
+    /// Blocks that compaction replaced. Their files stay while a reader or a backup has them.
+    replaced: Mutex<Vec<Arc<BlockMeta>>>,
+    /// The number of blocks ever added.
+    generation: AtomicU64,
     /// The order of the next block.
     next: AtomicU64,
     /// Index cache for queries.
@@ -52,9 +57,22 @@ pub struct BlockStore {
 impl BlockStore {
     /// Creates an empty block store.
     pub fn new(disk: Arc<dyn Disk>, directory: &Path) -> BlockStore {
+        let (replaced, generation) = Default::default();
         let (volumes, next, recent, damaged, unread, spoilt) = Default::default();
         let (directory, cache) = (directory.to_owned(), Cache::new(CACHE_BYTES_MAX));
-        BlockStore { disk, directory, volumes, next, cache, recent, damaged, unread, spoilt }
+        BlockStore {
+            disk,
+            directory,
+            volumes,
+            replaced,
+            generation,
+            next,
+            cache,
+            recent,
+            damaged,
+            unread,
+            spoilt,
+        }
     }
 
     /// Allocates the order for new blocks.
@@ -69,10 +87,37 @@ impl BlockStore {
 
     /// Adds a block that exists on disk.
     pub fn add(&self, volume: BlockMeta) {
-        self.pass(volume.order);
+        self.replace(Vec::new(), Some(volume));
+    }
+
+    /// Removes some blocks and adds another in one step, so that a reader sees either.
+    pub fn replace(&self, old: Vec<Arc<BlockMeta>>, new: Option<BlockMeta>) {
         let mut volumes = self.volumes.write().unwrap_or_else(PoisonError::into_inner);
-        let at = volumes.partition_point(|other| other.key() <= volume.key());
-        volumes.insert(at, Arc::new(volume));
+        old.iter().for_each(|old| volumes.retain(|other| !Arc::ptr_eq(other, old)));
+        if let Some(new) = new {
+            self.pass(new.order);
+            let at = volumes.partition_point(|other| other.key() <= new.key());
+            volumes.insert(at, Arc::new(new));
+            self.generation.fetch_add(1, Ordering::SeqCst);
+        }
+        self.replaced.lock().unwrap_or_else(PoisonError::into_inner).extend(old);
+    }
+
+    /// Deletes the replaced blocks that are no longer read. The next process retries a failure.
+    pub fn delete_replaced(&self) {
+        let mut replaced = self.replaced.lock().unwrap_or_else(PoisonError::into_inner);
+        let unused: Vec<_> = replaced.extract_if(.., |block| Arc::strong_count(block) == 1).collect();
+        drop(replaced);
+        for block in unused {
+            if let Some(error) = self.delete(&block).err().filter(|it| it.kind() != io::ErrorKind::NotFound) {
+                tracing::warn!(file = %block.path.display(), %error, "failed to delete a compacted block");
+            }
+        }
+    }
+
+    /// A number that changes whenever a block is added.
+    pub fn generation(&self) -> u64 {
+        self.generation.load(Ordering::SeqCst)
     }
 
     /// All blocks, oldest first.
@@ -155,7 +200,7 @@ impl BlockStore {
         lists: &mut [Vec<Bucket>],
     ) {
         for volume in volumes {
-            self.each(volume, (node, wanted), range, |chunk| chunk::buckets(chunk, wanted, range, lists));
+            self.each(volume, (node, wanted), range, |chunk| chunk::buckets(&chunk, wanted, range, lists));
         }
     }
 
@@ -183,19 +228,37 @@ impl BlockStore {
         volume: &BlockMeta,
         (node, wanted): (NodeId, &Projection),
         (from, to): (WallTime, WallTime),
-        mut read: impl FnMut(&Chunk) -> Result<(), ChunkError>,
+        mut read: impl FnMut(Chunk) -> Result<(), ChunkError>,
     ) {
         let Ok(entries) = self.entries(volume) else { return };
         for entry in entries.with(node, wanted.ids(), (from, to)) {
-            match self.chunk(volume, entry) {
-                Ok(Some(chunk)) if read(&chunk).is_ok() => {}
-                Ok(_) => {
-                    self.tell_spoilt(volume, (entry.at, entry.bytes));
-                    self.tell_unread(volume, &io::ErrorKind::InvalidData.into());
-                }
+            match self.chunk(volume, entry).map(|chunk| chunk.map(&mut read)) {
+                Ok(Some(Ok(()))) => {}
+                Ok(_) => self.skip_corrupt(volume, entry),
                 Err(error) => self.tell_unread(volume, &error),
             }
         }
+    }
+
+    /// Reads a chunk for a query; `None` if that fails, which is counted.
+    pub fn reader(&self, volume: &BlockMeta, entry: &Entry) -> Option<ChunkReader> {
+        let file = self.recent.get(volume).filter(|_| entry.bytes <= volume.bytes);
+        let content = file.and_then(|file| file.read_part(entry.at, entry.bytes as usize).ok());
+        let chunk = match content.and_then(|content| chunk_in(&content, volume, entry)) {
+            None => self.chunk(volume, entry).inspect_err(|error| self.tell_unread(volume, error)).ok()?,
+            intact => intact,
+        };
+        let reader = chunk.and_then(|chunk| ChunkReader::open(chunk).ok());
+        if reader.is_none() {
+            self.skip_corrupt(volume, entry);
+        }
+        reader
+    }
+
+    /// Records that a query skipped a corrupt chunk.
+    pub fn skip_corrupt(&self, volume: &BlockMeta, entry: &Entry) {
+        self.tell_spoilt(volume, (entry.at, entry.bytes));
+        self.tell_unread(volume, &io::ErrorKind::InvalidData.into());
     }
 
     /// Counts a skipped read, unless the block was just deleted. Logs with exponential backoff, since dashboards poll.
@@ -308,150 +371,4 @@ impl BlockStore {
 }
 
 #[cfg(test)]
-pub mod tests {
-    use super::*;
-    use crate::block_meta::{name_of, parse_chunks, parse_index};
-    use crate::window::Span;
-    use quorate_common::block::{self, Column};
-    use quorate_common::cell::Form;
-    use quorate_common::disk::{Fault, MemoryDisk, Operation};
-    use quorate_common::journal::JournalError;
-    use quorate_common::model::series::{CellForm, SeriesClass, Window};
-    use quorate_common::rng::SeededRng;
-
-    const SECOND: i64 = 1_000_000_000;
-    const ALL: (WallTime, WallTime) = (WallTime(0), WallTime(299 * SECOND));
-
-    fn chunk(node: i64, id: u32) -> Chunk {
-        let column = Column { form: Form::Integer, cells: vec![1, 5, 2], present: Vec::new() };
-        let times = [1_000, 2_000, 4_000];
-        let block = block::encode(&times, &[column]).unwrap();
-        Chunk { node: NodeId(node), series: vec![(SeriesId(id), CellForm::COUNT)], block }
-    }
-
-    /// An empty block store and its disk.
-    pub fn shelf() -> (MemoryDisk, BlockStore) {
-        let disk = MemoryDisk::default();
-        (disk.clone(), BlockStore::new(Arc::new(disk), Path::new("d")))
-    }
-
-    /// Seals one chunk per node into the given window.
-    pub fn write_window(shelf: &BlockStore, window: i64, nodes: i64) {
-        write_to(shelf, Span::of(Window::Short, WallTime(window * 300 * SECOND)), nodes).unwrap();
-    }
-
-    fn write(shelf: &BlockStore, nodes: i64) -> Result<(), JournalError> {
-        write_to(shelf, Span::FIRST, nodes)
-    }
-
-    fn write_to(shelf: &BlockStore, span: Span, nodes: i64) -> Result<(), JournalError> {
-        let mut rng = SeededRng::new(3 + span.start().0.cast_unsigned());
-        let contents = Contents::Raw(span, SeriesClass::Other);
-        let mut writing = shelf.begin(contents, shelf.next_order(), &mut rng);
-        (1..=nodes).try_for_each(|node| writing.push(&chunk(node, 7)))?;
-        shelf.finish(vec![writing], vec!["log-a".to_owned()], &mut rng)
-    }
-
-    fn read(shelf: &BlockStore, node: i64) -> usize {
-        let mut lists = vec![Vec::new()];
-        shelf.read(NodeId(node), &Projection::from_iter([SeriesId(7)]), ALL, &mut lists);
-        lists[0].len()
-    }
-
-    #[test]
-    fn late_frames_create_another_block() {
-        let (_, shelf) = shelf();
-        write(&shelf, 2).unwrap();
-        write(&shelf, 1).unwrap();
-        let orders: Vec<u64> = shelf.all().iter().map(|volume| volume.order).collect();
-        assert_eq!(orders, [0, 1]);
-        assert_eq!((read(&shelf, 1), read(&shelf, 2), read(&shelf, 3)), (6, 3, 0));
-        let first = &shelf.all()[0];
-        assert_eq!(shelf.index(first).unwrap().0.logs, ["log-a"]);
-        shelf.delete(first).unwrap();
-        assert_eq!((read(&shelf, 1), read(&shelf, 2)), (3, 0));
-    }
-
-    #[test]
-    fn block_stays_open_until_deleted() {
-        let (_, shelf) = shelf();
-        write(&shelf, 1).unwrap();
-        read(&shelf, 1);
-        let volume = &shelf.all()[0];
-        let file = Arc::downgrade(&shelf.recent.get(volume).unwrap());
-        shelf.delete(volume).unwrap();
-        assert!(file.upgrade().is_none());
-    }
-
-    #[test]
-    fn counts_read_errors() {
-        let (disk, shelf) = shelf();
-        write(&shelf, 1).unwrap();
-        // The index read fails first, then the chunk read once the index is cached.
-        for count in [1, 2] {
-            disk.fail(Fault { operation: Operation::Read, after: 0, error: io::ErrorKind::Other });
-            assert_eq!((read(&shelf, 1), shelf.unread()), (0, count));
-            assert_eq!((read(&shelf, 1), shelf.unread()), (3, count));
-        }
-    }
-
-    #[test]
-    fn corrupt_byte_loses_at_most_one_chunk() {
-        let (disk, shelf) = shelf();
-        write(&shelf, 3).unwrap();
-        let volume = shelf.all()[0].clone();
-        let entries = shelf.index(&volume).unwrap().1;
-        let index = volume.index.clone().unwrap();
-        for path in [&index, &volume.path] {
-            let whole = disk.read(path, u64::MAX).unwrap();
-            for at in 0..whole.len() {
-                let mut damaged = whole.clone();
-                damaged[at] ^= 0x10;
-                disk.write_atomic(path, &damaged).unwrap();
-                shelf.cache.forget(&volume);
-                for node in 1..=3 {
-                    let entry = &entries[node as usize - 1];
-                    let hit = *path != index && (entry.at..entry.at + entry.bytes).contains(&(at as u64));
-                    assert_eq!(read(&shelf, node), if hit { 0 } else { 3 }, "byte {at}, node {node}");
-                }
-            }
-            disk.write_atomic(path, &whole).unwrap();
-        }
-        assert!(shelf.damaged() > 0 && shelf.unread() > 0);
-    }
-
-    #[test]
-    fn truncated_block_is_unfinished() {
-        let (disk, shelf) = shelf();
-        write(&shelf, 2).unwrap();
-        let volume = shelf.all()[0].clone();
-        let whole = disk.read(&volume.path, u64::MAX).unwrap();
-        let cover = scan(&whole, volume.salt).cover.unwrap();
-        assert_eq!(
-            (cover.logs, cover.files),
-            (vec!["log-a".to_owned()], vec![name_of(&volume.path).unwrap()])
-        );
-        assert_eq!(scan(&whole, volume.salt).entries, shelf.index(&volume).unwrap().1);
-        for length in 0..whole.len() {
-            assert_eq!(scan(&whole[..length], volume.salt).cover, None, "{length}");
-        }
-        let name = volume.path.file_name().unwrap();
-        assert_eq!(parse_chunks(name), Some((volume.contents, 0, volume.salt)));
-        let index = volume.index.as_ref().unwrap();
-        assert_eq!(parse_index(index.file_name().unwrap()), Some((volume.contents, 0, whole.len() as u64)));
-    }
-
-    #[test]
-    fn failed_write_adds_no_block() {
-        for (operation, calls) in [(Operation::Write, 4), (Operation::Sync, 2)] {
-            for after in 0..=calls {
-                let (disk, shelf) = shelf();
-                disk.fail(Fault { operation, after, error: io::ErrorKind::StorageFull });
-                let done = write(&shelf, 2);
-                assert_eq!(done.is_ok(), after == calls, "{operation:?} {after}");
-                assert_eq!(shelf.all().len(), usize::from(after == calls));
-                assert_eq!(read(&shelf, 1), if after == calls { 3 } else { 0 });
-            }
-        }
-    }
-}
+pub mod tests;

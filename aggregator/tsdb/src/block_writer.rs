@@ -7,8 +7,11 @@ use crate::chunk_index::{Cover, Entry, write_cover, write_index};
 use crate::scan::{END, entry, kind_of};
 use quorate_common::journal::{Journal, JournalError, parse_name};
 use quorate_common::rng::Rng;
+use std::sync::Arc;
 
 const LIST: u8 = 3;
+/// Chunks are written whenever the block passes a multiple of this power of two.
+const WRITE_BYTES: u64 = if cfg!(test) { 1 } else { 128 << 10 };
 /// An index that exceeds the size of a record continues in further records.
 const INDEX_PART_BYTES: usize = if cfg!(test) { 256 } else { quorate_common::journal::PAYLOAD_BYTES_MAX };
 
@@ -35,16 +38,42 @@ impl BlockStore {
     /// Disk I/O failed.
     pub fn finish(
         &self,
-        mut writings: Vec<Writing>,
+        writings: Vec<Writing>,
         logs: Vec<String>,
         rng: &mut dyn Rng,
     ) -> Result<(), JournalError> {
         let files = writings.iter().filter_map(|writing| name_of(writing.chunks.path())).collect();
+        self.publish(writings, &Cover { logs, files }, Vec::new(), rng)
+    }
+
+    /// Like `finish`, for a block that takes the place of others.
+    ///
+    /// # Errors
+    /// Disk I/O failed.
+    pub fn finish_replacing(
+        &self,
+        writing: Writing,
+        old: Vec<Arc<BlockMeta>>,
+        rng: &mut dyn Rng,
+    ) -> Result<(), JournalError> {
+        let paths = std::iter::once(writing.chunks.path()).chain(old.iter().map(|block| &*block.path));
+        let files = paths.filter_map(name_of).collect();
+        self.publish(vec![writing], &Cover { logs: Vec::new(), files }, old, rng)
+    }
+
+    fn publish(
+        &self,
+        mut writings: Vec<Writing>,
+        cover: &Cover,
+        mut old: Vec<Arc<BlockMeta>>,
+        rng: &mut dyn Rng,
+    ) -> Result<(), JournalError> {
         let mut indices = Vec::new();
-        match self.seal(&mut writings, &Cover { logs, files }, &mut indices, rng) {
+        match self.seal(&mut writings, cover, &mut indices, rng) {
             Ok(()) => {
-                let written = writings.iter().zip(&indices);
-                written.for_each(|(writing, index)| self.add(volume(writing, index)));
+                for (writing, index) in writings.iter().zip(&indices) {
+                    self.replace(std::mem::take(&mut old), Some(volume(writing, index)));
+                }
                 Ok(())
             }
             Err(error) => {
@@ -96,7 +125,16 @@ impl Writing {
         self.chunks.push(kind_of(self.contents), &chunk.write())?;
         // An unreadable chunk is left out of the index.
         self.entries.extend(entry(chunk, at, self.chunks.bytes() - at).ok());
-        self.chunks.write()
+        // Each write opens the file.
+        if (at ^ self.chunks.bytes()) >= WRITE_BYTES { self.chunks.write() } else { Ok(()) }
+    }
+
+    /// Makes the chunks so far durable.
+    ///
+    /// # Errors
+    /// Disk I/O failed.
+    pub fn sync(&mut self) -> Result<(), JournalError> {
+        self.chunks.sync()
     }
 }
 

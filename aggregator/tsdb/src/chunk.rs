@@ -6,11 +6,12 @@
 //!
 //! Chunks are self-describing.
 
+use crate::chunk_reader::{ChunkReader, present};
 use crate::projection::Projection;
 use crate::wal::record::write::{put_form, put_numbers};
 use crate::wal::record::{Reader, RecordError};
 use crate::{Sample, SeriesId};
-use quorate_common::block::{Block, BlockError, COLUMNS_MAX};
+use quorate_common::block::{BlockError, COLUMNS_MAX};
 use quorate_common::cell::varint::{put, unzigzag, zigzag};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::CellForm;
@@ -69,14 +70,15 @@ impl Chunk {
         Ok(Chunk { node, series, block: reader.0.to_vec() })
     }
 
-    /// The times of its oldest and newest rows.
+    /// The times of its oldest and newest rows, and the number of rows.
     ///
     /// # Errors
     /// The samples are corrupt.
-    pub fn bounds(&self) -> Result<(WallTime, WallTime), ChunkError> {
-        let times = Block::open(&self.block)?.times()?;
+    pub fn bounds(&self) -> Result<(WallTime, WallTime, u64), ChunkError> {
+        let mut times = Vec::new();
+        ChunkReader::open(self.clone())?.times(&mut times)?;
         let time = |time: Option<&i64>| WallTime(time.copied().unwrap_or_default().saturating_mul(TICK_NS));
-        Ok((time(times.iter().min()), time(times.iter().max())))
+        Ok((time(times.iter().min()), time(times.iter().max()), times.len() as u64))
     }
 
     /// Appends the wanted series' samples from `from` to `to` to their lists.
@@ -84,26 +86,22 @@ impl Chunk {
     /// # Errors
     /// The samples are corrupt. The lists may be partly filled.
     pub fn samples(
-        &self,
+        self,
         wanted: &Projection,
         (from, to): (WallTime, WallTime),
         samples: &mut [Vec<Sample>],
     ) -> Result<(), ChunkError> {
-        let block = Block::open(&self.block)?;
-        let times = block.times()?;
-        let rows =
-            times.iter().filter(|time| (from.0..=to.0).contains(&time.saturating_mul(TICK_NS))).count();
-        for (position, (id, form)) in self.series.iter().enumerate() {
+        let (reader, mut times, mut values) = (ChunkReader::open(self)?, Vec::new(), Vec::new());
+        reader.times(&mut times)?;
+        times.iter_mut().for_each(|time| *time = time.saturating_mul(TICK_NS));
+        let rows = times.iter().filter(|time| (from.0..=to.0).contains(time)).count();
+        for (column, (id, _)) in reader.series.iter().enumerate() {
             let Some(list) = wanted.list(*id).and_then(|list| samples.get_mut(list)) else { continue };
-            let column = block.column(position)?;
+            let is_present = reader.values(column, &mut values)?;
+            let all = present(&times, &is_present).zip(values.drain(..));
+            let all = all.map(|(time, value)| Sample { at: WallTime(time), value });
             list.reserve(rows);
-            for (row, (time, cell)) in times.iter().zip(&column.cells).enumerate() {
-                let at = WallTime(time.saturating_mul(TICK_NS));
-                let present = column.present.get(row).copied().unwrap_or(true);
-                if present && from <= at && at <= to {
-                    list.push(Sample { at, value: form.value(*cell) });
-                }
-            }
+            list.extend(all.filter(|sample| from <= sample.at && sample.at <= to));
         }
         Ok(())
     }
@@ -147,7 +145,7 @@ mod tests {
         let bytes = chunk().write();
         let read = Chunk::read(&bytes).unwrap();
         assert_eq!(read, chunk());
-        assert_eq!(read.bounds().unwrap(), (WallTime(1_000_000_000), WallTime(3_000_000_000)));
+        assert_eq!(read.bounds().unwrap(), (WallTime(1_000_000_000), WallTime(3_000_000_000), 3));
         let mut lists = vec![Vec::new(), Vec::new()];
         let wanted = Projection::from_iter([3, 2].map(SeriesId));
         let second = 1_000_000_000;

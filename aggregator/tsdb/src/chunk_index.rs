@@ -2,10 +2,10 @@
 //!
 //! ```text
 //!   cover    covered WAL files │ blocks that cover them together
-//!   index    cover │ (node, offset, length, first, last, series IDs) …
+//!   index    cover │ (node, offset, length, first, last, series IDs) … │ rows of each chunk …
 //! ```
 //!
-//! The index can be rebuilt from the chunks.
+//! The index can be rebuilt from the chunks. Release 0.1.0 wrote no row counts.
 
 use crate::SeriesId;
 use crate::chunk::{put_id, take_id};
@@ -22,7 +22,7 @@ use std::ops::Range;
 pub struct Cover {
     /// Names of the WAL files.
     pub logs: Vec<String>,
-    /// Names of the blocks that hold their frames, one per class.
+    /// Names of the blocks that hold their frames, one per class. For a compacted block: itself, then those that it replaces.
     pub files: Vec<String>,
 }
 
@@ -48,6 +48,8 @@ pub struct Entry {
     pub first: WallTime,
     /// Its newest row.
     pub last: WallTime,
+    /// The number of rows; 0 if unknown.
+    pub rows: u64,
     /// Its series.
     pub series: Vec<SeriesId>,
 }
@@ -158,12 +160,13 @@ fn has_any(ids: &[SeriesId], (least, greatest): (SeriesId, SeriesId)) -> bool {
 pub fn write_index(cover: &Cover, entries: &[Entry]) -> Vec<u8> {
     let mut out = write_cover(cover);
     put(&mut out, entries.len() as u64);
-    for Entry { node, at, bytes, first, last, series } in entries {
+    for Entry { node, at, bytes, first, last, series, .. } in entries {
         let numbers = [zigzag(node.0), *at, *bytes, zigzag(first.0), zigzag(last.0), series.len() as u64];
         put_numbers(&mut out, numbers);
         let mut before = 0;
         series.iter().for_each(|id| put_id(&mut out, &mut before, *id));
     }
+    entries.iter().for_each(|entry| put(&mut out, entry.rows));
     out
 }
 
@@ -180,8 +183,12 @@ pub fn read_index(payload: &[u8]) -> Result<(Cover, Vec<Entry>), RecordError> {
         let (node, at, bytes) = (reader.node()?, reader.number()?, reader.number()?);
         let (first, last, length) = (reader.time()?, reader.time()?, reader.count()?);
         let mut before = 0;
-        let series = (0..length).map(|_| take_id(&mut reader, &mut before)).collect::<Result<_, _>>()?;
-        entries.push(Entry { node, at, bytes, first, last, series });
+        let mut series = Vec::with_capacity(length);
+        (0..length).try_for_each(|_| take_id(&mut reader, &mut before).map(|id| series.push(id)))?;
+        entries.push(Entry { node, at, bytes, first, last, rows: 0, series });
+    }
+    if !reader.0.is_empty() {
+        entries.iter_mut().try_for_each(|entry| reader.number().map(|rows| entry.rows = rows))?;
     }
     if reader.0.is_empty() { Ok((cover, entries)) } else { Err(RecordError::Long) }
 }
@@ -221,13 +228,16 @@ mod tests {
     fn index_round_trips_and_corruption_never_panics() {
         let series = vec![SeriesId(9), SeriesId(0), SeriesId(u32::MAX)];
         let (first, last) = (WallTime(1), WallTime(i64::MAX));
-        let entry = Entry { node: NodeId(-5), at: 7, bytes: u64::MAX, first, last, series };
+        let entry = Entry { node: NodeId(-5), at: 7, bytes: u64::MAX, first, last, rows: 3, series };
         let cover = Cover { logs: vec!["log-1".to_owned()], files: vec!["a".to_owned(), "b".to_owned()] };
         let told = (cover, vec![entry.clone(), entry]);
         let bytes = write_index(&told.0, &told.1);
         assert_eq!(read_index(&bytes).unwrap(), told);
         assert_eq!(read_cover(&write_cover(&told.0)).unwrap(), told.0);
-        (0..bytes.len()).for_each(|length| assert!(read_index(&bytes[..length]).is_err(), "{length}"));
+        let readable: Vec<usize> =
+            (0..bytes.len()).filter(|end| read_index(&bytes[..*end]).is_ok()).collect();
+        assert_eq!(readable, [bytes.len() - 2], "as release 0.1.0 wrote it, without the rows");
+        assert_eq!(read_index(&bytes[..readable[0]]).unwrap().1[0], Entry { rows: 0, ..told.1[0].clone() });
         let mut rng = SeededRng::new(1);
         let mut refused = 0;
         for _ in 0..5_000 {
@@ -243,7 +253,7 @@ mod tests {
         let entry = |node: i64, at: u64, series: &[u32]| {
             let series = series.iter().copied().map(SeriesId).collect();
             let time = WallTime(at.cast_signed());
-            Entry { node: NodeId(node), at, bytes: 0, first: time, last: time, series }
+            Entry { node: NodeId(node), at, bytes: 0, first: time, last: time, rows: 1, series }
         };
         let all =
             [(1, vec![9]), (2, vec![5, 6]), (2, vec![1, 90]), (2, vec![20, 3]), (2, vec![7]), (3, vec![6])];

@@ -47,8 +47,8 @@ pub enum SealError {
     /// Buffered records could not be committed.
     #[error("failed to seal a window")]
     Commit(#[from] CommitError),
-    /// The input of a rollup is unreadable.
-    #[error("failed to read samples for a rollup")]
+    /// The input of a rollup or a compaction is unreadable.
+    #[error("failed to read sealed samples")]
     Read(#[source] io::Error),
     /// A rollup can take minutes, so shutdown abandons it and the next process redoes it.
     #[error("rollup cancelled by shutdown")]
@@ -173,7 +173,10 @@ impl Engine {
         if let Err(error) = self.commit_with(nodes, &mut writer, self.reserve.lets_write()) {
             tracing::warn!(error = chain(&error), "the snapshot omits uncommitted samples");
         }
-        Snapshot::take(&self.shelf, &writer.files())
+        let mut files = writer.files();
+        let marker = self.shelf.directory.join(crate::format_marker::NAME);
+        files.extend(self.shelf.disk.length(&marker).is_ok().then_some(marker));
+        Snapshot::take(&self.shelf, &files)
     }
 
     /// Runs one step of background verification.

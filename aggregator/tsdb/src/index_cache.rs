@@ -89,7 +89,7 @@ mod tests {
     fn entries(series: u32) -> Arc<Chunks> {
         let series = (0..series).map(SeriesId).collect();
         let (first, last) = (WallTime(0), WallTime(0));
-        Arc::new(Chunks::new(vec![Entry { node: NodeId(1), at: 0, bytes: 0, first, last, series }]))
+        Arc::new(Chunks::new(vec![Entry { node: NodeId(1), at: 0, bytes: 0, first, last, rows: 1, series }]))
     }
 
     #[test]

@@ -9,12 +9,16 @@ mod block_writer;
 pub mod bucket;
 mod chunk;
 mod chunk_index;
+mod chunk_reader;
+mod chunk_writer;
+mod compaction;
 mod config;
 mod data_version;
 pub mod db;
 mod dictionary;
 mod engine;
 mod file_cache;
+mod format_marker;
 mod future_samples;
 mod head;
 mod index_cache;
@@ -30,6 +34,7 @@ mod period;
 mod postings;
 mod projection;
 mod quarantine;
+mod read_plan;
 mod replay;
 mod reserve;
 mod retention;
@@ -51,6 +56,7 @@ mod window;
 pub use bucket::{Bucket, Resolution};
 pub use data_version::DataVersion;
 pub use observer::{Arrival, LayoutVersion, Observer, SessionLayout};
+pub use read_plan::{ReadBuffers, ReadPlan};
 
 use quorate_common::cell::{Decoder, FrameHead, GroupId, Index};
 use quorate_common::ledger::{Ledger, Totals};
@@ -364,6 +370,16 @@ pub trait Select: Send + Sync + 'static {
     }
     /// The samples of some series of a node from `from` to `to`, both included, oldest first; one list for each.
     fn samples(&self, node: NodeId, series: &[SeriesId], from: WallTime, to: WallTime) -> Vec<Vec<Sample>>;
+    /// Plans a read of several nodes' series in sorted, disjoint, inclusive ranges. A plan that exceeds `samples_max`
+    /// is cut short and has no batches. `None` if the engine does not plan.
+    fn plan(
+        &self,
+        _wanted: &[(NodeId, Vec<SeriesId>)],
+        _ranges: &[(WallTime, WallTime)],
+        _samples_max: u64,
+    ) -> Option<ReadPlan<'_>> {
+        None
+    }
     /// Like `samples`, but `None` if the read would block on the disk.
     fn cached(
         &self,

@@ -9,6 +9,7 @@
 use crate::SeriesId;
 use crate::block_meta::Contents;
 use crate::block_writer::Writing;
+use crate::compaction::Schedule;
 use crate::db::Nodes;
 use crate::engine::{Engine, SealError, all};
 use crate::head::Head;
@@ -20,6 +21,7 @@ use crate::wal::buffer::FileNumber;
 use crate::wal::record::Record;
 use crate::wal::writer::framed;
 use crate::window::Span;
+use quorate_common::model::series::Window;
 use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_common::rng::Rng;
 use std::cmp::Reverse;
@@ -49,8 +51,9 @@ pub(super) struct Upkeep {
     rng: Box<dyn Rng>,
     /// Frame counts of ended windows.
     waiting: BTreeMap<Span, Waiting>,
-    /// Counts of blocks awaiting rollup, by period.
+    /// The highest order of the blocks awaiting rollup, by period.
     unrolled: BTreeMap<Period, Waiting>,
+    pub(super) compactions: Schedule,
     rolled_at: Option<BootTime>,
     named_at: Option<BootTime>,
     retained_at: Option<BootTime>,
@@ -59,7 +62,12 @@ pub(super) struct Upkeep {
 impl Upkeep {
     pub(super) fn new(rng: Box<dyn Rng>) -> Upkeep {
         let (waiting, unrolled, rolled_at, named_at, retained_at) = Default::default();
-        Upkeep { rng, waiting, unrolled, rolled_at, named_at, retained_at }
+        Upkeep { rng, waiting, unrolled, compactions: Schedule::default(), rolled_at, named_at, retained_at }
+    }
+
+    /// The source of file names.
+    pub(super) fn rng(&mut self) -> &mut dyn Rng {
+        &mut *self.rng
     }
 }
 
@@ -135,7 +143,9 @@ impl Engine {
         for (span, frames) in frames {
             let new = Waiting { count: frames, since: now.boot, first: now.boot };
             let quiet = upkeep.waiting.entry(span).or_insert(new).is_over(frames, now.boot, GRACE);
-            let is_late = sealed.iter().any(|volume| volume.contents.span() == Some(span));
+            let hour = (span.window == Window::Short).then(|| Span::compacted(span.start()));
+            let mut spans = sealed.iter().filter_map(|volume| volume.contents.span());
+            let is_late = spans.any(|sealed| sealed == span || Some(sealed) == hour);
             if !is_late || quiet {
                 due.push(span);
             } else {
@@ -201,7 +211,7 @@ impl Engine {
         Some((shelved, period, writing))
     }
 
-    fn upkeep(&self) -> MutexGuard<'_, Upkeep> {
+    pub(super) fn upkeep(&self) -> MutexGuard<'_, Upkeep> {
         self.upkeep.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -210,7 +220,9 @@ impl Engine {
         let pending = shelved.pending(&self.config.across_jumps(&*self.clock), now.wall);
         upkeep.unrolled.retain(|period, _| pending.contains_key(period));
         let mut over = Vec::new();
-        for (period, count) in pending {
+        for period in pending.into_keys() {
+            // Compaction changes the number of blocks, but only new data raises their highest order.
+            let count = shelved.sources(period).map(|volume| volume.order as usize).max().unwrap_or(0);
             let new = Waiting { count, since: now.boot, first: now.boot };
             let quiet = upkeep.unrolled.entry(period).or_insert(new).is_over(count, now.boot, SETTLE);
             if quiet && rollup::is_closed(period, now.wall) {
@@ -290,7 +302,6 @@ fn names(history: &Head) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_common::model::series::Window;
 
     #[test]
     fn seals_largest_late_windows_when_over_limit() {

@@ -7,7 +7,7 @@
 //! An unreadable file is reported as corrupt and skipped. Startup fails only if the directory cannot be listed, a file
 //! can be neither synced nor rewritten, or a file is from a newer version.
 
-use crate::block_meta::{BlockMeta, Contents, name_of, parse_chunks, parse_index};
+use crate::block_meta::{BlockMeta, Contents, Key, name_of, parse_chunks, parse_index};
 use crate::block_store::BlockStore;
 use crate::chunk_index::Cover;
 use crate::config::Config;
@@ -15,6 +15,7 @@ use crate::db::{Db, Nodes};
 use crate::dictionary::Dictionary;
 use crate::dictionary::interner::Pool;
 use crate::engine::{Engine, Parts};
+use crate::format_marker;
 use crate::head::Head;
 use crate::quarantine::{QUARANTINE, Quarantine};
 use crate::replay::shard::Share;
@@ -27,7 +28,7 @@ use crate::wal::writer::{CHECKPOINT, Durable, ExistingFiles, LOG, NAMES, Writer}
 use crate::window::Span;
 use quorate_common::clock::Clock;
 use quorate_common::disk::{Disk, SystemDisk};
-use quorate_common::journal::{later_format, parse_name};
+use quorate_common::journal::parse_name;
 use quorate_common::lock::{LockError, StateLock};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
@@ -94,6 +95,7 @@ impl Db {
             .map_err(|source| StoreError::Disk { what: "create", path: quarantine, source })?;
         let lock = StateLock::take(directory)?;
         let (mut store, report) = Db::open_on(Arc::new(SystemDisk), directory, config, clock, dice)?;
+        format_marker::write(&SystemDisk, directory);
         store.lock = Some(lock);
         Ok((store, report))
     }
@@ -168,7 +170,9 @@ impl<'a> Opening<'a> {
 
     fn list(&self) -> Result<Vec<OsString>, StoreError> {
         let names = self.disk.list(self.directory).map_err(|error| failed("list", self.directory, error))?;
-        if let Some((name, format)) = names.iter().find_map(|name| Some((name, later_format(name)?))) {
+        if let Some((name, format)) =
+            names.iter().find_map(|name| Some((name, format_marker::unknown_format(name)?)))
+        {
             return Err(StoreError::Later { path: self.directory.join(name), format });
         }
         Ok(names)
@@ -185,6 +189,9 @@ impl<'a> Opening<'a> {
             .collect();
         // Never reuse the order of a leftover index, or it would be matched to a new block.
         indices.keys().for_each(|(_, order)| self.shelf.pass(*order));
+        let short = names.iter().filter_map(|name| parse_chunks(name));
+        let uncompacted: HashSet<Key> =
+            short.filter_map(|(of, order, _)| Some((of.compacted()?, order))).collect();
         let mut found = Vec::new();
         for name in names {
             let Some(place @ (contents, order, _)) = parse_chunks(name) else { continue };
@@ -194,6 +201,11 @@ impl<'a> Opening<'a> {
             let path = self.directory.join(name);
             found.extend(match indices.get(&(contents, order)) {
                 Some((bytes, index)) => Some(self.listed(place, path, (*bytes, index), is_logged)),
+                // An interrupted compaction: its input is deleted only once the index is durable.
+                None if uncompacted.contains(&(contents, order)) => {
+                    self.delete(&path);
+                    None
+                }
                 None => self.unlisted(place, path, is_logged)?,
             });
         }

@@ -18,8 +18,8 @@ pub fn chunk_in(content: &[u8], volume: &BlockMeta, entry: &Entry) -> Option<Chu
 /// Builds a chunk's index entry.
 pub fn entry(chunk: &Chunk, at: u64, bytes: u64) -> Result<Entry, ChunkError> {
     let series = chunk.series.iter().map(|(id, _)| *id).collect();
-    let (first, last) = chunk.bounds()?;
-    Ok(Entry { node: chunk.node, at, bytes, first, last, series })
+    let (first, last, rows) = chunk.bounds()?;
+    Ok(Entry { node: chunk.node, at, bytes, first, last, rows, series })
 }
 
 /// The record kind of a block's chunks.

@@ -4,6 +4,8 @@
 
 use crate::SeriesId;
 use crate::chunk::Chunk;
+use crate::chunk_reader::present;
+use crate::chunk_writer::{ChunkWriter, LONG_ROWS_MIN, ROWS_MAX};
 use crate::segment::Segment;
 use crate::transpose::{Columns, Series};
 use quorate_common::block::{self, BlockError, COLUMNS_MAX};
@@ -12,9 +14,6 @@ use quorate_common::model::series::{SeriesClass, SeriesSpec};
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
-
-/// Rows per chunk, chosen so that 64 columns always fit the encoder's size limit.
-const ROWS_MAX: usize = 16_384;
 
 /// Encodes segments of one node and window as chunks, by class. Series without a spec come last.
 ///
@@ -38,7 +37,22 @@ pub fn chunks(
             series.id,
         )
     });
+    let (long, series): (Vec<Series>, Vec<Series>) =
+        series.into_iter().partition(|series| series.samples >= LONG_ROWS_MIN);
     let mut chunks = Vec::new();
+    for alike in long.chunk_by(|a, b| a.class == b.class) {
+        let mut writer = ChunkWriter::new(node);
+        for Series { id, form, cells, present: is_present, samples, .. } in alike {
+            if *samples == times.len() {
+                writer.push((*id, *form), &times, cells)?;
+            } else {
+                let own = |rows: &[i64]| present(&rows[..cells.len()], is_present).collect::<Vec<i64>>();
+                writer.push((*id, *form), &own(&times), &own(cells))?;
+            }
+        }
+        chunks.extend(writer.finish()?.into_iter().map(|chunk| (alike[0].class, chunk)));
+    }
+    // Series with few samples are many and short-lived, so they share chunks even if their times differ.
     let alike = series.chunk_by(|a, b| a.class == b.class);
     for group in alike.flat_map(|series| series.chunks(COLUMNS_MAX)) {
         let Some(class) = group.first().map(|series| series.class) else { continue };
@@ -54,16 +68,6 @@ pub fn chunks(
 fn chunk(node: NodeId, group: &[Series], rows: &[usize], times: &[i64]) -> Result<Chunk, BlockError> {
     let times: Vec<i64> = rows.iter().filter_map(|row| times.get(*row).copied()).collect();
     let column = |series: &Series| {
-        // Nearly all are sampled in every row.
-        let is_all =
-            rows.len() == series.samples && rows.last() == series.cells.len().checked_sub(1).as_ref();
-        if is_all && rows.len() == series.cells.len() {
-            return block::Column {
-                form: series.form.into(),
-                cells: series.cells.clone(),
-                present: Vec::new(),
-            };
-        }
         let cells = rows.iter().map(|row| series.cells.get(*row).copied().unwrap_or_default()).collect();
         let present = rows.iter().map(|row| series.present.get(*row).copied().unwrap_or_default());
         let mut present: Vec<bool> = present.collect();

@@ -7,7 +7,9 @@ use crate::dictionary::Table;
 use crate::engine::Engine;
 use crate::projection::Projection;
 use crate::rollup::{BlockSet, Fresh, merged};
-use crate::{Bucket, DataVersion, Exact, Observer, Resolution, Sample, Select, SeriesId, SessionLayout};
+use crate::{
+    Bucket, DataVersion, Exact, Observer, ReadPlan, Resolution, Sample, Select, SeriesId, SessionLayout,
+};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{CellForm, SeriesSpec};
 use quorate_common::model::time::WallTime;
@@ -144,6 +146,10 @@ impl Select for Db {
             Some(())
         };
         self.gather((node, series), (from, to), sealed).unwrap_or_default()
+    }
+
+    fn plan(&self, wanted: &[(NodeId, Vec<SeriesId>)], ranges: &[Range], max: u64) -> Option<ReadPlan<'_>> {
+        Some(ReadPlan::new(self, wanted, ranges, max))
     }
 
     fn cached(
@@ -300,7 +306,9 @@ impl Engine {
 
 /// Sorts samples by time and removes duplicates, which arise when unacknowledged frames are resent.
 pub(super) fn in_order(mut samples: Vec<Sample>) -> Vec<Sample> {
-    samples.sort_by_key(|sample| sample.at);
-    samples.dedup_by_key(|sample| sample.at);
+    if !samples.is_sorted_by(|one, next| one.at < next.at) {
+        samples.sort_by_key(|sample| sample.at);
+        samples.dedup_by_key(|sample| sample.at);
+    }
     samples
 }

@@ -9,6 +9,7 @@
 //! is in the snapshot, so a copy never claims more than it contains. A slow reader holds only a few open files. A
 //! failure to open a file is reported when it is read, and not retried, because the file may have grown by then.
 
+use crate::block_meta::BlockMeta;
 use crate::block_store::BlockStore;
 use quorate_common::disk::{Disk, Opened};
 use std::io;
@@ -34,7 +35,12 @@ pub struct SnapshotFile {
 enum Source {
     Open(Box<dyn Opened>),
     Closed(io::ErrorKind),
-    Sealed(Arc<dyn Disk>, PathBuf),
+    /// Holding the block keeps compaction from deleting it.
+    Sealed {
+        disk: Arc<dyn Disk>,
+        path: PathBuf,
+        _block: Arc<BlockMeta>,
+    },
 }
 
 impl Snapshot {
@@ -47,11 +53,12 @@ impl Snapshot {
             SnapshotFile { name: name(path), bytes, source }
         };
         let mut files: Vec<SnapshotFile> = written.iter().map(open).collect();
-        let sealed = |path: &Path, bytes| {
-            let source = Source::Sealed(disk.clone(), path.to_owned());
-            SnapshotFile { name: name(path), bytes, source }
-        };
         for volume in shelf.all() {
+            let sealed = |path: &Path, bytes| {
+                let source =
+                    Source::Sealed { disk: disk.clone(), path: path.to_owned(), _block: volume.clone() };
+                SnapshotFile { name: name(path), bytes, source }
+            };
             // Retention deletes the block before its index, so read the index first.
             files.extend(volume.index.iter().map(|index| sealed(index, volume.index_bytes)));
             files.push(sealed(&volume.path, volume.bytes));
@@ -69,7 +76,7 @@ impl SnapshotFile {
         let (disk, path) = match &self.source {
             Source::Open(_) => return Ok(true),
             Source::Closed(kind) => return Err((*kind).into()),
-            Source::Sealed(disk, path) => (disk, path),
+            Source::Sealed { disk, path, .. } => (disk, path),
         };
         match disk.open(path) {
             Ok(opened) => {
@@ -89,7 +96,7 @@ impl SnapshotFile {
     pub fn read(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
         match &self.source {
             Source::Open(opened) => opened.read_part(at, bytes),
-            Source::Closed(_) | Source::Sealed(..) => Err(io::Error::other("the file is not open")),
+            Source::Closed(_) | Source::Sealed { .. } => Err(io::Error::other("the file is not open")),
         }
     }
 }

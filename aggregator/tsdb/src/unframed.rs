@@ -203,6 +203,11 @@ impl UnframedBuffers {
         lists
     }
 
+    /// Each buffer, with the times of its first and last samples.
+    pub fn buffers(&self) -> impl Iterator<Item = ((WallTime, WallTime), &UnframedBuffer)> {
+        self.0.iter().filter_map(|buffer| Some((buffer.bounds()?, &**buffer)))
+    }
+
     /// All series that have samples here.
     pub fn series(&self) -> impl Iterator<Item = SeriesId> {
         self.0.iter().flat_map(|pile| pile.series())

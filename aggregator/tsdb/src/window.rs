@@ -2,7 +2,9 @@
 
 use quorate_common::model::series::Window;
 use quorate_common::model::time::WallTime;
+use std::fmt::Display;
 
+const COMPACTED: &str = "compacted";
 const SECOND: i64 = 1_000_000_000;
 
 /// A window of one class.
@@ -12,16 +14,23 @@ pub struct Span {
     start_s: i64,
     /// Its class.
     pub window: Window,
+    /// Whether it is an hour of merged five-minute windows, which has blocks but no WAL.
+    pub is_compacted: bool,
 }
 
 impl Span {
     #[cfg(test)]
-    pub const FIRST: Span = Span { start_s: 0, window: Window::Short };
+    pub const FIRST: Span = Span { start_s: 0, window: Window::Short, is_compacted: false };
 
     /// The window containing `at`.
     pub fn of(window: Window, at: WallTime) -> Span {
         let length = length_s(window);
-        Span { start_s: at.0.div_euclid(SECOND).div_euclid(length) * length, window }
+        Span { start_s: at.0.div_euclid(SECOND).div_euclid(length) * length, window, is_compacted: false }
+    }
+
+    /// The compacted hour containing `at`.
+    pub fn compacted(at: WallTime) -> Span {
+        Span { is_compacted: true, ..Span::of(Window::Medium, at) }
     }
 
     /// Inclusive start.
@@ -36,7 +45,8 @@ impl Span {
 
     /// The file name stem, with prefix `what`.
     pub fn stem(self, what: &str) -> String {
-        format!("{what}-{}-{}", self.window, self.start_s)
+        let window: &dyn Display = if self.is_compacted { &COMPACTED } else { &self.window };
+        format!("{what}-{window}-{}", self.start_s)
     }
 
     /// Parses what [`Span::stem`] wrote, and returns the remainder.
@@ -47,7 +57,9 @@ impl Span {
         let digits = rest.trim_start_matches('-');
         let end = digits.find('-').unwrap_or(digits.len());
         let start_s: i64 = digits.get(..end)?.parse().ok()?;
-        let span = Span { start_s: if negative { -start_s } else { start_s }, window: window.parse().ok()? };
+        let is_compacted = window == COMPACTED;
+        let window = if is_compacted { Window::Medium } else { window.parse().ok()? };
+        let span = Span { start_s: if negative { -start_s } else { start_s }, window, is_compacted };
         Some((span, digits.get(end..)?.trim_start_matches('-')))
     }
 }

@@ -1,10 +1,12 @@
 //! Fuzz targets for on-disk data: column blocks and journals.
 
 use super::{Pieces, Target, ended, pieces, then};
+use quorate_columns::{Reader, Writer};
 use quorate_common::block::{Block, BlockError, Column, encode};
 use quorate_common::cell::Form;
 use quorate_common::disk::{Disk, MemoryDisk};
 use quorate_common::journal::{self, Journal, Piece, parse_name};
+use quorate_common::model::series::CellForm;
 use quorate_common::rng::Rng;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +14,7 @@ use std::sync::Arc;
 pub fn targets() -> Vec<Target> {
     vec![
         Target { name: "block", run: block, seeds: block_seeds, words: BLOCK },
+        Target { name: "columns", run: columns, seeds: columns_seeds, words: BLOCK },
         Target { name: "journal", run: journal, seeds: journal_seeds, words: &[b"\x07\x00\x00\x00\x00"] },
     ]
 }
@@ -115,6 +118,43 @@ fn block_seeds() -> Vec<Vec<u8>> {
     let head = [5, 40, 0, 1, few, many];
     let unpacked = [&head[..], &body, bits].concat();
     vec![whole, unpacked, encode(&[5], &[]).unwrap()]
+}
+
+/// Decodes the first column of a block of format 3 in both forms. Whatever decodes must survive another round trip.
+fn columns(input: &[u8]) -> u64 {
+    let decode = |bytes: &[u8], form| {
+        let (reader, mut times, mut cells) = (Reader::open(bytes)?, Vec::new(), Vec::new());
+        reader.times(&mut times)?;
+        reader.cells(0, form, &mut cells).map(|()| (times, cells))
+    };
+    [CellForm::COUNT, CellForm::Float].into_iter().fold(0, |ways, form| {
+        let decoded = decode(input, form);
+        if let Some((times, cells)) = decoded.as_ref().ok().filter(|(times, _)| times.len() <= CELLS_MAX) {
+            assert_eq!(
+                decode(&one_column(times, form, cells), form).unwrap(),
+                (times.clone(), cells.clone())
+            );
+        }
+        then(ways, ended(&decoded, |(times, _)| times.len()))
+    })
+}
+
+fn one_column(times: &[i64], form: CellForm, cells: &[i64]) -> Vec<u8> {
+    let mut writer = Writer::new(times).unwrap();
+    writer.push(form, cells).unwrap();
+    writer.finish()
+}
+
+fn columns_seeds() -> Vec<Vec<u8>> {
+    let times: Vec<i64> = (0..40).map(|row| row * 1000).collect();
+    let floats = |value: fn(f64) -> f64| (0..40).map(|row| CellForm::Float.cell(value(row.into()))).collect();
+    let columns: [(CellForm, Vec<i64>); 4] = [
+        (CellForm::COUNT, (0..40).map(|row| row * row % 17).collect()),
+        (CellForm::COUNT, (0..40).map(|row| row / 30).collect()),
+        (CellForm::Float, floats(|row| if row == 9.0 { f64::NAN } else { row * 0.25 })),
+        (CellForm::Float, floats(|row| 1.0 / (row + 3.0))),
+    ];
+    columns.iter().map(|(form, cells)| one_column(&times, *form, cells)).collect()
 }
 
 // ── journals ──

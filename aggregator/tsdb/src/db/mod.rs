@@ -122,11 +122,12 @@ impl Db {
         self.engine.as_ref().map_or(Ok(()), |engine| engine.commit(&self.nodes))
     }
 
-    /// Runs sealing, rollups and retention, for callers without [`Running`]. Call from one thread at a time. Returns
+    /// Runs sealing, compaction, rollups and retention, for callers without [`Running`]. Call from one thread at a time. Returns
     /// the failures, which later calls retry.
     pub fn keep_up(&self, now: Now) -> Vec<SealError> {
         let Some(engine) = &self.engine else { return Vec::new() };
         let mut errors = engine.seal_due(&self.nodes, now);
+        errors.extend(engine.compact(now).err());
         errors.extend(engine.roll_up(&self.nodes, now).err());
         engine.tidy(&self.nodes, now, errors)
     }

@@ -44,6 +44,7 @@ impl Still {
 
 mod broken;
 mod classes;
+mod compaction;
 mod full;
 mod loose;
 mod rollups;
@@ -429,13 +430,13 @@ fn stores_backfill_alongside_live_frames() {
 #[test]
 fn retention_deletes_oldest_blocks_and_their_series() {
     let mut world = World::new(1);
-    for (node, begin) in [(1, 0), (2, 300), (3, 600)] {
+    for (node, begin) in [(1, 0), (2, 600), (3, 4_200)] {
         let mut feed = Feed::begin(&world.store, node, 1);
         (begin + 1..begin + 20).for_each(|seq| feed.frame(&world.store, seq));
         world.store.begin(feed.node, feed.lane);
     }
     assert!(world.commit());
-    assert!(world.keep_up(1_000) && world.keep_up(20_000));
+    assert!(world.keep_up(5_000) && world.keep_up(20_000));
     assert_eq!((world.names("chunks-short-").len(), world.names("chunks-minutes-").len()), (3, 1));
     world.config.system = Period::from_secs(19_500);
     let mut world = world.restart();

@@ -13,7 +13,7 @@ use crate::engine::{Engine, SealError};
 use crate::period::Period;
 use crate::projection::Projection;
 use crate::select::in_order;
-use crate::{Bucket, Resolution, SeriesId};
+use crate::{Bucket, Resolution, Sample, SeriesId};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::CellForm;
 use quorate_common::model::time::WallTime;
@@ -28,6 +28,8 @@ const HOUR_NS: i64 = 3_600_000_000_000;
 type Listed = (Arc<BlockMeta>, Entry);
 /// One node's chunks in a period.
 type Chunks = Vec<Listed>;
+/// One list per series.
+type Lists<T> = Vec<Vec<T>>;
 
 impl Engine {
     /// Rolls up a period. If it was rolled up before, redoes only the nodes with late data.
@@ -93,7 +95,7 @@ impl Engine {
         Ok(())
     }
 
-    fn go_on(&self) -> Result<(), SealError> {
+    pub(crate) fn go_on(&self) -> Result<(), SealError> {
         if self.log.is_over() { Err(SealError::Stopped) } else { Ok(()) }
     }
 
@@ -121,23 +123,26 @@ impl Engine {
         while from < period.end() {
             let end = WallTime(from.0.saturating_add(slice));
             let range = (from, WallTime(end.0 - 1));
-            let parts = self.parts(period, chunks, &wanted, range)?;
-            for ((_, form, buckets), parts) in series.iter_mut().zip(parts) {
-                buckets.extend(roll(period.resolution, *form, parts.into_iter()));
+            let (samples, finer) = self.parts(chunks, &wanted, range)?;
+            for (((_, form, buckets), samples), finer) in series.iter_mut().zip(samples).zip(finer) {
+                let parts = in_order(samples).into_iter().map(Bucket::of);
+                buckets.extend(match period.resolution {
+                    Resolution::Minute => roll(period.resolution, *form, parts),
+                    Resolution::Hour => roll(period.resolution, *form, superseded(finer).into_iter()),
+                });
             }
             from = end;
         }
         Ok(series)
     }
 
-    /// The time-ordered samples or finer buckets that make up a slice's buckets.
+    /// The samples or finer buckets that make up a slice's buckets.
     fn parts(
         &self,
-        period: Period,
         chunks: &[&Listed],
         wanted: &Projection,
         (from, to): (WallTime, WallTime),
-    ) -> Result<Vec<Vec<Bucket>>, SealError> {
+    ) -> Result<(Lists<Sample>, Lists<Bucket>), SealError> {
         let count = wanted.ids().len();
         let (mut samples, mut buckets) = (vec![Vec::new(); count], vec![Vec::new(); count]);
         for (volume, entry) in chunks.iter().filter(|(_, entry)| entry.touches(from, to)) {
@@ -150,10 +155,7 @@ impl Engine {
                 self.shelf.tell_spoilt(volume, (entry.at, entry.bytes));
             }
         }
-        if period.resolution == Resolution::Hour {
-            return Ok(buckets.into_iter().map(superseded).collect());
-        }
-        Ok(samples.into_iter().map(|list| in_order(list).into_iter().map(Bucket::of).collect()).collect())
+        Ok((samples, buckets))
     }
 }
 

@@ -129,7 +129,7 @@ fn buckets_outlive_samples_and_hours_outlive_minutes() {
     world.config.system = Period::from_secs(100);
     let mut world = world.restart();
     assert!(world.keep_up(SECOND_END_S + 4_000));
-    assert_eq!(world.names("chunks-short-").len(), 0);
+    assert_eq!(world.names("chunks-short-").len() + world.names("chunks-compacted-").len(), 0);
     assert_eq!(rolled(&world, 1, Resolution::Minute), minutes);
     assert_eq!(rolled(&world, 1, Resolution::Hour), hours);
     world.config.minutes = Period::from_secs(100);
@@ -184,7 +184,8 @@ fn retries_failed_rollup() {
             let world = World::new(u64::from(after));
             world.clock.put(0);
             let mut feed = Feed::uncounted(&world.store, 1, 1);
-            (1..20).for_each(|frame| feed.frame(&world.store, frame * 40));
+            // One window in each hour, which leaves nothing to compact.
+            (1..20).for_each(|frame| feed.frame(&world.store, frame / 7 * 3_600 + frame * 10));
             assert!(world.keep_up(FIRST_END_S + 1_000));
             let expect = rolled(&world, 1, Resolution::Minute);
             world.disk.fail(Fault { operation, after, error: io::ErrorKind::Other });

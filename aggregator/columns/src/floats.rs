@@ -1,0 +1,106 @@
+//! A column of floats, stored as integers. Every bit is kept.
+//!
+//! ```text
+//!   decimals   scale u8 │ count │ (rows skipped, 8 bytes) … │ the values × 10^scale, as integers
+//!   others     RAW u8 │ their bits, as integers
+//! ```
+//!
+//! The listed values are not such decimals. They are exceptions, so that a staleness marker does not spoil its column.
+
+use crate::{ans, integers, take_count};
+use quorate_common::block::BlockError;
+use quorate_common::cell::varint;
+use quorate_common::model::series::CellForm;
+
+const POWERS: [f64; 10] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
+const RAW: usize = POWERS.len();
+/// At most one value in this many is an exception.
+const EXCEPTION_SHARE: usize = 4;
+/// Adding 1.5 × 2^52 puts an integer of up to 51 bits in the mantissa. Unlike a cast, this can be vectorised.
+const MAGIC: f64 = 6_755_399_441_055_744.0;
+const MAGIC_BITS: i64 = MAGIC.to_bits().cast_signed();
+
+/// Appends a column of floats, given as their bits.
+pub fn write(cells: &[i64], encoder: &mut integers::Encoder, out: &mut Vec<u8>) {
+    let (mut numbers, mut exceptions, mut scale) = (Vec::with_capacity(cells.len()), Vec::new(), 0);
+    // Most columns show their scale in the first value that needs it, so restarts are short.
+    while let Some(cell) = cells.get(numbers.len()) {
+        let before = numbers.len();
+        numbers.extend(cells[before..].iter().map_while(|cell| decimal(*cell, scale)));
+        if numbers.len() > before {
+            continue;
+        }
+        if let Some(finer) = (scale + 1..RAW).find(|scale| decimal(*cell, *scale).is_some()) {
+            scale = finer;
+            numbers.clear();
+            exceptions.clear();
+        } else if exceptions.len() > cells.len() / EXCEPTION_SHARE {
+            out.push(RAW as u8);
+            return encoder.write(cells, out);
+        } else {
+            exceptions.push(before);
+            numbers.push(numbers.last().copied().unwrap_or(0));
+        }
+    }
+    out.push(scale as u8);
+    varint::put(out, exceptions.len() as u64);
+    let mut next = 0;
+    for row in exceptions {
+        varint::put(out, (row - next) as u64);
+        out.extend(cells[row].to_le_bytes());
+        next = row + 1;
+    }
+    encoder.write(&numbers, out);
+}
+
+/// A value times 10^`scale`, if that is an integer from which the same bits follow.
+#[inline]
+fn decimal(cell: i64, scale: usize) -> Option<i64> {
+    let shifted = f64::from_bits(cell.cast_unsigned()) * POWERS[scale] + MAGIC;
+    let number = shifted.to_bits().cast_signed().wrapping_sub(MAGIC_BITS);
+    ((number as f64 / POWERS[scale]).to_bits() == cell.cast_unsigned()).then_some(number)
+}
+
+/// Appends the values of a column. `numbers` is an empty buffer.
+pub fn read(
+    mut bytes: &[u8],
+    rows: usize,
+    (decoder, numbers): (&mut ans::Decoder, &mut Vec<i64>),
+    out: &mut Vec<f64>,
+) -> Result<(), BlockError> {
+    let scale = take_count(&mut bytes, RAW)?;
+    let (mut exceptions, mut next) = (Vec::new(), 0);
+    for _ in 0..if scale == RAW { 0 } else { take_count(&mut bytes, rows)? } {
+        let row = next + take_count(&mut bytes, rows)?;
+        let value = bytes.split_first_chunk().filter(|_| row < rows);
+        let (value, rest) = value.ok_or(BlockError::Damaged("invalid exception"))?;
+        exceptions.push((row, f64::from_le_bytes(*value)));
+        (bytes, next) = (rest, row + 1);
+    }
+    integers::read(bytes, rows, decoder, numbers)?;
+    let begin = out.len();
+    let form = if scale == RAW { CellForm::Float } else { CellForm::Integer { scale: scale as u8, unit: 1 } };
+    convert(numbers, form, out);
+    exceptions.into_iter().for_each(|(row, value)| out[begin + row] = value);
+    Ok(())
+}
+
+/// Appends [`CellForm::value`] of each cell, several at a time where possible.
+pub fn convert(cells: &[i64], form: CellForm, out: &mut Vec<f64>) {
+    let Some(first) = cells.first() else { return };
+    let (changed, large) = cells.iter().fold((0, 0), |(changed, large), cell| {
+        (changed | (cell ^ first), large | cell.wrapping_add(1 << 51).cast_unsigned())
+    });
+    let float = |cell: &i64| f64::from_bits((cell + MAGIC_BITS).cast_unsigned()) - MAGIC;
+    match form {
+        _ if changed == 0 => out.resize(out.len() + cells.len(), form.value(*first)),
+        CellForm::Integer { scale, unit } if large >> 52 == 0 && usize::from(scale) < RAW => {
+            let (unit, power) = (f64::from(unit), POWERS[usize::from(scale)]);
+            match scale {
+                0 => out.extend(cells.iter().map(|cell| float(cell) * unit)),
+                _ => out.extend(cells.iter().map(|cell| float(cell) * unit / power)),
+            }
+        }
+        _ => out.extend(cells.iter().map(|cell| form.value(*cell))),
+    }
+}

@@ -1,0 +1,122 @@
+//! A column of integers.
+//!
+//! ```text
+//!   column   first │ stride │ predictor and coding u8 │ residuals      a constant column ends after its first number
+//!   sparse   the usual residual │ (rows skipped, difference from it) …
+//!   coded    see [`crate::ans`]
+//! ```
+//!
+//! The stride is the greatest common divisor of the deltas, such as the size of a page.
+
+use crate::bins::Binner;
+use crate::{ans, predictor, put_signed, take_count, take_signed};
+use quorate_common::block::BlockError;
+use quorate_common::cell::varint;
+
+const SPARSE: usize = 0x10;
+/// A column is sparse if at most one residual in this many is unusual.
+const SPARSE_SHARE: usize = 64;
+
+/// Encodes columns, reusing its buffers.
+#[derive(Default)]
+pub struct Encoder {
+    deltas: Vec<i64>,
+    residuals: Vec<i64>,
+    binner: Binner,
+    coder: ans::Encoder,
+}
+
+impl Encoder {
+    /// Appends a column of at least one number.
+    pub fn write(&mut self, numbers: &[i64], out: &mut Vec<u8>) {
+        let Encoder { deltas, residuals, binner, coder } = self;
+        let Some((first, rest)) = numbers.split_first() else { return };
+        put_signed(out, *first);
+        if rest.iter().fold(0, |changed, number| changed | (number ^ first)) == 0 {
+            return;
+        }
+        deltas.clear();
+        deltas.extend(rest.iter().zip(numbers).map(|(next, number)| next.wrapping_sub(*number)));
+        varint::put(out, divide(deltas));
+        let (code, centre) = predictor::choose(deltas, residuals);
+        residuals.clear();
+        predictor::ALL[code].residuals(deltas, residuals);
+        let unusual = residuals.iter().filter(|residual| **residual != centre).count();
+        if unusual > 2 + residuals.len() / SPARSE_SHARE {
+            out.push(code as u8);
+            binner.divide(residuals, centre);
+            return coder.write(&binner.bins, &binner.symbols, residuals, out);
+        }
+        out.push((code | SPARSE) as u8);
+        put_signed(out, centre);
+        let mut next = 0;
+        for (row, residual) in residuals.iter().enumerate().filter(|(_, residual)| **residual != centre) {
+            varint::put(out, (row - next) as u64);
+            put_signed(out, residual.wrapping_sub(centre));
+            next = row + 1;
+        }
+    }
+}
+
+/// Divides deltas, which are not all zero, by their greatest common divisor and returns it.
+fn divide(deltas: &mut [i64]) -> u64 {
+    let (mut stride, mut before) = (0, 0);
+    for delta in &*deltas {
+        let mut rest =
+            if *delta == std::mem::replace(&mut before, *delta) { 0 } else { delta.unsigned_abs() };
+        while rest != 0 && stride != 1 {
+            (stride, rest) = if stride == 0 { (rest, 0) } else { gcd_step(stride, rest) };
+        }
+        if stride == 1 {
+            return 1;
+        }
+    }
+    // The division is exact, so it is a shift and a multiplication by the odd part's inverse modulo 2^64.
+    let shift = stride.trailing_zeros();
+    let odd = (stride >> shift).cast_signed();
+    let inverse = (0..5).fold(odd, |it, _| it.wrapping_mul(2_i64.wrapping_sub(odd.wrapping_mul(it))));
+    deltas.iter_mut().for_each(|delta| *delta = (*delta >> shift).wrapping_mul(inverse));
+    stride
+}
+
+/// One step of Euclid's algorithm, which keeps `stride` if it divides `rest`.
+fn gcd_step(stride: u64, rest: u64) -> (u64, u64) {
+    match rest % stride {
+        0 => (stride, 0),
+        remainder => (remainder, stride),
+    }
+}
+
+/// Appends the numbers of a column with at least one row.
+pub fn read(
+    mut bytes: &[u8],
+    rows: usize,
+    decoder: &mut ans::Decoder,
+    out: &mut Vec<i64>,
+) -> Result<(), BlockError> {
+    let (first, begin) = (take_signed(&mut bytes)?, out.len());
+    if bytes.is_empty() {
+        out.resize(begin + rows, first);
+        return Ok(());
+    }
+    let stride = varint::take(&mut bytes)?.cast_signed();
+    let code = take_count(&mut bytes, 0x7f)?;
+    let predictor = predictor::ALL.get(code & !SPARSE).ok_or(BlockError::Damaged("unknown predictor"))?;
+    let centre = if code & SPARSE == 0 { 0 } else { take_signed(&mut bytes)? };
+    out.push(first);
+    out.resize(begin + rows, centre);
+    let residuals = &mut out[begin + 1..];
+    if code & SPARSE == 0 {
+        decoder.read(bytes, residuals)?;
+    } else {
+        let mut next = 0;
+        while !bytes.is_empty() {
+            let row = next + take_count(&mut bytes, rows)?;
+            let residual = residuals.get_mut(row).ok_or(BlockError::Damaged("row out of range"))?;
+            *residual = centre.wrapping_add(take_signed(&mut bytes)?);
+            next = row + 1;
+        }
+    }
+    predictor.restore(residuals, first, stride);
+    Ok(())
+}
