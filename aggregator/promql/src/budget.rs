@@ -111,6 +111,11 @@ impl<'a> Budget<'a> {
         self.check()
     }
 
+    /// Whether the samples read have exceeded their limit.
+    pub fn is_read_out(&self) -> bool {
+        self.samples > self.limits.samples_max
+    }
+
     /// Charges series with a value at every step, before they are allocated.
     pub fn make(&mut self, series: usize, steps: usize) -> Result<(), Overrun> {
         let values = self.values(series, steps)?;

@@ -5,9 +5,10 @@ use crate::error::Error;
 use crate::evaluate::Evaluator;
 use crate::grid::Grid;
 use crate::matrix::{Matrix, Series};
+use crate::reduction::{Kind, Reduction};
 use crate::select_hints::Need;
 use crate::source::{Sample, SharedSeries};
-use crate::window::{Range, Ranges};
+use crate::window::{Cursor, Range, Ranges};
 use promql_parser::parser::{AtModifier, MatrixSelector, Offset, VectorSelector};
 use std::time::{Duration, SystemTime};
 
@@ -69,9 +70,15 @@ impl Evaluator<'_, '_> {
         &mut self,
         selector: &VectorSelector,
         grid: Grid,
-        take: impl Fn(Sample) -> f64,
+        take: fn(Sample) -> f64,
     ) -> Result<Matrix, Error> {
         let view = View::new(selector.at.as_ref(), selector.offset.as_ref(), self.whole());
+        let reduction = Reduction { kind: Kind::Latest(take), view, grid, back_ms: self.lookback_ms() };
+        if grid.count > 1
+            && let Some(matrix) = self.reduced(selector, &reduction)?
+        {
+            return Ok(matrix);
+        }
         let need = Need { ends: view.ends(grid), back_ms: self.lookback_ms(), function: None };
         let found = self.read(selector, need)?;
         self.budget.make(found.len(), grid.count)?;
@@ -79,7 +86,8 @@ impl Evaluator<'_, '_> {
         for (labels, samples) in found {
             self.budget.check()?;
             let mut series = Series::empty(labels, false, grid.count);
-            fill(&mut series.values, &samples, view, grid, self.lookback_ms(), &take);
+            let samples: &[Sample] = &samples;
+            fill(&mut series.values, (samples.len(), |at| samples[at]), view, grid, self.lookback_ms(), take);
             if series.has_values() {
                 matrix.push(series);
             }
@@ -96,6 +104,23 @@ impl Evaluator<'_, '_> {
         let series =
             found.into_iter().map(|(labels, run)| Range { labels, drops_name: false, run }).collect();
         Ok(Ranges { series, view, range_ms })
+    }
+
+    /// The series that have values, if the source applies the reduction itself.
+    pub(super) fn reduced(
+        &mut self,
+        selector: &VectorSelector,
+        reduction: &Reduction<'_>,
+    ) -> Result<Option<Matrix>, Error> {
+        let Reduction { kind, view, grid, back_ms } = *reduction;
+        if view.ends(grid).count != grid.count || grid.count == 0 {
+            return Ok(None);
+        }
+        let function = if let Kind::Function(name, _) = kind { Some(name) } else { None };
+        let need = Need { ends: view.ends(grid), back_ms, function };
+        let found = self.source.reduced(&self.query.selection(selector), &need, reduction, self.budget)?;
+        let series = |(labels, values)| Series { labels, drops_name: false, values };
+        Ok(found.map(|found| found.into_iter().map(series).filter(Series::has_values).collect()))
     }
 
     /// Reads from the source, which charges the budget.
@@ -115,24 +140,22 @@ impl Evaluator<'_, '_> {
     }
 }
 
-fn fill(
+/// Sets the value of each step from the latest of `count` samples.
+pub fn fill(
     values: &mut [f64],
-    samples: &[Sample],
+    (count, sample): (usize, impl Fn(usize) -> Sample),
     view: View,
     grid: Grid,
     lookback_ms: i64,
-    take: impl Fn(Sample) -> f64,
+    take: fn(Sample) -> f64,
 ) {
-    let mut next = 0;
+    let mut next = Cursor::default();
     for (value, step_ms) in values.iter_mut().zip(grid.times()) {
         let at_ms = view.from(step_ms);
-        while samples.get(next).is_some_and(|sample| sample.at_ms <= at_ms) {
-            next += 1;
-        }
-        let last = next.checked_sub(1).and_then(|last| samples.get(last));
+        let last = next.pass(count, |at| sample(at).at_ms <= at_ms).checked_sub(1).map(&sample);
         let is_fresh =
-            |sample: &&Sample| sample.at_ms > at_ms.saturating_sub(lookback_ms) && !is_stale(sample.value);
-        *value = last.filter(is_fresh).map_or(ABSENT, |sample| take(*sample));
+            |sample: &Sample| sample.at_ms > at_ms.saturating_sub(lookback_ms) && !is_stale(sample.value);
+        *value = last.filter(is_fresh).map_or(ABSENT, take);
     }
 }
 
@@ -156,7 +179,7 @@ mod tests {
         let samples: Vec<_> =
             samples.iter().map(|(at_ms, value)| Sample { at_ms: *at_ms, value: *value }).collect();
         let mut values = vec![ABSENT; grid.count];
-        fill(&mut values, &samples, view, grid, 10, value_of);
+        fill(&mut values, (samples.len(), |at| samples[at]), view, grid, 10, value_of);
         values.into_iter().map(|value| (!is_absent(value)).then_some(value)).collect()
     }
 

@@ -4,6 +4,7 @@ use crate::budget::Budget;
 use crate::error::Error;
 use crate::labels::{LabelSet, NAME};
 use crate::native::NativeHistogram;
+use crate::reduction::{ReducedSeries, Reduction};
 use crate::select_hints::Need;
 use promql_parser::label::{MatchOp, Matcher, Matchers};
 use promql_parser::parser::VectorSelector;
@@ -113,6 +114,18 @@ pub trait Source {
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
         self.share(selection, need.from_ms(), need.to_ms(), budget)
+    }
+
+    /// The values that `reduction` gives for each series with samples in the windows, sorted by labels and charged to
+    /// the budget. `None` if the evaluator is to read the samples with `seen` instead.
+    fn reduced(
+        &self,
+        _selection: &Selection,
+        _need: &Need<'_>,
+        _reduction: &Reduction<'_>,
+        _budget: &mut Budget<'_>,
+    ) -> Result<Option<Vec<ReducedSeries>>, Error> {
+        Ok(None)
     }
 
     /// Like `share`, but may omit all but the last sample of each series.

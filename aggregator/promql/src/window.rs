@@ -31,13 +31,18 @@ pub struct Samples {
 impl Samples {
     /// Replaces the contents with `run`.
     pub fn load(&mut self, run: &[Sample]) -> &Samples {
-        self.times.clear();
-        self.values.clear();
-        self.has_histograms = false;
+        self.clear();
         for sample in run.iter().filter(|sample| !is_stale(sample.value)) {
             self.push(sample.at_ms, clean(sample.value));
         }
         self
+    }
+
+    /// Removes all samples.
+    pub fn clear(&mut self) {
+        self.times.clear();
+        self.values.clear();
+        self.has_histograms = false;
     }
 
     /// Adds a sample.
@@ -46,6 +51,43 @@ impl Samples {
         self.has_histograms |= is_histogram(value);
         self.times.push(at_ms);
         self.values.push(value);
+    }
+}
+
+/// Borrowed [`Samples`].
+#[derive(Debug, Clone, Copy)]
+pub struct Columns<'a> {
+    pub times: &'a [i64],
+    pub values: &'a [f64],
+    pub has_histograms: bool,
+}
+
+impl<'a> From<&'a Samples> for Columns<'a> {
+    fn from(Samples { times, values, has_histograms }: &'a Samples) -> Columns<'a> {
+        Columns { times, values, has_histograms: *has_histograms }
+    }
+}
+
+/// A position among sorted samples that only advances, usually by as much as the last time.
+#[derive(Debug, Default)]
+pub struct Cursor {
+    position: usize,
+    stride: usize,
+}
+
+impl Cursor {
+    /// Advances to the first of `count` positions that is not before some time, and returns it.
+    #[inline]
+    pub fn pass(&mut self, count: usize, is_before: impl Fn(usize) -> bool) -> usize {
+        let mut position = (self.position + self.stride).min(count);
+        while position > self.position && !is_before(position - 1) {
+            position -= 1;
+        }
+        while position < count && is_before(position) {
+            position += 1;
+        }
+        *self = Cursor { position, stride: position - self.position };
+        position
     }
 }
 
@@ -93,18 +135,18 @@ impl<'a> Window<'a> {
 
 impl Ranges {
     /// Calls `each` with the window of every step that has samples. Stops at the first error.
-    pub fn sweep<E>(
+    pub fn sweep<'a, E>(
         &self,
-        series: &Samples,
+        series: impl Into<Columns<'a>>,
         grid: Grid,
         mut each: impl FnMut(Window<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (mut from, mut to) = (0, 0);
+        let (series, mut first, mut last) = (series.into(), Cursor::default(), Cursor::default());
         for (step, step_at_ms) in grid.times().enumerate() {
             let end_ms = self.view.from(step_at_ms);
             let start_ms = end_ms.saturating_sub(self.range_ms);
-            to += series.times.iter().skip(to).take_while(|at| **at <= end_ms).count();
-            from += series.times.iter().skip(from).take_while(|at| **at <= start_ms).count();
+            let to = last.pass(series.times.len(), |at| series.times[at] <= end_ms);
+            let from = first.pass(series.times.len(), |at| series.times[at] <= start_ms);
             let (before, rest) = series.values.split_at(from.min(series.values.len()));
             let (Some(times), Some(values)) =
                 (series.times.get(from..to), rest.get(..to.saturating_sub(from)))

@@ -15,7 +15,9 @@ use crate::selector::{Owner, Selector, owners};
 use crate::tsdb_source::TsdbSource;
 use hashlink::LinkedHashMap;
 use quorate_common::model::node::{Member, NodeId};
-use quorate_promql::{Budget, Error, Overrun, Run, Sample, Selection, SharedSeries, Source, SourceSeries};
+use quorate_promql::{
+    Budget, Error, Need, Overrun, Run, Sample, Selection, SharedSeries, Source, SourceSeries,
+};
 use quorate_tsdb::DataVersion;
 use quorate_tsdb::latest::Live;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,6 +28,8 @@ const BYTES_MAX: usize = 128 << 20;
 const SELECTIONS_MAX: usize = 1_024;
 /// Reads are widened to whole hours, the span of a file, up to this many samples.
 const WIDE_SAMPLES_MAX: usize = 4 << 20;
+/// Longer series are decoded about as fast as they are copied from the cache.
+const SERIES_SAMPLES_MAX: usize = 1_000;
 const HOUR_MS: i64 = 3_600_000;
 /// The longest tail that is read from the store and appended to a cached range.
 const FRESH_MS: i64 = 300_000;
@@ -57,6 +61,8 @@ struct Read {
     to_ms: i64,
     /// The number of samples read.
     samples: usize,
+    /// The number of series that they belong to.
+    width: usize,
     /// Sorted by labels; `None` if the samples are not cached.
     series: Option<Vec<SharedSeries>>,
 }
@@ -124,9 +130,11 @@ impl Source for CachingSource<'_> {
         };
         let found = cut(&series, from_ms, to_ms, budget)?;
         let (members, samples) = (self.members.clone(), count(&series));
+        let width = series.len();
         // Do not cache after a read error: the next read may succeed.
         let series = (self.stored.store.unread() == unread).then_some(series);
-        self.held.put(key, Read { members, editions, from_ms: first_ms, to_ms: last_ms, samples, series });
+        self.held
+            .put(key, Read { members, editions, from_ms: first_ms, to_ms: last_ms, samples, width, series });
         Ok(found)
     }
 
@@ -146,6 +154,29 @@ impl Source for CachingSource<'_> {
 }
 
 impl CachingSource<'_> {
+    /// Whether an earlier request suggests few enough samples per series that caching beats streaming.
+    pub(crate) fn is_preferred(&self, selection: &Selection, need: &Need<'_>) -> bool {
+        self.held.get(&format!("{selection:?}")).is_some_and(|read| {
+            let samples = read.samples_in(need.from_ms(), need.to_ms());
+            read.samples > 0 && samples <= WIDE_SAMPLES_MAX.min(read.width * SERIES_SAMPLES_MAX) as f64
+        })
+    }
+
+    /// Records the size of a selection that was streamed, unless its samples are cached.
+    pub(crate) fn note_streamed(
+        &self,
+        selection: &Selection,
+        need: &Need<'_>,
+        (width, samples): (usize, usize),
+    ) {
+        let key = format!("{selection:?}");
+        if self.held.get(&key).is_none_or(|read| read.series.is_none()) {
+            let (members, from_ms, to_ms) = (self.members.clone(), need.from_ms(), need.to_ms());
+            self.held
+                .put(key, Read { members, editions: None, from_ms, to_ms, samples, width, series: None });
+        }
+    }
+
     /// Reads from the store, and records only that the selection was requested.
     fn note(
         &self,
@@ -156,7 +187,8 @@ impl CachingSource<'_> {
     ) -> Result<Vec<SharedSeries>, Error> {
         let series = self.stored.share(selection, from_ms, to_ms, budget)?;
         let (members, samples) = (self.members.clone(), count(&series));
-        self.held.put(key, Read { members, editions, from_ms, to_ms, samples, series: None });
+        self.held
+            .put(key, Read { members, editions, from_ms, to_ms, samples, width: series.len(), series: None });
         Ok(series)
     }
 
@@ -211,9 +243,13 @@ impl Read {
     fn widened(&self, from_ms: i64, to_ms: i64) -> (i64, i64) {
         let floor = |ms: i64| ms.div_euclid(HOUR_MS).saturating_mul(HOUR_MS);
         let (first, last) = (floor(from_ms), floor(to_ms).saturating_add(HOUR_MS - 1));
+        if self.samples_in(first, last) <= WIDE_SAMPLES_MAX as f64 { (first, last) } else { (from_ms, to_ms) }
+    }
+
+    /// Extrapolates the number of samples to another range.
+    fn samples_in(&self, from_ms: i64, to_ms: i64) -> f64 {
         let length = |from: i64, to: i64| to.saturating_sub(from).saturating_add(1).max(1) as f64;
-        let samples = self.samples as f64 / length(self.from_ms, self.to_ms) * length(first, last);
-        if samples <= WIDE_SAMPLES_MAX as f64 { (first, last) } else { (from_ms, to_ms) }
+        self.samples as f64 / length(self.from_ms, self.to_ms) * length(from_ms, to_ms)
     }
 
     fn bytes(&self) -> usize {

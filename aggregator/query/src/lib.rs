@@ -1,12 +1,13 @@
 //! Queries over stored series. Synchronous, and reads no clock.
 //!
-//! - [`tsdb_source`] exposes the store to PromQL, using [`resolution`], [`scan`] and [`cache`].
+//! - [`tsdb_source`] exposes the store to PromQL, using [`resolution`], `stream`, [`scan`] and [`cache`].
 //! - [`series`] and [`range`] read the series that match a [`selector`], without evaluating PromQL.
 //! - [`resource`] and [`performance`] summarise a node's usage and spare capacity.
 
 pub mod cache;
 pub mod host_job;
 mod latest;
+mod parallel;
 pub mod performance;
 pub mod range;
 pub mod resolution;
@@ -14,4 +15,5 @@ pub mod resource;
 pub mod scan;
 pub mod selector;
 pub mod series;
+mod stream;
 pub mod tsdb_source;

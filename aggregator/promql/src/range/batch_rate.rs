@@ -1,11 +1,13 @@
 //! Batched `rate` and `increase`. A node's series share timestamps, so window bounds and extrapolation are computed
 //! once for all of them. Without counter resets, only a window's first and last samples matter.
 
-use super::rate::{SampleExtent, per_second};
+use super::rate::{SampleExtent, has_reset, per_second};
 use crate::cell::{ABSENT, number};
 use crate::grid::Grid;
-use crate::window::{Ranges, Samples};
+use crate::window::{Columns, Ranges};
 use std::convert::Infallible;
+
+const COMPARED_PER_STEP_MAX: usize = 64;
 
 /// Window bounds, cached for the timestamps of the previous series.
 pub struct Growth {
@@ -27,12 +29,11 @@ impl Growth {
     }
 
     /// The values at all steps; `None` if the series has resets or histograms and needs the general path.
-    pub fn values(&mut self, ranges: &Ranges, samples: &Samples, grid: Grid) -> Option<Vec<f64>> {
-        let is_reset = |pair: &[f64]| matches!(pair, [before, after] if after < before);
-        if samples.has_histograms || samples.values.windows(2).any(is_reset) {
+    pub fn values(&mut self, ranges: &Ranges, samples: Columns<'_>, grid: Grid) -> Option<Vec<f64>> {
+        if samples.has_histograms || has_reset(samples.values) {
             return None;
         }
-        if self.times != samples.times || self.windows.len() != grid.count {
+        if self.times.is_empty() || self.times != samples.times || self.windows.len() != grid.count {
             self.measure(ranges, samples, grid);
         }
         let value = |(first, last, reach): &(usize, usize, SampleExtent)| {
@@ -42,8 +43,12 @@ impl Growth {
         Some(self.windows.iter().map(|window| window.as_ref().and_then(value).unwrap_or(ABSENT)).collect())
     }
 
-    fn measure(&mut self, ranges: &Ranges, samples: &Samples, grid: Grid) {
-        self.times.clone_from(&samples.times);
+    fn measure(&mut self, ranges: &Ranges, samples: Columns<'_>, grid: Grid) {
+        self.times.clear();
+        // Comparing many timestamps per step would cost more than measuring again.
+        if samples.times.len() <= COMPARED_PER_STEP_MAX * grid.count {
+            self.times.extend_from_slice(samples.times);
+        }
         self.windows.clear();
         self.windows.resize(grid.count, None);
         let Ok(()) = ranges.sweep(samples, grid, |window| {
@@ -62,7 +67,7 @@ mod tests {
     use super::*;
     use crate::cell::is_absent;
     use crate::select::View;
-    use crate::window::Window;
+    use crate::window::{Samples, Window};
 
     #[test]
     fn matches_per_window_evaluation() {
@@ -93,13 +98,13 @@ mod tests {
                         expect[window.step] = whole(&window, &[]);
                         Ok::<_, Infallible>(())
                     });
-                    let found = growth.values(&ranges, samples, grid).unwrap();
+                    let found = growth.values(&ranges, samples.into(), grid).unwrap();
                     let same = |(one, other): (&f64, &f64)| {
                         one.to_bits() == other.to_bits() || one.is_nan() && !is_absent(*one) && other.is_nan()
                     };
                     assert!(expect.iter().zip(&found).all(same), "{name} {range_ms}: {expect:?} {found:?}");
                 }
-                assert_eq!(growth.values(&ranges, &series(0, 10, &[2.0, 1.0]), grid), None);
+                assert_eq!(growth.values(&ranges, (&series(0, 10, &[2.0, 1.0])).into(), grid), None);
             }
         }
         assert!(Growth::of("delta", 1).is_none());

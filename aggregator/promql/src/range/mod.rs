@@ -14,10 +14,13 @@ use crate::error::Error;
 use crate::evaluate::{Evaluator, on_step};
 use crate::grid::Grid;
 use crate::matrix::{Matrix, Series};
-use crate::window::{Floats, Range, Ranges, Samples, Window};
+use crate::parse::bare;
+use crate::reduction::{Kind, Reduction};
+use crate::select::{View, ms_of};
+use crate::window::{Columns, Floats, Range, Ranges, Samples, Window};
 use batch_rate::Growth;
 use native::HistogramContext;
-use promql_parser::parser::Expr;
+use promql_parser::parser::{Expr, MatrixSelector};
 pub use rate::{SampleExtent, per_second};
 use sliding_window::Slide;
 
@@ -122,30 +125,35 @@ impl Evaluator<'_, '_> {
         let Some(kernel) = kernel(name) else { return Err(Error::Unsupported(format!("function {name}"))) };
         // A quantile comes before its range, other parameters after it.
         let range_at = usize::from(name == "quantile_over_time");
-        let (mut parameters, mut ranges) = (Vec::new(), None);
-        for (at, arg) in args.iter().enumerate() {
-            if at == range_at {
-                ranges = Some(self.eval_ranges(arg, grid, name)?);
-            } else {
-                parameters.push(self.eval_scalar(arg, grid)?);
+        let Some(range) = args.get(range_at) else { return Error::data(format!("{name}: missing argument")) };
+        let others = args.iter().enumerate().filter(|(at, _)| *at != range_at);
+        let parameters = others.map(|(_, arg)| self.eval_scalar(arg, grid)).collect::<Result<Vec<_>, _>>()?;
+        let place = self.query.spans().argument(expr, range_at).to_owned();
+        if let Expr::MatrixSelector(MatrixSelector { vs, range }) = bare(range) {
+            let view = View::new(vs.at.as_ref(), vs.offset.as_ref(), self.whole());
+            let kind = Kind::Function(name, &parameters);
+            if let Some(mut matrix) =
+                self.reduced(vs, &Reduction { kind, view, grid, back_ms: ms_of(*range) })?
+            {
+                self.check_parameters(expr, name, &parameters, !matrix.is_empty())?;
+                matrix.iter_mut().for_each(|series| series.drops_name = !kernel.keeps_name);
+                matrix.iter().for_each(|series| self.doubt_counter(name, series.labels.name(), &place));
+                return Ok(matrix);
             }
         }
-        let Some(mut ranges) = ranges else { return Error::data(format!("{name}: missing argument")) };
+        let mut ranges = self.eval_ranges(range, grid, name)?;
         self.check_parameters(expr, name, &parameters, !ranges.series.is_empty())?;
         self.budget.make(ranges.series.len(), grid.count)?;
-        let place = self.query.spans().argument(expr, range_at).to_owned();
         let mut matrix = Vec::with_capacity(ranges.series.len());
-        let growth = Growth::of(name, ranges.range_ms);
-        let mut room =
-            RangeScratch { floats: Floats::default(), growth, slide: Slide::of(name), on_this: Vec::new() };
+        let mut room = RangeScratch::of(name, ranges.range_ms);
         let mut samples = Samples::default();
         for Range { labels, drops_name, run } in std::mem::take(&mut ranges.series) {
             self.budget.check()?;
             let (metric, samples) = (labels.name(), samples.load(&run));
             let mut scene =
                 HistogramContext { pool: &mut self.pool, notes: &mut self.notes, metric, place: &place };
-            let of = Place { ranges: &ranges, samples, parameters: &parameters, grid };
-            let (values, mixed) = kernel.apply(of, &mut room, &mut scene, self.budget)?;
+            let of = Place { ranges: &ranges, samples: samples.into(), parameters: &parameters, grid };
+            let (values, mixed) = kernel.apply(of, &mut room, Some(&mut scene), self.budget)?;
             self.pay()?;
             if mixed {
                 kernel.say(&mut self.notes, metric, &place);
@@ -215,7 +223,7 @@ fn check_factor(kind: &str, short: &str, values: &[f64]) -> Result<(), Error> {
 #[derive(Clone, Copy)]
 struct Place<'a> {
     ranges: &'a Ranges,
-    samples: &'a Samples,
+    samples: Columns<'a>,
     parameters: &'a [Vec<f64>],
     grid: Grid,
 }
@@ -229,6 +237,39 @@ struct RangeScratch {
     on_this: Vec<f64>,
 }
 
+impl RangeScratch {
+    fn of(name: &str, range_ms: i64) -> RangeScratch {
+        let (growth, slide) = (Growth::of(name, range_ms), Slide::of(name));
+        RangeScratch { floats: Floats::default(), growth, slide, on_this: Vec::new() }
+    }
+}
+
+/// A range function for series without native histograms, which needs no evaluator.
+pub struct FloatFunction {
+    kernel: Kernel,
+    room: RangeScratch,
+    parameters: Vec<Vec<f64>>,
+}
+
+impl FloatFunction {
+    /// The function with this name, and with these parameters at each step.
+    pub fn of(name: &str, range_ms: i64, parameters: Vec<Vec<f64>>) -> Option<FloatFunction> {
+        Some(FloatFunction { kernel: kernel(name)?, room: RangeScratch::of(name, range_ms), parameters })
+    }
+
+    /// The values of a series at all steps.
+    pub fn apply(
+        &mut self,
+        ranges: &Ranges,
+        samples: Columns<'_>,
+        grid: Grid,
+        budget: &Budget<'_>,
+    ) -> Result<Vec<f64>, Error> {
+        let place = Place { ranges, samples, parameters: &self.parameters, grid };
+        Ok(self.kernel.apply(place, &mut self.room, None, budget)?.0)
+    }
+}
+
 /// Samples between cancellation checks. A single series can have any number of steps.
 const UNCHECKED_SAMPLES_MAX: usize = 1 << 20;
 
@@ -238,7 +279,7 @@ impl Kernel {
         &self,
         place: Place<'_>,
         room: &mut RangeScratch,
-        scene: &mut HistogramContext<'_, '_>,
+        mut scene: Option<&mut HistogramContext<'_, '_>>,
         budget: &Budget<'_>,
     ) -> Result<(Vec<f64>, bool), Error> {
         let Place { ranges, samples, parameters, grid } = place;
@@ -255,9 +296,10 @@ impl Kernel {
             for (own, values) in on_this.iter_mut().zip(parameters) {
                 *own = on_step(values, window.step);
             }
-            let (value, mixed) = match &mut slide {
-                Some(slide) => (slide.value(&window, on_this), false),
-                None => self.of_window(window, on_this, floats, scene),
+            let (value, mixed) = match (&mut slide, &mut scene) {
+                (Some(slide), _) => (slide.value(&window, on_this), false),
+                (None, Some(scene)) => self.of_window(window, on_this, floats, scene),
+                (None, None) => ((self.function)(&window, on_this), false),
             };
             is_mixed |= mixed;
             if let Some(own) = values.get_mut(window.step) {

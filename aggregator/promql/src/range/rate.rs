@@ -119,8 +119,18 @@ pub fn idelta(window: &Window<'_>, _: &[f64]) -> f64 {
 
 /// Counts the consecutive pairs that satisfy a predicate.
 pub fn count_pairs(values: &[f64], is_counted: impl Fn(f64, f64) -> bool) -> f64 {
-    let pairs = values.windows(2).filter_map(|pair| pair.first().zip(pair.last()));
-    pairs.filter(|(before, after)| is_counted(**before, **after)).count() as f64
+    let pairs = values.iter().zip(values.get(1..).unwrap_or_default());
+    pairs.map(|(before, after)| u64::from(is_counted(*before, *after))).sum::<u64>() as f64
+}
+
+/// Whether a counter ever falls.
+pub fn has_reset(values: &[f64]) -> bool {
+    count_pairs(values, is_reset) > 0.0
+}
+
+/// Whether a counter was reset between two values.
+pub fn is_reset(before: f64, after: f64) -> bool {
+    after < before
 }
 
 /// The number of value changes.
@@ -135,7 +145,7 @@ pub fn is_change(before: f64, after: f64) -> bool {
 
 /// The number of counter resets.
 pub fn resets(window: &Window<'_>, _: &[f64]) -> f64 {
-    count_pairs(window.values, |before, after| after < before)
+    count_pairs(window.values, is_reset)
 }
 
 #[cfg(test)]

@@ -17,6 +17,8 @@ pub enum Slide {
     Sorted { values: Vec<f64>, from: usize, to: usize },
     /// The index and previous value of each counter reset, among the samples before `seen`.
     Resets { per_second: bool, lost: VecDeque<(usize, f64)>, seen: usize },
+    /// The number of changes, or of resets, among the samples between two indexes.
+    Pairs { is_resets: bool, count: f64, from: usize, to: usize },
 }
 
 impl Slide {
@@ -36,6 +38,7 @@ impl Slide {
             "quantile_over_time" => Slide::Sorted { values: Vec::new(), from: 0, to: 0 },
             "rate" => Slide::Resets { per_second: true, lost: VecDeque::new(), seen: 0 },
             "increase" => Slide::Resets { per_second: false, lost: VecDeque::new(), seen: 0 },
+            "resets" | "changes" => Slide::Pairs { is_resets: name == "resets", count: 0.0, from: 0, to: 0 },
             _ => return None,
         })
     }
@@ -55,6 +58,7 @@ impl Slide {
                 lost.clear();
                 *seen = 0;
             }
+            Slide::Pairs { from, to, .. } => (*from, *to) = (0, 0),
         }
     }
 
@@ -78,6 +82,14 @@ impl Slide {
                 let scale = if *per_second { 1.0 / seconds } else { 1.0 };
                 find_resets(window, lost, seen);
                 rate::extrapolate(window, true, scale, lost.iter().fold(0.0, |sum, (_, lost)| sum + lost))
+            }
+            Slide::Pairs { is_resets, count, from, to } => {
+                *count = match is_resets {
+                    true => count_pairs(window, (*count, *from, *to), rate::is_reset),
+                    false => count_pairs(window, (*count, *from, *to), rate::is_change),
+                };
+                (*from, *to) = (window.from, window.from + window.values.len());
+                *count
             }
         }
     }
@@ -131,6 +143,22 @@ fn sort(window: &Window<'_>, values: &mut Vec<f64>, from: &mut usize, to: &mut u
     (*from, *to) = (window.from, end);
 }
 
+/// Counts the pairs of a window, given their count among the samples of the previous one.
+fn count_pairs(
+    window: &Window<'_>,
+    (count, from, to): (f64, usize, usize),
+    is_counted: impl Fn(f64, f64) -> bool + Copy,
+) -> f64 {
+    if to <= window.from {
+        return rate::count_pairs(window.values, is_counted);
+    }
+    let gone = window.before.get(from..).unwrap_or_default();
+    let across =
+        gone.last().zip(window.values.first()).is_some_and(|(last, first)| is_counted(*last, *first));
+    let come = window.values.get(to - window.from - 1..).unwrap_or_default();
+    count - rate::count_pairs(gone, is_counted) - f64::from(across) + rate::count_pairs(come, is_counted)
+}
+
 /// Updates the counter resets within a window.
 fn find_resets(window: &Window<'_>, lost: &mut VecDeque<(usize, f64)>, seen: &mut usize) {
     // A reset at the first sample lies before the window.
@@ -173,7 +201,9 @@ mod tests {
     #[test]
     fn matches_whole_window_evaluation() {
         type Whole = fn(&Window<'_>, &[f64]) -> f64;
-        let functions: [(&str, Whole); 7] = [
+        let functions: [(&str, Whole); 9] = [
+            ("resets", rate::resets),
+            ("changes", rate::changes),
             ("min_over_time", over_time::min),
             ("max_over_time", over_time::max),
             ("ts_of_min_over_time", over_time::time_of_min),

@@ -2,8 +2,9 @@
 //! or hour rollups are used, and an annotation says so. The caller can override the choice.
 //!
 //! ```text
-//!   selector ─ estimated samples in its windows ─┬─ few ──► samples ─ all retained? ─ no ─► add older rollups
-//!                                                └─ many ─► rollups
+//!   selector ─ all retained, and few enough to stream? ─ yes ─► samples, see `stream`
+//!                 └ no ─ estimated samples in its windows ─┬─ few ──► samples, and older rollups where those are gone
+//!                                                          └─ many ─► rollups
 //! ```
 //!
 //! A range function gets each series at one resolution, never a mix. Rules bypass this module and read only raw
@@ -15,8 +16,11 @@ pub mod synthesize;
 
 use crate::cache::CachingSource;
 use crate::scan::APART_MS;
+use crate::stream::STREAMED_PER_SAMPLE;
 use crate::tsdb_source::TsdbSource;
-use quorate_promql::{Budget, Error, Need, Overrun, Selection, SharedSeries, Source, SourceSeries};
+use quorate_promql::{
+    Budget, Error, Need, Overrun, ReducedSeries, Reduction, Selection, SharedSeries, Source, SourceSeries,
+};
 use quorate_tsdb::Resolution;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -99,6 +103,20 @@ impl<'a> ResolutionSource<'a> {
         &self.samples.stored
     }
 
+    /// Fails if the indexes already show more samples than a query may hold.
+    fn refuse_oversized(
+        &self,
+        selection: &Selection,
+        need: &Need<'_>,
+        budget: &Budget<'_>,
+    ) -> Result<(), Error> {
+        if budget.is_in_memory() || need.is_sparse(APART_MS) || self.samples.is_preferred(selection, need) {
+            return Ok(());
+        }
+        let stream = self.stored().stream(&selection.clone().into(), (need, self.samples_max), budget)?;
+        Ok(budget.clone().read(stream.map_or(0, |stream| stream.samples()))?)
+    }
+
     /// Reads raw samples, through the cache if there are few enough.
     fn read(
         &self,
@@ -125,6 +143,45 @@ impl Source for ResolutionSource<'_> {
         self.samples.select(selection, from_ms, to_ms, budget)
     }
 
+    fn reduced(
+        &self,
+        selection: &Selection,
+        need: &Need<'_>,
+        reduction: &Reduction<'_>,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Vec<ReducedSeries>>, Error> {
+        let is_raw = self.asked == RequestedResolution::Samples;
+        let has_rollups = !is_raw && RollupStatistic::of(need.function).is_some();
+        let is_retained = is_raw || need.from_ms() >= self.stored().store.thinned(None).as_millis();
+        let wants_rollups = has_rollups && self.asked != RequestedResolution::Auto;
+        if budget.is_in_memory()
+            || !is_retained
+            || wants_rollups
+            || self.samples.is_preferred(selection, need)
+        {
+            return Ok(None);
+        }
+        let max =
+            if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
+        let Some(stream) = self.stored().stream(&selection.clone().into(), (need, max), budget)? else {
+            return Ok(None);
+        };
+        if stream.samples() > max {
+            return if has_rollups { Ok(None) } else { Err(Overrun::Samples(self.samples_max).into()) };
+        }
+        let mut trial = budget.clone();
+        match stream.reduce(need, reduction, &mut trial) {
+            // The estimate was too low.
+            Err(Error::Overrun(Overrun::Samples(_))) if has_rollups && trial.is_read_out() => Ok(None),
+            reduced => {
+                let (series, samples) = reduced?;
+                *budget = trial;
+                self.samples.note_streamed(selection, need, (series.len(), samples));
+                Ok(Some(series))
+            }
+        }
+    }
+
     fn seen(
         &self,
         selection: &Selection,
@@ -135,6 +192,9 @@ impl Source for ResolutionSource<'_> {
         if let (Some(taken), RequestedResolution::Buckets(resolution)) = (taken, self.asked) {
             self.say(selection, resolution, "requested resolution");
             return self.buckets(selection, need, (taken, resolution), budget);
+        }
+        if taken.is_none() {
+            self.refuse_oversized(selection, need, budget)?;
         }
         let count = self.weigh(selection, need, budget)?;
         let Some(taken) = taken else {

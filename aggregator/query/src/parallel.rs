@@ -1,0 +1,118 @@
+//! Shares a query's tasks between its own thread and helper threads.
+//!
+//! All queries together have one helper less than there are CPUs, and helpers run at low priority, so they use only
+//! time that sessions and rules leave. The query's own thread keeps the budget and tells the helpers when to stop.
+
+use quorate_promql::{Budget, Error, Limits, Stop};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::thread;
+use std::time::Duration;
+
+const HELPER_NICE: i32 = 15;
+const HELPERS_PER_QUERY_MAX: usize = 15;
+/// How often the query's thread checks its deadline while it waits for helpers.
+const CHECK_EVERY: Duration = Duration::from_millis(10);
+
+static FREE_HELPERS: LazyLock<AtomicUsize> =
+    LazyLock::new(|| AtomicUsize::new(thread::available_parallelism().map_or(0, |cpus| cpus.get() - 1)));
+
+/// The right to run one helper.
+struct Permit;
+
+impl Permit {
+    fn take() -> Option<Permit> {
+        let taken =
+            FREE_HELPERS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |free| free.checked_sub(1));
+        taken.ok().map(|_| Permit)
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        FREE_HELPERS.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Runs `work` for each of some tasks, and `collect` on this thread for each result, in any order. Each thread has its
+/// own state `S`. Stops at the first error.
+pub fn run<S: Default, T: Send>(
+    (tasks, is_shared): (usize, bool),
+    budget: &mut Budget<'_>,
+    work: impl Fn(usize, &mut S, &Budget<'_>) -> Result<T, Error> + Sync,
+    mut collect: impl FnMut(usize, T, &mut Budget<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let (taken, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let next = || Some(taken.fetch_add(1, Ordering::Relaxed)).filter(|task| *task < tasks);
+    let helpers = if is_shared { tasks.saturating_sub(1).min(HELPERS_PER_QUERY_MAX) } else { 0 };
+    thread::scope(|scope| {
+        // Helpers pause when this thread does, as it may in the slow lane.
+        let (sender, results) = sync_channel(2 * HELPERS_PER_QUERY_MAX);
+        for permit in std::iter::from_fn(Permit::take).take(helpers) {
+            let (sender, work, is_over, next) = (sender.clone(), &work, &is_over, &next);
+            let help = move || {
+                let (_permit, mut state) = (permit, S::default());
+                // If this fails, the thread already has a lower priority.
+                rustix::process::setpriority_process(None, HELPER_NICE).ok();
+                let stop = || is_over.load(Ordering::Relaxed).then_some(Stop::Cancelled);
+                let budget = Budget::new(Limits::default(), &stop);
+                while let Some(task) = next()
+                    && sender.send((task, work(task, &mut state, &budget))).is_ok()
+                {}
+            };
+            // Without the helper, this thread does its share.
+            thread::Builder::new().name("query-helper".to_owned()).spawn_scoped(scope, help).ok();
+        }
+        drop(sender);
+        let (mut state, mut left) = (S::default(), tasks);
+        let mut lead = || {
+            while left > 0 {
+                let ready = results.try_recv().ok();
+                let own = || next().map(|task| (task, work(task, &mut state, budget)));
+                let (task, result) =
+                    match ready.or_else(own).map_or_else(|| results.recv_timeout(CHECK_EVERY), Ok) {
+                        Ok(done) => done,
+                        Err(RecvTimeoutError::Timeout) => {
+                            budget.check()?;
+                            continue;
+                        }
+                        // A helper panicked, and the scope passes that on.
+                        Err(RecvTimeoutError::Disconnected) => break,
+                    };
+                collect(task, result?, budget)?;
+                left -= 1;
+            }
+            Ok(())
+        };
+        let done = lead();
+        is_over.store(true, Ordering::Relaxed);
+        done
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_promql::Overrun;
+
+    #[test]
+    fn collects_every_task_once_or_stops_at_an_error() {
+        let outcome = |failing: usize| {
+            let (mut seen, mut budget) = (Vec::new(), Budget::new(Limits::default(), &|| None));
+            let work = |task, (): &mut (), _: &Budget<'_>| match task == failing {
+                true => Err(Overrun::Absent.into()),
+                false => Ok(task * 2),
+            };
+            let collect = |task, double, _: &mut Budget<'_>| {
+                seen.push((task, double));
+                Ok(())
+            };
+            let done = run((500, true), &mut budget, work, collect);
+            seen.sort_unstable();
+            done.map(|()| seen)
+        };
+        assert_eq!(outcome(500).unwrap(), (0..500).map(|task| (task, task * 2)).collect::<Vec<_>>());
+        assert!(matches!(outcome(250), Err(Error::Overrun(Overrun::Absent))));
+    }
+}
