@@ -14,6 +14,7 @@ mod crowd;
 mod dashboard;
 mod fleet;
 mod full;
+mod history;
 mod host;
 mod ingest;
 mod join;
@@ -106,6 +107,8 @@ struct Flags {
     store: store::Flags,
     #[command(flatten)]
     query: query::QueryFlags,
+    #[command(flatten)]
+    history: history::HistoryFlags,
     #[command(flatten)]
     alert: alert::AlertFlags,
     #[command(flatten)]
@@ -242,7 +245,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     Ok(figures)
 }
 
-/// The benchmarks of checks, scrapes, logs and dashboards.
+/// The benchmarks of checks, scrapes, logs, dashboards and history.
 async fn features(
     flags: &Flags,
     programs: &Programs,
@@ -264,6 +267,10 @@ async fn features(
     }
     if is_asked(Part::Top) {
         figures.extend(dashboard::top(&programs.aggregator, core).await.context("top benchmark failed")?);
+    }
+    if is_asked(Part::History) {
+        let measured = history::measure(&flags.history, &programs.aggregator, flags.repeats).await;
+        figures.extend(measured.context("history benchmark failed")?);
     }
     Ok(figures)
 }

@@ -33,6 +33,8 @@ pub enum Part {
     Promql,
     /// HTTP queries, compared with Prometheus and VictoriaMetrics.
     Query,
+    /// First queries, remote write and disk use with a day of one-second samples, compared with VictoriaMetrics.
+    History,
     /// Rule evaluation, compared with Prometheus.
     Alert,
     /// Logs from file to query, compared with zstd and grep.

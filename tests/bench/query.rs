@@ -8,10 +8,10 @@
 //!                        └─→ VictoriaMetrics   ┘
 //! ```
 
-mod asked;
+pub mod asked;
 mod bomb;
 mod feed;
-mod host;
+pub mod host;
 mod hour;
 
 use crate::report::Figure;
@@ -75,6 +75,15 @@ pub async fn measure(flags: &QueryFlags, program: &Path) -> anyhow::Result<Vec<F
     figures.push(bomb::measure(&hour, &own, &command)?);
     own.stop().await?;
     Ok(figures)
+}
+
+/// Percent-encodes a query for a URL.
+pub fn escape(text: &str) -> String {
+    let escape = |byte: u8| match byte.is_ascii_alphanumeric() || byte == b'_' {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(escape).collect()
 }
 
 /// Sends the same queries to every server. The first results must be equal, later ones equal in size.

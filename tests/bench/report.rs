@@ -29,12 +29,12 @@ pub struct Figure {
 
 /// Prints the figures.
 pub fn print(figures: &[Figure]) {
-    println!("\n{:<36} {:>14} {:>14} {:>14}  unit", "figure", "value", "goal", "peer");
+    println!("\n{:<44} {:>14} {:>14} {:>14}  unit", "figure", "value", "goal", "peer");
     for figure in figures {
         let number = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), number);
         let (value, goal, peer) =
             (number(Some(figure.value)), number(figure.goal), number(figure.peer_value));
-        println!("{:<36} {value:>14} {goal:>14} {peer:>14}  {}", figure.name, figure.unit);
+        println!("{:<44} {value:>14} {goal:>14} {peer:>14}  {}", figure.name, figure.unit);
     }
     for figure in figures.iter().filter(|figure| figure.peer.is_some()) {
         println!("peer of {}: {}", figure.name, figure.peer.unwrap_or_default());

@@ -28,6 +28,8 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 const READY_MAX: Duration = Duration::from_secs(20);
+/// The aggregator may have an hour of samples to replay.
+const START_MAX: Duration = Duration::from_secs(120);
 const STOP_MAX: Duration = Duration::from_secs(20);
 /// How often the aggregator publishes its state.
 const SWEEP: Duration = Duration::from_millis(250);
@@ -307,7 +309,7 @@ async fn listen(dir: &Path, mut program: Command, grpc: &str) -> anyhow::Result<
         .kill_on_drop(true)
         .spawn()
         .context("failed to start the aggregator")?;
-    let Ok(found) = tokio::time::timeout(READY_MAX, until_ready(&ready)).await else {
+    let Ok(found) = tokio::time::timeout(START_MAX, until_ready(&ready)).await else {
         bail!("the aggregator does not listen: {}", tail(dir, "run.log"))
     };
     Ok((child, found?))

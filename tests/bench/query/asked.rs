@@ -1,7 +1,7 @@
-//! Sends queries and compares the results.
+//! Sends queries and samples, and compares the results.
 
 use super::host::Host;
-use crate::store::remote::answer;
+use crate::store::remote::{answer, post};
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use serde_json::Value;
@@ -33,16 +33,27 @@ impl Asked {
         Ok(Asked { about: host.about, head, stream, took_ms: Vec::new() })
     }
 
-    /// Sends a query and returns the response body.
-    pub fn ask(&mut self, path: &str) -> anyhow::Result<Vec<u8>> {
+    /// Sends a query and returns the status and body of the response.
+    pub fn get(&mut self, path: &str) -> anyhow::Result<(u16, Vec<u8>)> {
         let request = format!("GET {path} HTTP/1.1\r\n{}\r\n", self.head);
         let begin = SystemClock.now().boot;
         self.stream.get_mut().write_all(request.as_bytes())?;
-        let (status, body) = answer(&mut self.stream).context(self.about)?;
+        let response = answer(&mut self.stream).context(self.about)?;
         self.took_ms.push(SystemClock.now().boot.since(begin).as_secs_f64() * 1e3);
+        Ok(response)
+    }
+
+    /// Sends a query that must succeed, and returns the response body.
+    pub fn ask(&mut self, path: &str) -> anyhow::Result<Vec<u8>> {
+        let (status, body) = self.get(path)?;
         let text = || String::from_utf8_lossy(&body).chars().take(500).collect::<String>();
         ensure!(status / 100 == 2, "{}: {path} status {status}: {}", self.about, text());
         Ok(body)
+    }
+
+    /// Sends a compressed remote write request.
+    pub fn write(&mut self, packed: &[u8]) -> anyhow::Result<()> {
+        post(&mut self.stream, &self.head, packed).context(self.about)
     }
 
     /// Discards the timings so far.

@@ -24,7 +24,7 @@ pub fn measure(hour: &Hour, host: &Host, command: &str) -> anyhow::Result<Figure
                 while !is_over.load(Ordering::Relaxed) {
                     // Rejecting the query is an acceptable outcome.
                     let bomb = path(BOMB, hour.at_ms(TICKS) / 1_000, true);
-                    bomb.and_then(|path| Asked::connect(host)?.ask(&path)).ok();
+                    Asked::connect(host).and_then(|mut asked| asked.ask(&bomb)).ok();
                     thrown.fetch_add(1, Ordering::Relaxed);
                 }
             });

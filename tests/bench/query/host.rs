@@ -5,6 +5,7 @@ use crate::server::{Place, Server};
 use crate::store::MAKES;
 use crate::store::rival::{Bound, Make, spawn};
 use anyhow::{Context, ensure};
+use quorate_tests::usage;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -22,6 +23,8 @@ pub struct Host {
     pub address: SocketAddr,
     /// Its bearer token; empty if it needs none.
     pub token: String,
+    /// Its data directory.
+    pub data: PathBuf,
     /// A marker file that identifies its data.
     mark: PathBuf,
     process: Process,
@@ -42,18 +45,21 @@ impl Host {
         Ok(hosts)
     }
 
-    async fn own(program: &Path, kept: Option<&Path>) -> anyhow::Result<Host> {
+    /// Starts the aggregator.
+    pub async fn own(program: &Path, kept: Option<&Path>) -> anyhow::Result<Host> {
         let place = Place::below(kept, "quorate")?;
         let (mark, token) = (place.path().join("written"), place.path().join("token"));
+        let data = place.path().join("state");
         let server = Server::start_in(place, program, None, &LIMITS).await?;
         if !token.try_exists()? {
             std::fs::write(&token, server.token("bench").await?)?;
         }
         let (address, token) = (server.http.parse()?, std::fs::read_to_string(&token)?);
-        Ok(Host { about: "Quorate", address, token, mark, process: Process::Own(Box::new(server)) })
+        Ok(Host { about: "Quorate", address, token, data, mark, process: Process::Own(Box::new(server)) })
     }
 
-    async fn peer(make: Make, about: &'static str, kept: Option<&Path>) -> anyhow::Result<Option<Host>> {
+    /// Starts a peer; `None` if it is not installed.
+    pub async fn peer(make: Make, about: &'static str, kept: Option<&Path>) -> anyhow::Result<Option<Host>> {
         let place = Place::below(kept, &format!("{make:?}"))?;
         std::fs::write(place.path().join("prometheus.yml"), "")?;
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
@@ -61,9 +67,9 @@ impl Host {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             child => child?,
         };
-        let mark = place.path().join("written");
+        let (data, mark) = (place.path().join("data"), place.path().join("written"));
         let process = Process::Peer(make, Bound(child), place);
-        let host = Host { about, address, token: String::new(), mark, process };
+        let host = Host { about, address, token: String::new(), data, mark, process };
         let path = if make == Make::Prometheus { "/-/ready" } else { "/health" };
         let ready = async {
             let mut look = tokio::time::interval(LOOK_EVERY);
@@ -76,6 +82,19 @@ impl Host {
         };
         tokio::time::timeout(READY_MAX, ready).await.with_context(|| format!("{make:?} is not ready"))?;
         Ok(Some(host))
+    }
+
+    /// Whether it is the aggregator.
+    pub fn is_own(&self) -> bool {
+        matches!(self.process, Process::Own(_))
+    }
+
+    /// CPU time since it started.
+    pub fn cpu(&self) -> anyhow::Result<Duration> {
+        match &self.process {
+            Process::Own(server) => server.cpu(),
+            Process::Peer(_, child, _) => usage::cpu(child.0.id()),
+        }
     }
 
     /// Whether it has the data for this many nodes.

@@ -1,13 +1,13 @@
 //! The data set (one hour of many identical nodes) and the queries over it.
 
-use crate::store::remote::cluster_of;
+use super::escape;
+use crate::store::remote::{cluster_of, encode_labels};
 use crate::store::words::SECOND;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::script::Profile;
-use std::fmt::Write as _;
 use std::path::Path;
 
 const SERIES: usize = 500;
@@ -110,22 +110,16 @@ impl Hour {
         &self,
         (node, series): (usize, usize),
         ticks: std::ops::Range<u64>,
-    ) -> impl Iterator<Item = (i64, f64)> {
+    ) -> impl Iterator<Item = (i64, f64)> + Clone {
         let source = self.profile.source(node as u64);
         ticks.map(move |tick| (self.at_ms(tick), source.value(series, tick)))
     }
 
-    /// The labels of a series of a node, sorted by name.
-    pub fn labels(&self, node: usize, spec: &SeriesSpec) -> Vec<(String, String)> {
-        let own = spec.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let given = [
-            ("__name__", spec.metric.name.to_string()),
-            ("cluster", cluster_of(node)),
-            ("instance", format!("n{node}")),
-        ];
-        let mut labels: Vec<_> = own.chain(given.map(|(name, value)| (name.to_owned(), value))).collect();
-        labels.sort();
-        labels
+    /// The encoded labels of a series of a node.
+    pub fn labels(&self, node: usize, spec: &SeriesSpec) -> Vec<u8> {
+        let (cluster, instance) = (cluster_of(node), format!("n{node}"));
+        let given = [("__name__", &*spec.metric.name), ("cluster", &cluster), ("instance", &instance)];
+        encode_labels(spec.labels.iter().chain(given))
     }
 
     /// The first slots of series of a name, as an alternation.
@@ -147,19 +141,18 @@ impl Hour {
             .replace("$node", &format!("n{}", turn * 7919 % self.nodes));
         // Between samples, and with more than a minute of data before it.
         let end_s = self.at_ms(20 + turn as u64 % (TICKS - 20)) / 1_000 + 7;
-        path(&text, end_s, question.is_range)
+        Ok(path(&text, end_s, question.is_range))
     }
 }
 
 /// The request path of an instant query, or of a range query over the preceding hour.
-pub fn path(text: &str, end_s: i64, is_range: bool) -> anyhow::Result<String> {
-    let mut query = String::new();
-    text.bytes().try_for_each(|byte| write!(query, "%{byte:02x}")).context("no text")?;
+pub fn path(text: &str, end_s: i64, is_range: bool) -> String {
+    let query = escape(text);
     let start_s = end_s - TICKS.cast_signed() * EVERY_S;
-    Ok(match is_range {
+    match is_range {
         true => {
             format!("/api/v1/query_range?nocache=1&query={query}&start={start_s}&end={end_s}&step={EVERY_S}")
         }
         false => format!("/api/v1/query?nocache=1&query={query}&time={end_s}"),
-    })
+    }
 }

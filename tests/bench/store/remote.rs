@@ -4,6 +4,7 @@
 use super::words::Word;
 use anyhow::{Context, bail, ensure};
 use prost::Message;
+use prost::encoding::{encode_varint, encoded_len_varint};
 use quorate_common::cell::{Decoder, FrameHead, GroupId};
 use quorate_common::model::series::{CellForm, SeriesSpec, Window};
 use quorate_common::model::session::{AgentMessage, Frame, Register};
@@ -15,6 +16,9 @@ const INDICES_MAX: u32 = 1 << 20;
 /// Protobuf tags of a request's `timeseries` field and a time series' `samples` field.
 const TIMESERIES: u8 = 0x0a;
 const SAMPLES: u8 = 0x12;
+/// Protobuf tags of a sample's fields.
+const VALUE: u8 = 0x09;
+const TIMESTAMP: u8 = 0x10;
 
 #[derive(Clone, PartialEq, Message)]
 struct Label {
@@ -29,14 +33,6 @@ struct Label {
 struct Named {
     #[prost(message, repeated, tag = "1")]
     labels: Vec<Label>,
-}
-
-#[derive(Clone, Copy, PartialEq, Message)]
-struct Sample {
-    #[prost(double, tag = "1")]
-    value: f64,
-    #[prost(int64, tag = "2")]
-    timestamp_ms: i64,
 }
 
 /// Converts node messages to remote write requests.
@@ -103,20 +99,7 @@ impl Remote {
             return Ok(());
         }
         let packed = snap::raw::Encoder::new().compress_vec(&self.body)?;
-        let head = format!(
-            "POST /api/v1/write HTTP/1.1\r\nHost: {}\r\nContent-Type: application/x-protobuf\r\n\
-             Content-Encoding: snappy\r\nX-Prometheus-Remote-Write-Version: 0.1.0\r\nContent-Length: {}\r\n\r\n",
-            self.address,
-            packed.len()
-        );
-        self.stream.get_mut().write_all(head.as_bytes())?;
-        self.stream.get_mut().write_all(&packed)?;
-        let (status, body) = answer(&mut self.stream)?;
-        ensure!(
-            status / 100 == 2,
-            "remote write was refused with {status}: {}",
-            String::from_utf8_lossy(&body)
-        );
+        post(&mut self.stream, &format!("Host: {}\r\n", self.address), &packed)?;
         self.sent += self.waiting as u64;
         self.waiting = 0;
         self.body.clear();
@@ -153,7 +136,7 @@ impl Mirror {
         let mut count = 0;
         for (index, ((labels, form, group), cell)) in self.series.iter().zip(self.decoder.row()).enumerate() {
             if groups.binary_search(group).is_ok() && self.decoder.group_of(index as u32).is_some() {
-                put(body, labels, Sample { value: form.value(*cell), timestamp_ms })?;
+                put_series(body, labels, std::iter::once((timestamp_ms, form.value(*cell))));
                 count += 1;
             }
         }
@@ -161,24 +144,54 @@ impl Mirror {
     }
 }
 
-fn put(body: &mut Vec<u8>, labels: &[u8], sample: Sample) -> anyhow::Result<()> {
-    let bytes = sample.encoded_len();
-    let length = labels.len() + 1 + prost::length_delimiter_len(bytes) + bytes;
+/// Appends a time series to a request: its encoded labels, and samples as milliseconds and value.
+pub fn put_series(body: &mut Vec<u8>, labels: &[u8], samples: impl Iterator<Item = (i64, f64)> + Clone) {
+    // Like every protobuf encoder, this omits a value of zero.
+    let length = |(at_ms, value): (i64, f64)| {
+        1 + encoded_len_varint(at_ms.cast_unsigned()) + if value.to_bits() == 0 { 0 } else { 9 }
+    };
     body.push(TIMESERIES);
-    prost::encode_length_delimiter(length, body)?;
+    encode_varint(
+        (labels.len() + samples.clone().map(|sample| 2 + length(sample)).sum::<usize>()) as u64,
+        body,
+    );
     body.extend_from_slice(labels);
-    body.push(SAMPLES);
-    Ok(sample.encode_length_delimited(body)?)
+    for (at_ms, value) in samples {
+        body.extend_from_slice(&[SAMPLES, length((at_ms, value)) as u8]);
+        if value.to_bits() != 0 {
+            body.push(VALUE);
+            body.extend_from_slice(&value.to_le_bytes());
+        }
+        body.push(TIMESTAMP);
+        encode_varint(at_ms.cast_unsigned(), body);
+    }
+}
+
+/// Encodes the labels of a time series, sorted by name.
+pub fn encode_labels<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
+    let label = |(name, value): (&str, &str)| Label { name: name.to_owned(), value: value.to_owned() };
+    let mut labels: Vec<Label> = pairs.map(label).collect();
+    labels.sort_by(|a, b| a.name.cmp(&b.name));
+    Named { labels }.encode_to_vec()
 }
 
 /// Encodes a series' name and labels, including its node's, as every request repeats them.
 fn named((node, cluster): (&str, &str), spec: &SeriesSpec) -> Vec<u8> {
-    let label = |(name, value): (&str, &str)| Label { name: name.to_owned(), value: value.to_owned() };
     let given = [("__name__", &*spec.metric.name), ("instance", node), ("cluster", cluster)];
-    let given = given.into_iter().filter(|(_, value)| !value.is_empty());
-    let mut labels: Vec<Label> = spec.labels.iter().chain(given).map(label).collect();
-    labels.sort_by(|a, b| a.name.cmp(&b.name));
-    Named { labels }.encode_to_vec()
+    encode_labels(spec.labels.iter().chain(given.into_iter().filter(|(_, value)| !value.is_empty())))
+}
+
+/// Sends a compressed request with extra header lines, and checks that it is accepted.
+pub fn post(stream: &mut BufReader<TcpStream>, headers: &str, packed: &[u8]) -> anyhow::Result<()> {
+    let head = format!(
+        "POST /api/v1/write HTTP/1.1\r\n{headers}Content-Type: application/x-protobuf\r\n\
+         Content-Encoding: snappy\r\nX-Prometheus-Remote-Write-Version: 0.1.0\r\nContent-Length: {}\r\n\r\n",
+        packed.len()
+    );
+    stream.get_mut().write_all(&[head.as_bytes(), packed].concat())?;
+    let (status, body) = answer(stream)?;
+    ensure!(status / 100 == 2, "remote write was refused with {status}: {}", String::from_utf8_lossy(&body));
+    Ok(())
 }
 
 /// Reads the status and body of an HTTP response.
