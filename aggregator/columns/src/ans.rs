@@ -5,13 +5,13 @@
 //!   stream   the initial state of each lane │ (state bits, offset bits) of each residual …
 //! ```
 //!
-//! Residuals take turns on two lanes, so that the processor overlaps their table lookups.
+//! Residuals take turns on four lanes, so that the processor overlaps their table lookups.
 
 use crate::bins::{self, Bin, TABLE_LOG_MAX};
 use crate::bits::{BitWriter, STEP_MAX, mask, peek};
 use quorate_common::block::BlockError;
 
-const LANES: usize = 2;
+const LANES: usize = 4;
 const STATES_MAX: usize = 1 << TABLE_LOG_MAX;
 /// Wider offsets do not fit one step together with their state bits.
 const NARROW_BITS_MAX: u32 = STEP_MAX - TABLE_LOG_MAX;
@@ -20,23 +20,25 @@ fn table_size(bins: &[Bin]) -> usize {
     bins.iter().map(|bin| bin.weight as usize).sum()
 }
 
-/// Calls `each` with every state, its bin, and a number from the bin's weight up to twice that. The numbers of a bin
-/// ascend with its states, which are scattered over the table.
-fn spread(bins: &[Bin], mut each: impl FnMut(usize, usize, u32)) {
+/// Calls `each` with every state, its bin, and a number from the bin's weight up to twice that. A bin's states are
+/// spread evenly over the table, and their numbers ascend.
+fn spread(bins: &[Bin], symbols: &mut Vec<u16>, mut each: impl FnMut(usize, usize, u32)) {
     let size = table_size(bins);
     let step = (size / 2 + size / 8 + 3) | 1;
-    let (mut symbols, mut next, mut state) = ([0_u16; STATES_MAX], [0_u16; STATES_MAX], 0);
+    // After the bin of each state comes the next number of each bin.
+    symbols.resize(size, 0);
+    symbols.extend(bins.iter().map(|bin| bin.weight as u16));
+    let ((symbols, next), mut state) = (symbols.split_at_mut(size), 0);
     for (symbol, bin) in bins.iter().enumerate() {
-        next[symbol] = bin.weight as u16;
         for _ in 0..bin.weight {
             symbols[state] = symbol as u16;
             state = (state + step) & (size - 1);
         }
     }
-    for (state, symbol) in symbols[..size].iter().enumerate() {
-        let symbol = usize::from(*symbol);
-        each(state, symbol, next[symbol].into());
-        next[symbol] += 1;
+    for (state, symbol) in symbols.iter().enumerate() {
+        let number = &mut next[usize::from(*symbol)];
+        each(state, usize::from(*symbol), (*number).into());
+        *number += 1;
     }
 }
 
@@ -47,6 +49,7 @@ pub struct Encoder {
     /// state below which it emits one less.
     symbols: Vec<(u32, u32, u32)>,
     states: Vec<u16>,
+    spread: Vec<u16>,
     /// The state bits of each residual, and their count.
     emitted: Vec<(u16, u8)>,
 }
@@ -93,7 +96,7 @@ impl Encoder {
             symbol
         }));
         self.states.resize(1 << log, 0);
-        spread(bins, |state, symbol, number| {
+        spread(bins, &mut self.spread, |state, symbol, number| {
             self.states[self.symbols[symbol].0.wrapping_add(number) as usize] = ((1 << log) + state) as u16;
         });
     }
@@ -103,27 +106,26 @@ impl Encoder {
 #[derive(Clone, Copy, Default)]
 struct Step {
     lower: i64,
-    /// Selects the offset's low bits, after the state bits.
-    offset_mask: u64,
     /// The next state, less the state bits.
     next: u16,
     state_mask: u16,
+    /// Selects the offset after the state bits, if it is narrow.
+    offset_mask: u16,
     state_bits: u8,
-    /// The state bits and the offset's low bits.
+    /// The state bits and the offset bits.
     bits: u8,
-    /// The offset's remaining bits.
-    high_bits: u8,
 }
 
 /// Decodes residuals. Reused between columns.
 pub struct Decoder {
     bins: Vec<Bin>,
+    spread: Vec<u16>,
     steps: Box<[Step; STATES_MAX]>,
 }
 
 impl Default for Decoder {
     fn default() -> Decoder {
-        Decoder { bins: Vec::new(), steps: Box::new([Step::default(); STATES_MAX]) }
+        Decoder { bins: Vec::new(), spread: Vec::new(), steps: Box::new([Step::default(); STATES_MAX]) }
     }
 }
 
@@ -132,52 +134,65 @@ impl Decoder {
     pub fn read(&mut self, mut bytes: &[u8], residuals: &mut [i64]) -> Result<(), BlockError> {
         bins::read(&mut bytes, &mut self.bins)?;
         let log = table_size(&self.bins).ilog2();
-        spread(&self.bins, |state, symbol, number| {
+        spread(&self.bins, &mut self.spread, |state, symbol, number| {
             let Bin { lower, bits, .. } = self.bins[symbol];
-            let (state_bits, low) = (log - number.ilog2(), bits.min(NARROW_BITS_MAX));
-            self.steps[state] = Step {
+            let state_bits = log - (number | 1).ilog2();
+            self.steps[state % STATES_MAX] = Step {
                 lower,
-                offset_mask: mask(low),
                 next: ((number << state_bits) - (1 << log)) as u16,
                 state_mask: mask(state_bits) as u16,
+                offset_mask: mask(bits.min(u16::BITS)) as u16,
                 state_bits: state_bits as u8,
-                bits: (state_bits + low) as u8,
-                high_bits: (bits - low) as u8,
+                bits: (state_bits + bits) as u8,
             };
         });
-        let bits = match self.bins.iter().any(|bin| bin.bits > NARROW_BITS_MAX) {
-            true => self.decode::<true>(bytes, log, residuals),
-            false => self.decode::<false>(bytes, log, residuals),
-        };
-        let is_whole = bits.div_ceil(8) == bytes.len();
+        let is_whole = decode(&self.steps, bytes, log, residuals).div_ceil(8) == bytes.len();
         if is_whole { Ok(()) } else { Err(BlockError::Damaged("column length does not match its rows")) }
     }
+}
 
-    /// Returns the number of bits read.
-    #[inline(never)]
-    fn decode<const WIDE: bool>(&self, bytes: &[u8], log: u32, residuals: &mut [i64]) -> usize {
-        let steps = &*self.steps;
-        let mut lanes: [usize; LANES] =
-            std::array::from_fn(|lane| (peek(bytes, lane * log as usize) & mask(log)) as usize);
-        let mut position = LANES * log as usize;
-        let mut next = |state: &mut usize| {
-            let (step, word) = (&steps[*state % STATES_MAX], peek(bytes, position));
-            position += usize::from(step.bits);
-            *state = usize::from(step.next) + (word as usize & usize::from(step.state_mask));
-            let mut offset = word >> step.state_bits & step.offset_mask;
-            if WIDE {
-                offset |= (peek(bytes, position) & mask(step.high_bits.into())) << NARROW_BITS_MAX;
-                position += usize::from(step.high_bits);
+/// Returns the number of bits read.
+fn decode(table: &[Step; STATES_MAX], bytes: &[u8], log: u32, residuals: &mut [i64]) -> usize {
+    let mut lanes: [&Step; LANES] =
+        std::array::from_fn(|lane| &table[(peek(bytes, lane * log as usize) & mask(log)) as usize]);
+    let mut position = LANES * log as usize;
+    let follow =
+        |step: &Step, word: u64| &table[usize::from(step.next | word as u16 & step.state_mask) % STATES_MAX];
+    let (rounds, rest) = residuals.as_chunks_mut::<LANES>();
+    for round in rounds {
+        let [a, b, c, d] = lanes.map(|step| usize::from(step.bits));
+        if a | b | c | d < 16 && a + b + c + d <= STEP_MAX as usize {
+            // One read serves all lanes.
+            let mut word = peek(bytes, position);
+            position += a + b + c + d;
+            for (residual, step) in round.iter_mut().zip(&mut lanes) {
+                let offset = (word >> step.state_bits) as u16 & step.offset_mask;
+                *residual = step.lower.wrapping_add(offset.into());
+                (word, *step) = (word >> step.bits, follow(step, word));
             }
-            step.lower.wrapping_add(offset.cast_signed())
-        };
-        let (rounds, rest) = residuals.as_chunks_mut::<LANES>();
-        for round in rounds {
-            for lane in 0..LANES {
-                round[lane] = next(&mut lanes[lane]);
-            }
+            continue;
         }
-        rest.iter_mut().zip(lanes).for_each(|(residual, mut state)| *residual = next(&mut state));
-        position
+        for (residual, step) in round.iter_mut().zip(&mut lanes) {
+            let word = peek(bytes, position);
+            *residual = take_residual(step, word, bytes, &mut position);
+            *step = follow(step, word);
+        }
     }
+    for (residual, step) in rest.iter_mut().zip(lanes) {
+        *residual = take_residual(step, peek(bytes, position), bytes, &mut position);
+    }
+    position
+}
+
+/// Reads a residual of any width. `word` has the bits at `position`.
+#[inline]
+fn take_residual(step: &Step, word: u64, bytes: &[u8], position: &mut usize) -> i64 {
+    let bits = u32::from(step.bits - step.state_bits);
+    let mut offset = word >> step.state_bits & mask(bits.min(NARROW_BITS_MAX));
+    *position += usize::from(step.bits);
+    if bits > NARROW_BITS_MAX {
+        let high = bits - NARROW_BITS_MAX;
+        offset |= (peek(bytes, *position - high as usize) & mask(high)) << NARROW_BITS_MAX;
+    }
+    step.lower.wrapping_add(offset.cast_signed())
 }

@@ -131,7 +131,7 @@ fn width(least: i64, most: i64) -> u32 {
 /// Scales counts to positive weights whose sum is a power of two.
 fn normalize(bins: &mut [Bin], total: usize) {
     // The decoder builds a table of this size for each column.
-    let wanted = if bins.len() == 1 { 1 } else { (total / 8).max(4 * bins.len()).next_power_of_two() };
+    let wanted = if bins.len() == 1 { 1 } else { (total / 16).max(4 * bins.len()).next_power_of_two() };
     let size = wanted.min(1 << TABLE_LOG_MAX) as u64;
     let total = total as u64;
     for bin in &mut *bins {

@@ -61,13 +61,13 @@ fn decimal(cell: i64, scale: usize) -> Option<i64> {
     ((number as f64 / POWERS[scale]).to_bits() == cell.cast_unsigned()).then_some(number)
 }
 
-/// Appends the values of a column. `numbers` is an empty buffer.
+/// Appends the values of a column. `numbers` is a buffer with a place for each row.
 pub fn read(
     mut bytes: &[u8],
-    rows: usize,
-    (decoder, numbers): (&mut ans::Decoder, &mut Vec<i64>),
+    (decoder, numbers): (&mut ans::Decoder, &mut [i64]),
     out: &mut Vec<f64>,
 ) -> Result<(), BlockError> {
+    let rows = numbers.len();
     let scale = take_count(&mut bytes, RAW)?;
     let (mut exceptions, mut next) = (Vec::new(), 0);
     for _ in 0..if scale == RAW { 0 } else { take_count(&mut bytes, rows)? } {
@@ -77,23 +77,27 @@ pub fn read(
         exceptions.push((row, f64::from_le_bytes(*value)));
         (bytes, next) = (rest, row + 1);
     }
-    integers::read(bytes, rows, decoder, numbers)?;
     let begin = out.len();
     let form = if scale == RAW { CellForm::Float } else { CellForm::Integer { scale: scale as u8, unit: 1 } };
-    convert(numbers, form, out);
+    read_cells(bytes, form, (decoder, numbers), out)?;
     exceptions.into_iter().for_each(|(row, value)| out[begin + row] = value);
     Ok(())
 }
 
-/// Appends [`CellForm::value`] of each cell, several at a time where possible.
-pub fn convert(cells: &[i64], form: CellForm, out: &mut Vec<f64>) {
-    let Some(first) = cells.first() else { return };
-    let (changed, large) = cells.iter().fold((0, 0), |(changed, large), cell| {
-        (changed | (cell ^ first), large | cell.wrapping_add(1 << 51).cast_unsigned())
-    });
+/// Appends [`CellForm::value`] of each number of a column of integers, converting several at a time where possible.
+pub fn read_cells(
+    bytes: &[u8],
+    form: CellForm,
+    (decoder, cells): (&mut ans::Decoder, &mut [i64]),
+    out: &mut Vec<f64>,
+) -> Result<(), BlockError> {
+    if integers::read(bytes, decoder, cells)? {
+        out.resize(out.len() + cells.len(), form.value(cells[0]));
+        return Ok(());
+    }
+    let large = cells.iter().fold(0, |large, cell| large | cell.wrapping_add(1 << 51).cast_unsigned());
     let float = |cell: &i64| f64::from_bits((cell + MAGIC_BITS).cast_unsigned()) - MAGIC;
     match form {
-        _ if changed == 0 => out.resize(out.len() + cells.len(), form.value(*first)),
         CellForm::Integer { scale, unit } if large >> 52 == 0 && usize::from(scale) < RAW => {
             let (unit, power) = (f64::from(unit), POWERS[usize::from(scale)]);
             match scale {
@@ -103,4 +107,5 @@ pub fn convert(cells: &[i64], form: CellForm, out: &mut Vec<f64>) {
         }
         _ => out.extend(cells.iter().map(|cell| form.value(*cell))),
     }
+    Ok(())
 }

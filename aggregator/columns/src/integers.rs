@@ -87,36 +87,28 @@ fn gcd_step(stride: u64, rest: u64) -> (u64, u64) {
     }
 }
 
-/// Appends the numbers of a column with at least one row.
-pub fn read(
-    mut bytes: &[u8],
-    rows: usize,
-    decoder: &mut ans::Decoder,
-    out: &mut Vec<i64>,
-) -> Result<(), BlockError> {
-    let (first, begin) = (take_signed(&mut bytes)?, out.len());
+/// Decodes a column of at least one row. Returns whether it is constant, in which case only the first is set.
+pub fn read(mut bytes: &[u8], decoder: &mut ans::Decoder, numbers: &mut [i64]) -> Result<bool, BlockError> {
+    let Some((first, residuals)) = numbers.split_first_mut() else { return Ok(false) };
+    *first = take_signed(&mut bytes)?;
     if bytes.is_empty() {
-        out.resize(begin + rows, first);
-        return Ok(());
+        return Ok(true);
     }
     let stride = varint::take(&mut bytes)?.cast_signed();
     let code = take_count(&mut bytes, 0x7f)?;
     let predictor = predictor::ALL.get(code & !SPARSE).ok_or(BlockError::Damaged("unknown predictor"))?;
-    let centre = if code & SPARSE == 0 { 0 } else { take_signed(&mut bytes)? };
-    out.push(first);
-    out.resize(begin + rows, centre);
-    let residuals = &mut out[begin + 1..];
     if code & SPARSE == 0 {
         decoder.read(bytes, residuals)?;
     } else {
-        let mut next = 0;
+        let (centre, mut next) = (take_signed(&mut bytes)?, 0);
+        residuals.fill(centre);
         while !bytes.is_empty() {
-            let row = next + take_count(&mut bytes, rows)?;
+            let row = next + take_count(&mut bytes, residuals.len())?;
             let residual = residuals.get_mut(row).ok_or(BlockError::Damaged("row out of range"))?;
             *residual = centre.wrapping_add(take_signed(&mut bytes)?);
             next = row + 1;
         }
     }
-    predictor.restore(residuals, first, stride);
-    Ok(())
+    predictor.restore(residuals, *first, stride);
+    Ok(false)
 }

@@ -143,7 +143,7 @@ impl<B: AsRef<[u8]>> Reader<B> {
     /// # Errors
     /// The times are corrupt.
     pub fn times(&self, out: &mut Vec<i64>) -> Result<(), BlockError> {
-        DECODER.with_borrow_mut(|(decoder, _)| integers::read(self.part(0)?, self.rows, decoder, out))
+        self.integers(0, out)
     }
 
     /// Appends the cells of a column that was written with `form`.
@@ -157,8 +157,7 @@ impl<B: AsRef<[u8]>> Reader<B> {
             out.extend(values.iter().map(|value| value.to_bits().cast_signed()));
             return Ok(());
         }
-        DECODER
-            .with_borrow_mut(|(decoder, _)| integers::read(self.part(column + 1)?, self.rows, decoder, out))
+        self.integers(column + 1, out)
     }
 
     /// Appends the values of a column that was written with `form`.
@@ -168,14 +167,24 @@ impl<B: AsRef<[u8]>> Reader<B> {
     pub fn values(&self, column: usize, form: CellForm, out: &mut Vec<f64>) -> Result<(), BlockError> {
         let bytes = self.part(column + 1)?;
         DECODER.with_borrow_mut(|(decoder, cells)| {
-            cells.clear();
-            if form == CellForm::Float {
-                return floats::read(bytes, self.rows, (decoder, cells), out);
+            if cells.len() < self.rows {
+                cells.resize(self.rows, 0);
             }
-            integers::read(bytes, self.rows, decoder, cells)?;
-            floats::convert(cells, form, out);
-            Ok(())
+            match form {
+                CellForm::Float => floats::read(bytes, (decoder, &mut cells[..self.rows]), out),
+                _ => floats::read_cells(bytes, form, (decoder, &mut cells[..self.rows]), out),
+            }
         })
+    }
+
+    fn integers(&self, part: usize, out: &mut Vec<i64>) -> Result<(), BlockError> {
+        let (bytes, begin) = (self.part(part)?, out.len());
+        out.resize(begin + self.rows, 0);
+        let numbers = &mut out[begin..];
+        if DECODER.with_borrow_mut(|(decoder, _)| integers::read(bytes, decoder, numbers))? {
+            numbers.fill(numbers[0]);
+        }
+        Ok(())
     }
 
     fn part(&self, at: usize) -> Result<&[u8], BlockError> {

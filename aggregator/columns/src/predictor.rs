@@ -44,17 +44,23 @@ impl Predictor {
 
     /// Turns residuals back into the numbers after `first`, whose deltas were divided by `stride`.
     pub fn restore(self, numbers: &mut [i64], first: i64, stride: i64) {
+        // The usual stride gets its own loops, without the multiplication.
+        match stride {
+            1 => self.restore_scaled(numbers, first, |delta| delta),
+            _ => self.restore_scaled(numbers, first, |delta| delta.wrapping_mul(stride)),
+        }
+    }
+
+    fn restore_scaled(self, numbers: &mut [i64], first: i64, scale: impl Fn(i64) -> i64) {
         let mut last = first;
         let mut advance = |delta: i64| {
-            last = last.wrapping_add(delta.wrapping_mul(stride));
+            last = last.wrapping_add(scale(delta));
             last
         };
         match self {
             Predictor::Previous => numbers.iter_mut().for_each(|number| *number = advance(*number)),
             Predictor::None => {
-                numbers
-                    .iter_mut()
-                    .for_each(|number| *number = first.wrapping_add(number.wrapping_mul(stride)));
+                numbers.iter_mut().for_each(|number| *number = first.wrapping_add(scale(*number)));
             }
             Predictor::Trend(shift) => {
                 let Some((head, rest)) = numbers.split_first_mut() else { return };

@@ -133,3 +133,33 @@ fn corrupt_blocks_never_panic() {
     }
     assert!(refused > 3_000, "{refused}");
 }
+
+/// A block of each coding, as first written. It must stay readable whatever the encoder becomes.
+#[test]
+fn stored_block_reads_back() {
+    const STORED: &[u8] = include_bytes!("format-3.bin");
+    let noise = |row: i64| row * row * 7_919 % 13;
+    let rows = || 0..202_i64;
+    let columns: [(CellForm, Vec<i64>); 8] = [
+        (HUNDREDTHS, vec![-5; 202]),
+        (HUNDREDTHS, rows().map(noise).collect()),
+        (HUNDREDTHS, sums(rows().map(|row| noise(row) * 4_096))),
+        (HUNDREDTHS, sums(sums(rows().map(noise)).into_iter())),
+        (HUNDREDTHS, sums(rows().map(|row| noise(row) * 9 + row * 3))),
+        (HUNDREDTHS, rows().map(|row| row / 150).collect()),
+        (
+            CellForm::Float,
+            rows().map(|row| bits(if row == 9 { f64::INFINITY } else { row as f64 / 4.0 })).collect(),
+        ),
+        (CellForm::Float, rows().map(|row| bits(1.0 / (noise(row) as f64 + 0.3))).collect()),
+    ];
+    let times: Vec<i64> = rows().map(|row| row * 1_000 + row % 3).collect();
+    let (reader, mut read) = (Reader::open(STORED).unwrap(), Vec::new());
+    reader.times(&mut read).unwrap();
+    assert_eq!(read, times);
+    for (column, (form, cells)) in columns.iter().enumerate() {
+        read.clear();
+        reader.cells(column, *form, &mut read).unwrap();
+        assert_eq!(&read, cells, "{column}");
+    }
+}

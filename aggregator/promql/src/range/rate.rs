@@ -129,6 +129,7 @@ pub fn has_reset(values: &[f64]) -> bool {
 }
 
 /// Whether a counter was reset between two values.
+#[inline]
 pub fn is_reset(before: f64, after: f64) -> bool {
     after < before
 }
@@ -139,6 +140,7 @@ pub fn changes(window: &Window<'_>, _: &[f64]) -> f64 {
 }
 
 /// Whether two values differ. NaN equals NaN here.
+#[inline]
 pub fn is_change(before: f64, after: f64) -> bool {
     before != after && !(before.is_nan() && after.is_nan())
 }

@@ -149,7 +149,8 @@ fn count_pairs(
     (count, from, to): (f64, usize, usize),
     is_counted: impl Fn(f64, f64) -> bool + Copy,
 ) -> f64 {
-    if to <= window.from {
+    // Each sample is counted as it enters and again as it leaves, which pays only if windows mostly overlap.
+    if to <= window.from + window.values.len() / 2 {
         return rate::count_pairs(window.values, is_counted);
     }
     let gone = window.before.get(from..).unwrap_or_default();
