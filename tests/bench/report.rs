@@ -68,6 +68,7 @@ fn commit() -> anyhow::Result<String> {
 
 fn number(value: f64) -> String {
     match value {
+        f64::INFINITY => "failed".to_owned(),
         1e6.. => format!("{:.2} M", value / 1e6),
         1e3.. => format!("{:.1} k", value / 1e3),
         _ => format!("{value:.2}"),
