@@ -148,10 +148,10 @@ impl Groups {
             self.other.level.add(&reading.level);
             return;
         }
-        if !self.groups.contains_key(reading.group) {
-            self.groups.insert(reading.group.into(), Group::default());
-        }
-        let Some(group) = self.groups.get_mut(reading.group) else { return };
+        let group = match self.groups.get_mut(reading.group) {
+            Some(group) => group,
+            None => self.groups.entry(reading.group.into()).or_default(),
+        };
         group.alive_since_ms.get_or_insert(now_ms);
         group.seen_ms = now_ms;
         group.in_round.add(&used);

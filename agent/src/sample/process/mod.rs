@@ -6,6 +6,7 @@
 mod descriptor;
 mod entry;
 mod group;
+mod listing;
 mod stat;
 mod table;
 mod unattributed;
@@ -159,7 +160,7 @@ impl Sampler for Process {
         let units = self.table.units();
         // Read before the processes; the next round corrects for their usage in between.
         let busy = self.unattributed.busy_centis(units.ticks_per_second);
-        self.table.refresh(now.boot)?;
+        self.table.refresh(now.boot, self.unattributed.forks())?;
         self.keep_time(now);
         self.groups.round(now.boot.0 / 1_000_000, self.table.processes().map(|one| one.reading(units)));
         for (name, group) in self.groups.series() {
@@ -179,9 +180,7 @@ impl Sampler for Process {
     /// All processes of the last round, by PID.
     fn process_table(&self) -> Option<Vec<ProcessRow>> {
         let users = user::Users::load(&self.root);
-        let mut rows: Vec<ProcessRow> = self.table.processes().map(|one| self.row(one, &users)).collect();
-        rows.sort_unstable_by_key(|row| row.pid);
-        Some(rows)
+        Some(self.table.processes().map(|one| self.row(one, &users)).collect())
     }
 }
 

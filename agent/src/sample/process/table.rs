@@ -7,20 +7,18 @@ use super::super::config::ProcessConfig;
 use super::super::error::SampleError;
 use super::descriptor;
 use super::entry::{Process, Traffic, Units};
+use super::listing::Listing;
 use super::stat;
 use super::watch::Watch;
 use crate::sample::HostPaths;
 use quorate_common::model::time::BootTime;
 use rustix::fd::OwnedFd;
-use rustix::fs::{Mode, OFlags, RawDir, SeekFrom};
+use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
-use std::collections::HashMap;
-use std::mem::MaybeUninit;
 use std::path::{Path, PathBuf};
 
 /// A `stat` file is about 350 bytes, so this allows for four times as many columns.
 const FILE_BYTES: usize = 2048;
-const LIST_BYTES: usize = 32 * 1024;
 /// Descriptors are counted once per this many rounds, for a tenth of the processes each round.
 const COUNT_ROUNDS: u64 = 10;
 /// Their limit hardly ever changes.
@@ -29,11 +27,10 @@ const LIMIT_ROUNDS: u64 = 600;
 /// All processes of the last round.
 pub(super) struct Table {
     root: PathBuf,
-    directory: Option<OwnedFd>,
-    list: Vec<MaybeUninit<u8>>,
-    pids: Vec<u32>,
+    listing: Listing,
     file: Vec<u8>,
-    processes: HashMap<u32, Process>,
+    /// By PID.
+    processes: Vec<Process>,
     descriptors: Budget,
     units: Units,
     watch: Watch,
@@ -58,11 +55,9 @@ impl Table {
         let half = allowed.map_or(usize::MAX, |most| usize::try_from(most / 2).unwrap_or(usize::MAX));
         Table {
             root: root.procfs.clone(),
-            directory: None,
-            list: vec![MaybeUninit::uninit(); LIST_BYTES],
-            pids: Vec::new(),
+            listing: Listing::new(root),
             file: vec![0; FILE_BYTES],
-            processes: HashMap::new(),
+            processes: Vec::new(),
             descriptors: Budget { open: 0, most: config.descriptors_max.min(half) },
             units: Units::of_kernel(),
             // Invalid entries were already rejected with the configuration.
@@ -73,44 +68,42 @@ impl Table {
         }
     }
 
-    /// Reads all processes.
+    /// Reads all processes. `forks` is the `processes` counter of `/proc/stat`, if known.
     ///
     /// # Errors
     /// `/proc` cannot be listed, or no process could be parsed. A process that exits meanwhile or is not readable is
     /// skipped. One that cannot be parsed is skipped and counted.
-    pub fn refresh(&mut self, now: BootTime) -> Result<(), SampleError> {
+    pub fn refresh(&mut self, now: BootTime, forks: Option<u64>) -> Result<(), SampleError> {
         self.round += 1;
-        self.enumerate().map_err(|error| SampleError::read(&self.root, error))?;
-        let pids = std::mem::take(&mut self.pids);
+        self.listing.refresh(forks).map_err(|error| SampleError::read(&self.root, error))?;
+        self.follow_listing();
+        let mut processes = std::mem::take(&mut self.processes);
         let (mut some, mut problem) = (false, None);
-        for pid in &pids {
-            match self.read(*pid) {
-                Ok(()) => some = true,
+        processes.retain_mut(|process| {
+            let exists = match self.read_stat(process) {
+                Ok(exists) => {
+                    some = true;
+                    exists
+                }
                 Err(error) => {
                     self.unread += 1;
                     problem.get_or_insert(error);
+                    false
                 }
+            };
+            if !exists {
+                self.descriptors.close(process);
             }
-        }
-        self.pids = pids;
-        self.last_ticks = Some(self.units.ticks(now));
-        if let (false, Some(error)) = (some, problem) {
-            return Err(error);
-        }
-        let (round, descriptors) = (self.round, &mut self.descriptors);
-        self.processes.retain(|_, process| {
-            let is_there = process.round == round;
-            if !is_there {
-                descriptors.close(process);
-            }
-            is_there
+            exists
         });
-        Ok(())
+        self.processes = processes;
+        self.last_ticks = Some(self.units.ticks(now));
+        problem.filter(|_| !some).map_or(Ok(()), Err)
     }
 
-    /// The processes of the last round, in no order.
+    /// The processes of the last round, by PID.
     pub fn processes(&self) -> impl Iterator<Item = &Process> {
-        self.processes.values()
+        self.processes.iter()
     }
 
     /// Total readings skipped because they could not be parsed.
@@ -128,35 +121,25 @@ impl Table {
         &self.root
     }
 
-    fn enumerate(&mut self) -> Result<(), Errno> {
-        let directory = match self.directory.take() {
-            Some(directory) => directory,
-            None => rustix::fs::open(
-                &self.root,
-                OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC,
-                Mode::empty(),
-            )?,
-        };
-        rustix::fs::seek(&directory, SeekFrom::Start(0))?;
-        self.pids.clear();
-        let mut entries = RawDir::new(&directory, &mut self.list);
-        while let Some(entry) = entries.next() {
-            let name = super::super::text::digits(entry?.file_name().to_bytes());
-            self.pids.extend(name.and_then(|pid| u32::try_from(pid).ok()));
+    /// Removes the entries that are no longer listed, and adds empty ones for new PIDs.
+    fn follow_listing(&mut self) {
+        if self.listing.pids().eq(self.processes.iter().map(|process| process.pid)) {
+            return;
         }
-        self.directory = Some(directory);
-        Ok(())
-    }
-
-    fn read(&mut self, pid: u32) -> Result<(), SampleError> {
-        let mut process = self.processes.remove(&pid).unwrap_or_else(|| Process::new(pid));
-        let read = self.read_stat(&mut process);
-        if matches!(read, Ok(true)) {
-            self.processes.insert(pid, process);
-        } else {
-            self.descriptors.close(&mut process);
-        }
-        read.map(|_| ())
+        let mut pids: Vec<u32> = self.listing.pids().collect();
+        pids.sort_unstable();
+        let (mut listed, mut new) = (pids.into_iter().peekable(), Vec::new());
+        self.processes.retain_mut(|process| {
+            new.extend(std::iter::from_fn(|| listed.next_if(|pid| *pid < process.pid)));
+            let is_listed = listed.next_if_eq(&process.pid).is_some();
+            if !is_listed {
+                self.descriptors.close(process);
+            }
+            is_listed
+        });
+        self.processes.extend(new.into_iter().chain(listed).map(Process::new));
+        // The stable sort merges the two sorted runs.
+        self.processes.sort_by_key(|process| process.pid);
     }
 
     /// Reads `stat` and returns whether the process exists.
@@ -187,7 +170,7 @@ impl Table {
     /// Skips kernel threads, which have no descriptors. A new process is counted immediately.
     fn count_descriptors(&self, process: &mut Process, is_new: bool) {
         let turn = self.round.wrapping_add(u64::from(process.pid));
-        let Some(directory) = &self.directory else { return };
+        let Some(directory) = self.listing.directory() else { return };
         if process.stat.is_kernel || !(is_new || turn.is_multiple_of(COUNT_ROUNDS)) {
             return;
         }
@@ -222,7 +205,7 @@ impl Table {
         if let Some(descriptor) = kept {
             return read_from(descriptor, &mut self.file);
         }
-        let Some(directory) = &self.directory else { return Err(Errno::BADF) };
+        let Some(directory) = self.listing.directory() else { return Err(Errno::BADF) };
         let mut path = [0u8; 24];
         let flags = OFlags::RDONLY | OFlags::CLOEXEC;
         let descriptor = rustix::fs::openat(directory, relative(&mut path, pid, file), flags, Mode::empty())?;
@@ -294,19 +277,19 @@ mod tests {
             tree.write("proc/99999999999/stat", "nor this");
             write(&tree, 1, "init", 1, 10);
             write(&tree, 20, "a b)", 100, 10);
-            table.refresh(at(1)).unwrap();
+            table.refresh(at(1), None).unwrap();
             assert_eq!(names(&table), ["1 init 0", "20 a b) 0"]);
             assert_eq!(table.descriptors.open, descriptors_max.min(4));
 
             write(&tree, 1, "init", 1, 15);
             write(&tree, 20, "x\ty", 200, 1);
-            table.refresh(at(2)).unwrap();
+            table.refresh(at(2), None).unwrap();
             assert_eq!(names(&table), ["1 init 5", "20 x?y 1"]);
             let first = table.processes().find(|one| one.pid == 1).unwrap();
             assert_eq!(first.io, Traffic::Known(Io { read_bytes: 15, write_bytes: 0 }));
 
             std::fs::remove_dir_all(tree.root().join("proc/20")).unwrap();
-            table.refresh(at(2)).unwrap();
+            table.refresh(at(2), None).unwrap();
             assert_eq!(names(&table), ["1 init 0"]);
             // Which of the two had the descriptors depends on the order of the directory.
             assert!((descriptors_max.min(1)..=descriptors_max.min(2)).contains(&table.descriptors.open));
@@ -314,23 +297,41 @@ mod tests {
     }
 
     #[test]
+    fn keeps_readings_when_pids_appear_between_them() {
+        let tree = Tree::empty();
+        let mut table = Table::new(tree.root(), &ProcessConfig::default());
+        [10, 20, 30].into_iter().for_each(|pid| write(&tree, pid, "old", 1, 10));
+        table.refresh(at(1), None).unwrap();
+        std::fs::remove_dir_all(tree.root().join("proc/20")).unwrap();
+        [10, 30].into_iter().for_each(|pid| write(&tree, pid, "old", 1, 13));
+        [40, 5, 25, 15].into_iter().for_each(|pid| write(&tree, pid, "new", 150, 7));
+        table.refresh(at(2), None).unwrap();
+        let found: Vec<_> = table.processes().map(|one| (one.pid, one.ticks_in_round)).collect();
+        assert_eq!(found, [(5, 7), (10, 3), (15, 7), (25, 7), (30, 3), (40, 7)]);
+        assert_eq!(table.descriptors.open, 12);
+    }
+
+    #[test]
     fn failures_name_the_file() {
         let tree = Tree::empty();
         let mut nowhere =
             Table::new(&HostPaths::below(Path::new("/does/not/exist")), &ProcessConfig::default());
-        assert_eq!(nowhere.refresh(at(1)).unwrap_err().to_string(), "failed to read `/does/not/exist/proc`");
+        assert_eq!(
+            nowhere.refresh(at(1), None).unwrap_err().to_string(),
+            "failed to read `/does/not/exist/proc`"
+        );
         let mut table = Table::new(tree.root(), &ProcessConfig::default());
         tree.write("proc/5/stat", "5 (x) S 1 garbage");
-        let error = table.refresh(at(2)).unwrap_err().to_string().replace(&tree.display(), "");
+        let error = table.refresh(at(2), None).unwrap_err().to_string().replace(&tree.display(), "");
         assert_eq!(error, "failed to parse `/proc/5/stat` line 1: `flags` is missing");
         write(&tree, 5, "x", 1, 1);
         tree.write("proc/6/stat", "6 (y) S 1 garbage");
-        table.refresh(at(3)).unwrap();
+        table.refresh(at(3), None).unwrap();
         assert_eq!((names(&table), table.unread()), (vec!["5 x 0".to_owned()], 2));
         tree.write("proc/5/io", "nonsense");
         write(&tree, 6, "y", 1, 1);
         tree.write("proc/5/stat", "5 (x) S 1 0 0 0 -1 0 5 0 1 0 4 0 0 0 20 0 3 0 1 8192 2 0");
-        table.refresh(at(4)).unwrap();
+        table.refresh(at(4), None).unwrap();
         assert_eq!((names(&table), table.unread()), (vec!["5 x 3".to_owned(), "6 y 0".to_owned()], 3));
     }
 
@@ -338,7 +339,7 @@ mod tests {
     fn lists_own_process() {
         let mut table = Table::new(&HostPaths::default(), &ProcessConfig::default());
         for _ in 0..2 {
-            table.refresh(at(2)).unwrap();
+            table.refresh(at(2), None).unwrap();
             let own = table.processes().find(|one| one.pid == std::process::id()).unwrap();
             assert!(own.stat.threads >= 1 && own.stat.resident_pages > 0 && own.io != Traffic::Unread);
         }
@@ -349,11 +350,11 @@ mod tests {
         let mut child =
             std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
         let mut table = Table::new(&HostPaths::default(), &ProcessConfig::default());
-        table.refresh(at(2)).unwrap();
+        table.refresh(at(2), None).unwrap();
         assert!(table.processes().any(|one| one.pid == child.id()));
         drop(child.stdin.take());
         child.wait().unwrap();
-        table.refresh(at(2)).unwrap();
+        table.refresh(at(2), None).unwrap();
         assert!(!table.processes().any(|one| one.pid == child.id()));
     }
 }

@@ -6,13 +6,14 @@
 
 use super::super::error::SampleError;
 use super::super::reader::File;
-use super::super::text::Lines;
+use super::super::text::{Lines, digits};
 use crate::sample::HostPaths;
 
 /// Reads the host's busy time and tracks the difference.
 pub(super) struct Unattributed {
     file: File,
     balance: Balance,
+    forks: Option<u64>,
 }
 
 /// The difference, in hundredths of a second.
@@ -28,7 +29,7 @@ impl Unattributed {
     /// Reads below `root`. With `whole_life`, usage counts from boot instead of from the first round.
     pub fn new(root: &HostPaths, whole_life: bool) -> Unattributed {
         let balance = Balance { busy: whole_life.then_some(0), ..Balance::default() };
-        Unattributed { file: File::new(root, "proc/stat"), balance }
+        Unattributed { file: File::new(root, "proc/stat"), balance, forks: None }
     }
 
     /// Busy time of all CPUs since boot, in centiseconds.
@@ -36,7 +37,11 @@ impl Unattributed {
     /// # Errors
     /// The file cannot be read or has no aggregate `cpu` line.
     pub fn busy_centis(&mut self, ticks_per_second: u64) -> Result<u64, SampleError> {
+        self.forks = None;
         let (path, bytes) = self.file.read()?;
+        // From the end, which avoids the long `intr` line.
+        let forks = bytes.rsplit(|b| *b == b'\n').find_map(|line| line.strip_prefix(b"processes "));
+        self.forks = forks.and_then(digits);
         let mut lines = Lines::new(path, bytes);
         let Some(mut line) = lines.next() else { return Err(lines.error("expected `cpu`")) };
         if line.word() != Some(b"cpu") {
@@ -57,6 +62,11 @@ impl Unattributed {
             ticks = ticks.saturating_add(if is_busy { part } else { 0 });
         }
         Ok(ticks.saturating_mul(100) / ticks_per_second)
+    }
+
+    /// Forks since boot, from the same read as the last [`Unattributed::busy_centis`].
+    pub fn forks(&self) -> Option<u64> {
+        self.forks
     }
 
     /// Applies a round's totals for the host and for all processes, and returns the counter.
@@ -100,6 +110,17 @@ mod tests {
         }
         let mut whole = Balance { busy: Some(0), ..Balance::default() };
         assert_eq!(whole.advance(1000, 400), 600);
+    }
+
+    #[test]
+    fn forks_come_from_the_last_read() {
+        let tree = Tree::empty();
+        let mut host = Unattributed::new(tree.root(), false);
+        for (text, expect) in [("cpu 1\nprocesses 812\nprocs_running 2\n", Some(812)), ("cpu 1\n", None)] {
+            tree.write("proc/stat", text);
+            host.busy_centis(100).unwrap();
+            assert_eq!(host.forks(), expect);
+        }
     }
 
     #[test]
