@@ -40,6 +40,9 @@ use stream::{Inbound, Stream, open};
 use tokio::sync::{Notify, mpsc, watch};
 use tonic::Status;
 
+/// The session is checked after every round, which needs no wake-up. This timer covers long sampling intervals.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
@@ -313,11 +316,12 @@ impl Sender {
     ) -> Result<SessionExit, Ended> {
         let (mut session, hello) = Session::begin(&self.me, self.holding(), self.clock.now());
         stream.send(hello).await?;
-        let mut check = tokio::time::interval(Duration::from_secs(1));
+        let mut check = tokio::time::interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut records = Replication::new(&self.answerer.records);
         loop {
             self.turned();
+            let mut is_check_due = false;
             let effect = tokio::select! {
                 reply = stream.next() => match reply? {
                     Inbound::Message(reply) => {
@@ -335,18 +339,22 @@ impl Sender {
                 }
                 Some(round) = self.rounds.recv() => {
                     self.take(round);
+                    is_check_due = true;
                     Effect::None
                 }
                 _ = check.tick() => {
-                    session.check(self.clock.now())?;
-                    if session.is_fragmented() {
-                        return Ok(SessionExit::Fragmented);
-                    }
+                    is_check_due = true;
                     Effect::None
                 }
                 Ok(()) = self.tls.changed() => return Ok(SessionExit::Renewed),
                 () = shutdown.asked() => return Ok(SessionExit::Farewell(ByeReason::Stop)),
             };
+            if is_check_due {
+                session.check(self.clock.now())?;
+                if session.is_fragmented() {
+                    return Ok(SessionExit::Fragmented);
+                }
+            }
             match effect {
                 Effect::None => {}
                 Effect::Live => {
