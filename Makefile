@@ -7,6 +7,8 @@ BUILD := $(if $(BIN),,build)
 PREFIX ?= /usr/local
 PROGRAMS ?= quorate quorate-aggregator quorate-agent
 INSTALL_SH = PREFIX="$(PREFIX)" DESTDIR="$(DESTDIR)" BIN="$(BIN_DIR)" deploy/install.sh
+# Builds the agent with its own profile, and puts it beside the other programs under the given name.
+build_agent = cargo build --profile agent --locked -p quorate-agent && install $(TARGET)/agent/quorate-agent $(TARGET)/release/$(1)
 
 WEB := aggregator/web
 WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(WEB)/vite.config.ts
@@ -28,7 +30,8 @@ $(WEB)/node_modules/.package-lock.json: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --loglevel error
 
 build: $(EMBED) ## Builds the three programs, optimised, into target/release
-	cargo build --release --locked -p quorate-agent -p quorate-aggregator -p quorate
+	cargo build --release --locked -p quorate-aggregator -p quorate
+	$(call build_agent,quorate-agent)
 
 package: $(BUILD) ## Writes .deb and .rpm packages and tarballs to target/package; FORMATS selects some
 	deploy/package/build "$(BIN_DIR)" "$(TARGET)/package"
@@ -66,7 +69,8 @@ torture: ## Tests data integrity under kills, power cuts and disk faults (needs 
 	@.ci/torture
 
 bench: web ## Runs the benchmarks and writes target/bench/results.json; flags in BENCH
-	cargo build --release --locked -p quorate-tests --bin bench --bin agent --bin aggregator --bin client
+	cargo build --release --locked -p quorate-tests --bin bench --bin aggregator --bin client
+	$(call build_agent,agent)
 	$(TARGET)/release/bench $(BENCH)
 
 fuzz: ## Fuzzes every decoder for 10 minutes in total; flags in FUZZ, such as --seconds 3600
