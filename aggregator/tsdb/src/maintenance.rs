@@ -120,8 +120,10 @@ impl Engine {
     /// The windows that are to be sealed now, oldest first.
     fn due(&self, upkeep: &mut Upkeep, nodes: &Nodes, now: Now) -> Vec<Span> {
         let mut frames: BTreeMap<Span, usize> = BTreeMap::new();
+        let mut backfilled = HashSet::new();
         for history in all(nodes) {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+            backfilled.extend(history.piles.backfilled());
             history.spans().for_each(|(span, count)| *frames.entry(span).or_default() += count);
         }
         let over = |span: Span| span.end().0.saturating_add(GRACE.as_nanos() as i64) <= now.wall.0;
@@ -136,11 +138,17 @@ impl Engine {
             let new = Waiting { count: frames, since: now.boot, first: now.boot };
             let quiet = upkeep.waiting.entry(span).or_insert(new).is_over(frames, now.boot, GRACE);
             let is_late = sealed.iter().any(|volume| volume.contents.span() == Some(span));
-            if !is_late || quiet {
+            // More backfill is likely to follow, and sealing it at once would split the window into several blocks.
+            if !(is_late || backfilled.contains(&span)) || quiet {
                 due.push(span);
             } else {
                 late.push((logged.get(&span).copied().unwrap_or_default(), span));
             }
+        }
+        if late.iter().map(|(bytes, _)| bytes).sum::<u64>() > LATE_BYTES_MAX {
+            // Windows that have stopped growing are probably complete, so they go first.
+            let is_idle = |span: &Span| upkeep.waiting.get(span).is_some_and(|it| it.since < now.boot);
+            due.extend(late.extract_if(.., |(_, span)| is_idle(span)).map(|(_, span)| span));
         }
         due.extend(crowded(late));
         due

@@ -1,20 +1,43 @@
-//! Compressed buffer of one series' unframed samples in one window, in time order.
+//! Compressed buffer of one series' unframed samples in one window, in time order. The WAL uses the same encoding.
 //!
 //! ```text
-//!   sample   timestamp delta-of-delta │ XOR with the previous value, bit-reversed
+//!   token, from the lowest bit     length - 1 (3 bits) │ interval changed (1) │ change of the mantissa (4 to 52)
+//!   escape                         7                   │ interval changed     │ float, marker, repeats or scale (4)
 //! ```
 //!
-//! A constant value at a regular interval takes two bytes per sample. An out-of-order sample re-encodes the buffer.
+//! Most values are decimals, `mantissa / 10^scale`, and take a byte or two. Other floats are XORed with their
+//! predecessor. If the interval changed, a varint with the change follows. A sample that repeats the previous value and
+//! interval is only counted, and repeats at the end take no bytes at all.
 
+use quorate_common::appender::STALE_BITS;
 use quorate_common::cell::varint::{put, take, unzigzag, zigzag};
 
 /// Milliseconds since the start of the window, and the value.
 pub type Point = (u32, f64);
 
+const ESCAPE: u8 = 7;
+const INTERVAL_CHANGED: u8 = 8;
+/// Escape codes. Those up to 8 give the number of leading bytes of an XORed float.
+const MARKER: u8 = 9;
+const REPEATS: u8 = 10;
+const SCALE: u8 = 11;
+/// Fewer repeats are written as ordinary tokens, which decode without a branch.
+const REPEATS_MIN: u32 = 8;
+const POWERS: [f64; 10] = [1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9];
+/// Keeps the change between two mantissas within a token.
+const MANTISSA_LIMIT: f64 = (1_u64 << 50) as f64;
+/// Adding and subtracting this rounds to an integer, much faster than `f64::round`.
+const ROUNDER: f64 = (3_u64 << 51) as f64;
+/// Room for one sample and the repeats before it.
+const SAMPLE_BYTES_MAX: usize = 24;
+
 /// The encoded samples of one series.
 #[derive(Clone, Debug, Default)]
 pub struct SampleBuffer {
     bytes: Vec<u8>,
+    count: u32,
+    /// Repeats that are not written yet.
+    repeats: u32,
     last: Last,
 }
 
@@ -22,86 +45,246 @@ pub struct SampleBuffer {
 #[derive(Clone, Copy, Debug, Default)]
 struct Last {
     time: u32,
-    distance: i64,
+    interval: u32,
     bits: u64,
+    mantissa: i64,
+    scale: u8,
+    /// `bits` equals `mantissa` at `scale`.
+    is_decimal: bool,
 }
 
 impl SampleBuffer {
     /// Encodes time-ordered points.
     pub fn of(points: impl IntoIterator<Item = Point>) -> SampleBuffer {
-        let mut track = SampleBuffer::default();
-        points.into_iter().for_each(|(time, value)| track.push(time, value));
-        track.bytes.shrink_to_fit();
-        track
+        let mut buffer = SampleBuffer::default();
+        points.into_iter().for_each(|(time, value)| buffer.push(time, value));
+        buffer
     }
 
     /// Whether it has no samples.
     pub fn is_empty(&self) -> bool {
-        self.bytes.is_empty()
+        self.count == 0
     }
 
     /// The number of samples.
     pub fn len(&self) -> usize {
-        self.points().count()
+        self.count as usize
+    }
+
+    /// The newest sample.
+    pub fn last(&self) -> Option<Point> {
+        (!self.is_empty()).then(|| (self.last.time, f64::from_bits(self.last.bits)))
+    }
+
+    /// The input of [`decode`].
+    pub fn encoded(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Removes all samples and keeps the allocation.
+    pub fn clear(&mut self) {
+        self.bytes.clear();
+        (self.count, self.repeats, self.last) = Default::default();
     }
 
     /// Appends all samples, oldest first, with times in milliseconds since the epoch. `start_ms` is the window's start.
     pub fn append_to(&self, start_ms: i64, times: &mut Vec<i64>, values: &mut Vec<f64>) {
-        for (time, value) in self.points() {
-            times.push(start_ms + i64::from(time));
-            values.push(value);
-        }
-    }
-
-    /// Inserts a sample. Returns false if one exists at that time.
-    pub fn add(&mut self, time: u32, value: f64) -> bool {
-        if self.is_empty() || time > self.last.time {
-            self.push(time, value);
-            return true;
-        }
-        let mut points: Vec<Point> = self.points().collect();
-        let Err(at) = points.binary_search_by_key(&time, |(time, _)| *time) else { return false };
-        points.insert(at, (time, value));
-        *self = SampleBuffer::of(points);
-        true
-    }
-
-    /// The value at a time.
-    pub fn value(&self, time: u32) -> Option<f64> {
-        if time >= self.last.time {
-            let last = Some(f64::from_bits(self.last.bits));
-            return last.filter(|_| time == self.last.time && !self.is_empty());
-        }
-        self.points().find(|(own, _)| *own == time).map(|(_, value)| value)
+        let is_valid = decode((&self.bytes, self.len()), start_ms, times, values).is_some();
+        debug_assert!(is_valid, "a buffer holds only what it encoded");
     }
 
     /// All samples, oldest first.
-    pub fn points(&self) -> impl Iterator<Item = Point> {
-        let (mut rest, mut last) = (self.bytes.as_slice(), Last::default());
-        std::iter::from_fn(move || {
-            let (turn, changed) = (take(&mut rest).ok()?, take(&mut rest).ok()?);
-            last.distance += unzigzag(turn);
-            last.time = u32::try_from(i64::from(last.time) + last.distance).ok()?;
-            last.bits ^= changed.reverse_bits();
-            Some((last.time, f64::from_bits(last.bits)))
-        })
+    pub fn points(&self) -> impl Iterator<Item = Point> + use<> {
+        points(&self.bytes, self.len())
     }
 
-    fn push(&mut self, time: u32, value: f64) {
+    /// Inserts time-ordered points, except at times that have a sample. Inserting before the newest sample re-encodes
+    /// the buffer.
+    pub fn merge(&mut self, new: &[Point]) {
+        if self.last().zip(new.first()).is_none_or(|((newest, _), (first, _))| newest < *first) {
+            new.iter().for_each(|(time, value)| self.push(*time, *value));
+            return;
+        }
+        let mut all: Vec<Point> = self.points().chain(new.iter().copied()).collect();
+        all.sort_by_key(|(time, _)| *time);
+        all.dedup_by_key(|(time, _)| *time);
+        *self = SampleBuffer::of(all);
+    }
+
+    /// Appends a sample that is newer than all others.
+    #[inline]
+    pub fn push(&mut self, time: u32, value: f64) {
+        let (interval, bits) = (time.wrapping_sub(self.last.time), value.to_bits());
+        self.count += 1;
+        self.last.time = time;
+        if interval == self.last.interval && bits == self.last.bits {
+            self.repeats += 1;
+            return;
+        }
         // Grow by only a quarter: there are many buffers, and each wastes its spare capacity.
         if self.bytes.capacity() - self.bytes.len() < SAMPLE_BYTES_MAX {
-            self.bytes.reserve_exact(SAMPLE_BYTES_MAX.max(self.bytes.len() / 4));
+            self.bytes.reserve_exact(SAMPLE_BYTES_MAX.max(self.bytes.len() / 4) + 16);
         }
-        let distance = i64::from(time) - i64::from(self.last.time);
-        let bits = value.to_bits();
-        put(&mut self.bytes, zigzag(distance - self.last.distance));
-        put(&mut self.bytes, (bits ^ self.last.bits).reverse_bits());
-        self.last = Last { time, distance, bits };
+        self.write_repeats();
+        let change = i64::from(interval) - i64::from(self.last.interval);
+        let flag = if change == 0 { 0 } else { INTERVAL_CHANGED };
+        match mantissa(value, self.last.scale) {
+            Some(mantissa) => self.write_decimal(mantissa, flag),
+            None => self.write_other(value, flag),
+        }
+        if change != 0 {
+            put(&mut self.bytes, zigzag(change));
+        }
+        (self.last.interval, self.last.bits) = (interval, bits);
+    }
+
+    #[inline]
+    fn write_repeats(&mut self) {
+        let repeats = std::mem::take(&mut self.repeats);
+        if repeats < REPEATS_MIN && self.last.is_decimal {
+            self.write_word(0, repeats);
+        } else if repeats > 0 {
+            self.bytes.push(REPEATS << 4 | ESCAPE);
+            put(&mut self.bytes, repeats.into());
+        }
+    }
+
+    #[inline]
+    fn write_decimal(&mut self, mantissa: i64, flag: u8) {
+        let word = zigzag(mantissa - self.last.mantissa) << 4 | u64::from(flag);
+        let extra = (word | 1).ilog2() / 8;
+        self.write_word(word | u64::from(extra), extra + 1);
+        (self.last.mantissa, self.last.is_decimal) = (mantissa, true);
+    }
+
+    /// Writes a value that does not fit the current scale.
+    fn write_other(&mut self, value: f64, flag: u8) {
+        if let Some((scale, mantissa)) = shortest_decimal(value) {
+            self.bytes.extend_from_slice(&[SCALE << 4 | ESCAPE, scale]);
+            (self.last.scale, self.last.mantissa) = (scale, 0);
+            return self.write_decimal(mantissa, flag);
+        }
+        self.last.is_decimal = false;
+        if value.to_bits() == STALE_BITS {
+            return self.bytes.push(MARKER << 4 | flag | ESCAPE);
+        }
+        let changed = (value.to_bits() ^ self.last.bits).swap_bytes();
+        let length = 8 - changed.leading_zeros() / 8;
+        self.bytes.push((length as u8) << 4 | flag | ESCAPE);
+        self.write_word(changed, length);
+    }
+
+    /// Appends the `length` low bytes. Copying all eight is faster than a copy of variable length.
+    #[inline]
+    fn write_word(&mut self, word: u64, length: u32) {
+        let end = self.bytes.len() + length as usize;
+        self.bytes.extend_from_slice(&word.to_le_bytes());
+        self.bytes.truncate(end);
     }
 }
 
-/// Maximum encoded size of a sample.
-const SAMPLE_BYTES_MAX: usize = 15;
+/// The mantissa that gives exactly this value at `scale`, if there is one.
+#[inline]
+fn mantissa(value: f64, scale: u8) -> Option<i64> {
+    let power = POWERS.get(usize::from(scale))?;
+    let rounded = (value * power + ROUNDER) - ROUNDER;
+    let is_exact = rounded.abs() < MANTISSA_LIMIT && (rounded / power).to_bits() == value.to_bits();
+    is_exact.then_some(rounded as i64)
+}
+
+/// The smallest scale that represents a value exactly, and its mantissa.
+fn shortest_decimal(value: f64) -> Option<(u8, i64)> {
+    let largest = POWERS.iter().rposition(|power| value.abs() * power < MANTISSA_LIMIT)? as u8;
+    // A value that fits any scale also fits the largest, so one test rules out most floats.
+    mantissa(value, largest)?;
+    (0..=largest).find_map(|scale| Some((scale, mantissa(value, scale)?)))
+}
+
+/// The `count` points in what [`SampleBuffer::encoded`] returned.
+pub fn points(bytes: &[u8], count: usize) -> impl Iterator<Item = Point> + use<> {
+    let (mut times, mut values) = (Vec::new(), Vec::new());
+    let decoded = decode((bytes, count), 0, &mut times, &mut values).map_or(0, |()| count);
+    times.into_iter().map(|time| time as u32).zip(values).take(decoded)
+}
+
+/// Appends `count` samples, with `start` added to their times. Returns `None` if the bytes are malformed.
+pub fn decode(
+    (mut bytes, count): (&[u8], usize),
+    start: i64,
+    times: &mut Vec<i64>,
+    values: &mut Vec<f64>,
+) -> Option<()> {
+    let mut out = grown(times, count).iter_mut().zip(grown(values, count));
+    let (mut time, mut interval, mut mantissa, mut power, mut value) = (start, 0_i64, 0_i64, 1.0, 0.0_f64);
+    while let Some((&head, rest)) = bytes.split_first() {
+        let extra = head & ESCAPE;
+        if extra == ESCAPE {
+            bytes = rest;
+            match head >> 4 {
+                length @ 0..=8 => {
+                    let changed = word(bytes) & u64::MAX.unbounded_shr(64 - 8 * u32::from(length));
+                    value = f64::from_bits(value.to_bits() ^ changed.swap_bytes());
+                    bytes = bytes.get(usize::from(length)..)?;
+                }
+                MARKER => value = f64::from_bits(STALE_BITS),
+                REPEATS => {
+                    for _ in 0..varint(&mut bytes)? {
+                        time = time.wrapping_add(interval);
+                        let slot = out.next()?;
+                        (*slot.0, *slot.1) = (time, value);
+                    }
+                    continue;
+                }
+                SCALE => {
+                    (power, mantissa) = (*POWERS.get(varint(&mut bytes)? as usize)?, 0);
+                    continue;
+                }
+                _ => return None,
+            }
+        } else {
+            let token = word(bytes) & u64::MAX >> (56 - 8 * extra);
+            mantissa = mantissa.wrapping_add(unzigzag(token >> 4));
+            value = mantissa as f64 / power;
+            bytes = rest.get(usize::from(extra)..)?;
+        }
+        if head & INTERVAL_CHANGED != 0 {
+            interval = interval.wrapping_add(unzigzag(varint(&mut bytes)?));
+        }
+        time = time.wrapping_add(interval);
+        let slot = out.next()?;
+        (*slot.0, *slot.1) = (time, value);
+    }
+    for slot in out {
+        time = time.wrapping_add(interval);
+        (*slot.0, *slot.1) = (time, value);
+    }
+    Some(())
+}
+
+/// Adds `count` elements and returns them.
+fn grown<T: Clone + Default>(list: &mut Vec<T>, count: usize) -> &mut [T] {
+    let before = list.len();
+    list.resize(before + count, T::default());
+    list.get_mut(before..).unwrap_or_default()
+}
+
+/// The first eight bytes, padded with zeros.
+#[inline]
+fn word(bytes: &[u8]) -> u64 {
+    match bytes.first_chunk() {
+        Some(word) => u64::from_le_bytes(*word),
+        None => bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)),
+    }
+}
+
+/// Reads through a copy of the cursor, so that the caller's can stay in registers.
+#[inline(always)]
+fn varint(bytes: &mut &[u8]) -> Option<u64> {
+    let mut rest = *bytes;
+    let number = take(&mut rest).ok();
+    *bytes = rest;
+    number
+}
 
 #[cfg(test)]
 mod tests {
@@ -109,27 +292,56 @@ mod tests {
     use quorate_common::rng::{Rng, SeededRng};
     use std::collections::BTreeMap;
 
+    fn value(rng: &mut SeededRng) -> f64 {
+        let stale = f64::from_bits(STALE_BITS);
+        let edge = MANTISSA_LIMIT - 1.0;
+        let odd = [0.0, -0.0, f64::NAN, stale, f64::INFINITY, 5e-324, 1e300, edge, -edge, edge + 1.0, -1e-12];
+        match rng.below(4) {
+            0 => f64::from_bits(rng.u64()),
+            1 => odd[rng.below(odd.len() as u64) as usize],
+            _ => (rng.u64().cast_signed() >> rng.below(64)) as f64 / POWERS[rng.below(10) as usize],
+        }
+    }
+
+    #[test]
+    fn every_value_keeps_its_bits() {
+        let mut rng = SeededRng::new(1);
+        for _ in 0..500 {
+            let (mut points, mut time) = (Vec::new(), rng.below(2) as u32);
+            for _ in 0..rng.below(12) {
+                let (value, interval) = (value(&mut rng), [1, 1_000, 70_000][rng.below(3) as usize]);
+                for _ in 0..=rng.below(2) * rng.below(20) {
+                    points.push((time, value));
+                    time += interval;
+                }
+            }
+            let (mut times, mut values) = (vec![7], vec![7.0]);
+            SampleBuffer::of(points.clone()).append_to(-5, &mut times, &mut values);
+            let found = times.into_iter().zip(values.into_iter().map(f64::to_bits));
+            let expect = points.iter().map(|(time, value)| (i64::from(*time) - 5, value.to_bits()));
+            assert_eq!(found.skip(1).collect::<Vec<_>>(), expect.collect::<Vec<_>>());
+        }
+    }
+
     #[test]
     fn first_value_per_timestamp_wins_in_any_order() {
         let mut rng = SeededRng::new(1);
-        for _ in 0..200 {
-            let (mut track, mut expect) = (SampleBuffer::default(), BTreeMap::new());
+        for _ in 0..100 {
+            let (mut buffer, mut expect) = (SampleBuffer::default(), BTreeMap::new());
             for _ in 0..rng.below(60) {
-                let (time, value) = (rng.below(50) as u32 * 70_000, f64::from_bits(rng.u64()));
-                assert_eq!(track.value(time).map(f64::to_bits), expect.get(&time).copied());
-                assert_eq!(track.add(time, value), !expect.contains_key(&time));
+                let (time, value) = (rng.below(50) as u32 * 70_000, value(&mut rng));
+                buffer.merge(&[(time, value)]);
                 expect.entry(time).or_insert(value.to_bits());
             }
-            let found: Vec<(u32, u64)> =
-                track.points().map(|(time, value)| (time, value.to_bits())).collect();
+            let found: Vec<_> = buffer.points().map(|(time, value)| (time, value.to_bits())).collect();
             assert_eq!(found, expect.into_iter().collect::<Vec<_>>());
         }
     }
 
     #[test]
-    fn constant_series_takes_two_bytes_per_sample() {
-        let track = SampleBuffer::of((0..240).map(|at| (at * 15_000, 0.1)));
-        assert!(track.bytes.len() < 500, "{}", track.bytes.len());
-        assert_eq!(track.points().last(), Some((239 * 15_000, 0.1)));
+    fn constants_take_no_room_and_slow_counters_a_byte_per_sample() {
+        let bytes = |value: fn(u32) -> f64| SampleBuffer::of((0..240).map(|at| (at * 15_000, value(at))));
+        assert!(bytes(|_| 0.1).encoded().len() < 10);
+        assert!(bytes(|at| f64::from(123_456 + at * 7) / 100.0).encoded().len() < 260);
     }
 }

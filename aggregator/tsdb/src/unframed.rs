@@ -7,7 +7,11 @@
 //! Samples may arrive in any order. If a series gets two values for one timestamp, the first wins, even after sealing.
 //! Series with identical timestamps share a chunk and its time column.
 
+mod runs;
 mod seal;
+mod series_buffers;
+
+pub use runs::EncodedRuns;
 
 use crate::chunk::TICK_NS;
 use crate::sample_buffer::{Point, SampleBuffer};
@@ -15,20 +19,29 @@ use crate::wal::buffer::{FileNumber, Log, PushOutcome};
 use crate::wal::record::Record;
 use crate::window::Span;
 use crate::{AppendOutcome, CommitId, Sample, SeriesId, UnframedSample};
+use hashlink::DefaultHashBuilder;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{SeriesClass, Window};
 use quorate_common::model::time::WallTime;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use runs::{Run, Runs};
+use series_buffers::{SeriesBuffers, is_marker};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// Most such writers send about every 15 seconds.
 const WINDOW: Window = Window::Medium;
-/// Samples per record, chosen so that the longest encoding fits the record size limit.
-const RECORD_MAX: usize = 16_384;
+/// Samples that arrive this long after their window has ended are backfill.
+const BACKFILL_NS: i64 = 30_000_000_000;
 
 /// One writer's unsealed unframed samples.
 #[derive(Debug, Default)]
-pub struct UnframedBuffers(Vec<Arc<UnframedBuffer>>);
+pub struct UnframedBuffers {
+    piles: Vec<Arc<UnframedBuffer>>,
+    /// The time of the current write.
+    pub now: WallTime,
+    /// Series ended by a staleness marker since the caller last reset this.
+    pub ended: usize,
+}
 
 /// The unframed samples of one window and one WAL file.
 #[derive(Clone, Debug)]
@@ -37,149 +50,181 @@ pub struct UnframedBuffer {
     /// 0 if not in the WAL.
     number: FileNumber,
     class: SeriesClass,
-    series: BTreeMap<SeriesId, SampleBuffer>,
+    series: SeriesBuffers,
     first: u32,
     last: u32,
     count: usize,
-    /// Samples that may be uncommitted, and are removed if their batch fails.
-    unsure: Vec<(CommitId, SeriesId, u32)>,
+    has_backfill: bool,
+    /// Records that may be uncommitted. Their samples are removed if their batch fails.
+    unsure: Vec<(CommitId, EncodedRuns)>,
 }
 
 impl UnframedBuffers {
     /// Appends samples and returns the outcome of each.
     pub fn put(
         &mut self,
-        (writer, class): (NodeId, SeriesClass),
+        owner: (NodeId, SeriesClass),
         samples: &[UnframedSample],
         log: Option<&Log>,
     ) -> Vec<AppendOutcome> {
-        let mut fates = vec![AppendOutcome::Kept; samples.len()];
-        // This order keeps records short and makes duplicates adjacent. The sort is stable, so the first wins.
-        let mut order: Vec<usize> = (0..samples.len()).collect();
-        order.sort_by_key(|at| {
-            samples.get(*at).map(|loose| (span(loose), loose.id, loose.sample.at.as_millis()))
-        });
-        let mut fresh: Vec<(usize, UnframedSample)> = Vec::new();
-        let (mut place, mut tracks) = (None, Vec::new());
-        for at in order {
-            let Some(loose) = samples.get(at) else { continue };
-            let span = span(loose);
-            if place.replace((span, loose.id)) != Some((span, loose.id)) {
-                tracks.clear();
-                tracks.extend(self.tracks(span, loose.id, log.is_some()));
-            }
-            let same = fresh.last().filter(|(_, last)| is_same_moment(last, loose));
-            let held = || tracks.iter().find_map(|track| track.value(offset(span, loose.sample.at)));
-            let there = same.map(|(_, last)| last.sample.value).or_else(held);
-            match (there, fates.get_mut(at)) {
-                (None, _) => fresh.push((at, *loose)),
-                (Some(value), Some(fate)) => {
-                    let is_known = value.to_bits() == loose.sample.value.to_bits();
-                    *fate = if is_known { AppendOutcome::Known } else { AppendOutcome::Conflict };
-                }
-                _ => {}
-            }
+        let runs = Runs::of(samples);
+        if self.is_in_order(&runs, log.is_some()) {
+            return self.append(owner, &runs, log);
         }
-        for some in fresh.chunk_by(|(_, a), (_, b)| span(a) == span(b)).flat_map(|all| all.chunks(RECORD_MAX))
-        {
-            let samples: Vec<UnframedSample> = some.iter().map(|(_, loose)| *loose).collect();
-            if !self.log((writer, class), samples, log) {
-                some.iter().for_each(|(at, _)| {
-                    fates.get_mut(*at).into_iter().for_each(|it| *it = AppendOutcome::Full)
-                });
-            }
+        let mut outcomes = vec![AppendOutcome::Kept; samples.len()];
+        let (places, fresh): (Vec<usize>, Vec<UnframedSample>) =
+            self.deduplicate(samples, log.is_some(), &mut outcomes).into_iter().unzip();
+        for (at, outcome) in places.into_iter().zip(self.append(owner, &Runs::of(&fresh), log)) {
+            outcomes[at] = outcome;
         }
-        fates
+        outcomes
     }
 
-    /// Appends samples of one window to the WAL and the head. Returns false if the WAL buffer is full.
-    fn log(
+    /// Whether every run is newer than all that its series has in its window, which rules out duplicates.
+    fn is_in_order(&self, all: &Runs, has_log: bool) -> bool {
+        all.runs.chunk_by(|one, next| one.span == next.span).all(|runs| {
+            let piles: Vec<_> = runs.first().into_iter().flat_map(|run| self.of(run.span, has_log)).collect();
+            let mut newest = HashMap::with_capacity_and_hasher(runs.len(), DefaultHashBuilder::default());
+            runs.iter().all(|run| {
+                let points = all.points(run);
+                let Some((&(first, _), &(last, _))) = points.first().zip(points.last()) else { return true };
+                let held = || piles.iter().filter_map(|pile| Some(pile.series.newest(run.id)?.0)).max();
+                newest.insert(run.id, last).or_else(held).is_none_or(|before| before < first)
+            })
+        })
+    }
+
+    /// Returns the new samples and their positions, by series and time. Sets the outcomes of the others.
+    fn deduplicate(
+        &self,
+        samples: &[UnframedSample],
+        has_log: bool,
+        outcomes: &mut [AppendOutcome],
+    ) -> Vec<(usize, UnframedSample)> {
+        let mut sorted: Vec<(usize, UnframedSample)> = samples.iter().copied().enumerate().collect();
+        let ms = |one: &UnframedSample| one.sample.at.0.div_euclid(TICK_NS);
+        // The sort is stable, so the first of two values wins.
+        sorted.sort_by_key(|(_, one)| (one.id, ms(one)));
+        let (mut place, mut held, mut before) = (None, Vec::new(), None);
+        sorted.retain(|(at, one)| {
+            let span = Span::of(WINDOW, one.sample.at);
+            let time = (ms(one) - span.start().0.div_euclid(TICK_NS)) as u32;
+            if place.replace((span, one.id)) != Some((span, one.id)) {
+                let piles = self.of(span, has_log);
+                let overlapping =
+                    piles.filter(|pile| pile.series.newest(one.id).is_some_and(|it| it.0 >= time));
+                held = overlapping
+                    .filter_map(|pile| pile.series.get(one.id))
+                    .flat_map(|it| it.points())
+                    .collect();
+                held.sort_by_key(|(time, _): &Point| *time);
+                before = None;
+            }
+            let stored = held.get(held.partition_point(|(other, _)| *other < time)).copied();
+            let Some((_, value)) = [stored, before].into_iter().flatten().find(|(other, _)| *other == time)
+            else {
+                before = Some((time, one.sample.value));
+                return true;
+            };
+            let is_known = value.to_bits() == one.sample.value.to_bits();
+            outcomes[*at] = if is_known { AppendOutcome::Known } else { AppendOutcome::Conflict };
+            false
+        });
+        sorted
+    }
+
+    /// Appends runs without duplicates.
+    fn append(&mut self, owner: (NodeId, SeriesClass), all: &Runs, log: Option<&Log>) -> Vec<AppendOutcome> {
+        let mut outcomes = vec![AppendOutcome::Kept; all.runs.iter().map(|run| run.range.len()).sum()];
+        for runs in all.records() {
+            if !self.append_record(owner, (all, runs), log) {
+                runs.iter().for_each(|run| outcomes[run.range.clone()].fill(AppendOutcome::Full));
+            }
+        }
+        outcomes
+    }
+
+    /// Appends runs of one window to the WAL and the head. Returns false if the WAL buffer is full.
+    fn append_record(
         &mut self,
         (node, class): (NodeId, SeriesClass),
-        samples: Vec<UnframedSample>,
+        (all, runs): (&Runs, &[Run]),
         log: Option<&Log>,
     ) -> bool {
-        let Some(span) = samples.first().map(span) else { return true };
-        let Some(log) = log else {
-            self.add((span, 0), class, &samples, None);
-            return true;
-        };
-        let record = Record::Loose { node, class, samples };
-        loop {
-            let number = log.number(span);
-            match log.push((span, number), &record, None) {
-                PushOutcome::Taken(batch) => {
-                    let Record::Loose { samples, .. } = &record else { return false };
-                    self.add((span, number), class, samples, Some(batch));
-                    return true;
+        let Some(span) = runs.first().map(|run| run.span) else { return true };
+        let is_backfill = self.now.0.saturating_sub(span.end().0) >= BACKFILL_NS;
+        let (mut number, mut unsure) = (0, None);
+        if let Some(log) = log {
+            let mut samples = all.encode(runs);
+            // Backfill is sealed soon, and until then the size of its WAL files must reflect its memory use.
+            if !is_backfill {
+                samples.compress();
+            }
+            let record = Record::Loose { node, class, samples };
+            let batch = loop {
+                number = log.number(span);
+                match log.push((span, number), &record, None) {
+                    PushOutcome::Taken(batch) => break batch,
+                    PushOutcome::Full => return false,
+                    // The file was closed between the two calls.
+                    PushOutcome::Stale => {}
                 }
-                PushOutcome::Full => return false,
-                // The file was closed between the two calls.
-                PushOutcome::Stale => {}
+            };
+            if let Record::Loose { samples, .. } = record {
+                unsure = Some((batch, samples));
             }
         }
+        let pile = self.pile((span, number), class);
+        pile.has_backfill |= is_backfill;
+        if let Some((batch, samples)) = unsure {
+            // At most one batch is in flight, so earlier batches are settled.
+            pile.unsure.retain(|(of, _)| of.0.saturating_add(1) >= batch.0);
+            pile.unsure.push((batch, samples));
+        }
+        runs.iter().for_each(|run| pile.merge(run.id, all.points(run)));
+        self.ended +=
+            runs.iter().filter(|run| all.points(run).last().copied().is_some_and(is_marker)).count();
+        true
     }
 
-    fn add(
-        &mut self,
-        (span, number): (Span, FileNumber),
-        class: SeriesClass,
-        samples: &[UnframedSample],
-        batch: Option<CommitId>,
-    ) {
-        let place = self.0.iter().position(|pile| (pile.span, pile.number) == (span, number));
+    /// The buffer of a window and WAL file, created if missing.
+    fn pile(&mut self, (span, number): (Span, FileNumber), class: SeriesClass) -> &mut UnframedBuffer {
+        let place = self.piles.iter().position(|pile| (pile.span, pile.number) == (span, number));
         let place = place.unwrap_or_else(|| {
-            let (series, count, unsure) = Default::default();
+            let (series, last, count, has_backfill, unsure) = Default::default();
             // Insert before buffers that are not in the WAL, because readers take the first of two values.
-            let place = self.0.partition_point(|pile| pile.is_logged());
+            let (place, first) = (self.piles.partition_point(|pile| pile.is_logged()), u32::MAX);
             let pile =
-                UnframedBuffer { span, number, class, series, first: u32::MAX, last: 0, count, unsure };
-            self.0.insert(place, Arc::new(pile));
+                UnframedBuffer { span, number, class, series, first, last, count, has_backfill, unsure };
+            self.piles.insert(place, Arc::new(pile));
             place
         });
         // A buffer that still grows is never shared, so this does not copy.
-        let Some(pile) = self.0.get_mut(place).map(Arc::make_mut) else { return };
-        if let Some(batch) = batch {
-            // At most one batch is in flight, so earlier batches are settled.
-            let decided = pile.unsure.partition_point(|(of, _, _)| of.0.saturating_add(1) < batch.0);
-            pile.unsure.drain(..decided);
-        }
-        for own in samples.chunk_by(|one, next| one.id == next.id) {
-            let Some(id) = own.first().map(|loose| loose.id) else { continue };
-            let track = pile.series.entry(id).or_default();
-            for UnframedSample { sample, .. } in own {
-                let time = offset(span, sample.at);
-                if track.add(time, sample.value) {
-                    pile.count += 1;
-                    (pile.first, pile.last) = (pile.first.min(time), pile.last.max(time));
-                    pile.unsure.extend(batch.map(|batch| (batch, id, time)));
-                }
-            }
-        }
+        Arc::make_mut(&mut self.piles[place])
     }
 
-    /// A series' buffers in a window. With a WAL, samples outside it are ignored so that a resend is accepted.
-    fn tracks(&self, span: Span, id: SeriesId, has_log: bool) -> impl Iterator<Item = &SampleBuffer> {
-        let piles = self.0.iter().filter(move |pile| pile.span == span && pile.is_logged() == has_log);
-        piles.filter_map(move |pile| pile.series.get(&id))
+    /// The buffers of a window. With a WAL, samples outside it are ignored so that a resend is accepted.
+    fn of(&self, span: Span, has_log: bool) -> impl Iterator<Item = &Arc<UnframedBuffer>> {
+        self.piles.iter().filter(move |pile| pile.span == span && pile.is_logged() == has_log)
     }
 
     /// Adds samples replayed from the WAL.
-    pub fn restore(&mut self, place: (Span, FileNumber), class: SeriesClass, samples: &[UnframedSample]) {
-        self.add(place, class, samples, None);
+    pub fn restore(&mut self, place: (Span, FileNumber), class: SeriesClass, samples: &EncodedRuns) {
+        let pile = self.pile(place, class);
+        samples.each(|id, points| pile.merge(id, points)).ok();
     }
 
     /// Merges samples replayed from other files.
     pub fn join(&mut self, other: UnframedBuffers) {
-        self.0.extend(other.0);
+        self.piles.extend(other.piles);
     }
 
     /// The samples of some series from `from` to `to`; one list for each.
     pub fn read(&self, series: &[SeriesId], (from, to): (WallTime, WallTime)) -> Vec<Vec<Sample>> {
         let mut lists = vec![Vec::new(); series.len()];
-        for pile in self.0.iter().filter(|pile| pile.span.start() <= to && pile.span.end() > from) {
+        for pile in self.piles.iter().filter(|pile| pile.span.start() <= to && pile.span.end() > from) {
             for (list, id) in lists.iter_mut().zip(series) {
-                let Some(track) = pile.series.get(id) else { continue };
+                let Some(track) = pile.series.get(*id) else { continue };
                 let samples = track.points().map(|(time, value)| Sample { at: pile.at(time), value });
                 list.extend(samples.filter(|sample| from <= sample.at && sample.at <= to));
             }
@@ -191,13 +236,13 @@ impl UnframedBuffers {
     /// milliseconds. Of two values for one timestamp, the one in the earlier buffer wins.
     pub fn copy(&self, series: &[SeriesId], range: (WallTime, WallTime)) -> Vec<Vec<(i64, SampleBuffer)>> {
         let mut lists = vec![Vec::new(); series.len()];
-        for pile in &self.0 {
+        for pile in &self.piles {
             if !pile.bounds().is_some_and(|(first, last)| first <= range.1 && last >= range.0) {
                 continue;
             }
             let start_ms = pile.span.start().0.div_euclid(TICK_NS);
             for (list, id) in lists.iter_mut().zip(series) {
-                list.extend(pile.series.get(id).map(|buffer| (start_ms, buffer.clone())));
+                list.extend(pile.series.get(*id).map(|buffer| (start_ms, buffer.into_owned())));
             }
         }
         lists
@@ -205,7 +250,7 @@ impl UnframedBuffers {
 
     /// All series that have samples here.
     pub fn series(&self) -> impl Iterator<Item = SeriesId> {
-        self.0.iter().flat_map(|pile| pile.series())
+        self.piles.iter().flat_map(|pile| pile.series())
     }
 
     /// The series that may have samples between two moments.
@@ -213,57 +258,85 @@ impl UnframedBuffers {
         let touches = |pile: &&Arc<UnframedBuffer>| {
             pile.bounds().is_some_and(|(first, last)| first <= to && last >= from)
         };
-        self.0.iter().filter(touches).flat_map(|pile| pile.series()).collect()
+        self.piles.iter().filter(touches).flat_map(|pile| pile.series()).collect()
     }
 
     /// The windows of the data in the WAL, with sample counts.
     pub fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
-        self.0.iter().filter(|pile| pile.is_logged()).map(|pile| (pile.span, pile.count))
+        self.piles.iter().filter(|pile| pile.is_logged()).map(|pile| (pile.span, pile.count))
+    }
+
+    /// The windows that have received backfill.
+    pub fn backfilled(&self) -> impl Iterator<Item = Span> {
+        self.piles.iter().filter(|pile| pile.has_backfill).map(|pile| pile.span)
+    }
+
+    /// Whether a series' newest sample is a staleness marker; `None` if it has no samples here.
+    pub fn has_ended(&self, id: SeriesId) -> Option<bool> {
+        let newest = self.piles.iter().filter_map(|pile| Some((pile.span, pile.series.newest(id)?)));
+        newest.max().map(|(_, (_, is_marker))| is_marker)
+    }
+
+    /// Calls `visit` with the series that may have samples in a range, unless a marker ended them by `live_at`.
+    pub fn each_live(
+        &self,
+        (from, to): (WallTime, WallTime),
+        live_at: WallTime,
+        mut visit: impl FnMut(SeriesId),
+    ) {
+        for pile in self.piles.iter().filter(|pile| pile.span.start() <= to && pile.span.end() > from) {
+            for (id, (time, is_marker)) in pile.series.all_newest() {
+                if pile.at(time) >= from && !(is_marker && pile.at(time) <= live_at) {
+                    visit(id);
+                }
+            }
+        }
     }
 
     /// The time ranges with samples that overlap `from` to `to`.
     pub fn touching(&self, from: WallTime, to: WallTime) -> impl Iterator<Item = (WallTime, WallTime)> {
-        let all = self.0.iter().filter_map(|pile| pile.bounds());
+        let all = self.piles.iter().filter_map(|pile| pile.bounds());
         all.filter(move |(first, last)| *first <= to && *last >= from)
     }
 
     /// Handles a failed commit; the sender is notified and resends. Like frames, the samples stay readable, because
     /// rules must see the metric that reports the disk failure.
     pub fn fail(&mut self, files: &[FileNumber], batch: CommitId) {
-        let hit = self.0.iter_mut().filter(|pile| files.contains(&pile.number));
+        let hit = self.piles.iter_mut().filter(|pile| files.contains(&pile.number));
         let failed: Vec<_> =
             hit.map(|pile| (pile.span, pile.class, Arc::make_mut(pile).fail(batch))).collect();
         for (span, class, samples) in failed {
-            self.add((span, 0), class, &samples, None);
+            let pile = self.pile((span, 0), class);
+            samples.iter().for_each(|(id, points)| pile.merge(*id, points));
         }
-        self.0.retain(|pile| pile.count > 0);
+        self.piles.retain(|pile| pile.count > 0);
     }
 
     /// Drops data that is not in the WAL and ended before `before`.
     pub fn let_go(&mut self, before: WallTime) {
-        self.0.retain(|pile| pile.is_logged() || pile.at(pile.last) >= before);
+        self.piles.retain(|pile| pile.is_logged() || pile.at(pile.last) >= before);
     }
 
     /// A window's data in WAL files numbered below `below`.
     pub fn ripe(&self, span: Span, below: FileNumber) -> Vec<Arc<UnframedBuffer>> {
-        self.0.iter().filter(|pile| pile.is_ripe(span, below)).cloned().collect()
+        self.piles.iter().filter(|pile| pile.is_ripe(span, below)).cloned().collect()
     }
 
     /// Drops the data that `ripe` returns.
     pub fn release(&mut self, span: Span, below: FileNumber) {
-        self.0.retain(|pile| !pile.is_ripe(span, below));
+        self.piles.retain(|pile| !pile.is_ripe(span, below));
     }
 
     /// Drops windows that ended before `before`.
     pub fn expire(&mut self, before: WallTime) {
-        self.0.retain(|pile| pile.span.end() >= before);
+        self.piles.retain(|pile| pile.span.end() >= before);
     }
 }
 
 impl UnframedBuffer {
     /// All series that have samples here.
     pub fn series(&self) -> impl Iterator<Item = SeriesId> {
-        self.series.keys().copied()
+        self.series.ids()
     }
 
     fn at(&self, time: u32) -> WallTime {
@@ -283,38 +356,22 @@ impl UnframedBuffer {
         self.span == span && (1..below).contains(&self.number)
     }
 
+    fn merge(&mut self, id: SeriesId, points: &[Point]) {
+        let Some(((first, _), (last, _))) = points.first().zip(points.last()) else { return };
+        self.count += self.series.merge(id, points);
+        (self.first, self.last) = (self.first.min(*first), self.last.max(*last));
+    }
+
     /// Removes and returns the samples from `batch` onwards.
-    fn fail(&mut self, batch: CommitId) -> Vec<UnframedSample> {
-        let mut gone: HashMap<SeriesId, HashSet<u32>> = HashMap::new();
-        for (_, id, time) in self.unsure.extract_if(.., |(of, _, _)| *of >= batch) {
-            gone.entry(id).or_default().insert(time);
-            self.count -= 1;
+    fn fail(&mut self, batch: CommitId) -> BTreeMap<SeriesId, Vec<Point>> {
+        let mut failed: BTreeMap<SeriesId, Vec<Point>> = BTreeMap::new();
+        for (_, samples) in self.unsure.extract_if(.., |(of, _)| *of >= batch) {
+            samples.each(|id, points| failed.entry(id).or_default().extend(points)).ok();
         }
-        let mut failed = Vec::new();
-        for (id, times) in gone {
-            let Some(track) = self.series.get_mut(&id) else { continue };
-            let (lost, kept): (Vec<Point>, Vec<Point>) =
-                track.points().partition(|(time, _)| times.contains(time));
-            *track = SampleBuffer::of(kept);
-            failed.extend(
-                lost.into_iter()
-                    .map(|(time, value)| UnframedSample { id, sample: Sample { at: self.at(time), value } }),
-            );
+        for (id, points) in &mut failed {
+            points.sort_by_key(|(time, _)| *time);
+            self.count -= self.series.remove(*id, points);
         }
-        self.series.retain(|_, track| !track.is_empty());
         failed
     }
-}
-
-fn span(loose: &UnframedSample) -> Span {
-    Span::of(WINDOW, loose.sample.at)
-}
-
-/// Milliseconds since the start of the window, which always fits in a `u32`.
-fn offset(span: Span, at: WallTime) -> u32 {
-    u32::try_from((at.0 - span.start().0).div_euclid(TICK_NS)).unwrap_or_default()
-}
-
-fn is_same_moment(a: &UnframedSample, b: &UnframedSample) -> bool {
-    a.id == b.id && a.sample.at.as_millis() == b.sample.at.as_millis()
 }

@@ -4,27 +4,22 @@
 //!   a value ─► active ─ a staleness marker, or an hour without samples ─► removed
 //! ```
 
-use quorate_common::model::series::SeriesSpec;
+use super::batch::{KeyHasher, SeriesKey};
 use quorate_common::model::time::WallTime;
 use quorate_tsdb::SeriesId;
 use std::collections::HashMap;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasherDefault;
 
 const SECOND: i64 = 1_000_000_000;
 /// A series that is idle for this long no longer counts.
 const IDLE_NS_MAX: i64 = 3_600 * SECOND;
 const EVICT_EVERY_NS: i64 = 60 * SECOND;
-const NEVER: WallTime = WallTime(i64::MIN);
-
-/// A randomly keyed 128-bit hash of a series. A copy of its labels would take more memory than the store needs for it.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct SeriesKey([u64; 2]);
+pub(super) const NEVER: WallTime = WallTime(i64::MIN);
 
 /// One writer's active series.
 #[derive(Default)]
 pub(super) struct ActiveSeries {
-    hashers: [RandomState; 2],
-    entries: HashMap<SeriesKey, Entry>,
+    entries: HashMap<SeriesKey, Entry, BuildHasherDefault<KeyHasher>>,
     evicted_at: WallTime,
 }
 
@@ -43,17 +38,13 @@ impl Entry {
 }
 
 impl ActiveSeries {
-    pub fn key(&self, spec: &SeriesSpec) -> SeriesKey {
-        SeriesKey(self.hashers.each_ref().map(|hasher| hasher.hash_one(spec)))
-    }
-
     pub fn count(&self) -> usize {
         self.entries.len()
     }
 
-    /// The time of a series' newest sample, or the earliest possible time.
-    pub fn newest(&self, key: SeriesKey) -> WallTime {
-        self.entries.get(&key).map_or(NEVER, |entry| entry.newest)
+    /// The time of an active series' newest sample, or [`NEVER`].
+    pub fn newest(&self, key: SeriesKey) -> Option<WallTime> {
+        self.entries.get(&key).map(|entry| entry.newest)
     }
 
     /// Finds or adds a series; `None` if the quota is used up.
@@ -61,17 +52,17 @@ impl ActiveSeries {
         &mut self,
         key: SeriesKey,
         (series_max, now): (usize, WallTime),
-        intern: impl FnOnce() -> SeriesId,
+        intern: impl FnOnce() -> Option<SeriesId>,
     ) -> Option<SeriesId> {
         if let Some(entry) = self.entries.get_mut(&key) {
             // The store may have dropped an idle series and its ID.
             if entry.is_idle(now) {
-                entry.id = intern();
+                entry.id = intern()?;
             }
             entry.received = now;
             return Some(entry.id);
         }
-        let id = (self.entries.len() < series_max).then(intern)?;
+        let id = (self.entries.len() < series_max).then(intern)??;
         self.entries.insert(key, Entry { id, newest: NEVER, received: now });
         Some(id)
     }
@@ -85,6 +76,7 @@ impl ActiveSeries {
 
     pub fn remove(&mut self, key: SeriesKey) {
         self.entries.remove(&key);
+        self.shrink();
     }
 
     /// Forgets the time of every series' newest sample.
@@ -97,6 +89,13 @@ impl ActiveSeries {
         if now.0.saturating_sub(self.evicted_at.0) >= EVICT_EVERY_NS {
             self.evicted_at = now;
             self.entries.retain(|_, entry| !entry.is_idle(now));
+            self.shrink();
+        }
+    }
+
+    fn shrink(&mut self) {
+        if self.entries.len() < self.entries.capacity() / 8 {
+            self.entries.shrink_to(self.entries.len() * 2);
         }
     }
 }

@@ -7,7 +7,8 @@
 //!
 //! The time is an argument, and nothing here waits for the disk.
 
-use super::active_series::{ActiveSeries, SeriesKey};
+use super::active_series::{ActiveSeries, NEVER};
+use super::batch::{Batch, SeriesKey};
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_common::words;
@@ -15,6 +16,7 @@ use quorate_promql::cell::is_stale;
 use quorate_query::selector::text_of;
 use quorate_tsdb::owner::Writer;
 use quorate_tsdb::{Append, AppendOutcome, CommitId, Sample, UnframedSample};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -89,18 +91,27 @@ impl Outcome {
         }
     }
 
-    /// Counts the store's result for a sample, and returns whether it is stored.
-    fn note(&mut self, spec: &SeriesSpec, at: WallTime, fate: AppendOutcome) -> bool {
-        let reason = match fate {
-            AppendOutcome::Kept | AppendOutcome::Known => {
-                self.kept += 1;
-                return true;
-            }
-            AppendOutcome::Conflict => Refusal::Conflict,
-            AppendOutcome::Full => Refusal::Room,
-        };
-        self.refuse(reason, 1, || said(spec, at, reason));
-        false
+    /// Counts the store's results for the samples of one series, and returns the time of the newest stored one.
+    fn note(
+        &mut self,
+        samples: &[UnframedSample],
+        results: &[AppendOutcome],
+        series: impl Fn() -> String,
+    ) -> WallTime {
+        let (mut newest, mut kept) = (NEVER, 0);
+        for (UnframedSample { sample, .. }, result) in samples.iter().zip(results) {
+            let reason = match result {
+                AppendOutcome::Kept | AppendOutcome::Known => {
+                    (newest, kept) = (newest.max(sample.at), kept + 1);
+                    continue;
+                }
+                AppendOutcome::Conflict => Refusal::Conflict,
+                AppendOutcome::Full => Refusal::Room,
+            };
+            self.refuse(reason, 1, || said(&series(), sample.at, reason));
+        }
+        self.kept += kept;
+        newest
     }
 
     /// Merges another outcome into this one.
@@ -148,22 +159,45 @@ impl Intake {
 
     /// Checks and stores a writer's samples. They are durable once the batch from [`Intake::commit`] is.
     pub fn take(&self, writer: &Writer, incoming: &[Incoming], terms: WriteSettings) -> Outcome {
+        let series = incoming.iter().map(|one| (SeriesKey::of(&one.spec), one.samples.as_slice()));
+        self.take_all(writer, series, terms, &|at| {
+            incoming.get(at).map(|one| one.spec.clone()).ok_or_else(String::new)
+        })
+    }
+
+    /// Like [`Intake::take`], for series whose labels are not decoded yet. `decode` returns the series at a position,
+    /// or why it is invalid. The two methods key series differently, so a writer should use only one.
+    pub fn take_batch(
+        &self,
+        writer: &Writer,
+        batch: &Batch,
+        terms: WriteSettings,
+        decode: &dyn Fn(usize) -> Result<SeriesSpec, String>,
+    ) -> Outcome {
+        self.take_all(writer, batch.series(), terms, decode)
+    }
+
+    fn take_all<'a>(
+        &self,
+        writer: &Writer,
+        series: impl ExactSizeIterator<Item = (SeriesKey, &'a [Sample])>,
+        terms: WriteSettings,
+        decode: &dyn Fn(usize) -> Result<SeriesSpec, String>,
+    ) -> Outcome {
         let state = self.state_of(writer);
         let mut state = lock(&state);
         state.series.evict_idle(terms.now);
-        let (mut outcome, mut admitted, mut runs) = (Outcome::default(), Vec::new(), Vec::new());
-        for series in incoming {
-            let (key, first) = (state.series.key(&series.spec), admitted.len());
-            self.admit((writer, &mut state.series), (key, series), terms, (&mut admitted, &mut outcome));
-            runs.push((key, &series.spec, admitted.len() - first));
+        let (mut outcome, mut runs) = (Outcome::default(), Vec::with_capacity(series.len()));
+        let mut admitted = Vec::with_capacity(series.len());
+        for (at, (key, samples)) in series.enumerate() {
+            let (first, series) = (admitted.len(), (key, samples, || decode(at)));
+            self.admit((writer, &mut state.series), series, terms, (&mut admitted, &mut outcome));
+            runs.push((key, first..admitted.len()));
         }
-        let fates = self.store.put(writer.id(), writer.class(), &admitted);
-        let mut fates = admitted.iter().map(|one| one.sample.at).zip(fates);
-        for (key, spec, count) in runs {
-            let kept = fates.by_ref().take(count).filter(|(at, fate)| outcome.note(spec, *at, *fate));
-            if let Some(newest) = kept.map(|(at, _)| at).max() {
-                state.series.advance(key, newest);
-            }
+        let results = self.store.put(writer.id(), writer.class(), &admitted);
+        for (at, (key, run)) in runs.into_iter().enumerate() {
+            let Some((samples, results)) = admitted.get(run.clone()).zip(results.get(run)) else { continue };
+            state.series.advance(key, outcome.note(samples, results, || shortened(&decode(at))));
         }
         state.count(&outcome);
         outcome
@@ -174,31 +208,51 @@ impl Intake {
     fn admit(
         &self,
         (writer, active): (&Writer, &mut ActiveSeries),
-        (key, Incoming { spec, samples }): (SeriesKey, &Incoming),
+        (key, samples, decode): (SeriesKey, &[Sample], impl FnOnce() -> Result<SeriesSpec, String>),
         WriteSettings { series_max, now }: WriteSettings,
         (admitted, outcome): (&mut Vec<UnframedSample>, &mut Outcome),
     ) {
-        let newest = active.newest(key);
+        let (spec, known) = (LazyCell::new(decode), active.newest(key));
+        if known.is_none()
+            && let Err(why) = &*spec
+        {
+            return outcome.refuse(Refusal::Labels, samples.len() as u64, || why.clone());
+        }
+        let newest = known.unwrap_or(NEVER);
+        let (mut count, mut last, mut has_value) = (0, Sample { at: NEVER, value: 0.0 }, false);
         for sample in samples {
-            if let Err(reason) = check_time(sample.at, newest, now) {
-                outcome.refuse(reason, 1, || said(spec, sample.at, reason));
+            match check_time(sample.at, newest, now) {
+                Ok(()) => {
+                    (count, has_value) = (count + 1, has_value || !is_stale(sample.value));
+                    last = if sample.at >= last.at { *sample } else { last };
+                }
+                Err(reason) => outcome.refuse(reason, 1, || said(&shortened(&spec), sample.at, reason)),
             }
         }
-        let timely = || samples.iter().filter(|sample| check_time(sample.at, newest, now).is_ok());
-        let Some(last) = timely().max_by_key(|sample| sample.at) else { return };
-        let id = if timely().all(|sample| is_stale(sample.value)) {
-            // The series may be stored without being active, as after a restart. If not, there is nothing to end.
-            let id = self.store.series_id(writer.id(), spec);
-            outcome.kept += if id.is_none() { timely().count() as u64 } else { 0 };
-            id
+        if count == 0 {
+            return;
+        }
+        let id = if has_value {
+            let intern = || Some(self.store.intern(writer.id(), spec.as_ref().ok()?));
+            active.admit(key, (series_max, now), intern)
         } else {
-            let id = active.admit(key, (series_max, now), || self.store.intern(writer.id(), spec));
-            let why = || format!("{}: the limit of {series_max} series is reached", shortened(spec));
-            outcome.refuse(Refusal::Series, if id.is_none() { timely().count() as u64 } else { 0 }, why);
-            id
+            // The series may be stored without being active, as after a restart.
+            spec.as_ref().ok().and_then(|spec| self.store.series_id(writer.id(), spec))
         };
-        if let Some(id) = id {
-            admitted.extend(timely().map(|sample| UnframedSample { id, sample: *sample }));
+        match id {
+            Some(id) if count == samples.len() => {
+                admitted.extend(samples.iter().map(|sample| UnframedSample { id, sample: *sample }));
+            }
+            Some(id) => {
+                let timely = samples.iter().filter(|sample| check_time(sample.at, newest, now).is_ok());
+                admitted.extend(timely.map(|sample| UnframedSample { id, sample: *sample }));
+            }
+            None if has_value => {
+                let why = || format!("{}: the limit of {series_max} series is reached", shortened(&spec));
+                outcome.refuse(Refusal::Series, count as u64, why);
+            }
+            // There is no series to end.
+            None => outcome.kept += count as u64,
         }
         if is_stale(last.value) && last.at >= newest {
             active.remove(key);
@@ -285,22 +339,22 @@ fn check_time(at: WallTime, newest: WallTime, now: WallTime) -> Result<(), Refus
     }
 }
 
-fn shortened(spec: &SeriesSpec) -> String {
-    let mut text = text_of(spec);
+fn shortened(spec: &Result<SeriesSpec, String>) -> String {
+    let mut text = spec.as_ref().map_or_else(String::clone, text_of);
     if let Some((end, _)) = text.char_indices().nth(SERIES_CHARS_MAX) {
         text.replace_range(end.., "…");
     }
     text
 }
 
-fn said(spec: &SeriesSpec, at: WallTime, reason: Refusal) -> String {
+fn said(series: &str, at: WallTime, reason: Refusal) -> String {
     let why = match reason {
         Refusal::Old => "is too old: over 1h behind the newest, or over 24h old",
         Refusal::Ahead => "is in the future",
         Refusal::Conflict => "conflicts with a stored value",
         _ => "was dropped: the write buffer is full",
     };
-    format!("{}: the sample at {} ms {why}", shortened(spec), at.as_millis())
+    format!("{series}: the sample at {} ms {why}", at.as_millis())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -12,10 +12,12 @@
 mod active_series;
 pub mod admission;
 mod appender;
+mod batch;
 pub mod internal_writer;
 
 pub use admission::{Incoming, Intake, Outcome, Refusal, WriteSettings};
 pub use appender::LocalAppendable;
+pub use batch::{Batch, SeriesKey};
 pub use internal_writer::{InternalBatch, InternalWriter, Value};
 pub use quorate_tsdb::owner::Writer;
 

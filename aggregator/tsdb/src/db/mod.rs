@@ -220,7 +220,11 @@ impl Append for Db {
     }
 
     fn put(&self, writer: NodeId, class: SeriesClass, samples: &[UnframedSample]) -> Vec<AppendOutcome> {
-        self.with(writer, |history| history.put(class, samples, self.log()))
+        let now = self.engine.as_ref().map_or(WallTime(0), |engine| engine.clock.now().wall);
+        self.with(writer, |history| {
+            history.piles.now = now;
+            history.put(class, samples, self.log())
+        })
     }
 
     fn beat(&self, node: NodeId, seq: u64, origin: Origin) -> bool {

@@ -10,7 +10,8 @@
 //! any input yields either a record or an error.
 
 use crate::layout::Layout;
-use crate::{Boot, Column, Lane, Lost, NewColumns, Origin, SeriesId, UnframedSample};
+use crate::unframed::EncodedRuns;
+use crate::{Boot, Column, Lane, Lost, NewColumns, Origin, SeriesId};
 use quorate_common::cell::{FrameHead, Index, VarintError};
 use quorate_common::ledger::{Piece, Totals};
 use quorate_common::model::label::LabelError;
@@ -126,7 +127,7 @@ pub enum Record<'a> {
         /// The retention class.
         class: SeriesClass,
         /// The samples.
-        samples: Vec<UnframedSample>,
+        samples: EncodedRuns,
     },
     /// A node was removed. Its series IDs are not reused.
     Forgotten {

@@ -11,6 +11,7 @@
 
 pub(super) mod message;
 mod protocol;
+mod series;
 #[cfg(test)]
 mod tests;
 
@@ -135,7 +136,7 @@ impl Writes {
             let (outcome, error) = message::read(
                 protocol,
                 &body,
-                |incoming| intake.take(&writer, incoming, terms),
+                &mut |batch, decode| intake.take_batch(&writer, batch, terms, decode),
                 |outcome| {
                     intake.refuse(&writer, outcome);
                 },

@@ -1,6 +1,5 @@
 //! Valid and malformed remote-write requests.
 
-use super::message::{Label, Point, Series, SeriesV2};
 use super::*;
 use axum::body::Body;
 use axum::extract::DefaultBodyLimit;
@@ -27,6 +26,47 @@ impl Clock for Still {
     fn now(&self) -> Now {
         Now { boot: BootTime(7), wall: WallTime(NOW_MS * 1_000_000) }
     }
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Label {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, tag = "2")]
+    value: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+struct Point {
+    #[prost(double, tag = "1")]
+    value: f64,
+    #[prost(int64, tag = "2")]
+    timestamp: i64,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+struct SkippedMessage {}
+
+/// A 1.0 series.
+#[derive(Clone, PartialEq, Message)]
+struct Series {
+    #[prost(message, repeated, tag = "1")]
+    labels: Vec<Label>,
+    #[prost(message, repeated, tag = "2")]
+    samples: Vec<Point>,
+    #[prost(message, repeated, tag = "4")]
+    histograms: Vec<SkippedMessage>,
+}
+
+/// A 2.0 series, whose labels are symbol references.
+#[derive(Clone, PartialEq, Message)]
+struct SeriesV2 {
+    #[prost(uint32, repeated, tag = "1")]
+    labels: Vec<u32>,
+    #[prost(message, repeated, tag = "2")]
+    samples: Vec<Point>,
+    #[prost(message, repeated, tag = "3")]
+    histograms: Vec<SkippedMessage>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -124,6 +164,25 @@ async fn accepts_both_protocol_versions() {
     world.check(ONE, packed(&two), (415, 0, "version")).await;
     let lost = SeriesV2 { labels: vec![1, 9], samples: series(&[], &[1.0]).samples, histograms: Vec::new() };
     world.check(TWO, packed(&Second { series: vec![lost], ..two }), (400, 0, "invalid symbol")).await;
+}
+
+#[tokio::test]
+async fn label_order_and_empty_values_do_not_use_up_the_quota() {
+    let world = World::new();
+    let request = |labels: fn(&str) -> Vec<(&str, &str)>| {
+        packed(&First { series: (0..1_000).map(|n| series(&labels(&n.to_string()), &[1.0])).collect() })
+    };
+    world.check(ONE, request(|n| vec![("__name__", "m"), ("n", n)]), (204, 1_000, "")).await;
+    world.check(ONE, request(|n| vec![("n", n), ("x", ""), ("__name__", "m")]), (204, 1_000, "")).await;
+    world.check(ONE, request(|n| vec![("__name__", "m"), ("n", n), ("n", n)]), (400, 0, "duplicated")).await;
+    world.check(ONE, request(|n| vec![("__name__", "m"), ("o", n)]), (400, 0, "limit of 1000")).await;
+}
+
+#[tokio::test]
+async fn native_histograms_are_rejected_and_floats_beside_them_stored() {
+    let mixed = Series { histograms: vec![SkippedMessage {}; 2], ..series(&[("__name__", "h")], &[1.0]) };
+    let text = "2 of 3 samples rejected, first error: h: native histograms";
+    World::new().check(ONE, packed(&First { series: vec![mixed] }), (400, 1, text)).await;
 }
 
 /// Bodies are not read until memory is reserved for them.

@@ -1,11 +1,12 @@
 //! Parses records. Allocations are bounded, whatever lengths the input claims.
 
-use super::write::{AGAIN, BASE, COUNTED, FRAME, LATE, LOOSE, SERIES};
+use super::write::{AGAIN, BASE, COUNTED, FRAME, LATE, LOOSE, LOOSE_V1, SERIES};
 use super::{
     Base, Boot, Column, Epoch, Frame, Lane, Layout, Lost, Origin, Piece, Record, RecordError, SeriesId,
     Totals,
 };
 use crate::layout::Group;
+use crate::unframed::EncodedRuns;
 use crate::{NewColumns, Sample, UnframedSample};
 use quorate_common::cell::FrameHead;
 use quorate_common::cell::varint::{take, unzigzag};
@@ -138,7 +139,11 @@ impl<'a> Reader<'a> {
             11 => Record::Boot { node: self.node()?, boot: self.boot()? },
             LOOSE => {
                 let (node, class) = (self.node()?, class(self.byte()?)?);
-                Record::Loose { node, class, samples: self.loose()? }
+                Record::Loose { node, class, samples: EncodedRuns::read(self)? }
+            }
+            LOOSE_V1 => {
+                let (node, class) = (self.node()?, class(self.byte()?)?);
+                Record::Loose { node, class, samples: EncodedRuns::of(&self.loose()?) }
             }
             14 => Record::Spoilt { node: self.node()?, epoch: self.epoch()?, range: self.range()? },
             other => return Err(RecordError::Kind(other)),

@@ -1,8 +1,8 @@
 //! Records round-trip. Truncated, extended or corrupt input yields an error or another record, never a panic.
 
 use super::*;
-use crate::Sample;
 use crate::layout::Group;
+use crate::{Sample, UnframedSample};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::{CellForm, Metric, MetricKind, SeriesClass, Window};
 use quorate_common::model::session::SeqRange;
@@ -61,7 +61,7 @@ fn records() -> Vec<Record<'static>> {
         Record::Loose {
             node,
             class: SeriesClass::Other,
-            samples: vec![loose(9, -5, -0.0), loose(3, 70, 0.1)],
+            samples: EncodedRuns::of(&[loose(9, 5, -0.0), loose(3, 70, 0.1), loose(3, 90, 7.0)]),
         },
         Record::Boot { node, boot: Boot { id: [9; 16], offset_ns: i64::MIN, at: WallTime(5) } },
     ]
@@ -90,6 +90,33 @@ fn records_round_trip_and_reject_wrong_lengths() {
     }
     assert!(matches!(Record::read(0, &[]), Err(RecordError::Kind(0))));
     assert!(matches!(Record::read(99, &[]), Err(RecordError::Kind(99))));
+}
+
+#[test]
+fn reads_unframed_samples_of_earlier_releases() {
+    let mut payload = vec![5, 2, 2];
+    write::put_numbers(&mut payload, [18, 2 * 7_200_005, 1.5_f64.to_bits().reverse_bits()]);
+    write::put_numbers(&mut payload, [0, 2_000, 0.1_f64.to_bits().reverse_bits()]);
+    let samples = EncodedRuns::of(&[loose(9, 7_200_005, 1.5), loose(9, 7_201_005, 0.1)]);
+    let expect = Record::Loose { node: NodeId(-3), class: SeriesClass::Other, samples };
+    assert_eq!(Record::read(13, &payload).unwrap(), expect);
+}
+
+#[test]
+fn regular_samples_take_less_than_a_byte_each() {
+    let mut rng = SeededRng::new(1);
+    let counter = |id| {
+        let ticks = (0..600).scan(90_000, |ticks, second| {
+            *ticks += rng.below(4);
+            Some(loose(id, second * 1_000, *ticks as f64 / 100.0))
+        });
+        ticks.collect::<Vec<_>>()
+    };
+    let mut samples = EncodedRuns::of(&(0..10).flat_map(counter).collect::<Vec<_>>());
+    samples.compress();
+    let record = Record::Loose { node: NodeId(-3), class: SeriesClass::Other, samples };
+    assert!(bytes(&record).len() < 3_000, "{}", bytes(&record).len());
+    assert_eq!(Record::read(record.kind(), &bytes(&record)).unwrap(), record);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Serializes records. Infallible, and needs no allocation per frame.
 
-use super::{Base, Boot, Column, Epoch, Frame, Lane, Layout, Lost, Origin, Piece, Record, UnframedSample};
+use super::{Base, Boot, Column, Epoch, Frame, Lane, Layout, Lost, Origin, Piece, Record};
 use crate::layout::Group;
 use quorate_common::cell::varint::{put, zigzag};
 use quorate_common::model::series::{CellForm, MetricKind, SeriesClass, SeriesSpec, Window};
@@ -11,8 +11,10 @@ use quorate_common::sample_counts::Cause;
 pub const BASE: u8 = 1;
 pub const FRAME: u8 = 4;
 pub const SERIES: u8 = 9;
-/// Record kind of unframed samples. Kind 12 is a compressed piece.
-pub const LOOSE: u8 = 13;
+/// Record kind of unframed samples as earlier releases wrote them. Kind 12 is a compressed piece.
+pub const LOOSE_V1: u8 = 13;
+/// Record kind of unframed samples.
+pub const LOOSE: u8 = 20;
 
 impl Record<'_> {
     /// The record kind stored in the journal.
@@ -92,7 +94,7 @@ impl Record<'_> {
             Record::Loose { node, class, samples } => {
                 put(out, zigzag(node.0));
                 out.push(class_bits(*class));
-                put_loose(out, samples);
+                samples.write(out);
             }
         }
     }
@@ -208,18 +210,6 @@ fn class_bits(class: SeriesClass) -> u8 {
         SeriesClass::System => 0,
         SeriesClass::Process => 1,
         SeriesClass::Other => 2,
-    }
-}
-
-/// Delta-encodes IDs and times. Most values end in zero bits, so reversing the bits gives short varints.
-fn put_loose(out: &mut Vec<u8>, samples: &[UnframedSample]) {
-    put(out, samples.len() as u64);
-    let (mut id_before, mut at_before) = (0_i64, 0_i64);
-    for UnframedSample { id, sample } in samples {
-        let (id, at) = (i64::from(id.0), sample.at.as_millis());
-        let value = sample.value.to_bits().reverse_bits();
-        put_numbers(out, [zigzag(id - id_before), zigzag(at.wrapping_sub(at_before)), value]);
-        (id_before, at_before) = (id, at);
     }
 }
 
