@@ -9,6 +9,7 @@ mod agent;
 mod alert;
 mod burner;
 mod check;
+mod churn;
 mod codec;
 mod crowd;
 mod dashboard;
@@ -255,6 +256,9 @@ async fn features(
     }
     if is_asked(Part::Scrape) {
         figures.extend(scrape::measure(programs.clone()).await.context("scrape benchmark failed")?);
+    }
+    if is_asked(Part::Churn) {
+        figures.extend(churn::measure(&programs.aggregator).await.context("churn benchmark failed")?);
     }
     if is_asked(Part::Logs) {
         figures.extend(logs::measure(programs, &flags.logs).await.context("log benchmark failed")?);

@@ -35,6 +35,8 @@ pub enum Part {
     Query,
     /// Rule evaluation, compared with Prometheus.
     Alert,
+    /// Memory of ended series and queries over them, compared with VictoriaMetrics.
+    Churn,
     /// Logs from file to query, compared with zstd and grep.
     Logs,
     /// The web dashboard with 1,000 nodes.

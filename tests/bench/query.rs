@@ -8,10 +8,10 @@
 //!                        └─→ VictoriaMetrics   ┘
 //! ```
 
-mod asked;
+pub mod asked;
 mod bomb;
 mod feed;
-mod host;
+pub mod host;
 mod hour;
 
 use crate::report::Figure;

@@ -140,6 +140,7 @@ impl Source for CachingSource<'_> {
         let selector = Selector::from(selection.clone());
         match current((&self.stored, self.live), &selector, (from_ms, to_ms), budget) {
             Some(found) => Ok(found?.into_iter().map(|(labels, own)| (labels, own.into())).collect()),
+            None if self.stored.has_many_ended() => self.stored.last(selection, from_ms, to_ms, budget),
             None => self.share(selection, from_ms, to_ms, budget),
         }
     }

@@ -59,11 +59,12 @@ fn complete(
 ) -> Result<Vec<SourceSeries>, Error> {
     budget.read(all.len())?;
     budget.make(all.len(), 1)?;
-    let written = stored.of_writers(selector, budget)?;
-    for (owner, found) in rest.into_iter().chain(written).filter(|(_, found)| !found.is_empty()) {
+    stored.may_search(selector, budget)?;
+    for (owner, found) in rest.into_iter().filter(|(_, found)| !found.is_empty()) {
         budget.fetch()?;
         stored.add((owner, &found), span_ms, &mut all, budget)?;
     }
+    stored.add_live(selector, span_ms, &mut all, budget)?;
     Ok(merged(all))
 }
 

@@ -8,7 +8,7 @@
 //! ```
 
 use crate::selector::{Owner, Selector, seen};
-use crate::tsdb_source::{Found, TsdbSource, begin_of, end_of, merged, plain};
+use crate::tsdb_source::{Found, TsdbSource, begin_of, end_of, merged, plain, scope_of};
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::{Budget, Error, LabelSet, Need, Sample, SourceSeries};
@@ -83,7 +83,8 @@ impl TsdbSource<'_> {
         need: &Need<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        let mut groups = self.groups(selector, budget)?;
+        let scope = scope_of((need.from_ms(), need.to_ms()));
+        let mut groups = self.groups(&selector.clone().within(scope), budget)?;
         let oldest_ms = self.oldest_ms(&groups);
         for (from_ms, to_ms) in need.stretches(APART_MS) {
             // Avoid `i64::MAX`, at which the loop could not advance.

@@ -7,6 +7,7 @@
 
 mod labels;
 
+pub(crate) use labels::stored_labels;
 pub use labels::{labels_of, seen, value_of};
 
 use crate::host_job::{self, COLLECTED_BY};
@@ -18,7 +19,7 @@ use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::series::SeriesSpec;
 use quorate_promql::complexity::Excess;
 use quorate_promql::{PatternBudget, QUERY_BYTES_MAX, Selection, SyntaxError, parse_expr};
-use quorate_tsdb::{Exact, Select, SeriesId};
+use quorate_tsdb::{Distinct, Exact, Scope, Search, Select, SeriesId};
 use std::cell::Cell;
 use std::collections::HashSet;
 
@@ -77,11 +78,11 @@ pub enum SelectorError {
 
 /// A parsed selector.
 #[derive(Debug, Clone)]
-pub struct Selector(Selection);
+pub struct Selector(Selection, Option<Scope>);
 
 impl From<Selection> for Selector {
     fn from(selection: Selection) -> Selector {
-        Selector(selection)
+        Selector(selection, None)
     }
 }
 
@@ -104,7 +105,7 @@ impl Selector {
             Expr::VectorSelector(vector) if vector.offset.is_some() || vector.at.is_some() => {
                 Err(SelectorError::Modifier)
             }
-            Expr::VectorSelector(vector) => Ok(Selector(Selection::of(&vector))),
+            Expr::VectorSelector(vector) => Ok(Selection::of(&vector).into()),
             other => Err(SelectorError::Kind(kind_of(&other))),
         }
     }
@@ -152,7 +153,7 @@ impl Selector {
         self.search(store, owner, &|spec| self.matches_series(owner, spec))
     }
 
-    /// Like `select`, but polls `may_go_on` for each series and matches nothing while it returns false.
+    /// Like `select`, but polls `may_go_on` for each series and stops when it returns false.
     pub fn select_while<'a>(
         &self,
         store: &dyn Select,
@@ -160,7 +161,44 @@ impl Selector {
         may_go_on: &dyn Fn() -> bool,
     ) -> Vec<(SeriesId, SeriesSpec)> {
         let owner = owner.into();
-        self.search(store, owner, &|spec| may_go_on() && self.matches_series(owner, spec))
+        let mut found = Vec::new();
+        self.visit(store, (owner, None), &mut |id, spec| {
+            let goes_on = may_go_on();
+            found.extend((goes_on && self.matches_series(owner, spec)).then(|| (id, spec.clone())));
+            goes_on
+        });
+        found.sort_unstable_by_key(|(id, _)| *id);
+        found
+    }
+
+    /// Lets `select_while` skip ended series that have no samples in a scope.
+    pub fn within(self, scope: Scope) -> Selector {
+        Selector(self.0, Some(scope))
+    }
+
+    /// The labels that its matchers test.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = &str> {
+        let matchers = &self.0.matchers;
+        matchers
+            .matchers
+            .iter()
+            .chain(matchers.or_matchers.iter().flatten())
+            .map(|matcher| matcher.name.as_str())
+    }
+
+    /// Visits an owner's series that may match, until `visit` returns false.
+    pub(crate) fn visit(
+        &self,
+        store: &dyn Select,
+        (owner, distinct): (Owner<'_>, Option<Distinct<'_>>),
+        visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
+    ) {
+        let name = self.0.metric();
+        let exact = match (name, owner) {
+            (Some(name), Owner::Writer(id)) => self.indexed(id, name),
+            _ => Vec::new(),
+        };
+        store.search(owner.id(), Search { name, exact: &exact, scope: self.1, distinct }, visit);
     }
 
     /// Searches with the narrowest index available.

@@ -8,19 +8,23 @@
 //! read hour by hour across all nodes, see [`crate::scan`]. May block; reads no clock.
 
 use crate::scan::{LONG_MS, batches};
-use crate::selector::{Owner, Selector, owners, seen};
+use crate::selector::{Owner, Selector, owners, seen, stored_labels};
 use quorate_common::model::node::Member;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::cell::is_stale;
-use quorate_promql::{Budget, Error, LabelSet, Need, Overrun, Sample, Selection, Source, SourceSeries};
-use quorate_tsdb::{Select, SeriesId};
+use quorate_promql::{
+    Budget, Error, LabelSet, Need, Overrun, Sample, Selection, SharedSeries, Source, SourceSeries,
+};
+use quorate_tsdb::{Distinct, Scope, Search, Select, SeriesId};
 use std::cell::{Cell, OnceCell};
 
 /// The time span read at once: a million samples for 64 series at one sample per second.
 const SLICE_MS: i64 = 4 * 3_600_000;
 /// Maximum series per node that an in-memory query may decompress.
 const CACHED_MAX: usize = 8;
+/// Series that are read before the stale ones among them are dropped.
+const LIVE_BATCH: usize = 8_192;
 const MS: i64 = 1_000_000;
 /// Series examined between cancellation checks.
 const UNCHECKED_MAX: usize = 256;
@@ -45,6 +49,29 @@ impl<'a> TsdbSource<'a> {
         selectors: &[Selector],
         span_ms: Option<(i64, i64)>,
         budget: &mut Budget<'_>,
+        show: impl FnMut(Owner<'_>, &SeriesSpec, &mut Budget<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.visit((selectors, None), span_ms, budget, show)
+    }
+
+    /// Like `each`, but may skip series that add no label name and no value of `label`.
+    pub fn each_distinct(
+        &self,
+        (selectors, label): (&[Selector], Option<&str>),
+        span_ms: Option<(i64, i64)>,
+        budget: &mut Budget<'_>,
+        show: impl FnMut(Owner<'_>, &SeriesSpec, &mut Budget<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let seen = selectors.iter().flat_map(Selector::labels).chain(label).chain(["job"]);
+        let labels: Vec<&str> = seen.flat_map(stored_labels).collect();
+        self.visit((selectors, Some(&labels)), span_ms, budget, show)
+    }
+
+    fn visit(
+        &self,
+        (selectors, labels): (&[Selector], Option<&[&str]>),
+        span_ms: Option<(i64, i64)>,
+        budget: &mut Budget<'_>,
         mut show: impl FnMut(Owner<'_>, &SeriesSpec, &mut Budget<'_>) -> Result<(), Error>,
     ) -> Result<(), Error> {
         for owner in owners(self.members, self.store) {
@@ -60,9 +87,31 @@ impl<'a> TsdbSource<'a> {
             let present =
                 span_ms.and_then(|(from, to)| self.store.present(owner.id(), begin_of(from), end_of(to)));
             let is_there = |id: &SeriesId| present.as_ref().is_none_or(|present| present.contains(id));
-            for (_, spec) in self.store.find(owner.id(), &is_wanted).iter().filter(|(id, _)| is_there(id)) {
-                show(owner, spec, budget)?;
+            let (mut done, mut count) = (Ok(()), 0_usize);
+            let mut visit = |id, spec: &SeriesSpec| {
+                count += 1;
+                if is_there(&id) && is_wanted(spec) {
+                    done = show(owner, spec, budget);
+                }
+                if done.is_ok() && count.is_multiple_of(UNCHECKED_MAX) {
+                    done = budget.check().map_err(Error::from);
+                }
+                done.is_ok()
+            };
+            let scope = span_ms.map(scope_of);
+            let distinct = labels.map(|labels| Distinct { labels, among: present.as_ref() });
+            match (of_node.as_slice(), scope) {
+                ([only], Some(scope)) => {
+                    (*only).clone().within(scope).visit(self.store, (owner, distinct), &mut visit)
+                }
+                ([only], None) => only.visit(self.store, (owner, distinct), &mut visit),
+                _ => self.store.search(
+                    owner.id(),
+                    Search { name: None, exact: &[], scope, distinct },
+                    &mut visit,
+                ),
             }
+            done?;
         }
         Ok(())
     }
@@ -109,7 +158,57 @@ impl TsdbSource<'_> {
     /// Checks that a query may search the series of non-node writers. Building a label index can take a second and
     /// cannot be interrupted, so in-memory queries must not trigger it.
     pub fn may_search(&self, selector: &Selector, budget: &Budget<'_>) -> Result<(), Overrun> {
-        if budget.is_in_memory() && !selector.is_indexed(self.store) { Err(Overrun::Absent) } else { Ok(()) }
+        let is_slow = || !selector.is_indexed(self.store) || self.has_many_ended();
+        if budget.is_in_memory() && is_slow() { Err(Overrun::Absent) } else { Ok(()) }
+    }
+
+    /// Whether some non-node writer has so many ended series that queries should avoid them.
+    pub(crate) fn has_many_ended(&self) -> bool {
+        self.store.writers().into_iter().any(|writer| self.store.has_many_ended(writer))
+    }
+
+    /// Reads the matching series of all nodes.
+    fn of_nodes(
+        &self,
+        selector: &Selector,
+        span_ms: (i64, i64),
+        budget: &mut Budget<'_>,
+    ) -> Result<Vec<SourceSeries>, Error> {
+        if selector.node().is_none() {
+            budget.fetch()?;
+        }
+        let (mut all, mut done) = (Vec::new(), Ok(()));
+        selector.each(self.store, self.members_for(selector), |member, found| {
+            if done.is_ok() {
+                done = self.add((Owner::Node(member), found), span_ms, &mut all, budget);
+            }
+        });
+        done.map(|()| all)
+    }
+
+    /// Adds the matching series of non-node writers for an instant query at the end of the span. If there are many
+    /// ended series, stale ones are left out, so that they do not count towards the series limit.
+    pub(crate) fn add_live(
+        &self,
+        selector: &Selector,
+        span_ms: (i64, i64),
+        all: &mut Vec<SourceSeries>,
+        budget: &mut Budget<'_>,
+    ) -> Result<(), Error> {
+        let scope = Scope { live_at: end_of(span_ms.1), ..scope_of(span_ms) };
+        for (writer, found) in self.of_writers(&selector.clone().within(scope), budget)? {
+            let drops_stale = self.store.has_many_ended(writer.id());
+            for some in found.chunks(LIVE_BATCH) {
+                budget.fetch()?;
+                let before = all.len();
+                self.add((writer, some), span_ms, all, budget)?;
+                let has_ended = |(_, samples): &mut SourceSeries| {
+                    drops_stale && samples.last().is_some_and(|last| is_stale(last.value))
+                };
+                all.extract_if(before.., has_ended).for_each(drop);
+            }
+        }
+        Ok(())
     }
 
     /// The matching series of each non-node writer. A writer may have millions, so the search can be cancelled.
@@ -170,21 +269,28 @@ impl Source for TsdbSource<'_> {
         if to_ms.saturating_sub(from_ms) > LONG_MS {
             return self.sweep(&selection.clone().into(), &Need::all(from_ms, to_ms), budget);
         }
-        let selector = Selector::from(selection.clone());
-        if selector.node().is_none() {
-            budget.fetch()?;
-        }
-        let (mut all, mut done) = (Vec::new(), Ok(()));
-        selector.each(self.store, self.members_for(&selector), |member, found| {
-            if done.is_ok() {
-                done = self.add((Owner::Node(member), found), (from_ms, to_ms), &mut all, budget);
-            }
-        });
-        done?;
+        let selector = Selector::from(selection.clone()).within(scope_of((from_ms, to_ms)));
+        let mut all = self.of_nodes(&selector, (from_ms, to_ms), budget)?;
         for (writer, found) in self.of_writers(&selector, budget)? {
             self.add((writer, &found), (from_ms, to_ms), &mut all, budget)?;
         }
         Ok(merged(all))
+    }
+
+    fn last(
+        &self,
+        selection: &Selection,
+        from_ms: i64,
+        to_ms: i64,
+        budget: &mut Budget<'_>,
+    ) -> Result<Vec<SharedSeries>, Error> {
+        if !self.has_many_ended() || to_ms.saturating_sub(from_ms) > LONG_MS {
+            return self.share(selection, from_ms, to_ms, budget);
+        }
+        let selector = Selector::from(selection.clone());
+        let mut all = self.of_nodes(&selector, (from_ms, to_ms), budget)?;
+        self.add_live(&selector, (from_ms, to_ms), &mut all, budget)?;
+        Ok(merged(all).into_iter().map(|(labels, samples)| (labels, samples.into())).collect())
     }
 }
 
@@ -226,6 +332,11 @@ fn append(list: &mut Vec<Sample>, read: &[quorate_tsdb::Sample]) {
             None => list.push(Sample { at_ms, value }),
         }
     }
+}
+
+/// All samples of an inclusive range of milliseconds.
+pub fn scope_of((from_ms, to_ms): (i64, i64)) -> Scope {
+    Scope::all(begin_of(from_ms), end_of(to_ms))
 }
 
 /// The first nanosecond of a millisecond.

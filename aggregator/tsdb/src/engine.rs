@@ -291,5 +291,5 @@ pub(super) fn all(nodes: &Nodes) -> Vec<Arc<Mutex<Head>>> {
 
 fn specs(history: &Head, segments: &[Arc<Segment>]) -> HashMap<SeriesId, SeriesSpec> {
     let ids = segments.iter().flat_map(|segment| segment.columns()).filter_map(|column| column.id);
-    ids.filter_map(|id| Some((id, history.dictionary.get(id)?.clone()))).collect()
+    ids.filter_map(|id| Some((id, history.dictionary.get(id)?))).collect()
 }

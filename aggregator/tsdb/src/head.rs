@@ -1,5 +1,7 @@
 //! One node's unsealed samples: a chain of segments per lane and window class, mirroring the WAL.
 
+mod ended;
+
 use crate::dictionary::Dictionary;
 use crate::dictionary::interner::Pool;
 use crate::layout::Layout;

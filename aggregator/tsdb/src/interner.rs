@@ -44,15 +44,26 @@ impl<T: Eq + Hash> Alike<T> {
             return known.clone();
         }
         if held.all.len() >= held.sweep_at {
-            held.all.retain(|one| Arc::strong_count(one) > 1);
-            held.sweep_at = held.all.len() * 2 + SWEEP_EVERY;
+            held.sweep();
         }
         held.all.insert(one.clone());
         one
     }
 
+    /// Drops unreferenced values.
+    pub fn sweep(&self) {
+        self.held().sweep();
+    }
+
     fn held(&self) -> MutexGuard<'_, InternedSet<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<T> InternedSet<T> {
+    fn sweep(&mut self) {
+        self.all.retain(|one| Arc::strong_count(one) > 1);
+        self.sweep_at = self.all.len() * 2 + SWEEP_EVERY;
     }
 }
 

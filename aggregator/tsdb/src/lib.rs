@@ -38,6 +38,7 @@ mod salvage;
 mod sample_buffer;
 mod scan;
 mod seal;
+mod search;
 mod segment;
 mod select;
 mod snapshot;
@@ -51,6 +52,7 @@ mod window;
 pub use bucket::{Bucket, Resolution};
 pub use data_version::DataVersion;
 pub use observer::{Arrival, LayoutVersion, Observer, SessionLayout};
+pub use search::{Distinct, Scope, Search};
 
 use quorate_common::cell::{Decoder, FrameHead, GroupId, Index};
 use quorate_common::ledger::{Ledger, Totals};
@@ -333,6 +335,19 @@ pub trait Select: Send + Sync + 'static {
         matches: &dyn Fn(&SeriesSpec) -> bool,
     ) -> Vec<(SeriesId, SeriesSpec)> {
         self.named(node, name, matches)
+    }
+    /// Visits candidate series in any order, until `visit` returns false. Unlike `exact`, it need not hold them all,
+    /// and may skip those outside the search's scope. The caller checks their labels.
+    fn search(&self, node: NodeId, search: Search<'_>, visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool) {
+        let found = match search.name {
+            Some(name) => self.exact(node, (name, search.exact), &|_| true),
+            None => self.find(node, &|_| true),
+        };
+        found.iter().all(|(id, spec)| visit(*id, spec));
+    }
+    /// Whether a node has so many ended series that a search needs a scope, and may read the disk to apply it.
+    fn has_many_ended(&self, _node: NodeId) -> bool {
+        false
     }
     /// Whether the label index is current. If not, the next lookup updates it or waits for an update.
     fn is_indexed(&self, _node: NodeId) -> bool {

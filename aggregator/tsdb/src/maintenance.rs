@@ -6,18 +6,15 @@
 //!                        └ sealing is not blocked between the two bars
 //! ```
 
-use crate::SeriesId;
 use crate::block_meta::Contents;
 use crate::block_writer::Writing;
 use crate::db::Nodes;
 use crate::engine::{Engine, SealError, all};
-use crate::head::Head;
 use crate::period::Period;
 use crate::reserve::is_full;
 use crate::retention::{self, Reason};
 use crate::rollup::{self, BlockSet, rolled_into};
 use crate::wal::buffer::FileNumber;
-use crate::wal::record::Record;
 use crate::wal::writer::framed;
 use crate::window::Span;
 use quorate_common::model::time::{BootTime, Now, WallTime};
@@ -101,6 +98,9 @@ impl Engine {
         let mut upkeep = self.upkeep();
         if is_due(upkeep.retained_at, now, RETAIN_EVERY) {
             self.retain(now);
+            for history in all(nodes) {
+                history.lock().unwrap_or_else(PoisonError::into_inner).tidy_series(now.wall);
+            }
             upkeep.retained_at = Some(now.boot);
         }
         if is_due(upkeep.named_at, now, NAMES_EVERY) {
@@ -255,7 +255,7 @@ impl Engine {
         let mut writer = self.writer();
         self.commit_with(nodes, &mut writer, true)?;
         let oldest = self.shelf.all().iter().map(|volume| volume.contents.start()).min();
-        let parts = all(nodes).into_iter().map(|history| {
+        let parts = all(nodes).into_iter().flat_map(|history| {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             let kept = history.named();
             // Last-seen times are persisted daily, so they may be up to a day behind.
@@ -264,7 +264,7 @@ impl Engine {
             let before = oldest.unwrap_or(now).min(now).0.saturating_sub(slack);
             history.dictionary.expire(WallTime(before), &kept);
             history.dictionary.seen(kept.into_iter(), now);
-            names(&history)
+            history.dictionary.records(history.node()).map(|records| framed(records.into_iter()))
         });
         Ok(writer.rewrite_names(parts)?)
     }
@@ -284,15 +284,6 @@ fn crowded(mut late: Vec<(u64, Span)>) -> impl Iterator<Item = Span> {
 
 fn is_due(at: Option<BootTime>, now: Now, every: Duration) -> bool {
     at.is_none_or(|at| now.boot.since(at) >= every)
-}
-
-fn names(history: &Head) -> Vec<u8> {
-    let (node, dictionary) = (history.node(), &history.dictionary);
-    let floor = Record::Forgotten { node, next: dictionary.floor() };
-    let floor = (dictionary.floor() > SeriesId(0)).then_some(floor);
-    let series =
-        dictionary.all().map(|(id, spec, seen)| Record::Series { node, id, seen, spec: spec.clone() });
-    framed(floor.into_iter().chain(series))
 }
 
 #[cfg(test)]

@@ -46,6 +46,17 @@ impl LazyPostings {
         Some(self.known().clone()).filter(|known| count <= known.count + UNKNOWN_MAX)
     }
 
+    /// A copy in which each position is replaced by its entry in `moved`, or dropped. Their order must not change.
+    pub fn moved(&self, moved: &[Option<u32>]) -> LazyPostings {
+        let known = self.known().clone();
+        let entry = |entry: &u64| Some(entry >> 32 << 32 | u64::from((*moved.get(*entry as u32 as usize)?)?));
+        let entries: Vec<u64> = known.entries.iter().filter_map(entry).collect();
+        let signs = entries.iter().step_by(STRIDE).copied().collect();
+        let (keys, count) = (known.keys.clone(), moved.iter().take(known.count).flatten().count());
+        let known = Mutex::new(Arc::new(Lookup { entries, signs, keys, count }));
+        LazyPostings { known, learning: Mutex::default() }
+    }
+
     fn known(&self) -> MutexGuard<'_, Arc<Lookup>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -10,9 +10,9 @@ pub(crate) mod shard;
 
 pub use report::Report;
 
-use crate::dictionary::RestoredSeries;
 use crate::dictionary::compress::{PACKED, unpacked};
 use crate::dictionary::interner::Pool;
+use crate::dictionary::{DecodedSeries, RestoredSeries};
 use crate::layout::Layout;
 use crate::ledgers::{self, Ledgers};
 use crate::segment::Segment;
@@ -25,7 +25,6 @@ use crate::window::Span;
 use crate::{Boot, CommitId, Lane, Origin, SeriesId};
 use quorate_common::journal::{self, pieces};
 use quorate_common::model::node::NodeId;
-use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::session::{Epoch, SeqRange};
 use shard::Share;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -43,9 +42,9 @@ pub struct Replay {
     pool: Arc<Pool>,
     segments: HashMap<NodeId, Vec<Segment>>,
     piles: HashMap<NodeId, UnframedBuffers>,
-    names: HashMap<NodeId, Vec<(SeriesId, RestoredSeries)>>,
+    names: HashMap<NodeId, RestoredSeries>,
     /// Series by their encoding, so that those shared by many nodes are parsed once.
-    specs: HashMap<Vec<u8>, Arc<SeriesSpec>>,
+    specs: DecodedSeries,
     /// Layouts by their bytes, likewise.
     layouts: HashMap<Vec<u8>, Arc<Layout>>,
     floors: HashMap<NodeId, SeriesId>,
@@ -63,8 +62,8 @@ pub struct ReplayedNode {
     pub segments: Vec<Segment>,
     /// Its unframed samples.
     pub piles: UnframedBuffers,
-    /// Its series. An ID may appear more than once.
-    pub names: Vec<(SeriesId, RestoredSeries)>,
+    /// Its series.
+    pub names: RestoredSeries,
     /// Series with lower IDs are dropped.
     pub floor: SeriesId,
 }
@@ -169,16 +168,7 @@ impl Replay {
     }
 
     fn named(&mut self, named: RawSeriesRecord<'_>) -> Result<(), RecordError> {
-        let spec = match self.specs.get(named.bytes) {
-            Some(spec) => spec.clone(),
-            None => {
-                let spec = self.pool.share(&named.spec()?);
-                self.specs.insert(named.bytes.to_vec(), spec.clone());
-                spec
-            }
-        };
-        self.name(named.node, named.id, RestoredSeries { spec, seen: named.seen });
-        Ok(())
+        self.names.entry(named.node).or_default().add(named, &mut self.specs, &self.pool)
     }
 
     fn take(&mut self, file: &mut File, record: Record<'_>) {
@@ -210,10 +200,8 @@ impl Replay {
             Record::Ended { node, epoch } => drop(self.ended.insert((node, epoch))),
             Record::Spoilt { node, epoch, range } => self.spoilt.push((node, epoch, range)),
             Record::Boot { node, boot } => self.boots.push((node, boot)),
-            Record::Series { node, id, seen, spec } => {
-                let spec = self.pool.share(&spec);
-                self.name(node, id, RestoredSeries { spec, seen });
-            }
+            // `record` handles these without decoding them.
+            Record::Series { .. } => {}
             Record::Forgotten { node, next } => self.floor(node, next),
             Record::Loose { node, class, samples } => {
                 let piles = file.place.map(|place| (place, self.piles.entry(node).or_default()));
@@ -318,10 +306,6 @@ impl Replay {
         for (node, names) in names {
             self.names.entry(node).or_default().extend(names);
         }
-    }
-
-    fn name(&mut self, node: NodeId, id: SeriesId, known: RestoredSeries) {
-        self.names.entry(node).or_default().push((id, known));
     }
 
     fn floor(&mut self, node: NodeId, floor: SeriesId) {

@@ -3,7 +3,7 @@
 use crate::block_store::BlockStore;
 use crate::bucket::{roll, superseded};
 use crate::db::Db;
-use crate::dictionary::Table;
+use crate::dictionary::View;
 use crate::engine::Engine;
 use crate::projection::Projection;
 use crate::rollup::{BlockSet, Fresh, merged};
@@ -30,7 +30,7 @@ struct SeriesRequest<'a> {
 
 impl Select for Db {
     fn find(&self, node: NodeId, matches: &dyn Fn(&SeriesSpec) -> bool) -> Vec<(SeriesId, SeriesSpec)> {
-        self.table(node).map_or_else(Vec::new, |table| table.find(matches))
+        self.view(node).map_or_else(Vec::new, |view| view.find(None, &[], matches))
     }
 
     fn writers(&self) -> Vec<NodeId> {
@@ -93,7 +93,7 @@ impl Select for Db {
         name: &str,
         matches: &dyn Fn(&SeriesSpec) -> bool,
     ) -> Vec<(SeriesId, SeriesSpec)> {
-        self.table(node).map_or_else(Vec::new, |table| table.named(name, matches))
+        self.view(node).map_or_else(Vec::new, |view| view.find(Some(name), &[], matches))
     }
 
     fn exact(
@@ -102,11 +102,24 @@ impl Select for Db {
         (name, exact): (&str, &[Exact<'_>]),
         matches: &dyn Fn(&SeriesSpec) -> bool,
     ) -> Vec<(SeriesId, SeriesSpec)> {
-        self.table(node).map_or_else(Vec::new, |table| table.exact(name, exact, matches))
+        self.view(node).map_or_else(Vec::new, |view| view.find(Some(name), exact, matches))
+    }
+
+    fn search(
+        &self,
+        node: NodeId,
+        search: crate::Search<'_>,
+        visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
+    ) {
+        self.search_series(node, search, visit);
+    }
+
+    fn has_many_ended(&self, node: NodeId) -> bool {
+        self.view(node).is_some_and(|view| view.archived() > crate::search::UNFILTERED_MAX)
     }
 
     fn is_indexed(&self, node: NodeId) -> bool {
-        self.table(node).is_none_or(|table| table.is_indexed())
+        self.view(node).is_none_or(|view| view.is_indexed())
     }
 
     fn any(
@@ -115,7 +128,7 @@ impl Select for Db {
         (name, exact): (&str, &[Exact<'_>]),
         matches: &dyn Fn(&SeriesSpec) -> bool,
     ) -> bool {
-        self.table(node).is_some_and(|table| table.any(name, exact, matches))
+        self.view(node).is_some_and(|view| view.any(name, exact, matches))
     }
 
     fn named_of_each(
@@ -124,13 +137,13 @@ impl Select for Db {
         (name, matches): (&str, &dyn Fn(&SeriesSpec) -> bool),
         show: &mut dyn FnMut(usize, &[(SeriesId, SeriesSpec)]),
     ) {
-        // Keyed by table address, which cannot be reused while the `Arc` is held here.
-        let mut known: HashMap<usize, (Arc<Table>, Found)> = HashMap::new();
+        // An identity cannot be reused while its view is held here.
+        let mut known: HashMap<(usize, usize), (View, Found)> = HashMap::new();
         for (place, node) in nodes.iter().enumerate() {
-            let Some(table) = self.table(*node) else { continue };
-            let (_, found) = known.entry(Arc::as_ptr(&table).addr()).or_insert_with(|| {
-                let found = table.named(name, matches);
-                (table, found)
+            let Some(view) = self.view(*node) else { continue };
+            let (_, found) = known.entry(view.identity()).or_insert_with(|| {
+                let found = view.find(Some(name), &[], matches);
+                (view, found)
             });
             if !found.is_empty() {
                 show(place, found);
@@ -204,11 +217,11 @@ impl Db {
         Some(samples.into_iter().map(in_order).collect())
     }
 
-    /// A node's series table. It is searched without the head lock, which would block the session.
-    fn table(&self, node: NodeId) -> Option<Arc<Table>> {
+    /// A node's series. They are searched without the head lock, which would block the session.
+    pub(crate) fn view(&self, node: NodeId) -> Option<View> {
         let history = self.get(node)?;
         let history = history.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(history.dictionary.table().clone())
+        Some(history.dictionary.view())
     }
 
     /// Buckets from rollup blocks where they exist, and computed from finer data elsewhere.

@@ -42,7 +42,8 @@ impl Host {
         Ok(hosts)
     }
 
-    async fn own(program: &Path, kept: Option<&Path>) -> anyhow::Result<Host> {
+    /// Starts the aggregator.
+    pub async fn own(program: &Path, kept: Option<&Path>) -> anyhow::Result<Host> {
         let place = Place::below(kept, "quorate")?;
         let (mark, token) = (place.path().join("written"), place.path().join("token"));
         let server = Server::start_in(place, program, None, &LIMITS).await?;
@@ -53,7 +54,8 @@ impl Host {
         Ok(Host { about: "Quorate", address, token, mark, process: Process::Own(Box::new(server)) })
     }
 
-    async fn peer(make: Make, about: &'static str, kept: Option<&Path>) -> anyhow::Result<Option<Host>> {
+    /// Starts a peer; `None` if it is not installed.
+    pub async fn peer(make: Make, about: &'static str, kept: Option<&Path>) -> anyhow::Result<Option<Host>> {
         let place = Place::below(kept, &format!("{make:?}"))?;
         std::fs::write(place.path().join("prometheus.yml"), "")?;
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
@@ -97,6 +99,15 @@ impl Host {
             Process::Peer(Make::Prometheus, ..) => Ok(()),
             // Closed windows are sealed in the background.
             Process::Own(server) => server.until_sealed(READY_MAX).await,
+        }
+    }
+
+    /// Its resident bytes and CPU time.
+    pub fn usage(&self) -> anyhow::Result<(u64, Duration)> {
+        use quorate_tests::usage::{cpu, resident_bytes};
+        match &self.process {
+            Process::Own(server) => Ok((server.resident_bytes()?, server.cpu()?)),
+            Process::Peer(_, child, _) => Ok((resident_bytes(child.0.id())?, cpu(child.0.id())?)),
         }
     }
 

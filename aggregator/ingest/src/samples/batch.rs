@@ -15,7 +15,7 @@ static KEYS: LazyLock<[[u64; 4]; 2]> =
 /// A randomly keyed 128-bit hash of a label set, in any order. Keys are compared only within one writer, so a sender
 /// that found a collision could confuse only its own series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SeriesKey([u64; 2]);
+pub struct SeriesKey(u64, u64);
 
 impl SeriesKey {
     /// The key of a decoded series. It also covers the kind and encoding, which labels alone do not determine.
@@ -36,13 +36,13 @@ impl SeriesKey {
     pub fn add(&mut self, name: &[u8], value: &[u8]) {
         let keys = &*KEYS;
         let hash = absorb(absorb([keys[0][0], keys[1][0]], name, keys), value, keys);
-        self.0 = [self.0[0].wrapping_add(hash[0]), self.0[1].wrapping_add(hash[1])];
+        *self = SeriesKey(self.0.wrapping_add(hash[0]), self.1.wrapping_add(hash[1]));
     }
 }
 
 impl Hash for SeriesKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.0[0]);
+        state.write_u64(self.0);
     }
 }
 
@@ -64,7 +64,7 @@ impl Hasher for KeyHasher {
 #[inline]
 fn absorb(mut state: [u64; 2], bytes: &[u8], keys: &[[u64; 4]; 2]) -> [u64; 2] {
     let mut mix = |low: u64, high: u64| {
-        state = [0, 1].map(|half| fold(low ^ state[half], high ^ keys[half][1]));
+        state = [fold(low ^ state[0], high ^ keys[0][1]), fold(low ^ state[1], high ^ keys[1][1])];
     };
     let (blocks, tail) = bytes.as_chunks::<16>();
     for block in blocks {
@@ -79,7 +79,8 @@ fn absorb(mut state: [u64; 2], bytes: &[u8], keys: &[[u64; 4]; 2]) -> [u64; 2] {
     } else {
         mix(tail.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)), 0);
     }
-    [0, 1].map(|half| fold(state[half] ^ keys[half][2], bytes.len() as u64 ^ keys[half][3]))
+    let length = bytes.len() as u64;
+    [fold(state[0] ^ keys[0][2], length ^ keys[0][3]), fold(state[1] ^ keys[1][2], length ^ keys[1][3])]
 }
 
 #[inline]
@@ -164,7 +165,7 @@ mod tests {
             }
         }
         for half in 0..2 {
-            assert_eq!(keys.iter().map(|key| key.0[half]).collect::<HashSet<_>>().len(), keys.len());
+            assert_eq!(keys.iter().map(|key| [key.0, key.1][half]).collect::<HashSet<_>>().len(), keys.len());
         }
     }
 }

@@ -181,6 +181,23 @@ fn stale_series_take_no_room_in_query_results() {
 }
 
 #[test]
+fn instant_queries_ignore_more_ended_series_than_the_series_limit() {
+    use quorate_promql::{Budget, Limits, Query, Source as _};
+    let (store, writer) = (Arc::new(Db::default()), Writer::caller("token:a"));
+    let ended = (1..5_000).map(|n| incoming(n, &[(NOW_S - 20, 1.0), (NOW_S - 10, STALE)]));
+    let all: Vec<_> = ended.chain([incoming(0, &[(NOW_S - 20, 1.0)])]).collect();
+    let settings = WriteSettings { series_max: 9, now: WallTime(NOW_S * SECOND) };
+    assert_eq!(Intake::new(store.clone()).take(&writer, &all, settings).kept, 9_999);
+    let source = quorate_query::tsdb_source::TsdbSource { members: &[], store: &*store };
+    let (selection, _) = Query::parse("up").unwrap().selections().remove(0);
+    let live = |second: i64, series_max| {
+        let mut budget = Budget::new(Limits { series_max, ..Limits::default() }, &|| None);
+        source.last(&selection, (second - 300) * 1_000, second * 1_000, &mut budget).unwrap().len()
+    };
+    assert_eq!((live(NOW_S, 4_000), live(NOW_S - 15, 10_000)), (1, 5_000));
+}
+
+#[test]
 fn logs_rejections_once_a_minute_per_writer() {
     let intake = Intake::new(Arc::new(Db::default()));
     let is_logged = |name: &str, second: i64, series_max: usize| {

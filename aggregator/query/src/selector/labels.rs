@@ -69,6 +69,11 @@ pub(super) fn own_value<'a>(spec: &'a SeriesSpec, name: &str) -> Option<&'a str>
     Some(if moved.is_empty() { own(name) } else { moved })
 }
 
+/// The stored labels whose values can affect how users see this label.
+pub(crate) fn stored_labels(name: &str) -> [&str; 3] {
+    [name, name.strip_prefix(EXPORTED).unwrap_or(name), "job"]
+}
+
 /// All labels of a series as users see them: the metric name first, the rest unordered.
 pub fn seen<'a>(
     owner: impl Into<Owner<'a>>,

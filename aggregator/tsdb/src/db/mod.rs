@@ -186,7 +186,7 @@ impl Append for Db {
     }
 
     fn series_id(&self, node: NodeId, spec: &SeriesSpec) -> Option<SeriesId> {
-        self.get(node)?.lock().unwrap_or_else(PoisonError::into_inner).dictionary.table().id_of(spec)
+        self.get(node)?.lock().unwrap_or_else(PoisonError::into_inner).dictionary.id_of(spec)
     }
 
     fn begin(&self, node: NodeId, lane: Lane) {
@@ -223,7 +223,9 @@ impl Append for Db {
         let now = self.engine.as_ref().map_or(WallTime(0), |engine| engine.clock.now().wall);
         self.with(writer, |history| {
             history.piles.now = now;
-            history.put(class, samples, self.log())
+            let outcomes = history.put(class, samples, self.log());
+            history.archive_marked(now);
+            outcomes
         })
     }
 

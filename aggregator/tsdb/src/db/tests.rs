@@ -44,6 +44,7 @@ impl Still {
 
 mod broken;
 mod classes;
+mod ended;
 mod full;
 mod loose;
 mod rollups;

@@ -1,7 +1,7 @@
 //! Interns what the nodes' dictionaries share. Identical machines have identical series, so each series, label set,
 //! name, label value and series table is stored once.
 
-use super::Table;
+use super::table::Table;
 use crate::interner::Alike;
 use crate::layout::Layout;
 use quorate_common::model::label::Labels;
@@ -29,6 +29,8 @@ struct Series {
     /// Metric names, label names and label values.
     strings: HashSet<Arc<str>>,
     sweep_at: usize,
+    /// Series that dictionaries have let go of since the last sweep.
+    released: usize,
 }
 
 impl Pool {
@@ -38,6 +40,17 @@ impl Pool {
         match series.all.get(spec) {
             Some(known) => known.clone(),
             None => series.add(spec.clone()),
+        }
+    }
+
+    /// Notes that a dictionary no longer holds `count` series. Frees them once that is worth a sweep.
+    pub fn release(&self, count: usize) {
+        // Superseded tables hold series too.
+        self.tables.sweep();
+        let mut series = self.series.lock().unwrap_or_else(PoisonError::into_inner);
+        series.released += count;
+        if series.released >= series.all.len() / 8 {
+            series.sweep();
         }
     }
 }
@@ -73,7 +86,10 @@ impl Series {
         self.all.retain(|spec| Arc::strong_count(spec) > 1);
         self.labels.retain(|labels| labels.holders() > 1);
         self.strings.retain(|text| Arc::strong_count(text) > 1);
-        self.sweep_at = self.all.len() * 2 + SWEEP_EVERY;
+        (self.sweep_at, self.released) = (self.all.len() * 2 + SWEEP_EVERY, 0);
+        self.all.shrink_to(self.sweep_at);
+        self.labels.shrink_to(self.sweep_at);
+        self.strings.shrink_to(self.sweep_at);
     }
 }
 

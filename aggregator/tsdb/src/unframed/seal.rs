@@ -21,8 +21,8 @@ impl UnframedBuffer {
     /// Encoding failed.
     pub fn chunks(&self, node: NodeId) -> Result<Vec<(SeriesClass, Chunk)>, BlockError> {
         // Group by a hash of the timestamps; `pack` handles collisions.
-        let mut tracks: Vec<(u64, SeriesId, &SampleBuffer)> =
-            self.series.iter().map(|(id, track)| (times_hash(track), *id, track)).collect();
+        let mut tracks: Vec<(u64, SeriesId, _)> =
+            self.series.iter().map(|(id, track)| (times_hash(&track), id, track)).collect();
         tracks.sort_by_key(|(hash, id, _)| (*hash, *id));
         let mut chunks = Vec::new();
         for some in tracks.chunk_by(|(a, ..), (b, ..)| a == b).flat_map(|alike| alike.chunks(COLUMNS_MAX)) {

@@ -15,7 +15,6 @@ use hashlink::DefaultHashBuilder;
 use quorate_common::appender::STALE_BITS;
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::sync::OnceLock;
 
 /// Consecutive IDs that share a page. IDs are dense, so most pages are full.
 const PAGE: u32 = 64;
@@ -29,8 +28,6 @@ pub struct SeriesBuffers {
     open: Vec<Open>,
     /// For each closed buffer: its marker's time, its sample count and its samples.
     closed: Vec<u8>,
-    /// The closed buffers, decoded for sealing.
-    expanded: OnceLock<Vec<(SeriesId, SampleBuffer)>>,
 }
 
 #[derive(Clone, Debug)]
@@ -71,14 +68,11 @@ impl SeriesBuffers {
         self.slots().map(|(id, _)| id)
     }
 
-    /// All buffers in ID order, for sealing. Closed buffers stay decoded from then on.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&SeriesId, &SampleBuffer)> {
-        let closed = self.slots().filter(|(_, slot)| slot & CLOSED != 0);
-        let expand = || closed.filter_map(|(id, _)| Some((id, self.get(id)?.into_owned()))).collect();
-        let closed = self.expanded.get_or_init(expand).iter().map(|(id, buffer)| (id, buffer));
-        let mut all: Vec<_> = self.open.iter().map(|open| (&open.id, &open.buffer)).chain(closed).collect();
-        all.sort_unstable_by_key(|(id, _)| **id);
-        all.into_iter()
+    /// All buffers in ID order.
+    pub fn iter(&self) -> impl Iterator<Item = (SeriesId, Cow<'_, SampleBuffer>)> {
+        let mut ids: Vec<SeriesId> = self.ids().collect();
+        ids.sort_unstable();
+        ids.into_iter().filter_map(|id| Some((id, self.get(id)?)))
     }
 
     /// Inserts time-ordered points, and returns how many were new.
@@ -147,7 +141,6 @@ impl SeriesBuffers {
     fn set_slot(&mut self, id: SeriesId, slot: u32) {
         let page = self.pages.entry(id.0 / PAGE).or_insert_with(|| Box::new([0; PAGE as usize]));
         page[(id.0 % PAGE) as usize] = slot;
-        self.expanded.take();
     }
 
     fn slots(&self) -> impl Iterator<Item = (SeriesId, u32)> {
@@ -204,9 +197,9 @@ mod tests {
             assert_eq!(buffers.newest(id), newest.map(|((_, time), bits)| (*time, *bits == STALE_BITS)));
         }
         assert!(buffers.open.len() < buffers.ids().count(), "some are closed");
-        let found = buffers.iter().flat_map(|(id, buffer)| {
-            buffer.points().map(move |(time, value)| ((*id, time), value.to_bits()))
-        });
+        let found = buffers
+            .iter()
+            .flat_map(|(id, buffer)| buffer.points().map(move |(time, value)| ((id, time), value.to_bits())));
         assert_eq!(found.collect::<Vec<_>>(), expect.into_iter().collect::<Vec<_>>());
     }
 }

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 /// `GET` and `POST /api/v1/labels`.
 pub async fn names(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
-    list(&api, &parameters, |_| true, |(name, _)| name).await
+    list(&api, &parameters, None, |(name, _)| name).await
 }
 
 /// `GET /api/v1/label/{name}/values`.
@@ -25,14 +25,14 @@ pub async fn values(
     if name.is_empty() {
         return Err(Failure::bad(format!("invalid label name: {name:?}")));
     }
-    list(&api, &parameters, move |own| own == name, |(_, value)| value).await
+    list(&api, &parameters, Some(name), |(_, value)| value).await
 }
 
 /// Lists the names or values of matching labels, sorted and deduplicated.
 async fn list(
     api: &Prometheus,
     parameters: &Parameters,
-    is_wanted: impl Fn(&str) -> bool + Send + 'static,
+    label: Option<String>,
     take: impl for<'a> Fn((&'a str, &'a str)) -> &'a str + Send + 'static,
 ) -> Result<JsonResponse, Failure> {
     let (selectors, span_ms) = (parameters.selectors()?, parameters.span_ms()?);
@@ -40,7 +40,9 @@ async fn list(
     api.answer(Weight::Light, parameters, move |work| {
         let mut found: BTreeSet<String> = BTreeSet::new();
         let gather = |owner: Owner<'_>, spec: &_, budget: &mut Budget<'_>| {
-            for (name, value) in seen(owner, spec).filter(|(name, _)| is_wanted(name)) {
+            for (name, value) in
+                seen(owner, spec).filter(|(name, _)| label.as_deref().is_none_or(|label| label == name))
+            {
                 let text = take((&name, value));
                 if !found.contains(text) {
                     budget.take(size_of::<String>() + text.len())?;
@@ -49,7 +51,8 @@ async fn list(
             }
             Ok::<(), Error>(())
         };
-        let outcome = work.stored.each(&selectors, span_ms, &mut work.budget, gather);
+        let outcome =
+            work.stored.each_distinct((&selectors, label.as_deref()), span_ms, &mut work.budget, gather);
         outcome.map_err(|error| work.fail(&error, "match[]"))?;
         let is_cut = found.len() > limit;
         let mut success = Success::of(found.into_iter().take(limit).collect::<Vec<_>>());

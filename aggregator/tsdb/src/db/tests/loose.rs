@@ -73,6 +73,36 @@ fn first_value_wins_in_memory_on_disk_and_after_restart() {
 }
 
 #[test]
+fn backfill_that_arrives_in_parts_becomes_one_block() {
+    let world = World::new(1);
+    let id = world.store.intern(WRITER, &spec(1));
+    for part in 0..5 {
+        assert!(world.keep_up(7_000 + part));
+        put(&world.store, &[loose(id, part * 1_000, 1.0)]);
+        assert!(world.commit());
+    }
+    assert!(world.keep_up(7_005) && world.keep_up(7_035));
+    assert_eq!((world.names("chunks-medium").len(), world.names("log-medium").len()), (1, 0));
+    assert_eq!(values(&world.store, id).len(), 5);
+}
+
+#[test]
+fn one_write_may_span_windows_and_records() {
+    let world = World::new(1);
+    let ids = [1, 2].map(|n| world.store.intern(WRITER, &spec(n)));
+    let expect: Vec<(i64, f64)> =
+        (0..20_000).map(|at| (HOUR_S * 1_000 - 100 + at, at as f64 / 4.0)).collect();
+    let all = ids.iter().flat_map(|id| expect.iter().map(|(ms, value)| loose(*id, *ms, *value)));
+    let samples: Vec<UnframedSample> = all.collect();
+    for outcome in [AppendOutcome::Kept, AppendOutcome::Known] {
+        assert!(put(&world.store, &samples) == vec![outcome; samples.len()]);
+    }
+    assert!(world.commit());
+    let world = world.restart();
+    assert!(ids.iter().all(|id| values(&world.store, *id) == expect));
+}
+
+#[test]
 fn cached_read_returns_all_or_nothing() {
     let world = World::new(4);
     let id = world.store.intern(WRITER, &spec(1));

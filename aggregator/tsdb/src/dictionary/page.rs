@@ -1,0 +1,301 @@
+//! One page of the archive: up to 32,768 series, immutable and compressed.
+//!
+//! ```text
+//!   symbols   0 metric 0 kind form │ … │ label 0 value │ …      sorted and front-coded; no name has a zero byte
+//!   rows      metric symbol │ label symbol …                    likewise, with two bytes per symbol
+//!   filter    a Bloom filter of the series, so that a new series searches hardly any page
+//! ```
+
+use super::front_coded::{Cursor, FrontCoded};
+use crate::wal::record::Reader;
+use crate::wal::record::write::put_form;
+use crate::{Exact, SeriesId};
+use hashlink::DefaultHashBuilder;
+use quorate_common::model::label::{LABELS_MAX, Labels};
+use quorate_common::model::series::{Metric, MetricKind, SeriesSpec};
+use std::collections::{HashMap, HashSet};
+use std::hash::BuildHasher;
+use std::ops::Range;
+use std::sync::{Arc, LazyLock};
+
+/// Maximum series per page.
+pub const ROWS_MAX: usize = 1 << 15;
+/// A page is full once the largest series might not fit.
+const SYMBOLS_MAX: usize = u16::MAX as usize - LABELS_MAX - 1;
+/// Series per word of the filter. About one lookup in 200 is a false positive.
+const ROWS_PER_WORD: usize = 4;
+
+static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
+
+/// The series of a page, by row.
+#[derive(Debug)]
+pub struct Page {
+    symbols: FrontCoded,
+    rows: FrontCoded,
+    ids: Box<[SeriesId]>,
+    /// Rows sorted by ID.
+    by_id: Box<[u16]>,
+    filter: Box<[u64]>,
+}
+
+/// Collects the series of a page.
+#[derive(Debug, Default)]
+pub struct PageBuilder {
+    /// Each symbol's number in the order of arrival.
+    symbols: HashMap<Box<[u8]>, u16, DefaultHashBuilder>,
+    references: Vec<[u8; 2]>,
+    series: Vec<Pending>,
+}
+
+#[derive(Debug)]
+struct Pending {
+    id: SeriesId,
+    seen: u32,
+    hash: u64,
+    references: Range<usize>,
+}
+
+impl PageBuilder {
+    /// The number of series added.
+    pub fn count(&self) -> usize {
+        self.series.len()
+    }
+
+    /// Whether it must be finished before another series is added.
+    pub fn is_full(&self) -> bool {
+        self.series.len() >= ROWS_MAX || self.symbols.len() >= SYMBOLS_MAX
+    }
+
+    /// Adds a series with its last-seen time.
+    pub fn push(&mut self, id: SeriesId, spec: &SeriesSpec, seen: u32) {
+        let begin = self.references.len();
+        each_symbol(spec, |symbol| {
+            let next = self.symbols.len() as u16;
+            let known = self.symbols.get(symbol).copied();
+            let number = known.unwrap_or_else(|| *self.symbols.entry(symbol.into()).or_insert(next));
+            self.references.push(number.to_be_bytes());
+            Some(())
+        });
+        self.series.push(Pending { id, seen, hash: hash(spec), references: begin..self.references.len() });
+    }
+
+    /// Returns the page and the last-seen time of each row. A series that was added twice keeps its newer ID.
+    pub fn finish(self) -> (Page, Vec<u32>) {
+        let PageBuilder { symbols, mut references, mut series } = self;
+        let mut symbols: Vec<(Box<[u8]>, u16)> = symbols.into_iter().collect();
+        symbols.sort_unstable();
+        let mut ranks = vec![0; symbols.len()];
+        (0..=u16::MAX).zip(&symbols).for_each(|(rank, (_, number))| ranks[usize::from(*number)] = rank);
+        for reference in &mut references {
+            *reference = ranks[usize::from(u16::from_be_bytes(*reference))].to_be_bytes();
+        }
+        let row = |one: &Pending| references[one.references.clone()].as_flattened();
+        series.sort_unstable_by(|left, right| row(left).cmp(row(right)));
+        series.dedup_by(|other, kept| {
+            let is_same = row(other) == row(kept);
+            if is_same {
+                (kept.id, kept.seen) = (kept.id.max(other.id), kept.seen.max(other.seen));
+            }
+            is_same
+        });
+        let mut filter = vec![0; series.len() / ROWS_PER_WORD + 1];
+        for one in &series {
+            let (word, bits) = filter_bits(one.hash, filter.len());
+            filter[word] |= bits;
+        }
+        let mut by_id: Box<[u16]> = (0..series.len() as u16).collect();
+        by_id.sort_by_key(|row| series[usize::from(*row)].id);
+        let page = Page {
+            symbols: FrontCoded::new(symbols.iter().map(|(symbol, _)| &**symbol)),
+            rows: FrontCoded::new(series.iter().map(row)),
+            ids: series.iter().map(|one| one.id).collect(),
+            by_id,
+            filter: filter.into(),
+        };
+        (page, series.iter().map(|one| one.seen).collect())
+    }
+}
+
+impl Page {
+    /// The ID in each row.
+    pub fn ids(&self) -> &[SeriesId] {
+        &self.ids
+    }
+
+    /// The row with this ID.
+    pub fn row_of_id(&self, id: SeriesId) -> Option<usize> {
+        let id_at = |row: &u16| self.ids[usize::from(*row)];
+        if id < id_at(self.by_id.first()?) || id > id_at(self.by_id.last()?) {
+            return None;
+        }
+        self.by_id.binary_search_by_key(&id, id_at).ok().map(|at| usize::from(self.by_id[at]))
+    }
+
+    /// The row of a series with this [`hash`].
+    pub fn row_of(&self, spec: &SeriesSpec, hash: u64) -> Option<usize> {
+        let (word, bits) = filter_bits(hash, self.filter.len());
+        self.filter.get(word).filter(|word| **word & bits == bits)?;
+        let (mut symbols, mut row) = (self.symbols.cursor(), Vec::new());
+        each_symbol(spec, |symbol| symbols.search(symbol).ok().map(|at| row.extend(reference(at))))?;
+        self.rows.cursor().search(&row).ok()
+    }
+
+    /// The rows of the series with this metric name and the `exact` labels.
+    pub fn select(&self, name: Option<&str>, exact: &[Exact<'_>]) -> impl Iterator<Item = usize> {
+        let (mut symbols, mut rows) = (self.symbols.cursor(), self.rows.cursor());
+        let mut bound = |name: &str, end: u8| {
+            let (Ok(symbol) | Err(symbol)) = symbols.search(&[&[0], name.as_bytes(), &[end]].concat());
+            let (Ok(row) | Err(row)) = rows.search(&reference(symbol));
+            row
+        };
+        let mut range = name.map_or(0..self.ids.len(), |name| bound(name, 0)..bound(name, 1));
+        let mut allowed: Vec<Vec<[u8; 2]>> = Vec::new();
+        for (label, values) in exact {
+            if range.is_empty() {
+                break;
+            }
+            let find =
+                |value: &&str| symbols.search(&[label.as_bytes(), &[0], value.as_bytes()].concat()).ok();
+            let mut found: Vec<[u8; 2]> = values.iter().filter_map(find).map(reference).collect();
+            found.sort_unstable();
+            range = if found.is_empty() { 0..0 } else { range };
+            allowed.push(found);
+        }
+        range.filter(move |row| {
+            allowed.iter().all(|allowed| {
+                let references = rows.get(*row).unwrap_or_default().as_chunks::<2>().0;
+                references.iter().any(|reference| allowed.binary_search(reference).is_ok())
+            })
+        })
+    }
+
+    /// A filter that passes one row for each metric, set of label names and combination of values of `labels`.
+    pub fn distinct<'a>(&'a self, labels: &'a [&'a str]) -> DistinctRows<'a> {
+        let (names, passed, key) = Default::default();
+        DistinctRows { rows: self.rows.cursor(), symbols: self.symbols.cursor(), labels, names, passed, key }
+    }
+
+    /// A decoder for rows.
+    pub fn decoder(&self) -> RowDecoder<'_> {
+        RowDecoder {
+            rows: self.rows.cursor(),
+            symbols: self.symbols.cursor(),
+            metric: None,
+            labels: Vec::new(),
+        }
+    }
+}
+
+/// See [`Page::distinct`].
+pub struct DistinctRows<'a> {
+    rows: Cursor<'a>,
+    symbols: Cursor<'a>,
+    labels: &'a [&'a str],
+    /// The symbols of each label name met so far, and whether its values matter.
+    names: Vec<(Range<usize>, bool)>,
+    passed: HashSet<Vec<u16>, DefaultHashBuilder>,
+    key: Vec<u16>,
+}
+
+impl DistinctRows<'_> {
+    /// Whether a row is the first of its kind that `is_wanted` accepts.
+    pub fn passes(&mut self, row: usize, is_wanted: impl FnOnce() -> bool) -> bool {
+        let DistinctRows { rows, symbols, labels, names, passed, key } = self;
+        key.clear();
+        key.extend(rows.get(row).unwrap_or_default().as_chunks().0.iter().map(|it| u16::from_be_bytes(*it)));
+        for symbol in key.iter_mut().skip(1) {
+            let at = usize::from(*symbol);
+            let known = names.iter().position(|(range, _)| range.contains(&at)).unwrap_or_else(|| {
+                let name = symbols.get(at).and_then(split).map_or("", |(name, _)| name).to_owned();
+                let mut bound =
+                    |end| symbols.search(&[name.as_bytes(), &[end]].concat()).unwrap_or_else(|at| at);
+                names.push((bound(0)..bound(1), labels.contains(&name.as_str())));
+                names.len() - 1
+            });
+            if let (range, false) = &names[known] {
+                *symbol = range.start as u16;
+            }
+        }
+        !passed.contains(key) && is_wanted() && passed.insert(key.clone())
+    }
+}
+
+type Label = (Arc<str>, Arc<str>);
+
+/// Decodes rows. Adjacent rows have mostly the same symbols, so their series share those strings.
+pub struct RowDecoder<'a> {
+    rows: Cursor<'a>,
+    symbols: Cursor<'a>,
+    /// The symbols of the previous row.
+    metric: Option<(usize, Metric)>,
+    labels: Vec<(usize, Label)>,
+}
+
+impl RowDecoder<'_> {
+    /// The series in a row.
+    pub fn spec(&mut self, row: usize) -> Option<SeriesSpec> {
+        let references = self.rows.get(row)?.as_chunks().0;
+        let mut references = references.iter().map(|reference| usize::from(u16::from_be_bytes(*reference)));
+        let first = references.next()?;
+        if self.metric.as_ref().is_none_or(|(known, _)| *known != first) {
+            let (name, rest) = split(self.symbols.get(first)?.get(1..)?)?;
+            let (is_counter, form) = rest.split_first()?;
+            let kind = if *is_counter == 1 { MetricKind::Counter } else { MetricKind::Gauge };
+            self.metric = Some((first, Metric { name: name.into(), kind, form: Reader(form).form().ok()? }));
+        }
+        self.labels.truncate(references.len());
+        for (at, symbol) in references.enumerate() {
+            let before = self.labels.get(at);
+            if before.is_some_and(|(known, _)| *known == symbol) {
+                continue;
+            }
+            let (name, value) = split(self.symbols.get(symbol)?)?;
+            let shared = before.map(|(_, (name, _))| name).filter(|known| ***known == *name).cloned();
+            let label = (shared.unwrap_or_else(|| name.into()), std::str::from_utf8(value).ok()?.into());
+            match self.labels.get_mut(at) {
+                Some(place) => *place = (symbol, label),
+                None => self.labels.push((symbol, label)),
+            }
+        }
+        let labels = Labels::new(self.labels.iter().map(|(_, label)| label.clone())).ok()?;
+        Some(SeriesSpec { metric: self.metric.as_ref()?.1.clone(), labels })
+    }
+}
+
+/// The hash that the filters use.
+pub fn hash(spec: &SeriesSpec) -> u64 {
+    let hash = HASHER.hash_one(spec);
+    // The hasher mixes too little for the filter to use every bit.
+    (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// The word of a filter that a hash belongs to, and its bits there.
+fn filter_bits(hash: u64, words: usize) -> (usize, u64) {
+    let bits = (0..6).fold(0, |bits, at| bits | 1 << (hash >> (6 * at + 4) & 63));
+    ((((hash >> 40) * words as u64) >> 24) as usize, bits)
+}
+
+fn reference(symbol: usize) -> [u8; 2] {
+    (symbol as u16).to_be_bytes()
+}
+
+/// Visits a series' symbols until `visit` returns `None`.
+fn each_symbol(spec: &SeriesSpec, mut visit: impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
+    let mut symbol = Vec::with_capacity(128);
+    symbol.push(0);
+    symbol.extend_from_slice(spec.metric.name.as_bytes());
+    symbol.extend([0, u8::from(spec.metric.kind == MetricKind::Counter)]);
+    put_form(&mut symbol, spec.metric.form);
+    visit(&symbol)?;
+    spec.labels.iter().try_for_each(|(name, value)| {
+        symbol.clear();
+        [name.as_bytes(), &[0], value.as_bytes()].iter().for_each(|part| symbol.extend_from_slice(part));
+        visit(&symbol)
+    })
+}
+
+/// Splits a symbol at its first zero byte.
+fn split(symbol: &[u8]) -> Option<(&str, &[u8])> {
+    let (name, rest) = symbol.split_at_checked(symbol.iter().position(|byte| *byte == 0)?)?;
+    Some((std::str::from_utf8(name).ok()?, rest.get(1..)?))
+}

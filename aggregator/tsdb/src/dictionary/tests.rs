@@ -1,0 +1,206 @@
+//! The dictionary answers like a plain map, wherever its series are.
+
+use super::*;
+use crate::wal::record::RawSeriesRecord;
+use quorate_common::model::label::Labels;
+use quorate_common::model::series::{CellForm, Metric, MetricKind};
+use quorate_common::rng::{Rng, SeededRng};
+use std::collections::HashMap;
+
+const NODE: NodeId = NodeId(1);
+
+fn spec(name: &str) -> SeriesSpec {
+    let metric = Metric { name: name.into(), kind: MetricKind::Gauge, form: CellForm::COUNT };
+    SeriesSpec { metric, labels: Labels::default() }
+}
+
+fn record(id: u32, spec: SeriesSpec) -> Record<'static> {
+    Record::Series { node: NODE, id: SeriesId(id), seen: time(1), spec }
+}
+
+fn replayed(pool: &Pool, floor: u32, records: impl Iterator<Item = Record<'static>>) -> Dictionary {
+    let (mut series, mut decoded) = (RestoredSeries::default(), DecodedSeries::default());
+    for record in records {
+        let mut payload = Vec::new();
+        record.write(&mut payload);
+        series.add(RawSeriesRecord::read(&payload).unwrap(), &mut decoded, pool).unwrap();
+    }
+    Dictionary::restore(SeriesId(floor), series, pool)
+}
+
+fn restored(pool: &Pool, floor: u32, names: &[(u32, &str)]) -> Dictionary {
+    replayed(pool, floor, names.iter().map(|(id, name)| record(*id, spec(name))))
+}
+
+fn ids(dictionary: &Dictionary) -> Vec<u32> {
+    dictionary.view().find(None, &[], &|_| true).into_iter().map(|(id, _)| id.0).collect()
+}
+
+#[test]
+fn ids_are_not_reused() {
+    let pool = Pool::default();
+    let mut dictionary = Dictionary::default();
+    for (name, id, is_new) in [("b", 0, true), ("a", 1, true), ("b", 0, false)] {
+        assert_eq!(dictionary.intern(&spec(name), time(1), &pool), (SeriesId(id), is_new));
+    }
+    dictionary.archive(1, |id, _| id.0 == 1, &pool);
+    assert_eq!(dictionary.get(SeriesId(1)), Some(spec("a")));
+    dictionary.forget(dictionary.next());
+    assert_eq!(ids(&dictionary), [0_u32; 0]);
+    assert_eq!(dictionary.intern(&spec("a"), time(9), &pool), (SeriesId(2), true));
+    let mut dictionary = restored(&pool, 2, &[(1, "b")]);
+    assert_eq!(dictionary.get(SeriesId(1)), None, "another file still names it");
+    assert_eq!(dictionary.intern(&spec("b"), time(9), &pool), (SeriesId(2), true));
+}
+
+#[test]
+fn expires_series_without_samples() {
+    for is_archived in [false, true] {
+        let (pool, mut dictionary) = (Pool::default(), Dictionary::default());
+        for name in ["d", "c", "b", "a"] {
+            dictionary.intern(&spec(name), WallTime(1), &pool);
+        }
+        dictionary.archive(1, |_, _| is_archived, &pool);
+        dictionary.seen([SeriesId(1), SeriesId(9)].into_iter(), time(5));
+        dictionary.expire(time(5), &HashSet::from([SeriesId(2)]));
+        let records: Vec<_> = dictionary.records(NODE).flatten().collect();
+        let seen = Record::Series { node: NODE, id: SeriesId(1), seen: time(5), spec: spec("c") };
+        assert_eq!(records.len(), 2);
+        assert!(records.contains(&seen) && records.contains(&record(2, spec("b"))), "rounded up");
+        assert_eq!(dictionary.intern(&spec("b"), time(6), &pool), (SeriesId(2), false));
+    }
+}
+
+/// Names that are prefixes of each other, two encodings, varying label sets, and values with a zero byte.
+fn varied(n: u64) -> SeriesSpec {
+    let mut spec = spec(["a", "ab", "é"][n as usize % 3]);
+    if n % 5 == 1 {
+        (spec.metric.kind, spec.metric.form) = (MetricKind::Counter, CellForm::Float);
+    }
+    let zone = ["", "x", "x\0y", "xy"][n as usize / 3 % 4];
+    let pairs = [("n", (n / 2).to_string()), ("z", zone.to_owned()), ("zz", "1".repeat(n as usize % 2))];
+    SeriesSpec { labels: Labels::new(pairs).unwrap(), ..spec }
+}
+
+#[test]
+fn lookups_agree_with_a_map_while_series_end_return_and_restart() {
+    let (pool, mut rng, mut dictionary) = (Pool::default(), SeededRng::new(1), Dictionary::default());
+    let mut model: HashMap<SeriesSpec, SeriesId> = HashMap::new();
+    for round in 0..8 {
+        for n in (0..if round == 0 { 7_000 } else { 600 }).map(|_| rng.below(9_000)) {
+            let (id, is_new) = dictionary.intern(&varied(n), time(1), &pool);
+            assert_eq!(is_new, !model.contains_key(&varied(n)));
+            assert_eq!(id, *model.entry(varied(n)).or_insert(id));
+        }
+        match round {
+            // Both copies of the dictionary are read.
+            4 => {
+                dictionary =
+                    replayed(&pool, 0, [0; 2].iter().flat_map(|_| dictionary.records(NODE).flatten()))
+            }
+            6 => dictionary.archive(1, |_, _| true, &pool),
+            1.. => dictionary.archive(1, |id, _| id.0 % 9 == round, &pool),
+            0 => {}
+        }
+        dictionary.compact();
+        assert_eq!(dictionary.live() + dictionary.archive.count(), model.len());
+        let numbers = [rng.below(4_500).to_string(), rng.below(4_500).to_string()];
+        let searches: [(&str, &[Exact<'_>]); 4] = [
+            ("a", &[]),
+            ("ab", &[("z", vec!["x", "none"]), ("zz", vec!["1"])]),
+            ("é", &[("n", vec![&numbers[0], &numbers[1]])]),
+            ("b", &[]),
+        ];
+        for (name, exact) in searches {
+            let has = |spec: &SeriesSpec, (label, values): &Exact<'_>| {
+                values.contains(&spec.labels.get(label).unwrap_or_default())
+            };
+            let matches = |spec: &SeriesSpec| exact.iter().all(|label| has(spec, label));
+            let wanted = model.iter().filter(|(spec, _)| *spec.metric.name == *name && matches(spec));
+            let mut wanted: Vec<_> = wanted.map(|(spec, id)| (*id, spec.clone())).collect();
+            wanted.sort_by_key(|(id, _)| *id);
+            assert!(dictionary.view().find(Some(name), exact, &matches) == wanted, "{round} {name}");
+            assert_eq!(dictionary.view().any(name, exact, &matches), !wanted.is_empty());
+            for (id, spec) in wanted.into_iter().step_by(20) {
+                assert_eq!((dictionary.id_of(&spec), dictionary.get(id)), (Some(id), Some(spec)));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_distinct_search_finds_every_combination_with_few_series() {
+    let (pool, mut dictionary) = (Pool::default(), Dictionary::default());
+    let all: Vec<_> =
+        (0..900).map(|n| (dictionary.intern(&varied(n), time(1), &pool).0, varied(n))).collect();
+    dictionary.archive(1, |_, _| true, &pool);
+    let kind = |spec: &SeriesSpec| {
+        let labels = spec
+            .labels
+            .iter()
+            .map(|(name, value)| format!("{name}={}", if name == "z" { value } else { "" }));
+        (spec.metric.clone(), labels.collect::<Vec<_>>())
+    };
+    let (distinct, mut found) = (Some(crate::Distinct { labels: &["z"], among: None }), Vec::new());
+    dictionary.view().each(
+        Search { distinct, ..Search::default() },
+        &mut |id| id.0 % 7 == 3,
+        &mut |id, spec| {
+            found.push(kind(spec));
+            id.0 % 7 == 3
+        },
+    );
+    let expect: HashSet<_> = all.iter().filter(|(id, _)| id.0 % 7 == 3).map(|(_, spec)| kind(spec)).collect();
+    assert_eq!((found.len(), found.into_iter().collect::<HashSet<_>>()), (expect.len(), expect));
+}
+
+#[test]
+fn archives_more_symbols_than_a_page_holds() {
+    let wide = |n: u32| {
+        let labels = Labels::new((0..128).map(|label| (format!("l{label}"), n.to_string()))).unwrap();
+        SeriesSpec { labels, ..spec("a") }
+    };
+    let (specs, mut archive) = ((0..520).map(wide).collect::<Vec<_>>(), Archive::default());
+    archive.extend(specs.len(), (0..).zip(&specs).map(|(id, spec)| (SeriesId(id), spec, 1)));
+    for n in [0, 510, 511, 512, 519] {
+        let (id, place) = archive.find(&wide(n)).unwrap();
+        assert_eq!((id.0, archive.spec(place)), (n, Some(wide(n))));
+    }
+}
+
+#[test]
+fn newer_of_two_ids_wins() {
+    let pool = Pool::default();
+    for others in [0, 4_200] {
+        let others = (0..others).map(|n| record(100 + n, varied(n.into())));
+        let twins = [3, 1, 8, 3].map(|id| record(id, spec("twin")));
+        let mut dictionary = replayed(&pool, 0, others.chain(twins));
+        assert_eq!(dictionary.view().find(Some("twin"), &[], &|_| true), [(SeriesId(8), spec("twin"))]);
+        assert_eq!(dictionary.intern(&spec("twin"), time(1), &pool), (SeriesId(8), false));
+    }
+    let mut dictionary = restored(&pool, 0, &[(8, "a"), (3, "a")]);
+    assert_eq!(dictionary.intern(&spec("b"), time(1), &pool), (SeriesId(9), true));
+}
+
+#[test]
+fn identical_nodes_share_a_table_until_one_changes() {
+    let pool = Pool::default();
+    let mut all = [0, 1].map(|_| Dictionary::default());
+    for dictionary in &mut all {
+        for name in ["b", "a"] {
+            dictionary.intern(&spec(name), time(1), &pool);
+        }
+        dictionary.settle(&pool);
+    }
+    let [mut one, mut other] = all;
+    let is_shared = |one: &Dictionary, other: &Dictionary| one.view().identity() == other.view().identity();
+    assert!(is_shared(&one, &other));
+    assert!(is_shared(&one, &restored(&pool, 0, &[(1, "a"), (0, "b")])));
+    assert!(!is_shared(&one, &restored(&pool, 0, &[(1, "b"), (0, "a")])));
+    one.intern(&spec("c"), time(1), &pool);
+    one.settle(&pool);
+    assert_eq!((ids(&one).len(), ids(&other).len()), (3, 2));
+    other.intern(&spec("c"), time(1), &pool);
+    other.settle(&pool);
+    assert!(is_shared(&one, &other), "they are alike again");
+}
