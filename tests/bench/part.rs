@@ -37,6 +37,8 @@ pub enum Part {
     History,
     /// Rule evaluation, compared with Prometheus.
     Alert,
+    /// Memory of ended series and queries over them, compared with VictoriaMetrics.
+    Churn,
     /// Logs from file to query, compared with zstd and grep.
     Logs,
     /// The web dashboard with 1,000 nodes.

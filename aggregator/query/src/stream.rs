@@ -7,11 +7,11 @@
 
 use crate::parallel;
 use crate::selector::{Owner, Selector, seen};
-use crate::tsdb_source::{Found, TsdbSource, begin_of, end_of, merged};
+use crate::tsdb_source::{Found, TsdbSource, begin_of, end_of, merged, scope_of};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use quorate_promql::cell::ABSENT;
-use quorate_promql::{Budget, Error, Grid, LabelSet, Need, ReducedSeries, Reduction};
+use quorate_promql::{Budget, Error, Grid, LabelSet, Need, ReducedSeries, Reduction, Selection};
 use quorate_tsdb::{ReadBuffers, ReadPlan, SeriesId};
 use std::ops::{ControlFlow, Range};
 
@@ -40,11 +40,12 @@ impl TsdbSource<'_> {
     /// `samples_max`.
     pub(crate) fn stream(
         &self,
-        selector: &Selector,
+        selection: &Selection,
         (need, samples_max): (&Need<'_>, usize),
         budget: &Budget<'_>,
     ) -> Result<Option<Stream<'_>>, Error> {
         budget.fetch()?;
+        let selector = &Selector::from(selection.clone()).within(scope_of((need.from_ms(), need.to_ms())));
         let (mut found, mut wanted) = (Vec::new(), Vec::<(NodeId, Vec<SeriesId>)>::new());
         let mut add = |owner, series: &[Found]| {
             found.extend(series.iter().map(|one| (owner, one.clone())));

@@ -6,19 +6,16 @@
 //!                        └ sealing is not blocked between the two bars
 //! ```
 
-use crate::SeriesId;
 use crate::block_meta::Contents;
 use crate::block_writer::Writing;
 use crate::compaction::Schedule;
 use crate::db::Nodes;
 use crate::engine::{Engine, SealError, all};
-use crate::head::Head;
 use crate::period::Period;
 use crate::reserve::is_full;
 use crate::retention::{self, Reason};
 use crate::rollup::{self, BlockSet, rolled_into};
 use crate::wal::buffer::FileNumber;
-use crate::wal::record::Record;
 use crate::wal::writer::framed;
 use crate::window::Span;
 use quorate_common::model::series::Window;
@@ -109,6 +106,9 @@ impl Engine {
         let mut upkeep = self.upkeep();
         if is_due(upkeep.retained_at, now, RETAIN_EVERY) {
             self.retain(now);
+            for history in all(nodes) {
+                history.lock().unwrap_or_else(PoisonError::into_inner).tidy_series(now.wall);
+            }
             upkeep.retained_at = Some(now.boot);
         }
         if is_due(upkeep.named_at, now, NAMES_EVERY) {
@@ -128,8 +128,10 @@ impl Engine {
     /// The windows that are to be sealed now, oldest first.
     fn due(&self, upkeep: &mut Upkeep, nodes: &Nodes, now: Now) -> Vec<Span> {
         let mut frames: BTreeMap<Span, usize> = BTreeMap::new();
+        let mut backfilled = HashSet::new();
         for history in all(nodes) {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+            backfilled.extend(history.piles.backfilled());
             history.spans().for_each(|(span, count)| *frames.entry(span).or_default() += count);
         }
         let over = |span: Span| span.end().0.saturating_add(GRACE.as_nanos() as i64) <= now.wall.0;
@@ -146,11 +148,17 @@ impl Engine {
             let hour = (span.window == Window::Short).then(|| Span::compacted(span.start()));
             let mut spans = sealed.iter().filter_map(|volume| volume.contents.span());
             let is_late = spans.any(|sealed| sealed == span || Some(sealed) == hour);
-            if !is_late || quiet {
+            // More backfill is likely to follow, and sealing it at once would split the window into several blocks.
+            if !(is_late || backfilled.contains(&span)) || quiet {
                 due.push(span);
             } else {
                 late.push((logged.get(&span).copied().unwrap_or_default(), span));
             }
+        }
+        if late.iter().map(|(bytes, _)| bytes).sum::<u64>() > LATE_BYTES_MAX {
+            // Windows that have stopped growing are probably complete, so they go first.
+            let is_idle = |span: &Span| upkeep.waiting.get(span).is_some_and(|it| it.since < now.boot);
+            due.extend(late.extract_if(.., |(_, span)| is_idle(span)).map(|(_, span)| span));
         }
         due.extend(crowded(late));
         due
@@ -259,7 +267,7 @@ impl Engine {
         let mut writer = self.writer();
         self.commit_with(nodes, &mut writer, true)?;
         let oldest = self.shelf.all().iter().map(|volume| volume.contents.start()).min();
-        let parts = all(nodes).into_iter().map(|history| {
+        let parts = all(nodes).into_iter().flat_map(|history| {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             let kept = history.named();
             // Last-seen times are persisted daily, so they may be up to a day behind.
@@ -268,7 +276,7 @@ impl Engine {
             let before = oldest.unwrap_or(now).min(now).0.saturating_sub(slack);
             history.dictionary.expire(WallTime(before), &kept);
             history.dictionary.seen(kept.into_iter(), now);
-            names(&history)
+            history.dictionary.records(history.node()).map(|records| framed(records.into_iter()))
         });
         Ok(writer.rewrite_names(parts)?)
     }
@@ -288,15 +296,6 @@ fn crowded(mut late: Vec<(u64, Span)>) -> impl Iterator<Item = Span> {
 
 fn is_due(at: Option<BootTime>, now: Now, every: Duration) -> bool {
     at.is_none_or(|at| now.boot.since(at) >= every)
-}
-
-fn names(history: &Head) -> Vec<u8> {
-    let (node, dictionary) = (history.node(), &history.dictionary);
-    let floor = Record::Forgotten { node, next: dictionary.floor() };
-    let floor = (dictionary.floor() > SeriesId(0)).then_some(floor);
-    let series =
-        dictionary.all().map(|(id, spec, seen)| Record::Series { node, id, seen, spec: spec.clone() });
-    framed(floor.into_iter().chain(series))
 }
 
 #[cfg(test)]

@@ -119,6 +119,15 @@ impl Host {
         }
     }
 
+    /// Its resident bytes and CPU time.
+    pub fn usage(&self) -> anyhow::Result<(u64, Duration)> {
+        use quorate_tests::usage::{cpu, resident_bytes};
+        match &self.process {
+            Process::Own(server) => Ok((server.resident_bytes()?, server.cpu()?)),
+            Process::Peer(_, child, _) => Ok((resident_bytes(child.0.id())?, cpu(child.0.id())?)),
+        }
+    }
+
     /// Stops it cleanly, so that its data can be reused.
     pub async fn stop(self) -> anyhow::Result<()> {
         match self.process {

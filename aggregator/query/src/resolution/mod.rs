@@ -113,7 +113,7 @@ impl<'a> ResolutionSource<'a> {
         if budget.is_in_memory() || need.is_sparse(APART_MS) || self.samples.is_preferred(selection, need) {
             return Ok(());
         }
-        let stream = self.stored().stream(&selection.clone().into(), (need, self.samples_max), budget)?;
+        let stream = self.stored().stream(selection, (need, self.samples_max), budget)?;
         Ok(budget.clone().read(stream.map_or(0, |stream| stream.samples()))?)
     }
 
@@ -163,7 +163,7 @@ impl Source for ResolutionSource<'_> {
         }
         let max =
             if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
-        let Some(stream) = self.stored().stream(&selection.clone().into(), (need, max), budget)? else {
+        let Some(stream) = self.stored().stream(selection, (need, max), budget)? else {
             return Ok(None);
         };
         if stream.samples() > max {

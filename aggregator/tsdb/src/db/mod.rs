@@ -187,7 +187,7 @@ impl Append for Db {
     }
 
     fn series_id(&self, node: NodeId, spec: &SeriesSpec) -> Option<SeriesId> {
-        self.get(node)?.lock().unwrap_or_else(PoisonError::into_inner).dictionary.table().id_of(spec)
+        self.get(node)?.lock().unwrap_or_else(PoisonError::into_inner).dictionary.id_of(spec)
     }
 
     fn begin(&self, node: NodeId, lane: Lane) {
@@ -221,7 +221,13 @@ impl Append for Db {
     }
 
     fn put(&self, writer: NodeId, class: SeriesClass, samples: &[UnframedSample]) -> Vec<AppendOutcome> {
-        self.with(writer, |history| history.put(class, samples, self.log()))
+        let now = self.engine.as_ref().map_or(WallTime(0), |engine| engine.clock.now().wall);
+        self.with(writer, |history| {
+            history.piles.now = now;
+            let outcomes = history.put(class, samples, self.log());
+            history.archive_marked(now);
+            outcomes
+        })
     }
 
     fn beat(&self, node: NodeId, seq: u64, origin: Origin) -> bool {

@@ -45,6 +45,7 @@ impl Still {
 mod broken;
 mod classes;
 mod compaction;
+mod ended;
 mod full;
 mod loose;
 mod rollups;

@@ -11,7 +11,7 @@ use quorate_common::model::series::{CellForm, SeriesClass};
 impl UnframedBuffer {
     /// The number of a series' samples, if it has any.
     pub fn len_of(&self, id: SeriesId) -> Option<usize> {
-        self.series.get(&id).map(|buffer| buffer.len())
+        self.series.get(id).map(|buffer| buffer.len())
     }
 
     /// Encodes the samples as chunks.
@@ -21,10 +21,10 @@ impl UnframedBuffer {
     pub fn chunks(&self, node: NodeId) -> Result<Vec<(SeriesClass, Chunk)>, BlockError> {
         let mut writer = ChunkWriter::new(node);
         let (mut times, mut values, mut cells) = (Vec::new(), Vec::new(), Vec::new());
-        for (id, buffer) in &self.series {
+        for (id, buffer) in self.series.iter() {
             buffer.append_to(self.span.start().0.div_euclid(TICK_NS), &mut times, &mut values);
             cells.extend(values.drain(..).map(|value| CellForm::Float.cell(value)));
-            writer.push((*id, CellForm::Float), &times, &cells)?;
+            writer.push((id, CellForm::Float), &times, &cells)?;
             times.clear();
             cells.clear();
         }
