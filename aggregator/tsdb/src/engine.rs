@@ -17,6 +17,7 @@ use crate::ledgers::Ledgers;
 use crate::maintenance::Upkeep;
 use crate::reserve::{Reserve, is_full};
 use crate::retention::Deletions;
+use crate::scratch::Scratch;
 use crate::seal;
 use crate::segment::Segment;
 use crate::snapshot::Snapshot;
@@ -35,8 +36,12 @@ use quorate_common::model::time::BootTime;
 use quorate_common::rng::Rng;
 use std::collections::HashMap;
 use std::io;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
+
+/// The operation named in the error for an unreadable scratch file.
+const READ_SCRATCH: &str = "read a scratch file in";
 
 /// Why sealing or a rollup failed. The source data is retained and the operation is retried.
 #[derive(Debug, thiserror::Error)]
@@ -71,6 +76,9 @@ pub struct Engine {
     verify: Mutex<Verify>,
     deletions: Mutex<Deletions>,
     pub(super) reserve: Reserve,
+    pub(super) scratch: Mutex<Scratch>,
+    /// Failed reads of scratch files.
+    pub(super) unread_scratch: Arc<AtomicU64>,
 }
 
 /// The components of an engine.
@@ -93,7 +101,23 @@ impl Engine {
         let left: Vec<_> = shelf.all().iter().map(|volume| volume.contents).collect();
         let deletions = Mutex::new(Deletions::recall(&left));
         let (writer, verify) = (Mutex::new(writer), Mutex::default());
-        Engine { log, shelf, durable, clock, commits, config, writer, upkeep, verify, deletions, reserve }
+        let unread_scratch = Arc::<AtomicU64>::default();
+        let scratch = Mutex::new(Scratch::new(shelf.disk.clone(), &shelf.directory, unread_scratch.clone()));
+        Engine {
+            log,
+            shelf,
+            durable,
+            clock,
+            commits,
+            config,
+            writer,
+            upkeep,
+            verify,
+            deletions,
+            reserve,
+            scratch,
+            unread_scratch,
+        }
     }
 
     /// Caps the size limit to fit the disk. If free space is unknown, the limit is unchanged.
@@ -200,6 +224,9 @@ impl Engine {
         let names: Vec<String> = covered.iter().map(|(_, name)| name.clone()).collect();
         let mut writings = Vec::new();
         let sealed = self.write(nodes, (span, below), &mut writings, rng);
+        if let Err(SealError::Disk(JournalError::Disk { what: READ_SCRATCH, .. })) = sealed {
+            self.reload(nodes, span, &covered);
+        }
         let sealed = sealed.inspect_err(|_| self.shelf.discard(&writings))?;
         self.shelf.finish(writings, names, rng)?;
         // Readers check the head before the block store, so they may see a frame twice but never miss it.
@@ -208,6 +235,7 @@ impl Engine {
             history.release(&segments);
             history.piles.release(span, below);
         }
+        self.scratch().release(span);
         let numbers: Vec<FileNumber> = covered.into_iter().map(|(number, _)| number).collect();
         Ok(self.writer().release(&numbers)?)
     }
@@ -234,7 +262,11 @@ impl Engine {
                 history.dictionary.seen(loose, span.end());
                 (history.node(), segments, piles, specs)
             };
-            let mut chunks = seal::chunks(node, &segments, &specs)?;
+            let loaded =
+                segments.iter().map(Segment::load).collect::<io::Result<Vec<_>>>().map_err(|source| {
+                    JournalError::Disk { what: READ_SCRATCH, path: self.shelf.directory.clone(), source }
+                })?;
+            let mut chunks = seal::chunks(node, &loaded, &specs)?;
             for pile in &piles {
                 chunks.extend(pile.chunks(node)?);
             }
@@ -259,7 +291,8 @@ impl Engine {
 
     /// Disk usage excluding blocks.
     pub(super) fn beside(&self) -> u64 {
-        self.writer().bytes().saturating_add(self.reserve.bytes())
+        let scratch = self.scratch().bytes();
+        self.writer().bytes().saturating_add(self.reserve.bytes()).saturating_add(scratch)
     }
 
     /// Total disk usage.
@@ -291,5 +324,9 @@ pub(super) fn all(nodes: &Nodes) -> Vec<Arc<Mutex<Head>>> {
 
 fn specs(history: &Head, segments: &[Arc<Segment>]) -> HashMap<SeriesId, SeriesSpec> {
     let ids = segments.iter().flat_map(|segment| segment.columns()).filter_map(|column| column.id);
-    ids.filter_map(|id| Some((id, history.dictionary.get(id)?.clone()))).collect()
+    let mut ids: Vec<SeriesId> = ids.collect();
+    // The stable sort merges the segments' ascending runs.
+    ids.sort();
+    ids.dedup();
+    ids.into_iter().filter_map(|id| Some((id, history.dictionary.get(id)?.clone()))).collect()
 }

@@ -3,7 +3,7 @@
 use crate::dictionary::Dictionary;
 use crate::dictionary::interner::Pool;
 use crate::layout::Layout;
-use crate::segment::{FRAMES_MAX, Segment};
+use crate::segment::Segment;
 use crate::staleness;
 use crate::unframed::UnframedBuffers;
 use crate::wal::buffer::{FileNumber, LedgerUpdate, Log, PushOutcome};
@@ -168,11 +168,8 @@ impl Head {
         self.mark_retired(lane, at, decoder, log);
         let frame = Frame { node: self.node, lane, at, head, origin, again, groups, cells };
         let (span, window) = (Span::of(head.window, at), head.window);
-        let stream = self.stream(lane);
-        if stream.open[place(window)]
-            .as_ref()
-            .is_some_and(|open| open.span != span || open.frames >= FRAMES_MAX || !open.is_next(head))
-        {
+        let is_over = |open: &Segment| open.span != span || open.is_full(frame.node) || !open.is_next(head);
+        if self.stream(lane).open[place(window)].as_ref().is_some_and(is_over) {
             self.close(lane, window);
         }
         if let Some(open) = &mut self.stream(lane).open[place(window)] {
@@ -182,7 +179,7 @@ impl Head {
                 None => PushOutcome::Taken(CommitId::default()),
             };
             if let PushOutcome::Taken(batch) = taken {
-                open.push(&frame, batch);
+                open.push(&frame, decoder.newest().changed, batch);
                 return log.is_none() || open.number > 0;
             }
             self.close(lane, window);
@@ -246,8 +243,7 @@ impl Head {
     }
 
     fn close(&mut self, lane: Lane, window: Window) {
-        if let Some(mut segment) = self.stream(lane).open[place(window)].take() {
-            segment.end();
+        if let Some(segment) = self.stream(lane).open[place(window)].take() {
             self.closed.push_back(Arc::new(segment));
         }
     }
@@ -329,7 +325,21 @@ impl Head {
                 self.close(lane, span.window);
             }
         }
-        self.closed.iter().filter(|segment| is_ripe(segment)).cloned().collect()
+        self.closed(is_ripe)
+    }
+
+    /// The closed segments that `is_wanted` accepts.
+    pub fn closed(&self, is_wanted: impl Fn(&Segment) -> bool) -> Vec<Arc<Segment>> {
+        self.closed.iter().filter(|segment| is_wanted(segment)).cloned().collect()
+    }
+
+    /// Replaces a closed segment with another form of it, or drops it.
+    pub fn replace(&mut self, old: &Arc<Segment>, new: Option<Segment>) {
+        let Some(at) = self.closed.iter().position(|segment| Arc::ptr_eq(segment, old)) else { return };
+        match new.zip(self.closed.get_mut(at)) {
+            Some((new, place)) => *place = Arc::new(new),
+            None => drop(self.closed.remove(at)),
+        }
     }
 
     /// Drops sealed segments.

@@ -243,7 +243,7 @@ impl Replay {
         if file.place.is_none() {
             self.learn(frame);
         } else if self.follow(file, (frame.node, frame.lane), place, |open| {
-            open.is_next(frame.head) && open.push(frame, CommitId::default())
+            open.is_next(frame.head) && open.push(frame, &[], CommitId::default())
         }) {
             self.learn(frame);
             self.report.frames += 1;
@@ -285,8 +285,7 @@ impl Replay {
         is_taken
     }
 
-    fn keep(&mut self, node: NodeId, mut segment: Segment) {
-        segment.end();
+    fn keep(&mut self, node: NodeId, segment: Segment) {
         self.segments.entry(node).or_default().push(segment);
     }
 

@@ -5,23 +5,41 @@
 //! ```
 //!
 //! The WAL holds the same records in the same order. A segment ends after 60 frames, or with its session, window or WAL
-//! file. Replayed frames are not copied out of the file's buffer.
+//! file. Replayed frames are not copied out of the file's buffer. Once it is durable, its frames are replaced by
+//! columns: see [`crate::packing`].
+
+mod column;
+mod packed;
+mod read;
+mod sparse;
+#[cfg(test)]
+mod tests;
+
+pub use column::{ROWS_MAX, first_rows, rows_of};
+pub use packed::{Buffer, Packed, Pages};
 
 use crate::layout::Layout;
-use crate::projection::Projection;
+use crate::scratch::Wait;
 use crate::wal::buffer::FileNumber;
 use crate::wal::record::write::put_bytes;
 use crate::wal::record::{Base, Frame, Reader, RecordError};
 use crate::window::Span;
-use crate::{Column, CommitId, NewColumns, Sample};
+use crate::{Column, CommitId, Commits, NewColumns};
 use quorate_common::cell::{CellError, Decoder, FrameHead, Index, varint};
+use quorate_common::model::node::NodeId;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::WallTime;
+use std::borrow::Cow;
 use std::collections::HashMap;
+use std::io;
 use std::sync::Arc;
 
 /// Maximum frames per segment.
 pub const FRAMES_MAX: usize = 60;
+/// A segment up to this size is not worth ending early.
+const STAGGER_BYTES_MIN: usize = 8 << 10;
+/// A segment that starts this soon after its window is the window's first.
+const FIRST_NS: i64 = 2_000_000_000;
 
 /// A run of frames that can be decoded on its own.
 #[derive(Clone, Debug)]
@@ -40,7 +58,7 @@ pub struct Segment {
     /// The groups that the first frame sampled; empty if it was already stored.
     base_groups: Vec<u8>,
     /// The row after the first frame, as a key frame.
-    base_cells: Vec<u8>,
+    base_cells: Arc<[u8]>,
     layout: Arc<Layout>,
     entries: Vec<Entry>,
     content: Content,
@@ -50,20 +68,23 @@ pub struct Segment {
     pub newest: u64,
 }
 
-/// Each frame's groups and cells, length-prefixed as in a record.
+/// The samples. A frame is its groups and cells, length-prefixed as in a record.
 #[derive(Clone, Debug)]
 enum Content {
-    /// Accumulated from received frames.
-    Own(Vec<u8>),
+    /// Received frames, each followed by its checkpoints. Separate allocations waste no capacity, and a reader's copy
+    /// of an open segment shares them.
+    Own(Vec<Arc<[u8]>>),
     /// A whole WAL file, shared by all its segments.
     Log(Arc<Vec<u8>>),
+    /// Columns. The entries no longer include the frames.
+    Packed(Packed),
 }
 
 #[derive(Clone, Debug)]
 enum Entry {
     Register(Box<NewColumns>),
     Retire(Vec<Index>),
-    /// Frame `seq`, with its content at offset `from`. Unless it is a key frame, it is a delta to the previous one.
+    /// Frame `seq`, at position `from` of the content. Unless it is a key frame, it is a delta to the previous one.
     Frame {
         at: WallTime,
         seq: u64,
@@ -98,7 +119,7 @@ impl Segment {
             base_batch: batch,
             base_seq: frame.head.seq,
             base_groups: if frame.again { Vec::new() } else { frame.groups.to_vec() },
-            base_cells: frame.cells.to_vec(),
+            base_cells: frame.cells.into(),
             layout: layout.clone(),
             entries: Vec::new(),
             content: Content::Own(Vec::new()),
@@ -133,11 +154,17 @@ impl Segment {
         head.predecessor == 0 || head.predecessor == self.newest
     }
 
-    /// Appends a frame. Returns false if the segment references a WAL file that does not contain the frame.
-    pub fn push(&mut self, frame: &Frame<'_>, batch: CommitId) -> bool {
+    /// Appends a frame, for which the decoder reported `changed`. Returns false if the segment is full, or references a
+    /// WAL file that does not contain the frame.
+    pub fn push(&mut self, frame: &Frame<'_>, changed: &[(Index, i64)], batch: CommitId) -> bool {
         let from = match &mut self.content {
-            Content::Own(bytes) => Some(gather(bytes, frame)),
+            _ if self.frames >= ROWS_MAX => None,
+            Content::Own(frames) => {
+                frames.push(own(frame, changed));
+                Some(frames.len() - 1)
+            }
             Content::Log(log) => place_of(log, frame.groups),
+            Content::Packed(_) => None,
         };
         let Some(from) = from else { return false };
         let Frame { at, head, again, .. } = *frame;
@@ -169,12 +196,62 @@ impl Segment {
         is_less.then_some(before)
     }
 
-    /// Releases spare capacity once the segment is complete.
-    pub fn end(&mut self) {
-        self.entries.shrink_to_fit();
-        if let Content::Own(bytes) = &mut self.content {
-            bytes.shrink_to_fit();
+    /// Whether the next frame must start a new segment. All nodes start one with each window, so each node ends that
+    /// one at a different length. Otherwise the open segments of a fleet would all reach their full size together.
+    pub fn is_full(&self, node: NodeId) -> bool {
+        let Content::Own(frames) = &self.content else { return true };
+        let is_first = self.base_at.0.saturating_sub(self.span.start().0) < FIRST_NS;
+        let is_early = is_first
+            && self.frames > node.0.rem_euclid(FRAMES_MAX as i64) as usize
+            && frames.iter().map(|frame| frame.len()).sum::<usize>() > STAGGER_BYTES_MIN;
+        is_early || self.frames >= FRAMES_MAX
+    }
+
+    /// Whether both start with the same base record.
+    pub fn has_base_of(&self, other: &Segment) -> bool {
+        let base = |it: &Segment| (it.base_at, it.base_seq, it.base_groups.is_empty(), it.newest);
+        base(self) == base(other)
+    }
+
+    /// Whether it still has frames, and no commit that may yet fail includes any of them.
+    pub fn is_packable(&self, commits: &Commits) -> bool {
+        let batch = |entry: &Entry| if let Entry::Frame { batch, .. } = entry { Some(*batch) } else { None };
+        !matches!(self.content, Content::Packed(_))
+            && self.number > 0
+            && commits.has(self.entries.iter().rev().find_map(batch).unwrap_or(self.base_batch))
+    }
+
+    /// Its samples by column.
+    pub fn pack(&self) -> Cow<'_, Packed> {
+        match &self.content {
+            Content::Packed(packed) => Cow::Borrowed(packed),
+            _ => Cow::Owned(Packed::of(self)),
         }
+    }
+
+    /// A copy with `packed` in place of its content.
+    pub fn with_packed(&self, packed: Packed) -> Segment {
+        let entries = self.entries.iter().filter(|entry| matches!(entry, Entry::Register(_)));
+        Segment {
+            base_groups: self.base_groups.clone(),
+            base_cells: Arc::default(),
+            layout: self.layout.clone(),
+            entries: entries.cloned().collect(),
+            content: Content::Packed(packed),
+            ..*self
+        }
+    }
+
+    /// The segment with all its content in memory.
+    ///
+    /// # Errors
+    /// Its scratch file is unreadable or corrupt.
+    pub fn load(self: &Arc<Segment>) -> io::Result<Arc<Segment>> {
+        let Content::Packed(Packed { times, pages: Pages::File(extent) }) = &self.content else {
+            return Ok(self.clone());
+        };
+        let pages = Pages::Memory(extent.read(0..extent.pages(), Wait::Allowed)?);
+        Ok(Arc::new(self.with_packed(Packed { times: times.clone(), pages })))
     }
 
     /// All columns, in index order.
@@ -200,7 +277,7 @@ impl Segment {
     }
 
     /// For each retired index, the first visit of [`Segment::replay`] that excludes it.
-    pub fn ends(&self) -> HashMap<Index, usize> {
+    fn ends(&self) -> HashMap<Index, usize> {
         let mut ends: HashMap<Index, usize> = self.layout.retired.iter().map(|index| (*index, 0)).collect();
         let mut visits = 1;
         for entry in &self.entries {
@@ -217,23 +294,9 @@ impl Segment {
     ///
     /// # Errors
     /// A record is inconsistent with earlier ones. All earlier frames were visited.
-    pub fn replay(&self, visit: impl FnMut(WallTime, &[u8], &Decoder)) -> Result<(), SegmentError> {
-        self.replay_where(|_| true, visit)
-    }
-
-    /// Like `replay`, but decodes the cells of a frame only if `is_wanted` accepts its bitmap. The values of the groups
-    /// in other frames are then wrong.
-    fn replay_where(
-        &self,
-        is_wanted: impl Fn(&[u8]) -> bool,
-        mut visit: impl FnMut(WallTime, &[u8], &Decoder),
-    ) -> Result<(), SegmentError> {
+    fn replay(&self, mut visit: impl FnMut(WallTime, &[u8], &Decoder)) -> Result<(), SegmentError> {
         let mut decoder = self.layout.decoder(self.span.window, self.base_seq, &self.base_cells)?;
         visit(self.base_at, &self.base_groups, &decoder);
-        let content = match &self.content {
-            Content::Own(bytes) => bytes,
-            Content::Log(log) => &**log,
-        };
         let (window, mut before) = (self.span.window, self.base_seq);
         for entry in &self.entries {
             match entry {
@@ -243,10 +306,9 @@ impl Segment {
                 }
                 Entry::Retire(indices) => indices.iter().try_for_each(|index| decoder.retire(*index))?,
                 &Entry::Frame { at, seq, from, is_key, again, .. } => {
-                    let mut reader = Reader(content.get(from..).unwrap_or_default());
-                    let (bitmap, cells) = (reader.bytes()?, reader.bytes()?);
+                    let [bitmap, cells, _] = self.frame(from)?;
                     let head = FrameHead { seq, predecessor: if is_key { 0 } else { before }, window };
-                    decoder.decode(head, bitmap, if is_wanted(bitmap) { cells } else { &[] })?;
+                    decoder.decode(head, bitmap, cells)?;
                     before = seq;
                     if !again {
                         visit(at, bitmap, &decoder);
@@ -257,50 +319,25 @@ impl Segment {
         Ok(())
     }
 
-    /// Appends the wanted series' samples from `from` to `to` to their lists.
-    pub fn read(&self, wanted: &Projection, (from, to): (WallTime, WallTime), samples: &mut [Vec<Sample>]) {
-        let found: Vec<(usize, usize, Column)> = self
-            .columns()
-            .enumerate()
-            .filter_map(|(index, column)| Some((index, wanted.list(column.id?)?, column)))
-            .collect();
-        if found.is_empty() {
-            return;
-        }
-        // A rule on host metrics must not pay for decoding the node's scraped series.
-        let mut groups: Vec<usize> = found.iter().map(|(_, _, column)| column.group as usize).collect();
-        groups.dedup();
-        let is_wanted = |sampled: &[u8]| {
-            groups.iter().any(|group| sampled.get(group / 8).is_some_and(|byte| byte >> (group % 8) & 1 == 1))
+    /// The groups, cells and checkpoints of the frame at `from`.
+    fn frame(&self, from: usize) -> Result<[&[u8]; 3], RecordError> {
+        let (bytes, has_checkpoints) = match &self.content {
+            Content::Own(frames) => (frames.get(from).map(|frame| &**frame), true),
+            Content::Log(log) => (log.get(from..), false),
+            Content::Packed(_) => (None, false),
         };
-        let done = self.replay_where(is_wanted, |at, sampled, decoder| {
-            if at < from || at > to || !is_wanted(sampled) {
-                return;
-            }
-            for (index, list, column) in &found {
-                if let (Some(cell), Some(list)) =
-                    (cell(decoder, sampled, *index, column), samples.get_mut(*list))
-                {
-                    list.push(Sample { at, value: column.form.value(cell) });
-                }
-            }
-        });
-        // Received frames always decode again. A segment from a corrupt file just ends early.
-        done.ok();
+        let mut reader = Reader(bytes.unwrap_or_default());
+        Ok([reader.bytes()?, reader.bytes()?, if has_checkpoints { reader.0 } else { &[] }])
     }
 }
 
-/// Appends a frame's content and returns its offset.
-fn gather(bytes: &mut Vec<u8>, frame: &Frame<'_>) -> usize {
-    // Allow for the length prefixes. Grow by only a quarter, since these buffers are half of all memory use.
-    let more = frame.groups.len() + frame.cells.len() + 20;
-    if more > bytes.capacity() - bytes.len() {
-        bytes.reserve_exact(more.max(bytes.len() / 4));
-    }
-    let from = bytes.len();
-    put_bytes(bytes, frame.groups);
-    put_bytes(bytes, frame.cells);
-    from
+/// Copies a frame's content and adds its checkpoints.
+fn own(frame: &Frame<'_>, changed: &[(Index, i64)]) -> Arc<[u8]> {
+    let mut bytes = Vec::with_capacity(frame.groups.len() + frame.cells.len() * 9 / 8 + 32);
+    put_bytes(&mut bytes, frame.groups);
+    put_bytes(&mut bytes, frame.cells);
+    sparse::put_checkpoints(&mut bytes, frame.cells, changed);
+    bytes.into()
 }
 
 /// The offset of a frame's content in `log`, including the length prefix, given its `groups` slice.
@@ -312,9 +349,7 @@ fn place_of(log: &[u8], groups: &[u8]) -> Option<usize> {
     std::ptr::eq(found, groups).then_some(from)
 }
 
-/// The cell of a live series whose group was sampled.
-pub fn cell(decoder: &Decoder, sampled: &[u8], index: usize, column: &Column) -> Option<i64> {
-    let byte = sampled.get(column.group as usize / 8)?;
-    let live = byte >> (column.group % 8) & 1 == 1 && decoder.group_of(index as Index).is_some();
-    decoder.row().get(index).copied().filter(|_| live)
+/// Whether a frame's bitmap has a group.
+fn has_group(bitmap: &[u8], group: usize) -> bool {
+    bitmap.get(group / 8).is_some_and(|byte| byte >> (group % 8) & 1 == 1)
 }

@@ -7,11 +7,13 @@ use crate::dictionary::Table;
 use crate::engine::Engine;
 use crate::projection::Projection;
 use crate::rollup::{BlockSet, Fresh, merged};
+use crate::scratch::Wait;
 use crate::{Bucket, DataVersion, Exact, Observer, Resolution, Sample, Select, SeriesId, SessionLayout};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{CellForm, SeriesSpec};
 use quorate_common::model::time::WallTime;
 use std::collections::{HashMap, HashSet};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 
 type Range = (WallTime, WallTime);
@@ -74,7 +76,7 @@ impl Select for Db {
     }
 
     fn unread(&self) -> u64 {
-        self.engine.as_ref().map_or(0, |engine| engine.shelf.unread())
+        self.engine.as_ref().map_or(0, |engine| engine.shelf.unread() + engine.unread_scratch.load(Relaxed))
     }
 
     fn edition(&self, node: NodeId) -> Option<DataVersion> {
@@ -143,7 +145,7 @@ impl Select for Db {
             shelf.read(node, places, (from, to), lists);
             Some(())
         };
-        self.gather((node, series), (from, to), sealed).unwrap_or_default()
+        self.gather((node, series), (from, to), Wait::Allowed, sealed).unwrap_or_default()
     }
 
     fn cached(
@@ -153,7 +155,7 @@ impl Select for Db {
         from: WallTime,
         to: WallTime,
     ) -> Option<Vec<Vec<Sample>>> {
-        self.gather((node, series), (from, to), |shelf, places, lists| {
+        self.gather((node, series), (from, to), Wait::Never, |shelf, places, lists| {
             shelf.read_cached(node, places, (from, to), lists)
         })
     }
@@ -185,6 +187,7 @@ impl Db {
         &self,
         (node, series): (NodeId, &[SeriesId]),
         (from, to): Range,
+        wait: Wait,
         sealed: impl FnOnce(&BlockStore, &Projection, &mut [Vec<Sample>]) -> Option<()>,
     ) -> Option<Vec<Vec<Sample>>> {
         let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); series.len()];
@@ -195,7 +198,12 @@ impl Db {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
             (history.segments(from, to), history.piles.read(series, (from, to)))
         };
-        segments.iter().for_each(|segment| segment.read(&places, (from, to), &mut samples));
+        for segment in &segments {
+            match wait {
+                Wait::Allowed => segment.read(&places, (from, to), &mut samples),
+                Wait::Never => segment.read_cached(&places, (from, to), &mut samples)?,
+            }
+        }
         if let Some(engine) = &self.engine {
             sealed(&engine.shelf, &places, &mut samples)?;
         }

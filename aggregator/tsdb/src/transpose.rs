@@ -1,14 +1,7 @@
-//! Transposes a node's frames into one column per series.
-//!
-//! ```text
-//!   segment ── decoded ──→ consecutive rows ── index by index ──→ the cells of a series, by time
-//! ```
-//!
-//! Presence is determined per column rather than per cell, from the frames that sampled its group while it was active.
-//! Grouping into chunks and compression happen elsewhere.
+//! Joins a node's segments into one column per series. Grouping into chunks and compression happen elsewhere.
 
 use crate::chunk::TICK_NS;
-use crate::segment::Segment;
+use crate::segment::{ROWS_MAX, Segment, first_rows, rows_of};
 use crate::{Column, SeriesId};
 use quorate_common::model::series::{CellForm, SeriesClass};
 use std::collections::HashMap;
@@ -41,43 +34,31 @@ pub struct Series {
     pub samples: usize,
 }
 
-/// The frames of one segment.
-#[derive(Debug, Default)]
-struct Rows {
-    times: Vec<i64>,
-    cells: Vec<i64>,
-    /// Where each row begins, and where the last one ends. Later rows may be longer.
-    bounds: Vec<usize>,
-    /// The rows that have each group.
-    sampled: Vec<Vec<usize>>,
-}
-
 impl Columns {
-    /// Transposes one node's segments, in order.
+    /// Joins one node's segments, in order. They must be in memory: see [`Segment::load`].
     pub fn of(segments: &[Arc<Segment>]) -> Columns {
         let mut columns = Columns::default();
-        segments.iter().for_each(|segment| columns.add(segment));
+        let rows = segments.iter().map(|segment| segment.frames).sum();
+        segments.iter().for_each(|segment| columns.add(segment, rows));
         columns
     }
 
-    fn add(&mut self, segment: &Segment) {
-        let (rows, classes, ends) = (Rows::of(segment), segment.classes(), segment.ends());
-        let first = self.times.len();
-        for (index, column) in segment.columns().enumerate() {
+    /// Adds a segment. All segments together have at most `rows` rows.
+    fn add(&mut self, segment: &Segment, rows: usize) {
+        let (packed, classes) = (segment.pack(), segment.classes());
+        let (first, mut buffer) = (self.times.len(), [0; ROWS_MAX]);
+        for (column, encoded) in segment.columns().zip(packed.columns()) {
             let class = classes.get(column.group as usize).copied();
             let slot = class.and_then(|class| self.slot(&column, class));
             let Some(series) = slot.and_then(|slot| self.series.get_mut(slot)) else { continue };
-            let end = ends.get(&(index as u32)).copied().unwrap_or(rows.times.len());
-            let sampled = rows.sampled.get(column.group as usize).map_or(&[][..], Vec::as_slice);
-            let live = sampled.get(..sampled.partition_point(|row| *row < end)).unwrap_or_default();
-            series.cells.reserve(live.len());
-            series.present.reserve(live.len());
-            let live = live.iter();
-            live.for_each(|row| {
-                rows.cell(*row, index).into_iter().for_each(|cell| series.put(first + row, cell))
-            });
+            let cells = encoded.cells(&mut buffer);
+            if series.cells.len() == first && encoded.present == first_rows(cells.len()) {
+                series.extend(cells, rows);
+            } else {
+                rows_of(encoded.present).zip(cells).for_each(|(row, cell)| series.put(first + row, *cell));
+            }
         }
-        self.times.extend_from_slice(&rows.times);
+        self.times.extend(packed.times.iter().map(|at| at.0.div_euclid(TICK_NS)));
     }
 
     fn slot(&mut self, column: &Column, class: SeriesClass) -> Option<usize> {
@@ -91,32 +72,18 @@ impl Columns {
     }
 }
 
-impl Rows {
-    fn of(segment: &Segment) -> Rows {
-        let mut rows = Rows { bounds: vec![0], ..Rows::default() };
-        let done = segment.replay(|at, groups, decoder| {
-            let row = rows.times.len();
-            rows.times.push(at.0.div_euclid(TICK_NS));
-            rows.cells.extend_from_slice(decoder.row());
-            rows.bounds.push(rows.cells.len());
-            rows.sampled.resize_with(rows.sampled.len().max(groups.len() * 8), Vec::new);
-            let has = |group: usize| groups.get(group / 8).is_some_and(|byte| byte >> (group % 8) & 1 == 1);
-            let sampled = rows.sampled.iter_mut().enumerate().filter(|(group, _)| has(*group));
-            sampled.for_each(|(_, rows)| rows.push(row));
-        });
-        // An undecodable record ends its segment, as it does for queries.
-        done.ok();
-        rows
-    }
-
-    #[inline]
-    fn cell(&self, row: usize, index: usize) -> Option<i64> {
-        let at = *self.bounds.get(row)? + index;
-        self.cells.get(at).copied().filter(|_| self.bounds.get(row + 1).is_some_and(|end| at < *end))
-    }
-}
-
 impl Series {
+    /// Appends samples in consecutive rows. A series that has samples from the first row on usually has all `rows`.
+    fn extend(&mut self, cells: &[i64], rows: usize) {
+        if self.cells.is_empty() && cells.len() > 1 {
+            self.cells.reserve_exact(rows);
+            self.present.reserve_exact(rows);
+        }
+        self.cells.extend_from_slice(cells);
+        self.present.resize(self.cells.len(), true);
+        self.samples += cells.len();
+    }
+
     /// A series that briefly occupies two indices yields one sample per row.
     #[inline]
     fn put(&mut self, row: usize, cell: i64) {

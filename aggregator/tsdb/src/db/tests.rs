@@ -47,6 +47,7 @@ mod classes;
 mod full;
 mod loose;
 mod rollups;
+mod scratch;
 mod staleness;
 
 struct World {

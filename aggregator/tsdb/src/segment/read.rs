@@ -1,0 +1,99 @@
+//! Reads some series of a segment. The cost follows the series that are wanted, not those that the node has.
+
+use super::sparse::{self, Cursor};
+use super::{Content, Entry, Segment, has_group};
+use crate::projection::Projection;
+use crate::scratch::Wait;
+use crate::{Column, Sample, SeriesId};
+use quorate_common::cell::Index;
+use quorate_common::model::time::WallTime;
+use std::io;
+
+type Range = (WallTime, WallTime);
+
+/// Size of the filter that rules out most columns before a search for their ID.
+const FILTER_SLOTS: usize = 1024;
+
+impl Segment {
+    /// Appends the wanted series' samples from `from` to `to` to their lists.
+    pub fn read(&self, wanted: &Projection, (from, to): Range, samples: &mut [Vec<Sample>]) {
+        // An unreadable scratch file is counted, which marks the result as partial.
+        self.try_read((wanted, Wait::Allowed), (from, to), samples).ok();
+    }
+
+    /// Like `read`, but returns `None` rather than wait for the disk. The lists are then incomplete.
+    pub fn read_cached(&self, wanted: &Projection, range: Range, samples: &mut [Vec<Sample>]) -> Option<()> {
+        self.try_read((wanted, Wait::Never), range, samples).ok()
+    }
+
+    fn try_read(
+        &self,
+        (wanted, wait): (&Projection, Wait),
+        range: Range,
+        samples: &mut [Vec<Sample>],
+    ) -> io::Result<()> {
+        let mut cursors = self.cursors(wanted);
+        match &self.content {
+            _ if cursors.is_empty() => {}
+            Content::Packed(packed) => packed.read((&cursors, wait), range, samples)?,
+            Content::Own(_) | Content::Log(_) => self.read_frames(&mut cursors, range, samples),
+        }
+        Ok(())
+    }
+
+    /// The wanted columns, in index order.
+    fn cursors(&self, wanted: &Projection) -> Vec<Cursor> {
+        let slot = |id: SeriesId| id.0 as usize % FILTER_SLOTS;
+        let mut filter = [wanted.ids().len() > FILTER_SLOTS; FILTER_SLOTS];
+        wanted.ids().iter().take(FILTER_SLOTS).for_each(|id| filter[slot(*id)] = true);
+        let mut cursors = Vec::new();
+        self.columns().enumerate().for_each(|(index, Column { id, form, group })| {
+            if let Some(list) = id.filter(|id| filter[slot(*id)]).and_then(|id| wanted.list(id)) {
+                let is_live = index < self.layout.columns.len();
+                cursors.push(Cursor { index, group: group as usize, form, list, cell: 0, is_live });
+            }
+        });
+        cursors
+    }
+
+    fn read_frames(&self, cursors: &mut [Cursor], (from, to): Range, samples: &mut [Vec<Sample>]) {
+        let mut emit = |cursors: &[Cursor], at: WallTime, bitmap: &[u8]| {
+            let sampled = cursors.iter().filter(|cursor| cursor.is_live && has_group(bitmap, cursor.group));
+            for cursor in sampled.take_while(|_| (from..=to).contains(&at)) {
+                let sample = Sample { at, value: cursor.form.value(cursor.cell) };
+                samples.get_mut(cursor.list).into_iter().for_each(|list| list.push(sample));
+            }
+        };
+        retire(cursors, &self.layout.retired);
+        sparse::apply(&self.base_cells, &[], cursors);
+        emit(cursors, self.base_at, &self.base_groups);
+        for entry in &self.entries {
+            match entry {
+                Entry::Register(new) => {
+                    let indices = new.first as usize..new.first as usize + new.columns.len();
+                    cursors.iter_mut().for_each(|cursor| cursor.is_live |= indices.contains(&cursor.index));
+                }
+                Entry::Retire(indices) => retire(cursors, indices),
+                &Entry::Frame { at, from, is_key, again, .. } => {
+                    // A segment from a corrupt file just ends early.
+                    let Ok([bitmap, cells, checkpoints]) = self.frame(from) else { return };
+                    if is_key {
+                        cursors.iter_mut().for_each(|cursor| cursor.cell = 0);
+                    }
+                    // A rule on host metrics must not pay for the node's scraped series.
+                    if cursors.iter().any(|cursor| has_group(bitmap, cursor.group)) {
+                        sparse::apply(cells, checkpoints, cursors);
+                        emit(cursors, at, if again { &[] } else { bitmap });
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn retire(cursors: &mut [Cursor], indices: &[Index]) {
+    for index in indices {
+        let found = cursors.binary_search_by_key(&(*index as usize), |cursor| cursor.index).ok();
+        found.and_then(|at| cursors.get_mut(at)).into_iter().for_each(|cursor| cursor.is_live = false);
+    }
+}
