@@ -131,7 +131,8 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     })
 }
 
-fn declarations(nodes: usize) -> Vec<v1::NodeDeclaration> {
+/// Declares `nodes` observers.
+pub fn declarations(nodes: usize) -> Vec<v1::NodeDeclaration> {
     let role = v1::MemberRole::Observer.into();
     let name = |at| format!("swarm-{at:05}");
     (0..nodes)
@@ -143,7 +144,8 @@ fn profile(plan: &Plan, series: usize) -> Profile {
     Profile::new(SEED, plan.mix, series)
 }
 
-async fn start(
+/// Starts the agents and waits until all are live.
+pub async fn start(
     plan: &Plan,
     server: &Server,
     (series, identities): (usize, &[Identity]),
@@ -192,7 +194,7 @@ fn kib_per(plan: &Plan, bytes: u64, before: u64) -> f64 {
 }
 
 /// Checks that the aggregator has what was sent, up to the last tick.
-async fn prove(plan: &Plan, server: &Server, members: &[Member]) -> anyhow::Result<()> {
+pub async fn prove(plan: &Plan, server: &Server, members: &[Member]) -> anyhow::Result<()> {
     let oracle = Oracle::new(profile(plan, plan.series), server.admin().clone());
     let every = (members.len() / COMPARED).max(1);
     for member in members.iter().step_by(every) {

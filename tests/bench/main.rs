@@ -31,6 +31,7 @@ mod replay;
 mod report;
 mod scrape;
 mod server;
+mod steady;
 mod store;
 mod wire;
 
@@ -73,6 +74,8 @@ struct Flags {
     /// Number of virtual agents in the real-time swarm.
     #[arg(long, default_value_t = 5_000)]
     swarm_nodes: usize,
+    #[command(flatten)]
+    steady: steady::Flags,
     /// Number of nodes in `--part join`.
     #[arg(long, default_value_t = 1_000)]
     join_nodes: u64,
@@ -242,7 +245,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     Ok(figures)
 }
 
-/// The benchmarks of checks, scrapes, logs and dashboards.
+/// The benchmarks of a steady fleet, checks, scrapes, logs and dashboards.
 async fn features(
     flags: &Flags,
     programs: &Programs,
@@ -250,6 +253,10 @@ async fn features(
     is_asked: &impl Fn(Part) -> bool,
 ) -> anyhow::Result<Vec<Figure>> {
     let mut figures = Vec::new();
+    if is_asked(Part::Steady) {
+        let measured = steady::measure(&flags.steady, &programs.aggregator, core).await;
+        figures.extend(measured.context("steady-state benchmark failed")?);
+    }
     if is_asked(Part::Check) {
         figures.extend(check::measure(programs.clone()).await.context("check benchmark failed")?);
     }

@@ -17,6 +17,8 @@ pub enum Part {
     Record,
     /// Thousands of virtual agents in real time.
     Swarm,
+    /// CPU and memory for 1,000 agents with 1,000 series each, across a seal.
+    Steady,
     /// A fleet that joins at once with one token.
     Join,
     /// Time to detect a lost node.

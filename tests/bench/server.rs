@@ -127,6 +127,16 @@ impl Server {
         self.dir.path().join("state/admin/client.toml")
     }
 
+    /// The directory of its WAL and blocks.
+    pub fn history_directory(&self) -> PathBuf {
+        self.dir.path().join("state/history")
+    }
+
+    /// Its process ID.
+    pub fn process_id(&self) -> u32 {
+        self.pid
+    }
+
     /// Enrols a node as an operator and its agent would, and returns its TLS configuration.
     pub async fn enrol(&self, name: &str) -> anyhow::Result<Arc<ClientConfig>> {
         let node = v1::NodeDeclaration { name: name.to_owned(), ..v1::NodeDeclaration::default() };
@@ -199,7 +209,7 @@ impl Server {
 
     /// Waits until all closed windows are sealed.
     pub async fn until_sealed(&self, within: Duration) -> anyhow::Result<()> {
-        let history = self.dir.path().join("state/history");
+        let history = self.history_directory();
         let mut look = tokio::time::interval(SWEEP);
         let sealed = async {
             loop {
