@@ -57,7 +57,7 @@ impl StateFiles {
         let mut tick = tokio::time::interval(EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut files = ["health-status.json", STATES, ALERTS].map(StateFile::new);
-        let mut was_failing = false;
+        let (mut was_failing, mut last_health) = (false, None);
         loop {
             tokio::select! { _ = tick.tick() => {}, () = shutdown.asked() => return }
             let snapshot = self.snapshots.borrow_and_update().clone();
@@ -65,8 +65,14 @@ impl StateFiles {
                 continue;
             }
             let shown = self.shown.borrow_and_update().clone();
-            let mut told = [health(&snapshot), states(&shown), alerts(&shown)];
-            told[0]["services"] = service_states(&services.borrow());
+            let mut told = [Value::Null, states(&shown), alerts(&shown)];
+            // Describing a large fleet every second would cost more than evaluating it.
+            let current = (snapshot.revision, service_states(&services.borrow()));
+            if was_failing || last_health.as_ref() != Some(&current) {
+                told[0] = health(&snapshot);
+                told[0]["services"] = current.1.clone();
+                last_health = Some(current);
+            }
             let (dir, now) = (self.dir.clone(), self.clock.now().wall);
             let written = tokio::task::spawn_blocking(move || {
                 let written = write(&dir, &mut files, told, now);
@@ -94,12 +100,12 @@ impl StateFile {
     }
 }
 
-/// Replaces the files whose content changed.
+/// Replaces the files whose content changed. `Null` stands for unchanged content.
 fn write(dir: &Path, files: &mut [StateFile; 3], told: [Value; 3], now: WallTime) -> io::Result<()> {
     let is_news = files.iter().zip(&told).any(|(file, told)| file.name == STATES && file.said != *told);
     for (file, told) in files.iter_mut().zip(told) {
         let is_early = file.name == ALERTS && !is_news && now.0 - file.at.0 < VALUES_EVERY_NS;
-        if file.said == told || is_early {
+        if told.is_null() || file.said == told || is_early {
             continue;
         }
         let mut whole = told.clone();
