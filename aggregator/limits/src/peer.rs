@@ -12,6 +12,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long streams get to send the close reason.
 const FAREWELL: Duration = Duration::from_millis(500);
+/// How long data may wait in the socket of a connection whose reads are batched.
+pub const READ_DELAY: Duration = Duration::from_millis(20);
 
 /// The remote end of a connection. Every request has an `Arc<Peer>` in its extensions.
 #[derive(Debug)]
@@ -27,6 +29,8 @@ pub struct Peer {
     opened: BootTime,
     number: u64,
     called: AtomicBool,
+    allows_read_delay: AtomicBool,
+    has_read_delay: AtomicBool,
 }
 
 impl Peer {
@@ -40,6 +44,8 @@ impl Peer {
             opened: SystemClock.now().boot,
             number,
             called: AtomicBool::new(false),
+            allows_read_delay: AtomicBool::new(false),
+            has_read_delay: AtomicBool::new(false),
         }
     }
 
@@ -62,6 +68,27 @@ impl Peer {
     /// Whether any request has arrived.
     pub fn has_called(&self) -> bool {
         self.called.load(Ordering::Relaxed)
+    }
+
+    /// Lets the listener batch this connection's reads, because the peer no longer waits for prompt replies.
+    pub fn allow_read_delay(&self) {
+        self.allows_read_delay.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the listener may batch its reads.
+    pub fn allows_read_delay(&self) -> bool {
+        self.allows_read_delay.load(Ordering::Relaxed)
+    }
+
+    /// Records that its reads are batched from now on.
+    pub fn start_read_delay(&self) {
+        self.has_read_delay.store(true, Ordering::Relaxed);
+    }
+
+    /// When data that is read `now` may have arrived. Counting from then, batching never delays a liveness deadline.
+    pub fn earliest_arrival(&self, now: Now) -> Now {
+        let delay = READ_DELAY * u32::from(self.has_read_delay.load(Ordering::Relaxed));
+        Now { boot: now.boot - delay, wall: WallTime(now.wall.0.saturating_sub(delay.as_nanos() as i64)) }
     }
 
     /// Signals the reason to the connection's streams, and closes it after a grace period.

@@ -228,7 +228,7 @@ impl Ingest {
         };
         // Pair each end event with an open event. A stream without a Hello was never open.
         if session.is_live() {
-            self.observe(node, StreamEvent::Ended(end)).await;
+            self.observe(&caller, StreamEvent::Ended(end)).await;
         }
     }
 
@@ -279,7 +279,7 @@ impl Ingest {
                     return End::Theirs(StreamEnd::Superseded);
                 }
             };
-            if let Err(end) = self.follow(caller.node, step, replies).await {
+            if let Err(end) = self.follow(caller, step, replies).await {
                 return end;
             }
         }
@@ -292,7 +292,7 @@ impl Ingest {
         (reader, records): (&mut SessionReader, &mut Option<Replication>),
         message: v1::SessionRequest,
     ) -> Result<Step, End> {
-        let now = self.clock.now();
+        let now = caller.peer.earliest_arrival(self.clock.now());
         let refuse = |refusal: Refusal| End::Ours(refusal.reason(), status::of(refusal.kind(), &refusal));
         let message = match (message.message, records.as_mut()) {
             (Some(Up::Records(batch)), Some(records)) => {
@@ -312,6 +312,10 @@ impl Ingest {
             let node = fleet.connected(caller.node, caller.peer.address.ip(), accepts_records);
             *records = accepts_records.then(|| Replication::new(fleet, node, limits, now.boot));
         }
+        if matches!(step, Ok(Step::Reply(_))) {
+            // The first acknowledgement ends the exchange that opens a session.
+            caller.peer.allow_read_delay();
+        }
         let bites = session.take_bites();
         if !bites.metrics.is_empty() {
             let (name, metrics) = (&caller.name, bites.metrics.join(", "));
@@ -330,21 +334,22 @@ impl Ingest {
         self.refusals.refuse(Reason::IdentityFlapping, peer.address, &detail);
     }
 
-    async fn follow(&self, node: NodeId, step: Step, replies: &Replies) -> Result<(), End> {
+    async fn follow(&self, caller: &Caller, step: Step, replies: &Replies) -> Result<(), End> {
         match step {
             Step::Quiet => Ok(()),
             Step::Reply(message) => reply(replies, message),
             Step::Farewell(reason) => Err(End::Theirs(StreamEnd::Bye(reason))),
             Step::Opened { welcome, boot_id, facts } => {
-                self.observe(node, StreamEvent::Opened { boot_id, facts }).await;
+                self.observe(caller, StreamEvent::Opened { boot_id, facts }).await;
                 reply(replies, welcome)
             }
         }
     }
 
-    async fn observe(&self, node: NodeId, event: StreamEvent) {
+    async fn observe(&self, caller: &Caller, event: StreamEvent) {
+        let (node, at) = (caller.node, caller.peer.earliest_arrival(self.clock.now()));
         // The health task ends only at shutdown.
-        self.observations.send(Observation { node, event, at: self.clock.now() }).await.ok();
+        self.observations.send(Observation { node, event, at }).await.ok();
     }
 }
 

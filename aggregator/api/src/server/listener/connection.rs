@@ -8,6 +8,7 @@
 use super::frame_limiter::Meter;
 use super::limit::{AddressPermit, Refusal};
 use super::limited_stream::{ConnectionContext, ConnectionPolicy, Watched};
+use super::socket::Socket;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::tls::PeerCertificate;
 use quorate_limits::peer::Peer;
@@ -19,7 +20,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::Sleep;
 use tonic::transport::server::Connected;
 
@@ -27,7 +27,7 @@ use tonic::transport::server::Connected;
 const PREFACE_BYTES: usize = 24;
 
 /// TLS over TCP, server side.
-pub type Tls = tokio_rustls::server::TlsStream<TcpStream>;
+pub type Tls = tokio_rustls::server::TlsStream<Socket>;
 
 /// The connections that are open on one listener.
 #[derive(Debug, Default)]

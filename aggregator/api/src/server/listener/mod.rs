@@ -17,6 +17,7 @@ mod frame_limiter;
 mod http2;
 mod limit;
 mod limited_stream;
+mod socket;
 mod spare_fd;
 
 pub use connection::{Connection, Connections};
@@ -38,6 +39,7 @@ use quorate_common::tls::peer_identity;
 use quorate_limits::{Current, Reason, Refusals, Slot, Slots, millis};
 use rustix::net::sockopt;
 use rustls::ServerConfig;
+use socket::{Poller, Socket};
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -68,6 +70,7 @@ struct Shared {
     limits: Current,
     counters: Arc<Counters>,
     connections: Arc<Connections>,
+    poller: Arc<Poller>,
     addresses: Arc<Addresses>,
     all: Slots,
     handshakes: Mutex<(u32, Arc<Semaphore>)>,
@@ -82,11 +85,13 @@ impl Listener {
         tls: watch::Receiver<Arc<ServerConfig>>,
         limits: Limits,
     ) -> Listener {
+        let connections = Arc::<Connections>::default();
         let shared = Shared {
             tls,
             limits: quorate_limits::Limits::from(limits).fixed(),
             counters: Arc::new(Counters::new(Refusals::new(Arc::new(SystemClock)))),
-            connections: Arc::default(),
+            poller: Poller::new(connections.clone(), socket::CONNECTIONS_MIN),
+            connections,
             addresses: Arc::default(),
             all: Slots::default(),
             handshakes: Mutex::new((0, Arc::new(Semaphore::new(0)))),
@@ -175,11 +180,12 @@ impl Shared {
         let deadline = millis(limits.door.handshake_deadline_ms);
         let turns = self.turns(limits.door.handshakes_max);
         let handshake = tokio::time::timeout(deadline, self.handshake(stream, &turns)).await;
-        let stream = handshake.map_err(|_| Refusal::Slow(deadline))??;
+        let mut stream = handshake.map_err(|_| Refusal::Slow(deadline))??;
         let certificate = peer_identity(stream.get_ref().1.peer_certificates().unwrap_or_default()).ok();
         let phases = Phases::new(&limits, (slot, certificate.is_none().then_some(place)));
         self.counters.count_opened();
         let peer = self.connections.add(address, certificate);
+        stream.get_mut().0.attach(peer.clone(), self.poller.clone());
         let (connections, counters) = (self.connections.clone(), self.counters.clone());
         Ok(Connection::new(stream, phases, ConnectionContext { peer, connections, counters, limits }))
     }
@@ -202,7 +208,7 @@ impl Shared {
         // Cannot fail: the semaphore is never closed.
         let _turn = turns.acquire().await.map_err(|_| Refusal::Hung)?;
         let config = self.tls.borrow().clone();
-        TlsAcceptor::from(config).accept(stream).await.map_err(Refusal::Tls)
+        TlsAcceptor::from(config).accept(Socket::new(stream)).await.map_err(Refusal::Tls)
     }
 
     fn refuse(&self, address: SocketAddr, refusal: &Refusal) {
