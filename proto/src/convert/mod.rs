@@ -14,6 +14,7 @@ mod records;
 mod register;
 mod session;
 mod stream;
+mod string_table;
 
 pub use register::RegisterLimits;
 pub use stream::{SessionReader, SessionWriter};

@@ -3,6 +3,7 @@
 //! Both ends keep the same lookup tables. The writer resets them before they grow large and the reader rejects larger
 //! ones, which bounds the memory that a peer can claim.
 
+use super::string_table::{Lookup, StringTable};
 use super::{ConvertError, pair, word};
 use crate::v1;
 use quorate_common::model::label::{Labels, check_metric_name};
@@ -163,7 +164,7 @@ fn runs(numbers: &[u32]) -> Vec<u32> {
 #[derive(Debug)]
 pub(super) struct ReaderTables {
     limits: RegisterLimits,
-    strings: Vec<Arc<str>>,
+    strings: StringTable,
     metrics: Vec<Metric>,
     groups: HashMap<u32, GroupHead>,
     bytes: usize,
@@ -193,24 +194,25 @@ impl ReaderTables {
                 format!("the tables of the session have {} bytes, limit {READ_BYTES_MAX}", self.bytes);
             return Err(ConvertError::invalid("strings", reason));
         }
-        self.strings.extend(wire.strings.into_iter().map(Arc::from));
+        self.strings.extend(&wire.strings);
+        let table = std::mem::take(&mut self.strings);
+        let register = self.resolve(wire, &mut table.lookup());
+        self.strings = table;
+        register
+    }
+
+    fn resolve(&mut self, wire: v1::Register, strings: &mut Lookup<'_>) -> Result<Register, ConvertError> {
         for metric in &wire.metrics {
-            self.metrics.push(self.metric(metric)?);
+            self.metrics.push(Self::metric(metric, strings)?);
         }
         let retire = members(&wire.retire, self.limits.series_max)?;
-        let groups = wire.groups.into_iter().map(|group| self.group(group)).collect::<Result<_, _>>()?;
-        Ok(Register { groups, retire })
+        let groups = wire.groups.into_iter().map(|group| self.group(group, strings));
+        Ok(Register { groups: groups.collect::<Result<_, _>>()?, retire })
     }
 
-    fn string(&self, index: u32, field: &'static str) -> Result<&Arc<str>, ConvertError> {
-        self.strings.get(index as usize).ok_or_else(|| {
-            ConvertError::invalid(field, format!("no string {index} in a table of {}", self.strings.len()))
-        })
-    }
-
-    fn metric(&self, metric: &v1::Metric) -> Result<Metric, ConvertError> {
-        let name = self.string(metric.name, "metrics.name")?;
-        check_metric_name(name).map_err(|error| ConvertError::invalid("metrics.name", error))?;
+    fn metric(metric: &v1::Metric, strings: &mut Lookup<'_>) -> Result<Metric, ConvertError> {
+        let name = strings.get(metric.name, "metrics.name")?;
+        check_metric_name(&name).map_err(|error| ConvertError::invalid("metrics.name", error))?;
         let form = match (metric.float, metric.scale, metric.unit) {
             (true, ..) => CellForm::Float,
             (false, _, 0) => return Err(ConvertError::invalid("metrics.unit", "0, must be at least 1")),
@@ -219,12 +221,12 @@ impl ReaderTables {
                 return Err(ConvertError::invalid("metrics.scale", format!("{scale}, limit 9")));
             }
         };
-        Ok(Metric { name: name.clone(), kind: word::<v1::MetricKind, _>(metric.kind, "metrics.kind")?, form })
+        Ok(Metric { name, kind: word::<v1::MetricKind, _>(metric.kind, "metrics.kind")?, form })
     }
 
-    fn group(&mut self, group: v1::Group) -> Result<RegisterGroup, ConvertError> {
+    fn group(&mut self, group: v1::Group, strings: &mut Lookup<'_>) -> Result<RegisterGroup, ConvertError> {
         if let Some(head) = group.head {
-            let head = self.head(&head)?;
+            let head = Self::head(&head, strings)?;
             self.groups.insert(group.group, head);
         }
         let (collector, interval_ms, class) =
@@ -232,14 +234,14 @@ impl ReaderTables {
         let first_index = group.first_index.unwrap_or(self.next_index);
         let mut series = Vec::with_capacity(group.series.iter().map(|alike| alike.metrics.len()).sum());
         for alike in &group.series {
-            self.series(alike, &mut series)?;
+            self.series(alike, strings, &mut series)?;
         }
         self.next_index = first_index.wrapping_add(series.len() as u32);
         Ok(RegisterGroup { group: group.group, collector, interval_ms, class, first_index, series })
     }
 
-    fn head(&self, head: &v1::GroupHead) -> Result<GroupHead, ConvertError> {
-        let collector = self.string(head.collector, "groups.collector")?;
+    fn head(head: &v1::GroupHead, strings: &mut Lookup<'_>) -> Result<GroupHead, ConvertError> {
+        let collector = strings.get(head.collector, "groups.collector")?;
         if collector.is_empty() || collector.len() > COLLECTOR_BYTES_MAX {
             let reason = format!("{} bytes, 1 to {COLLECTOR_BYTES_MAX}", collector.len());
             return Err(ConvertError::invalid("groups.collector", reason));
@@ -252,15 +254,18 @@ impl ReaderTables {
         Ok((collector.to_string(), head.interval_ms, class))
     }
 
-    fn series(&self, alike: &v1::Series, series: &mut Vec<SeriesSpec>) -> Result<(), ConvertError> {
+    fn series(
+        &self,
+        alike: &v1::Series,
+        strings: &mut Lookup<'_>,
+        series: &mut Vec<SeriesSpec>,
+    ) -> Result<(), ConvertError> {
         const FIELD: &str = "groups.series.labels";
         let (pairs, rest) = alike.labels.as_chunks::<2>();
         if !rest.is_empty() {
             return Err(ConvertError::invalid(FIELD, "a label name without a value"));
         }
-        let pair = |&[name, value]: &[u32; 2]| {
-            Ok((self.string(name, FIELD)?.clone(), self.string(value, FIELD)?.clone()))
-        };
+        let pair = |&[name, value]: &[u32; 2]| Ok((strings.get(name, FIELD)?, strings.get(value, FIELD)?));
         let pairs = pairs.iter().map(pair).collect::<Result<Vec<_>, ConvertError>>()?;
         let labels = Labels::new(pairs);
         for index in &alike.metrics {
