@@ -75,6 +75,8 @@ pub async fn resume_with_probes(
     drop(stored);
     let mut driver = Driver::new(fleet, inputs.clock.clone());
     let mut doubts = BTreeSet::new();
+    // The nodes whose address may have changed since the last sweep.
+    let mut moved = Vec::new();
     inputs.roster.mark_changed();
     let mut sweep = tokio::time::interval(SWEEP_EVERY);
     sweep.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -82,7 +84,10 @@ pub async fn resume_with_probes(
         tokio::select! {
             biased;
             () = shutdown.asked() => return,
-            Some(seen) = inputs.observations.recv() => judge.observe(seen.node, seen.event, seen.at),
+            Some(seen) = inputs.observations.recv() => {
+                moved.push(seen.node);
+                judge.observe(seen.node, seen.event, seen.at);
+            }
             Ok(()) = inputs.config.changed() => {
                 let config = inputs.config.borrow_and_update().clone();
                 needs.clone_from(&config.quorum_need);
@@ -93,12 +98,13 @@ pub async fn resume_with_probes(
             Ok(()) = inputs.roster.changed() => {
                 let roster = inputs.roster.borrow_and_update().clone();
                 judge.declare(roster.members());
+                moved = roster.members().iter().map(|member| member.id).collect();
                 let mut found = vote_doubts(roster.members(), &needs);
                 found.extend(unused_checks(roster.members(), &judge.config));
                 doubts = voice(found, &doubts);
             }
             _ = sweep.tick() => {
-                driver.collect(&mut judge.probes, judge.nodes.iter().map(|node| node.member.id));
+                driver.collect(&mut judge.probes, moved.drain(..));
                 components.refresh();
                 let snapshot = judge.sweep(&|node| facts(&inputs.live, &components, node), inputs.clock.now());
                 driver.apply(&mut judge.probes);

@@ -101,9 +101,7 @@ impl Registry {
         for part in parts {
             write_part(&mut change, part).await?;
         }
-        for (node, last) in heard {
-            write_heard(&mut change, *node, last).await?;
-        }
+        write_heard(&mut change, heard).await?;
         super::clock::advance(&mut change, now).await?;
         change.commit().await?;
         self.has_old_parts.store(false, Ordering::Relaxed);
@@ -199,25 +197,23 @@ async fn write_part(change: &mut Transaction<'_, Sqlite>, part: &GapPart) -> Res
     Ok(())
 }
 
+/// Writes all rows in one statement. One each would wake the database thread for every node, every few seconds.
 async fn write_heard(
     change: &mut Transaction<'_, Sqlite>,
-    node: NodeId,
-    last: &LastHeard,
+    heard: &[(NodeId, LastHeard)],
 ) -> Result<(), RegistryError> {
     let sql = "INSERT INTO heard (node, at_ms, due_ms, epoch_order, epoch_nonce, boot_id) \
-               SELECT $1, $2, $3, $4, $5, $6 WHERE EXISTS (SELECT 1 FROM nodes WHERE id = $1) \
-               ON CONFLICT (node) DO UPDATE SET at_ms = $2, due_ms = $3, epoch_order = $4, epoch_nonce = $5, \
-               boot_id = $6";
-    let boot_id: String = last.boot_id.iter().map(|byte| format!("{byte:02x}")).collect();
-    sqlx::query(sql)
-        .bind(node.0)
-        .bind(last.at.as_millis())
-        .bind(i64::from(last.due_ms))
-        .bind(last.epoch.order.cast_signed())
-        .bind(last.epoch.nonce.cast_signed())
-        .bind(boot_id)
-        .execute(&mut **change)
-        .await?;
+               SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5 \
+               FROM json_each($1) WHERE EXISTS (SELECT 1 FROM nodes WHERE nodes.id = value ->> 0) \
+               ON CONFLICT (node) DO UPDATE SET at_ms = excluded.at_ms, due_ms = excluded.due_ms, \
+               epoch_order = excluded.epoch_order, epoch_nonce = excluded.epoch_nonce, boot_id = excluded.boot_id";
+    let row = |(node, last): &(NodeId, LastHeard)| {
+        let (at_ms, due_ms, boot_id) = (last.at.as_millis(), last.due_ms, u128::from_be_bytes(last.boot_id));
+        let (order, nonce) = (last.epoch.order.cast_signed(), last.epoch.nonce.cast_signed());
+        format!("[{},{at_ms},{due_ms},{order},{nonce},\"{boot_id:032x}\"]", node.0)
+    };
+    let rows: Vec<String> = heard.iter().map(row).collect();
+    sqlx::query(sql).bind(format!("[{}]", rows.join(","))).execute(&mut **change).await?;
     Ok(())
 }
 
