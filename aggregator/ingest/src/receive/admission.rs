@@ -84,6 +84,8 @@ pub struct Intake {
     place: FrameDestination,
     limits: Limits,
     decoder: Decoder,
+    /// The decoder has released the spare capacity of the first registrations.
+    is_trimmed: bool,
     /// For each series index, the quota that admitted it.
     admitted: Vec<Option<Quota>>,
     /// The number of active admitted series, per quota and per group.
@@ -102,6 +104,7 @@ impl Intake {
             place,
             limits,
             decoder,
+            is_trimmed: false,
             admitted: Vec::new(),
             live: [0; 2],
             groups: Vec::new(),
@@ -187,6 +190,10 @@ impl Intake {
             delivery.arrive(epoch, counted, None).map_err(refuse)?;
             return Ok(Decoded { groups: &[], changed: &[], samples: 0 });
         };
+        if !std::mem::replace(&mut self.is_trimmed, true) {
+            // A clone has no spare capacity.
+            self.decoder = self.decoder.clone();
+        }
         let head = FrameHead { seq, predecessor, window };
         let decoded = self.decoder.decode(head, groups, cells);
         let decoded = decoded.map_err(|source| decode(format!("frame {seq}"), source))?;

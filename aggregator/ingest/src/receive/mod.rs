@@ -2,6 +2,7 @@
 
 pub mod admission;
 pub mod backfill;
+mod buffer_pin;
 mod records;
 pub mod service;
 pub mod session;

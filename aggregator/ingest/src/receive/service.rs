@@ -1,6 +1,7 @@
 //! The ingest gRPC service: moves messages between the streams and the session and backfill state machines.
 
 use super::backfill::Backfill;
+use super::buffer_pin::BufferPin;
 use super::records::Replication;
 use super::session::{NodeHandle, Refusal, Session, Step};
 use crate::connections::{Agents, Arrival, Attached, SessionEndReason};
@@ -247,6 +248,7 @@ impl Ingest {
         let mut expelled = pin!(caller.peer.ending.told());
         let mut hello = pin!(tokio::time::sleep(millis(limits.hello_deadline_ms)));
         let mut records: Option<Replication> = None;
+        let mut buffer = BufferPin::default();
         loop {
             let step = tokio::select! {
                 // Half the queue stays free for acknowledgements. The next frame retries.
@@ -258,7 +260,7 @@ impl Ingest {
                     continue;
                 }
                 message = inbound.message() => match message {
-                    Ok(Some(message)) => match self.take((caller, limits), session, (&mut reader, &mut records), message) {
+                    Ok(Some(message)) => match self.take((caller, limits), session, (&mut reader, &mut records), buffer.hold(message)) {
                         Ok(step) => step,
                         Err(end) => return end,
                     },
