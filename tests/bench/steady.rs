@@ -18,6 +18,8 @@ use std::time::Duration;
 
 const NODES: usize = 1_000;
 const SERIES: usize = 1_000;
+/// From the first connection to the last. The `swarm` and `join` parts measure a fleet that connects at once.
+const RAMP: Duration = Duration::from_secs(40);
 /// The length of a window of one-second samples.
 const WINDOW_S: u64 = 300;
 /// By this time after its end, a window is sealed.
@@ -35,7 +37,7 @@ pub struct Flags {
 
 /// Runs the fleet and returns the aggregator's mean CPU use and peak memory.
 pub async fn measure(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
-    let plan = Plan { series: SERIES, ..Plan::full(program, core, NODES) };
+    let plan = Plan { series: SERIES, ramp: RAMP, ..Plan::full(program, core, NODES) };
     let server = Server::start(program, core).await?;
     let identities = enrol(server.admin(), fleet::declarations(NODES)).await?;
     let swarm = fleet::start(&plan, &server, (SERIES, &identities)).await?;

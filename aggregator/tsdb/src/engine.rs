@@ -40,6 +40,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
+/// How many nodes are sealed between two rounds of packing.
+const PACK_EVERY_NODES: usize = 64;
 /// The operation named in the error for an unreadable scratch file.
 const READ_SCRATCH: &str = "read a scratch file in";
 
@@ -280,6 +282,10 @@ impl Engine {
                 writings.get_mut(at).map_or(Ok(()), |writing| writing.push(&chunk))?;
             }
             sealed.push((history, segments));
+            // A large seal takes seconds, in which the next window's frames would pile up.
+            if sealed.len() % PACK_EVERY_NODES == 0 {
+                self.pack(nodes, Some(span), rng);
+            }
         }
         Ok(sealed)
     }

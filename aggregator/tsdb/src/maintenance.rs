@@ -92,7 +92,7 @@ impl Engine {
                 Err(error) => errors.push(error),
             }
         }
-        self.pack(nodes, &mut *upkeep.rng);
+        self.pack(nodes, None, &mut *upkeep.rng);
         self.let_go(nodes, now);
         errors
     }

@@ -1,12 +1,12 @@
 //! Packs the head's finished segments, and loads them again for sealing.
 //!
 //! ```text
-//!   open ──60 frames──→ closed ──committed──→ packed ──over the budget──→ in a scratch file
+//!   open ─────full────→ closed ──committed──→ packed ──over the budget──→ in a scratch file
 //!                                                ↑                               │ unreadable when sealing
 //!                                                └──── replayed from the WAL ←───┘
 //! ```
 //!
-//! Callers hold the maintenance lock, so no segment is replaced while it is being sealed.
+//! Callers hold the maintenance lock, so packing and sealing never replace a segment at the same time.
 
 use crate::db::Nodes;
 use crate::engine::{Engine, all};
@@ -23,12 +23,13 @@ use quorate_common::rng::Rng;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 impl Engine {
-    /// Packs the closed segments whose frames are all durable.
-    pub(super) fn pack(&self, nodes: &Nodes, rng: &mut dyn Rng) {
+    /// Packs the closed segments whose frames are all durable, except those of the window that is being sealed.
+    pub(super) fn pack(&self, nodes: &Nodes, sealing: Option<Span>, rng: &mut dyn Rng) {
         // Read first: a failed commit has updated the heads by the time it is counted.
         let commits = *self.commits.borrow();
         for head in all(nodes) {
-            let segments = lock(&head).closed(|segment| segment.is_packable(&commits));
+            let segments =
+                lock(&head).closed(|segment| Some(segment.span) != sealing && segment.is_packable(&commits));
             for segment in segments {
                 if self.log.is_over() {
                     return;

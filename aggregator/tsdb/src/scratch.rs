@@ -19,7 +19,7 @@ use std::{fmt, io};
 /// The prefix of the file names.
 const PREFIX: &str = "scratch";
 /// Packed segments stay in memory up to this total, so a small cluster writes no scratch files.
-const MEMORY_BYTES_MAX: usize = 16 << 20;
+const MEMORY_BYTES_MAX: usize = 8 << 20;
 /// The record kind of a page.
 const PAGE: u8 = 1;
 

@@ -4,7 +4,7 @@
 //!   base (layout, row, first frame) · frame · register · frame · retire · frame …
 //! ```
 //!
-//! The WAL holds the same records in the same order. A segment ends after 60 frames, or with its session, window or WAL
+//! The WAL holds the same records in the same order. A segment ends after 30 to 60 frames, or with its session, window or WAL
 //! file. Replayed frames are not copied out of the file's buffer. Once it is durable, its frames are replaced by
 //! columns: see [`crate::packing`].
 
@@ -35,7 +35,10 @@ use std::io;
 use std::sync::Arc;
 
 /// Maximum frames per segment.
-pub const FRAMES_MAX: usize = 60;
+const FRAMES_MAX: usize = 60;
+/// A segment of large frames ends sooner, since open segments are the largest use of memory in a fleet.
+const LARGE_FRAMES_MAX: usize = 30;
+const LARGE_BYTES: usize = 32 << 10;
 /// A segment up to this size is not worth ending early.
 const STAGGER_BYTES_MIN: usize = 8 << 10;
 /// A segment that starts this soon after its window is the window's first.
@@ -201,10 +204,11 @@ impl Segment {
     pub fn is_full(&self, node: NodeId) -> bool {
         let Content::Own(frames) = &self.content else { return true };
         let is_first = self.base_at.0.saturating_sub(self.span.start().0) < FIRST_NS;
-        let is_early = is_first
-            && self.frames > node.0.rem_euclid(FRAMES_MAX as i64) as usize
-            && frames.iter().map(|frame| frame.len()).sum::<usize>() > STAGGER_BYTES_MIN;
-        is_early || self.frames >= FRAMES_MAX
+        let exceeds = |bytes| frames.iter().map(|frame| frame.len()).sum::<usize>() > bytes;
+        let own_length = 1 + node.0.rem_euclid(LARGE_FRAMES_MAX as i64) as usize;
+        self.frames >= FRAMES_MAX
+            || (self.frames >= LARGE_FRAMES_MAX && exceeds(LARGE_BYTES))
+            || (is_first && self.frames >= own_length && exceeds(STAGGER_BYTES_MIN))
     }
 
     /// Whether both start with the same base record.

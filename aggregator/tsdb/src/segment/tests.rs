@@ -156,8 +156,14 @@ fn only_committed_frames_are_packed() {
 
 #[test]
 fn first_segments_end_at_different_lengths() {
-    let (_, mut segment) = random_segment(2, 40);
-    assert_eq!([39, 40, 99].map(|node| segment.is_full(NodeId(node))), [true, false, true]);
-    segment.base_at = WallTime(30 * SECOND);
-    assert!(!segment.is_full(NodeId(39)), "later segments have the full length");
+    let full = |(frames, bytes): (usize, usize), base_s: i64, node| {
+        let (_, mut segment) = random_segment(2, 1);
+        segment.content = Content::Own(vec![vec![0; bytes].into(); frames - 1]);
+        (segment.frames, segment.base_at) = (frames, WallTime(base_s * SECOND));
+        segment.is_full(NodeId(node))
+    };
+    assert_eq!([19, 20, 49].map(|node| full((20, 1_000), 0, node)), [true, false, true]);
+    assert!(!full((20, 100), 0, 19), "a small segment is not cut");
+    let later = [(29, 2_000), (30, 2_000), (59, 100), (60, 100)];
+    assert_eq!(later.map(|size| full(size, 30, 0)), [false, true, false, true]);
 }
