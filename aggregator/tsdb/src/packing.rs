@@ -57,8 +57,10 @@ impl Engine {
                 let node = lock(&head).node();
                 let segments = lock(&head).closed(|segment| segment.number == *number);
                 for segment in segments.iter().filter(|segment| segment.load().is_err()) {
-                    let mut originals = replayed.get(&node).into_iter().flat_map(|node| &node.segments);
-                    let original = originals.find(|original| original.has_base_of(segment));
+                    let originals = replayed.get(&node).into_iter().flat_map(|node| &node.segments);
+                    // After a failed commit, the WAL lacks the last frames, which the segment hides.
+                    let originals = originals.filter(|original| original.has_base_of(segment));
+                    let original = originals.min_by_key(|original| original.newest.abs_diff(segment.newest));
                     if original.is_none() {
                         let (from, to) = (segment.first, segment.last);
                         tracing::error!(class = "failure", file = name, %from, %to, "lost corrupt samples");

@@ -213,7 +213,7 @@ impl Segment {
 
     /// Whether both start with the same base record.
     pub fn has_base_of(&self, other: &Segment) -> bool {
-        let base = |it: &Segment| (it.base_at, it.base_seq, it.base_groups.is_empty(), it.newest);
+        let base = |it: &Segment| (it.base_at, it.base_seq, it.base_groups.is_empty());
         base(self) == base(other)
     }
 
