@@ -1,6 +1,7 @@
 //! The ingest gRPC service: moves messages between the streams and the session and backfill state machines.
 
 use super::backfill::Backfill;
+use super::buffer_pin::BufferPin;
 use super::records::Replication;
 use super::session::{NodeHandle, Refusal, Session, Step};
 use crate::connections::{Agents, Arrival, Attached, SessionEndReason};
@@ -228,7 +229,7 @@ impl Ingest {
         };
         // Pair each end event with an open event. A stream without a Hello was never open.
         if session.is_live() {
-            self.observe(node, StreamEvent::Ended(end)).await;
+            self.observe(&caller, StreamEvent::Ended(end)).await;
         }
     }
 
@@ -247,6 +248,7 @@ impl Ingest {
         let mut expelled = pin!(caller.peer.ending.told());
         let mut hello = pin!(tokio::time::sleep(millis(limits.hello_deadline_ms)));
         let mut records: Option<Replication> = None;
+        let mut buffer = BufferPin::default();
         loop {
             let step = tokio::select! {
                 // Half the queue stays free for acknowledgements. The next frame retries.
@@ -258,7 +260,7 @@ impl Ingest {
                     continue;
                 }
                 message = inbound.message() => match message {
-                    Ok(Some(message)) => match self.take((caller, limits), session, (&mut reader, &mut records), message) {
+                    Ok(Some(message)) => match self.take((caller, limits), session, (&mut reader, &mut records), buffer.hold(message)) {
                         Ok(step) => step,
                         Err(end) => return end,
                     },
@@ -279,7 +281,7 @@ impl Ingest {
                     return End::Theirs(StreamEnd::Superseded);
                 }
             };
-            if let Err(end) = self.follow(caller.node, step, replies).await {
+            if let Err(end) = self.follow(caller, step, replies).await {
                 return end;
             }
         }
@@ -292,7 +294,7 @@ impl Ingest {
         (reader, records): (&mut SessionReader, &mut Option<Replication>),
         message: v1::SessionRequest,
     ) -> Result<Step, End> {
-        let now = self.clock.now();
+        let now = caller.peer.earliest_arrival(self.clock.now());
         let refuse = |refusal: Refusal| End::Ours(refusal.reason(), status::of(refusal.kind(), &refusal));
         let message = match (message.message, records.as_mut()) {
             (Some(Up::Records(batch)), Some(records)) => {
@@ -312,6 +314,10 @@ impl Ingest {
             let node = fleet.connected(caller.node, caller.peer.address.ip(), accepts_records);
             *records = accepts_records.then(|| Replication::new(fleet, node, limits, now.boot));
         }
+        if matches!(step, Ok(Step::Reply(_))) {
+            // The first acknowledgement ends the exchange that opens a session.
+            caller.peer.allow_read_delay();
+        }
         let bites = session.take_bites();
         if !bites.metrics.is_empty() {
             let (name, metrics) = (&caller.name, bites.metrics.join(", "));
@@ -330,21 +336,22 @@ impl Ingest {
         self.refusals.refuse(Reason::IdentityFlapping, peer.address, &detail);
     }
 
-    async fn follow(&self, node: NodeId, step: Step, replies: &Replies) -> Result<(), End> {
+    async fn follow(&self, caller: &Caller, step: Step, replies: &Replies) -> Result<(), End> {
         match step {
             Step::Quiet => Ok(()),
             Step::Reply(message) => reply(replies, message),
             Step::Farewell(reason) => Err(End::Theirs(StreamEnd::Bye(reason))),
             Step::Opened { welcome, boot_id, facts } => {
-                self.observe(node, StreamEvent::Opened { boot_id, facts }).await;
+                self.observe(caller, StreamEvent::Opened { boot_id, facts }).await;
                 reply(replies, welcome)
             }
         }
     }
 
-    async fn observe(&self, node: NodeId, event: StreamEvent) {
+    async fn observe(&self, caller: &Caller, event: StreamEvent) {
+        let (node, at) = (caller.node, caller.peer.earliest_arrival(self.clock.now()));
         // The health task ends only at shutdown.
-        self.observations.send(Observation { node, event, at: self.clock.now() }).await.ok();
+        self.observations.send(Observation { node, event, at }).await.ok();
     }
 }
 

@@ -49,6 +49,7 @@ mod ended;
 mod full;
 mod loose;
 mod rollups;
+mod scratch;
 mod staleness;
 
 struct World {
