@@ -5,7 +5,7 @@
 //!                    ↑                                  ├─► evaluation result ─► conditions
 //!                  source ──► newest sample, interval ──┘
 //!                    ↑
-//!       stored series, or health state
+//!       cached or stored series, or health state
 //! ```
 //!
 //! [`crate::fast_path`] produces the same [`EvalResult`] for simple per-node rules without reading the store.
@@ -18,6 +18,7 @@ pub use input::{AGE_MAX, Input, Inputs, age, metric};
 pub use results::{Rows, instant, keyed, result_key, with_kept_name};
 pub use writer_staleness::{WriterActivity, written};
 
+use crate::fast_path::Prefetched;
 use crate::health_series::{self, DataSource};
 use quorate_common::catalog;
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
@@ -97,19 +98,20 @@ pub fn look(
     queries: (&Query, Option<&Query>),
     budget: &mut Budget<'_>,
 ) -> Result<EvalResult, Error> {
-    evaluate_named(scene, queries, false, budget).map(|(result, _)| result)
+    evaluate_named((scene, &Prefetched::default()), queries, false, budget).map(|(result, _)| result)
 }
 
-/// Like [`look`]. Also returns the metric name of each result, for templates.
+/// Like [`look`]. Also returns the metric name of each result, for templates. The inputs lack the series that
+/// `prefetched` has reduced; see [`Prefetched::add_inputs`].
 pub(crate) fn evaluate_named(
-    scene: EvalContext<'_>,
+    (scene, prefetched): (EvalContext<'_>, &Prefetched),
     (query, recover): (&Query, Option<&Query>),
     is_keyed_by_name: bool,
     budget: &mut Budget<'_>,
 ) -> Result<(EvalResult, Vec<String>), Error> {
     let options = Options::instant(scene.at_ms);
     let ground = DataSource::of([Some(query), recover].into_iter().flatten());
-    let watched = InputTrackingSource { scene, ground, inputs: RefCell::default() };
+    let watched = InputTrackingSource { scene, prefetched, ground, inputs: RefCell::default() };
     let named = instant(&watched, query, options, budget)?;
     let names = named.iter().map(|(labels, _)| labels.name().to_owned()).collect();
     let rows = keyed(&named, is_keyed_by_name)?;
@@ -158,7 +160,8 @@ pub fn template_query(
     if ground == DataSource::Verdicts && reads_store {
         return Err("templates of a rule on node or cluster health cannot query stored series".to_owned());
     }
-    let source = InputTrackingSource { scene, ground, inputs: RefCell::default() };
+    let prefetched = &Prefetched::default();
+    let source = InputTrackingSource { scene, prefetched, ground, inputs: RefCell::default() };
     instant(&source, &query, Options::instant(scene.at_ms), budget).map_err(|error| error.to_string())
 }
 
@@ -189,6 +192,7 @@ fn reads_awaited_node(world: &ClusterContext, query: &Query) -> bool {
 /// A query source that records the age of each series it returns.
 struct InputTrackingSource<'a> {
     scene: EvalContext<'a>,
+    prefetched: &'a Prefetched,
     ground: DataSource,
     inputs: RefCell<Inputs>,
 }
@@ -237,9 +241,16 @@ impl InputTrackingSource<'_> {
 
     /// Adds series recorded in this group evaluation, which the store may not have yet.
     fn add_made(&self, selection: &Selection, read: &mut Vec<SourceSeries>) {
-        for (labels, value) in self.scene.made.iter().filter(|(labels, _)| selection.matches(labels)) {
+        let made: Vec<_> = self.scene.made.iter().filter(|(labels, _)| selection.matches(labels)).collect();
+        if made.is_empty() {
+            return;
+        }
+        let mut places: HashMap<LabelSet, usize> =
+            read.iter().map(|(labels, _)| labels.clone()).zip(0..).collect();
+        for (labels, value) in made {
+            let place = *places.entry(labels.clone()).or_insert(read.len());
             let sample = Sample { at_ms: self.scene.at_ms, value: *value };
-            match read.iter_mut().find(|(known, _)| known == labels) {
+            match read.get_mut(place) {
                 Some((_, samples)) if samples.last().is_some_and(|last| last.at_ms >= sample.at_ms) => {}
                 Some((_, samples)) => samples.push(sample),
                 None => read.push((labels.clone(), vec![sample])),
@@ -264,8 +275,12 @@ impl Source for InputTrackingSource<'_> {
             return Ok(self.verdicts(selection, name));
         }
         let EvalContext { world, store, .. } = self.scene;
-        let mut read =
-            TsdbSource { members: &world.members, store }.select(selection, from_ms, to_ms, budget)?;
+        let mut read = match self.prefetched.samples(selection, (from_ms, to_ms), budget)? {
+            Some(read) => read,
+            None => {
+                TsdbSource { members: &world.members, store }.select(selection, from_ms, to_ms, budget)?
+            }
+        };
         if (from_ms..=to_ms).contains(&self.scene.at_ms) {
             self.add_made(selection, &mut read);
             // The snapshot says nothing about a time before it was taken.
@@ -278,6 +293,10 @@ impl Source for InputTrackingSource<'_> {
             self.inputs.borrow_mut().add((labels, samples), to_ms, self.scene.at_ms);
         }
         Ok(read)
+    }
+
+    fn precomputed(&self, selection: &Selection) -> Option<Vec<(LabelSet, f64)>> {
+        self.prefetched.values(selection)
     }
 }
 

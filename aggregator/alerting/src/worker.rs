@@ -7,11 +7,15 @@
 //!              └─ job ─► stored logs ────┘
 //! ```
 
+mod pool;
+
+pub use pool::Workers;
+
 use crate::active_alerts::AlertContent;
 use crate::eval::{
     ClusterContext, EvalContext, EvalResult, evaluate_named, template_query, with_kept_name, written,
 };
-use crate::fast_path::FastPath;
+use crate::fast_path::{FastPath, Prefetched};
 use crate::health_series::DataSource;
 use crate::log_eval::{self, Logs};
 use crate::node_labels;
@@ -24,19 +28,14 @@ use quorate_promql::{Budget, Error, LabelSet, Limits, Overrun, Stop};
 use quorate_rules::{Kind, LogRule, Rule};
 use quorate_tsdb::Select;
 use std::collections::HashMap;
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 /// Timeout per rule.
 const DEADLINE: Duration = Duration::from_secs(30);
 /// Query limits per rule.
 pub const LIMITS: Limits = Limits { samples_max: 20_000_000, series_max: 200_000, bytes_max: 256 << 20 };
-/// The data source of each thread.
-const THREADS: [DataSource; 5] =
-    [DataSource::Verdicts, DataSource::History, DataSource::History, DataSource::Logs, DataSource::Logs];
 
 /// Rules to evaluate together.
 #[derive(Clone, Debug)]
@@ -101,20 +100,6 @@ pub struct Outcome {
     pub found: Vec<(Duration, Result<RuleOutput, Error>)>,
 }
 
-/// The worker pool.
-pub struct Workers {
-    workers: Vec<Worker>,
-}
-
-/// One thread.
-struct Worker {
-    source: DataSource,
-    jobs: mpsc::Sender<Job>,
-    is_busy: bool,
-    /// The group of its latest job.
-    group: Option<usize>,
-}
-
 /// A worker's dependencies.
 #[derive(Clone)]
 pub struct WorkerContext {
@@ -124,69 +109,6 @@ pub struct WorkerContext {
     pub clock: Arc<dyn Clock>,
     /// Triggered if a thread panics.
     pub shutdown: Shutdown,
-}
-
-impl Workers {
-    /// Starts the threads.
-    ///
-    /// # Errors
-    /// A thread cannot be spawned.
-    pub fn start(tools: &WorkerContext) -> io::Result<(Workers, mpsc::Receiver<Outcome>)> {
-        Workers::start_with_logs(tools, &Logs::default())
-    }
-
-    /// Starts the threads, with the logs that log rules read.
-    pub(crate) fn start_with_logs(
-        tools: &WorkerContext,
-        logs: &Logs,
-    ) -> io::Result<(Workers, mpsc::Receiver<Outcome>)> {
-        let (outcomes, inbox) = mpsc::channel(THREADS.len());
-        let start = |(worker, source)| {
-            let (jobs, queue) = mpsc::channel(1);
-            let (tools, logs, outcomes) = (tools.clone(), logs.clone(), outcomes.clone());
-            let work = move || work(worker, (&tools, &logs), queue, &outcomes);
-            std::thread::Builder::new().name(format!("rules-{worker}")).spawn(work)?;
-            Ok(Worker { source, jobs, is_busy: false, group: None })
-        };
-        let workers = THREADS.into_iter().enumerate().map(start).collect::<io::Result<_>>()?;
-        Ok((Workers { workers }, inbox))
-    }
-
-    /// Assigns a job to an idle worker. Returns false if there is none.
-    pub fn give(&mut self, job: Job) -> bool {
-        let source = match job.group {
-            None => DataSource::Verdicts,
-            Some(_) if reads_logs(&job.rules) => DataSource::Logs,
-            Some(_) => DataSource::History,
-        };
-        let mut fitting = self.workers.iter_mut().filter(|worker| worker.source == source);
-        let Some(worker) = fitting.find(|worker| !worker.is_busy) else { return false };
-        worker.group = job.group;
-        worker.is_busy = worker.jobs.try_send(job).is_ok();
-        worker.is_busy
-    }
-
-    /// Whether a worker is evaluating this group.
-    pub fn has(&self, group: usize) -> bool {
-        self.workers.iter().any(|worker| worker.is_busy && worker.group == Some(group))
-    }
-
-    /// Whether a worker for stored series is idle.
-    pub fn has_reader(&self) -> bool {
-        self.has_idle(DataSource::History)
-    }
-
-    /// Whether a worker for a data source is idle.
-    pub(crate) fn has_idle(&self, source: DataSource) -> bool {
-        self.workers.iter().any(|worker| worker.source == source && !worker.is_busy)
-    }
-
-    /// Marks a worker as idle.
-    pub fn done(&mut self, worker: usize) {
-        if let Some(worker) = self.workers.get_mut(worker) {
-            worker.is_busy = false;
-        }
-    }
 }
 
 /// Shuts the aggregator down if a worker panics: a partly dead engine that looks alive is worse than none.
@@ -210,21 +132,6 @@ pub(super) fn isolate<T>(evaluate: impl FnOnce() -> Result<T, Error>) -> Result<
     })
 }
 
-fn work(
-    worker: usize,
-    (tools, logs): (&WorkerContext, &Logs),
-    mut jobs: mpsc::Receiver<Job>,
-    outcomes: &mpsc::Sender<Outcome>,
-) {
-    let _stop = StopOnPanic(&tools.shutdown);
-    while let Some(mut job) = jobs.blocking_recv() {
-        let found = run(&mut job, tools, logs);
-        if outcomes.blocking_send(Outcome { worker, job, found }).is_err() {
-            return;
-        }
-    }
-}
-
 /// Evaluates rules in order; later ones see what earlier ones record. For a fast-path job, `job.rules` is reduced to
 /// the rules that were evaluated.
 pub fn judge(job: &mut Job, tools: &WorkerContext) -> Vec<(Duration, Result<RuleOutput, Error>)> {
@@ -235,22 +142,23 @@ fn run(job: &mut Job, tools: &WorkerContext, logs: &Logs) -> Vec<(Duration, Resu
     let (mut made, at_ms) = (Vec::new(), job.at.as_millis() - i64::from(job.offset_ms));
     let (world, store) = (job.world.clone(), &*tools.store);
     let began = tools.clock.now().boot;
-    let mut sights = glance(job, EvalContext { world: &world, store, at_ms, made: &[] });
+    let is_late = || tools.clock.now().boot.since(began) > DEADLINE;
+    let scene = EvalContext { world: &world, store, at_ms, made: &[] };
+    let (mut sights, prefetched) = glance(job, scene, &is_late);
     if job.is_prompt {
         let seen = job.rules.iter().zip(&sights).filter(|(_, sight)| sight.is_some());
         job.rules = seen.map(|(rule, _)| rule.clone()).collect();
         sights.retain(Option::is_some);
     }
     let manner = EvalOptions { limit: job.limit, external: &job.external };
-    // Fast-path rules are evaluated together, so they share the duration.
-    let seen = u32::try_from(sights.iter().flatten().count()).unwrap_or(u32::MAX);
-    let share = tools.clock.now().boot.since(began) / seen.max(1);
+    // The rules' samples are read together, so they share the duration.
+    let count = u32::try_from(job.rules.len()).unwrap_or(u32::MAX);
+    let share = tools.clock.now().boot.since(began) / count.max(1);
     let one = |(place, rule): (usize, &Arc<Rule>)| {
         let began = tools.clock.now().boot;
         let scene = EvalContext { world: &world, store, at_ms, made: &made };
         let stop = || (tools.clock.now().boot.since(began) > DEADLINE).then_some(Stop::Deadline);
         let sight = sights.get_mut(place).and_then(Option::take);
-        let before = if sight.is_some() { share } else { Duration::ZERO };
         let found = isolate(|| match sight {
             Some(mut sight) => {
                 node_labels::use_keys(&mut sight, &scene.world.snapshot);
@@ -261,27 +169,36 @@ fn run(job: &mut Job, tools: &WorkerContext, logs: &Logs) -> Vec<(Duration, Resu
                 let known = known.map(Vec::as_slice).unwrap_or_default();
                 match &rule.logql {
                     Some(logql) => evaluate_logs((rule, logql, known), (scene, logs), manner, &stop),
-                    None => evaluate((rule, known), scene, manner, &stop),
+                    None => evaluate_prefetched((rule, known), (scene, &prefetched), manner, &stop),
                 }
             }
         });
         if let Ok(RuleOutput::Series(series)) = &found {
             made.extend(series.iter().cloned());
         }
-        (before + tools.clock.now().boot.since(began), found)
+        (share + tools.clock.now().boot.since(began), found)
     };
     job.rules.iter().enumerate().map(one).collect()
 }
 
-/// Evaluates the fast-path rules.
-fn glance(job: &Job, scene: EvalContext<'_>) -> Vec<Option<EvalResult>> {
-    let Some(held) = &job.held else { return Vec::new() };
+/// Evaluates the threshold rules and, unless the job is only for those, prefetches the series of the others.
+fn glance(
+    job: &Job,
+    scene: EvalContext<'_>,
+    is_late: &dyn Fn() -> bool,
+) -> (Vec<Option<EvalResult>>, Prefetched) {
+    let Some(held) = &job.held else { return Default::default() };
     let mut glance = held.glance.lock().unwrap_or_else(PoisonError::into_inner);
-    isolate(|| Ok(glance.look(scene, &held.known))).unwrap_or_else(|error| {
+    let read = || {
+        let sights = glance.look(scene, &held.known);
+        let prefetched = (!job.is_prompt).then(|| glance.prefetch(scene, &sights, is_late));
+        Ok((sights, prefetched.unwrap_or_default()))
+    };
+    isolate(read).unwrap_or_else(|error| {
         // Its state cannot be trusted. Evaluating each rule from the store also finds the one at fault.
         tracing::error!(class = "failure", %error, "fast path disabled for a rule group until rules are reloaded");
         *glance = FastPath::default();
-        Vec::new()
+        Default::default()
     })
 }
 
@@ -290,14 +207,25 @@ fn glance(job: &Job, scene: EvalContext<'_>) -> Vec<Option<EvalResult>> {
 /// # Errors
 /// An expression fails, exceeds a limit or is stopped.
 pub fn evaluate(
-    (rule, known): (&Rule, &[LabelSet]),
+    rule: (&Rule, &[LabelSet]),
     scene: EvalContext<'_>,
     manner: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
+    evaluate_prefetched(rule, (scene, &Prefetched::default()), manner, stop)
+}
+
+fn evaluate_prefetched(
+    (rule, known): (&Rule, &[LabelSet]),
+    (scene, prefetched): (EvalContext<'_>, &Prefetched),
+    manner: EvalOptions<'_>,
+    stop: &dyn Fn() -> Option<Stop>,
+) -> Result<RuleOutput, Error> {
     let (queries, mut budget) = ((&rule.expr, rule.recovery()), Budget::new(LIMITS, stop));
-    let (mut sight, names) = evaluate_named(scene, queries, rule.is_keyed_by_name(), &mut budget)?;
+    let (mut sight, names) =
+        evaluate_named((scene, prefetched), queries, rule.is_keyed_by_name(), &mut budget)?;
     if matches!(rule.kind, Kind::Alert(_)) {
+        prefetched.add_inputs((rule, known), &mut sight);
         node_labels::use_keys(&mut sight, &scene.world.snapshot);
     }
     sight.written = written((scene, &rule.expr), (&sight, known));

@@ -163,6 +163,9 @@ impl Evaluator<'_, '_> {
     pub(super) fn eval(&mut self, expr: &Expr, grid: Grid) -> Result<Value, Error> {
         // A subquery can have any number of steps, so charge them before allocating.
         self.budget.make(1, grid.count)?;
+        if let Some(matrix) = self.precomputed(expr)? {
+            return Ok(Value::Vector(matrix));
+        }
         match expr {
             Expr::Paren(paren) => self.eval(&paren.expr, grid),
             Expr::NumberLiteral(literal) => Ok(Value::Scalar(vec![literal.val; grid.count])),

@@ -130,6 +130,12 @@ pub trait Source {
     fn histogram(&self, _id: u64) -> Option<Arc<NativeHistogram>> {
         None
     }
+
+    /// The value of each series of a [`crate::Leaf`] that has a reduction, sorted by labels, if the source has already
+    /// computed them for this instant query.
+    fn precomputed(&self, _selection: &Selection) -> Option<Vec<(LabelSet, f64)>> {
+        None
+    }
 }
 
 /// The series that a selector matches. Clones share the compiled regexes and their caches.

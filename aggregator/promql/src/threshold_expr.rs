@@ -9,7 +9,7 @@
 //! bit-identical, because the evaluator uses the same functions.
 
 use crate::binary::Operator;
-use crate::cell::{ABSENT, is_absent, is_stale, map};
+use crate::cell::{ABSENT, is_absent, is_stale, map, number};
 use crate::evaluate::Options;
 use crate::parse::{Query, bare};
 use crate::range::{self, SampleExtent};
@@ -19,7 +19,24 @@ use crate::window::Window;
 use promql_parser::parser::{Call, Expr, MatrixSelector, VectorSelector};
 
 /// Functions that need every sample in the range.
-const WHOLE: [&str; 3] = ["avg_over_time", "min_over_time", "max_over_time"];
+const WHOLE: [&str; 14] = [
+    "avg_over_time",
+    "changes",
+    "count_over_time",
+    "deriv",
+    "idelta",
+    "irate",
+    "last_over_time",
+    "max_over_time",
+    "min_over_time",
+    "present_over_time",
+    "resets",
+    "stddev_over_time",
+    "stdvar_over_time",
+    "sum_over_time",
+];
+/// Those of them that a threshold expression may use.
+const THRESHOLD_WHOLE: [&str; 3] = ["avg_over_time", "min_over_time", "max_over_time"];
 
 /// A threshold expression.
 #[derive(Debug)]
@@ -31,7 +48,7 @@ pub struct Plain {
     steps: Vec<Step>,
 }
 
-/// The value that a threshold expression computes from a series.
+/// A value that is computed from the samples of one series.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum SeriesReduction {
     /// The latest sample.
@@ -78,11 +95,10 @@ impl Plain {
             expr = bare(if is_swapped { &binary.rhs } else { &binary.lhs });
         }
         steps.reverse();
-        let (selector, look) = match expr {
-            Expr::VectorSelector(selector) => (selector, SeriesReduction::Newest),
-            Expr::Call(call) => range_of(call)?,
-            _ => return None,
-        };
+        let (selector, look) = SeriesReduction::of(expr)?;
+        if matches!(look, SeriesReduction::Whole { function, .. } if !THRESHOLD_WHOLE.contains(&function)) {
+            return None;
+        }
         let is_plain = selector.name.is_some() && selector.offset.is_none() && selector.at.is_none();
         let is_condition = steps.iter().any(|step| matches!(step.operator, Operator::Filter(_)));
         (is_plain && is_condition).then(|| Plain { selection: Selection::of(selector), look, steps })
@@ -90,10 +106,7 @@ impl Plain {
 
     /// How far back it looks.
     pub fn back_ms(&self) -> i64 {
-        match self.look {
-            SeriesReduction::Newest => Options::instant(0).lookback_ms,
-            SeriesReduction::Growth { range_ms, .. } | SeriesReduction::Whole { range_ms, .. } => range_ms,
-        }
+        self.look.back_ms()
     }
 
     /// Applies the operators to a value; `None` if the condition is false.
@@ -108,10 +121,34 @@ impl Plain {
 
     /// Computes a series' value at `at_ms`. `samples` must be oldest first, with none after `at_ms`.
     pub fn see(&self, samples: &[Sample], at_ms: i64) -> f64 {
+        self.look.apply(samples, at_ms)
+    }
+}
+
+impl SeriesReduction {
+    /// Recognizes a selector, or a range function of one that has no parameters.
+    pub(crate) fn of(expr: &Expr) -> Option<(&VectorSelector, SeriesReduction)> {
+        match expr {
+            Expr::VectorSelector(selector) => Some((selector, SeriesReduction::Newest)),
+            Expr::Call(call) => range_of(call),
+            _ => None,
+        }
+    }
+
+    /// How far back it looks.
+    pub fn back_ms(self) -> i64 {
+        match self {
+            SeriesReduction::Newest => Options::instant(0).lookback_ms,
+            SeriesReduction::Growth { range_ms, .. } | SeriesReduction::Whole { range_ms, .. } => range_ms,
+        }
+    }
+
+    /// Computes a series' value at `at_ms`. `samples` must be oldest first, with none after `at_ms`.
+    pub fn apply(self, samples: &[Sample], at_ms: i64) -> f64 {
         let start_ms = at_ms.saturating_sub(self.back_ms());
         let within = samples.partition_point(|sample| sample.at_ms <= start_ms);
         let samples = samples.get(within..).unwrap_or_default();
-        let (range_ms, function) = match self.look {
+        let (range_ms, function) = match self {
             SeriesReduction::Newest => {
                 let newest = samples.last().filter(|newest| !is_stale(newest.value));
                 return newest.map_or(ABSENT, |newest| value_of(*newest));
@@ -122,19 +159,18 @@ impl Plain {
             SeriesReduction::Whole { range_ms, function } => (range_ms, function),
         };
         let there = samples.iter().filter(|sample| !is_stale(sample.value));
-        let (times, values): (Vec<i64>, Vec<f64>) =
-            there.map(|sample| (sample.at_ms, value_of(*sample))).unzip();
+        let mut columns = (Vec::with_capacity(samples.len()), Vec::with_capacity(samples.len()));
+        columns.extend(there.map(|sample| (sample.at_ms, value_of(*sample))));
+        let (times, values) = columns;
         range::once(function, &Window::whole(&times, &values, (at_ms.saturating_sub(range_ms), at_ms)))
     }
-}
 
-impl SeriesReduction {
     /// The extrapolated growth of a series without counter resets, from its first and last values.
     #[inline]
     pub fn growth(self, (first, last): (f64, f64), reach: SampleExtent) -> f64 {
         match self {
             SeriesReduction::Growth { is_counter, scale, .. } => {
-                reach.extrapolate(is_counter, scale, (first, last, 0.0))
+                number(reach.extrapolate(is_counter, scale, (first, last, 0.0)))
             }
             SeriesReduction::Newest | SeriesReduction::Whole { .. } => ABSENT,
         }

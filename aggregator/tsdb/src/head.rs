@@ -76,7 +76,7 @@ impl Head {
 
     /// Drops all data. Returns the ID below which series are dropped.
     pub fn forget(&mut self) -> SeriesId {
-        self.edition.revisions += 1;
+        self.revise();
         self.begin(Lane::Live);
         self.begin(Lane::Late);
         self.closed.clear();
@@ -151,7 +151,9 @@ impl Head {
         if let Some((first, last)) = times().min().zip(times().max()) {
             self.edition.grow(first, last);
         }
-        self.piles.put((self.node, class), samples, log)
+        let outcomes = self.piles.put((self.node, class), samples, log);
+        self.notify(|observer| observer.appended(samples, &outcomes));
+        outcomes
     }
 
     /// Appends a decoded frame; `decoder` is the state after it. Returns whether the WAL accepted it.
@@ -209,6 +211,7 @@ impl Head {
     pub fn listen(&mut self, listener: &Arc<dyn Observer>) -> SessionLayout {
         let listener = Arc::downgrade(listener);
         if !self.listeners.iter().any(|other| other.ptr_eq(&listener)) {
+            self.listeners.retain(|other| other.strong_count() > 0);
             self.listeners.push(listener);
         }
         let layout = &self.live.layout;
@@ -226,7 +229,17 @@ impl Head {
         }
         let (at, sampled) = (whole_ms(record.at), record.groups);
         let arrival = Arrival { lane, at, shape: self.shape(), sampled, decoder };
-        self.listeners.retain(|listener| listener.upgrade().inspect(|it| it.hear(&arrival)).is_some());
+        self.notify(|observer| observer.hear(&arrival));
+    }
+
+    fn notify(&mut self, call: impl Fn(&dyn Observer)) {
+        self.listeners.retain(|listener| listener.upgrade().inspect(|it| call(&**it)).is_some());
+    }
+
+    /// Records that stored samples were removed or changed.
+    fn revise(&mut self) {
+        self.edition.revisions += 1;
+        self.notify(|observer| observer.invalidate());
     }
 
     fn shape(&self) -> LayoutVersion {
@@ -259,13 +272,18 @@ impl Head {
 
     /// Drops segments that ended before `before` and are not in any WAL file.
     pub fn let_go(&mut self, before: WallTime, is_unlogged: &dyn Fn(FileNumber) -> bool) {
+        let count = |head: &Head| head.closed.len() + head.piles.touching(WallTime(i64::MIN), before).count();
+        let held = count(self);
         self.closed.retain(|segment| segment.last >= before || !is_unlogged(segment.number));
         self.piles.let_go(before);
+        if count(self) < held {
+            self.revise();
+        }
     }
 
     /// Drops segments that ended before `before`, and series that no remaining data references.
     pub fn expire(&mut self, before: WallTime) {
-        self.edition.revisions += 1;
+        self.revise();
         self.closed.retain(|segment| segment.last >= before);
         self.piles.expire(before);
         for open in self.live.open.iter_mut().chain(&mut self.late.open) {
@@ -309,7 +327,7 @@ impl Head {
             }
         }
         self.piles.fail(files, batch);
-        self.edition.revisions += 1;
+        self.revise();
         let mut left = Vec::new();
         for segment in self.closed.iter_mut().filter(|segment| files.contains(&segment.number)) {
             if let Some(before) = segment.before(batch) {

@@ -1,8 +1,8 @@
-//! Observers receive each of a node's frames as it is stored, so that repeated rule evaluation need not query again.
+//! Observers receive each frame and unframed sample as it is stored, so that rule evaluation need not query again.
 //!
 //! Consumers detect late or changed data through [`crate::DataVersion`].
 
-use crate::{Column, Lane};
+use crate::{AppendOutcome, Column, Lane, UnframedSample};
 use quorate_common::cell::Decoder;
 use quorate_common::model::time::WallTime;
 
@@ -41,8 +41,15 @@ pub struct Arrival<'a> {
     pub decoder: &'a Decoder,
 }
 
-/// Observes stored frames. Blocks the node's session while it runs.
+/// Observes the data of one node or writer. Blocks its writes while it runs.
 pub trait Observer: Send + Sync {
     /// Called after a frame is stored.
     fn hear(&self, arrival: &Arrival<'_>);
+
+    /// Called after unframed samples are appended, with the outcome of each. Not called for the staleness markers of
+    /// retired columns.
+    fn appended(&self, _samples: &[UnframedSample], _outcomes: &[AppendOutcome]) {}
+
+    /// Called when samples that were observed may have been removed.
+    fn invalidate(&self) {}
 }

@@ -2,7 +2,7 @@
 //! rules form a group of their own.
 
 use super::RuleEvalStatus;
-use crate::fast_path::FastPath;
+use crate::fast_path::{FastPath, MemoryPool};
 use crate::health_series::DataSource;
 use crate::render::External;
 use crate::schedule::Schedule;
@@ -75,10 +75,11 @@ impl Rules {
         let is_prompt = |rule: &&Arc<Rule>| worker::ground(rule) == DataSource::Verdicts;
         let parts =
             set.groups.iter().flat_map(|group| [(group, DataSource::History), (group, DataSource::Logs)]);
+        let memory = MemoryPool::default();
         let groups = parts.map(|(group, source)| {
             let rules: Arc<[Arc<Rule>]> =
                 group.rules.iter().filter(|rule| worker::ground(rule) == source).cloned().collect();
-            let glance = FastPath::new(&rules);
+            let glance = FastPath::with_memory(&rules, &memory);
             let (has_plain, glance) = (glance.has_plain(), Arc::new(Mutex::new(glance)));
             let (suffix, offset_ms) = match source {
                 DataSource::Logs => (", logs", group.offset_ms.max(log_eval::OFFSET_MS_MIN)),

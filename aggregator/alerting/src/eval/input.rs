@@ -34,8 +34,15 @@ impl Inputs {
     /// Records a series that was read up to `to_ms`.
     pub fn add(&mut self, (labels, samples): (&LabelSet, &[Sample]), to_ms: i64, now_ms: i64) {
         let Some(age) = age(samples, to_ms.min(now_ms)) else { return };
-        let input = Input { labels: labels.clone(), age, is_past: to_ms < now_ms };
-        self.by_node.entry(labels.get("node").to_owned()).or_default().push(input);
+        self.insert(labels.get("node"), Input { labels: labels.clone(), age, is_past: to_ms < now_ms });
+    }
+
+    /// Records an input with this value of `node`.
+    pub(crate) fn insert(&mut self, node: &str, input: Input) {
+        match self.by_node.get_mut(node) {
+            Some(inputs) => inputs.push(input),
+            None => drop(self.by_node.insert(node.to_owned(), vec![input])),
+        }
     }
 
     /// The inputs whose labels do not conflict with the alert's.

@@ -1,107 +1,125 @@
-//! Buffers the samples that fast-path rules need from one node until the next evaluation.
+//! Buffers the samples that rules need from one node until the next evaluation.
 
 use super::plan::{Part, Plan};
 use quorate_common::cell::{GroupId, Index};
 use quorate_common::model::series::CellForm;
-use quorate_promql::cell::{ABSENT, is_stale};
-use quorate_tsdb::{Arrival, Lane, LayoutVersion, Observer};
+use quorate_promql::cell::ABSENT;
+use quorate_query::tsdb_source::plain;
+use quorate_tsdb::{AppendOutcome, Arrival, Lane, LayoutVersion, Observer, UnframedSample};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Maximum buffered values: 512 KiB per node. On overflow, the samples are re-read from the store.
-const CELLS_MAX: usize = 64 << 10;
+/// The buffer may grow to this, plus `BUFFER_FACTOR` times the memory of the node's windows. On overflow, the samples
+/// are re-read from the store.
+const BUFFER_BYTES_MIN: usize = 64 << 10;
+/// See [`BUFFER_BYTES_MIN`].
+pub const BUFFER_FACTOR: usize = 4;
 
-/// The values of several series at one timestamp.
-#[derive(Debug, PartialEq)]
-pub struct Row {
-    /// The timestamp.
-    pub at_ms: i64,
-    /// One per series; [`ABSENT`] if it has no sample.
-    pub values: Box<[f64]>,
+/// The values of several series at some timestamps.
+#[derive(Debug, Default)]
+pub struct Rows {
+    /// The timestamps.
+    pub times: Vec<i64>,
+    /// Row by row, one per series; [`ABSENT`] if it has no sample.
+    pub values: Vec<f64>,
 }
 
 /// Collects samples from one node's incoming frames.
 #[derive(Debug, Default)]
-pub struct FrameCollector(Mutex<CollectedSamples>);
+pub struct FrameCollector(Mutex<State>);
 
 /// The samples collected since the last evaluation.
 #[derive(Debug, Default)]
-pub struct CollectedSamples {
+pub struct CollectedRows {
     /// New rows for each part of the plan.
-    pub rows: Vec<Vec<Row>>,
+    pub rows: Vec<Rows>,
+    /// Their size in memory.
+    pub bytes: usize,
     /// Samples were missed, so the store must be re-read.
     pub is_lost: bool,
     /// Columns were added or retired.
     pub is_changed: bool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    collected: CollectedRows,
     plan: Arc<Plan>,
     shape: LayoutVersion,
-    cells: usize,
+    held_bytes: usize,
 }
 
 impl FrameCollector {
     /// Starts collecting the series in `plan` from frames with this layout.
     pub fn begin(&self, plan: Arc<Plan>, shape: LayoutVersion) {
-        let rows = plan.parts.iter().map(|_| Vec::new()).collect();
-        *self.heard() = CollectedSamples { rows, plan, shape, ..CollectedSamples::default() };
+        let rows = plan.parts.iter().map(|_| Rows::default()).collect();
+        let collected = CollectedRows { rows, ..CollectedRows::default() };
+        *self.state() = State { collected, plan, shape, held_bytes: 0 };
     }
 
     /// Accepts a new frame layout in which no needed column has moved.
-    pub fn agree(&self, shape: LayoutVersion) {
-        self.heard().shape = shape;
+    pub fn accept(&self, shape: LayoutVersion) {
+        self.state().shape = shape;
+    }
+
+    /// Sets the buffer's limit for windows of this size.
+    pub fn set_limit(&self, held_bytes: usize) {
+        self.state().held_bytes = held_bytes;
     }
 
     /// Takes the samples collected since the last call.
-    pub fn take(&self) -> CollectedSamples {
-        let mut heard = self.heard();
-        let rows = heard.rows.iter_mut().map(std::mem::take).collect();
-        heard.cells = 0;
-        let (plan, shape, is_lost) = (heard.plan.clone(), heard.shape, heard.is_lost);
-        CollectedSamples {
-            rows,
-            is_lost,
-            is_changed: std::mem::take(&mut heard.is_changed),
-            plan,
-            shape,
-            cells: 0,
+    pub fn take(&self) -> CollectedRows {
+        let collected = &mut self.state().collected;
+        CollectedRows {
+            rows: collected.rows.iter_mut().map(std::mem::take).collect(),
+            bytes: std::mem::take(&mut collected.bytes),
+            is_lost: collected.is_lost,
+            is_changed: std::mem::take(&mut collected.is_changed),
         }
     }
 
-    fn heard(&self) -> MutexGuard<'_, CollectedSamples> {
+    fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Observer for FrameCollector {
     fn hear(&self, arrival: &Arrival<'_>) {
-        let mut heard = self.heard();
-        let CollectedSamples { rows, is_lost, is_changed, plan, shape, cells } = &mut *heard;
-        *is_lost |=
-            arrival.lane == Lane::Late || arrival.shape.session != shape.session || *cells > CELLS_MAX;
-        if *is_lost {
-            rows.iter_mut().for_each(Vec::clear);
+        let State { collected, plan, shape, held_bytes } = &mut *self.state();
+        let is_full = collected.bytes > BUFFER_BYTES_MIN + BUFFER_FACTOR * *held_bytes;
+        if collected.is_lost
+            || is_full
+            || arrival.lane == Lane::Late
+            || arrival.shape.session != shape.session
+        {
+            *collected = CollectedRows { is_lost: true, ..CollectedRows::default() };
             return;
         }
-        *is_changed |= arrival.shape != *shape;
-        for (part, rows) in plan.parts.iter().zip(rows) {
-            if part.kind.group.is_some_and(|group| has(arrival.sampled, group)) {
-                *cells += part.picks.len();
-                rows.push(Row { at_ms: arrival.at.as_millis(), values: values(part, arrival) });
+        collected.is_changed |= arrival.shape != *shape;
+        for (part, rows) in plan.parts.iter().zip(&mut collected.rows) {
+            if part.group.is_some_and(|group| has(arrival.sampled, group)) {
+                collected.bytes += (part.columns.len() + 1) * size_of::<f64>();
+                rows.times.push(arrival.at.as_millis());
+                rows.values.extend(values(part, arrival));
             }
         }
     }
+
+    fn appended(&self, _: &[UnframedSample], _: &[AppendOutcome]) {
+        self.invalidate();
+    }
+
+    fn invalidate(&self) {
+        self.state().collected.is_lost = true;
+    }
 }
 
-fn values(part: &Part, arrival: &Arrival<'_>) -> Box<[f64]> {
+fn values(part: &Part, arrival: &Arrival<'_>) -> impl Iterator<Item = f64> {
     let (row, decoder) = (arrival.decoder.row(), arrival.decoder);
-    let value = |(index, form): (Index, CellForm)| {
+    let value = move |(index, form): (Index, CellForm)| {
         let cell = row.get(index as usize).filter(|_| decoder.group_of(index).is_some())?;
-        Some(clean(form.value(*cell)))
+        Some(plain(form.value(*cell)))
     };
-    part.picks.iter().map(|pick| pick.column.and_then(value).unwrap_or(ABSENT)).collect()
-}
-
-/// Normalizes NaNs other than the staleness marker, as the store does for queries.
-pub fn clean(value: f64) -> f64 {
-    if value.is_nan() && !is_stale(value) { f64::NAN } else { value }
+    part.columns.iter().map(move |column| column.cell.and_then(value).unwrap_or(ABSENT))
 }
 
 fn has(sampled: &[u8], group: GroupId) -> bool {

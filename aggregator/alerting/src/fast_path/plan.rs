@@ -1,109 +1,145 @@
-//! The series that fast-path rules need from a node, and their positions in its frames.
+//! The series that rules need from a node, and their positions in its frames.
 
-use super::Term;
 use quorate_common::cell::{GroupId, Index};
 use quorate_common::model::node::Member;
-use quorate_common::model::series::{CellForm, SeriesSpec};
-use quorate_promql::{LabelSet, SeriesReduction};
-use quorate_query::selector::seen;
+use quorate_common::model::series::CellForm;
+use quorate_promql::SeriesReduction;
+use quorate_query::selector::Selector;
 use quorate_tsdb::{Select, SeriesId, SessionLayout};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
-/// Which samples of a column are retained.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// Which samples of a series are retained. Each variant also serves those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Keep {
     /// The newest samples.
+    #[default]
     Newest,
-    /// All samples of a counter.
-    Counter,
     /// All samples.
     All,
+    /// All samples, with a count of the counter resets.
+    Counter,
 }
 
-/// The key for series that share a sampling group, range and retention.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Kind {
-    /// Their sampling group; `None` if the node no longer sends them.
-    pub group: Option<GroupId>,
+/// The samples that are retained of a series.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Retention {
     /// The range.
     pub back_ms: i64,
-    /// Which samples are retained.
+    /// Which samples of the range.
     pub keep: Keep,
 }
 
-/// A series selected by a term.
+impl Retention {
+    /// What a reduction needs.
+    pub fn of(reduction: SeriesReduction) -> Retention {
+        let keep = match reduction {
+            SeriesReduction::Newest => Keep::Newest,
+            SeriesReduction::Growth { is_counter: true, .. } => Keep::Counter,
+            SeriesReduction::Growth { .. } | SeriesReduction::Whole { .. } => Keep::All,
+        };
+        Retention { back_ms: reduction.back_ms(), keep }
+    }
+
+    /// The retention that serves both.
+    pub fn union(self, other: Retention) -> Retention {
+        Retention { back_ms: self.back_ms.max(other.back_ms), keep: self.keep.max(other.keep) }
+    }
+}
+
+/// A selector and the samples that are needed of its series.
+#[derive(Debug)]
+pub struct Term {
+    /// The selector.
+    pub selector: Selector,
+    /// The samples.
+    pub retention: Retention,
+    /// Whether its series are collected.
+    pub is_active: bool,
+}
+
+/// A series in a sample window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Column {
+    /// The series.
+    pub id: SeriesId,
+    /// Its index and encoding in frames; `None` if the node no longer sends it.
+    pub cell: Option<(Index, CellForm)>,
+}
+
+/// A column that a term selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pick {
     /// The term's index.
     pub term: usize,
-    /// The series.
-    pub id: SeriesId,
-    /// Its column index and encoding in frames.
-    pub column: Option<(Index, CellForm)>,
+    /// The column's index.
+    pub column: usize,
 }
 
-/// The series of one kind, in the order of their terms.
-#[derive(Debug, PartialEq, Eq)]
+/// The series that share a sampling group and a retention, and so a sample window.
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Part {
-    /// Their kind.
-    pub kind: Kind,
-    /// The series.
+    /// Their sampling group; `None` if the node no longer sends them.
+    pub group: Option<GroupId>,
+    /// Their retention.
+    pub retention: Retention,
+    /// The series, each once.
+    pub columns: Vec<Column>,
+    /// In the order of their terms.
     pub picks: Vec<Pick>,
 }
 
 /// All series needed from a node.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// By kind.
+    /// By retention.
     pub parts: Vec<Part>,
-    /// Rules that select two series with identical labels.
-    pub twins: Vec<usize>,
 }
 
 impl Plan {
     /// Plans for a node with the given frame layout.
-    pub fn new(terms: &[Term], (member, store): (&Member, &dyn Select), standing: &SessionLayout) -> Plan {
-        let columns = (0..).zip(&standing.columns);
-        let places: HashMap<SeriesId, (Index, GroupId, CellForm)> = columns
-            .filter_map(|(index, column)| Some((column.id?, (index, column.group, column.form))))
-            .collect();
-        let (mut parts, mut twins) = (BTreeMap::<Kind, Vec<Pick>>::new(), Vec::new());
-        for (place, term) in terms.iter().enumerate().filter(|(_, term)| term.selector.may_match(member)) {
-            let found = term.selector.select(store, member);
-            if has_twins(member, &found) {
-                twins.push(term.rule);
-            }
-            for (id, _) in found {
-                let column = places.get(&id);
-                let kind = Kind { group: column.map(|(_, group, _)| *group), ..kind_of(term) };
-                let column = column.map(|(index, _, form)| (*index, *form));
-                parts.entry(kind).or_default().push(Pick { term: place, id, column });
+    pub fn new(terms: &[Term], (member, store): (&Member, &dyn Select), layout: &SessionLayout) -> Plan {
+        let mut selected = Vec::new();
+        let mut retentions: HashMap<SeriesId, Retention> = HashMap::new();
+        let is_needed = |(_, term): &(usize, &Term)| term.is_active && term.selector.may_match(member);
+        for (place, term) in terms.iter().enumerate().filter(is_needed) {
+            for (id, _) in term.selector.select(store, member) {
+                let retention = retentions.entry(id).or_default();
+                *retention = retention.union(term.retention);
+                selected.push((place, id));
             }
         }
-        Plan { parts: parts.into_iter().map(|(kind, picks)| Part { kind, picks }).collect(), twins }
+        let mut cells: HashMap<SeriesId, (GroupId, (Index, CellForm))> = HashMap::new();
+        for (index, column) in (0..).zip(&layout.columns) {
+            let id = column.id.filter(|id| retentions.contains_key(id));
+            cells.extend(id.map(|id| (id, (column.group, (index, column.form)))));
+        }
+        let (mut parts, mut places) = (BTreeMap::new(), HashMap::new());
+        for (term, id) in selected {
+            let (group, cell) = cells.get(&id).copied().unzip();
+            let retention = retentions.get(&id).copied().unwrap_or_default();
+            let part = parts.entry((retention, group)).or_insert_with(|| Part {
+                group,
+                retention,
+                ..Part::default()
+            });
+            let column = *places.entry(id).or_insert_with(|| {
+                part.columns.push(Column { id, cell });
+                part.columns.len() - 1
+            });
+            part.picks.push(Pick { term, column });
+        }
+        let mut parts: Vec<Part> = parts.into_values().collect();
+        parts.shrink_to_fit();
+        for part in &mut parts {
+            part.columns.shrink_to_fit();
+            part.picks.shrink_to_fit();
+        }
+        Plan { parts }
     }
 
-    /// All series, each once.
-    pub fn series(&self) -> Vec<SeriesId> {
-        let mut all: Vec<SeriesId> =
-            self.parts.iter().flat_map(|part| &part.picks).map(|pick| pick.id).collect();
-        all.sort_unstable();
-        all.dedup();
-        all
+    /// Its size in memory.
+    pub fn bytes(&self) -> usize {
+        let bytes = |part: &Part| size_of::<Part>() + size_of_val(&*part.columns) + size_of_val(&*part.picks);
+        self.parts.iter().map(bytes).sum()
     }
-}
-
-fn kind_of(term: &Term) -> Kind {
-    let keep = match term.plain.look {
-        SeriesReduction::Newest => Keep::Newest,
-        SeriesReduction::Growth { is_counter: true, .. } => Keep::Counter,
-        SeriesReduction::Growth { .. } | SeriesReduction::Whole { .. } => Keep::All,
-    };
-    Kind { group: None, back_ms: term.plain.back_ms(), keep }
-}
-
-/// Whether two series have identical visible labels, which happens when a metric's encoding changes.
-fn has_twins(member: &Member, found: &[(SeriesId, SeriesSpec)]) -> bool {
-    let mut labels = HashSet::new();
-    found.len() > 1 && !found.iter().all(|(_, spec)| labels.insert(LabelSet::new(seen(member, spec))))
 }

@@ -10,142 +10,209 @@
 //! Rates come from the first and the newest row, with the extrapolation computed once for all columns. An irregular
 //! column, with a missing sample or a counter reset, is evaluated sample by sample as in the PromQL evaluator.
 
-use super::Term;
-use super::frame_collector::{Row, clean};
-use super::plan::{Keep, Part};
+use super::plan::{Keep, Retention};
+use crate::eval::age;
 use quorate_promql::cell::{ABSENT, is_absent, is_stale};
 use quorate_promql::{Sample, SampleExtent, SeriesReduction};
-use quorate_tsdb::SeriesId;
-use std::collections::{HashMap, VecDeque};
+use quorate_query::tsdb_source::plain;
+use std::collections::VecDeque;
 
 /// A window of samples for series that are sampled together.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct SampleWindow {
-    rows: VecDeque<Row>,
+    retention: Retention,
+    times: VecDeque<i64>,
+    /// Row by row.
+    values: VecDeque<f64>,
     /// The number of irregularities in each column.
-    odd: Vec<u32>,
+    odd: Box<[u32]>,
     /// Their total.
     odd_total: usize,
 }
 
+/// The rows of a window in a time range.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    window: &'a SampleWindow,
+    from: usize,
+    to: usize,
+    end_ms: i64,
+    extent: Option<SampleExtent>,
+}
+
 impl SampleWindow {
-    /// Builds a window from stored samples.
-    pub fn read(part: &Part, samples: &HashMap<SeriesId, Vec<quorate_tsdb::Sample>>) -> SampleWindow {
-        let lists: Vec<&[quorate_tsdb::Sample]> =
-            part.picks.iter().map(|pick| samples.get(&pick.id).map_or(&[][..], Vec::as_slice)).collect();
-        let mut band = SampleWindow { odd: vec![0; lists.len()], ..SampleWindow::default() };
-        let mut next = vec![0; lists.len()];
+    /// Builds a window for evaluations from `at_ms` on, from the stored samples of each column.
+    pub fn read(retention: Retention, lists: &[Vec<quorate_tsdb::Sample>], at_ms: i64) -> SampleWindow {
+        let (times, values, odd) = (VecDeque::new(), VecDeque::new(), vec![0; lists.len()].into());
+        let mut window = SampleWindow { retention, times, values, odd, odd_total: 0 };
+        if retention.keep != Keep::Newest {
+            window.reserve(lists.iter().map(Vec::len).max().unwrap_or_default());
+        }
+        let mut rests: Vec<&[quorate_tsdb::Sample]> = lists.iter().map(Vec::as_slice).collect();
+        let mut row = Vec::with_capacity(lists.len());
         // Usually all series have the same timestamps.
-        while let Some(at) =
-            lists.iter().zip(&next).filter_map(|(list, next)| Some(list.get(*next)?.at.as_millis())).min()
-        {
-            let value = |(list, next): (&&[quorate_tsdb::Sample], &mut usize)| {
+        while let Some(at) = rests.iter().filter_map(|rest| Some(rest.first()?.at)).min() {
+            let row_ms = at.as_millis();
+            row.clear();
+            row.extend(rests.iter_mut().map(|rest| {
                 let mut value = ABSENT;
-                while let Some(sample) = list.get(*next).filter(|sample| sample.at.as_millis() == at) {
-                    (value, *next) = (clean(sample.value), *next + 1);
+                while let Some((next, later)) =
+                    rest.split_first().filter(|(it, _)| it.at.as_millis() == row_ms)
+                {
+                    (value, *rest) = (plain(next.value), later);
                 }
                 value
-            };
-            let values = lists.iter().zip(&mut next).map(value).collect();
-            band.push(part.kind.keep, Row { at_ms: at, values });
+            }));
+            window.push((row_ms, &row), at_ms);
         }
-        band
+        window
     }
 
-    /// Appends a row, unless it is no newer than the last.
-    pub fn push(&mut self, keep: Keep, row: Row) {
-        if self.rows.back().is_some_and(|last| last.at_ms >= row.at_ms) {
-            return;
+    /// Appends a row for evaluations from `at_ms` on. Returns false, and ignores it, if it is no newer than the last.
+    pub fn push(&mut self, (row_ms, row): (i64, &[f64]), at_ms: i64) -> bool {
+        if self.times.back().is_some_and(|last| *last >= row_ms) {
+            return false;
         }
-        let before = self.rows.back().map(|last| &*last.values);
-        for (odd, is_odd) in self.odd.iter_mut().zip(odds(keep, before, &row.values)) {
-            *odd += u32::from(is_odd);
-            self.odd_total += usize::from(is_odd);
+        if self.values.len() + row.len() > self.values.capacity() {
+            // Doubling would waste up to half of the memory limit.
+            self.reserve(self.times.len() / 8 + 1);
         }
-        self.rows.push_back(row);
+        let mut before = self.values.range(self.values.len().saturating_sub(row.len())..);
+        for (odd, value) in self.odd.iter_mut().zip(row) {
+            let is_reset = before.next().is_some_and(|before| is_reset(self.retention.keep, *before, *value));
+            if is_reset || is_hole(*value) {
+                *odd += 1;
+                self.odd_total += 1;
+            }
+        }
+        self.times.push_back(row_ms);
+        self.values.extend(row);
+        self.expire(at_ms);
+        true
+    }
+
+    fn reserve(&mut self, rows: usize) {
+        self.times.reserve_exact(rows);
+        self.values.reserve_exact(rows * self.odd.len());
     }
 
     /// Drops the rows that evaluations from `at_ms` on do not need.
-    pub fn expire(&mut self, part: &Part, at_ms: i64) {
-        let is_old = |row: &Row| row.at_ms <= at_ms.saturating_sub(part.kind.back_ms);
+    pub fn expire(&mut self, at_ms: i64) {
+        let start_ms = at_ms.saturating_sub(self.retention.back_ms);
         // An instant selector needs two rows: the newest for the value, and both for the interval.
-        let is_behind = |band: &SampleWindow| {
-            let third = band.rows.get(2).is_some_and(|row| row.at_ms <= at_ms);
-            part.kind.keep == Keep::Newest && band.odd_total == 0 && third
+        let is_behind = |window: &SampleWindow| {
+            let has_third = || window.times.get(2).is_some_and(|third| *third <= at_ms);
+            window.retention.keep == Keep::Newest && window.odd_total == 0 && has_third()
         };
-        while self.rows.front().is_some_and(is_old) || is_behind(self) {
-            self.pop(part.kind.keep);
+        while self.times.front().is_some_and(|first| *first <= start_ms) || is_behind(self) {
+            self.pop();
+        }
+        if self.times.capacity() > 4 * self.times.len() + 4 {
+            self.times.shrink_to_fit();
+            self.values.shrink_to_fit();
         }
     }
 
-    fn pop(&mut self, keep: Keep) {
-        let Some(gone) = self.rows.pop_front() else { return };
-        if self.odd_total == 0 {
-            return;
-        }
-        let next = self.rows.front().map(|next| &*next.values);
-        for (column, odd) in self.odd.iter_mut().enumerate() {
-            let (own, next) = (gone.values.get(column), next.and_then(|next| next.get(column)));
-            let is_restart = own.zip(next).is_some_and(|(own, next)| is_restart(keep, *own, *next));
-            let less = u32::from(own.is_some_and(|own| is_hole(*own))) + u32::from(is_restart);
-            *odd -= less;
-            self.odd_total -= less as usize;
-        }
-    }
-
-    /// The number of values held.
-    pub fn cells(&self) -> usize {
-        self.rows.len() * self.odd.len()
-    }
-
-    /// Calls `hit` for each term and series with a result.
-    pub fn judge<'a>(&self, part: &Part, terms: &'a [Term], at_ms: i64, hit: &mut dyn FnMut(&'a Term)) {
-        let start_ms = at_ms.saturating_sub(part.kind.back_ms);
-        let from = self.rows.partition_point(|row| row.at_ms <= start_ms);
-        let to = self.rows.partition_point(|row| row.at_ms <= at_ms);
-        let newest =
-            to.checked_sub(1).filter(|newest| *newest >= from).and_then(|newest| self.rows.get(newest));
-        let (Some(first), Some(newest)) = (self.rows.get(from), newest) else { return };
-        let reach = SampleExtent::new((first.at_ms, newest.at_ms), to - from, (start_ms, at_ms));
-        let columns = part.picks.iter().zip(&self.odd).zip(first.values.iter().zip(&newest.values));
-        for (column, ((pick, odd), (first, newest))) in columns.enumerate() {
-            let Some(term) = terms.get(pick.term).filter(|term| !term.is_recovery) else { continue };
-            let seen = match (term.plain.look, reach) {
-                (SeriesReduction::Newest, _) if *odd == 0 => *newest,
-                (SeriesReduction::Growth { .. }, None) if *odd == 0 => ABSENT,
-                (look @ SeriesReduction::Growth { .. }, Some(reach)) if *odd == 0 => {
-                    look.growth((*first, *newest), reach)
+    fn pop(&mut self) {
+        let width = self.odd.len();
+        if self.odd_total > 0 {
+            let mut after = self.values.iter().skip(width);
+            for (odd, gone) in self.odd.iter_mut().zip(&self.values) {
+                let is_reset = after.next().is_some_and(|after| is_reset(self.retention.keep, *gone, *after));
+                if is_reset || is_hole(*gone) {
+                    *odd -= 1;
+                    self.odd_total -= 1;
                 }
-                _ => term.plain.see(&self.samples(column, at_ms), at_ms),
-            };
-            if term.plain.result(seen).is_some() {
-                hit(term);
             }
         }
+        self.times.pop_front();
+        self.values.drain(..width);
     }
 
-    /// A column's samples up to `at_ms`.
-    pub fn samples(&self, column: usize, at_ms: i64) -> Vec<Sample> {
-        let rows = self.rows.iter().take_while(|row| row.at_ms <= at_ms);
-        let own = rows.filter_map(|row| Some(Sample { at_ms: row.at_ms, value: *row.values.get(column)? }));
-        own.filter(|sample| !is_absent(sample.value)).collect()
+    /// Whether it has no rows.
+    pub fn is_empty(&self) -> bool {
+        self.times.is_empty()
+    }
+
+    /// Its size in memory.
+    pub fn bytes(&self) -> usize {
+        let cells = self.times.capacity() + self.values.capacity();
+        size_of::<SampleWindow>() + cells * size_of::<f64>() + size_of_val(&*self.odd)
+    }
+
+    /// The rows after `start_ms`, up to and including `end_ms`.
+    pub fn view(&self, (start_ms, end_ms): (i64, i64)) -> View<'_> {
+        let from = self.times.partition_point(|at_ms| *at_ms <= start_ms);
+        let to = self.times.partition_point(|at_ms| *at_ms <= end_ms).max(from);
+        let ends = self.times.get(from).zip(self.times.get(to.wrapping_sub(1)));
+        let extent =
+            ends.and_then(|(first, last)| SampleExtent::new((*first, *last), to - from, (start_ms, end_ms)));
+        View { window: self, from, to, end_ms, extent }
     }
 }
 
-/// Whether each value in a row is irregular, given the previous row.
-fn odds<'a>(keep: Keep, before: Option<&'a [f64]>, values: &'a [f64]) -> impl Iterator<Item = bool> + 'a {
-    let before = move |column: usize| before.and_then(|before| before.get(column)).copied();
-    let is_odd = move |(column, own): (usize, &f64)| {
-        is_hole(*own) || before(column).is_some_and(|before| is_restart(keep, before, *own))
-    };
-    values.iter().enumerate().map(is_odd)
+impl View<'_> {
+    /// The number of rows.
+    pub fn rows(&self) -> usize {
+        self.to - self.from
+    }
+
+    /// Whether a column has a sample or a staleness marker.
+    pub fn has_samples(&self, column: usize) -> bool {
+        self.rows() > 0 && (self.is_regular(column) || self.samples(column).next_back().is_some())
+    }
+
+    /// A column's value under a reduction whose range is this view's.
+    #[inline]
+    pub fn reduce(&self, column: usize, reduction: SeriesReduction) -> f64 {
+        match reduction {
+            _ if self.rows() == 0 => ABSENT,
+            SeriesReduction::Newest if self.is_regular(column) => self.value(self.to - 1, column),
+            SeriesReduction::Growth { .. } if self.is_regular(column) => {
+                let ends = (self.value(self.from, column), self.value(self.to - 1, column));
+                self.extent.map_or(ABSENT, |extent| reduction.growth(ends, extent))
+            }
+            _ => reduction.apply(&self.to_vec(column), self.end_ms),
+        }
+    }
+
+    /// The age of a column's newest sample; see [`age`].
+    pub fn age(&self, column: usize) -> Option<f64> {
+        let mut newest = self.samples(column).rev();
+        match (newest.next()?, newest.next()) {
+            (last, Some(before)) => age(&[before, last], self.end_ms),
+            (last, None) => age(&[last], self.end_ms),
+        }
+    }
+
+    /// A column's samples.
+    pub fn to_vec(self, column: usize) -> Vec<Sample> {
+        let mut samples = Vec::with_capacity(self.rows());
+        samples.extend(self.samples(column));
+        samples
+    }
+
+    fn samples(&self, column: usize) -> impl DoubleEndedIterator<Item = Sample> {
+        let rows = (self.from..self.to).zip(self.window.times.range(self.from..self.to));
+        let samples = rows.map(move |(row, at_ms)| Sample { at_ms: *at_ms, value: self.value(row, column) });
+        samples.filter(|sample| !is_absent(sample.value))
+    }
+
+    #[inline]
+    fn is_regular(&self, column: usize) -> bool {
+        self.window.odd_total == 0 || self.window.odd.get(column) == Some(&0)
+    }
+
+    #[inline]
+    fn value(&self, row: usize, column: usize) -> f64 {
+        self.window.values.get(row * self.window.odd.len() + column).copied().unwrap_or(ABSENT)
+    }
 }
 
 fn is_hole(value: f64) -> bool {
     value.is_nan() && (is_absent(value) || is_stale(value))
 }
 
-/// Whether a counter was reset.
-fn is_restart(keep: Keep, before: f64, after: f64) -> bool {
+fn is_reset(keep: Keep, before: f64, after: f64) -> bool {
     keep == Keep::Counter && after < before
 }

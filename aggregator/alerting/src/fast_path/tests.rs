@@ -1,5 +1,7 @@
 //! Checks that the fast path matches the general evaluator on random input.
 
+mod leaves;
+
 use super::*;
 use crate::condition::ConditionEvaluator;
 use crate::eval::{ClusterContext, look};
@@ -7,6 +9,7 @@ use crate::state::{Event, Finding, Lifecycle, Moment, RuleTimings, step};
 use crate::test_util::feed::{Feed, WINDOWS, spec};
 use crate::test_util::{rule, snapshot};
 use quorate_common::cell::GroupId;
+use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{SeriesClass, SeriesSpec, Window};
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::{Rng, SeededRng};
@@ -96,6 +99,28 @@ fn rows(sight: &EvalResult) -> Vec<(LabelSet, u64)> {
     rows
 }
 
+/// Asserts equal results, and equal findings for them and for the alerts with the `known` labels.
+fn assert_same(
+    (seen, read): (&EvalResult, &EvalResult),
+    known: &[LabelSet],
+    world: &ClusterContext,
+    text: &str,
+) {
+    assert_eq!(rows(seen), rows(read), "{text}");
+    let open =
+        step(&Lifecycle::default(), Event::Seen(Finding::Holds), &RuleTimings::default(), Moment::default())
+            .0;
+    let verdicts = |sight| ConditionEvaluator { sight, world, is_mass_loss: false };
+    let all = read.rows.iter().map(|(labels, value)| (labels, Some(*value)));
+    let is_over = |labels: &&LabelSet| !read.rows.iter().any(|(own, _)| own == *labels);
+    for (labels, value) in all.chain(known.iter().filter(is_over).map(|labels| (labels, None))) {
+        for life in [&Lifecycle::default(), &open] {
+            let [own, expect] = [seen, read].map(|sight| verdicts(sight).of(labels, value, life));
+            assert_eq!(own, expect, "{text} of {labels}, {value:?}");
+        }
+    }
+}
+
 /// Evaluates once with both paths and compares the results.
 fn compare(
     glance: &mut FastPath,
@@ -103,25 +128,13 @@ fn compare(
     known: Vec<LabelSet>,
     rules: &[Arc<Rule>],
 ) -> usize {
-    let open =
-        step(&Lifecycle::default(), Event::Seen(Finding::Holds), &RuleTimings::default(), Moment::default())
-            .0;
     let sights = glance.look(scene, &vec![known.clone(); rules.len()]);
     let mut compared = 0;
     for (rule, seen) in rules.iter().zip(&sights) {
         let Some(seen) = seen else { continue };
         let mut budget = Budget::new(Default::default(), &|| None);
         let read = look(scene, (&rule.expr, rule.recovery()), &mut budget).unwrap();
-        assert_eq!(rows(seen), rows(&read), "{}", rule.text);
-        let verdicts = |sight| ConditionEvaluator { sight, world: scene.world, is_mass_loss: false };
-        let all = read.rows.iter().map(|(labels, value)| (labels, Some(*value)));
-        let is_over = |labels: &&LabelSet| !read.rows.iter().any(|(own, _)| own == *labels);
-        for (labels, value) in all.chain(known.iter().filter(is_over).map(|labels| (labels, None))) {
-            for life in [&Lifecycle::default(), &open] {
-                let [own, expect] = [seen, &read].map(|sight| verdicts(sight).of(labels, value, life));
-                assert_eq!(own, expect, "{} of {labels}, {value:?}", rule.text);
-            }
-        }
+        assert_same((seen, &read), &known, scene.world, &rule.text);
         compared += 1;
     }
     compared
@@ -201,6 +214,25 @@ fn retired_series_stops_matching_with_the_next_frame() {
         assert_eq!(matches(BEGIN_MS + 1_000), 1);
         assert_eq!(matches(BEGIN_MS + 200_000), 1, "a silent node's series last for the lookback");
     }
+}
+
+#[test]
+fn sees_a_series_that_returns_and_ends_between_evaluations() {
+    let rules = [rule("g", "max_over_time(g[1m]) > 5", None)];
+    let world = ClusterContext::new(Arc::new(snapshot(1, "a up", None)));
+    let (store, mut fast) = (Db::default(), FastPath::new(&rules));
+    let mut feed = Feed::begin(&store, (world.members[0].id, Lane::Live));
+    let matches = [(0, 1), (1, 9)].map(|(turn, value)| {
+        let at_ms = BEGIN_MS + turn as i64 * 10_000;
+        feed.register(&store, 0, vec![spec("g", 1), spec("c", turn as u64)]);
+        feed.row.fill(value);
+        feed.frame(&store, at_ms, (Window::Short, &[0]));
+        feed.retire(&store, 2 * turn);
+        feed.frame(&store, at_ms + 1_000, (Window::Short, &[0]));
+        let scene = EvalContext { world: &world, store: &store, at_ms: at_ms + 1_000, made: &[] };
+        fast.look(scene, &[Vec::new()]).remove(0).unwrap().rows.len()
+    });
+    assert_eq!(matches, [0, 1]);
 }
 
 #[test]
