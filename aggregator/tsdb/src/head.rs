@@ -1,5 +1,7 @@
 //! One node's unsealed samples: a chain of segments per lane and window class, mirroring the WAL.
 
+mod observers;
+
 use crate::dictionary::Dictionary;
 use crate::dictionary::interner::Pool;
 use crate::layout::Layout;
@@ -10,8 +12,8 @@ use crate::wal::buffer::{FileNumber, LedgerUpdate, Log, PushOutcome};
 use crate::wal::record::{Base, Frame, Record};
 use crate::window::Span;
 use crate::{
-    AppendOutcome, Arrival, Column, CommitId, DataVersion, FrameRecord, Lane, LayoutVersion, NewColumns,
-    Observer, Origin, SeriesId, SessionLayout, UnframedSample,
+    AppendOutcome, CommitId, DataVersion, FrameRecord, Lane, NewColumns, Observer, Origin, SeriesId,
+    UnframedSample,
 };
 use quorate_common::cell::{Decoder, Index};
 use quorate_common::model::node::NodeId;
@@ -205,46 +207,6 @@ impl Head {
             let markers = staleness::markers(layout, pending, decoder, at);
             self.piles.put((self.node, SeriesClass::System), &markers, log);
         }
-    }
-
-    /// Registers an observer and returns the live layout. Observers see a retirement only once its marker is stored.
-    pub fn listen(&mut self, listener: &Arc<dyn Observer>) -> SessionLayout {
-        let listener = Arc::downgrade(listener);
-        if !self.listeners.iter().any(|other| other.ptr_eq(&listener)) {
-            self.listeners.retain(|other| other.strong_count() > 0);
-            self.listeners.push(listener);
-        }
-        let layout = &self.live.layout;
-        let mut columns: Vec<Column> = layout.columns.clone();
-        for index in layout.retired.iter().take(self.live.marked) {
-            columns.get_mut(*index as usize).into_iter().for_each(|column| column.id = None);
-        }
-        SessionLayout { shape: self.shape(), columns }
-    }
-
-    /// Notifies observers of a frame that was just stored.
-    pub fn tell(&mut self, lane: Lane, record: FrameRecord<'_>, decoder: &Decoder) {
-        if self.listeners.is_empty() || record.again {
-            return;
-        }
-        let (at, sampled) = (whole_ms(record.at), record.groups);
-        let arrival = Arrival { lane, at, shape: self.shape(), sampled, decoder };
-        self.notify(|observer| observer.hear(&arrival));
-    }
-
-    fn notify(&mut self, call: impl Fn(&dyn Observer)) {
-        self.listeners.retain(|listener| listener.upgrade().inspect(|it| call(&**it)).is_some());
-    }
-
-    /// Records that stored samples were removed or changed.
-    fn revise(&mut self) {
-        self.edition.revisions += 1;
-        self.notify(|observer| observer.invalidate());
-    }
-
-    fn shape(&self) -> LayoutVersion {
-        let layout = &self.live.layout;
-        LayoutVersion { session: self.sessions, begun: layout.columns.len(), ended: self.live.marked }
     }
 
     /// Interns the dictionary and layout at the start of a segment.

@@ -1,0 +1,48 @@
+//! Registers and notifies the observers of a head.
+
+use super::{Head, whole_ms};
+use crate::{Arrival, Column, FrameRecord, Lane, LayoutVersion, Observer, SessionLayout};
+use quorate_common::cell::Decoder;
+use std::sync::Arc;
+
+impl Head {
+    /// Registers an observer and returns the live layout. Observers see a retirement only once its marker is stored.
+    pub fn listen(&mut self, listener: &Arc<dyn Observer>) -> SessionLayout {
+        let listener = Arc::downgrade(listener);
+        if !self.listeners.iter().any(|other| other.ptr_eq(&listener)) {
+            self.listeners.retain(|other| other.strong_count() > 0);
+            self.listeners.push(listener);
+        }
+        let layout = &self.live.layout;
+        let mut columns: Vec<Column> = layout.columns.clone();
+        for index in layout.retired.iter().take(self.live.marked) {
+            columns.get_mut(*index as usize).into_iter().for_each(|column| column.id = None);
+        }
+        SessionLayout { shape: self.shape(), columns }
+    }
+
+    /// Notifies observers of a frame that was just stored.
+    pub fn tell(&mut self, lane: Lane, record: FrameRecord<'_>, decoder: &Decoder) {
+        if self.listeners.is_empty() || record.again {
+            return;
+        }
+        let (at, sampled) = (whole_ms(record.at), record.groups);
+        let arrival = Arrival { lane, at, shape: self.shape(), sampled, decoder };
+        self.notify(|observer| observer.hear(&arrival));
+    }
+
+    pub(super) fn notify(&mut self, call: impl Fn(&dyn Observer)) {
+        self.listeners.retain(|listener| listener.upgrade().inspect(|it| call(&**it)).is_some());
+    }
+
+    /// Records that stored samples were removed or changed.
+    pub(super) fn revise(&mut self) {
+        self.edition.revisions += 1;
+        self.notify(|observer| observer.invalidate());
+    }
+
+    fn shape(&self) -> LayoutVersion {
+        let layout = &self.live.layout;
+        LayoutVersion { session: self.sessions, begun: layout.columns.len(), ended: self.live.marked }
+    }
+}
