@@ -1,6 +1,7 @@
 //! One node's unsealed samples: a chain of segments per lane and window class, mirroring the WAL.
 
 mod ended;
+mod observers;
 
 use crate::dictionary::Dictionary;
 use crate::dictionary::interner::Pool;
@@ -12,8 +13,8 @@ use crate::wal::buffer::{FileNumber, LedgerUpdate, Log, PushOutcome};
 use crate::wal::record::{Base, Frame, Record};
 use crate::window::Span;
 use crate::{
-    AppendOutcome, Arrival, Column, CommitId, DataVersion, FrameRecord, Lane, LayoutVersion, NewColumns,
-    Observer, Origin, SeriesId, SessionLayout, UnframedSample,
+    AppendOutcome, CommitId, DataVersion, FrameRecord, Lane, NewColumns, Observer, Origin, SeriesId,
+    UnframedSample,
 };
 use quorate_common::cell::{Decoder, Index};
 use quorate_common::model::node::NodeId;
@@ -78,7 +79,7 @@ impl Head {
 
     /// Drops all data. Returns the ID below which series are dropped.
     pub fn forget(&mut self) -> SeriesId {
-        self.edition.revisions += 1;
+        self.revise();
         self.begin(Lane::Live);
         self.begin(Lane::Late);
         self.closed.clear();
@@ -153,7 +154,9 @@ impl Head {
         if let Some((first, last)) = times().min().zip(times().max()) {
             self.edition.grow(first, last);
         }
-        self.piles.put((self.node, class), samples, log)
+        let outcomes = self.piles.put((self.node, class), samples, log);
+        self.notify(|observer| observer.appended(samples, &outcomes));
+        outcomes
     }
 
     /// Appends a decoded frame; `decoder` is the state after it. Returns whether the WAL accepted it.
@@ -204,35 +207,6 @@ impl Head {
         }
     }
 
-    /// Registers an observer and returns the live layout. Observers see a retirement only once its marker is stored.
-    pub fn listen(&mut self, listener: &Arc<dyn Observer>) -> SessionLayout {
-        let listener = Arc::downgrade(listener);
-        if !self.listeners.iter().any(|other| other.ptr_eq(&listener)) {
-            self.listeners.push(listener);
-        }
-        let layout = &self.live.layout;
-        let mut columns: Vec<Column> = layout.columns.clone();
-        for index in layout.retired.iter().take(self.live.marked) {
-            columns.get_mut(*index as usize).into_iter().for_each(|column| column.id = None);
-        }
-        SessionLayout { shape: self.shape(), columns }
-    }
-
-    /// Notifies observers of a frame that was just stored.
-    pub fn tell(&mut self, lane: Lane, record: FrameRecord<'_>, decoder: &Decoder) {
-        if self.listeners.is_empty() || record.again {
-            return;
-        }
-        let (at, sampled) = (whole_ms(record.at), record.groups);
-        let arrival = Arrival { lane, at, shape: self.shape(), sampled, decoder };
-        self.listeners.retain(|listener| listener.upgrade().inspect(|it| it.hear(&arrival)).is_some());
-    }
-
-    fn shape(&self) -> LayoutVersion {
-        let layout = &self.live.layout;
-        LayoutVersion { session: self.sessions, begun: layout.columns.len(), ended: self.live.marked }
-    }
-
     /// Interns the dictionary and layout at the start of a segment.
     fn settle(&mut self, lane: Lane) {
         self.dictionary.settle(&self.pool);
@@ -257,13 +231,18 @@ impl Head {
 
     /// Drops segments that ended before `before` and are not in any WAL file.
     pub fn let_go(&mut self, before: WallTime, is_unlogged: &dyn Fn(FileNumber) -> bool) {
+        let count = |head: &Head| head.closed.len() + head.piles.touching(WallTime(i64::MIN), before).count();
+        let held = count(self);
         self.closed.retain(|segment| segment.last >= before || !is_unlogged(segment.number));
         self.piles.let_go(before);
+        if count(self) < held {
+            self.revise();
+        }
     }
 
     /// Drops segments that ended before `before`, and series that no remaining data references.
     pub fn expire(&mut self, before: WallTime) {
-        self.edition.revisions += 1;
+        self.revise();
         self.closed.retain(|segment| segment.last >= before);
         self.piles.expire(before);
         for open in self.live.open.iter_mut().chain(&mut self.late.open) {
@@ -307,7 +286,7 @@ impl Head {
             }
         }
         self.piles.fail(files, batch);
-        self.edition.revisions += 1;
+        self.revise();
         let mut left = Vec::new();
         for segment in self.closed.iter_mut().filter(|segment| files.contains(&segment.number)) {
             if let Some(before) = segment.before(batch) {
