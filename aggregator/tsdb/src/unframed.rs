@@ -250,7 +250,7 @@ impl UnframedBuffers {
 
     /// Each buffer, with the times of its first and last samples.
     pub fn buffers(&self) -> impl Iterator<Item = ((WallTime, WallTime), &UnframedBuffer)> {
-        self.0.iter().filter_map(|buffer| Some((buffer.bounds()?, &**buffer)))
+        self.piles.iter().filter_map(|buffer| Some((buffer.bounds()?, &**buffer)))
     }
 
     /// All series that have samples here.
