@@ -71,7 +71,7 @@ impl NodeState {
             self.revisions = (store.unread() == unread).then_some(revisions);
             Update::Reloaded
         };
-        let windows: usize = self.windows.iter().map(SampleWindow::bytes).sum();
+        let windows: usize = self.windows.iter().map(|window| size_of_val(window) + window.bytes()).sum();
         let held = size_of::<(NodeState, FrameCollector)>() + self.plan.bytes() + windows;
         self.collector.set_limit(held);
         // The buffer will grow as large again before the next evaluation.

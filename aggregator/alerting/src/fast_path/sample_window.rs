@@ -134,10 +134,10 @@ impl SampleWindow {
         self.times.is_empty()
     }
 
-    /// Its size in memory.
+    /// The memory that it points to.
     pub fn bytes(&self) -> usize {
         let cells = self.times.capacity() + self.values.capacity();
-        size_of::<SampleWindow>() + cells * size_of::<f64>() + size_of_val(&*self.odd)
+        cells * size_of::<f64>() + size_of_val(&*self.odd)
     }
 
     /// The rows after `start_ms`, up to and including `end_ms`.
