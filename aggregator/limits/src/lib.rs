@@ -149,7 +149,7 @@ pub struct QueryLimits {
     pub wait_ms_max: u32,
     /// Maximum duration of a query, regardless of its `timeout`.
     pub deadline_ms_max: u32,
-    /// Maximum samples that a query may read, and values that it may hold at once.
+    /// Maximum samples and values that a query may hold at once. It may stream 128 times as many samples.
     pub samples_max: u32,
     /// Maximum series in any part of a query.
     pub series_max: u32,

@@ -36,6 +36,7 @@ mod postings;
 mod projection;
 mod quarantine;
 mod read_plan;
+mod reader;
 mod replay;
 mod reserve;
 mod retention;
@@ -60,6 +61,7 @@ pub use bucket::{Bucket, Resolution};
 pub use data_version::DataVersion;
 pub use observer::{Arrival, LayoutVersion, Observer, SessionLayout};
 pub use read_plan::{ReadBuffers, ReadPlan};
+pub use reader::{Exact, Matching, Select};
 pub use search::{Distinct, Scope, Search};
 
 use quorate_common::cell::{Decoder, FrameHead, GroupId, Index};
@@ -69,8 +71,6 @@ use quorate_common::model::series::{CellForm, SeriesClass, SeriesSpec, Window};
 use quorate_common::model::session::{Epoch, SeqRange};
 use quorate_common::model::time::WallTime;
 use quorate_common::sample_counts::{Cause, Tally};
-use std::collections::HashSet;
-use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Identifies a series within a node. IDs are dense and are not reused while the series is stored.
@@ -281,140 +281,4 @@ pub trait Append: Send + Sync + 'static {
     fn expire(&self, before: WallTime);
     /// Drops all data of a node.
     fn forget(&self, node: NodeId);
-}
-
-/// Matching series and their IDs.
-pub type Matching = [(SeriesId, SeriesSpec)];
-
-/// A label name and its allowed values.
-pub type Exact<'a> = (&'a str, Vec<&'a str>);
-
-/// The read interface.
-pub trait Select: Send + Sync + 'static {
-    /// All series of a node that match.
-    fn find(&self, node: NodeId, matches: &dyn Fn(&SeriesSpec) -> bool) -> Vec<(SeriesId, SeriesSpec)>;
-    /// Writers that are not nodes. Their IDs are negative, which the registry never assigns.
-    fn writers(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-    /// A lower bound on the time of a node's oldest sample.
-    fn oldest(&self, _node: NodeId) -> WallTime {
-        WallTime(0)
-    }
-    /// The time before which retention may have deleted raw samples (`None`) or buckets of a resolution, leaving only
-    /// coarser data.
-    fn thinned(&self, _resolution: Option<Resolution>) -> WallTime {
-        WallTime(i64::MIN)
-    }
-    /// The series of a node that may have samples from `from` to `to`, determined without reading samples. `None` if
-    /// the engine cannot tell.
-    fn present(&self, _node: NodeId, _from: WallTime, _to: WallTime) -> Option<HashSet<SeriesId>> {
-        None
-    }
-    /// Counts reads that skipped corrupt or unreadable data. Reads return the rest, so that rules keep running when a
-    /// disk fails. If the count grows during a query, the result may be incomplete.
-    fn unread(&self) -> u64 {
-        0
-    }
-    /// The current version of a node's data; `None` if the engine does not track it.
-    fn edition(&self, _node: NodeId) -> Option<DataVersion> {
-        None
-    }
-    /// Registers an observer of a node's frames until it is dropped, and returns the current layout. `None` if the
-    /// engine does not support observers.
-    fn listen(&self, _node: NodeId, _listener: &Arc<dyn Observer>) -> Option<SessionLayout> {
-        None
-    }
-    /// A node's matching series with this metric name. An engine with a name index scans no others.
-    fn named(
-        &self,
-        node: NodeId,
-        name: &str,
-        matches: &dyn Fn(&SeriesSpec) -> bool,
-    ) -> Vec<(SeriesId, SeriesSpec)> {
-        self.find(node, &|spec| *spec.metric.name == *name && matches(spec))
-    }
-    /// Like `named`, with label constraints that an engine may look up in an index. Every series accepted by `matches`
-    /// must satisfy all of them.
-    fn exact(
-        &self,
-        node: NodeId,
-        (name, _): (&str, &[Exact<'_>]),
-        matches: &dyn Fn(&SeriesSpec) -> bool,
-    ) -> Vec<(SeriesId, SeriesSpec)> {
-        self.named(node, name, matches)
-    }
-    /// Visits candidate series in any order, until `visit` returns false. Unlike `exact`, it need not hold them all,
-    /// and may skip those outside the search's scope. The caller checks their labels.
-    fn search(&self, node: NodeId, search: Search<'_>, visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool) {
-        let found = match search.name {
-            Some(name) => self.exact(node, (name, search.exact), &|_| true),
-            None => self.find(node, &|_| true),
-        };
-        found.iter().all(|(id, spec)| visit(*id, spec));
-    }
-    /// Whether a node has so many ended series that a search needs a scope, and may read the disk to apply it.
-    fn has_many_ended(&self, _node: NodeId) -> bool {
-        false
-    }
-    /// Whether the label index is current. If not, the next lookup updates it or waits for an update.
-    fn is_indexed(&self, _node: NodeId) -> bool {
-        true
-    }
-    /// Whether `exact` would find any series. An engine with an index stops at the first.
-    fn any(
-        &self,
-        node: NodeId,
-        (name, exact): (&str, &[Exact<'_>]),
-        matches: &dyn Fn(&SeriesSpec) -> bool,
-    ) -> bool {
-        !self.exact(node, (name, exact), matches).is_empty()
-    }
-    /// Calls `show` with the position and matching series of each node that has any. An engine may search once for all
-    /// nodes with identical series.
-    fn named_of_each(
-        &self,
-        nodes: &[NodeId],
-        (name, matches): (&str, &dyn Fn(&SeriesSpec) -> bool),
-        show: &mut dyn FnMut(usize, &Matching),
-    ) {
-        for (place, node) in nodes.iter().enumerate() {
-            let found = self.named(*node, name, matches);
-            if !found.is_empty() {
-                show(place, &found);
-            }
-        }
-    }
-    /// The samples of some series of a node from `from` to `to`, both included, oldest first; one list for each.
-    fn samples(&self, node: NodeId, series: &[SeriesId], from: WallTime, to: WallTime) -> Vec<Vec<Sample>>;
-    /// Plans a read of several nodes' series in sorted, disjoint, inclusive ranges. A plan that exceeds `samples_max`
-    /// is cut short and has no batches. `None` if the engine does not plan.
-    fn plan(
-        &self,
-        _wanted: &[(NodeId, Vec<SeriesId>)],
-        _ranges: &[(WallTime, WallTime)],
-        _samples_max: u64,
-    ) -> Option<ReadPlan<'_>> {
-        None
-    }
-    /// Like `samples`, but `None` if the read would block on the disk.
-    fn cached(
-        &self,
-        _node: NodeId,
-        _series: &[SeriesId],
-        _from: WallTime,
-        _to: WallTime,
-    ) -> Option<Vec<Vec<Sample>>> {
-        None
-    }
-    /// The buckets of some series of a node that start from `from` to `to` inclusive, oldest first; one list per
-    /// series. Buckets are retained longer than samples.
-    fn rolled(
-        &self,
-        node: NodeId,
-        series: &[SeriesId],
-        resolution: Resolution,
-        from: WallTime,
-        to: WallTime,
-    ) -> Vec<Vec<Bucket>>;
 }

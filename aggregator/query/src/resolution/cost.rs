@@ -2,7 +2,8 @@
 
 use super::ResolutionSource;
 use crate::scan::LONG_MS;
-use crate::tsdb_source::{begin_of, end_of};
+use crate::selector::Selector;
+use crate::tsdb_source::{begin_of, end_of, scope_of};
 use quorate_promql::{Budget, Error, Need, Selection};
 use quorate_tsdb::Resolution;
 
@@ -25,7 +26,8 @@ impl ResolutionSource<'_> {
         }
         budget.fetch()?;
         let (store, from_ms) = (self.stored().store, need.from_ms());
-        let groups = self.stored().groups(&selection.clone().into(), &mut budget.clone())?;
+        let selector = Selector::from(selection.clone()).within(scope_of((from_ms, need.to_ms())));
+        let groups = self.stored().groups(&selector, &mut budget.clone())?;
         let (mut series, mut samples, mut oldest_ms) = (0, 0, i64::MAX);
         for group in groups.iter().step_by(groups.len() / PROBES + 1) {
             let owner = group.owner.id();
