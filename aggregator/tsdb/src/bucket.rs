@@ -72,6 +72,21 @@ impl Bucket {
         Bucket { at, min: value, max: value, sum: value, count: 1, first: value, last: value, increase: 0.0 }
     }
 
+    /// Removes the rounding errors of adding decimal fractions as floats, which would take most of a rollup's space.
+    /// No value moves by more than the bound on its error.
+    fn round_decimals(&mut self) {
+        let ends = [self.first, self.last, self.min, self.max];
+        let (largest, error) = (self.min.abs().max(self.max.abs()), self.count as f64 * f64::EPSILON);
+        let is_exact = |form: &CellForm| ends.iter().all(|value| form.value(form.cell(*value)) == *value);
+        let round = |value: f64| {
+            let rounded = decimal_forms().filter(is_exact).map(|form| form.value(form.cell(value)));
+            let mut near =
+                rounded.filter(|rounded| (rounded - value).abs() <= error * largest.max(value.abs()));
+            near.next().filter(|rounded| *rounded != value && value.is_finite()).unwrap_or(value)
+        };
+        (self.sum, self.increase) = (round(self.sum), round(self.increase));
+    }
+
     /// Merges the next bucket in time into this one.
     fn join(&mut self, next: &Bucket, form: CellForm) {
         let between = if next.first < self.last { next.first } else { add(form, [next.first, -self.last]) };
@@ -99,7 +114,15 @@ pub fn roll(resolution: Resolution, form: CellForm, parts: impl Iterator<Item = 
             None => buckets.push(Bucket { at, ..part }),
         }
     }
+    if form == CellForm::Float {
+        buckets.iter_mut().for_each(Bucket::round_decimals);
+    }
     buckets
+}
+
+/// The encodings of decimal fractions that a series of floats may turn out to have, coarsest first.
+pub(crate) fn decimal_forms() -> impl Iterator<Item = CellForm> {
+    (0..=6).map(|scale| CellForm::Integer { scale, unit: 1 })
 }
 
 /// Sorts buckets by time, keeping the last of any with the same time.

@@ -16,6 +16,7 @@ use crate::chunk_index::Entry;
 use crate::chunk_reader::{ChunkReader, is_ascending, present, sort_samples};
 use crate::chunk_writer::ChunkWriter;
 use crate::engine::{Engine, SealError};
+use crate::rollup::{BlockSet, rolled_into};
 use crate::window::Span;
 use hashlink::LinkedHashMap;
 use quorate_common::block::BlockError;
@@ -38,28 +39,25 @@ const SIZE_SHARE: u64 = 8;
 const BYTES_MAX: u64 = 8 << 30;
 
 type Blocks = Vec<Arc<BlockMeta>>;
+/// An hour, and whether the blocks still need a rollup. Merging the two kinds would roll up all their nodes again.
+type Output = (Contents, bool);
 
 /// When each hour may be compacted.
 #[derive(Default)]
 pub struct Schedule {
     /// By the block to be written: how many it would replace, and the earliest time to do so.
-    waiting: BTreeMap<Contents, (usize, BootTime)>,
+    waiting: BTreeMap<Output, (usize, BootTime)>,
     next_check: BootTime,
 }
 
 impl Schedule {
     /// The newest hour that is due, and its blocks. `busy` has the hours that are still being written.
-    fn next(
-        &mut self,
-        all: Blocks,
-        busy: &HashSet<Span>,
-        bytes_max: u64,
-        now: Now,
-    ) -> Option<(Contents, Blocks)> {
-        let mut hours: BTreeMap<Contents, Blocks> = BTreeMap::new();
-        for block in all {
+    fn next(&mut self, all: &BlockSet, busy: &HashSet<Span>, now: Now) -> Option<(Contents, Blocks)> {
+        let mut hours: BTreeMap<Output, Blocks> = BTreeMap::new();
+        for block in &all.volumes {
             if let Some(hour) = block.contents.compacted().filter(|hour| hour.end() <= now.wall) {
-                hours.entry(hour).or_default().push(block);
+                let is_fresh = rolled_into(hour).is_some_and(|period| all.is_fresh(block, period));
+                hours.entry((hour, is_fresh)).or_default().push(block.clone());
             }
         }
         self.waiting.retain(|hour, _| hours.contains_key(hour));
@@ -69,8 +67,7 @@ impl Schedule {
             if waiting.0 != blocks.len() {
                 *waiting = (blocks.len(), now.boot + QUIET);
             }
-            let is_idle = waiting.1 <= now.boot && hour.span().is_some_and(|span| !busy.contains(&span));
-            if is_idle && blocks.iter().map(|block| block.size()).sum::<u64>() <= bytes_max {
+            if waiting.1 <= now.boot && hour.0.span().is_some_and(|span| !busy.contains(&span)) {
                 due = Some((hour, blocks));
             }
         }
@@ -79,7 +76,7 @@ impl Schedule {
             Some((hour, blocks)) => drop(self.waiting.insert(*hour, (blocks.len(), now.boot + RETRY_AFTER))),
             None => self.next_check = now.boot + CHECK_EVERY,
         }
-        due
+        due.map(|((hour, _), blocks)| (hour, blocks))
     }
 }
 
@@ -100,6 +97,11 @@ impl Engine {
         if blocks.len() == 1 || self.shelf.all().iter().any(|block| block.key() == (hour, order)) {
             return Ok(());
         }
+        let free = self.shelf.disk.free(&self.shelf.directory).unwrap_or(u64::MAX);
+        let bytes_max = (self.config.size_max.bytes() / SIZE_SHARE).min(free / 4).min(BYTES_MAX);
+        if blocks.iter().map(|block| block.size()).sum::<u64>() > bytes_max {
+            return Ok(());
+        }
         self.delete_attempts((hour, order)).map_err(SealError::Read)?;
         let mut writing = self.shelf.begin(hour, order, self.upkeep().rng());
         // The sync may take long, so it is done before the lock stops seals and backups.
@@ -116,9 +118,7 @@ impl Engine {
         // Until a window's WAL is deleted, its blocks must stay to show that it is sealed.
         let logged = self.writer().spans().into_keys().filter(|span| span.window == Window::Short);
         let busy = logged.map(|span| Span::compacted(span.start())).collect();
-        let free = self.shelf.disk.free(&self.shelf.directory).unwrap_or(u64::MAX);
-        let bytes_max = (self.config.size_max.bytes() / SIZE_SHARE).min(free / 4).min(BYTES_MAX);
-        upkeep.compactions.next(self.shelf.all(), &busy, bytes_max, now)
+        upkeep.compactions.next(&BlockSet::new(self.shelf.all()), &busy, now)
     }
 
     /// Removes the blocks that an earlier compaction replaced but did not get to delete.

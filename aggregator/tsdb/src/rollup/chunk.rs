@@ -7,6 +7,7 @@
 //! For monotonic counters and constant series, most columns are all zeros and take almost no space. If a series'
 //! encoding cannot represent its buckets exactly, they are stored as floats without deltas, so storage is lossless.
 
+use crate::bucket::decimal_forms;
 use crate::chunk::{Chunk, ChunkError, TICK_NS};
 use crate::projection::Projection;
 use crate::{Bucket, SeriesId};
@@ -35,7 +36,12 @@ pub fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockError> {
     let mut columns = Vec::with_capacity(series.len() * WIDTH);
     let mut heads = Vec::with_capacity(series.len());
     for (id, form, buckets) in series {
-        let form = if buckets.iter().all(|bucket| fits(*form, bucket)) { *form } else { CellForm::Float };
+        let fits_all = |form: &CellForm| buckets.iter().all(|bucket| fits(*form, bucket));
+        let form = match form {
+            CellForm::Float => decimal_forms().find(fits_all),
+            own => Some(*own).filter(fits_all),
+        };
+        let form = form.unwrap_or(CellForm::Float);
         heads.push((*id, form));
         columns.extend(spread(form, buckets, &times));
     }
@@ -185,6 +191,19 @@ mod tests {
         for (list, (_, _, expect)) in read(&chunk, &all).iter().zip(&all) {
             assert_eq!(format!("{list:?}"), format!("{expect:?}"), "NaN is NaN");
         }
+    }
+
+    #[test]
+    fn decimals_of_a_float_series_roll_up_like_integer_cells() {
+        let value = |at: i64| {
+            (90_000_000 + at * 50 + SeededRng::new(at.unsigned_abs()).below(50) as i64) as f64 / 100.0
+        };
+        let [floats, cells] = [CellForm::Float, CellForm::Integer { scale: 2, unit: 1 }]
+            .map(|form| chunk(NodeId(1), &[series(0, form, value, 0..3_600)]).unwrap());
+        assert_eq!(floats, cells);
+        // A fraction inside the bucket is no rounding error.
+        let (_, _, halves) = series(0, CellForm::Float, |at| [1.0, 1.5, 2.0][at as usize], 0..3);
+        assert_eq!(halves[0].sum, 4.5);
     }
 
     #[test]
