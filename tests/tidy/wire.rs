@@ -13,6 +13,7 @@ const EDGES: &[&str] = &[
     "agent/src/send/",
     "agent/src/enrol.rs",
     "agent/src/enrol/",
+    "aggregator/ingest/src/receive/buffer_pin.rs",
     "aggregator/ingest/src/receive/service.rs",
     "aggregator/api/",
     "aggregator/src/app/ingest_routes.rs",

@@ -7,6 +7,8 @@
 //! An unreadable file is reported as corrupt and skipped. Startup fails only if the directory cannot be listed, a file
 //! can be neither synced nor rewritten, or a file is from a newer version.
 
+mod journals;
+
 use crate::block_meta::{BlockMeta, Contents, Key, name_of, parse_chunks, parse_index};
 use crate::block_store::BlockStore;
 use crate::chunk_index::Cover;
@@ -21,11 +23,12 @@ use crate::quarantine::{QUARANTINE, Quarantine};
 use crate::replay::shard::Share;
 use crate::replay::{Replay, ReplayedNode, Report};
 use crate::reserve::Reserve;
-use crate::salvage::{Salvaged, salvage};
+use crate::salvage::salvage;
 use crate::scan::scan;
 use crate::wal::buffer::{FileNumber, Log};
 use crate::wal::writer::{CHECKPOINT, Durable, ExistingFiles, LOG, NAMES, Writer};
 use crate::window::Span;
+use journals::{File, keep, read_logs, read_names};
 use quorate_common::clock::Clock;
 use quorate_common::disk::{Disk, SystemDisk};
 use quorate_common::journal::parse_name;
@@ -40,11 +43,6 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread;
-
-/// Maximum replay shards. Each reads every record header, so more would not help on a large machine.
-const PARTS_MAX: usize = 8;
-/// Smaller files are replayed by one thread.
-const ALONE_BYTES_MAX: usize = 1 << 20;
 
 /// Why the store could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -330,74 +328,6 @@ impl<'a> Opening<'a> {
         }
         (dictionary, others)
     }
-}
-
-/// A journal to replay.
-struct File {
-    name: String,
-    path: PathBuf,
-    salt: u64,
-    /// Its window and number, if its frames are wanted.
-    place: Option<(Span, FileNumber)>,
-}
-
-/// Replays the dictionary. The second copy is read only if the first is damaged or differs in length.
-fn read_names(
-    disk: &dyn Disk,
-    [first, second]: &[Vec<File>; 2],
-    pool: &Arc<Pool>,
-) -> Result<Replay, StoreError> {
-    let mut replay = Replay::new(Share::ALL, pool.clone());
-    first.iter().try_for_each(|file| read(disk, file, std::slice::from_mut(&mut replay)))?;
-    let is_whole = replay.report.damaged.is_empty() && replay.report.torn_bytes == 0;
-    if is_whole && length(disk, first) == length(disk, second) {
-        // The first copy is synced, so this sync may fail.
-        second.iter().for_each(|file| drop(disk.sync(&file.path)));
-    } else {
-        second.iter().try_for_each(|file| read(disk, file, std::slice::from_mut(&mut replay)))?;
-    }
-    Ok(replay)
-}
-
-/// Replays the other journals in shards.
-fn read_logs(disk: &dyn Disk, files: &[File], pool: &Arc<Pool>) -> Result<Vec<Replay>, StoreError> {
-    let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
-    let mut parts: Vec<Replay> =
-        Share::split(cores.min(PARTS_MAX)).map(|share| Replay::new(share, pool.clone())).collect();
-    files.iter().try_for_each(|file| read(disk, file, &mut parts))?;
-    Ok(parts)
-}
-
-/// Reads a file once and passes it to every shard.
-fn read(disk: &dyn Disk, file: &File, parts: &mut [Replay]) -> Result<(), StoreError> {
-    let read = salvage(disk, &file.path);
-    keep(disk, &file.path, &read)?;
-    if let Some(part) = parts.first_mut().filter(|_| read.missing > 0) {
-        part.report.damaged.push((file.name.clone(), read.missing));
-        part.unread.extend(read.content.is_empty().then(|| file.path.clone()));
-    }
-    let content = Arc::new(read.content);
-    let take = |part: &mut Replay| part.read(&file.name, &content, file.salt, file.place);
-    if content.len() < ALONE_BYTES_MAX {
-        parts.iter_mut().for_each(take);
-    } else {
-        thread::scope(|scope| parts.iter_mut().for_each(|part| drop(scope.spawn(move || take(part)))));
-    }
-    Ok(())
-}
-
-fn length(disk: &dyn Disk, files: &[File]) -> u64 {
-    files.iter().map(|file| disk.length(&file.path).unwrap_or_default()).sum()
-}
-
-/// Syncs a file, or rewrites it if that fails, because agents discard acknowledged frames. A partly unreadable file is
-/// not rewritten, since a later read may recover more.
-fn keep(disk: &dyn Disk, path: &Path, read: &Salvaged) -> Result<(), StoreError> {
-    match disk.sync(path) {
-        Err(_) if read.is_whole => disk.write_atomic(path, &read.content),
-        _ => Ok(()),
-    }
-    .map_err(|error| failed("sync", path, error))
 }
 
 pub(super) fn log_span(name: impl AsRef<OsStr>) -> Option<Span> {

@@ -46,18 +46,14 @@ async fn rejects_malformed_queries() {
 
 #[tokio::test]
 async fn enforces_sample_limit() {
-    let limits = QueryLimits { samples_max: 1_000, ..QueryLimits::default() };
+    let limits = QueryLimits { samples_max: 500, ..QueryLimits::default() };
     let limits = Limits { query: limits, ..Limits::default() };
     // 14 series with 40 samples each.
     let small = Client(api(Arc::new(store()), limits).router());
-    for text in [
-        "count_over_time({__name__=~\".+\"}[30d]) + count_over_time({__name__=~\".+\"}[30d])",
-        "sum_over_time(vector(1)[100y:1ms])",
-    ] {
+    for text in ["{__name__=~\".+\"}[30d]", "sum_over_time(vector(1)[100y:1ms])"] {
         let (status, kind, error) = small.refusal(&query(text)).await;
         assert_eq!((status, &*kind), (422, "execution"), "{text}");
-        let expect =
-            "query processing would load too many samples into memory in query execution, limit 1000";
+        let expect = "query processing would load too many samples into memory in query execution, limit 500";
         assert_eq!(error, expect);
     }
     let data = Client::new().data(&query("sum(count_over_time({__name__=~\".+\"}[1000y]))")).await;
