@@ -10,6 +10,7 @@ mod clock;
 mod config_diff;
 mod config_series;
 mod configuration;
+mod database;
 mod doctor;
 mod durations;
 mod evidence;
@@ -19,6 +20,7 @@ mod host_addresses;
 mod import;
 mod ingest_routes;
 mod init;
+mod leader;
 mod listeners;
 mod live;
 mod local_admin;
@@ -219,6 +221,8 @@ async fn build(
     wall: Arc<dyn Clock>,
     shutdown: &Shutdown,
 ) -> Result<Aggregator, Failure> {
+    let leader = leader::elect(&loaded.value, shutdown).await?;
+    let _ = &leader;
     let State { paths, registry, lock } = State::open(&loaded.value).await?;
     // Certificates and tokens use the wall clock. Samples, health and alerts use the aggregator's own clock.
     let (own, last) = clock::resume(&registry, wall.clone()).await?;

@@ -1,5 +1,8 @@
 //! The aggregator's configuration: its state directory, listen addresses and one section per component.
 
+mod database;
+mod ha;
+
 use quorate_api::http::config as http;
 use quorate_common::telemetry;
 use quorate_limits::Limits;
@@ -22,6 +25,10 @@ pub struct Config {
     pub advertise: Advertise,
     /// The HTTP server.
     pub http: http::Config,
+    /// PostgreSQL, for shared state.
+    pub database: database::Database,
+    /// Failover between aggregators.
+    pub ha: ha::Ha,
     /// Certificate lifetimes.
     pub identity: quorate_identity::Config,
     /// Resource and rate limits.
@@ -97,6 +104,8 @@ impl Default for Config {
             listen: Listen::default(),
             advertise: Advertise::default(),
             http: http::Config::default(),
+            database: database::Database::default(),
+            ha: ha::Ha::default(),
             identity: quorate_identity::Config::default(),
             limits: Limits::default(),
             evaluate: quorate_health::Config::default(),
@@ -168,6 +177,8 @@ impl Config {
             ("listen.enrol", self.listen.enrol != new.listen.enrol),
             ("listen.http", self.listen.http != new.listen.http),
             ("http", http(self) != http(new)),
+            ("database", self.database != new.database),
+            ("ha", self.ha != new.ha),
             ("identity", self.identity != new.identity),
             ("history", self.history != new.history),
             ("log.format, log.colour", log(self) != log(new)),

@@ -482,6 +482,17 @@ catalog! {
     LOG_STREAMS = Gauge "quorate_log_streams" COUNT "streams" Other "Log streams that received lines recently.";
     LOG_STORE_BYTES = Gauge "quorate_log_store_bytes" COUNT "bytes" Other "Disk space used by stored logs.";
     LOG_STORE_FAILING = Gauge "quorate_log_store_failing" COUNT "" Other "Whether the last batch of log lines failed to become durable.";
+
+    EXPORT_LAG = Gauge "quorate_export_lag_seconds" FLOAT "seconds" Other "How long the oldest stored data has waited for export, by `signal`.";
+    EXPORT_SENT = Counter "quorate_export_sent_total" COUNT "" Other "Samples or log lines that the remote store accepted, by `signal`.";
+    EXPORT_DROPPED = Counter "quorate_export_dropped_total" COUNT "" Other "Samples or log lines that will never be exported, by `signal` and `reason`.";
+    EXPORT_FAILURES = Counter "quorate_export_failed_requests_total" COUNT "requests" Other "Export requests that failed, by `signal`.";
+    REMOTE_READS = Counter "quorate_remote_read_requests_total" COUNT "requests" Other "Reads from the remote store, by `result`.";
+    HA_TERM = Gauge "quorate_ha_term" COUNT "" Other "The term of the leader's lease. It increases with every new leader.";
+    HA_LEASE_HELD = Gauge "quorate_ha_lease_held" COUNT "" Other "Whether the leader can renew its lease in PostgreSQL.";
+    HA_STANDBYS = Gauge "quorate_ha_standbys" COUNT "aggregators" Other "Standby aggregators that are ready to take over.";
+    HA_CHECKPOINT_AGE = Gauge "quorate_ha_checkpoint_age_seconds" FLOAT "seconds" Other "Age of the delivery checkpoint. Agents keep every later sample for the next leader.";
+    SHARD_UP = Gauge "quorate_shard_up" COUNT "" Other "Whether the leader of another `shard` is reachable.";
 }
 
 #[cfg(test)]

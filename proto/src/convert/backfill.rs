@@ -71,6 +71,7 @@ impl From<Known> for v1::BackfillResponse {
             durable: known.durable,
             above: known.above.into_iter().map(Into::into).collect(),
             refused: known.refused.unwrap_or_default(),
+            replication: None,
         }
     }
 }

@@ -45,6 +45,7 @@ impl From<Hello> for v1::Hello {
             boot_ns: hello.boot_ns,
             wall_ns: hello.wall_ns,
             accepts_records: false,
+            term: 0,
         }
     }
 }
@@ -104,12 +105,14 @@ impl From<AggregatorMessage> for v1::SessionResponse {
                 durable: welcome.durable,
                 above: ranges(welcome.above),
                 series_max: welcome.series_max,
+                replication: None,
             }),
             AggregatorMessage::Ack(ack) => Down::Ack(v1::Ack {
                 echo: ack.echo,
                 received: ack.received,
                 durable: ack.durable,
                 above: ranges(ack.above),
+                replication: None,
             }),
             AggregatorMessage::Request(request) => Down::Request(v1::AgentRequest {
                 id: request.id,

@@ -1,0 +1,112 @@
+//! The statements on a shard's lease row. Callers decide when to run them, and set their own timeouts.
+
+use crate::postgres::LEASE_MIGRATIONS;
+use crate::{OpenError, Postgres, Schema};
+use sqlx::PgConnection;
+use std::time::Duration;
+
+/// A shard's lease row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lease {
+    /// Increases with every takeover, from 1.
+    pub term: u64,
+    /// The name of the aggregator that took it.
+    pub holder: String,
+    /// Whether its time is over.
+    pub is_expired: bool,
+    /// Whether the holder gave it up.
+    pub is_released: bool,
+}
+
+/// One connection for lease statements. Drop it after an error or a timeout.
+#[derive(Debug)]
+pub struct LeaseClient {
+    postgres: Postgres,
+    connection: PgConnection,
+}
+
+impl LeaseClient {
+    /// Creates or migrates the lease tables.
+    pub async fn prepare(postgres: &Postgres) -> Result<(), OpenError> {
+        postgres.migrate(Schema::Leases, &LEASE_MIGRATIONS).await
+    }
+
+    /// Connects to a prepared database.
+    pub async fn connect(postgres: &Postgres) -> Result<LeaseClient, OpenError> {
+        // Without a term, so that a takeover does not end this connection: a former leader learns of it here.
+        let postgres = postgres.with_term(0);
+        Ok(LeaseClient { connection: postgres.connect(Schema::Leases).await?, postgres })
+    }
+
+    /// Reads the lease. `None` if the shard never had a leader.
+    pub async fn read(&mut self) -> sqlx::Result<Option<Lease>> {
+        let sql = "SELECT term, holder, expires <= clock_timestamp(), released FROM leases WHERE shard = $1";
+        let row = sqlx::query_as::<_, (i64, String, bool, bool)>(sql).bind(self.postgres.shard());
+        let row = row.fetch_optional(&mut self.connection).await?;
+        Ok(row.map(|(term, holder, is_expired, is_released)| Lease {
+            term: term.cast_unsigned(),
+            holder,
+            is_expired,
+            is_released,
+        }))
+    }
+
+    /// Takes the lease if it is still at term `seen` (0 for none) and has expired. Returns the new term.
+    pub async fn acquire(
+        &mut self,
+        seen: u64,
+        holder: &str,
+        duration: Duration,
+    ) -> sqlx::Result<Option<u64>> {
+        let shard = self.postgres.shard();
+        // A frozen leader's open transaction would hold up the takeover.
+        let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity, leases \
+                   WHERE shard = $1 AND term = $2 AND expires <= clock_timestamp() AND application_name = $3 \
+                   AND datname = current_database() AND usename = current_user";
+        let former = self.postgres.with_term(seen).application_name();
+        sqlx::query(sql)
+            .bind(shard)
+            .bind(seen.cast_signed())
+            .bind(former)
+            .execute(&mut self.connection)
+            .await?;
+        let sql = "INSERT INTO leases VALUES ($1, $2 + 1, $3, clock_timestamp() + make_interval(secs => $4), false) \
+                   ON CONFLICT (shard) DO UPDATE SET term = excluded.term, holder = excluded.holder, \
+                   expires = clock_timestamp() + make_interval(secs => $4), released = false \
+                   WHERE leases.term = $2 AND leases.expires <= clock_timestamp()";
+        let take =
+            sqlx::query(sql).bind(shard).bind(seen.cast_signed()).bind(holder).bind(duration.as_secs_f64());
+        let taken = take.execute(&mut self.connection).await?;
+        Ok((taken.rows_affected() == 1).then_some(seen + 1))
+    }
+
+    /// Extends the lease, even after it has expired. Returns false if it has another term.
+    pub async fn renew(&mut self, term: u64, duration: Duration) -> sqlx::Result<bool> {
+        let sql = "UPDATE leases SET expires = clock_timestamp() + make_interval(secs => $3) \
+                   WHERE shard = $1 AND term = $2 AND NOT released";
+        let renew = sqlx::query(sql).bind(self.postgres.shard()).bind(term.cast_signed());
+        Ok(renew.bind(duration.as_secs_f64()).execute(&mut self.connection).await?.rows_affected() == 1)
+    }
+
+    /// Gives up the lease, so that a standby need not wait for it to expire.
+    pub async fn release(&mut self, term: u64) -> sqlx::Result<()> {
+        let sql = "UPDATE leases SET expires = '-infinity', released = true WHERE shard = $1 AND term = $2";
+        let release = sqlx::query(sql).bind(self.postgres.shard()).bind(term.cast_signed());
+        release.execute(&mut self.connection).await.map(drop)
+    }
+
+    /// Records that the standby `name` is ready to take over.
+    pub async fn announce_standby(&mut self, name: &str) -> sqlx::Result<()> {
+        let sql = "INSERT INTO standbys VALUES ($1, $2, clock_timestamp()) \
+                   ON CONFLICT (shard, name) DO UPDATE SET seen = excluded.seen";
+        sqlx::query(sql).bind(self.postgres.shard()).bind(name).execute(&mut self.connection).await.map(drop)
+    }
+
+    /// The standbys that announced themselves recently, other than the lease's holder.
+    pub async fn standbys(&mut self, within: Duration) -> sqlx::Result<Vec<String>> {
+        let sql = "SELECT name FROM standbys JOIN leases USING (shard) \
+                   WHERE shard = $1 AND name <> holder AND seen > clock_timestamp() - make_interval(secs => $2) ORDER BY name";
+        let names = sqlx::query_scalar(sql).bind(self.postgres.shard()).bind(within.as_secs_f64());
+        names.fetch_all(&mut self.connection).await
+    }
+}

@@ -1,0 +1,112 @@
+//! A real PostgreSQL server for tests, on loopback, in a temporary directory.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
+
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::process::{Child, Command, Stdio};
+use tempfile::TempDir;
+
+/// The password of the user `quorate`, which owns the database `quorate` and is no superuser.
+pub const PASSWORD: &str = "s3cret-for-tests";
+
+/// A server that stops when it is dropped, or when the thread that started it ends.
+#[derive(Debug)]
+pub struct TestServer {
+    directory: TempDir,
+    port: u16,
+    server: Option<Child>,
+}
+
+impl TestServer {
+    /// Creates a cluster and starts its server on a free port.
+    pub fn start() -> TestServer {
+        let directory = TempDir::new().unwrap();
+        std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o777)).unwrap();
+        let mut server = TestServer { directory, port: 0, server: None };
+        run(server
+            .command("initdb")
+            .args(["--no-sync", "--no-locale", "-EUTF8", "-Upostgres"])
+            .args(["--auth-local=trust", "--auth-host=scram-sha-256"]));
+        server.port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        server.resume();
+        server.sql_in("postgres", &format!("CREATE USER quorate PASSWORD '{PASSWORD}'"));
+        server.sql_in("postgres", "CREATE DATABASE quorate OWNER quorate");
+        server
+    }
+
+    /// The port on 127.0.0.1.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// The URL of the database.
+    pub fn url(&self) -> String {
+        TestServer::url_at(self.port)
+    }
+
+    /// The URL of the database through another port on 127.0.0.1, such as a proxy's.
+    pub fn url_at(port: u16) -> String {
+        format!("postgres://quorate:{PASSWORD}@127.0.0.1:{port}/quorate")
+    }
+
+    /// Runs SQL as the superuser, and returns one line per row, with `|` between the columns.
+    pub fn sql(&self, sql: &str) -> String {
+        self.sql_in("quorate", sql)
+    }
+
+    /// Stops the server, and ends all its connections.
+    pub fn stop(&mut self) {
+        let Some(mut server) = self.server.take() else { return };
+        self.command("pg_ctl").args(["stop", "--mode=fast", "--no-wait"]).output().ok();
+        server.wait().ok();
+    }
+
+    /// Starts a stopped server on the same port, and waits until it accepts connections.
+    pub fn resume(&mut self) {
+        let mut command = self.command("postgres");
+        command.args(["-F", "-h127.0.0.1", "-cshared_buffers=16MB", "-k"]).arg(self.directory.path());
+        let mut server = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let (mut lines, mut log) = (BufReader::new(server.stderr.take().unwrap()).lines(), String::new());
+        self.server = Some(server);
+        while !log.contains("ready to accept connections") {
+            log += &lines.next().unwrap_or_else(|| panic!("PostgreSQL did not start: {log}")).unwrap();
+        }
+        // A full pipe would block the server.
+        std::thread::spawn(move || lines.for_each(drop));
+    }
+
+    fn sql_in(&self, database: &str, sql: &str) -> String {
+        let mut psql = self.command("psql");
+        run(psql.args(["-XAtq", "-Upostgres", "-d", database, "-c", sql, "-h"]).arg(self.directory.path()))
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let versions = std::fs::read_dir("/usr/lib/postgresql").expect("install Debian's postgresql");
+        let newest = versions.map(|entry| entry.unwrap().path()).max().unwrap();
+        let mut command = Command::new("setpriv");
+        // PostgreSQL refuses to run as root.
+        if self.directory.path().metadata().unwrap().uid() == 0 {
+            command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]);
+        }
+        command
+            .arg("--pdeathsig=QUIT")
+            .arg(newest.join("bin").join(program))
+            .current_dir(self.directory.path());
+        command.env("PGDATA", self.directory.path().join("data")).env("PGPORT", self.port.max(1).to_string());
+        command.env("LC_ALL", "C").stdin(Stdio::null());
+        command
+    }
+}
+
+impl Drop for TestServer {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn run(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).trim_end().to_owned()
+}

@@ -1,0 +1,1 @@
+//! Exports stored samples and logs to remote stores.

@@ -1,0 +1,5 @@
+//! Export, PostgreSQL, failover and sharding, against real PostgreSQL and VictoriaMetrics servers.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
+
+mod lease;
