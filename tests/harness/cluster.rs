@@ -29,9 +29,9 @@ use tonic::transport::Channel;
 pub const UP_MAX: Duration = Duration::from_secs(30);
 /// Environment that disables an agent's resource budget, so it never slows its sampling.
 pub const UNBOUND: [(&str, &str); 2] = [("QUORATE_BUDGET__CPU", "0%"), ("QUORATE_BUDGET__MEMORY", "0B")];
-const LOOPBACK: &str = "127.0.0.1";
+pub(crate) const LOOPBACK: &str = "127.0.0.1";
 /// The aggregator's optional config file.
-const CONFIG: &str = "aggregator.toml";
+pub(crate) const CONFIG: &str = "aggregator.toml";
 
 /// A cluster with a running aggregator.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub struct Cluster {
     pub channel: Channel,
     /// The aggregator's listen addresses.
     pub doors: Doors,
-    programs: Programs,
+    pub(crate) programs: Programs,
     /// The aggregator's environment at every start.
     variables: Vec<(String, String)>,
     /// Its ports, see [`reserve`].
@@ -111,8 +111,10 @@ impl Cluster {
         }
         let init = ["init", "--no-token", "--address", address, "--dir"].map(OsStr::new);
         let init = [&init, &[state.as_os_str()][..]].concat();
-        let ended = Process::run(dir.path(), "init", &programs.aggregator, &init).await;
-        assert_eq!(ended.code, Some(0), "init: {}", ended.stderr);
+        let database: Vec<_> =
+            variables.iter().copied().filter(|(name, _)| *name == "DATABASE_URL").collect();
+        let mut init = Process::start_with(dir.path(), "init", &programs.aggregator, (&init, &database));
+        assert!(init.ended().await.success(), "init: {}", init.log());
         if let Some(text) = config {
             std::fs::write(dir.path().join(CONFIG), text).unwrap();
         }
@@ -346,7 +348,7 @@ impl Cluster {
 
 /// Reserves a port so that no other test gets it while the aggregator is down. The socket never listens, so the
 /// aggregator can bind the port, and connections are refused when it is not running.
-fn reserve(address: &str) -> TcpSocket {
+pub(crate) fn reserve(address: &str) -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
     socket.bind(format!("{address}:0").parse().unwrap()).unwrap();
@@ -354,7 +356,7 @@ fn reserve(address: &str) -> TcpSocket {
 }
 
 /// Starts the aggregator and waits until it listens.
-async fn listen(
+pub(crate) async fn listen(
     programs: &Programs,
     dir: &Path,
     (grpc, enrol): (&str, &str),

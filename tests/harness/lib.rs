@@ -21,12 +21,14 @@ pub mod exporter;
 pub mod figure;
 pub mod http;
 pub mod netns;
+pub mod pair;
 pub mod process;
 pub mod recording;
 pub mod scraping;
 pub mod sink;
 pub mod swarm;
 pub mod usage;
+pub mod victoria;
 pub mod watch;
 pub mod web_session;
 

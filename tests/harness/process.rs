@@ -11,7 +11,8 @@ use tokio::process::{Child, ChildStdin, Command};
 /// Timeout for a process to exit.
 pub const END_MAX: Duration = Duration::from_secs(20);
 /// Removed from the environment, so the developer's settings do not affect the programs under test.
-const VARIABLES: [&str; 9] = [
+const VARIABLES: [&str; 10] = [
+    "DATABASE_URL",
     "QUORATE_CONFIG",
     "QUORATE_ADDRESS",
     "QUORATE_CA",

@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
 /// The password of the user `quorate`, which owns the database `quorate` and is no superuser.
 pub const PASSWORD: &str = "s3cret-for-tests";
@@ -14,7 +15,8 @@ pub const PASSWORD: &str = "s3cret-for-tests";
 #[derive(Debug)]
 pub struct TestServer {
     directory: TempDir,
-    port: u16,
+    /// Bound but never listening, so that no other test gets the port while the server is stopped.
+    socket: TcpSocket,
     server: Option<Child>,
 }
 
@@ -23,12 +25,14 @@ impl TestServer {
     pub fn start() -> TestServer {
         let directory = TempDir::new().unwrap();
         std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o777)).unwrap();
-        let mut server = TestServer { directory, port: 0, server: None };
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let mut server = TestServer { directory, socket, server: None };
         run(server
             .command("initdb")
             .args(["--no-sync", "--no-locale", "-EUTF8", "-Upostgres"])
             .args(["--auth-local=trust", "--auth-host=scram-sha-256"]));
-        server.port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         server.resume();
         server.sql_in("postgres", &format!("CREATE USER quorate PASSWORD '{PASSWORD}'"));
         server.sql_in("postgres", "CREATE DATABASE quorate OWNER quorate");
@@ -37,12 +41,12 @@ impl TestServer {
 
     /// The port on 127.0.0.1.
     pub fn port(&self) -> u16 {
-        self.port
+        self.socket.local_addr().unwrap().port()
     }
 
     /// The URL of the database.
     pub fn url(&self) -> String {
-        TestServer::url_at(self.port)
+        TestServer::url_at(self.port())
     }
 
     /// The URL of the database through another port on 127.0.0.1, such as a proxy's.
@@ -93,7 +97,7 @@ impl TestServer {
             .arg("--pdeathsig=QUIT")
             .arg(newest.join("bin").join(program))
             .current_dir(self.directory.path());
-        command.env("PGDATA", self.directory.path().join("data")).env("PGPORT", self.port.max(1).to_string());
+        command.env("PGDATA", self.directory.path().join("data")).env("PGPORT", self.port().to_string());
         command.env("LC_ALL", "C").stdin(Stdio::null());
         command
     }

@@ -1,0 +1,68 @@
+//! Further aggregators that share a cluster's CA and PostgreSQL: its standby, or the leader of another shard.
+//!
+//! Start the cluster with `DATABASE_URL` among its variables.
+
+use crate::Programs;
+use crate::cluster::{CONFIG, Cluster, Doors, LOOPBACK, listen, reserve};
+use crate::door::Files;
+use crate::process::Process;
+use crate::scraping::eventually;
+use crate::watch::Recorder;
+use std::path::PathBuf;
+use tokio::net::TcpSocket;
+use tonic::transport::Channel;
+
+/// Another aggregator's host: a state directory and reserved ports.
+#[derive(Debug)]
+pub struct Peer {
+    /// The gRPC address.
+    pub grpc: String,
+    /// The enrolment address.
+    pub enrol: String,
+    programs: Programs,
+    dir: PathBuf,
+    _ports: [TcpSocket; 2],
+}
+
+impl Peer {
+    /// Provisions a host with the cluster's CA.
+    pub async fn provision(cluster: &Cluster, name: &str) -> Peer {
+        let ports = [LOOPBACK; 2].map(reserve);
+        let [grpc, enrol] = ports.each_ref().map(|port| port.local_addr().unwrap().to_string());
+        let (programs, dir) = (cluster.programs.clone(), cluster.dir().join(name));
+        let peer = Peer { grpc, enrol, programs, dir, _ports: ports };
+        std::fs::create_dir(&peer.dir).unwrap();
+        let mut copy = tokio::process::Command::new("sh");
+        let script = r#"mkdir -m 700 "$0" && cp -a ca admin hosts server.* "$0""#;
+        copy.current_dir(cluster.dir().join("aggregator")).args(["-c", script]).arg(peer.state());
+        assert!(copy.status().await.unwrap().success());
+        peer
+    }
+
+    /// The state directory.
+    pub fn state(&self) -> PathBuf {
+        self.dir.join("aggregator")
+    }
+
+    /// Starts the aggregator, and waits for its ready file.
+    pub async fn start(&self, variables: &[(&str, &str)], config: &str) -> (Process, Doors) {
+        std::fs::write(self.dir.join(CONFIG), config).unwrap();
+        let variables: Vec<_> =
+            variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        listen(&self.programs, &self.dir, (&self.grpc, &self.enrol), &variables).await
+    }
+}
+
+/// Waits until the aggregator at `grpc` serves, and returns a channel to it.
+pub async fn until_leading(user: &Files, grpc: &str) -> Channel {
+    eventually("a leader", async || user.open(grpc).await.map_err(|error| format!("{error:?}"))).await
+}
+
+impl Cluster {
+    /// Waits until another aggregator leads, and makes it this cluster's. Returns the former one.
+    pub async fn follow(&mut self, (aggregator, doors): (Process, Doors)) -> (Process, Doors) {
+        self.channel = until_leading(&self.admin(), &doors.grpc).await;
+        self.recorder = Recorder::begin(self.channel.clone()).await;
+        (std::mem::replace(&mut self.aggregator, aggregator), std::mem::replace(&mut self.doors, doors))
+    }
+}

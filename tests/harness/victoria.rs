@@ -1,0 +1,81 @@
+//! Debian's VictoriaMetrics on loopback, as a remote store.
+
+use crate::http;
+use crate::process::Process;
+use crate::scraping::{free_address, until_listening};
+use rustix::process::Signal;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tempfile::TempDir;
+
+const ANSWER_MAX: Duration = Duration::from_secs(30);
+
+/// A series' labels, including `__name__`.
+pub type Labels = BTreeMap<String, String>;
+
+/// A server with its own data directory. It is killed when dropped.
+#[derive(Debug)]
+pub struct Victoria {
+    /// Its HTTP address.
+    pub address: SocketAddr,
+    process: Option<Process>,
+    dir: TempDir,
+}
+
+impl Victoria {
+    /// Starts an empty store.
+    pub async fn start() -> Victoria {
+        let mut victoria = Victoria { address: free_address(), process: None, dir: TempDir::new().unwrap() };
+        victoria.resume().await;
+        victoria
+    }
+
+    /// The URL of a path such as `/api/v1/write`.
+    pub fn url(&self, path: &str) -> String {
+        format!("http://{}{path}", self.address)
+    }
+
+    /// Ends the server with `signal`. SIGKILL loses what it has not flushed.
+    pub async fn stop(&mut self, signal: Signal) {
+        let mut process = self.process.take().expect("the server runs");
+        process.signal(signal);
+        process.ended().await;
+    }
+
+    /// Starts a stopped server with the same address and data.
+    pub async fn resume(&mut self) {
+        let data = format!("-storageDataPath={}", self.dir.path().join("data").display());
+        let listen = format!("-httpListenAddr={}", self.address);
+        let args = ["--pdeathsig=KILL", "victoria-metrics", &data, &listen, "-memory.allowedBytes=256MiB"];
+        let args = args.map(OsStr::new);
+        self.process = Some(Process::start(self.dir.path(), "victoria", "setpriv".as_ref(), &args));
+        until_listening(self.address).await;
+    }
+
+    /// The samples of the series that match `selector`, by time in milliseconds. Staleness markers are NaN.
+    pub async fn export(&self, selector: &str) -> BTreeMap<Labels, BTreeMap<i64, f64>> {
+        self.get("/internal/force_flush").await;
+        let selector: String = selector.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        let mut all = BTreeMap::<Labels, BTreeMap<i64, f64>>::new();
+        for line in self.get(&format!("/api/v1/export?match[]={selector}")).await.lines() {
+            let mut series: Value = serde_json::from_str(&line.replace("NaN", "null")).unwrap();
+            let list = |name: &str| series[name].as_array().unwrap().clone();
+            let times = list("timestamps").into_iter().map(|time| time.as_i64().unwrap());
+            let values = list("values").into_iter().map(|value| value.as_f64().unwrap_or(f64::NAN));
+            let labels = serde_json::from_value(series["metric"].take()).unwrap();
+            all.entry(labels).or_default().extend(times.zip(values));
+        }
+        all
+    }
+
+    async fn get(&self, path: &str) -> String {
+        let address = self.address.to_string();
+        let head = format!("GET {path} HTTP/1.0\r\nHost: {address}");
+        let answer = http::ask_within(ANSWER_MAX, &address, (&head, "")).await;
+        assert_eq!(answer.status, 200, "{path}: {}", answer.body);
+        answer.body
+    }
+}
