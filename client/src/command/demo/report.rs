@@ -136,7 +136,9 @@ impl Ready {
             .then(marks.word(self.health.quorum_status))
             .with(Style::Plain, format!("  {votes}"));
         let mut lines = vec![heading, quorum];
-        for (what, command) in self.commands().into_iter().chain(self.migration_commands()) {
+        for (what, command) in
+            self.commands().into_iter().chain(self.migration_commands()).chain(self.history_commands())
+        {
             lines.extend([
                 Text::new(),
                 Text::new().with(Style::Dim, format!("{what}:")),
@@ -216,6 +218,24 @@ impl Ready {
                 format!("{} query promql instance:node_cpu_busy:rate1m", self.program()),
             ),
             ("Convert an Alertmanager configuration", format!("{aggregator} import alertmanager {file}")),
+        ]
+    }
+
+    /// Commands that time queries over one-second history.
+    fn history_commands(&self) -> [(&'static str, String); 2] {
+        let Http { url, token } = &self.http;
+        let timed = |query: &str, output: &str| {
+            format!(
+                "now=$(date +%s); curl -s {output}-w '\\n%{{time_total}} s\\n' -H 'Authorization: Bearer {token}' \
+                 {url}/api/v1/query_range -d \"start=$((now - 3600))&end=$now&step=1\" --data-urlencode 'query={query}'"
+            )
+        };
+        [
+            (
+                "Time a query over every one-second sample of the last hour",
+                timed("sum by (node, mode) (rate(node_cpu_seconds_total[10s]))", "-o /dev/null "),
+            ),
+            ("Time the refusal of a query that is too large", timed("max_over_time(node_load1[2y:1s])", "")),
         ]
     }
 
@@ -314,7 +334,8 @@ mod tests {
         assert_eq!(lines[49], "cat '/tmp/my demo/pages.log'");
         assert!(lines[52].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
         assert_eq!(lines[61], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
-        assert_eq!(lines[63], "Ctrl-C stops everything.");
-        assert_eq!(lines[64], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
+        assert!(lines[64].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
+        assert_eq!(lines[69], "Ctrl-C stops everything.");
+        assert_eq!(lines[70], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
     }
 }
