@@ -30,7 +30,7 @@ $(WEB)/node_modules/.package-lock.json: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --loglevel error
 
 build: $(EMBED) ## Builds the three programs, optimised, into target/release
-	cargo build --release --locked -p quorate-aggregator -p quorate
+	cargo build --release --locked -p quorate-aggregator -p quorate --features quorate-aggregator/jemalloc
 	$(call build_agent,quorate-agent)
 
 package: $(BUILD) ## Writes .deb and .rpm packages and tarballs to target/package; FORMATS selects some
@@ -69,7 +69,7 @@ torture: ## Tests data integrity under kills, power cuts and disk faults (needs 
 	@.ci/torture
 
 bench: web ## Runs the benchmarks and writes target/bench/results.json; flags in BENCH
-	cargo build --release --locked -p quorate-tests --bin bench --bin aggregator --bin client
+	cargo build --release --locked -p quorate-tests --bin bench --bin aggregator --bin client --features quorate-aggregator/jemalloc
 	$(call build_agent,agent)
 	$(TARGET)/release/bench $(BENCH)
 

@@ -28,6 +28,10 @@ use quorate_common::clock::{Clock, SystemClock};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+#[cfg(all(feature = "jemalloc", target_arch = "x86_64"))]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// The program.
 pub fn main() -> ExitCode {
     quorate_common::manual::write_if_requested(cli::Cli::command)
