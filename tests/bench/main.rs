@@ -13,6 +13,7 @@ mod churn;
 mod codec;
 mod crowd;
 mod dashboard;
+mod failover;
 mod fleet;
 mod full;
 mod history;
@@ -30,6 +31,7 @@ mod promql;
 mod query;
 mod record;
 mod replay;
+mod replay_flags;
 mod report;
 mod scrape;
 mod server;
@@ -47,14 +49,13 @@ use part::Part;
 use quorate_tests::Programs;
 use quorate_tests::swarm::mix::Mix;
 use record::Wanted;
+use replay_flags::ReplayFlags;
 use report::Figure;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const SERVER_CORE: usize = 0;
-/// Long enough to sample everything once: the longest interval is a minute.
-const SETTLE: u32 = 60;
 /// A realistic cluster: every node sends once a second.
 const PACED: Load =
     Load { nodes: 1_000, series: 500, ticks: 20, mix: Mix::Hard, pace: Some(Duration::from_secs(1)) };
@@ -120,23 +121,6 @@ struct Flags {
     /// Results file.
     #[arg(long, default_value = "target/bench/results.json")]
     results: PathBuf,
-}
-
-/// Selects the part of a recording to replay.
-#[derive(Clone, Debug, clap::Args)]
-struct ReplayFlags {
-    /// Recording that `--part replay` sends.
-    #[arg(long, default_value = concat!(env!("CARGO_MANIFEST_DIR"), "/data/host-1h.qrec"))]
-    recording: PathBuf,
-    /// Number of consecutive segments of the recording, sent concurrently.
-    #[arg(long, default_value_t = 30)]
-    stretches: u32,
-    /// Measured ticks per segment.
-    #[arg(long, default_value_t = 120)]
-    window: u32,
-    /// First measured tick; a session starts 60 ticks before each segment.
-    #[arg(long, default_value_t = SETTLE, value_parser = clap::value_parser!(u32).range(i64::from(SETTLE)..))]
-    first: u32,
 }
 
 fn main() -> anyhow::Result<()> {
@@ -267,6 +251,9 @@ async fn features(
     if is_asked(Part::Scrape) {
         figures.extend(scrape::measure(programs.clone()).await.context("scrape benchmark failed")?);
     }
+    if is_asked(Part::Ha) {
+        figures.extend(failover::measure(programs).await.context("failover benchmark failed")?);
+    }
     if is_asked(Part::Churn) {
         figures.extend(churn::measure(&programs.aggregator).await.context("churn benchmark failed")?);
     }
@@ -297,14 +284,6 @@ async fn record(flags: &Flags, program: &Path) -> anyhow::Result<()> {
 fn renamed(text: &str) -> Result<(String, String), String> {
     let (from, to) = text.split_once('=').ok_or("expected from=to")?;
     Ok((from.to_owned(), to.to_owned()))
-}
-
-impl ReplayFlags {
-    fn plan(&self, aggregator: &Path) -> replay::Plan {
-        let ReplayFlags { recording, stretches, window, first } = self.clone();
-        let aggregator = aggregator.to_owned();
-        replay::Plan { aggregator, recording, first, step: window, stretches, settle: SETTLE, window }
-    }
 }
 
 async fn swarm(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {

@@ -15,6 +15,7 @@ pub mod chaos;
 pub mod cluster;
 pub mod crossing;
 pub mod dashboard;
+pub mod deployment;
 pub mod detect;
 pub mod door;
 pub mod exporter;

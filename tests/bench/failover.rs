@@ -1,0 +1,73 @@
+//! Measures the time from losing the leader and a node together to that node's notification, in a large fleet.
+//!
+//! The leader is killed in one run, and frozen in another: like a dead host, it then closes no connection.
+
+use crate::fleet::declarations;
+use crate::report::Figure;
+use anyhow::ensure;
+use quorate_proto::v1::Liveness;
+use quorate_tests::Programs;
+use quorate_tests::cluster::now;
+use quorate_tests::deployment::{Deployment, nodes_down};
+use quorate_tests::swarm::mix::Mix;
+use quorate_tests::swarm::{Callers, Plan, Profile, Swarm, enrol};
+use rustix::process::Signal;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const NODES: usize = 1_000;
+const SERIES: usize = 100;
+const VICTIM: &str = "victim";
+const GOAL_S: f64 = 20.0;
+const CONNECT_MAX: Duration = Duration::from_secs(120);
+/// Longer than the start grace before the failure, and than detection and `group_wait` after it.
+const QUIET: Duration = Duration::from_secs(30);
+
+/// Reports both runs, and the nodes that were wrongly reported as down in either.
+pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
+    quorate_common::program::raise_descriptors();
+    let (killed, frozen) = (run(programs, Signal::KILL).await?, run(programs, Signal::STOP).await?);
+    let figure = |name, value, unit, goal| {
+        let command = "make bench BENCH='--part ha'".to_owned();
+        Figure { name, value, unit, goal: Some(goal), peer: None, peer_value: None, command }
+    };
+    Ok(vec![
+        figure("ha.failover_page_s", killed.0.as_secs_f64(), "s", GOAL_S),
+        figure("ha.failover_page_silent_s", frozen.0.as_secs_f64(), "s", GOAL_S),
+        figure("ha.false_node_down", (killed.1 + frozen.1) as f64, "nodes", 0.0),
+    ])
+}
+
+async fn run(programs: &Programs, signal: Signal) -> anyhow::Result<(Duration, usize)> {
+    let mut deployment = Deployment::start(programs.clone(), "").await;
+    let victim = deployment.start_agent(VICTIM, &[]).await;
+    let identities = enrol(&deployment.cluster.channel, declarations(NODES)).await?;
+    let (address, profile) = (deployment.addresses.join(","), Profile::new(4, Mix::Quiet, SERIES));
+    let plan = Plan { address, profile, callers: Callers::Apart, ramp: Duration::from_secs(5) };
+    let swarm = Swarm::start(&plan, identities);
+    ensure!(swarm.until_all_live(CONNECT_MAX).await, "{} agents are live: {}", swarm.live(), swarm.counts());
+    deployment.cluster.until_all("up", &[VICTIM], Liveness::Up, CONNECT_MAX).await;
+    tokio::time::sleep(QUIET).await;
+
+    let begin = now();
+    deployment.cluster.aggregator.signal(signal);
+    victim.kill();
+    deployment.follow_standby().await;
+    let promoted = now().since(begin);
+    let is_page = |heard: &&_| nodes_down(heard).iter().any(|node| node == VICTIM);
+    let heard = deployment.sink.until(|heard| heard.iter().any(|heard| is_page(&heard))).await;
+    let paged = heard.iter().find(is_page).map_or(Duration::MAX, |page| page.at.boot.since(begin));
+    tokio::time::sleep(QUIET).await;
+    ensure!(swarm.live() == NODES, "only {} agents reached the new leader", swarm.live());
+
+    // A mass loss is one notification, so count alerts as well.
+    let mut down: BTreeSet<String> = deployment.sink.heard().iter().flat_map(nodes_down).collect();
+    let sql = "SELECT body::json->'labels'->>'node' FROM quorate_shard_default.alerts \
+               WHERE body::json->'labels'->>'alertname' = 'NodeDown'";
+    let stored = deployment.database.sql(sql);
+    ensure!(stored.lines().any(|node| node == VICTIM), "the victim's alert is not in the database");
+    down.extend(stored.lines().map(str::to_owned));
+    println!("ha: {signal:?}: promoted after {promoted:.1?}, paged after {paged:.1?}; {}", swarm.counts());
+    swarm.stop().await;
+    Ok((paged, down.len() - 1))
+}
