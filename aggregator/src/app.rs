@@ -40,6 +40,7 @@ mod route_warnings;
 mod rule_test;
 mod scrape;
 mod services;
+mod start;
 mod status;
 mod storage;
 mod web;
@@ -47,6 +48,9 @@ mod web;
 use crate::cli::{Cli, Command, Import, Run};
 use crate::config::Config;
 use configuration::{ConfigSource, configure, made};
+use futures_util::future::{OptionFuture, join3};
+use leader::standby::{Compiled, Promotion};
+use leader::{Leader, NotifyGate};
 use listeners::{Listeners, Services};
 use process::{runtime, write_ready};
 use public_url::PublicUrl;
@@ -55,16 +59,14 @@ use quorate_alerting::rule_manager::RuleManager;
 use quorate_api::export::state_files::StateFiles;
 use quorate_api::grpc::diagnostic::Configuration;
 use quorate_common::clock::Clock;
-use quorate_common::config::{Environment, Loaded};
+use quorate_common::config::Loaded;
 use quorate_common::lock::StateLock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
-use quorate_common::program::{Failure, raise_descriptors};
-use quorate_common::service::Service;
+use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, Progress};
 use quorate_common::telemetry::LogLevelHandle;
-use quorate_common::{account, telemetry};
 use quorate_health::task;
 use quorate_identity::ca::Authority;
 use quorate_identity::generation::grace;
@@ -76,10 +78,11 @@ use quorate_limits::Limits;
 use quorate_rules::RuleSet;
 use reload::{Reload, ReloadTargets};
 use services::Parts;
+use start::{open_listeners, start};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::History;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
 /// Time limit for a graceful shutdown.
@@ -105,37 +108,6 @@ pub fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
     }
 }
 
-fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
-    let loading = ConfigSource {
-        common: run.common.clone(),
-        listen: [run.listen_grpc, run.listen_enrol, run.listen_http],
-    };
-    let loaded = configure(&loading)?;
-    quorate_query::host_job::set(&loaded.value.host_job);
-    let environment = Environment::capture();
-    let telling =
-        telemetry::start(loaded.value.log, &environment).map_err(|error| Failure::failed(&error))?;
-    // Each agent connection needs a file descriptor.
-    let descriptors = raise_descriptors();
-    tracing::info!(descriptors, "open file limit");
-    let dir = loaded.value.state_dir.clone();
-    // Before any other thread starts, so that all of them inherit the user.
-    if let Some(owner) = Service::AGGREGATOR.account(&dir) {
-        owner.enter()?;
-    }
-    let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
-    runtime()?.block_on(async {
-        let shutdown = Shutdown::new();
-        let aggregator = notifier.starting(build(loaded, telling, wall, &shutdown)).await;
-        let aggregator = aggregator.map_err(|failure| account::explain(failure, &dir))?;
-        shutdown.ask_on_signal().map_err(|error| Failure::failed(&error))?;
-        if run.stop_on_stdin_eof {
-            shutdown.ask_on_stdin_eof().map_err(|error| Failure::failed(&error))?;
-        }
-        aggregator.run((run, loading), notifier, shutdown).await
-    })
-}
-
 /// An aggregator that has bound its ports and is ready to run.
 struct Aggregator {
     doors: Listeners,
@@ -151,6 +123,7 @@ struct Aggregator {
     notify: pages::NotifyReloader,
     paging: pages::NotifyTasks,
     clock: Arc<dyn Clock>,
+    leader: Option<Leader>,
     _lock: StateLock,
 }
 
@@ -169,14 +142,14 @@ struct Settings {
 
 impl Settings {
     fn new(
-        mut loaded: Loaded<Config>,
+        (mut loaded, compiled): (Loaded<Config>, Option<Compiled>),
         url: &PublicUrl,
         telling: LogLevelHandle,
         now: WallTime,
     ) -> Result<Settings, Failure> {
         let dashboard = url.complete(&mut loaded.value);
-        let (rules, pages) =
-            made(&loaded, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))?;
+        let compiled = compiled.map_or_else(|| made(&loaded, dashboard.as_ref()), Ok);
+        let (rules, pages) = compiled.map_err(|error| Failure::configuration(&error))?;
         let (rules, Loaded { value: config, files, .. }) = (watch::Sender::new(rules), loaded);
         let limits = watch::Sender::new(Arc::new(config.limits));
         let evaluate = watch::Sender::new(config.evaluate.clone());
@@ -195,7 +168,8 @@ struct State {
 }
 
 impl State {
-    async fn open(config: &Config) -> Result<State, Failure> {
+    /// Locks a state directory that has a CA.
+    fn lock(config: &Config) -> Result<StateLock, Failure> {
         let paths = StatePaths::below(&config.state_dir);
         if paths.authority.try_exists().is_ok_and(|found| !found) {
             let dir = config.state_dir.display();
@@ -203,7 +177,13 @@ impl State {
                 "`{dir}` contains no CA: run `quorate-aggregator init` first"
             )));
         }
-        let lock = StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))?;
+        StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))
+    }
+
+    /// `lock` is the standby's.
+    async fn open(config: &Config, lock: Option<StateLock>) -> Result<State, Failure> {
+        let (paths, lock) =
+            (StatePaths::below(&config.state_dir), lock.map_or_else(|| State::lock(config), Ok)?);
         let authority = Authority::load(&paths.authority).map_err(|error| Failure::failed(&error))?;
         let grace = grace(Duration::from_secs(config.identity.node_leaf_s.into()));
         reserve::pin(&paths).await?;
@@ -219,20 +199,16 @@ async fn build(
     loaded: Loaded<Config>,
     telling: LogLevelHandle,
     wall: Arc<dyn Clock>,
+    Promotion { leader, lock, listeners, compiled }: Promotion,
     shutdown: &Shutdown,
 ) -> Result<Aggregator, Failure> {
-    let leader = leader::elect(&loaded.value, shutdown).await?;
-    let _ = &leader;
-    let State { paths, registry, lock } = State::open(&loaded.value).await?;
+    let State { paths, registry, lock } = State::open(&loaded.value, lock).await?;
     // Certificates and tokens use the wall clock. Samples, health and alerts use the aggregator's own clock.
     let (own, last) = clock::resume(&registry, wall.clone()).await?;
     let clock: Arc<dyn Clock> = own.clone();
     let started = wall.now().wall;
-    certificate::prepare(&paths, started);
-    let doors =
-        Listeners::open(&loaded.value, &paths, started).await.map_err(|error| Failure::failed(&error))?;
-    local_admin::write_config(&paths, doors.ready().grpc);
-    let settings = Settings::new(loaded, &doors.public_url, telling, started)?;
+    let doors = open_listeners(&loaded.value, &paths, listeners, started).await?;
+    let settings = Settings::new((loaded, compiled), &doors.public_url, telling, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
@@ -253,8 +229,8 @@ async fn build(
     let (alerts, alerting) = alert::open(&paths.alerts, sources).await?;
     let asked = (agents.clone(), history.store.clone(), clock.clone());
     let looking = evidence::looking(&alerts, verdicts.subscribe(), asked);
-    let (pages, judged) = (settings.pages.clone(), (&alerts, rules.in_force()));
-    let (notify, paging) = pages::open(pages, judged, looking, registry.clone()).await?;
+    let pages = (settings.pages.clone(), NotifyGate::new(leader.as_ref()));
+    let (notify, paging) = pages::open(pages, (&alerts, rules.in_force()), looking, registry.clone()).await?;
     let parts = Parts {
         paths,
         registry,
@@ -285,6 +261,7 @@ async fn build(
         notify,
         paging,
         clock: wall,
+        leader,
         _lock: lock,
     })
 }
@@ -308,7 +285,7 @@ impl Aggregator {
     async fn run(
         self,
         (run, loading): (&Run, ConfigSource),
-        notifier: Notifier,
+        (notifier, hangups): (Notifier, Signal),
         shutdown: Shutdown,
     ) -> Result<(), Failure> {
         let pools =
@@ -317,7 +294,9 @@ impl Aggregator {
         let (inputs, publish) = self.judge;
         let progress = Progress::default().with("judge", &inputs.pulse, HANG_MIN);
         let snapshots = publish.subscribe();
-        health::start((inputs, publish), self.alerting.stored(), &self.services, &shutdown);
+        let leader = self.leader.as_ref();
+        leader.inspect(|leader| leader.begin(&self.settings.config.state_dir, &self.services, &shutdown));
+        health::start((inputs, publish), (self.alerting.stored(), leader), &self.services, &shutdown);
         self.alerting.begin(self.services.registry.clone(), &shutdown);
         shutdown.spawn("rules", self.services.rules.book.clone().run(shutdown.clone()));
         let (checks, notify) = (self.services.checks.checks().clone(), self.notify);
@@ -333,8 +312,6 @@ impl Aggregator {
         // Ends when the last handle is dropped, so shutdown does not wait for it.
         shutdown.watch("agents", self.agents);
         let ready = self.doors.ready();
-        // Install the handler before reporting readiness: by default SIGHUP terminates the process.
-        let hangups = signal(SignalKind::hangup()).map_err(|error| Failure::failed(&error))?;
         let registry = self.services.registry.clone();
         let scrape = scrape::start(&self.services, &self.settings.config.scrape, &shutdown);
         let public_url = self.doors.public_url.reloader(&self.services);
@@ -368,7 +345,9 @@ impl Aggregator {
         }
         shutdown.asked().await;
         tracing::info!(class = "action", "stopping");
-        let close = futures_util::future::join(self.history.close(), reserves.checkpoint());
+        // Nothing that the next leader needs is written after this has begun.
+        let release = OptionFuture::from(leader.map(Leader::release));
+        let close = join3(release, self.history.close(), reserves.checkpoint());
         let stopped = async {
             let finished = shutdown.finished(STOP_DEADLINE).await;
             // A hung disk must not block exit. Agents still hold whatever was not persisted.

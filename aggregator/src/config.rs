@@ -147,7 +147,7 @@ impl Config {
         ];
         let limits = self.limits.bounds().into_iter().map(|bound| (bound.key, bound.value, bound.allowed));
         let all = identity.into_iter().chain(limits).chain(self.history.bounds()).chain(self.rules.bounds());
-        let all = all.chain(self.logs.bounds());
+        let all = all.chain(self.logs.bounds()).chain(self.ha.bounds());
         all.filter(|(_, value, allowed)| !allowed.contains(value)).map(|(field, value, allowed)| {
             ConfigError { field, value, min: *allowed.start(), max: *allowed.end() }
         })
@@ -193,6 +193,7 @@ impl Config {
         let (state_dir, listen) = (self.state_dir.clone(), self.listen.clone());
         let http = http::Config { url: new.http.url.clone(), ..self.http.clone() };
         let Config { identity, history, .. } = *self;
+        let new = Config { database: self.database.clone(), ha: self.ha.clone(), ..new };
         Config { state_dir, host_job: self.host_job.clone(), listen, http, identity, history, log, ..new }
     }
 }
@@ -227,6 +228,7 @@ mod tests {
                 "[http]\nsession_lifetime = \"1s\"",
                 "`http.session_lifetime` is 1000, expected 60000 to 31622400000",
             ),
+            ("[ha]\nlease = \"10m\"", "`ha.lease` is 600000, expected 1000 to 60000"),
             ("[evaluate.quorum_need]\na = 0", "invalid value: integer `0`, expected a nonzero u32"),
         ] {
             assert_eq!(check(text), expect, "{text}");

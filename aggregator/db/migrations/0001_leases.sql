@@ -6,6 +6,9 @@ CREATE TABLE leases (
     expires TIMESTAMPTZ NOT NULL,
     -- The holder stopped cleanly.
     released BOOLEAN NOT NULL,
+    -- The holder no longer serves, and is about to release the lease.
+    stopping BOOLEAN NOT NULL DEFAULT false,
+    renewals BIGINT NOT NULL DEFAULT 0,
     -- Makes `term` a key. A takeover then waits for fenced transactions, and a renewal does not.
     UNIQUE (shard, term)
 );

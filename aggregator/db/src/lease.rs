@@ -12,8 +12,12 @@ pub struct Lease {
     pub term: u64,
     /// The name of the aggregator that took it.
     pub holder: String,
+    /// Increases with every renewal.
+    pub renewals: u64,
     /// Whether its time is over.
     pub is_expired: bool,
+    /// Whether the holder has stopped serving, and is about to release it.
+    pub is_stopping: bool,
     /// Whether the holder gave it up.
     pub is_released: bool,
 }
@@ -38,15 +42,24 @@ impl LeaseClient {
         Ok(LeaseClient { connection: postgres.connect(Schema::Leases).await?, postgres })
     }
 
+    /// Makes the server cancel slow statements, which would otherwise pile up after their callers' timeouts.
+    pub async fn limit_statements(&mut self, timeout: Duration) -> sqlx::Result<()> {
+        let set = sqlx::query("SELECT set_config('statement_timeout', $1, false)");
+        set.bind(timeout.as_millis().to_string()).execute(&mut self.connection).await.map(drop)
+    }
+
     /// Reads the lease. `None` if the shard never had a leader.
     pub async fn read(&mut self) -> sqlx::Result<Option<Lease>> {
-        let sql = "SELECT term, holder, expires <= clock_timestamp(), released FROM leases WHERE shard = $1";
-        let row = sqlx::query_as::<_, (i64, String, bool, bool)>(sql).bind(self.postgres.shard());
+        let sql = "SELECT term, holder, renewals, expires <= clock_timestamp(), stopping, released \
+                   FROM leases WHERE shard = $1";
+        let row = sqlx::query_as::<_, (i64, String, i64, bool, bool, bool)>(sql).bind(self.postgres.shard());
         let row = row.fetch_optional(&mut self.connection).await?;
-        Ok(row.map(|(term, holder, is_expired, is_released)| Lease {
+        Ok(row.map(|(term, holder, renewals, is_expired, is_stopping, is_released)| Lease {
             term: term.cast_unsigned(),
             holder,
+            renewals: renewals.cast_unsigned(),
             is_expired,
+            is_stopping,
             is_released,
         }))
     }
@@ -72,7 +85,7 @@ impl LeaseClient {
             .await?;
         let sql = "INSERT INTO leases VALUES ($1, $2 + 1, $3, clock_timestamp() + make_interval(secs => $4), false) \
                    ON CONFLICT (shard) DO UPDATE SET term = excluded.term, holder = excluded.holder, \
-                   expires = clock_timestamp() + make_interval(secs => $4), released = false \
+                   expires = clock_timestamp() + make_interval(secs => $4), released = false, stopping = false \
                    WHERE leases.term = $2 AND leases.expires <= clock_timestamp()";
         let take =
             sqlx::query(sql).bind(shard).bind(seen.cast_signed()).bind(holder).bind(duration.as_secs_f64());
@@ -82,10 +95,17 @@ impl LeaseClient {
 
     /// Extends the lease, even after it has expired. Returns false if it has another term.
     pub async fn renew(&mut self, term: u64, duration: Duration) -> sqlx::Result<bool> {
-        let sql = "UPDATE leases SET expires = clock_timestamp() + make_interval(secs => $3) \
+        let sql = "UPDATE leases SET expires = clock_timestamp() + make_interval(secs => $3), renewals = renewals + 1 \
                    WHERE shard = $1 AND term = $2 AND NOT released";
         let renew = sqlx::query(sql).bind(self.postgres.shard()).bind(term.cast_signed());
         Ok(renew.bind(duration.as_secs_f64()).execute(&mut self.connection).await?.rows_affected() == 1)
+    }
+
+    /// Announces that the lease will be released soon.
+    pub async fn announce_stop(&mut self, term: u64) -> sqlx::Result<()> {
+        let sql = "UPDATE leases SET stopping = true WHERE shard = $1 AND term = $2";
+        let announce = sqlx::query(sql).bind(self.postgres.shard()).bind(term.cast_signed());
+        announce.execute(&mut self.connection).await.map(drop)
     }
 
     /// Gives up the lease, so that a standby need not wait for it to expire.
@@ -102,11 +122,12 @@ impl LeaseClient {
         sqlx::query(sql).bind(self.postgres.shard()).bind(name).execute(&mut self.connection).await.map(drop)
     }
 
-    /// The standbys that announced themselves recently, other than the lease's holder.
-    pub async fn standbys(&mut self, within: Duration) -> sqlx::Result<Vec<String>> {
-        let sql = "SELECT name FROM standbys JOIN leases USING (shard) \
-                   WHERE shard = $1 AND name <> holder AND seen > clock_timestamp() - make_interval(secs => $2) ORDER BY name";
-        let names = sqlx::query_scalar(sql).bind(self.postgres.shard()).bind(within.as_secs_f64());
-        names.fetch_all(&mut self.connection).await
+    /// Counts the standbys that announced themselves recently. `None` if the shard never had one.
+    pub async fn standbys(&mut self, within: Duration) -> sqlx::Result<Option<u64>> {
+        let sql = "SELECT sum((name <> holder AND seen > clock_timestamp() - make_interval(secs => $2))::int) \
+                   FROM standbys JOIN leases USING (shard) WHERE shard = $1";
+        let count = sqlx::query_scalar::<_, Option<i64>>(sql).bind(self.postgres.shard());
+        let count = count.bind(within.as_secs_f64()).fetch_one(&mut self.connection).await?;
+        Ok(count.map(i64::cast_unsigned))
     }
 }

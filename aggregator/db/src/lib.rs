@@ -6,6 +6,7 @@
 //!               └─ quorate_ha            leases, standbys and delivery checkpoints
 //! ```
 
+pub mod election;
 mod error;
 mod lease;
 mod postgres;

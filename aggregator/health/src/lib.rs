@@ -27,6 +27,7 @@ mod restored_state;
 mod snapshot_diff;
 mod stall;
 mod stream;
+mod takeover;
 pub mod task;
 
 #[cfg(test)]
@@ -54,7 +55,9 @@ use reason::Cause;
 use stall::StallDetector;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use stream::Streams;
+use takeover::TakeoverGrace;
 
 /// The health evaluator for all nodes and clusters. The module docs give the order of steps.
 #[derive(Debug)]
@@ -63,6 +66,7 @@ pub struct HealthEvaluator {
     now: Now,
     lateness: StallDetector,
     grace: Grace,
+    takeover: Option<TakeoverGrace>,
     streams: BTreeMap<NodeId, Streams>,
     /// Sorted by name.
     nodes: Vec<Node>,
@@ -126,6 +130,7 @@ impl HealthEvaluator {
             now: started,
             lateness: StallDetector::new(started.boot),
             grace,
+            takeover: None,
             streams: BTreeMap::new(),
             nodes: Vec::new(),
             clusters: BTreeMap::new(),
@@ -140,6 +145,13 @@ impl HealthEvaluator {
     /// Continues from the previous run of the aggregator. Call it before the members are declared.
     pub fn resume(self, previous: BTreeMap<NodeId, PreviousState>) -> HealthEvaluator {
         HealthEvaluator { previous, ..self }
+    }
+
+    /// Shortens the start grace after taking over from another aggregator. Agents need up to `reconnect` to find
+    /// this one.
+    pub fn after_takeover(self, reconnect: Option<Duration>) -> HealthEvaluator {
+        let takeover = reconnect.map(|reconnect| TakeoverGrace::new(self.now.boot, reconnect));
+        HealthEvaluator { takeover, ..self }
     }
 
     /// Applies new settings from the next sweep on. An expired grace period is not reopened.
@@ -192,6 +204,7 @@ impl HealthEvaluator {
         if let Some(pause) = self.lateness.notice(now.boot).filter(|pause| pause.is_long()) {
             self.grace.heard_from = pause.from;
             self.grace.began = pause.until;
+            self.takeover = None;
         }
         let facts: Vec<Option<NodeFacts>> = self.nodes.iter().map(|node| facts(node.member.id)).collect();
         let findings = self.measure(&facts, now);
@@ -215,11 +228,19 @@ impl HealthEvaluator {
 impl HealthEvaluator {
     fn measure(&mut self, facts: &[Option<NodeFacts>], now: Now) -> Vec<Finding> {
         let (streams, lateness, grace) = (&self.streams, &self.lateness, self.grace);
+        let shortened = self.takeover.as_mut().and_then(|takeover| {
+            let expected = self.nodes.iter().filter(|node| node.is_expected());
+            takeover.review(expected.map(|node| streams.contains_key(&node.member.id)), lateness, now.boot)
+        });
+        let shortened = Grace { allowed: grace.allowed.min(shortened.unwrap_or(Duration::MAX)), ..grace };
         let nodes = self.nodes.iter_mut().zip(facts);
         nodes
             .map(|(node, facts)| {
                 facts.iter().for_each(|facts| node.hear(facts));
-                let end = streams.get(&node.member.id).and_then(|streams| streams.end);
+                let streams = streams.get(&node.member.id);
+                let end = streams.and_then(|streams| streams.end);
+                // A node that has connected has the whole grace for its first frame.
+                let grace = if streams.is_some_and(Streams::is_open) { grace } else { shortened };
                 node.recall(liveness::measure(&node.signs(end), &node.grace(grace), lateness, now.boot), now)
             })
             .collect()

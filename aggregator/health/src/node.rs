@@ -105,6 +105,11 @@ impl Node {
         self.heard.map(|heard| heard.wall).or(self.heard_before)
     }
 
+    /// Whether the previous run left it connected.
+    pub(super) fn is_expected(&self) -> bool {
+        self.heard_before.is_some() && !self.is_restored
+    }
+
     /// Corrects the finding for a node without frames in this run, using the state from earlier runs.
     pub(super) fn recall(&self, finding: Finding, now: Now) -> Finding {
         if self.heard.is_some() || matches!(finding.cause, Cause::Bye { .. }) {

@@ -61,16 +61,27 @@ pub async fn resume(
 
 /// Like [`resume`], with probes from the agents of `fleet`. They continue from the previous run's last snapshot.
 pub async fn resume_with_probes(
+    inputs: Inputs,
+    previous: (BTreeMap<NodeId, PreviousState>, Snapshot),
+    fleet: FleetRecords,
+    publish: watch::Sender<Arc<Snapshot>>,
+    shutdown: Shutdown,
+) {
+    take_over(inputs, previous, (fleet, None), publish, shutdown).await;
+}
+
+/// Like [`resume_with_probes`], with the start grace of [`HealthEvaluator::after_takeover`].
+pub async fn take_over(
     mut inputs: Inputs,
     (previous, stored): (BTreeMap<NodeId, PreviousState>, Snapshot),
-    fleet: FleetRecords,
+    (fleet, reconnect): (FleetRecords, Option<Duration>),
     publish: watch::Sender<Arc<Snapshot>>,
     shutdown: Shutdown,
 ) {
     let mut components = RequiredComponents::new(&fleet, inputs.config.clone());
     let mut needs = inputs.config.borrow().quorum_need.clone();
-    let mut judge =
-        HealthEvaluator::new(inputs.config.borrow_and_update().clone(), inputs.clock.now()).resume(previous);
+    let judge = HealthEvaluator::new(inputs.config.borrow_and_update().clone(), inputs.clock.now());
+    let mut judge = judge.resume(previous).after_takeover(reconnect);
     judge.probes.restore(&stored);
     drop(stored);
     let mut driver = Driver::new(fleet, inputs.clock.clone());

@@ -43,7 +43,7 @@ pub fn reset(common: &Common, force: bool, wall: &dyn Clock) -> Result<(), Failu
 
 fn reset_state(config: &Config, force: bool, now: WallTime) -> Result<(), Failure> {
     runtime()?.block_on(async {
-        let state = State::open(config).await?;
+        let state = State::open(config, None).await?;
         match state.registry.last_time().await.map_err(failed)?.filter(|last| *last > now) {
             Some(last) => set_back(&state, last, now, force).await?,
             None => tracing::info!(%now, "the aggregator's clock is not ahead of the system time"),

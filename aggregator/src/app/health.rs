@@ -1,5 +1,6 @@
 //! Starts the health task from the state that the previous run stored.
 
+use super::leader::Leader;
 use super::listeners::Services;
 use super::services::Judge;
 use quorate_common::model::cluster::Snapshot;
@@ -7,9 +8,14 @@ use quorate_common::shutdown::Shutdown;
 use quorate_health::{previous_states, task};
 
 /// Spawns the task. `stored` is the previous run's last snapshot.
-pub(super) fn start((inputs, publish): Judge, stored: Snapshot, services: &Services, shutdown: &Shutdown) {
+pub(super) fn start(
+    (inputs, publish): Judge,
+    (stored, leader): (Snapshot, Option<&Leader>),
+    services: &Services,
+    shutdown: &Shutdown,
+) {
     let agents = &services.ingest.agents;
     let previous = (previous_states(&stored, agents.gaps().last_frames()), stored);
-    let fleet = agents.records().clone();
-    shutdown.spawn("judge", task::resume_with_probes(inputs, previous, fleet, publish, shutdown.clone()));
+    let fleet = (agents.records().clone(), leader.and_then(Leader::reconnect_time));
+    shutdown.spawn("judge", task::take_over(inputs, previous, fleet, publish, shutdown.clone()));
 }

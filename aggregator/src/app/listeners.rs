@@ -105,10 +105,10 @@ pub struct Listeners {
     pub page: Arc<str>,
     /// Resolves that URL, also after a reload.
     pub public_url: PublicUrl,
-    grpc: (TcpListener, SocketAddr),
-    enrol: (TcpListener, SocketAddr),
-    http: (TcpListener, SocketAddr),
-    certificate: Certificate,
+    pub(super) grpc: (TcpListener, SocketAddr),
+    pub(super) enrol: (TcpListener, SocketAddr),
+    pub(super) http: (TcpListener, SocketAddr),
+    pub(super) certificate: Certificate,
 }
 
 /// The services behind the listeners, and their shared state.
@@ -167,12 +167,19 @@ pub struct Ready {
 }
 
 impl Listeners {
-    /// Loads certificates and binds all ports.
-    pub async fn open(config: &Config, paths: &StatePaths, now: WallTime) -> Result<Listeners, DoorError> {
+    /// Loads certificates, and binds all ports or takes those of the `standby`.
+    pub async fn open(
+        config: &Config,
+        paths: &StatePaths,
+        standby: Option<Listeners>,
+        now: WallTime,
+    ) -> Result<Listeners, DoorError> {
         let certificate = Certificate::load(paths, config, now)?;
-        let grpc = bind(config.listen.grpc).await?;
-        let enrol = bind(config.listen.enrol).await?;
-        let http = bind(config.listen.http).await?;
+        let listen = &config.listen;
+        let (grpc, enrol, http) = match standby {
+            Some(Listeners { grpc, enrol, http, .. }) => (grpc, enrol, http),
+            None => (bind(listen.grpc).await?, bind(listen.enrol).await?, bind(listen.http).await?),
+        };
         let hosts = std::fs::read_to_string(&paths.hosts)
             .map_err(|error| DoorError::Hosts(paths.hosts.clone(), error))?;
         let hosts: Vec<String> = hosts.split_whitespace().map(str::to_owned).collect();

@@ -13,7 +13,14 @@ pub fn config_path(paths: &StatePaths) -> PathBuf {
 
 /// Points the file at `listen`, if there is an admin credential. A failure is only logged.
 pub fn write_config(paths: &StatePaths, listen: SocketAddr) {
-    let address = address(listen, &read_hosts(paths).unwrap_or_default());
+    write_config_with(paths, listen, &[]);
+}
+
+/// Like [`write_config`], with the addresses to try while this aggregator stands by.
+pub fn write_config_with(paths: &StatePaths, listen: SocketAddr, others: &[String]) {
+    let own = address(listen, &read_hosts(paths).unwrap_or_default());
+    let others = others.iter().filter(|other| **other != own);
+    let address = others.fold(own.clone(), |all, other| format!("{all},{}", other.escape_default()));
     let text = format!(
         "# Written by quorate-aggregator.\naddress = \"{address}\"\nca = \"ca.crt\"\ncert = \"admin.crt\"\nkey = \"admin.key\"\n"
     );

@@ -1,5 +1,6 @@
 //! Builds routing and receivers from the configuration, and starts the evidence and notification tasks.
 
+use super::leader::NotifyGate;
 use super::removed_checks::RemovedChecks;
 use crate::config::Config;
 use quorate_alerting::handle::Alerts;
@@ -118,12 +119,13 @@ pub struct NotifyReloader {
     /// Marks the alerts of removed checks.
     pub removed: RemovedChecks,
     witness: Enricher,
+    gate: NotifyGate,
 }
 
 impl NotifyReloader {
     /// Replaces the active routing and receivers.
     pub fn set(&self, settings: Settings) {
-        self.handle.set(self.witness.before(self.removed.wrap(settings)));
+        self.handle.set(self.witness.before(self.removed.wrap(self.gate.wrap(settings))));
     }
 }
 
@@ -137,7 +139,7 @@ pub struct NotifyTasks {
 
 /// Loads the stored evidence and notification state.
 pub async fn open(
-    settings: Settings,
+    (settings, gate): (Settings, NotifyGate),
     (alerts, rules): (&Alerts, watch::Receiver<Arc<RuleSet>>),
     looking: evidence::Inputs,
     registry: Registry,
@@ -150,9 +152,9 @@ pub async fn open(
     let judged = (rules, alerts.shown());
     let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged, clock };
     let removed = RemovedChecks::default();
-    let opened = task::open(witness.before(removed.wrap(settings)), inputs).await;
+    let opened = task::open(witness.before(removed.wrap(gate.wrap(settings))), inputs).await;
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
-    Ok((NotifyReloader { handle, removed, witness }, NotifyTasks { evidence, owner, registry, nodes }))
+    Ok((NotifyReloader { handle, removed, witness, gate }, NotifyTasks { evidence, owner, registry, nodes }))
 }
 
 impl NotifyTasks {

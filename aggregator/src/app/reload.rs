@@ -36,7 +36,7 @@ use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
 /// Interval between checks of the server certificate's expiry.
-const LOOK_EVERY: Duration = Duration::from_secs(3600);
+pub(super) const LOOK_EVERY: Duration = Duration::from_secs(3600);
 
 /// Handles through which a reload updates the running components.
 pub struct ReloadTargets {
@@ -229,7 +229,7 @@ fn failed(what: &'static str, error: &str) {
     tracing::error!(class = "failure", what, error, "reload failed, keeping previous config");
 }
 
-fn text(failure: Failure) -> String {
+pub(super) fn text(failure: Failure) -> String {
     match failure {
         Failure::Configuration(text) | Failure::Failed(text) => text,
         Failure::Verdict(code) => format!("exit code {code}"),

@@ -18,8 +18,10 @@ mod header;
 mod in_flight;
 mod long_url;
 mod probe;
+mod standby;
 
 pub use in_flight::InFlightRequests;
+pub use standby::serve_standby;
 
 use super::credential::Credential;
 use super::host::Hosts;

@@ -1,0 +1,157 @@
+//! Renews the lease until it is released, or restarts the process as a standby once it has another term.
+
+use super::campaign::Elected;
+use super::connection::LeaseConnection;
+use super::{Leader, has_held, now};
+use quorate_common::program::{FAILURE, SUCCESS};
+use quorate_common::shutdown::Shutdown;
+use quorate_db::election::{POLL_EVERY, Tenure};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+
+/// A standby counts for this long after it announced itself.
+const STANDBY_FRESH: Duration = Duration::from_secs(5);
+/// How long a stopping leader waits for a standby to take the lease.
+const SUCCESSOR_WAIT: Duration = Duration::from_secs(1);
+
+/// The lease, as the renewal task last saw it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LeaseState {
+    /// `None` once it is released.
+    pub(super) tenure: Option<Tenure>,
+    /// `None` if the shard never had a standby.
+    pub(super) standbys: Option<u64>,
+}
+
+struct Renewal {
+    connection: LeaseConnection,
+    term: u64,
+    tenure: Tenure,
+    state: watch::Sender<LeaseState>,
+    held: watch::Sender<bool>,
+    program: PathBuf,
+    shutdown: Shutdown,
+}
+
+/// Starts renewing. `program` is this process's executable.
+pub(super) fn start(elected: Elected, (dir, program): (&Path, PathBuf), shutdown: &Shutdown) -> Leader {
+    let Elected { connection, claim, began } = elected;
+    let (term, timing) = (claim.previous_term + 1, connection.timing);
+    let tenure = Tenure::new(timing, began);
+    let state = watch::Sender::new(LeaseState { tenure: Some(tenure), standbys: None });
+    let (held, (release, released)) = (watch::Sender::new(true), mpsc::channel(1));
+    let leader = Leader {
+        postgres: connection.postgres.with_term(term),
+        term,
+        is_takeover: !has_held(dir, &connection.postgres, claim.previous_term),
+        held: held.subscribe(),
+        timing,
+        succession: claim.succession,
+        state: state.subscribe(),
+        release,
+    };
+    tracing::info!(class = "success", term, takeover = leader.is_takeover, "took the lease");
+    let renewal = Renewal { connection, term, tenure, state, held, program, shutdown: shutdown.clone() };
+    // The lease must outlast the tasks that shutdown waits for.
+    shutdown.watch("lease", renewal.run(released));
+    leader
+}
+
+impl Renewal {
+    async fn run(mut self, mut released: mpsc::Receiver<()>) {
+        let (term, mut is_stopping) = (self.term, false);
+        loop {
+            let wait = self.renew().await;
+            tokio::select! {
+                biased;
+                _ = released.recv() => return self.release().await,
+                () = self.shutdown.asked(), if !is_stopping => {
+                    is_stopping = true;
+                    // Only an optimisation: the standby then keeps agents' connections waiting.
+                    self.connection.run(move |client| Box::pin(client.announce_stop(term))).await.ok();
+                }
+                () = tokio::time::sleep(wait) => {}
+            }
+        }
+    }
+
+    /// Makes one attempt, and returns the time until the next.
+    async fn renew(&mut self) -> Duration {
+        let (term, timing) = (self.term, self.connection.timing);
+        let (began, is_reused) = (now(), self.connection.is_open());
+        match self.connection.run(move |client| Box::pin(client.renew(term, timing.lease))).await {
+            Ok(true) => {
+                if !self.tenure.is_held() {
+                    tracing::info!(class = "success", term, "renewed the lease again");
+                }
+                self.tenure.renew(began);
+                self.publish();
+                let counted = self.connection.run(|client| Box::pin(client.standbys(STANDBY_FRESH))).await;
+                if let Ok(standbys) = counted {
+                    self.state.send_modify(|state| state.standbys = standbys);
+                }
+                (began + timing.renew_every()).since(now())
+            }
+            Ok(false) => self.step_down(),
+            Err(_) if is_reused => Duration::ZERO,
+            Err(error) => {
+                if self.tenure.is_held() {
+                    tracing::error!(
+                        class = "failure",
+                        error,
+                        "failed to renew the lease, notifying from memory"
+                    );
+                }
+                self.tenure.fail(began);
+                self.publish();
+                POLL_EVERY
+            }
+        }
+    }
+
+    fn publish(&self) {
+        self.state.send_modify(|state| state.tenure = Some(self.tenure));
+        let is_held = self.tenure.is_held();
+        self.held.send_if_modified(|held| std::mem::replace(held, is_held) != is_held);
+    }
+
+    /// Ends every task at once, as a crash would. A graceful stop would still send notifications.
+    fn step_down(&self) -> ! {
+        self.state.send_modify(|state| state.tenure = None);
+        tracing::warn!(class = "action", term = self.term, "another aggregator has taken the lease");
+        if self.shutdown.is_asked() {
+            std::process::exit(self.shutdown.failed().map_or(SUCCESS, |_| FAILURE).into());
+        }
+        let error = std::process::Command::new(&self.program).args(std::env::args_os().skip(1)).exec();
+        tracing::error!(class = "failure", %error, "failed to restart as a standby");
+        std::process::exit(FAILURE.into());
+    }
+
+    async fn release(&mut self) {
+        self.state.send_modify(|state| state.tenure = None);
+        let term = self.term;
+        loop {
+            let is_reused = self.connection.is_open();
+            match self.connection.run(move |client| Box::pin(client.release(term))).await {
+                Ok(()) => break,
+                Err(_) if is_reused => {}
+                Err(error) => return tracing::warn!(class = "failure", error, "failed to release the lease"),
+            }
+        }
+        tracing::info!(class = "success", term, "released the lease");
+        // Otherwise a quick restart of this aggregator could take it back, without the waiting agents.
+        if self.state.borrow().standbys.is_some_and(|count| count > 0) {
+            tokio::time::timeout(SUCCESSOR_WAIT, self.successor()).await.ok();
+        }
+    }
+
+    async fn successor(&mut self) {
+        while let Ok(Some(lease)) = self.connection.run(|client| Box::pin(client.read())).await
+            && lease.term == self.term
+        {
+            tokio::time::sleep(POLL_EVERY / 4).await;
+        }
+    }
+}
