@@ -4,8 +4,10 @@
 //! The first reconnect happens within 250 ms, later ones use full jitter.
 
 mod records;
+mod run_session;
 mod status;
 mod stream;
+mod successor;
 
 #[doc(hidden)]
 pub use crate::compat::send_aliases::*;
@@ -15,16 +17,12 @@ pub use status::SendStatus;
 use crate::encode::{Round, TickBuilder};
 use crate::identity::ValidityPeriod;
 use crate::requests::RequestHandler;
-use crate::session::{AgentInfo, Effect, HeldFrames, Session, SessionError};
+use crate::session::{AgentInfo, SessionError};
 use crate::skew::SkewHint;
 use crate::spool::{Spool, SpoolWorker};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
-use quorate_common::model::backfill::Known;
-use quorate_common::model::session::{
-    Ack, AgentMessage, AggregatorMessage, ByeReason, Request, RequestKind, Welcome,
-};
 use quorate_common::rng::Rng;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::Pulse;
@@ -32,16 +30,12 @@ use quorate_proto::connect::ConnectError;
 use quorate_proto::convert::ConvertError;
 use quorate_proto::renew::is_expired;
 use quorate_proto::status::{is_refusal, reason};
-use records::Replication;
 use rustls::ClientConfig;
 use std::sync::Arc;
 use std::time::Duration;
-use stream::{Inbound, Stream, open};
+use stream::{Stream, open};
 use tokio::sync::{Notify, mpsc, watch};
 use tonic::Status;
-
-/// The session is checked after every round, which needs no wake-up. This timer covers long sampling intervals.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
@@ -60,23 +54,13 @@ enum Ended {
     Drained,
 }
 
-/// How a session ended without an error.
-enum SessionExit {
-    /// Close it with this reason.
-    Farewell(ByeReason),
-    /// The certificate was renewed.
-    Renewed,
-    /// Most of its series indices are retired.
-    Fragmented,
-}
-
 /// What to do after a session.
 enum Next {
     /// Stop sending.
     Stop,
-    /// Start another session at once on a new connection. This stream stays open until the new one is live, so that no
-    /// heartbeat is missed.
-    TakeOver(Box<Stream>),
+    /// Start another session at once on the `new` stream. The `old` one stays open until then, because the aggregator
+    /// takes the end of a node's only stream for its loss.
+    TakeOver { old: Box<Stream>, new: Box<Stream> },
     /// Start another session after a delay.
     Again(Ended),
 }
@@ -146,11 +130,16 @@ impl Sender {
         if self.meanwhile(looked(self.keeper.clone()), &shutdown).await.is_none() {
             return;
         }
-        let (mut addresses, mut before) = (Vec::new(), None);
+        let (mut addresses, mut before, mut ready) = (Vec::new(), None, None);
         loop {
-            self.refresh(&mut addresses);
-            let opening = open(addresses.clone(), self.tls.borrow_and_update().clone());
-            let Some(opened) = self.meanwhile(opening, &shutdown).await else { return };
+            let opened = match ready.take() {
+                Some(stream) => Ok(stream),
+                None => {
+                    let opening = self.dial(&mut addresses);
+                    let Some(opened) = self.meanwhile(opening, &shutdown).await else { return };
+                    opened
+                }
+            };
             let used = opened
                 .as_ref()
                 .ok()
@@ -158,14 +147,14 @@ impl Sender {
             addresses.rotate_left(used.unwrap_or(0));
             let address = addresses.first().cloned().unwrap_or_default();
             let next = match opened {
-                Ok(stream) => self.session(stream, before.take(), &shutdown).await,
+                Ok(stream) => self.session((stream, before.take()), &mut addresses, &shutdown).await,
                 Err(ended) => Next::Again(ended),
             };
             self.answerer.session_ended();
             let ended = match next {
                 Next::Stop => return,
-                Next::TakeOver(stream) => {
-                    before = Some(*stream);
+                Next::TakeOver { old, new } => {
+                    (before, ready) = (Some(*old), Some(*new));
                     continue;
                 }
                 Next::Again(ended) => ended,
@@ -178,7 +167,6 @@ impl Sender {
                 );
                 return shutdown.fail("send");
             }
-            before = None;
             // An address that worked stays first; one that connects but gives no session goes last.
             if !self.was_live && !matches!(ended, Ended::Connect(_)) && !addresses.is_empty() {
                 addresses.rotate_left(1);
@@ -190,12 +178,13 @@ impl Sender {
         }
     }
 
-    /// Takes over the current aggregator addresses, keeping the order in which they are tried if they are the same.
-    fn refresh(&self, addresses: &mut Vec<String>) {
+    /// Opens a stream with the current certificate. The addresses keep their order unless they have changed.
+    fn dial(&mut self, addresses: &mut Vec<String>) -> impl Future<Output = Result<Stream, Ended>> + use<> {
         let all = self.aggregators.borrow();
         if all.len() != addresses.len() || all.iter().any(|address| !addresses.contains(address)) {
             *addresses = all.to_vec();
         }
+        open(addresses.clone(), self.tls.borrow_and_update().clone())
     }
 
     /// Awaits a future while spooling incoming rounds; `None` on shutdown.
@@ -265,118 +254,6 @@ impl Sender {
             }
             self.kept = tick.seq;
         }
-    }
-
-    /// The frame ranges to announce in the Hello.
-    fn holding(&self) -> HeldFrames {
-        let shown = self.keeper.as_ref().map(|keeper| keeper.shown().borrow().clone());
-        match shown.filter(|shown| shown.is_there) {
-            Some(shown) => HeldFrames::backed(self.me.epoch, &self.spool, shown.held, self.clock.now().boot),
-            None => HeldFrames::of(self.me.epoch, &self.spool),
-        }
-    }
-
-    /// Forwards the quota to sampling, and an acknowledgement to the disk spool.
-    fn settle(&self, message: &AggregatorMessage) {
-        if let AggregatorMessage::Welcome(welcome) = message {
-            self.answerer.set_quota(welcome.series_max);
-        }
-        let (durable, above) = match message {
-            AggregatorMessage::Welcome(Welcome { durable, above, .. })
-            | AggregatorMessage::Ack(Ack { durable, above, .. }) => (*durable, above.clone()),
-            AggregatorMessage::Request(_) => return,
-        };
-        if let Some(keeper) = &self.keeper {
-            keeper.known(Known { epoch: self.me.epoch, durable, above, refused: None });
-        }
-    }
-
-    /// Runs one session. `before` is the stream that it replaces.
-    async fn session(&mut self, mut stream: Stream, before: Option<Stream>, shutdown: &Shutdown) -> Next {
-        match self.carry(&mut stream, before, shutdown).await {
-            Ok(SessionExit::Renewed) => {
-                tracing::info!(class = "action", "switching the session to the new certificate");
-                Next::TakeOver(Box::new(stream))
-            }
-            Ok(SessionExit::Fragmented) => Next::TakeOver(Box::new(stream)),
-            Ok(SessionExit::Farewell(reason)) => match stream.close(AgentMessage::Bye(reason)).await {
-                Ok(()) if reason == ByeReason::Stop => Next::Stop,
-                Ok(()) => Next::Again(Ended::Drained),
-                Err(ended) => Next::Again(ended),
-            },
-            Err(ended) => Next::Again(ended),
-        }
-    }
-
-    async fn carry(
-        &mut self,
-        stream: &mut Stream,
-        mut before: Option<Stream>,
-        shutdown: &Shutdown,
-    ) -> Result<SessionExit, Ended> {
-        let (mut session, hello) = Session::begin(&self.me, self.holding(), self.clock.now());
-        stream.send(hello).await?;
-        let mut check = tokio::time::interval(CHECK_INTERVAL);
-        check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut records = Replication::new(&self.answerer.records);
-        loop {
-            self.turned();
-            let mut is_check_due = false;
-            let effect = tokio::select! {
-                reply = stream.next() => match reply? {
-                    Inbound::Message(reply) => {
-                        self.settle(&reply);
-                        session.receive(reply, &mut self.spool, self.clock.now())?
-                    }
-                    Inbound::Records(batch) => {
-                        records.receive(batch);
-                        Effect::None
-                    }
-                },
-                batch = records.next() => {
-                    stream.send_records(batch).await?;
-                    Effect::None
-                }
-                Some(round) = self.rounds.recv() => {
-                    self.take(round);
-                    is_check_due = true;
-                    Effect::None
-                }
-                _ = check.tick() => {
-                    is_check_due = true;
-                    Effect::None
-                }
-                Ok(()) = self.tls.changed() => return Ok(SessionExit::Renewed),
-                () = shutdown.asked() => return Ok(SessionExit::Farewell(ByeReason::Stop)),
-            };
-            if is_check_due {
-                session.check(self.clock.now())?;
-                if session.is_fragmented() {
-                    return Ok(SessionExit::Fragmented);
-                }
-            }
-            match effect {
-                Effect::None => {}
-                Effect::Live => {
-                    drop(before.take());
-                    self.went_live(&stream.address);
-                }
-                Effect::Answer(Request { kind: RequestKind::Drain, .. }) => {
-                    return Ok(SessionExit::Farewell(ByeReason::Drain));
-                }
-                Effect::Answer(request) => self.answerer.answer(request, stream.address.clone()),
-            }
-            for message in session.due(&self.spool, self.clock.now())? {
-                stream.send(message).await?;
-            }
-        }
-    }
-
-    fn went_live(&mut self, address: &str) {
-        self.backoff.accepted();
-        self.was_live = true;
-        self.standing.send_modify(|standing| standing.peer = Some(address.to_owned()));
-        tracing::info!(class = "success", address, "session is live");
     }
 }
 

@@ -230,6 +230,11 @@ impl Session {
         self.has_begun = true;
     }
 
+    /// Whether the aggregator has sent its Welcome.
+    pub(crate) fn is_live(&self) -> bool {
+        self.phase == Phase::Live
+    }
+
     /// Whether series churn calls for a new session, before the aggregator's limit on indices ends this one.
     pub(crate) fn is_fragmented(&self) -> bool {
         self.stretch.is_fragmented()

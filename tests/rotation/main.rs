@@ -8,6 +8,7 @@
 mod copied_key;
 mod rejoin;
 mod renewal;
+mod switch;
 
 use quorate_proto::v1;
 use quorate_proto::v1::MemberRole;

@@ -12,6 +12,7 @@
 //! | delay, jitter, loss, throttle, slow drip, bit flip | [`Way`], for each direction |
 //! | temporarily broken route, one way or both | [`Flow::Hold`] |
 //! | silently vanished peer, one way or both | [`Flow::Swallow`] |
+//! | slow connection setup | [`Door::Hold`] |
 //! | half open: accepted, then silent | [`Door::Swallow`] |
 //! | connection reset, at once or later | [`Door::Reset`], [`Chaos::reset`] |
 //!
@@ -38,6 +39,8 @@ pub enum Door {
     /// Forwarded to the target.
     #[default]
     Open,
+    /// Accepted, and forwarded once this setting changes to any other.
+    Hold,
     /// Accepted, but all data is discarded.
     Swallow,
     /// Accepted and reset.
@@ -179,16 +182,17 @@ impl Proxy {
         let mut connections = JoinSet::new();
         while let Ok((near, _)) = listener.accept().await {
             while connections.try_join_next().is_some() {}
+            let door = self.weather.borrow().door;
             let number = self.counters.accepted.fetch_add(1, Relaxed);
-            connections.spawn(self.clone().connection(near, number));
+            connections.spawn(self.clone().connection(near, (number, door)));
         }
     }
 
-    async fn connection(mut self, mut near: TcpStream, number: u64) {
+    async fn connection(mut self, mut near: TcpStream, (number, door): (u64, Door)) {
         self.counters.open.fetch_add(1, Relaxed);
         let _open = Open(self.counters.clone());
         self.resets.mark_unchanged();
-        let (door, mut resets) = (self.weather.borrow().door, self.resets.clone());
+        let mut resets = self.resets.clone();
         match door {
             Door::Reset => reset(&near),
             Door::Swallow => {
@@ -197,7 +201,10 @@ impl Proxy {
                     _ = resets.changed() => reset(&near),
                 }
             }
-            Door::Open => {
+            Door::Open | Door::Hold => {
+                if door == Door::Hold {
+                    self.weather.wait_for(|weather| weather.door != Door::Hold).await.ok();
+                }
                 let Ok(far) = TcpStream::connect(&self.target).await else { return reset(&near) };
                 self.carry(near, far, number).await;
             }

@@ -1,0 +1,46 @@
+//! The move of a session to a renewed certificate.
+
+use super::{LITTLE, LOOK_EVERY};
+use quorate_proto::v1::{Liveness, MemberRole};
+use quorate_tests::chaos::{Chaos, Door, Weather};
+use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::programs;
+
+async fn until(what: &str, holds: impl AsyncFn() -> bool) {
+    let mut look = tokio::time::interval(LOOK_EVERY);
+    let waited = async {
+        while !holds().await {
+            look.tick().await;
+        }
+    };
+    tokio::time::timeout(UP_MAX, waited).await.unwrap_or_else(|_| panic!("timed out: {what}"));
+}
+
+#[tokio::test]
+async fn old_session_keeps_sending_until_the_new_stream_is_open() {
+    let cluster = Cluster::start_with(programs!(), &[("QUORATE_IDENTITY__NODE_LEAF_S", "45")]).await;
+    cluster.enrol("n1", MemberRole::Voter, "").await;
+    let proxy = Chaos::start(cluster.doors.grpc.clone(), 1).await.unwrap();
+    let set = |door| proxy.set(Weather { door, ..Weather::default() });
+    let aggregators = format!("[\"{}\"]", proxy.address);
+    let agent = cluster.start_agent_with("n1", &[LITTLE[0], ("QUORATE__AGGREGATORS", &aggregators)]);
+    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    let logged = |text: &str| agent.log().matches(text).count();
+    let stored = async || cluster.node("n1").await.delivery.unwrap().stored;
+
+    // The renewal gets through. The connection with the new certificate gets no answer.
+    set(Door::Hold);
+    let connections = proxy.accepted();
+    until("the renewal connects", async || proxy.accepted() > connections).await;
+    set(Door::Swallow);
+    until("the switch begins", async || logged("switching the session") == 1).await;
+    for _ in 0..3 {
+        let before = stored().await;
+        until("a frame arrives on the old stream", async || stored().await > before).await;
+    }
+    until("the attempt fails", async || logged("failed to open a new session") > 0).await;
+
+    set(Door::Open);
+    until("the new session is live", async || logged("session is live") >= 2).await;
+    assert_eq!(logged("session ended"), 0, "{}", agent.log());
+}
