@@ -1,6 +1,6 @@
 //! Command-line syntax: subcommands and global options. Parsing only.
 
-use crate::config::{Address, Partial};
+use crate::config::{Addresses, Partial};
 use crate::quantity::parse_duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -29,9 +29,9 @@ pub struct Global {
     /// Configuration file [default: ~/.config/quorate/client.toml]
     #[arg(long, global = true, value_name = "FILE", env = "QUORATE_CONFIG")]
     pub config: Option<PathBuf>,
-    /// Aggregator address [default: 127.0.0.1:7443]
+    /// Aggregator address; for a leader and its standbys, several with commas [default: 127.0.0.1:7443]
     #[arg(long, global = true, value_name = "HOST:PORT", env = "QUORATE_ADDRESS")]
-    pub address: Option<Address>,
+    pub address: Option<Addresses>,
     /// CA certificates that verify the aggregator, in PEM format
     #[arg(long, global = true, value_name = "FILE", env = "QUORATE_CA")]
     pub ca: Option<PathBuf>,
@@ -54,9 +54,9 @@ pub struct Global {
 
 impl Global {
     /// The connection settings given by flags or environment variables.
-    pub fn target(&self) -> Partial {
+    pub fn target(&self) -> (Partial, Option<Addresses>) {
         let Global { address, ca, cert, key, timeout, .. } = self.clone();
-        Partial { address, ca, cert, key, timeout }
+        (Partial { address: None, ca, cert, key, timeout }, address)
     }
 }
 

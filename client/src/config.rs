@@ -1,14 +1,17 @@
 //! Aggregator address and client credential. Precedence: flags, environment, `client.toml`, defaults.
 //!
 //! ```toml
-//! address = "aggregator.example:7443"
+//! address = "aggregator.example:7443"  # or several, separated by commas
 //! ca = "ca.crt"        # relative to this file
 //! cert = "client.crt"
 //! key = "client.key"
 //! timeout = "10s"
 //! ```
 
+mod addresses;
 pub(crate) mod local;
+
+pub(crate) use addresses::{Addresses, Targets};
 
 use crate::quantity::parse_duration;
 use quorate_common::config::{self, Environment, environment_path};
@@ -45,6 +48,7 @@ pub struct Target {
 #[serde(default, deny_unknown_fields)]
 #[allow(missing_docs, reason = "as in Target")]
 pub struct Partial {
+    #[serde(deserialize_with = "addresses::first")]
     pub address: Option<Address>,
     pub ca: Option<PathBuf>,
     pub cert: Option<PathBuf>,

@@ -4,7 +4,7 @@
 //! It is read-only. A check that cannot run is reported as a finding, not an error.
 
 use crate::config::local::NoCredential;
-use crate::config::{ConfigError, Target};
+use crate::config::{ConfigError, Target, Targets};
 use crate::conn::{CallError, Connection};
 use crate::output::Output;
 use crate::view::{ClusterHealth, Node, NodeDetail};
@@ -25,7 +25,7 @@ const ENROL: &str =
 const ROLL: &str = "run `quorate-aggregator ca roll` on the aggregator's host";
 
 /// Runs the checks, stopping if the aggregator is unreachable.
-pub async fn run(target: anyhow::Result<Target>, output: &mut Output) -> anyhow::Result<u8> {
+pub async fn run(target: anyhow::Result<Targets>, output: &mut Output) -> anyhow::Result<u8> {
     let mut report = Report::default();
     match target {
         Ok(target) => examine(&target, &mut report.findings).await,
@@ -45,10 +45,11 @@ fn configuration(error: &anyhow::Error) -> Vec<Finding> {
     }
 }
 
-async fn examine(target: &Target, findings: &mut Vec<Finding>) {
+async fn examine(targets: &Targets, findings: &mut Vec<Finding>) {
+    let target = &targets.first;
     findings.push(Finding::ok(
         "configuration",
-        format!("aggregator at {}, certificate {}", target.address, target.cert.display()),
+        format!("aggregator at {targets}, certificate {}", target.cert.display()),
     ));
     let now = SystemClock.now().wall;
     findings.extend(credential(target, now));
@@ -60,12 +61,21 @@ async fn examine(target: &Target, findings: &mut Vec<Finding>) {
             return findings.push(Finding::failed("aggregator", format!("not tried: {}", chain(&error))));
         }
     };
-    let way = probe(&target.address.to_string(), tls, &SystemClock).await;
-    findings.extend(way.findings());
-    if way.findings().iter().any(|finding| finding.level == Level::Failed) {
-        return;
+    let mut failed = Vec::new();
+    for address in targets.addresses() {
+        let steps = probe(&address, tls.clone(), &SystemClock).await.findings();
+        if steps.iter().all(|finding| finding.level != Level::Failed) {
+            // A standby refuses connections, so its address is no fault.
+            failed.clear();
+            findings.extend(steps);
+            break;
+        }
+        failed.extend(steps);
     }
-    match Connection::open(target).await {
+    if !failed.is_empty() {
+        return findings.extend(failed);
+    }
+    match Connection::open_any(targets).await {
         Ok(conn) => findings.extend(ask(&conn).await),
         Err(error) => findings.push(Finding::failed("aggregator", chain(&error))),
     }
@@ -174,14 +184,14 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
-    fn target(dir: &Path, address: &str) -> Target {
-        Target {
+    fn target(dir: &Path, address: &str) -> Targets {
+        Targets::from(Target {
             address: address.parse().unwrap(),
             ca: dir.join("ca.crt"),
             cert: dir.join("admin.crt"),
             key: dir.join("admin.key"),
             timeout: Duration::from_secs(10),
-        }
+        })
     }
 
     #[tokio::test]

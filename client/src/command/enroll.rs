@@ -4,7 +4,7 @@
 //! Overwrites nothing without `--force`. The exception is files beside a pending key: they come from an interrupted
 //! attempt, which rerunning the command completes.
 
-use crate::config::{self, Partial};
+use crate::config;
 use crate::output::Output;
 use crate::text::quoted;
 use anyhow::{Context, bail};
@@ -61,7 +61,8 @@ async fn enrol(token: &Token, dir: &Path, force: bool, now: WallTime) -> anyhow:
     }
     let issued = exchange(token, &paths, now).await?;
     let address = preferred(&issued, token).await.context("enrolment server sent no aggregator address")?;
-    issued.save(&paths, &settings(address)?)?;
+    let others = issued.aggregators.iter().filter(|other| *other != address);
+    issued.save(&paths, &settings(&others.fold(address.clone(), |all, other| format!("{all},{other}")))?)?;
     Ok(issued)
 }
 
@@ -100,19 +101,11 @@ async fn preferred<'a>(issued: &'a Issued, token: &Token) -> Option<&'a String> 
     issued.aggregators.first()
 }
 
-/// Contents of `client.toml`: the aggregator's address and relative paths to the credential.
-fn settings(address: &str) -> anyhow::Result<String> {
-    let address =
-        address.parse().map_err(|error| anyhow::anyhow!("enrolment server sent a bad address: {error}"))?;
-    let file = |name: &str| Some(name.into());
-    let partial = Partial {
-        address: Some(address),
-        ca: file("ca.crt"),
-        cert: file("client.crt"),
-        key: file("client.key"),
-        timeout: None,
-    };
-    Ok(toml::to_string(&partial)?)
+/// Contents of `client.toml`: the aggregators' addresses and relative paths to the credential.
+fn settings(addresses: &str) -> anyhow::Result<String> {
+    let checked = addresses.parse::<config::Addresses>();
+    checked.map_err(|error| anyhow::anyhow!("enrolment server sent a bad address: {error}"))?;
+    Ok(format!("address = \"{addresses}\"\nca = \"ca.crt\"\ncert = \"client.crt\"\nkey = \"client.key\"\n"))
 }
 
 #[cfg(test)]
@@ -211,7 +204,7 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("config/quorate");
         run(&token(Role::Admin, "ann").await, &dir, false).await.unwrap();
-        let target = config::Target::resolve(Partial::default(), None, Some(&dir)).unwrap();
+        let target = config::Target::resolve(config::Partial::default(), None, Some(&dir)).unwrap();
         assert_eq!(target.address.to_string(), "agg.example:7443");
         let own = Credential::load(&target.cert, &target.key).unwrap();
         client_config(&load_certificates(&target.ca).unwrap(), Some(own)).expect("they fit one another");

@@ -42,7 +42,7 @@ pub mod web;
 pub mod fake;
 
 use crate::cli::{Cli, Command, Global};
-use crate::config::{self, Target};
+use crate::config::{self, Targets};
 use crate::conn::Connection;
 use crate::output::Output;
 
@@ -57,7 +57,7 @@ pub async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
         Command::Services(args) => services::run(args, &connect().await?, output).await,
         Command::Watch(args) => {
             let target = target(&cli.global)?;
-            watch::run(&args, &async || Ok(Connection::open(&target).await?), output).await
+            watch::run(&args, &async || Ok(Connection::open_any(&target).await?), output).await
         }
         Command::Query(args) => query::run(&args, &connect().await?, output).await,
         Command::Logs(args) => logs::run(&args, &async || connect().await, output).await,
@@ -94,10 +94,10 @@ pub async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
 }
 
 async fn connect(global: &Global) -> anyhow::Result<Connection> {
-    Ok(Connection::open(&target(global)?).await?)
+    Ok(Connection::open_any(&target(global)?).await?)
 }
 
-fn target(global: &Global) -> anyhow::Result<Target> {
+fn target(global: &Global) -> anyhow::Result<Targets> {
     let file = global.config.as_deref();
     config::local::resolve(global.target(), file, config::directory().as_deref())
 }

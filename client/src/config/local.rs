@@ -1,6 +1,6 @@
 //! Finds the admin credential of an aggregator on this host, for a CLI that has no credential of its own.
 
-use super::{FILE, Partial, Target};
+use super::{Addresses, FILE, Partial, Target, Targets};
 use quorate_common::config::{Environment, survey};
 use quorate_common::service::Service;
 use std::io::ErrorKind;
@@ -16,12 +16,23 @@ const ENROLL: &str = "ask an admin to run `quorate token create --user NAME --ro
 pub struct NoCredential(String);
 
 /// As [`Target::resolve`], but falls back to the local admin credential if nothing names a credential.
-pub fn resolve(given: Partial, file: Option<&Path>, default_dir: Option<&Path>) -> anyhow::Result<Target> {
-    let has_file = file.is_some() || default_dir.is_some_and(|dir| dir.join(FILE).symlink_metadata().is_ok());
-    if has_file || given.ca.is_some() || given.cert.is_some() || given.key.is_some() {
-        return Ok(Target::resolve(given, file, default_dir)?);
-    }
-    admin(given, &state_dir())
+pub fn resolve(
+    (given, addresses): (Partial, Option<Addresses>),
+    file: Option<&Path>,
+    default_dir: Option<&Path>,
+) -> anyhow::Result<Targets> {
+    let given = Partial { address: addresses.as_ref().map(|all| all.first.clone()), ..given };
+    let default_file = default_dir.map(|dir| dir.join(FILE)).filter(|file| file.symlink_metadata().is_ok());
+    let found = file.map(Path::to_owned).or(default_file);
+    let (first, found) =
+        if found.is_some() || given.ca.is_some() || given.cert.is_some() || given.key.is_some() {
+            (Target::resolve(given, file, default_dir)?, found)
+        } else {
+            let state = state_dir();
+            (admin(given, &state)?, Some(state.join("admin").join(FILE)).filter(|file| file.is_file()))
+        };
+    let addresses = addresses.or_else(|| Addresses::in_file(&found?));
+    Ok(Targets { first, others: addresses.map(|all| all.others).unwrap_or_default() })
 }
 
 /// The state directory of this host's aggregator.

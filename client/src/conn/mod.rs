@@ -36,7 +36,7 @@ pub use silence::NewSilence;
 pub use user::RevokeUser;
 pub use watch::Watch;
 
-use crate::config::Target;
+use crate::config::{Target, Targets};
 use crate::view;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
@@ -64,7 +64,12 @@ pub struct Connection {
 impl Connection {
     /// Connects with mutual TLS.
     pub async fn open(target: &Target) -> Result<Connection, OpenError> {
-        Ok(Connection::over(open::open(target).await?, target.timeout))
+        Connection::open_any(&target.clone().into()).await
+    }
+
+    /// Connects to whichever of the aggregators leads.
+    pub async fn open_any(targets: &Targets) -> Result<Connection, OpenError> {
+        Ok(Connection::over(open::open(targets).await?, targets.first.timeout))
     }
 
     /// Wraps an existing channel; `limit` is the timeout for each call.

@@ -1,6 +1,6 @@
 //! Opens the connection (TCP, mutual TLS, HTTP/2) eagerly, so that a failure is reported once with a clear cause.
 
-use crate::config::Target;
+use crate::config::Targets;
 use quorate_common::tls::{Credential, TlsError, client_config, load_certificates};
 use quorate_proto::connect::{self, ConnectError, Options};
 use std::error::Error;
@@ -26,16 +26,34 @@ pub enum OpenError {
     Connect(String, String),
 }
 
-/// Connects to the aggregator in `target`, presenting its client credential.
-pub async fn open(target: &Target) -> Result<Channel, OpenError> {
+/// Connects to the first address that accepts the connection, presenting the client credential.
+pub async fn open(targets: &Targets) -> Result<Channel, OpenError> {
+    let target = &targets.first;
     let own = Credential::load(&target.cert, &target.key)?;
     let tls = client_config(&load_certificates(&target.ca)?, Some(own))?;
-    let address = target.address.to_string();
-    connect::channel(&address, Arc::new(tls), OPTIONS).await.map_err(|error| match error {
-        ConnectError::Address(_) => OpenError::Address(address),
-        ConnectError::Tls(error) => OpenError::Credential(error),
-        ConnectError::Connect { source, .. } => OpenError::Connect(address, innermost(&source)),
-    })
+    match connect::any_channel(&targets.addresses(), Arc::new(tls), OPTIONS).await {
+        Ok((_, channel)) => Ok(channel),
+        Err(ConnectError::Address(address)) => Err(OpenError::Address(address)),
+        Err(ConnectError::Tls(error)) => Err(OpenError::Credential(error)),
+        Err(ConnectError::Connect { address, source }) => {
+            let hint =
+                if is_closed(&source) { ", as from a standby or an overloaded aggregator" } else { "" };
+            let cause = format!("{}{hint}", innermost(&source));
+            let cause = match targets.others.is_empty() {
+                true => cause,
+                false => format!("no leader at any of these addresses ({address}: {cause})"),
+            };
+            Err(OpenError::Connect(targets.to_string(), cause))
+        }
+    }
+}
+
+/// Whether the server accepted the connection, and closed it without a TLS alert.
+fn is_closed(error: &(dyn Error + 'static)) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    std::iter::successors(Some(error), |error| (*error).source())
+        .filter_map(|error| error.downcast_ref::<io::Error>())
+        .any(|error| matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof))
 }
 
 /// The root cause of an error; the outer layers only repeat "transport error".
@@ -53,6 +71,7 @@ pub fn innermost(error: &(dyn Error + 'static)) -> String {
 mod tests {
     use super::*;
     use crate::command::fake::Fake;
+    use crate::config::Target;
     use crate::conn::Connection;
     use std::path::Path;
 
@@ -75,13 +94,33 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn passes_over_a_standby() {
+        let dir = tempfile::tempdir().unwrap();
+        let leader = Fake::default().serve_tls(dir.path()).await.to_string();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let standby = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+        let targets = |other: &str| Targets {
+            first: target(dir.path(), &standby),
+            others: vec![other.parse().unwrap()],
+        };
+        let conn = Connection::open_any(&targets(&leader)).await.unwrap();
+        assert_eq!(conn.nodes("").await.unwrap().nodes.len(), 4);
+        let error = open(&targets(&standby)).await.unwrap_err().to_string();
+        assert!(
+            error.contains("no leader at any of these addresses") && error.contains("standby"),
+            "{error}"
+        );
+    }
+
+    #[tokio::test]
     async fn reports_cause_of_connection_failure() {
         let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let address = Fake::default().serve_tls(own.path()).await;
         Fake::default().serve_tls(other.path()).await;
         let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
         let check = async |target: Target, expect: &str| {
-            let error = open(&target).await.unwrap_err();
+            let error = open(&target.into()).await.unwrap_err();
             assert_eq!(quorate_common::error::chain(&error), expect);
         };
         let refused = format!("failed to connect to {closed}: connection refused");
@@ -93,7 +132,7 @@ mod tests {
             address: format!("localhost:{}", address.port()).parse().unwrap(),
             ..target(own.path(), "a")
         };
-        let error = open(&wrong_name).await.unwrap_err().to_string();
+        let error = open(&wrong_name.into()).await.unwrap_err().to_string();
         assert!(error.contains("not valid for name"), "{error}");
     }
 

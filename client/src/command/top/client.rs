@@ -3,7 +3,7 @@
 use super::past::RECENT;
 use super::request::{Action, Call, Response};
 use crate::command::watch::{is_passing, pause};
-use crate::config::Target;
+use crate::config::Targets;
 use crate::conn::{AlertFilter, CallError, Connection, OpenError, PromqlQuery, Resolution};
 use crate::view::WatchEvent;
 use quorate_common::model::alert::AlertState;
@@ -22,11 +22,11 @@ pub enum LinkEvent {
 }
 
 /// Connects and reconnects until an error is permanent, and returns that error.
-pub async fn follow(target: &Target, events: Sender<LinkEvent>) -> anyhow::Error {
+pub async fn follow(target: &Targets, events: Sender<LinkEvent>) -> anyhow::Error {
     let (mut was_open, mut attempt) = (false, 0);
     loop {
         let session = async {
-            let conn = Connection::open(target).await?;
+            let conn = Connection::open_any(target).await?;
             let mut watch = conn.watch("").await?;
             (was_open, attempt) = (true, 0);
             events.send(LinkEvent::Opened(conn)).await.ok();
@@ -38,9 +38,8 @@ pub async fn follow(target: &Target, events: Sender<LinkEvent>) -> anyhow::Error
         let reason = match session.await {
             Ok(()) => "the aggregator closed the connection".to_owned(),
             Err(error) if !was_open && is_wrong_protocol(&error) => {
-                let address = &target.address;
                 return error.context(format!(
-                    "{address} is not a gRPC port: top needs that port (7443 by default), not the HTTP port"
+                    "{target} is not a gRPC port: top needs that port (7443 by default), not the HTTP port"
                 ));
             }
             Err(error) if !is_passing(&error) || !was_open && is_tls_failure(&error) => return error,

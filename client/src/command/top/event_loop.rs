@@ -8,7 +8,7 @@ use super::lines::FeedEvent;
 use super::request::{Request, Slot};
 use super::state::{Input, State};
 use super::terminal::{self, Screen, TerminalEvent};
-use crate::config::Target;
+use crate::config::Targets;
 use crate::conn::Connection;
 use anyhow::Context;
 use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture, abortable};
@@ -38,7 +38,7 @@ struct Calls {
 }
 
 /// Runs until the user quits, a signal ends the program or an error is permanent.
-pub async fn run(mut state: State, target: &Target, theme: &Theme) -> anyhow::Result<()> {
+pub async fn run(mut state: State, target: &Targets, theme: &Theme) -> anyhow::Result<()> {
     let [terminate, hangup, interrupt, quit, resume] =
         [Signal::TERM, Signal::HUP, Signal::INT, Signal::QUIT, Signal::CONT]
             .map(|it| signal(SignalKind::from_raw(it.as_raw())));

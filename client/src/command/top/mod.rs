@@ -68,7 +68,7 @@ pub struct Args {
 
 /// Runs the dashboard until the user quits or a permanent error occurs.
 pub async fn run(args: Args, global: &Global, output: &mut Output) -> anyhow::Result<u8> {
-    let global = Global { address: args.url.or(global.address.clone()), ..global.clone() };
+    let global = Global { address: args.url.map(Into::into).or(global.address.clone()), ..global.clone() };
     let settings = match &args.settings {
         Some(file) => Settings::load(file)?,
         None => {
@@ -79,9 +79,9 @@ pub async fn run(args: Args, global: &Global, output: &mut Output) -> anyhow::Re
     terminal::require()?;
     let target = super::target(&global)?;
     let options = Options {
-        address: target.address.to_string(),
+        address: target.to_string(),
         refresh: args.refresh,
-        may_act: may_act(&target),
+        may_act: may_act(&target.first),
         metrics: metric::all(&settings),
         at: args.at,
         node: args.node,
