@@ -39,13 +39,16 @@ const EDGES: &[(&str, &[&str])] = &[
     ("aggregator/export", &["common", "fetch", "tsdb", "promql", "query", "logs", "logstore"]),
     ("aggregator/rules", &["common", "promql", "template", "logs", "logql"]),
     ("aggregator/ingest", &["common", "proto", "tsdb", "promql", "query", "identity", "limits"]),
-    ("aggregator/alerting", &["common", "tsdb", "promql", "query", "rules", "identity", "logs"]),
-    ("aggregator/notify", &["common", "fetch", "promql", "regexp", "rules", "alerting"]),
+    ("aggregator/alerting", &["common", "tsdb", "promql", "query", "rules", "identity", "logs", "db"]),
+    ("aggregator/notify", &["common", "fetch", "promql", "regexp", "rules", "alerting", "db"]),
     ("aggregator/import", &["common", "rules", "notify"]),
     ("aggregator/checks", &["common", "probe", "promql", "identity", "ingest"]),
     (
         "aggregator/analysis",
-        &["common", "tsdb", "promql", "limits", "query", "rules", "ingest", "alerting", "notify", "logs"],
+        &[
+            "common", "tsdb", "promql", "limits", "query", "rules", "ingest", "alerting", "notify", "logs",
+            "db",
+        ],
     ),
     (
         "aggregator/api",
@@ -69,6 +72,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "logs",
             "logql",
             "logstore",
+            "db",
         ],
     ),
     ("client", &["common", "proto", "probe", "logs", "regexp"]),

@@ -1,11 +1,11 @@
-//! `alerts.db`: alerts and their transitions. Uses plain SQL, so that PostgreSQL can replace SQLite.
+//! Alerts and their transitions, in `alerts.db` or in a shard's PostgreSQL schema.
 //!
 //! ```text
 //!   engine ─ one batch at a time ─► writer, one connection ─► alerts.db ─► readers ─► history, lists, notify
 //! ```
 //!
 //! Batch writes are atomic and idempotent, so a write with an unknown result can be retried. Notification state is in
-//! the same database, written through [`Database::pool`].
+//! the same database, written through [`Database::write_pool`].
 
 mod read;
 
@@ -14,9 +14,10 @@ pub use read::{AlertTimestamps, Filter, Span};
 use crate::state::Lifecycle;
 use crate::{Alert, Transition};
 use quorate_common::model::time::WallTime;
+use quorate_db::{self as db, Location, Pool, Transaction, Value};
 use quorate_promql::LabelSet;
+use sqlx::SqlitePool;
 use sqlx::sqlite::SqlitePoolOptions;
-use sqlx::{QueryBuilder, Row, Sqlite, SqlitePool, Transaction};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -28,8 +29,8 @@ const READERS: u32 = 2;
 /// The alerts database. Clones share the connections.
 #[derive(Clone, Debug)]
 pub struct Database {
-    writer: SqlitePool,
-    reader: SqlitePool,
+    writer: Pool,
+    reader: Pool,
 }
 
 /// A failed database operation.
@@ -94,22 +95,50 @@ impl Database {
     /// # Errors
     /// An I/O error, or the file is not an alerts database.
     pub async fn open(file: &Path) -> Result<Database, DatabaseError> {
-        let options = quorate_identity::sqlite::options(file);
-        let writer = SqlitePoolOptions::new().max_connections(1).connect_with(options.clone()).await?;
-        sqlx::migrate!("./migrations").run(&writer).await.map_err(DatabaseError::Open)?;
-        let reader =
-            SqlitePoolOptions::new().max_connections(READERS).connect_lazy_with(options.read_only(true));
-        Ok(Database { writer, reader })
+        Database::open_at(&Location::File(file.to_owned())).await
+    }
+
+    /// As [`Database::open`], on either backend.
+    ///
+    /// # Errors
+    /// As for [`Database::open`].
+    pub async fn open_at(location: &Location) -> Result<Database, DatabaseError> {
+        match location {
+            Location::File(file) => {
+                let options = quorate_identity::sqlite::options(file);
+                let writer =
+                    SqlitePoolOptions::new().max_connections(1).connect_with(options.clone()).await?;
+                db::SQLITE_ALERTS.run(&writer).await.map_err(DatabaseError::Open)?;
+                let reader = SqlitePoolOptions::new()
+                    .max_connections(READERS)
+                    .connect_lazy_with(options.read_only(true));
+                Ok(Database { writer: writer.into(), reader: reader.into() })
+            }
+            Location::Postgres(postgres) => Ok(Database {
+                writer: Pool::for_postgres(postgres, 1).await,
+                reader: Pool::for_postgres(postgres, READERS as usize).await,
+            }),
+        }
     }
 
     /// The single write connection, for other tables in this database. Holding it blocks the engine's writes.
-    pub fn pool(&self) -> &SqlitePool {
+    pub fn write_pool(&self) -> &Pool {
         &self.writer
     }
 
-    /// The read-only connections, for other tables in this database.
-    pub fn readers(&self) -> &SqlitePool {
+    /// The connections for reads, for other tables in this database.
+    pub fn read_pool(&self) -> &Pool {
         &self.reader
+    }
+
+    /// [`Database::write_pool`] as a SQLite pool. With PostgreSQL it is closed.
+    pub fn pool(&self) -> &SqlitePool {
+        self.writer.sqlite()
+    }
+
+    /// [`Database::read_pool`] as a SQLite pool. With PostgreSQL it is closed.
+    pub fn readers(&self) -> &SqlitePool {
+        self.reader.sqlite()
     }
 
     /// Writes a batch in one transaction.
@@ -122,12 +151,9 @@ impl Database {
             write_alerts(&mut change, some).await?;
         }
         for some in batch.gone.chunks(ROWS_MAX) {
-            let mut sql = QueryBuilder::<Sqlite>::new("DELETE FROM alerts WHERE id IN (");
-            let mut ids = sql.separated(", ");
-            for id in some {
-                ids.push_bind(&**id);
-            }
-            sql.push(")").build().execute(&mut *change).await?;
+            let mut sql = db::query("DELETE FROM alerts WHERE id IN ");
+            sql.push_list(some.iter().map(|id| Value::from(&**id)));
+            sql.execute(&mut change).await?;
         }
         for some in batch.transitions.chunks(ROWS_MAX) {
             write_transitions(&mut change, some).await?;
@@ -135,8 +161,8 @@ impl Database {
         let sql = "INSERT INTO judged (id, at_ms, own_ms, seq) VALUES (1, $1, $2, $3) \
                    ON CONFLICT (id) DO UPDATE SET at_ms = $1, own_ms = $2, seq = $3";
         let Checkpoint { at, own_ms, seq } = batch.mark;
-        let mark = sqlx::query(sql).bind(at.as_millis()).bind(own_ms.cast_signed()).bind(seq.cast_signed());
-        mark.execute(&mut *change).await?;
+        let mark = db::query(sql).bind(at.as_millis()).bind(own_ms.cast_signed()).bind(seq.cast_signed());
+        mark.execute(&mut change).await?;
         Ok(change.commit().await?)
     }
 
@@ -146,15 +172,15 @@ impl Database {
     /// The read fails or a row is invalid.
     pub async fn load(&self) -> Result<(Checkpoint, Vec<StoredAlert>), DatabaseError> {
         let mut change = self.writer.begin().await?;
-        let mark = sqlx::query("SELECT at_ms, own_ms, seq FROM judged").fetch_optional(&mut *change).await?;
+        let mark = db::query("SELECT at_ms, own_ms, seq FROM judged").fetch_optional(&mut change).await?;
         let mark = mark.map(|row| {
-            let number = |column| row.try_get::<i64, _>(column);
+            let number = |column| row.try_get::<i64>(column);
             let at = WallTime(number("at_ms")?.saturating_mul(1_000_000));
             let (own_ms, seq) = (number("own_ms")?.cast_unsigned(), number("seq")?.cast_unsigned());
             Ok::<_, sqlx::Error>(Checkpoint { at, own_ms, seq })
         });
-        let rows = sqlx::query("SELECT body, life FROM alerts WHERE life IS NOT NULL ORDER BY id");
-        let rows = rows.fetch_all(&mut *change).await?;
+        let rows = db::query("SELECT body, life FROM alerts WHERE life IS NOT NULL ORDER BY id");
+        let rows = rows.fetch_all(&mut change).await?;
         let kept = rows.iter().map(|row| {
             let alert = Arc::new(serde_json::from_str(row.try_get("body")?)?);
             Ok(StoredAlert { alert, memory: serde_json::from_str(row.try_get("life")?)? })
@@ -171,13 +197,14 @@ impl Database {
         let mut change = self.writer.begin().await?;
         let sql = "DELETE FROM transitions WHERE at_ms < $1 AND alert IN \
                    (SELECT id FROM alerts WHERE resolved_ms < $1 AND life IS NULL)";
-        sqlx::query(sql).bind(before.as_millis()).execute(&mut *change).await?;
+        db::query(sql).bind(before.as_millis()).execute(&mut change).await?;
         let sql = "DELETE FROM alerts WHERE resolved_ms < $1 AND life IS NULL";
-        let deleted = sqlx::query(sql).bind(before.as_millis()).execute(&mut *change).await?;
-        let sql = "DELETE FROM escalations WHERE at_ms < $1 AND alert NOT IN (SELECT id FROM alerts)";
-        sqlx::query(sql).bind(before.as_millis()).execute(&mut *change).await?;
+        let deleted = db::query(sql).bind(before.as_millis()).execute(&mut change).await?;
+        let sql =
+            "DELETE FROM escalations WHERE at_ms < $1 AND NOT EXISTS (SELECT 1 FROM alerts WHERE id = alert)";
+        db::query(sql).bind(before.as_millis()).execute(&mut change).await?;
         change.commit().await?;
-        Ok(deleted.rows_affected())
+        Ok(deleted)
     }
 
     /// Closes all connections, leaving all data in the main file.
@@ -187,48 +214,52 @@ impl Database {
     }
 }
 
-async fn write_alerts(
-    change: &mut Transaction<'_, Sqlite>,
-    kept: &[StoredAlert],
-) -> Result<(), DatabaseError> {
+async fn write_alerts(change: &mut Transaction, kept: &[StoredAlert]) -> Result<(), DatabaseError> {
     let texts = |kept: &StoredAlert| {
         let memory = kept.memory.as_ref().map(serde_json::to_string).transpose()?;
         Ok::<_, serde_json::Error>((serde_json::to_string(&*kept.alert)?, memory))
     };
     let texts = kept.iter().map(texts).collect::<Result<Vec<_>, _>>()?;
-    let mut sql = QueryBuilder::<Sqlite>::new(
+    let mut sql = db::query(
         "INSERT INTO alerts (id, rule, state, severity, since_ms, fired_ms, resolved_ms, body, life) ",
     );
-    sql.push_values(kept.iter().zip(texts), |mut row, (kept, (body, life))| {
+    sql.push_values(kept.iter().zip(texts).map(|(kept, (body, life))| {
         let alert = &*kept.alert;
-        row.push_bind(&*alert.id).push_bind(&*alert.rule).push_bind(alert.state.as_str());
-        row.push_bind(alert.severity as i64).push_bind(alert.since.as_millis());
-        row.push_bind(alert.fired.map(WallTime::as_millis));
-        row.push_bind(alert.resolved.map(|(at, _)| at.as_millis())).push_bind(body).push_bind(life);
-    });
+        [
+            Value::from(&*alert.id),
+            Value::from(&*alert.rule),
+            alert.state.as_str().into(),
+            (alert.severity as i64).into(),
+            alert.since.as_millis().into(),
+            alert.fired.map(WallTime::as_millis).into(),
+            alert.resolved.map(|(at, _)| at.as_millis()).into(),
+            body.into(),
+            life.into(),
+        ]
+    }));
     sql.push(
         " ON CONFLICT (id) DO UPDATE SET state = excluded.state, severity = excluded.severity, \
          fired_ms = excluded.fired_ms, resolved_ms = excluded.resolved_ms, body = excluded.body, \
          life = excluded.life",
     );
-    sql.build().execute(&mut **change).await?;
+    sql.execute(&mut *change).await?;
     Ok(())
 }
 
 async fn write_transitions(
-    change: &mut Transaction<'_, Sqlite>,
+    change: &mut Transaction,
     transitions: &[Transition],
 ) -> Result<(), DatabaseError> {
     let bodies = transitions.iter().map(|one| serde_json::to_string(&*one.alert));
     let bodies = bodies.collect::<Result<Vec<_>, _>>()?;
-    let mut sql = QueryBuilder::<Sqlite>::new("INSERT INTO transitions (seq, at_ms, change, alert, body) ");
-    sql.push_values(transitions.iter().zip(bodies), |mut row, (one, body)| {
-        row.push_bind(one.seq.cast_signed()).push_bind(one.at.as_millis());
-        row.push_bind(one.change.as_str()).push_bind(&*one.alert.id).push_bind(body);
-    });
+    let mut sql = db::query("INSERT INTO transitions (seq, at_ms, change, alert, body) ");
+    sql.push_values(transitions.iter().zip(bodies).map(|(one, body)| {
+        let (seq, at_ms) = (one.seq.cast_signed(), one.at.as_millis());
+        [seq.into(), at_ms.into(), one.change.as_str().into(), Value::from(&*one.alert.id), body.into()]
+    }));
     // The batch may be a retry.
     sql.push(" ON CONFLICT (seq) DO NOTHING");
-    sql.build().execute(&mut **change).await?;
+    sql.execute(&mut *change).await?;
     Ok(())
 }
 

@@ -3,7 +3,8 @@
 
 use crate::database::{Database, DatabaseError};
 use quorate_common::model::time::WallTime;
-use sqlx::{Row, Sqlite, Transaction};
+use quorate_db as db;
+use sqlx::{Sqlite, Transaction};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -31,23 +32,32 @@ impl Database {
     /// The read fails or a row is invalid.
     pub async fn escalations(&self, alert: &str, limit: u32) -> Result<Vec<Escalation>, DatabaseError> {
         let sql = "SELECT body FROM escalations WHERE alert = $1 ORDER BY at_ms DESC, level DESC LIMIT $2";
-        let rows = sqlx::query(sql).bind(alert).bind(i64::from(limit)).fetch_all(self.readers()).await?;
+        let rows = db::query(sql).bind(alert).bind(i64::from(limit)).fetch_all(self.read_pool()).await?;
         rows.iter().rev().map(|row| Ok(serde_json::from_str(row.try_get("body")?)?)).collect()
     }
 }
 
-/// Writes escalations within the caller's transaction. Idempotent.
+/// The statements that write escalations. They are idempotent.
+///
+/// # Errors
+/// An escalation cannot be encoded.
+pub fn statements(all: &[Escalation]) -> Result<Vec<db::Query>, DatabaseError> {
+    let sql = "INSERT INTO escalations (alert, at_ms, level, body) VALUES ($1, $2, $3, $4) \
+               ON CONFLICT (alert, at_ms, level) DO NOTHING";
+    let statement = |one: &Escalation| {
+        let body = serde_json::to_string(one)?;
+        Ok(db::query(sql).bind(&*one.alert).bind(one.at.as_millis()).bind(one.level).bind(body))
+    };
+    all.iter().map(statement).collect()
+}
+
+/// Writes escalations within the caller's SQLite transaction. Idempotent.
 ///
 /// # Errors
 /// The write fails.
 pub async fn write(change: &mut Transaction<'_, Sqlite>, all: &[Escalation]) -> Result<(), DatabaseError> {
-    let sql = "INSERT INTO escalations (alert, at_ms, level, body) VALUES ($1, $2, $3, $4) \
-               ON CONFLICT (alert, at_ms, level) DO NOTHING";
-    for one in all {
-        let body = serde_json::to_string(one)?;
-        let row =
-            sqlx::query(sql).bind(&*one.alert).bind(one.at.as_millis()).bind(i64::from(one.level)).bind(body);
-        row.execute(&mut **change).await?;
+    for statement in statements(all)? {
+        statement.execute(&mut **change).await?;
     }
     Ok(())
 }

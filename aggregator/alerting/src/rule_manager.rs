@@ -19,7 +19,7 @@ use quorate_rules::{Group, Origin, Rule, RuleSet, beside, called};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, MutexGuard, watch};
 
 /// Maximum number of API-created rules.
 const RULES_MAX: usize = 1_000;
@@ -71,6 +71,7 @@ impl RuleError {
             | RuleError::Shipped(_)
             | RuleError::Known(_) => Kind::Conflict,
             RuleError::TooMany => Kind::Exhausted,
+            RuleError::Registry(error) if error.is_unavailable() => Kind::Unavailable,
             RuleError::Registry(_) => Kind::Internal,
         }
     }
@@ -104,15 +105,7 @@ impl RuleManager {
         files: watch::Receiver<Arc<RuleSet>>,
         clock: Arc<dyn Clock>,
     ) -> Result<RuleManager, RegistryError> {
-        let mut made = BTreeMap::new();
-        for RuleRow { name, definition } in registry.list_rules().await? {
-            match definition.parse() {
-                Ok(definition) => drop(made.insert(name, definition)),
-                Err(error) => {
-                    tracing::error!(class = "failure", rule = name, %error, "failed to parse a rule")
-                }
-            }
-        }
+        let made = load(&registry).await?;
         let default =
             if registry.uses_core_presets().await? { DefaultPresets::Core } else { DefaultPresets::All };
         let in_force = watch::Sender::new(Arc::new(merged(&files.borrow(), &made, default)));
@@ -155,11 +148,20 @@ impl RuleManager {
         self.in_force.subscribe()
     }
 
-    /// Republishes the rules whenever the files are reloaded, until shutdown.
+    /// Republishes the rules whenever the files are reloaded or another shard changes a rule, until shutdown.
     pub async fn run(mut self, shutdown: Shutdown) {
+        let (mut revisions, mut applied) = (self.registry.revisions(), None);
         loop {
             tokio::select! {
                 changed = self.files.changed() => if changed.is_err() { return },
+                Ok(()) = revisions.changed() => {
+                    let revision = Some(revisions.borrow_and_update().rules);
+                    // After a failure, the next poll tries again.
+                    if revision != applied && self.lock_current().await.is_ok() {
+                        applied = revision;
+                    }
+                    continue;
+                }
                 () = shutdown.asked() => return,
             }
             let made = self.made.lock().await;
@@ -207,7 +209,7 @@ impl RuleManager {
     /// # Errors
     /// The definition is invalid, the name is in use, the limit is reached, or the registry fails.
     pub async fn create(&self, definition: Definition, by: &str) -> Result<Placed, RuleError> {
-        let mut made = self.made.lock().await;
+        let mut made = self.lock_current().await?;
         let name = compile(&definition)?;
         self.check_free(&name, &made)?;
         if made.len() >= RULES_MAX {
@@ -221,7 +223,7 @@ impl RuleManager {
     /// # Errors
     /// The rule is unknown or not API-created, the result is invalid, its new name is in use, or the registry fails.
     pub async fn update(&self, id: &str, changes: Definition, by: &str) -> Result<Placed, RuleError> {
-        let mut made = self.made.lock().await;
+        let mut made = self.lock_current().await?;
         let old = self.owned(id)?;
         let mut definition = made.get(&old).cloned().ok_or_else(|| RuleError::NotFound(old.clone()))?;
         definition.change(changes);
@@ -237,7 +239,7 @@ impl RuleManager {
     /// # Errors
     /// The rule is unknown or not API-created, or the registry fails.
     pub async fn delete(&self, id: &str, by: &str) -> Result<(), RuleError> {
-        let mut made = self.made.lock().await;
+        let mut made = self.lock_current().await?;
         // A rule that is shadowed by a file is not active, but can still be deleted.
         let name = if made.contains_key(id) { id.to_owned() } else { self.owned(id)? };
         self.registry.delete_rule(by, &name, self.clock.now().wall).await?;
@@ -261,6 +263,19 @@ impl RuleManager {
         made.insert(name.clone(), definition);
         self.publish(made);
         self.find(&name).inspect(|(_, rule)| log_warning(rule))
+    }
+
+    /// Locks the API-created rules, after applying the changes of other shards.
+    async fn lock_current(&self) -> Result<MutexGuard<'_, BTreeMap<String, Definition>>, RegistryError> {
+        let mut made = self.made.lock().await;
+        if self.registry.postgres().is_some() {
+            let stored = load(&self.registry).await?;
+            if stored != *made {
+                *made = stored;
+                self.publish(&made);
+            }
+        }
+        Ok(made)
     }
 
     fn publish(&self, made: &BTreeMap<String, Definition>) {
@@ -292,6 +307,18 @@ impl RuleManager {
             None => Ok(()),
         }
     }
+}
+
+/// The stored definitions. Logs and skips any that fail to parse.
+async fn load(registry: &Registry) -> Result<BTreeMap<String, Definition>, RegistryError> {
+    let mut made = BTreeMap::new();
+    for RuleRow { name, definition } in registry.list_rules().await? {
+        match definition.parse() {
+            Ok(definition) => drop(made.insert(name, definition)),
+            Err(error) => tracing::error!(class = "failure", rule = name, %error, "failed to parse a rule"),
+        }
+    }
+    Ok(made)
 }
 
 /// Validates a definition and returns its rule's name.

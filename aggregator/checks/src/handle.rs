@@ -8,9 +8,11 @@ use crate::heartbeat::{Heartbeat, JobRun};
 use crate::removal::Removals;
 use crate::service::{Origin, Service};
 use crate::state_store::StateStore;
+use crate::task::api_checks;
 use quorate_common::clock::Clock;
 use quorate_common::error::Kind;
 use quorate_common::secret::Secret;
+use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::sha256;
 use quorate_identity::registry::{NewCheck, Registry, RegistryError};
 use quorate_probe::Check;
@@ -273,12 +275,42 @@ impl Checks {
         let (checks, change) = (self.clone(), change(self.clone()));
         let task = tokio::spawn(async move {
             let _turn = checks.0.changing.lock().await;
+            checks.refresh().await?;
             change.await
         });
         let result = task.await.map_err(|_| CheckError::Stopped)??;
         let (revision, mut evaluated) = (self.0.defined.borrow().revision, self.0.evaluated.subscribe());
         drop(tokio::time::timeout(PATIENCE, evaluated.wait_for(|done| *done >= revision)).await);
         Ok(result)
+    }
+
+    /// Applies the changes that other shards make to checks and heartbeat tokens, until shutdown.
+    pub async fn follow(self, shutdown: Shutdown) {
+        let (mut revisions, mut applied) = (self.0.registry.revisions(), None);
+        loop {
+            tokio::select! { Ok(()) = revisions.changed() => {}, () = shutdown.asked() => return }
+            let revision = Some(revisions.borrow_and_update().checks);
+            if revision != applied {
+                let _turn = self.0.changing.lock().await;
+                // After a failure, the next poll tries again.
+                if self.refresh().await.is_ok() {
+                    applied = revision;
+                }
+            }
+        }
+    }
+
+    /// Reads the stored checks and tokens if other shards can change them. The caller holds `changing`.
+    async fn refresh(&self) -> Result<(), RegistryError> {
+        let registry = &self.0.registry;
+        if registry.postgres().is_some() {
+            let (api, tokens) = (api_checks(registry).await?, registry.list_heartbeat_tokens().await?);
+            *lock(&self.0.tokens) = tokens.into_iter().collect();
+            if self.0.defined.borrow().api != api {
+                self.define(|defined| defined.api = api);
+            }
+        }
+        Ok(())
     }
 
     fn define(&self, change: impl FnOnce(&mut Defined)) {

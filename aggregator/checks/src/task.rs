@@ -324,7 +324,7 @@ fn entries<K: Ord, V: serde::de::DeserializeOwned>(
 }
 
 /// The stored checks. One that this release cannot run stays stored, and can be replaced or deleted.
-async fn api_checks(registry: &Registry) -> Result<BTreeMap<String, Check>, RegistryError> {
+pub(crate) async fn api_checks(registry: &Registry) -> Result<BTreeMap<String, Check>, RegistryError> {
     let parse = |(name, json): (String, String)| {
         let check = serde_json::from_str(&json).ok().and_then(|keys| central::parse(&keys).ok());
         if check.is_none() {

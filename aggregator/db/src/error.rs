@@ -1,5 +1,6 @@
 //! Errors of opening PostgreSQL. No message contains the URL, which may hold a password.
 
+use crate::Postgres;
 use sqlx::migrate::MigrateError;
 
 /// The SQLSTATE that `quorate_ha.check_term` raises.
@@ -33,6 +34,14 @@ pub enum OpenError {
         /// The unknown migration.
         version: i64,
     },
+    /// The database cannot store all text.
+    #[error("the PostgreSQL database has the encoding {0}: create it with ENCODING 'UTF8'")]
+    Encoding(String),
+    /// The database was initialised with another CA.
+    #[error(
+        "the PostgreSQL database belongs to another CA: use an empty database, or copy `ca/` from one of its aggregators"
+    )]
+    OtherAuthority,
     /// A migration failed.
     #[error("failed to migrate the PostgreSQL schema")]
     Migrate(#[from] MigrateError),
@@ -44,4 +53,46 @@ pub enum OpenError {
 /// Whether a write was refused because another aggregator has taken the lease.
 pub fn is_fenced(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(|error| error.code()).is_some_and(|code| code == FENCED)
+}
+
+/// Whether PostgreSQL is unreachable, overloaded or read-only, or has another leader. A later attempt may succeed.
+pub fn is_unavailable(error: &sqlx::Error) -> bool {
+    match error {
+        sqlx::Error::Io(error) => error.get_ref().is_some_and(|cause| cause.is::<Unavailable>()),
+        _ => is_fenced(error),
+    }
+}
+
+/// A failure of the server or the network, rather than of a statement.
+#[derive(Debug, thiserror::Error)]
+#[error("PostgreSQL at {server} is unavailable: {reason}")]
+pub(crate) struct Unavailable {
+    server: String,
+    reason: String,
+}
+
+impl Unavailable {
+    pub(crate) fn error(postgres: &Postgres, reason: String) -> sqlx::Error {
+        std::io::Error::other(Unavailable { server: postgres.to_string(), reason }).into()
+    }
+
+    pub(crate) fn because(postgres: &Postgres, cause: &sqlx::Error) -> sqlx::Error {
+        let reason = match cause {
+            sqlx::Error::Io(error) => error.to_string(),
+            sqlx::Error::Database(error) => error.message().to_owned(),
+            _ => cause.to_string(),
+        };
+        Unavailable::error(postgres, reason)
+    }
+
+    pub(crate) fn is_cause(error: &sqlx::Error) -> bool {
+        // Connection failures, exhausted resources, shutdowns and timeouts, a replica, and an idle transaction's end.
+        const CODES: [&str; 5] = ["08", "53", "57", "25006", "25P03"];
+        match error {
+            sqlx::Error::Database(error) => {
+                error.code().is_some_and(|code| CODES.iter().any(|prefix| code.starts_with(prefix)))
+            }
+            _ => matches!(error, sqlx::Error::Io(_) | sqlx::Error::Tls(_)),
+        }
+    }
 }

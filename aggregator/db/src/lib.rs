@@ -5,14 +5,29 @@
 //!               ├─ quorate_shard_NAME    one shard's alerts, silences and outbox
 //!               └─ quorate_ha            leases, standbys and delivery checkpoints
 //! ```
+//!
+//! Statements are written once and run through a [`Pool`] on PostgreSQL or on the SQLite files `registry.db` and
+//! `alerts.db`.
 
 pub mod election;
 mod error;
 mod lease;
+mod pool;
 mod postgres;
+mod query;
+mod schema;
+mod session;
+mod table;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod transfer;
+mod value;
 
-pub use error::{OpenError, is_fenced};
+pub use error::{OpenError, is_fenced, is_unavailable};
 pub use lease::{Lease, LeaseClient};
+pub use pool::{Location, Pool, Transaction};
 pub use postgres::{Postgres, Schema};
+pub use query::{Executor, FromRow, Query, query, query_as, query_scalar};
+pub use schema::{SQLITE_ALERTS, SQLITE_REGISTRY};
+pub use table::{ColumnType, Scan, Table};
+pub use value::{FromValue, Row, Value};

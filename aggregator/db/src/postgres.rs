@@ -6,8 +6,9 @@ use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection};
 use std::fmt;
 use std::time::Duration;
+use tokio::sync::watch;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Leaves room for prefixes and the term within PostgreSQL's 63 bytes for a name.
 const SHARD_BYTES_MAX: usize = 40;
 /// The advisory lock that serializes migrations.
@@ -53,6 +54,8 @@ pub struct Postgres {
     options: PgConnectOptions,
     shard: String,
     term: Option<u64>,
+    /// Whether the last attempt of any pool to connect timed out.
+    pub(crate) is_silent: watch::Sender<bool>,
 }
 
 impl Postgres {
@@ -79,7 +82,8 @@ impl Postgres {
         }
         let options =
             PgConnectOptions::from_url(&url).map_err(|_| OpenError::Url("has an invalid parameter"))?;
-        Ok(Postgres { options: options.disable_statement_logging(), shard: shard.to_owned(), term: None })
+        let (options, is_silent) = (options.disable_statement_logging(), watch::Sender::new(false));
+        Ok(Postgres { options, shard: shard.to_owned(), term: None, is_silent })
     }
 
     /// The same database for the leader of `term`. PostgreSQL refuses its writes once the lease has a later term.

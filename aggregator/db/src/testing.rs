@@ -2,14 +2,39 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
+use crate::{Location, Postgres};
+use quorate_common::config::Environment;
+use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
 /// The password of the user `quorate`, which owns the database `quorate` and is no superuser.
 pub const PASSWORD: &str = "s3cret-for-tests";
+
+/// Where a unit test stores what belongs in `file`.
+///
+/// If `QUORATE_TEST_POSTGRES` is the URL of a server, without a database, each directory gets a database there.
+pub async fn location(file: &Path) -> Location {
+    let Some(server) = Environment::capture().get("QUORATE_TEST_POSTGRES").map(str::to_owned) else {
+        return Location::File(file.to_owned());
+    };
+    let mut hasher = DefaultHasher::new();
+    file.parent().hash(&mut hasher);
+    let name = format!("test_{:x}", hasher.finish());
+    let mut connection = PgConnection::connect(&format!("{server}/postgres")).await.unwrap();
+    if let Err(error) = connection.execute(AssertSqlSafe(format!("CREATE DATABASE {name}"))).await {
+        assert!(error.to_string().contains("already exists"), "{error}");
+    }
+    connection.close().await.unwrap();
+    let postgres = Postgres::parse(&format!("{server}/{name}"), "default").unwrap();
+    postgres.prepare().await.unwrap();
+    Location::Postgres(Box::new(postgres))
+}
 
 /// A server that stops when it is dropped, or when the thread that started it ends.
 #[derive(Debug)]

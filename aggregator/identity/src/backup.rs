@@ -5,13 +5,14 @@
 //!   ca/, ca.before/   certificates, and keys unless excluded       read into memory: few and small
 //!   server.crt, server.key, hosts
 //!   registry.db       copied by SQLite, then read from the copy
-//!   alerts.db         likewise, if it exists
+//!   alerts.db         likewise, if it exists; with PostgreSQL, both are written from one snapshot
 //!   admin/            never: `init --recover` issues a new credential on the host
 //! ```
 
 use crate::init::StatePaths;
 use crate::registry::{Registry, RegistryError};
 use quorate_common::atomic_file;
+use quorate_db::{Postgres, transfer};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -69,9 +70,29 @@ pub enum BackupError {
 /// # Errors
 /// A file is unreadable or the disk is full.
 pub async fn files(paths: &StatePaths, keys: Keys) -> Result<Vec<StateFile>, BackupError> {
+    files_with(paths, None, keys).await
+}
+
+/// As [`files`], with the databases from `postgres` if that is given.
+///
+/// # Errors
+/// As for [`files`], or PostgreSQL fails.
+pub async fn files_with(
+    paths: &StatePaths,
+    postgres: Option<&Postgres>,
+    keys: Keys,
+) -> Result<Vec<StateFile>, BackupError> {
     let mut files = authority(paths, keys)?;
     for path in [&paths.server_chain, &paths.server_key, &paths.hosts] {
         files.extend(whole(path, "", keys)?);
+    }
+    if let Some(postgres) = postgres {
+        let (registry, alerts) = (Scratch::beside(&paths.registry)?, Scratch::beside(&paths.alerts)?);
+        let exported =
+            transfer::export(postgres, transfer::Files { registry: &registry.0, alerts: &alerts.0 }).await;
+        exported.map_err(|error| RegistryError::Database(io::Error::other(error).into()))?;
+        files.extend([registry.open("registry.db")?, alerts.open("alerts.db")?]);
+        return Ok(files);
     }
     files.push(database(&paths.registry, "registry.db").await?);
     if paths.alerts.try_exists().map_err(|error| BackupError::File(paths.alerts.clone(), error))? {
@@ -135,17 +156,56 @@ fn whole(path: &Path, prefix: &str, keys: Keys) -> Result<Option<StateFile>, Bac
 }
 
 async fn database(path: &Path, name: &str) -> Result<StateFile, BackupError> {
-    let number = COPIES.fetch_add(1, Ordering::Relaxed);
-    let copy = path.with_extension(format!("copy-{}-{number}", std::process::id()));
-    let failed = |error| BackupError::File(copy.clone(), error);
-    // Create the file first to control its mode; SQLite accepts an empty one.
-    atomic_file::create(&copy, &[], atomic_file::PRIVATE).map_err(failed)?;
-    let copied = Registry::copy(path, &copy).await;
-    let opened = File::open(&copy).and_then(|file| Ok((file.metadata()?.len(), file)));
-    fs::remove_file(&copy).map_err(failed)?;
-    copied?;
-    let (bytes, file) = opened.map_err(failed)?;
-    Ok(StateFile { name: name.to_owned(), content: Content::Copy(file, bytes) })
+    Scratch::copy_of(path).await?.open(name)
+}
+
+/// A temporary database file, which is removed when this is dropped.
+#[derive(Debug)]
+pub struct Scratch(PathBuf);
+
+impl Scratch {
+    /// Creates an empty file beside `path`.
+    ///
+    /// # Errors
+    /// The file cannot be created.
+    pub fn beside(path: &Path) -> Result<Scratch, BackupError> {
+        let number = COPIES.fetch_add(1, Ordering::Relaxed);
+        let copy = path.with_extension(format!("copy-{}-{number}", std::process::id()));
+        // Create the file first to control its mode; SQLite accepts an empty one.
+        match atomic_file::create(&copy, &[], atomic_file::PRIVATE) {
+            Ok(()) => Ok(Scratch(copy)),
+            Err(error) => Err(BackupError::File(copy, error)),
+        }
+    }
+
+    /// Creates a consistent copy of the SQLite database in `path`.
+    ///
+    /// # Errors
+    /// The database is unreadable or the disk is full.
+    pub async fn copy_of(path: &Path) -> Result<Scratch, BackupError> {
+        let copy = Scratch::beside(path)?;
+        Registry::copy(path, &copy.0).await?;
+        Ok(copy)
+    }
+
+    /// The file's path.
+    pub fn path(&self) -> &Path {
+        &self.0
+    }
+
+    fn open(self, name: &str) -> Result<StateFile, BackupError> {
+        let opened = File::open(&self.0).and_then(|file| Ok((file.metadata()?.len(), file)));
+        let (bytes, file) = opened.map_err(|error| BackupError::File(self.0.clone(), error))?;
+        Ok(StateFile { name: name.to_owned(), content: Content::Copy(file, bytes) })
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_file(&self.0) {
+            tracing::warn!(class = "failure", file = %self.0.display(), %error, "failed to remove a temporary copy");
+        }
+    }
 }
 
 #[cfg(test)]

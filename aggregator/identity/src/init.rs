@@ -9,6 +9,8 @@ use quorate_common::atomic_file;
 use quorate_common::model::identity::Role;
 use quorate_common::model::node::{NAME_RULE, is_name};
 use quorate_common::model::time::WallTime;
+use quorate_common::tls::{load_certificates, sha256};
+use quorate_db::{Location, Postgres};
 use std::path::{Path, PathBuf};
 
 /// The name of the user that `init` creates.
@@ -120,6 +122,15 @@ pub enum InitError {
 
 /// Creates the CA, server certificate, registry and first admin in an empty state directory.
 pub async fn init(options: &Options, now: WallTime) -> Result<Initialised, InitError> {
+    init_with(options, None, now).await
+}
+
+/// As [`init`], with the registry in `postgres` if that is given. Its schemas must be prepared.
+pub async fn init_with(
+    options: &Options,
+    postgres: Option<&Postgres>,
+    now: WallTime,
+) -> Result<Initialised, InitError> {
     let paths = StatePaths::below(&options.dir);
     check(options, &paths)?;
     directory(&options.dir)?;
@@ -128,7 +139,7 @@ pub async fn init(options: &Options, now: WallTime) -> Result<Initialised, InitE
     create(&paths.server_key, &server.key_pem)?;
     create(&paths.server_chain, &server.chain_pem)?;
     create(&paths.hosts, &(options.hosts.join("\n") + "\n"))?;
-    admin(&authority, &paths, "init", now).await?;
+    admin(&authority, &paths, postgres, "init", now).await?;
     Ok(Initialised { paths, root_spki_sha256: authority.root_spki_sha256() })
 }
 
@@ -136,10 +147,25 @@ pub async fn init(options: &Options, now: WallTime) -> Result<Initialised, InitE
 ///
 /// A running aggregator sees it after [`Registry::reload`].
 pub async fn recover(dir: &Path, now: WallTime) -> Result<Initialised, InitError> {
+    recover_with(dir, None, now).await
+}
+
+/// As [`recover`], with the registry in `postgres` if that is given. Its schemas must be prepared.
+pub async fn recover_with(
+    dir: &Path,
+    postgres: Option<&Postgres>,
+    now: WallTime,
+) -> Result<Initialised, InitError> {
     let paths = StatePaths::below(dir);
     let authority = Authority::load(&paths.authority)?;
-    admin(&authority, &paths, "recover", now).await?;
+    admin(&authority, &paths, postgres, "recover", now).await?;
     Ok(Initialised { paths, root_spki_sha256: authority.root_spki_sha256() })
+}
+
+/// The SHA-256 hashes of the trusted root certificates, which identify an installation in PostgreSQL.
+pub fn root_fingerprints(paths: &StatePaths) -> Result<Vec<String>, CaError> {
+    let roots = load_certificates(&crate::ca::Paths::below(&paths.authority).root_certificate)?;
+    Ok(roots.iter().map(|root| sha256(root).iter().map(|byte| format!("{byte:02x}")).collect()).collect())
 }
 
 fn check(options: &Options, paths: &StatePaths) -> Result<(), InitError> {
@@ -162,12 +188,19 @@ fn check(options: &Options, paths: &StatePaths) -> Result<(), InitError> {
 async fn admin(
     authority: &Authority,
     paths: &StatePaths,
+    postgres: Option<&Postgres>,
     action: &'static str,
     now: WallTime,
 ) -> Result<(), InitError> {
     let Issued { chain_pem, key_pem, spki_sha256 } =
         authority.issue_client(&authority.identity(Role::Admin, ADMIN), now)?;
-    let registry = Registry::open(&paths.registry, authority.trust_domain()).await?;
+    if let Some(postgres) = postgres {
+        // Of two hosts that initialise one database at once, the second fails here.
+        let claimed = postgres.set_roots(&root_fingerprints(paths)?).await;
+        claimed.map_err(|error| RegistryError::Database(sqlx::Error::Configuration(error.into())))?;
+    }
+    let location = Location::new(postgres, &paths.registry);
+    let registry = Registry::open_at(&location, authority.trust_domain()).await?;
     registry.put_user(("local", action), (ADMIN, Role::Admin), &spki_sha256, now).await?;
     if action == "init" {
         registry.use_core_presets().await?;
@@ -201,7 +234,7 @@ mod tests {
     use crate::auth_cache::ConnectionTimes;
     use crate::registry::AuditFilter;
     use quorate_common::error::chain;
-    use quorate_common::tls::{Credential, load_certificates, peer_identity};
+    use quorate_common::tls::{Credential, peer_identity};
     use std::os::unix::fs::PermissionsExt;
 
     const NOW: WallTime = WallTime(1_795_000_000_000_000_000);

@@ -100,20 +100,67 @@ pub fn restore_opened(
     force: bool,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Summary, RestoreError> {
-    atomic_file::create_directory(dir).map_err(|error| failed("create", dir, error))?;
-    let _lock = StateLock::take(dir)?;
-    let present = entries(dir)?;
-    if let Some(name) = present.first().filter(|_| !force) {
-        return Err(RestoreError::Present { dir: dir.to_owned(), name: name.clone() });
+    Staged::unpack(from, dir, force, progress)?.finish()
+}
+
+/// A verified backup in the staging directory. Dropping it leaves the state directory as it was.
+pub struct Staged {
+    dir: PathBuf,
+    staging: Staging,
+    /// The old state's entries.
+    present: Vec<String>,
+    summary: Summary,
+    _lock: StateLock,
+}
+
+/// Removes the staging directory when it is dropped.
+struct Staging(PathBuf);
+
+impl Drop for Staging {
+    fn drop(&mut self) {
+        drop(clear(&self.0));
     }
-    let staging = dir.join(RESTORING);
-    clear(&staging)?;
-    let summary = unpack(from, &staging, progress).inspect_err(|_| drop(clear(&staging)))?;
-    if !present.is_empty() {
-        put_aside(dir, present)?;
+}
+
+impl Staged {
+    /// The first half of [`restore_opened`].
+    ///
+    /// # Errors
+    /// As for [`restore`].
+    pub fn unpack(
+        from: (&Path, File),
+        dir: &Path,
+        force: bool,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Staged, RestoreError> {
+        atomic_file::create_directory(dir).map_err(|error| failed("create", dir, error))?;
+        let _lock = StateLock::take(dir)?;
+        let present = entries(dir)?;
+        if let Some(name) = present.first().filter(|_| !force) {
+            return Err(RestoreError::Present { dir: dir.to_owned(), name: name.clone() });
+        }
+        let staging = Staging(dir.join(RESTORING));
+        clear(&staging.0)?;
+        let summary = unpack(from, &staging.0, progress)?;
+        Ok(Staged { dir: dir.to_owned(), staging, present, summary, _lock })
     }
-    put_in_place(dir, &staging)?;
-    Ok(summary)
+
+    /// The staging directory.
+    pub fn path(&self) -> &Path {
+        &self.staging.0
+    }
+
+    /// Moves the files into the state directory.
+    ///
+    /// # Errors
+    /// As for [`restore`].
+    pub fn finish(self) -> Result<Summary, RestoreError> {
+        if !self.present.is_empty() {
+            put_aside(&self.dir, &self.present)?;
+        }
+        put_in_place(&self.dir, self.path())?;
+        Ok(self.summary)
+    }
 }
 
 fn open(from: &Path) -> Result<File, RestoreError> {
@@ -159,7 +206,7 @@ fn unpack(
 }
 
 /// Moves the existing state into a new subdirectory.
-fn put_aside(dir: &Path, present: Vec<String>) -> Result<(), RestoreError> {
+fn put_aside(dir: &Path, present: &[String]) -> Result<(), RestoreError> {
     let free = |number: &u32| dir.join(format!("{BEFORE}{number}")).symlink_metadata().is_err();
     let number = (1..).find(free).unwrap_or(u32::MAX);
     let aside = dir.join(format!("{BEFORE}{number}"));

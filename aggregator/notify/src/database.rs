@@ -1,5 +1,4 @@
-//! Stores notification state in `alerts.db`, next to the alert transitions. Uses plain SQL, for portability to
-//! PostgreSQL.
+//! Stores notification state in `alerts.db`, next to the alert transitions.
 
 use crate::dirty_map::Changes;
 use crate::dispatcher::{Batch, StoredNotifyState};
@@ -9,10 +8,9 @@ use quorate_alerting::database::{Database, DatabaseError};
 use quorate_alerting::escalation;
 use quorate_alerting::state_history;
 use quorate_common::model::time::WallTime;
+use quorate_db::{self as db, Row, Transaction, Value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sqlx::sqlite::SqliteRow;
-use sqlx::{Encode, QueryBuilder, Row, Sqlite, Transaction, Type};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,12 +43,11 @@ impl PageStore {
     pub async fn load(&self) -> Result<StoredNotifyState, DatabaseError> {
         let mark = self.rows("SELECT body FROM page_mark").await?;
         let mark: Option<DispatchCheckpoint> = mark.iter().map(body).next().transpose()?;
-        let text = |row: &SqliteRow| Ok::<Arc<str>, DatabaseError>(row.try_get::<&str, _>("key")?.into());
+        let text = |row: &Row| Ok::<Arc<str>, DatabaseError>(row.try_get::<&str>("key")?.into());
         let incidents = self.rows("SELECT key, body FROM page_incidents").await?;
         let cases = self.rows("SELECT key, body FROM page_cases").await?;
         let letters = self.rows("SELECT key, body FROM page_letters").await?;
-        let number =
-            |row: &SqliteRow| Ok::<u64, DatabaseError>(row.try_get::<i64, _>("key")?.cast_unsigned());
+        let number = |row: &Row| Ok::<u64, DatabaseError>(row.try_get::<i64>("key")?.cast_unsigned());
         Ok(StoredNotifyState {
             seq: mark.unwrap_or_default().seq,
             incidents: incidents
@@ -68,8 +65,8 @@ impl PageStore {
         })
     }
 
-    async fn rows(&self, sql: &'static str) -> Result<Vec<SqliteRow>, DatabaseError> {
-        Ok(sqlx::query(sql).fetch_all(self.0.pool()).await?)
+    async fn rows(&self, sql: &'static str) -> Result<Vec<Row>, DatabaseError> {
+        Ok(db::query(sql).fetch_all(self.0.write_pool()).await?)
     }
 
     /// Writes a batch, in one transaction.
@@ -77,16 +74,19 @@ impl PageStore {
     /// # Errors
     /// A database error. The batch may or may not be stored, and must be written again.
     pub async fn write(&self, batch: &Batch) -> Result<(), DatabaseError> {
-        let mut change = self.0.pool().begin().await?;
-        put(&mut change, "page_incidents", &batch.incidents, |key| key.to_string()).await?;
-        put(&mut change, "page_cases", &batch.cases, |key| key.to_string()).await?;
-        put(&mut change, "page_letters", &batch.letters, |key| key.cast_signed()).await?;
-        state_history::insert(&mut change, &batch.trail.entries()?).await?;
-        escalation::write(&mut change, &batch.escalations).await?;
+        let mut change = self.0.write_pool().begin().await?;
+        put(&mut change, "page_incidents", &batch.incidents, |key| Value::from(&**key)).await?;
+        put(&mut change, "page_cases", &batch.cases, |key| Value::from(&**key)).await?;
+        put(&mut change, "page_letters", &batch.letters, |key| key.cast_signed().into()).await?;
+        let mut statements = state_history::statements(&batch.trail.entries()?);
+        statements.extend(escalation::statements(&batch.escalations)?);
+        for statement in statements {
+            statement.execute(&mut change).await?;
+        }
         let sql = "INSERT INTO page_mark (id, body) VALUES (1, $1) ON CONFLICT (id) DO UPDATE SET body = $1";
-        sqlx::query(sql)
+        db::query(sql)
             .bind(serde_json::to_string(&DispatchCheckpoint { seq: batch.seq })?)
-            .execute(&mut *change)
+            .execute(&mut change)
             .await?;
         Ok(change.commit().await?)
     }
@@ -115,53 +115,46 @@ impl PageStore {
         now: WallTime,
         kept: Duration,
     ) -> Result<(), DatabaseError> {
-        let mut change = self.0.pool().begin().await?;
+        let mut change = self.0.write_pool().begin().await?;
         let sql = "INSERT INTO silences (id, until_ms, body) VALUES ($1, $2, $3) \
                    ON CONFLICT (id) DO UPDATE SET until_ms = $2, body = $3";
         let (until, text) =
             (silence.until.as_millis(), serde_json::to_string(&StoredSilence::from(silence))?);
-        sqlx::query(sql).bind(&*silence.id).bind(until).bind(text).execute(&mut *change).await?;
+        db::query(sql).bind(&*silence.id).bind(until).bind(text).execute(&mut change).await?;
         let old = now.as_millis().saturating_sub(i64::try_from(kept.as_millis()).unwrap_or(i64::MAX));
-        sqlx::query("DELETE FROM silences WHERE until_ms < $1").bind(old).execute(&mut *change).await?;
+        db::query("DELETE FROM silences WHERE until_ms < $1").bind(old).execute(&mut change).await?;
         Ok(change.commit().await?)
     }
 }
 
-fn body<T: DeserializeOwned>(row: &SqliteRow) -> Result<T, DatabaseError> {
+fn body<T: DeserializeOwned>(row: &Row) -> Result<T, DatabaseError> {
     Ok(serde_json::from_str(row.try_get("body")?)?)
 }
 
 /// Upserts the changed rows and deletes the removed ones. `table` is interpolated into SQL, so it must be trusted.
-async fn put<K, V, B>(
-    change: &mut Transaction<'_, Sqlite>,
+async fn put<K, V: Serialize>(
+    change: &mut Transaction,
     table: &'static str,
     rows: &Changes<K, V>,
-    bind: fn(&K) -> B,
-) -> Result<(), DatabaseError>
-where
-    V: Serialize,
-    B: for<'q> Encode<'q, Sqlite> + Type<Sqlite> + Send + 'static,
-{
+    bind: fn(&K) -> Value,
+) -> Result<(), DatabaseError> {
     for some in rows.chunks(ROWS_MAX) {
-        let mut there = Vec::new();
-        let mut sql = QueryBuilder::<Sqlite>::new(format!("DELETE FROM {table} WHERE key IN ("));
-        let mut gone = sql.separated(", ");
+        let (mut there, mut gone) = (Vec::new(), Vec::new());
         for (key, row) in some {
             match row {
-                Some(row) => there.push((bind(key), serde_json::to_string(row)?)),
-                None => drop(gone.push_bind(bind(key))),
+                Some(row) => there.push([bind(key), serde_json::to_string(row)?.into()]),
+                None => gone.push(bind(key)),
             }
         }
-        if there.len() < some.len() {
-            sql.push(")").build().execute(&mut **change).await?;
+        if !gone.is_empty() {
+            let mut sql = db::query(format!("DELETE FROM {table} WHERE key IN "));
+            sql.push_list(gone);
+            sql.execute(&mut *change).await?;
         }
         if !there.is_empty() {
-            let mut sql = QueryBuilder::<Sqlite>::new(format!("INSERT INTO {table} (key, body) "));
-            sql.push_values(there, |mut row, (key, body)| {
-                row.push_bind(key).push_bind(body);
-            });
-            sql.push(" ON CONFLICT (key) DO UPDATE SET body = excluded.body");
-            sql.build().execute(&mut **change).await?;
+            let mut sql = db::query(format!("INSERT INTO {table} (key, body)"));
+            sql.push_values(there).push(" ON CONFLICT (key) DO UPDATE SET body = excluded.body");
+            sql.execute(&mut *change).await?;
         }
     }
     Ok(())

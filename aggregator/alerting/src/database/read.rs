@@ -4,8 +4,7 @@ use super::{Database, DatabaseError};
 use crate::{Alert, Change, Transition};
 use quorate_common::model::alert::{AlertState, Severity};
 use quorate_common::model::time::WallTime;
-use sqlx::sqlite::SqliteRow;
-use sqlx::{QueryBuilder, Row, Sqlite};
+use quorate_db::{self as db, Row};
 use std::sync::Arc;
 
 /// Maximum rows scanned per result page. Label filters are applied outside the database.
@@ -72,12 +71,12 @@ impl Filter {
     }
 
     /// Appends the conditions that SQL can check.
-    fn push(&self, sql: &mut QueryBuilder<Sqlite>) {
+    fn push(&self, sql: &mut db::Query) {
         let states = self.states.iter().map(|state| format!("'{state}'")).collect::<Vec<_>>();
         let severities = self.severities.iter().map(|one| (*one as i64).to_string()).collect::<Vec<_>>();
         for (column, words) in [("state", states), ("severity", severities)] {
             if !words.is_empty() {
-                sql.push(" AND ").push(column).push(" IN (").push(words.join(", ")).push(")");
+                sql.push(" AND ").push(column).push(" IN (").push(&words.join(", ")).push(")");
             }
         }
         if let Some(rule) = &self.rule {
@@ -100,7 +99,7 @@ impl Database {
     /// The read fails or a row is invalid.
     pub async fn since(&self, seq: u64, limit: u32) -> Result<Vec<Transition>, DatabaseError> {
         let sql = "SELECT seq, at_ms, change, body FROM transitions WHERE seq > $1 ORDER BY seq LIMIT $2";
-        let rows = sqlx::query(sql).bind(seq.cast_signed()).bind(i64::from(limit)).fetch_all(&self.reader);
+        let rows = db::query(sql).bind(seq.cast_signed()).bind(i64::from(limit)).fetch_all(&self.reader);
         rows.await?.iter().map(transition).collect()
     }
 
@@ -111,7 +110,7 @@ impl Database {
     pub async fn history(&self, alert: &str, limit: u32) -> Result<Vec<Transition>, DatabaseError> {
         let sql =
             "SELECT seq, at_ms, change, body FROM transitions WHERE alert = $1 ORDER BY seq DESC LIMIT $2";
-        let rows = sqlx::query(sql).bind(alert).bind(i64::from(limit)).fetch_all(&self.reader).await?;
+        let rows = db::query(sql).bind(alert).bind(i64::from(limit)).fetch_all(&self.reader).await?;
         rows.iter().rev().map(transition).collect()
     }
 
@@ -120,8 +119,8 @@ impl Database {
     /// # Errors
     /// The read fails or a row is invalid.
     pub async fn get(&self, id: &str) -> Result<Option<Alert>, DatabaseError> {
-        let row = sqlx::query("SELECT body FROM alerts WHERE id = $1").bind(id).fetch_optional(&self.reader);
-        let alert = |row: SqliteRow| Ok::<_, DatabaseError>(serde_json::from_str(row.try_get("body")?)?);
+        let row = db::query("SELECT body FROM alerts WHERE id = $1").bind(id).fetch_optional(&self.reader);
+        let alert = |row: Row| Ok::<_, DatabaseError>(serde_json::from_str(row.try_get("body")?)?);
         row.await?.map(alert).transpose()
     }
 
@@ -131,7 +130,7 @@ impl Database {
     /// The read fails.
     pub async fn ids_with_prefix(&self, prefix: &str, limit: u32) -> Result<Vec<String>, DatabaseError> {
         // A range uses the primary key's index, which LIKE would not. Ids are hexadecimal.
-        let ids = sqlx::query_scalar("SELECT id FROM alerts WHERE id >= $1 AND id < $2 ORDER BY id LIMIT $3");
+        let ids = db::query_scalar("SELECT id FROM alerts WHERE id >= $1 AND id < $2 ORDER BY id LIMIT $3");
         Ok(ids.bind(prefix).bind(format!("{prefix}g")).bind(limit).fetch_all(&self.reader).await?)
     }
 
@@ -159,7 +158,7 @@ impl Database {
         filter: &Filter,
         behind: Option<&(WallTime, Arc<str>)>,
     ) -> Result<Vec<Alert>, DatabaseError> {
-        let mut sql = QueryBuilder::<Sqlite>::new("SELECT body FROM alerts WHERE life IS NULL");
+        let mut sql = db::query("SELECT body FROM alerts WHERE life IS NULL");
         filter.push(&mut sql);
         if let Some((since, id)) = behind {
             sql.push(" AND (since_ms, id) < (").push_bind(since.as_millis());
@@ -167,7 +166,7 @@ impl Database {
         }
         sql.push(" ORDER BY since_ms DESC, id DESC LIMIT ")
             .push_bind(i64::try_from(PAGE).unwrap_or(i64::MAX));
-        let rows = sql.build().fetch_all(&self.reader).await?;
+        let rows = sql.fetch_all(&self.reader).await?;
         rows.iter().map(|row| Ok(serde_json::from_str(row.try_get("body")?)?)).collect()
     }
 
@@ -179,22 +178,22 @@ impl Database {
         let sql = "SELECT severity, state, fired_ms, resolved_ms, (SELECT MIN(at_ms) FROM transitions \
                    WHERE alert = alerts.id AND change = 'acknowledged') AS acked_ms \
                    FROM alerts WHERE fired_ms >= $1 AND fired_ms < $2 ORDER BY fired_ms DESC LIMIT $3";
-        let query = sqlx::query(sql).bind(span.from.as_millis()).bind(span.to.as_millis());
+        let query = db::query(sql).bind(span.from.as_millis()).bind(span.to.as_millis());
         query.bind(i64::from(limit)).fetch_all(&self.reader).await?.iter().map(told).collect()
     }
 }
 
-fn transition(row: &SqliteRow) -> Result<Transition, DatabaseError> {
+fn transition(row: &Row) -> Result<Transition, DatabaseError> {
     Ok(Transition {
-        seq: row.try_get::<i64, _>("seq")?.cast_unsigned(),
-        at: WallTime(row.try_get::<i64, _>("at_ms")?.saturating_mul(1_000_000)),
+        seq: row.try_get::<i64>("seq")?.cast_unsigned(),
+        at: WallTime(row.try_get::<i64>("at_ms")?.saturating_mul(1_000_000)),
         change: word::<Change>(row.try_get("change")?)?,
         alert: Arc::new(serde_json::from_str(row.try_get("body")?)?),
     })
 }
 
-fn told(row: &SqliteRow) -> Result<AlertTimestamps, DatabaseError> {
-    let severity = usize::try_from(row.try_get::<i64, _>("severity")?).unwrap_or(usize::MAX);
+fn told(row: &Row) -> Result<AlertTimestamps, DatabaseError> {
+    let severity = usize::try_from(row.try_get::<i64>("severity")?).unwrap_or(usize::MAX);
     Ok(AlertTimestamps {
         severity: Severity::ALL.get(severity).copied().unwrap_or(Severity::Critical),
         state: word(row.try_get("state")?)?,

@@ -26,7 +26,7 @@ fn happened(seq: u64, change: Change, alert: &StoredAlert) -> Transition {
 }
 
 async fn open(dir: &tempfile::TempDir) -> Database {
-    Database::open(&dir.path().join("alerts.db")).await.unwrap()
+    Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await).await.unwrap()
 }
 
 #[tokio::test]

@@ -72,7 +72,8 @@ async fn start_with_logs(
     (store, logs): (Arc<dyn Select>, Logs),
     groups: Vec<Group>,
 ) -> Running {
-    let database = Database::open(&dir.path().join("alerts.db")).await.unwrap();
+    let database =
+        Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await).await.unwrap();
     let rules = watch::Sender::new(Arc::new(RuleSet { groups, ..RuleSet::default() }));
     let snapshots = watch::Sender::new(Arc::new(Snapshot::empty()));
     let (audit, lines) = mpsc::channel(9);
@@ -195,7 +196,7 @@ async fn restart_resumes_without_renotifying() {
 async fn notifies_from_memory_while_writes_block() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(&dir, Disk { hangs: None }).await;
-    let writer = running.database.pool().acquire().await.unwrap();
+    let writer = running.database.write_pool().begin().await.unwrap();
     running.judge(1, "a down, b up");
     let mut transitions = running.alerts.transitions();
     let news = loop {

@@ -30,7 +30,8 @@ impl Rig {
     }
 
     async fn open(&self) -> RuleManager {
-        let registry = Registry::open(&self.dir.path().join("registry.db"), "quorate").await.unwrap();
+        let location = quorate_db::testing::location(&self.dir.path().join("registry.db")).await;
+        let registry = Registry::open_at(&location, "quorate").await.unwrap();
         RuleManager::open(registry, self.files.subscribe(), Arc::new(SystemClock)).await.unwrap()
     }
 }

@@ -1,10 +1,10 @@
-//! The state history table in `alerts.db`. Uses plain SQL, so that PostgreSQL can replace SQLite.
+//! The state history table in `alerts.db`.
 
 use super::{Entry, Kind};
 use crate::database::{Database, DatabaseError, Span};
 use quorate_common::model::time::WallTime;
-use sqlx::sqlite::SqliteRow;
-use sqlx::{QueryBuilder, Row, Sqlite, Transaction};
+use quorate_db::{self as db, Row, Value};
+use sqlx::{Sqlite, Transaction};
 
 /// Rows per statement, to stay below the database's limit on bound parameters.
 const ROWS_MAX: usize = 2_000;
@@ -26,8 +26,10 @@ impl StateHistory {
     /// # Errors
     /// The write fails.
     pub async fn write(&self, entries: &[Entry]) -> Result<(), DatabaseError> {
-        let mut change = self.0.pool().begin().await?;
-        insert(&mut change, entries).await?;
+        let mut change = self.0.write_pool().begin().await?;
+        for statement in statements(entries) {
+            statement.execute(&mut change).await?;
+        }
         Ok(change.commit().await?)
     }
 
@@ -38,7 +40,7 @@ impl StateHistory {
     pub async fn held(&self, kind: Kind, at: WallTime) -> Result<Vec<Entry>, DatabaseError> {
         let sql = "SELECT at_ms, kind, subject, body FROM chronicle WHERE id IN \
                    (SELECT MAX(id) FROM chronicle WHERE kind = $1 AND at_ms <= $2 GROUP BY subject) ORDER BY id";
-        let rows = sqlx::query(sql).bind(kind.as_str()).bind(at.as_millis()).fetch_all(self.0.readers());
+        let rows = db::query(sql).bind(kind.as_str()).bind(at.as_millis()).fetch_all(self.0.read_pool());
         rows.await?.iter().map(entry).collect()
     }
 
@@ -49,8 +51,8 @@ impl StateHistory {
     pub async fn during(&self, kind: Kind, span: Span) -> Result<Vec<Entry>, DatabaseError> {
         let sql = "SELECT at_ms, kind, subject, body FROM chronicle WHERE kind = $1 AND at_ms > $2 AND at_ms <= $3 \
                    ORDER BY id LIMIT $4";
-        let rows = sqlx::query(sql).bind(kind.as_str()).bind(span.from.as_millis()).bind(span.to.as_millis());
-        rows.bind(READ_MAX).fetch_all(self.0.readers()).await?.iter().map(entry).collect()
+        let rows = db::query(sql).bind(kind.as_str()).bind(span.from.as_millis()).bind(span.to.as_millis());
+        rows.bind(READ_MAX).fetch_all(self.0.read_pool()).await?.iter().map(entry).collect()
     }
 
     /// The newest `limit` entries about one subject, oldest first.
@@ -60,8 +62,8 @@ impl StateHistory {
     pub async fn of(&self, (kind, subject): (Kind, &str), limit: u32) -> Result<Vec<Entry>, DatabaseError> {
         let sql = "SELECT at_ms, kind, subject, body FROM chronicle WHERE kind = $1 AND subject = $2 \
                    ORDER BY id DESC LIMIT $3";
-        let rows = sqlx::query(sql).bind(kind.as_str()).bind(subject).bind(i64::from(limit));
-        rows.fetch_all(self.0.readers()).await?.iter().rev().map(entry).collect()
+        let rows = db::query(sql).bind(kind.as_str()).bind(subject).bind(i64::from(limit));
+        rows.fetch_all(self.0.read_pool()).await?.iter().rev().map(entry).collect()
     }
 
     /// The time of the oldest entry of a kind, if there is one.
@@ -70,8 +72,8 @@ impl StateHistory {
     /// The read fails.
     pub async fn begins(&self, kind: Kind) -> Result<Option<WallTime>, DatabaseError> {
         let sql = "SELECT MIN(at_ms) AS at_ms FROM chronicle WHERE kind = $1";
-        let row = sqlx::query(sql).bind(kind.as_str()).fetch_one(self.0.readers()).await?;
-        Ok(row.try_get::<Option<i64>, _>("at_ms")?.map(from_millis))
+        let row = db::query(sql).bind(kind.as_str()).fetch_one(self.0.read_pool()).await?;
+        Ok(row.try_get::<Option<i64>>("at_ms")?.map(from_millis))
     }
 
     /// The last stored rule evaluation time.
@@ -79,7 +81,7 @@ impl StateHistory {
     /// # Errors
     /// The read fails.
     pub async fn judged(&self) -> Result<Option<WallTime>, DatabaseError> {
-        let row = sqlx::query("SELECT at_ms FROM judged").fetch_optional(self.0.pool()).await?;
+        let row = db::query("SELECT at_ms FROM judged").fetch_optional(self.0.write_pool()).await?;
         Ok(row.map(|row| row.try_get("at_ms")).transpose()?.map(from_millis))
     }
 
@@ -90,32 +92,41 @@ impl StateHistory {
     pub async fn expire(&self, before: WallTime) -> Result<(), DatabaseError> {
         let sql = "DELETE FROM chronicle WHERE at_ms < $1 AND (kind IN ('alert', 'page', 'run') OR id NOT IN \
                    (SELECT MAX(id) FROM chronicle WHERE at_ms < $1 GROUP BY kind, subject))";
-        sqlx::query(sql).bind(before.as_millis()).execute(self.0.pool()).await?;
+        db::query(sql).bind(before.as_millis()).execute(self.0.write_pool()).await?;
         Ok(())
     }
 }
 
-/// Writes entries within the caller's transaction.
+/// The statements that write entries.
+pub fn statements(entries: &[Entry]) -> Vec<db::Query> {
+    let row = |entry: &Entry| {
+        let [kind, subject, body] = [entry.kind.as_str(), &*entry.subject, &*entry.body].map(Value::from);
+        [entry.at.as_millis().into(), kind, subject, body]
+    };
+    let statement = |some: &[Entry]| {
+        let mut sql = db::query("INSERT INTO chronicle (at_ms, kind, subject, body)");
+        sql.push_values(some.iter().map(row));
+        sql
+    };
+    entries.chunks(ROWS_MAX).map(statement).collect()
+}
+
+/// Writes entries within the caller's SQLite transaction.
 ///
 /// # Errors
 /// The write fails.
 pub async fn insert(change: &mut Transaction<'_, Sqlite>, entries: &[Entry]) -> Result<(), DatabaseError> {
-    for some in entries.chunks(ROWS_MAX) {
-        let mut sql = QueryBuilder::<Sqlite>::new("INSERT INTO chronicle (at_ms, kind, subject, body) ");
-        sql.push_values(some, |mut row, entry| {
-            row.push_bind(entry.at.as_millis()).push_bind(entry.kind.as_str());
-            row.push_bind(&*entry.subject).push_bind(&*entry.body);
-        });
-        sql.build().execute(&mut **change).await?;
+    for statement in statements(entries) {
+        statement.execute(&mut **change).await?;
     }
     Ok(())
 }
 
-fn entry(row: &SqliteRow) -> Result<Entry, DatabaseError> {
+fn entry(row: &Row) -> Result<Entry, DatabaseError> {
     Ok(Entry {
         at: from_millis(row.try_get("at_ms")?),
-        kind: serde_json::from_value(row.try_get::<&str, _>("kind")?.into())?,
-        subject: row.try_get::<&str, _>("subject")?.into(),
+        kind: serde_json::from_value(row.try_get::<&str>("kind")?.into())?,
+        subject: row.try_get::<&str>("subject")?.into(),
         body: row.try_get("body")?,
     })
 }

@@ -9,7 +9,9 @@ fn at(ms: i64) -> WallTime {
 }
 
 async fn open(dir: &std::path::Path) -> StateHistory {
-    StateHistory::new(Database::open(&dir.join("alerts.db")).await.unwrap())
+    StateHistory::new(
+        Database::open_at(&quorate_db::testing::location(&dir.join("alerts.db")).await).await.unwrap(),
+    )
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Stores evidence snapshots in `alerts.db`. Uses plain SQL, so that PostgreSQL can replace SQLite.
+//! Stores evidence snapshots in `alerts.db`.
 //!
 //! A snapshot is deleted with the last of its alerts, or oldest first when there are too many.
 
@@ -7,8 +7,7 @@ use super::{EvidenceSnapshot, Occasion};
 use quorate_alerting::database::{Database, DatabaseError};
 use quorate_common::compress::{pack, unpack};
 use quorate_common::model::time::WallTime;
-use sqlx::Row;
-use sqlx::sqlite::SqliteRow;
+use quorate_db::{self as db, Row};
 
 /// Maximum stored snapshots: about 50 MB.
 const EXHIBITS_MAX: i64 = 10_000;
@@ -40,8 +39,8 @@ impl EvidenceStore {
         let body = pack(&serde_json::to_vec(exhibit)?).map_err(sqlx::Error::Io)?;
         let sql = "INSERT INTO evidence (key, at_ms, lines, body) VALUES ($1, $2, $3, $4) \
                    ON CONFLICT (key) DO UPDATE SET lines = $3, body = $4";
-        let query = sqlx::query(sql).bind(&*told.key).bind(exhibit.at.as_millis());
-        query.bind(&*told.lines).bind(body).execute(self.0.pool()).await?;
+        let query = db::query(sql).bind(&*told.key).bind(exhibit.at.as_millis());
+        query.bind(&*told.lines).bind(body).execute(self.0.write_pool()).await?;
         let links: Vec<(EvidenceSubject, EvidenceSummary)> =
             cases.iter().map(|case| (case.clone(), told.clone())).collect();
         self.link(&links).await
@@ -52,12 +51,12 @@ impl EvidenceStore {
     /// # Errors
     /// The write fails.
     pub async fn link(&self, links: &[(EvidenceSubject, EvidenceSummary)]) -> Result<(), DatabaseError> {
-        let mut change = self.0.pool().begin().await?;
+        let mut change = self.0.write_pool().begin().await?;
         let sql = "INSERT INTO alert_evidence (alert, occasion, evidence) VALUES ($1, $2, $3) \
                    ON CONFLICT (alert, occasion) DO UPDATE SET evidence = $3";
         for (case, told) in links {
-            let query = sqlx::query(sql).bind(&*case.alert).bind(case.occasion.as_str()).bind(&*told.key);
-            query.execute(&mut *change).await?;
+            let query = db::query(sql).bind(&*case.alert).bind(case.occasion.as_str()).bind(&*told.key);
+            query.execute(&mut change).await?;
         }
         Ok(change.commit().await?)
     }
@@ -69,8 +68,8 @@ impl EvidenceStore {
     pub async fn of_alert(&self, alert: &str) -> Result<Vec<(Occasion, EvidenceSnapshot)>, DatabaseError> {
         let sql = "SELECT occasion, body FROM alert_evidence JOIN evidence ON key = evidence \
                    WHERE alert = $1 ORDER BY at_ms, occasion DESC";
-        let rows = sqlx::query(sql).bind(alert).fetch_all(self.0.pool()).await?;
-        let read = |row: &SqliteRow| {
+        let rows = db::query(sql).bind(alert).fetch_all(self.0.write_pool()).await?;
+        let read = |row: &Row| {
             let body = unpack(row.try_get("body")?, BODY_BYTES_MAX);
             let body = body.map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
             Ok((occasion(row)?, serde_json::from_slice(&body)?))
@@ -85,9 +84,9 @@ impl EvidenceStore {
     pub async fn told(&self) -> Result<Vec<(EvidenceSubject, EvidenceSummary)>, DatabaseError> {
         let sql = "SELECT alert, occasion, key, lines FROM alert_evidence \
                    JOIN evidence ON key = evidence JOIN alerts ON id = alert WHERE resolved_ms IS NULL";
-        let rows = sqlx::query(sql).fetch_all(self.0.pool()).await?;
-        let read = |row: &SqliteRow| {
-            let text = |column| row.try_get::<&str, _>(column).map(Into::into);
+        let rows = db::query(sql).fetch_all(self.0.write_pool()).await?;
+        let read = |row: &Row| {
+            let text = |column| row.try_get::<&str>(column).map(Into::into);
             let case = EvidenceSubject { alert: text("alert")?, occasion: occasion(row)? };
             Ok((case, EvidenceSummary { key: text("key")?, lines: text("lines")?, was_up: false }))
         };
@@ -99,22 +98,22 @@ impl EvidenceStore {
     /// # Errors
     /// The write fails.
     pub async fn expire(&self, now: WallTime) -> Result<(), DatabaseError> {
-        let mut change = self.0.pool().begin().await?;
+        let mut change = self.0.write_pool().begin().await?;
         let old = "DELETE FROM evidence WHERE at_ms < \
                    (SELECT at_ms FROM evidence ORDER BY at_ms DESC LIMIT 1 OFFSET $1)";
-        sqlx::query(old).bind(EXHIBITS_MAX - 1).execute(&mut *change).await?;
+        db::query(old).bind(EXHIBITS_MAX - 1).execute(&mut change).await?;
         let orphans = "DELETE FROM alert_evidence WHERE evidence NOT IN (SELECT key FROM evidence) OR \
-                       alert NOT IN (SELECT id FROM alerts) AND \
+                       NOT EXISTS (SELECT 1 FROM alerts WHERE id = alert) AND \
                        evidence IN (SELECT key FROM evidence WHERE at_ms < $1)";
-        sqlx::query(orphans).bind(now.as_millis() - ORPHAN_MS).execute(&mut *change).await?;
+        db::query(orphans).bind(now.as_millis() - ORPHAN_MS).execute(&mut change).await?;
         let unused = "DELETE FROM evidence WHERE key NOT IN (SELECT evidence FROM alert_evidence)";
-        sqlx::query(unused).execute(&mut *change).await?;
+        db::query(unused).execute(&mut change).await?;
         Ok(change.commit().await?)
     }
 }
 
-fn occasion(row: &SqliteRow) -> Result<Occasion, DatabaseError> {
-    Ok(serde_json::from_value(row.try_get::<&str, _>("occasion")?.into())?)
+fn occasion(row: &Row) -> Result<Occasion, DatabaseError> {
+    Ok(serde_json::from_value(row.try_get::<&str>("occasion")?.into())?)
 }
 
 #[cfg(test)]
@@ -136,7 +135,9 @@ mod tests {
     #[tokio::test]
     async fn deletes_snapshot_with_its_last_alert() {
         let dir = tempfile::tempdir().unwrap();
-        let database = Database::open(&dir.path().join("alerts.db")).await.unwrap();
+        let database = Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await)
+            .await
+            .unwrap();
         let exhibits = EvidenceStore::new(database.clone());
         let alerts = vec![StoredAlert { alert: Arc::new(alert("a")), memory: None }];
         database.write(&Batch { alerts, ..Batch::default() }).await.unwrap();

@@ -1,7 +1,7 @@
 //! `AdminService`: tokens, users, nodes and maintenance. The registry applies and audits each change; this module also
 //! closes the sessions of revoked and forgotten nodes.
 
-use super::backup::Backups;
+use super::backup::{Backups, Sources};
 use super::login_link::Links;
 use super::{api_token, audit, enrolment_token, user};
 use quorate_common::clock::Clock;
@@ -253,7 +253,8 @@ impl AdminService for Admin {
         let now = self.clock.now().wall;
         let noted = self.registry.note_backup(&actor, detail.to_owned(), now).await;
         noted.map_err(|error| refused(&error))?;
-        Ok(Response::new(ReceiverStream::new(self.backups.start_with_logs(keys, logs, slot, now))))
+        let sources = Sources { keys, logs, postgres: self.registry.postgres().cloned() };
+        Ok(Response::new(ReceiverStream::new(self.backups.start_from(sources, slot, now))))
     }
 
     async fn create_web_link(
@@ -263,7 +264,17 @@ impl AdminService for Admin {
         let caller = request.extensions().get::<Principal>().cloned();
         let caller = caller.ok_or_else(|| Status::unauthenticated("unauthenticated"))?;
         let (now, most) = (self.clock.now(), self.limits.borrow().http.sessions_max);
-        self.registry.note_login(&caller.name, now.wall).await.map_err(|error| refused(&error))?;
+        match self.registry.note_login(&caller.name, now.wall).await {
+            // The dashboard is needed most during an outage.
+            Err(error) if error.is_unavailable() => {
+                tracing::warn!(
+                    class = "failure",
+                    actor = &*caller.name,
+                    "created a web link without an audit entry"
+                );
+            }
+            noted => noted.map_err(|error| refused(&error))?,
+        }
         Ok(Response::new(self.links.make(&caller, &self.roster(), (now, most))?))
     }
 }
@@ -339,6 +350,7 @@ pub(crate) fn refused(error: &RegistryError) -> Status {
                 RegistryError::Database(cause) if is_full(cause) => {
                     Status::unavailable("the aggregator's disk is full: free some space and try again")
                 }
+                _ if error.is_unavailable() => status::of(Kind::Unavailable, error),
                 _ => status::of(Kind::Internal, error),
             }
         }

@@ -15,7 +15,8 @@ use bytes::Bytes;
 use quorate_common::error::{Kind, chain};
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
-use quorate_identity::backup::{BackupError, Content, Keys, StateFile, files};
+use quorate_db::Postgres;
+use quorate_identity::backup::{BackupError, Content, Keys, StateFile, files_with};
 use quorate_identity::init::StatePaths;
 use quorate_limits::{Current, Slot, Slots, millis};
 use quorate_logstore::{BackupFile, DIRECTORY as LOGS, LogStore};
@@ -57,6 +58,13 @@ pub struct Backups {
     pub shutdown: Shutdown,
 }
 
+/// What a backup includes besides the state directory's files and history.
+pub(crate) struct Sources {
+    pub(crate) keys: Keys,
+    pub(crate) logs: Option<Arc<LogStore>>,
+    pub(crate) postgres: Option<Postgres>,
+}
+
 /// The stream of a backup's messages.
 pub type Outbox = mpsc::Receiver<Result<v1::BackupResponse, Status>>;
 
@@ -74,7 +82,7 @@ impl Backups {
         self.start_with_logs(keys, None, slot, now)
     }
 
-    /// Starts a backup.
+    /// Starts a backup of a state in SQLite.
     pub fn start_with_logs(
         &self,
         keys: Keys,
@@ -82,19 +90,24 @@ impl Backups {
         slot: Slot,
         now: WallTime,
     ) -> Outbox {
+        self.start_from(Sources { keys, logs, postgres: None }, slot, now)
+    }
+
+    /// Starts a backup.
+    pub(crate) fn start_from(&self, sources: Sources, slot: Slot, now: WallTime) -> Outbox {
         let (queue, outbox) = mpsc::channel(PARTS_MAX);
         let stall = millis(self.limits.borrow().call.watch_stall_ms);
         let sending = BackupSender { queue, stall, files: 0, bytes: 0, unread: Vec::new() };
         let (backups, shutdown) = (self.clone(), self.shutdown.clone());
         self.shutdown.spawn("backup", async move {
             let _slot = slot;
-            tokio::select! { () = backups.run(keys, logs, now, sending) => {}, () = shutdown.asked() => {} }
+            tokio::select! { () = backups.run(sources, now, sending) => {}, () = shutdown.asked() => {} }
         });
         outbox
     }
 
-    async fn run(&self, keys: Keys, logs: Option<Arc<LogStore>>, now: WallTime, mut sending: BackupSender) {
-        match self.send(keys, logs, now, &mut sending).await {
+    async fn run(&self, sources: Sources, now: WallTime, mut sending: BackupSender) {
+        match self.send(sources, now, &mut sending).await {
             Ok(()) => {
                 tracing::info!(
                     class = "success",
@@ -114,12 +127,11 @@ impl Backups {
 
     async fn send(
         &self,
-        keys: Keys,
-        logs: Option<Arc<LogStore>>,
+        Sources { keys, logs, postgres }: Sources,
         now: WallTime,
         sending: &mut BackupSender,
     ) -> Result<(), BackupAbort> {
-        let state = files(&self.paths, keys).await?;
+        let state = files_with(&self.paths, postgres.as_ref(), keys).await?;
         let store = self.store.clone();
         let mut items = items(state, blocking(move || store.snapshot()).await?);
         match blocking(move || logs.map_or(Ok(Vec::new()), |logs| logs.backup())).await? {

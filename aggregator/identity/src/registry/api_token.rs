@@ -15,8 +15,7 @@ use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
 use quorate_common::secret::{NoRandomness, Secret};
 use quorate_common::tls::sha256;
-use sqlx::sqlite::SqliteRow;
-use sqlx::{Row, Sqlite, Transaction};
+use quorate_db::{self as db, Row, Transaction};
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -76,15 +75,15 @@ impl Registry {
             text: secret_text("qrt_")?,
             expires: from_millis(now.as_millis() + lifetime),
         };
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
         has_room(&mut change, wanted.tokens_max, now).await?;
         let ended = now.as_millis() - i64::try_from(LISTED.as_millis()).unwrap_or(i64::MAX);
         let forget = "DELETE FROM access_tokens WHERE expires_ms < $1 OR revoked_ms < $1";
-        sqlx::query(forget).bind(ended).execute(&mut *change).await?;
+        db::query(forget).bind(ended).execute(&mut change).await?;
         let sql = "INSERT INTO access_tokens (id, secret_sha256, name, role, owner, created_ms, expires_ms) \
                    VALUES ($1, $2, $3, $4, $5, $6, $7)";
-        sqlx::query(sql)
+        db::query(sql)
             .bind(&new.id)
             .bind(to_hex(&sha256(new.text.expose())))
             .bind(&wanted.name)
@@ -92,7 +91,7 @@ impl Registry {
             .bind(actor)
             .bind(now.as_millis())
             .bind(new.expires.as_millis())
-            .execute(&mut *change)
+            .execute(&mut change)
             .await?;
         let detail = format!("{}, id {}, expires {}", wanted.role, new.id, new.expires);
         let line = Audit { actor, action: "create_access_token", subject: &wanted.name, detail };
@@ -102,19 +101,19 @@ impl Registry {
 
     /// Revokes an API token. Idempotent.
     pub async fn revoke_access(&self, actor: &str, id: &str, now: WallTime) -> Result<(), RegistryError> {
-        let mut change = self.pool.begin().await?;
-        let update = sqlx::query(REVOKE).bind(now.as_millis()).bind(id);
-        found(update.execute(&mut *change).await?.rows_affected(), "token", id)?;
+        let mut change = self.begin().await?;
+        let update = db::query(REVOKE).bind(now.as_millis()).bind(id);
+        found(update.execute(&mut change).await?, "token", id)?;
         let line = Audit { actor, action: "revoke_access_token", subject: id, detail: String::new() };
         self.commit(change, line, now).await
     }
 
     /// Records when API tokens were last used. Does not affect authorization and is not audited.
     pub async fn note_access(&self, used: &[(Hash, WallTime)]) -> Result<(), RegistryError> {
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         for (hash, at) in used {
             let sql = "UPDATE access_tokens SET used_ms = $1 WHERE secret_sha256 = $2";
-            sqlx::query(sql).bind(at.as_millis()).bind(to_hex(hash)).execute(&mut *change).await?;
+            db::query(sql).bind(at.as_millis()).bind(to_hex(hash)).execute(&mut change).await?;
         }
         change.commit().await?;
         self.reload().await
@@ -122,26 +121,22 @@ impl Registry {
 
     /// Audits the creation of a web login link.
     pub async fn note_login(&self, actor: &str, now: WallTime) -> Result<(), RegistryError> {
-        let change = self.pool.begin().await?;
+        let change = self.begin().await?;
         let line = Audit { actor, action: WEB_LINK, subject: actor, detail: String::new() };
         self.commit(change, line, now).await
     }
 
     /// All API tokens by hash.
     pub(super) async fn grants(&self) -> Result<Grants, RegistryError> {
-        let rows = sqlx::query("SELECT * FROM access_tokens").fetch_all(&self.pool).await?;
+        let rows = db::query("SELECT * FROM access_tokens").fetch_all(&self.pool).await?;
         rows.iter().map(read).collect()
     }
 }
 
 /// Enforces the token limit. Runs in the inserting transaction, so that concurrent calls cannot exceed it.
-async fn has_room(
-    change: &mut Transaction<'_, Sqlite>,
-    tokens_max: u32,
-    now: WallTime,
-) -> Result<(), RegistryError> {
+async fn has_room(change: &mut Transaction, tokens_max: u32, now: WallTime) -> Result<(), RegistryError> {
     let sql = "SELECT COUNT(*) FROM access_tokens WHERE revoked_ms IS NULL AND expires_ms > $1";
-    let in_force: i64 = sqlx::query_scalar(sql).bind(now.as_millis()).fetch_one(&mut **change).await?;
+    let in_force: i64 = db::query_scalar(sql).bind(now.as_millis()).fetch_one(&mut *change).await?;
     if in_force < i64::from(tokens_max) {
         return Ok(());
     }
@@ -151,8 +146,8 @@ async fn has_room(
     })
 }
 
-pub(super) fn read(row: &SqliteRow) -> Result<(Hash, Grant), RegistryError> {
-    let text = |column: &str| row.try_get::<String, _>(column);
+pub(super) fn read(row: &Row) -> Result<(Hash, Grant), RegistryError> {
+    let text = |column: &str| row.try_get::<String>(column);
     let grant = Grant {
         id: text("id")?.into(),
         name: text("name")?.into(),
@@ -160,8 +155,8 @@ pub(super) fn read(row: &SqliteRow) -> Result<(Hash, Grant), RegistryError> {
         owner: text("owner")?.into(),
         created: from_millis(row.try_get("created_ms")?),
         expires: from_millis(row.try_get("expires_ms")?),
-        used: row.try_get::<Option<i64>, _>("used_ms")?.map(from_millis),
-        revoked: row.try_get::<Option<i64>, _>("revoked_ms")?.map(from_millis),
+        used: row.try_get::<Option<i64>>("used_ms")?.map(from_millis),
+        revoked: row.try_get::<Option<i64>>("revoked_ms")?.map(from_millis),
     };
     Ok((from_hex("secret_sha256", row.try_get("secret_sha256")?)?, grant))
 }
@@ -188,7 +183,7 @@ mod tests {
     const NOW: WallTime = WallTime(1_795_000_000_000_000_000);
 
     async fn opened(dir: &tempfile::TempDir) -> Registry {
-        let registry = Registry::open(&dir.path().join("registry.db"), "q").await.unwrap();
+        let registry = super::super::tests::open(dir).await;
         registry.put_user(("local", "init"), ("ann", Role::Admin), &[3; 32], NOW).await.unwrap();
         registry
     }
@@ -215,9 +210,12 @@ mod tests {
         assert_eq!(admit(), Ok(Role::Viewer));
         registry.revoke_access("ann", &new.id, NOW).await.unwrap();
         assert_eq!(admit(), Err(AccessDenied::Revoked(NOW)));
+        let stored = db::query_as("SELECT id, secret_sha256, name, owner FROM access_tokens");
+        let stored: (String, String, String, String) = stored.fetch_one(&registry.pool).await.unwrap();
         registry.close().await;
-        let bytes = std::fs::read(dir.path().join("registry.db")).unwrap();
-        let is_there = bytes.windows(text.len()).any(|window| window == text.as_bytes());
+        let file = std::fs::read(dir.path().join("registry.db")).unwrap_or_default();
+        let is_there = format!("{stored:?}").contains(&text)
+            || file.windows(text.len()).any(|window| window == text.as_bytes());
         assert!(!is_there, "the token text is not stored");
     }
 

@@ -3,10 +3,10 @@
 use super::RegistryError;
 use quorate_common::model::label::Labels;
 use quorate_common::model::node_attributes::{NodeAttributes, node_labels};
-use sqlx::{Row, sqlite::SqliteRow};
+use quorate_db::Row;
 use std::time::Duration;
 
-pub(super) fn read(row: &SqliteRow) -> Result<NodeAttributes, RegistryError> {
+pub(super) fn read(row: &Row) -> Result<NodeAttributes, RegistryError> {
     let text: &str = row.try_get("labels")?;
     let invalid = || RegistryError::Row { what: "labels", value: text.to_owned() };
     let pairs: Option<Vec<_>> = text.lines().map(|line| line.split_once('=')).collect();

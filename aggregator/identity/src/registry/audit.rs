@@ -5,7 +5,7 @@
 
 use super::{Audit, Registry, RegistryError, from_millis};
 use quorate_common::model::time::WallTime;
-use sqlx::{QueryBuilder, Sqlite, Transaction};
+use quorate_db::{self as db, Transaction};
 
 /// One audit entry: an action performed or denied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,9 +75,7 @@ impl Registry {
         filter: &AuditFilter,
         limit: u32,
     ) -> Result<Vec<AuditLine>, RegistryError> {
-        let mut sql = QueryBuilder::<Sqlite>::new(
-            "SELECT id, at_ms, actor, action, subject, detail FROM audit WHERE 1 = 1",
-        );
+        let mut sql = db::query_as("SELECT id, at_ms, actor, action, subject, detail FROM audit WHERE 1 = 1");
         let numbers = [
             (" AND at_ms >= ", filter.since.map(WallTime::as_millis)),
             (" AND at_ms < ", filter.until.map(WallTime::as_millis)),
@@ -99,7 +97,7 @@ impl Registry {
             }
         }
         sql.push(" ORDER BY id DESC LIMIT ").push_bind(i64::from(limit));
-        let rows: Vec<Columns> = sql.build_query_as().fetch_all(&self.pool).await?;
+        let rows: Vec<Columns> = sql.fetch_all(&self.pool).await?;
         Ok(rows.into_iter().map(line).collect())
     }
 
@@ -111,7 +109,7 @@ impl Registry {
         detail: String,
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let change = self.pool.begin().await?;
+        let change = self.begin().await?;
         self.commit(change, Audit { actor, action: REFUSED, subject, detail }, now).await
     }
 
@@ -122,13 +120,13 @@ impl Registry {
         (subject, detail): (&str, String),
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let change = self.pool.begin().await?;
+        let change = self.begin().await?;
         self.commit(change, Audit { actor, action, subject, detail }, now).await
     }
 
     /// Removes the oldest entries beyond the quotas. Audits and returns the number removed.
     pub async fn trim_audit(&self, kept: AuditRetention, now: WallTime) -> Result<u64, RegistryError> {
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         let changes = trim(&mut change, " NOT IN ", &PASSING, kept.changes).await?;
         let mut passing = 0;
         for action in PASSING {
@@ -145,20 +143,20 @@ impl Registry {
 }
 
 async fn trim(
-    change: &mut Transaction<'_, Sqlite>,
+    change: &mut Transaction,
     which: &'static str,
     actions: &[&'static str],
     kept: u32,
 ) -> Result<u64, RegistryError> {
-    let class = |sql: &mut QueryBuilder<Sqlite>| {
-        sql.push(" action").push(which).push("('").push(actions.join("', '")).push("')");
+    let class = |sql: &mut db::Query| {
+        sql.push(" action").push(which).push("('").push(&actions.join("', '")).push("')");
     };
-    let mut sql = QueryBuilder::<Sqlite>::new("DELETE FROM audit WHERE");
+    let mut sql = db::query("DELETE FROM audit WHERE");
     class(&mut sql);
     sql.push(" AND id <= (SELECT id FROM audit WHERE");
     class(&mut sql);
     sql.push(" ORDER BY id DESC LIMIT 1 OFFSET ").push_bind(i64::from(kept)).push(")");
-    Ok(sql.build().execute(&mut **change).await?.rows_affected())
+    Ok(sql.execute(&mut *change).await?)
 }
 
 fn line((id, at, actor, action, subject, detail): Columns) -> AuditLine {

@@ -4,6 +4,7 @@ use super::node::{NodeRow, check_declaration};
 use super::{Audit, Declaration, Registry, RegistryError, attributes, join};
 use quorate_common::model::node::{Member, MemberRole};
 use quorate_common::model::time::WallTime;
+use quorate_db as db;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Changes to a node. What is not set keeps its value.
@@ -31,8 +32,8 @@ impl Registry {
         edit: &NodeEdit,
         now: WallTime,
     ) -> Result<Vec<String>, RegistryError> {
-        let mut change = self.pool.begin().await?;
-        let row = sqlx::query("SELECT * FROM nodes WHERE name = $1").bind(name).fetch_optional(&mut *change);
+        let mut change = self.begin().await?;
+        let row = db::query("SELECT * FROM nodes WHERE name = $1").bind(name).fetch_optional(&mut change);
         let unknown = || RegistryError::NotFound { what: "node", name: name.chars().take(80).collect() };
         let member = NodeRow::read(&row.await?.ok_or_else(unknown)?, self.grace)?.member;
         let (declared, labels) = edit.apply(&member);
@@ -45,9 +46,8 @@ impl Registry {
         }
         let sql =
             "UPDATE nodes SET cluster = $1, role = $2, zone = $3, weight = $4, labels = $5 WHERE id = $6";
-        let update =
-            sqlx::query(sql).bind(&declared.cluster).bind(declared.role.as_str()).bind(&declared.zone);
-        update.bind(declared.weight).bind(column).bind(member.id.0).execute(&mut *change).await?;
+        let update = db::query(sql).bind(&declared.cluster).bind(declared.role.as_str()).bind(&declared.zone);
+        update.bind(declared.weight).bind(column).bind(member.id.0).execute(&mut change).await?;
         let line = Audit { actor, action: "update_node", subject: name, detail: changes.join(", ") };
         self.commit(change, line, now).await?;
         Ok(changes)

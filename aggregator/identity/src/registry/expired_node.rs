@@ -1,12 +1,11 @@
 //! Expired ephemeral nodes. They are no longer members, but their series stay queryable, so that the graphs of an
-//! autoscaling group do not lose their past whenever it shrinks.
+//! autoscaling group do not lose their past whenever it shrinks. Each shard lists its own, since it has their history.
 
 use super::audit::AGGREGATOR;
-use super::{Audit, Registry, RegistryError, attributes, word};
+use super::{Audit, Registry, RegistryError, attributes, node, word};
 use quorate_common::model::node::{Member, MemberRole, NodeId};
 use quorate_common::model::time::WallTime;
-use sqlx::Row;
-use sqlx::sqlite::SqliteRow;
+use quorate_db::{self as db, Row};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -20,14 +19,16 @@ impl Registry {
         if !roster.members().contains(member) {
             return Ok(false);
         }
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         let sql = "INSERT INTO expired_nodes (id, name, cluster, zone, labels, expire_after_ms, expired_ms) \
-                   SELECT id, name, cluster, zone, labels, expire_after_ms, $1 FROM nodes WHERE id = $2";
-        let insert = sqlx::query(sql).bind(now.as_millis()).bind(member.id.0);
-        if insert.execute(&mut *change).await?.rows_affected() == 0 {
+                   SELECT id, name, cluster, zone, labels, expire_after_ms, $1 FROM nodes \
+                   WHERE id = $2 AND cluster = $3";
+        // Another shard may have just taken the node over with its new cluster.
+        let insert = db::query(sql).bind(now.as_millis()).bind(member.id.0).bind(&*member.cluster);
+        if insert.execute(&mut change).await? == 0 {
             return Ok(false);
         }
-        sqlx::query("DELETE FROM nodes WHERE id = $1").bind(member.id.0).execute(&mut *change).await?;
+        node::delete(&mut change, member.name.as_str()).await?;
         let subject = member.name.as_str();
         let line = Audit { actor: AGGREGATOR, action: "expire_node", subject, detail: String::new() };
         self.commit(change, line, now).await?;
@@ -47,7 +48,7 @@ impl Registry {
         self.load_expired_nodes().await?;
         let sql = "DELETE FROM expired_nodes WHERE expired_ms < $1 \
                    OR id NOT IN (SELECT id FROM expired_nodes ORDER BY expired_ms DESC LIMIT $2) RETURNING id";
-        let delete = sqlx::query_scalar(sql).bind(before.as_millis()).bind(EXPIRED_NODES_MAX);
+        let delete = db::query_scalar(sql).bind(before.as_millis()).bind(EXPIRED_NODES_MAX);
         let deleted: Vec<i64> = delete.fetch_all(&self.pool).await?;
         if !deleted.is_empty() {
             self.load_expired_nodes().await?;
@@ -57,19 +58,19 @@ impl Registry {
 
     async fn load_expired_nodes(&self) -> Result<(), RegistryError> {
         let rows =
-            sqlx::query("SELECT * FROM expired_nodes ORDER BY expired_ms").fetch_all(&self.pool).await?;
+            db::query("SELECT * FROM expired_nodes ORDER BY expired_ms, id").fetch_all(&self.pool).await?;
         self.expired.send_replace(rows.iter().map(read).collect::<Result<_, _>>()?);
         Ok(())
     }
 }
 
-fn read(row: &SqliteRow) -> Result<Member, RegistryError> {
+fn read(row: &Row) -> Result<Member, RegistryError> {
     let member = Member {
         id: NodeId(row.try_get("id")?),
         name: word("name", row.try_get("name")?)?,
-        cluster: row.try_get::<&str, _>("cluster")?.into(),
+        cluster: row.try_get::<&str>("cluster")?.into(),
         role: MemberRole::Observer,
-        zone: row.try_get::<Option<&str>, _>("zone")?.map(Into::into),
+        zone: row.try_get::<Option<&str>>("zone")?.map(Into::into),
         weight: 1,
         maintenance: None,
         barred: None,

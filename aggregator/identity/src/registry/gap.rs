@@ -5,8 +5,7 @@ use quorate_common::model::gap::{Gap, GapCause, LastHeard};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::session::Epoch;
 use quorate_common::model::time::WallTime;
-use sqlx::sqlite::SqliteRow;
-use sqlx::{QueryBuilder, Row, Sqlite, Transaction};
+use quorate_db::{self as db, Row, Transaction};
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
 
@@ -62,15 +61,13 @@ impl Registry {
     /// work on a full disk, so the rows are renumbered only by the next write.
     pub async fn load_gaps(&self, since: WallTime) -> Result<SavedGaps, RegistryError> {
         let mut change = self.pool.begin().await?;
-        let next: Option<i64> =
-            sqlx::query_scalar("SELECT MAX(id) FROM gaps").fetch_one(&mut *change).await?;
-        let ran: Option<i64> =
-            sqlx::query_scalar("SELECT at_ms FROM ran").fetch_optional(&mut *change).await?;
-        let heard = sqlx::query("SELECT * FROM heard").fetch_all(&mut *change).await?;
+        let next: Option<i64> = db::query_scalar("SELECT MAX(id) FROM gaps").fetch_one(&mut change).await?;
+        let ran: Option<i64> = db::query_scalar("SELECT at_ms FROM ran").fetch_optional(&mut change).await?;
+        let heard = db::query("SELECT * FROM heard").fetch_all(&mut change).await?;
         let sql = "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY node ORDER BY from_ms DESC) AS place \
-                   FROM gaps WHERE filled_ms IS NULL AND (to_ms IS NULL OR to_ms >= $1)) \
+                   FROM gaps WHERE filled_ms IS NULL AND (to_ms IS NULL OR to_ms >= $1)) AS ranked \
                    WHERE place <= $2 ORDER BY from_ms, id";
-        let open = sqlx::query(sql).bind(since.as_millis()).bind(OPEN_MAX).fetch_all(&mut *change).await?;
+        let open = db::query(sql).bind(since.as_millis()).bind(OPEN_MAX).fetch_all(&mut change).await?;
         change.commit().await?;
         self.has_old_parts.store(true, Ordering::Relaxed);
         let mut memory = SavedGaps {
@@ -96,7 +93,7 @@ impl Registry {
     ) -> Result<(), RegistryError> {
         let mut change = self.pool.begin().await?;
         if self.has_old_parts.load(Ordering::Relaxed) {
-            sqlx::query("UPDATE gaps SET part = id").execute(&mut *change).await?;
+            db::query("UPDATE gaps SET part = id WHERE part <> id").execute(&mut change).await?;
         }
         for part in parts {
             write_part(&mut change, part).await?;
@@ -122,10 +119,10 @@ impl Registry {
         filter: GapFilter,
         limit: u32,
     ) -> Result<(Vec<(NodeId, Gap)>, u64), RegistryError> {
-        let mut sql = QueryBuilder::<Sqlite>::new("SELECT * FROM gaps WHERE");
+        let mut sql = db::query("SELECT * FROM gaps WHERE");
         filter.push(&mut sql);
         sql.push(" ORDER BY from_ms DESC, id DESC LIMIT ").push_bind(i64::from(limit));
-        let rows = sql.build().fetch_all(&self.pool).await?;
+        let rows = sql.fetch_all(&self.pool).await?;
         let gaps: Vec<_> = rows.iter().map(gap).collect::<Result<_, _>>()?;
         let all =
             if gaps.len() < limit as usize { gaps.len() as u64 } else { self.count_gaps(filter).await? };
@@ -142,15 +139,15 @@ impl Registry {
     ) -> Result<Vec<(NodeId, Gap)>, RegistryError> {
         let sql = "SELECT * FROM gaps WHERE filled_ms IS NULL AND collector IS NULL AND from_ms <= $1 \
                    AND (to_ms IS NULL OR to_ms >= $2) ORDER BY from_ms DESC, id DESC LIMIT $3";
-        let select = sqlx::query(sql).bind(to.as_millis()).bind(from.as_millis()).bind(i64::from(limit));
+        let select = db::query(sql).bind(to.as_millis()).bind(from.as_millis()).bind(i64::from(limit));
         select.fetch_all(&self.pool).await?.iter().map(gap).collect()
     }
 
     /// Counts matching gaps.
     pub async fn count_gaps(&self, filter: GapFilter) -> Result<u64, RegistryError> {
-        let mut sql = QueryBuilder::<Sqlite>::new("SELECT COUNT(*) FROM gaps WHERE");
+        let mut sql = db::query_scalar("SELECT COUNT(*) FROM gaps WHERE");
         filter.push(&mut sql);
-        let count: i64 = sql.build_query_scalar().fetch_one(&self.pool).await?;
+        let count: i64 = sql.fetch_one(&self.pool).await?;
         Ok(count.max(0).cast_unsigned())
     }
 
@@ -158,16 +155,23 @@ impl Registry {
     pub async fn trim_gaps(&self, kept: GapRetention) -> Result<u64, RegistryError> {
         let sql = "DELETE FROM gaps WHERE to_ms < $1 OR id IN (SELECT id FROM \
                    (SELECT id, ROW_NUMBER() OVER (PARTITION BY node ORDER BY from_ms DESC, id DESC) AS place \
-                   FROM gaps) WHERE place > $2)";
-        let delete = sqlx::query(sql).bind(kept.since.as_millis()).bind(i64::from(kept.per_node));
-        let gone = delete.execute(&self.pool).await?.rows_affected();
+                   FROM gaps) AS ranked WHERE place > $2)";
+        let delete = db::query(sql).bind(kept.since.as_millis()).bind(i64::from(kept.per_node));
+        let gone = delete.execute(&self.pool).await?;
+        // Left behind by nodes that another shard removed, also in a backup from PostgreSQL.
+        for sql in [
+            "DELETE FROM gaps WHERE NOT EXISTS (SELECT 1 FROM nodes WHERE nodes.id = node)",
+            "DELETE FROM heard WHERE NOT EXISTS (SELECT 1 FROM nodes WHERE nodes.id = node)",
+        ] {
+            db::query(sql).execute(&self.pool).await?;
+        }
         self.gap_revision.fetch_add(1, Ordering::Release);
         Ok(gone)
     }
 }
 
 impl GapFilter {
-    fn push(&self, sql: &mut QueryBuilder<Sqlite>) {
+    fn push<O>(&self, sql: &mut db::Query<O>) {
         sql.push(" from_ms < ").push_bind(self.to.as_millis());
         sql.push(" AND (to_ms IS NULL OR to_ms > ").push_bind(self.from.as_millis()).push(")");
         if let Some(node) = self.node {
@@ -176,13 +180,13 @@ impl GapFilter {
     }
 }
 
-async fn write_part(change: &mut Transaction<'_, Sqlite>, part: &GapPart) -> Result<(), RegistryError> {
-    let delete = sqlx::query("DELETE FROM gaps WHERE node = $1 AND part = $2");
-    delete.bind(part.node.0).bind(part.part.cast_signed()).execute(&mut **change).await?;
+async fn write_part(change: &mut Transaction, part: &GapPart) -> Result<(), RegistryError> {
+    let delete = db::query("DELETE FROM gaps WHERE node = $1 AND part = $2");
+    delete.bind(part.node.0).bind(part.part.cast_signed()).execute(&mut *change).await?;
     let sql = "INSERT INTO gaps (node, part, collector, from_ms, to_ms, cause, samples, filled_ms) \
                SELECT $1, $2, $3, $4, $5, $6, $7, $8 WHERE EXISTS (SELECT 1 FROM nodes WHERE id = $1)";
     for gap in &part.gaps {
-        sqlx::query(sql)
+        db::query(sql)
             .bind(part.node.0)
             .bind(part.part.cast_signed())
             .bind(gap.collector.as_deref())
@@ -191,47 +195,49 @@ async fn write_part(change: &mut Transaction<'_, Sqlite>, part: &GapPart) -> Res
             .bind(gap.cause.as_str())
             .bind(i64::try_from(gap.samples).unwrap_or(i64::MAX))
             .bind(gap.filled.map(WallTime::as_millis))
-            .execute(&mut **change)
+            .execute(&mut *change)
             .await?;
     }
     Ok(())
 }
 
 /// Writes all rows in one statement. One each would wake the database thread for every node, every few seconds.
-async fn write_heard(
-    change: &mut Transaction<'_, Sqlite>,
-    heard: &[(NodeId, LastHeard)],
-) -> Result<(), RegistryError> {
-    let sql = "INSERT INTO heard (node, at_ms, due_ms, epoch_order, epoch_nonce, boot_id) \
-               SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5 \
-               FROM json_each($1) WHERE EXISTS (SELECT 1 FROM nodes WHERE nodes.id = value ->> 0) \
-               ON CONFLICT (node) DO UPDATE SET at_ms = excluded.at_ms, due_ms = excluded.due_ms, \
-               epoch_order = excluded.epoch_order, epoch_nonce = excluded.epoch_nonce, boot_id = excluded.boot_id";
+async fn write_heard(change: &mut Transaction, heard: &[(NodeId, LastHeard)]) -> Result<(), RegistryError> {
+    let source = if change.is_postgres() { "jsonb_array_elements($1::jsonb)" } else { "json_each($1)" };
+    let [node, at, due, order, nonce] =
+        [0, 1, 2, 3, 4].map(|index| format!("CAST(value ->> {index} AS BIGINT)"));
+    let sql = format!(
+        "INSERT INTO heard (node, at_ms, due_ms, epoch_order, epoch_nonce, boot_id) \
+         SELECT {node}, {at}, {due}, {order}, {nonce}, value ->> 5 \
+         FROM {source} WHERE EXISTS (SELECT 1 FROM nodes WHERE nodes.id = {node}) \
+         ON CONFLICT (node) DO UPDATE SET at_ms = excluded.at_ms, due_ms = excluded.due_ms, \
+         epoch_order = excluded.epoch_order, epoch_nonce = excluded.epoch_nonce, boot_id = excluded.boot_id"
+    );
     let row = |(node, last): &(NodeId, LastHeard)| {
         let (at_ms, due_ms, boot_id) = (last.at.as_millis(), last.due_ms, u128::from_be_bytes(last.boot_id));
         let (order, nonce) = (last.epoch.order.cast_signed(), last.epoch.nonce.cast_signed());
         format!("[{},{at_ms},{due_ms},{order},{nonce},\"{boot_id:032x}\"]", node.0)
     };
     let rows: Vec<String> = heard.iter().map(row).collect();
-    sqlx::query(sql).bind(format!("[{}]", rows.join(","))).execute(&mut **change).await?;
+    db::query(sql).bind(format!("[{}]", rows.join(","))).execute(&mut *change).await?;
     Ok(())
 }
 
-fn gap(row: &SqliteRow) -> Result<(NodeId, Gap), RegistryError> {
-    let moment = |column| Ok::<_, RegistryError>(row.try_get::<Option<i64>, _>(column)?.map(from_millis));
+fn gap(row: &Row) -> Result<(NodeId, Gap), RegistryError> {
+    let moment = |column| Ok::<_, RegistryError>(row.try_get::<Option<i64>>(column)?.map(from_millis));
     let gap = Gap {
-        collector: row.try_get::<Option<&str>, _>("collector")?.map(Into::into),
+        collector: row.try_get::<Option<&str>>("collector")?.map(Into::into),
         from: from_millis(row.try_get("from_ms")?),
         to: moment("to_ms")?,
         cause: word::<GapCause>("cause", row.try_get("cause")?)?,
-        samples: row.try_get::<i64, _>("samples")?.max(0).cast_unsigned(),
+        samples: row.try_get::<i64>("samples")?.max(0).cast_unsigned(),
         filled: moment("filled_ms")?,
     };
     Ok((NodeId(row.try_get("node")?), gap))
 }
 
-fn last_heard(row: &SqliteRow) -> Result<(NodeId, LastHeard), RegistryError> {
-    let number = |column| Ok::<_, RegistryError>(row.try_get::<i64, _>(column)?.cast_unsigned());
+fn last_heard(row: &Row) -> Result<(NodeId, LastHeard), RegistryError> {
+    let number = |column| Ok::<_, RegistryError>(row.try_get::<i64>(column)?.cast_unsigned());
     let boot: &str = row.try_get("boot_id")?;
     let boot_id =
         boot_id(boot).ok_or_else(|| RegistryError::Row { what: "boot_id", value: boot.to_owned() })?;

@@ -14,7 +14,7 @@ use quorate_common::model::node::{MemberRole, NodeName};
 use quorate_common::model::time::WallTime;
 use quorate_common::secret::Secret;
 use quorate_common::token::{ANY_NAME, Token};
-use sqlx::{Row, SqliteConnection, sqlite::SqliteRow};
+use quorate_db::{self as db, Row, Transaction};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
@@ -133,12 +133,12 @@ impl Registry {
         check_expiry(spec.declared.role, spec.expire_after)?;
         let labels = attributes::labels_column(spec.labels.iter())?;
         let token = NewToken::random(spec.lifetime, now)?;
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
-        token::insert(&token, &subject(spec), actor, now).bind(labels).execute(&mut *change).await?;
-        let update = sqlx::query("UPDATE tokens SET expire_after_ms = $1, uses_max = $2 WHERE id = $3");
+        token::insert(&token, &subject(spec), actor, now).bind(labels).execute(&mut change).await?;
+        let update = db::query("UPDATE tokens SET expire_after_ms = $1, uses_max = $2 WHERE id = $3");
         let update = update.bind(spec.expire_after.map(attributes::millis));
-        update.bind(spec.uses_max.map(NonZeroU32::get)).bind(&token.id).execute(&mut *change).await?;
+        update.bind(spec.uses_max.map(NonZeroU32::get)).bind(&token.id).execute(&mut change).await?;
         let detail = format!("join, id {}, expires {}, {}", token.id, token.expires, describe(spec));
         self.commit(change, Audit { actor, action: "create_token", subject: ANY_NAME, detail }, now).await?;
         Ok(token)
@@ -155,9 +155,9 @@ impl Registry {
         now: WallTime,
     ) -> Result<Generation, JoinError> {
         let (name, key) = (joiner.name.as_str(), to_hex(joiner.spki_sha256));
-        let mut change = self.pool.begin().await?;
-        let row = sqlx::query("SELECT * FROM tokens WHERE id = $1 AND name = $2").bind(id).bind(ANY_NAME);
-        let row = row.fetch_optional(&mut *change).await?.ok_or(JoinError::Unknown)?;
+        let mut change = self.begin().await?;
+        let row = db::query("SELECT * FROM tokens WHERE id = $1 AND name = $2").bind(id).bind(ANY_NAME);
+        let row = row.fetch_optional(&mut change).await?.ok_or(JoinError::Unknown)?;
         let mut token = StoredToken::read(&row)?;
         if !token.has_secret(secret) {
             return Err(JoinError::Unknown);
@@ -173,8 +173,7 @@ impl Registry {
         }
         let claim = "UPDATE tokens SET uses = uses + 1, joined_ms = $1 \
                      WHERE id = $2 AND (uses_max IS NULL OR uses < uses_max)";
-        if sqlx::query(claim).bind(now.as_millis()).bind(id).execute(&mut *change).await?.rows_affected() != 1
-        {
+        if db::query(claim).bind(now.as_millis()).bind(id).execute(&mut change).await? != 1 {
             return Err(JoinError::UsedUp(token.uses));
         }
         name.clone_into(&mut token.name);
@@ -189,7 +188,7 @@ impl Registry {
 
     /// All join tokens, the newest first.
     pub async fn list_join_tokens(&self, now: WallTime) -> Result<Vec<JoinTokenRow>, RegistryError> {
-        let rows = sqlx::query("SELECT * FROM tokens WHERE name = $1 ORDER BY created_ms DESC, id");
+        let rows = db::query("SELECT * FROM tokens WHERE name = $1 ORDER BY created_ms DESC, id");
         rows.bind(ANY_NAME).fetch_all(&self.pool).await?.iter().map(|row| listed(row, now)).collect()
     }
 }
@@ -216,10 +215,10 @@ fn subject(spec: &JoinSpec) -> Subject {
 }
 
 /// The enrolment time of an active node that still has the key it enrolled with.
-async fn enrolment_of(db: &mut SqliteConnection, name: &str, key: &str) -> sqlx::Result<Option<i64>> {
+async fn enrolment_of(change: &mut Transaction, name: &str, key: &str) -> sqlx::Result<Option<i64>> {
     let sql = "SELECT enrolled_ms FROM nodes WHERE name = $1 AND spki_sha256 = $2 AND generation = 1 \
                AND state = 'active' AND frozen_ms IS NULL";
-    sqlx::query_scalar(sql).bind(name).bind(key).fetch_optional(db).await
+    db::query_scalar(sql).bind(name).bind(key).fetch_optional(change).await
 }
 
 fn describe(spec: &JoinSpec) -> String {
@@ -233,7 +232,7 @@ fn describe(spec: &JoinSpec) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn listed(row: &SqliteRow, now: WallTime) -> Result<JoinTokenRow, RegistryError> {
+fn listed(row: &Row, now: WallTime) -> Result<JoinTokenRow, RegistryError> {
     let (token, attributes) = (token::listed(row, now)?, attributes::read(row)?);
     let declared = Declaration {
         cluster: row.try_get("cluster")?,
@@ -246,10 +245,10 @@ fn listed(row: &SqliteRow, now: WallTime) -> Result<JoinTokenRow, RegistryError>
         declared,
         labels: attributes.labels,
         expire_after: attributes.expire_after,
-        uses_max: row.try_get::<Option<u32>, _>("uses_max")?.and_then(NonZeroU32::new),
+        uses_max: row.try_get::<Option<u32>>("uses_max")?.and_then(NonZeroU32::new),
         lifetime: Duration::from_nanos(token.expires.0.abs_diff(token.created.0)),
     };
-    let joined = row.try_get::<Option<i64>, _>("joined_ms")?.map(from_millis);
+    let joined = row.try_get::<Option<i64>>("joined_ms")?.map(from_millis);
     Ok(JoinTokenRow { token, spec, uses: row.try_get("uses")?, joined })
 }
 

@@ -4,7 +4,7 @@
 use super::{Audit, Registry, RegistryError, from_hex, from_millis, to_hex};
 use crate::generation::{Key, KeyStatus, Keys, PresentedKey, RenewalDenied};
 use quorate_common::model::identity::Generation;
-use sqlx::{Row, Sqlite, Transaction, sqlite::SqliteRow};
+use quorate_db::{self as db, Row, Transaction};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ pub struct Claim<'a> {
 impl Registry {
     /// Records the first use of a key, or freezes the node if the certificate reveals a clone.
     pub async fn settle(&self, claim: Claim<'_>) -> Result<KeyUseOutcome, RegistryError> {
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         let Some(keys) = self.find(&mut change, claim.name).await? else {
             return Ok(KeyUseOutcome::Unchanged);
         };
@@ -94,16 +94,15 @@ impl Registry {
             let (name, number) = (claim.name.to_owned(), claim.shown.generation.number);
             return Err(RenewError::Copied { name, number });
         }
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         let keys = self.find(&mut change, claim.name).await?;
         let keys = keys.ok_or_else(|| RenewError::Gone(claim.name.to_owned()))?;
         super::clock::check(&mut change, claim.name, claim.shown.now).await?;
         let number = keys.renew(keys.standing(&claim.shown), new)?;
         if number > keys.generation.number {
             let sql = "UPDATE nodes SET pending_spki = $1, certified_ms = $2 WHERE name = $3";
-            let update =
-                sqlx::query(sql).bind(to_hex(new)).bind(claim.shown.now.as_millis()).bind(claim.name);
-            update.execute(&mut *change).await?;
+            let update = db::query(sql).bind(to_hex(new)).bind(claim.shown.now.as_millis()).bind(claim.name);
+            update.execute(&mut change).await?;
         }
         let detail = format!("generation {number}, key {}, from {}", to_hex(new), claim.address.ip());
         let line = Audit { actor: claim.name, action, subject: claim.name, detail };
@@ -112,19 +111,15 @@ impl Registry {
     }
 
     /// The keys of an active, unfrozen node.
-    async fn find(
-        &self,
-        change: &mut Transaction<'_, Sqlite>,
-        name: &str,
-    ) -> Result<Option<Keys>, RegistryError> {
+    async fn find(&self, change: &mut Transaction, name: &str) -> Result<Option<Keys>, RegistryError> {
         let sql = "SELECT * FROM nodes WHERE name = $1 AND state = 'active' AND frozen_ms IS NULL";
-        let row = sqlx::query(sql).bind(name).fetch_optional(&mut **change).await?;
+        let row = db::query(sql).bind(name).fetch_optional(&mut *change).await?;
         row.as_ref().map(|row| read(row, self.grace)).transpose()
     }
 }
 
 /// The keys in a row.
-pub(super) fn read(row: &SqliteRow, grace: Duration) -> Result<Keys, RegistryError> {
+pub(super) fn read(row: &Row, grace: Duration) -> Result<Keys, RegistryError> {
     let number: i64 = row.try_get("generation")?;
     let number = u64::try_from(number)
         .map_err(|_| RegistryError::Row { what: "generation", value: number.to_string() })?;
@@ -137,13 +132,13 @@ pub(super) fn read(row: &SqliteRow, grace: Duration) -> Result<Keys, RegistryErr
         current: from_hex("spki_sha256", row.try_get("spki_sha256")?)?,
         previous: optional("previous_spki")?,
         pending: optional("pending_spki")?,
-        advanced: row.try_get::<Option<i64>, _>("advanced_ms")?.map(from_millis),
+        advanced: row.try_get::<Option<i64>>("advanced_ms")?.map(from_millis),
         grace,
     })
 }
 
 async fn advance<'a>(
-    change: &mut Transaction<'_, Sqlite>,
+    change: &mut Transaction,
     keys: &Keys,
     Claim { name, shown, address }: Claim<'a>,
 ) -> Result<Audit<'a>, RegistryError> {
@@ -151,9 +146,8 @@ async fn advance<'a>(
         .map_err(|_| RegistryError::Row { what: "generation", value: shown.generation.number.to_string() })?;
     let sql = "UPDATE nodes SET previous_spki = spki_sha256, spki_sha256 = $1, generation = $2, \
                advanced_ms = $3, pending_spki = NULL WHERE name = $4";
-    let update =
-        sqlx::query(sql).bind(to_hex(&shown.key)).bind(number).bind(shown.now.as_millis()).bind(name);
-    update.execute(&mut **change).await?;
+    let update = db::query(sql).bind(to_hex(&shown.key)).bind(number).bind(shown.now.as_millis()).bind(name);
+    update.execute(&mut *change).await?;
     // The CA signed a key that the registry does not know, which suggests a restore from an older backup.
     let was_known = keys.pending == Some(shown.key);
     let note = if was_known { "" } else { ", unknown to the registry (restored from a backup?)" };
@@ -162,12 +156,12 @@ async fn advance<'a>(
 }
 
 async fn freeze<'a>(
-    change: &mut Transaction<'_, Sqlite>,
+    change: &mut Transaction,
     keys: &Keys,
     Claim { name, shown, address }: Claim<'a>,
 ) -> Result<Audit<'a>, RegistryError> {
     let sql = "UPDATE nodes SET frozen_ms = $1 WHERE name = $2";
-    sqlx::query(sql).bind(shown.now.as_millis()).bind(name).execute(&mut **change).await?;
+    db::query(sql).bind(shown.now.as_millis()).bind(name).execute(&mut *change).await?;
     let (number, current) = (shown.generation.number, keys.generation.number);
     let detail = format!("generation {number} presented by {} while {current} is in use", address.ip());
     Ok(Audit { actor: "aggregator", action: "freeze", subject: name, detail })

@@ -11,7 +11,7 @@ use super::node::{check_reason, found};
 use super::{Audit, Registry, RegistryError, from_millis};
 use quorate_common::model::node::Maintenance;
 use quorate_common::model::time::WallTime;
-use sqlx::{Row, sqlite::SqliteRow};
+use quorate_db::{self as db, Row};
 use std::fmt::Write;
 
 impl Registry {
@@ -24,16 +24,16 @@ impl Registry {
         now: WallTime,
     ) -> Result<(), RegistryError> {
         check_reason(reason)?;
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         let sql = "UPDATE nodes SET maintenance = $1, maintenance_until_ms = $2, maintenance_reason = $3 \
                    WHERE name = $4";
         let until = maintenance.and_then(|maintenance| maintenance.until);
-        let update = sqlx::query(sql)
+        let update = db::query(sql)
             .bind(i64::from(maintenance.is_some()))
             .bind(until.map(WallTime::as_millis))
             .bind(maintenance.map(|maintenance| &*maintenance.reason))
             .bind(name);
-        found(update.execute(&mut *change).await?.rows_affected(), "node", name)?;
+        found(update.execute(&mut change).await?, "node", name)?;
         let line =
             Audit { actor, action: "set_maintenance", subject: name, detail: told(maintenance, reason) };
         self.commit(change, line, now).await
@@ -46,12 +46,12 @@ impl Registry {
         for member in
             roster.members().iter().filter(|member| member.maintenance.as_ref().is_some_and(is_over))
         {
-            let mut change = self.pool.begin().await?;
+            let mut change = self.begin().await?;
             // It may have been extended meanwhile.
             let sql = "UPDATE nodes SET maintenance = 0, maintenance_until_ms = NULL, \
                        maintenance_reason = NULL WHERE id = $1 AND maintenance_until_ms <= $2";
-            let update = sqlx::query(sql).bind(member.id.0).bind(now.as_millis());
-            if update.execute(&mut *change).await?.rows_affected() == 0 {
+            let update = db::query(sql).bind(member.id.0).bind(now.as_millis());
+            if update.execute(&mut change).await? == 0 {
                 continue;
             }
             let (subject, detail) = (member.name.as_str(), "expired".to_owned());
@@ -63,12 +63,12 @@ impl Registry {
 }
 
 /// Reads the maintenance columns of a `nodes` row.
-pub(super) fn read(row: &SqliteRow) -> Result<Option<Maintenance>, RegistryError> {
-    if row.try_get::<i64, _>("maintenance")? == 0 {
+pub(super) fn read(row: &Row) -> Result<Option<Maintenance>, RegistryError> {
+    if row.try_get::<i64>("maintenance")? == 0 {
         return Ok(None);
     }
-    let until = row.try_get::<Option<i64>, _>("maintenance_until_ms")?.map(from_millis);
-    let reason = row.try_get::<Option<String>, _>("maintenance_reason")?.unwrap_or_default().into();
+    let until = row.try_get::<Option<i64>>("maintenance_until_ms")?.map(from_millis);
+    let reason = row.try_get::<Option<String>>("maintenance_reason")?.unwrap_or_default().into();
     Ok(Some(Maintenance { until, reason }))
 }
 

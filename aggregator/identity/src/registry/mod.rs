@@ -1,7 +1,7 @@
 //! The source of truth for authorization: nodes, users, tokens, and an audit entry for every change.
 //!
-//! There is one connection, so one writer. Each change commits with its audit entry in one transaction, and is fsynced
-//! before a new [`AuthCache`] is published. Callers pass in the time. The SQL is portable to PostgreSQL.
+//! Changes run one at a time: on SQLite's single connection, or under a PostgreSQL advisory lock. Each commits with its
+//! audit entry in one transaction, and is durable before a new [`AuthCache`] is published. Callers pass in the time.
 
 mod api_token;
 mod attributes;
@@ -16,6 +16,7 @@ mod keys;
 mod maintenance;
 mod node;
 mod offboard;
+mod revision;
 mod rule;
 mod token;
 mod user;
@@ -29,6 +30,7 @@ pub use join::{EXPIRE_AFTER_DEFAULT, JoinError, JoinSpec, JoinTokenRow, Joiner};
 pub use keys::{Claim, KeyUseOutcome, RenewError};
 pub use node::{NodeRow, Reason};
 pub use offboard::Revocation;
+pub use revision::Revisions;
 pub use rule::RuleRow;
 pub use token::{Declaration, NewToken, RedeemError, Redeemed, Subject, TokenRow, TokenState};
 pub use user::UserRow;
@@ -37,18 +39,24 @@ use crate::auth_cache::{AuthCache, Entry, IdentityKeys};
 use crate::generation::{GRACE_MAX, Keys};
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
+use quorate_db::{self as db, Location, Pool, Postgres, Transaction};
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
-use sqlx::{ConnectOptions, Connection, Sqlite, SqliteConnection, SqlitePool, Transaction};
+use sqlx::{ConnectOptions, Connection, SqlitePool};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 
-/// Handle to the registry. Clones share the connection.
+/// PostgreSQL connections for reads and for the shard's own tables.
+const CONNECTIONS: usize = 3;
+
+/// Handle to the registry. Clones share the connections.
 #[derive(Clone)]
 pub struct Registry {
-    pool: SqlitePool,
+    pool: Pool,
+    /// One connection for changes, so that waiting for another shard's change delays no read. With SQLite it is `pool`.
+    changes: Pool,
     trust_domain: Arc<str>,
     /// How long a node's previous key stays valid.
     grace: Duration,
@@ -62,6 +70,10 @@ pub struct Registry {
     has_old_parts: Arc<AtomicBool>,
     /// Incremented when gaps change.
     gap_revision: Arc<AtomicU64>,
+    /// The result of the last poll.
+    revisions: watch::Sender<Revisions>,
+    /// The revision that the published view includes.
+    roster_revision: Arc<AtomicI64>,
 }
 
 /// Why a registry operation failed.
@@ -115,8 +127,14 @@ impl RegistryError {
             RegistryError::Database(error) if crate::sqlite::is_full(error) => {
                 "the aggregator's disk is full"
             }
+            _ if self.is_unavailable() => "the aggregator's database is unavailable, try again later",
             _ => "the registry failed, try again",
         }
+    }
+
+    /// Whether PostgreSQL cannot be used at the moment.
+    pub fn is_unavailable(&self) -> bool {
+        matches!(self, RegistryError::Database(error) if db::is_unavailable(error))
     }
 }
 
@@ -130,10 +148,10 @@ struct Audit<'a> {
 
 impl Audit<'_> {
     /// Adds the entry to a transaction and logs it.
-    async fn write(self, change: &mut SqliteConnection, now: WallTime) -> Result<(), RegistryError> {
+    async fn write(self, change: &mut Transaction, now: WallTime) -> Result<(), RegistryError> {
         let Audit { actor, action, subject, detail } = self;
         let sql = "INSERT INTO audit (at_ms, actor, action, subject, detail) VALUES ($1, $2, $3, $4, $5)";
-        let insert = sqlx::query(sql).bind(now.as_millis()).bind(actor).bind(action).bind(subject);
+        let insert = db::query(sql).bind(now.as_millis()).bind(actor).bind(action).bind(subject);
         insert.bind(&detail).execute(change).await?;
         tracing::info!(actor, action, subject, detail, "audit");
         Ok(())
@@ -143,11 +161,25 @@ impl Audit<'_> {
 impl Registry {
     /// Opens, creates or migrates the registry in `file`, and publishes the first auth cache.
     pub async fn open(file: &Path, trust_domain: &str) -> Result<Registry, RegistryError> {
-        let options = crate::sqlite::options(file);
-        let pool = SqlitePoolOptions::new().max_connections(1).connect_with(options).await?;
-        sqlx::migrate!("./migrations").run(&pool).await.map_err(RegistryError::Open)?;
+        Registry::open_at(&Location::File(file.to_owned()), trust_domain).await
+    }
+
+    /// As [`Registry::open`], on either backend.
+    pub async fn open_at(location: &Location, trust_domain: &str) -> Result<Registry, RegistryError> {
+        let (pool, changes) = match location {
+            Location::File(file) => {
+                let options = crate::sqlite::options(file);
+                let pool = SqlitePoolOptions::new().max_connections(1).connect_with(options).await?;
+                db::SQLITE_REGISTRY.run(&pool).await.map_err(RegistryError::Open)?;
+                (pool.clone().into(), pool.into())
+            }
+            Location::Postgres(postgres) => {
+                (Pool::for_postgres(postgres, CONNECTIONS).await, Pool::for_postgres(postgres, 1).await)
+            }
+        };
         let registry = Registry {
             pool,
+            changes,
             trust_domain: trust_domain.into(),
             grace: GRACE_MAX,
             roster: watch::Sender::new(Arc::default()),
@@ -156,6 +188,8 @@ impl Registry {
             reload_requests: Arc::default(),
             has_old_parts: Arc::default(),
             gap_revision: Arc::default(),
+            revisions: watch::Sender::default(),
+            roster_revision: Arc::default(),
         };
         registry.reload().await?;
         Ok(registry)
@@ -182,6 +216,8 @@ impl Registry {
             return Ok(());
         }
         let covered = self.reload_requests.load(Ordering::SeqCst);
+        // Before the rows, so that a change in between causes another reload.
+        let revision = self.read_revisions().await?.roster;
         let rows = self.list_nodes().await?;
         let nodes = rows.iter().map(|row| (row.member.name.as_str().into(), row.entry())).collect();
         let members: Vec<Member> = rows.into_iter().map(|row| row.member).collect();
@@ -189,17 +225,29 @@ impl Registry {
         let roster =
             AuthCache::new(&self.trust_domain, members, nodes, people).with_grants(self.grants().await?);
         self.roster.send_replace(Arc::new(roster));
+        self.roster_revision.store(revision, Ordering::SeqCst);
         *published = covered;
         Ok(())
     }
 
-    /// The connection, for maintenance of the database file.
+    /// The SQLite connection, for maintenance of the database file. With PostgreSQL the pool is closed.
     pub fn pool(&self) -> &SqlitePool {
-        &self.pool
+        self.pool.sqlite()
     }
 
-    /// Closes the connection.
+    /// The connection for changes on either backend, for maintenance.
+    pub fn write_pool(&self) -> &Pool {
+        &self.changes
+    }
+
+    /// The database, if it is PostgreSQL. Other aggregators can then change the registry too.
+    pub fn postgres(&self) -> Option<&Postgres> {
+        self.pool.postgres()
+    }
+
+    /// Closes the connections.
     pub async fn close(&self) {
+        self.changes.close().await;
         self.pool.close().await;
     }
 
@@ -215,7 +263,7 @@ impl Registry {
 
     /// Audits a backup.
     pub async fn note_backup(&self, actor: &str, detail: String, now: WallTime) -> Result<(), RegistryError> {
-        let change = self.pool.begin().await?;
+        let change = self.begin().await?;
         self.commit(change, Audit { actor, action: "backup", subject: "aggregator", detail }, now).await
     }
 
@@ -226,8 +274,13 @@ impl Registry {
         (subject, detail): (&str, String),
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let change = self.pool.begin().await?;
+        let change = self.begin().await?;
         self.commit(change, Audit { actor: "local", action, subject, detail }, now).await
+    }
+
+    /// Begins a change.
+    async fn begin(&self) -> sqlx::Result<Transaction> {
+        self.changes.begin_exclusive().await
     }
 
     /// Writes the audit entry, commits and publishes.
@@ -236,7 +289,7 @@ impl Registry {
     /// unpublished.
     async fn commit(
         &self,
-        mut change: Transaction<'static, Sqlite>,
+        mut change: Transaction,
         line: Audit<'_>,
         now: WallTime,
     ) -> Result<(), RegistryError> {
@@ -244,7 +297,7 @@ impl Registry {
         let registry = self.clone();
         let publish = tokio::spawn(async move {
             change.commit().await?;
-            registry.reload().await
+            registry.refresh().await
         });
         publish.await.map_err(RegistryError::Stopped)?
     }

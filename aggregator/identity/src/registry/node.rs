@@ -7,7 +7,7 @@ use super::{
 use quorate_common::model::identity::Role;
 use quorate_common::model::node::{Member, NAME_RULE, NodeId, is_name};
 use quorate_common::model::time::WallTime;
-use sqlx::{Row, Sqlite, Transaction, sqlite::SqliteRow};
+use quorate_db::{self as db, Row, Transaction};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,14 +47,14 @@ impl NodeRow {
         }
     }
 
-    pub(super) fn read(row: &SqliteRow, grace: Duration) -> Result<NodeRow, RegistryError> {
+    pub(super) fn read(row: &Row, grace: Duration) -> Result<NodeRow, RegistryError> {
         let weight: i64 = row.try_get("weight")?;
         let member = Member {
             id: NodeId(row.try_get("id")?),
             name: word("name", row.try_get("name")?)?,
-            cluster: row.try_get::<&str, _>("cluster")?.into(),
+            cluster: row.try_get::<&str>("cluster")?.into(),
             role: word("role", row.try_get("role")?)?,
-            zone: row.try_get::<Option<&str>, _>("zone")?.map(Into::into),
+            zone: row.try_get::<Option<&str>>("zone")?.map(Into::into),
             weight: u32::try_from(weight)
                 .map_err(|_| RegistryError::Row { what: "weight", value: weight.to_string() })?,
             maintenance: maintenance::read(row)?,
@@ -63,18 +63,18 @@ impl NodeRow {
         Ok(NodeRow {
             member: member.with_attributes(attributes::read(row)?),
             keys: keys::read(row, grace)?,
-            revoked: row.try_get::<Option<i64>, _>("revoked_ms")?.map(from_millis),
-            frozen: row.try_get::<Option<i64>, _>("frozen_ms")?.map(from_millis),
-            certified: row.try_get::<Option<i64>, _>("certified_ms")?.map(from_millis),
-            revoke_reason: row.try_get::<Option<String>, _>("revoke_reason")?.unwrap_or_default(),
+            revoked: row.try_get::<Option<i64>>("revoked_ms")?.map(from_millis),
+            frozen: row.try_get::<Option<i64>>("frozen_ms")?.map(from_millis),
+            certified: row.try_get::<Option<i64>>("certified_ms")?.map(from_millis),
+            revoke_reason: row.try_get::<Option<String>>("revoke_reason")?.unwrap_or_default(),
             last_boot_id: row.try_get("last_boot_id")?,
         })
     }
 }
 
 /// Describes why a node is denied access, if it is.
-fn barred(row: &SqliteRow) -> Result<Option<Arc<str>>, RegistryError> {
-    let at = |column| Ok::<_, RegistryError>(row.try_get::<Option<i64>, _>(column)?.map(from_millis));
+fn barred(row: &Row) -> Result<Option<Arc<str>>, RegistryError> {
+    let at = |column| Ok::<_, RegistryError>(row.try_get::<Option<i64>>(column)?.map(from_millis));
     if let Some(at) = at("revoked_ms")? {
         let reason: Option<&str> = row.try_get("revoke_reason")?;
         let reason = reason.filter(|reason| !reason.is_empty()).map(|reason| format!(": {reason}"));
@@ -87,7 +87,7 @@ fn barred(row: &SqliteRow) -> Result<Option<Arc<str>>, RegistryError> {
 impl Registry {
     /// All nodes, sorted by name.
     pub async fn list_nodes(&self) -> Result<Vec<NodeRow>, RegistryError> {
-        let rows = sqlx::query("SELECT * FROM nodes ORDER BY name").fetch_all(&self.pool).await?;
+        let rows = db::query("SELECT * FROM nodes ORDER BY name").fetch_all(&self.pool).await?;
         rows.iter().map(|row| NodeRow::read(row, self.grace)).collect()
     }
 
@@ -100,20 +100,19 @@ impl Registry {
         now: WallTime,
     ) -> Result<(), RegistryError> {
         check_reason(reason)?;
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         let sql = "UPDATE nodes SET state = 'revoked', revoked_ms = COALESCE(revoked_ms, $1), \
                    revoke_reason = COALESCE(revoke_reason, $2) WHERE name = $3";
-        let update = sqlx::query(sql).bind(now.as_millis()).bind(reason).bind(name);
-        found(update.execute(&mut *change).await?.rows_affected(), "node", name)?;
+        let update = db::query(sql).bind(now.as_millis()).bind(reason).bind(name);
+        found(update.execute(&mut change).await?, "node", name)?;
         let line = Audit { actor, action: "revoke_node", subject: name, detail: reason.to_owned() };
         self.commit(change, line, now).await
     }
 
     /// Removes a node from its cluster permanently. Its ID is never reused.
     pub async fn forget_node(&self, actor: &str, name: &str, now: WallTime) -> Result<(), RegistryError> {
-        let mut change = self.pool.begin().await?;
-        let delete = sqlx::query("DELETE FROM nodes WHERE name = $1").bind(name);
-        found(delete.execute(&mut *change).await?.rows_affected(), "node", name)?;
+        let mut change = self.begin().await?;
+        found(delete(&mut change, name).await?, "node", name)?;
         let line = Audit { actor, action: "forget_node", subject: name, detail: String::new() };
         self.commit(change, line, now).await
     }
@@ -126,29 +125,42 @@ impl Registry {
         detail: String,
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let change = self.pool.begin().await?;
+        let change = self.begin().await?;
         self.commit(change, Audit { actor, action: "set_rate", subject: name, detail }, now).await
     }
 
     /// Records a node's boot ID and returns the previous one, if any.
     pub async fn note_boot(&self, node: NodeId, boot_id: &str) -> Result<Option<String>, RegistryError> {
-        let mut change = self.pool.begin().await?;
-        let before: Option<Option<String>> =
-            sqlx::query_scalar("SELECT last_boot_id FROM nodes WHERE id = $1")
-                .bind(node.0)
-                .fetch_optional(&mut *change)
-                .await?;
+        let mut change = self.begin().await?;
+        let before: Option<Option<String>> = db::query_scalar("SELECT last_boot_id FROM nodes WHERE id = $1")
+            .bind(node.0)
+            .fetch_optional(&mut change)
+            .await?;
         let sql = "UPDATE nodes SET last_boot_id = $1 WHERE id = $2";
-        sqlx::query(sql).bind(boot_id).bind(node.0).execute(&mut *change).await?;
+        db::query(sql).bind(boot_id).bind(node.0).execute(&mut change).await?;
         change.commit().await?;
         Ok(before.flatten())
     }
 }
 
+/// Deletes a node with its gaps, and returns the number of deleted nodes.
+pub(super) async fn delete(change: &mut Transaction, name: &str) -> sqlx::Result<u64> {
+    // SQLite cascades. Other shards delete their rows when they trim gaps.
+    if change.is_postgres() {
+        for sql in [
+            "DELETE FROM gaps WHERE node = (SELECT id FROM nodes WHERE name = $1)",
+            "DELETE FROM heard WHERE node = (SELECT id FROM nodes WHERE name = $1)",
+        ] {
+            db::query(sql).bind(name).execute(&mut *change).await?;
+        }
+    }
+    db::query("DELETE FROM nodes WHERE name = $1").bind(name).execute(change).await
+}
+
 /// Binds a name to a key, inserting a row or replacing one if the token allows. Returns the enrolment timestamp, which
 /// increases regardless of the clock so that enrolments stay distinct.
 pub(super) async fn enrol(
-    change: &mut Transaction<'_, Sqlite>,
+    change: &mut Transaction,
     token: &token::StoredToken,
     spki_sha256: &[u8; 32],
     now: WallTime,
@@ -161,7 +173,7 @@ pub(super) async fn enrol(
                WHERE name = $7 AND $10 = 1 RETURNING enrolled_ms";
     let key = to_hex(spki_sha256);
     let bound = |sql: &'static str| {
-        sqlx::query_scalar::<_, i64>(sql)
+        db::query_scalar::<i64>(sql)
             .bind(&token.cluster)
             .bind(&token.role)
             .bind(&token.zone)
@@ -172,27 +184,27 @@ pub(super) async fn enrol(
             .bind(&token.labels)
             .bind(token.expire_after_ms)
     };
-    if let Some(enrolment) = bound(sql).bind(token.may_replace).fetch_optional(&mut **change).await? {
+    if let Some(enrolment) = bound(sql).bind(token.may_replace).fetch_optional(&mut *change).await? {
         return Ok(enrolment);
     }
     if let Some(existing) = existing_name(change, &token.name).await? {
         return Err(RegistryError::Known(existing));
     }
     let next = "UPDATE sequences SET last = last + 1 WHERE name = 'node' RETURNING last";
-    let id: i64 = sqlx::query_scalar(next).fetch_one(&mut **change).await?;
+    let id: i64 = db::query_scalar(next).fetch_one(&mut *change).await?;
     let sql = "INSERT INTO nodes (cluster, role, zone, weight, spki_sha256, created_ms, enrolled_ms, \
                certified_ms, name, state, labels, expire_after_ms, id) \
                VALUES ($1, $2, $3, $4, $5, $6, $6, $6, $7, 'active', $8, $9, $10) RETURNING enrolled_ms";
-    Ok(bound(sql).bind(id).fetch_one(&mut **change).await?)
+    Ok(bound(sql).bind(id).fetch_one(&mut *change).await?)
 }
 
 /// The node, active or revoked, that has this name in any case. Host names ignore case, so both would be one host.
 pub(super) async fn existing_name(
-    change: &mut Transaction<'_, Sqlite>,
+    change: &mut Transaction,
     name: &str,
 ) -> Result<Option<String>, RegistryError> {
-    let sql = "SELECT name FROM nodes WHERE lower(name) = lower($1)";
-    Ok(sqlx::query_scalar(sql).bind(name).fetch_optional(&mut **change).await?)
+    let sql = "SELECT name FROM nodes WHERE lower(name) = $1";
+    Ok(db::query_scalar(sql).bind(name.to_ascii_lowercase()).fetch_optional(&mut *change).await?)
 }
 
 pub(super) fn check_declaration(declared: &Declaration) -> Result<(), RegistryError> {

@@ -6,7 +6,7 @@ use super::node::check_reason;
 use super::{Audit, Reason, Registry, RegistryError, TokenRow, TokenState, UserRow, api_token, token, user};
 use crate::api_token::Grant;
 use quorate_common::model::time::WallTime;
-use sqlx::SqliteConnection;
+use quorate_db::{self as db, Transaction};
 
 /// Unused enrolment tokens that the user `$1` created or that would enrol that name.
 const ENROLMENT_TOKENS: &str = "SELECT * FROM tokens WHERE used_ms IS NULL AND revoked_ms IS NULL \
@@ -50,7 +50,7 @@ impl Registry {
         now: WallTime,
     ) -> Result<Revocation, RegistryError> {
         check_reason(reason)?;
-        affected(&mut *self.pool.acquire().await?, name, now).await
+        affected(&mut self.pool.begin().await?, name, now).await
     }
 
     /// [`Registry::revoke_user`], returning what was revoked.
@@ -62,7 +62,7 @@ impl Registry {
         now: WallTime,
     ) -> Result<Revocation, RegistryError> {
         check_reason(reason)?;
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
         let mut revocation = affected(&mut change, name, now).await?;
         // A revoked user has no API tokens and cannot create any.
@@ -81,19 +81,19 @@ impl Registry {
     }
 }
 
-async fn affected(db: &mut SqliteConnection, name: &str, now: WallTime) -> Result<Revocation, RegistryError> {
-    let users = user::list(db).await?;
+async fn affected(change: &mut Transaction, name: &str, now: WallTime) -> Result<Revocation, RegistryError> {
+    let users = user::list(change).await?;
     let is_enrolled_by = |other: &&UserRow| {
         other.revoked.is_none() && other.name != name && other.enrolled_by.as_deref() == Some(name)
     };
     let enrolled_users = users.iter().filter(is_enrolled_by).map(|other| other.name.clone()).collect();
     let user = users.into_iter().find(|user| user.name == name);
-    let rows = sqlx::query(ENROLMENT_TOKENS).bind(name).fetch_all(&mut *db).await?;
+    let rows = db::query(ENROLMENT_TOKENS).bind(name).fetch_all(&mut *change).await?;
     let enrolment_tokens = rows.iter().map(|row| token::listed(row, now)).collect::<Result<Vec<_>, _>>()?;
     if user.is_none() && !enrolment_tokens.iter().any(|token| token.state == TokenState::Unused) {
         return Err(RegistryError::NotFound { what: "user", name: name.chars().take(80).collect() });
     }
-    let rows = sqlx::query(API_TOKENS).bind(name).fetch_all(&mut *db).await?;
+    let rows = db::query(API_TOKENS).bind(name).fetch_all(&mut *change).await?;
     let api_tokens = rows.iter().map(|row| api_token::read(row).map(|(_, grant)| grant));
     let api_tokens = api_tokens.collect::<Result<_, _>>()?;
     let already_revoked = user.as_ref().is_some_and(|user| user.revoked.is_some());
@@ -102,21 +102,21 @@ async fn affected(db: &mut SqliteConnection, name: &str, now: WallTime) -> Resul
 
 /// Each token gets the audit entry that `token revoke` writes, so that a search by its id finds it.
 async fn revoke_tokens(
-    change: &mut SqliteConnection,
+    change: &mut Transaction,
     revocation: &mut Revocation,
     (actor, name): (&str, &str),
     now: WallTime,
 ) -> Result<(), RegistryError> {
     let detail = || format!("with user {name}");
     for token in &mut revocation.enrolment_tokens {
-        sqlx::query(token::REVOKE).bind(now.as_millis()).bind(&token.id).execute(&mut *change).await?;
+        db::query(token::REVOKE).bind(now.as_millis()).bind(&token.id).execute(&mut *change).await?;
         Audit { actor, action: "revoke_token", subject: &token.id, detail: detail() }
             .write(change, now)
             .await?;
         token.state = TokenState::Revoked;
     }
     for grant in &mut revocation.api_tokens {
-        sqlx::query(api_token::REVOKE).bind(now.as_millis()).bind(&*grant.id).execute(&mut *change).await?;
+        db::query(api_token::REVOKE).bind(now.as_millis()).bind(&*grant.id).execute(&mut *change).await?;
         let line = Audit { actor, action: "revoke_access_token", subject: &grant.id, detail: detail() };
         line.write(change, now).await?;
         grant.revoked = Some(now);
@@ -125,17 +125,17 @@ async fn revoke_tokens(
 }
 
 async fn revoke_certificates(
-    change: &mut SqliteConnection,
+    change: &mut Transaction,
     name: &str,
     reason: Reason<'_>,
     now: WallTime,
 ) -> Result<(), RegistryError> {
     let sql = "UPDATE users SET state = 'revoked', revoked_ms = $1, revoke_reason = $2 WHERE name = $3";
-    sqlx::query(sql).bind(now.as_millis()).bind(reason).bind(name).execute(&mut *change).await?;
+    db::query(sql).bind(now.as_millis()).bind(reason).bind(name).execute(&mut *change).await?;
     let sql = "INSERT INTO revoked_keys (spki_sha256) SELECT spki_sha256 FROM users WHERE name = $1 \
                UNION SELECT used_spki FROM tokens WHERE name = $1 AND kind <> 'agent' AND used_spki IS NOT NULL \
                ON CONFLICT DO NOTHING";
-    sqlx::query(sql).bind(name).execute(change).await?;
+    db::query(sql).bind(name).execute(change).await?;
     Ok(())
 }
 
@@ -147,7 +147,7 @@ mod tests {
     use crate::api_token::AccessDenied;
     use quorate_common::model::identity::Role;
     use quorate_common::tls::sha256;
-    use sqlx::Connection;
+    use sqlx::{Connection, SqliteConnection};
     use std::time::Duration;
 
     const NOW: WallTime = WallTime(1_795_000_000_000_000_000);
@@ -245,19 +245,21 @@ mod tests {
     #[tokio::test]
     async fn the_migration_takes_token_creators_from_the_audit_log() {
         let dir = tempfile::tempdir().unwrap();
-        let registry = open(&dir).await;
+        let file = dir.path().join("registry.db");
+        let registry = Registry::open(&file, "q").await.unwrap();
         enrol(&registry, admin("ann"), [1; 32]).await.unwrap();
         let token = registry.create_token("ann", &node("n1", true), None, NOW).await.unwrap();
         registry.create_token("admin", &node("n2", false), None, NOW).await.unwrap();
         registry.close().await;
-        let options = crate::sqlite::options(&dir.path().join("registry.db"));
+        let options = crate::sqlite::options(&file);
         let mut db = SqliteConnection::connect_with(&options).await.unwrap();
         let undo = "DROP TABLE revoked_keys; DROP INDEX tokens_name; ALTER TABLE tokens DROP COLUMN created_by; \
                     DELETE FROM _sqlx_migrations WHERE version = 11";
         sqlx::raw_sql(undo).execute(&mut db).await.unwrap();
         db.close().await.unwrap();
 
-        let revocation = open(&dir).await.offboard("admin", "ann", "", NOW).await.unwrap();
+        let registry = Registry::open(&file, "q").await.unwrap();
+        let revocation = registry.offboard("admin", "ann", "", NOW).await.unwrap();
         assert_eq!(revocation.user.unwrap().enrolled_by.as_deref(), Some("admin"));
         assert_eq!(revocation.enrolment_tokens.iter().map(|row| &row.id).collect::<Vec<_>>(), [&token.id]);
     }

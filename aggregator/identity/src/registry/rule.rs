@@ -4,6 +4,7 @@
 use super::node::found;
 use super::{Audit, Registry, RegistryError};
 use quorate_common::model::time::WallTime;
+use quorate_db as db;
 
 /// One rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,19 +19,19 @@ impl Registry {
     /// Marks a new installation, which enables only the core presets by default.
     pub(crate) async fn use_core_presets(&self) -> Result<(), RegistryError> {
         let sql = "INSERT INTO default_presets (name) VALUES ('core') ON CONFLICT DO NOTHING";
-        sqlx::query(sql).execute(&self.pool).await?;
+        db::query(sql).execute(&self.pool).await?;
         Ok(())
     }
 
     /// Whether only the core presets are enabled by default. False for an installation that predates presets.
     pub async fn uses_core_presets(&self) -> Result<bool, RegistryError> {
-        let row = sqlx::query("SELECT name FROM default_presets WHERE name = 'core'");
+        let row = db::query("SELECT name FROM default_presets WHERE name = 'core'");
         Ok(row.fetch_optional(&self.pool).await?.is_some())
     }
 
     /// All rules, by name.
     pub async fn list_rules(&self) -> Result<Vec<RuleRow>, RegistryError> {
-        let rows = sqlx::query_as("SELECT name, definition FROM rules ORDER BY name");
+        let rows = db::query_as("SELECT name, definition FROM rules ORDER BY name");
         let rows: Vec<(String, String)> = rows.fetch_all(&self.pool).await?;
         Ok(rows.into_iter().map(|(name, definition)| RuleRow { name, definition }).collect())
     }
@@ -42,14 +43,14 @@ impl Registry {
         (old, new): (Option<&str>, &RuleRow),
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         if let Some(old) = old {
-            let deleted = sqlx::query("DELETE FROM rules WHERE name = $1").bind(old);
-            found(deleted.execute(&mut *change).await?.rows_affected(), "rule", old)?;
+            let deleted = db::query("DELETE FROM rules WHERE name = $1").bind(old);
+            found(deleted.execute(&mut change).await?, "rule", old)?;
         }
         let sql = "INSERT INTO rules (name, definition, changed_ms, changed_by) VALUES ($1, $2, $3, $4)";
-        let insert = sqlx::query(sql).bind(&new.name).bind(&new.definition).bind(now.as_millis()).bind(actor);
-        insert.execute(&mut *change).await?;
+        let insert = db::query(sql).bind(&new.name).bind(&new.definition).bind(now.as_millis()).bind(actor);
+        insert.execute(&mut change).await?;
         let action = if old.is_some() { "update_rule" } else { "create_rule" };
         let line = Audit { actor, action, subject: &new.name, detail: new.definition.clone() };
         self.commit(change, line, now).await
@@ -57,9 +58,9 @@ impl Registry {
 
     /// Removes a rule.
     pub async fn delete_rule(&self, actor: &str, name: &str, now: WallTime) -> Result<(), RegistryError> {
-        let mut change = self.pool.begin().await?;
-        let deleted = sqlx::query("DELETE FROM rules WHERE name = $1").bind(name);
-        found(deleted.execute(&mut *change).await?.rows_affected(), "rule", name)?;
+        let mut change = self.begin().await?;
+        let deleted = db::query("DELETE FROM rules WHERE name = $1").bind(name);
+        found(deleted.execute(&mut change).await?, "rule", name)?;
         let line = Audit { actor, action: "delete_rule", subject: name, detail: String::new() };
         self.commit(change, line, now).await
     }

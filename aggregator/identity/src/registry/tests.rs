@@ -17,7 +17,7 @@ const FIRST: Generation = Generation { enrolment: 1_795_000_000_000, number: 1 }
 const SEEN: ConnectionTimes = ConnectionTimes { opened: NOW, now: NOW };
 
 pub(super) async fn open(dir: &TempDir) -> Registry {
-    Registry::open(&dir.path().join("registry.db"), "q").await.unwrap()
+    Registry::open_at(&db::testing::location(&dir.path().join("registry.db")).await, "q").await.unwrap()
 }
 
 pub(super) fn node(name: &str, replace: bool) -> Subject {
@@ -429,15 +429,15 @@ async fn migrates_old_audit_log() {
     let file = dir.path().join("registry.db");
     let options = SqliteConnectOptions::new().filename(&file).create_if_missing(true);
     let pool = SqlitePoolOptions::new().max_connections(1).connect_with(options).await.unwrap();
-    let first = sqlx::migrate!("./migrations");
-    let first = sqlx::migrate::Migrator { migrations: first.migrations[..1].to_vec().into(), ..first };
+    let first = sqlx::migrate::Migrator::with_migrations(db::SQLITE_REGISTRY.migrations[..1].to_vec());
     first.run(&pool).await.unwrap();
     for at in [2, 1] {
         let sql = "INSERT INTO audit (at_ms, actor, action, subject, detail) VALUES ($1, 'a', 'b', 'c', 'd')";
         sqlx::query(sql).bind(at).execute(&pool).await.unwrap();
     }
     pool.close().await;
-    let lines = open(&dir).await.list_audit(&AuditFilter::default(), 9).await.unwrap();
+    let registry = Registry::open(&file, "q").await.unwrap();
+    let lines = registry.list_audit(&AuditFilter::default(), 9).await.unwrap();
     let told: Vec<_> = lines.iter().map(|line| (line.id, line.at.as_millis(), &*line.detail)).collect();
     assert_eq!(told, [(2, 2, "d"), (1, 1, "d")]);
 }

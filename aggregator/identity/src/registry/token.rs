@@ -16,7 +16,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::secret::Secret;
 use quorate_common::tls::sha256;
 use quorate_common::token::{ANY_NAME, SECRET_BYTES, Token};
-use sqlx::{Row, sqlite::SqliteRow};
+use quorate_db::{self as db, Row};
 use std::time::Duration;
 
 /// Default token lifetime.
@@ -198,7 +198,7 @@ impl Registry {
             return Err(RegistryError::Invalid { field: "lifetime", problem });
         }
         let token = NewToken::random(lifetime, now)?;
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
         if let Subject::Node(name, declared) = subject
             && let Some(existing) = node::existing_name(&mut change, name).await?
@@ -210,7 +210,7 @@ impl Registry {
                 return Err(RegistryError::Known(existing));
             }
         }
-        insert(&token, subject, actor, now).bind(column).execute(&mut *change).await?;
+        insert(&token, subject, actor, now).bind(column).execute(&mut change).await?;
         let (role, name, declared) = parts(subject);
         let replaces = if declared.is_some_and(|node| node.replace) { ", may replace its key" } else { "" };
         let labels = if labels.is_empty() { String::new() } else { format!(", labels {labels}") };
@@ -229,9 +229,9 @@ impl Registry {
         spki_sha256: &[u8; 32],
         now: WallTime,
     ) -> Result<Redeemed, RedeemError> {
-        let mut change = self.pool.begin().await?;
-        let row = sqlx::query("SELECT * FROM tokens WHERE id = $1 AND name <> $2").bind(id).bind(ANY_NAME);
-        let row = row.fetch_optional(&mut *change);
+        let mut change = self.begin().await?;
+        let row = db::query("SELECT * FROM tokens WHERE id = $1 AND name <> $2").bind(id).bind(ANY_NAME);
+        let row = row.fetch_optional(&mut change);
         let token = StoredToken::read(&row.await?.ok_or(RedeemError::Unknown)?)?;
         let name = token.name.clone();
         if !token.has_secret(secret) {
@@ -247,8 +247,8 @@ impl Registry {
         }
         // The `used_ms IS NULL` condition settles races on any database.
         let claim = "UPDATE tokens SET used_ms = $1, used_spki = $2 WHERE id = $3 AND used_ms IS NULL";
-        let claim = sqlx::query(claim).bind(now.as_millis()).bind(to_hex(spki_sha256)).bind(id);
-        if claim.execute(&mut *change).await?.rows_affected() != 1 {
+        let claim = db::query(claim).bind(now.as_millis()).bind(to_hex(spki_sha256)).bind(id);
+        if claim.execute(&mut change).await? != 1 {
             return Err(RedeemError::Used(name));
         }
         let mut generation = None;
@@ -270,22 +270,21 @@ impl Registry {
     /// All tokens, the newest first.
     pub async fn list_tokens(&self, now: WallTime) -> Result<Vec<TokenRow>, RegistryError> {
         let sql = "SELECT * FROM tokens ORDER BY created_ms DESC, id";
-        let rows = sqlx::query(sql).fetch_all(&self.pool).await?;
+        let rows = db::query(sql).fetch_all(&self.pool).await?;
         rows.iter().map(|row| listed(row, now)).collect()
     }
 
     /// The enrolment token with this id.
     pub async fn find_token(&self, id: &str, now: WallTime) -> Result<Option<TokenRow>, RegistryError> {
-        let row =
-            sqlx::query("SELECT * FROM tokens WHERE id = $1").bind(id).fetch_optional(&self.pool).await?;
+        let row = db::query("SELECT * FROM tokens WHERE id = $1").bind(id).fetch_optional(&self.pool).await?;
         row.map(|row| listed(&row, now)).transpose()
     }
 
     /// Revokes a token. An identity that it already enrolled is unaffected.
     pub async fn revoke_token(&self, actor: &str, id: &str, now: WallTime) -> Result<(), RegistryError> {
-        let mut change = self.pool.begin().await?;
-        let update = sqlx::query(REVOKE).bind(now.as_millis()).bind(id);
-        node::found(update.execute(&mut *change).await?.rows_affected(), "token", id)?;
+        let mut change = self.begin().await?;
+        let update = db::query(REVOKE).bind(now.as_millis()).bind(id);
+        node::found(update.execute(&mut change).await?, "token", id)?;
         let line = Audit { actor, action: "revoke_token", subject: id, detail: String::new() };
         self.commit(change, line, now).await
     }
@@ -315,7 +314,7 @@ impl StoredToken {
         Secret::new(self.secret_sha256.to_vec()).matches(&sha256(secret.expose()))
     }
 
-    pub(super) fn read(row: &SqliteRow) -> Result<StoredToken, RegistryError> {
+    pub(super) fn read(row: &Row) -> Result<StoredToken, RegistryError> {
         let used: Option<&str> = row.try_get("used_spki")?;
         Ok(StoredToken {
             secret_sha256: from_hex("secret_sha256", row.try_get("secret_sha256")?)?,
@@ -333,12 +332,12 @@ impl StoredToken {
             created: from_millis(row.try_get("created_ms")?),
             expires: from_millis(row.try_get("expires_ms")?),
             used_spki: used.map(|text| from_hex("used_spki", text)).transpose()?,
-            revoked: row.try_get::<Option<i64>, _>("revoked_ms")?.is_some(),
+            revoked: row.try_get::<Option<i64>>("revoked_ms")?.is_some(),
         })
     }
 }
 
-pub(super) fn listed(row: &SqliteRow, now: WallTime) -> Result<TokenRow, RegistryError> {
+pub(super) fn listed(row: &Row, now: WallTime) -> Result<TokenRow, RegistryError> {
     let StoredToken { kind: role, name, created, expires, used_spki, revoked, uses, uses_max, .. } =
         StoredToken::read(row)?;
     let state = match () {
@@ -351,20 +350,13 @@ pub(super) fn listed(row: &SqliteRow, now: WallTime) -> Result<TokenRow, Registr
     Ok(TokenRow { id: row.try_get("id")?, role, name, created, expires, state })
 }
 
-type Insert<'a> = sqlx::query::Query<'a, sqlx::Sqlite, <sqlx::Sqlite as sqlx::Database>::Arguments>;
-
 /// The caller binds the last parameter, `labels`.
-pub(super) fn insert<'a>(
-    token: &'a NewToken,
-    subject: &'a Subject,
-    actor: &'a str,
-    now: WallTime,
-) -> Insert<'a> {
+pub(super) fn insert(token: &NewToken, subject: &Subject, actor: &str, now: WallTime) -> db::Query {
     let (kind, name, declared) = parts(subject);
     let sql = "INSERT INTO tokens (id, secret_sha256, kind, name, cluster, role, zone, weight, may_replace, \
                created_ms, expires_ms, created_by, labels) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)";
-    sqlx::query(sql)
+    db::query(sql)
         .bind(&token.id)
         .bind(to_hex(&sha256(token.secret.expose())))
         .bind(kind.as_str())

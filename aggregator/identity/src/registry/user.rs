@@ -3,7 +3,7 @@
 use super::{Audit, Entry, IdentityKeys, Registry, RegistryError, from_hex, from_millis, to_hex, word};
 use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
-use sqlx::{Row, Sqlite, SqliteConnection, Transaction, sqlite::SqliteRow};
+use quorate_db::{self as db, Row, Transaction};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -33,14 +33,14 @@ impl Registry {
         spki_sha256: &[u8; 32],
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let mut change = self.pool.begin().await?;
+        let mut change = self.begin().await?;
         put(&mut change, (name, role.as_str()), spki_sha256, now).await?;
         self.commit(change, Audit { actor, action, subject: name, detail: role.to_string() }, now).await
     }
 
     /// All users, by name.
     pub async fn list_users(&self) -> Result<Vec<UserRow>, RegistryError> {
-        list(&mut *self.pool.acquire().await?).await
+        list(&mut self.pool.begin().await?).await
     }
 
     /// Active nodes and users whose latest certificate was issued before `at`.
@@ -48,14 +48,14 @@ impl Registry {
         let sql = "SELECT 'node ' || name FROM nodes WHERE state = 'active' AND COALESCE(certified_ms, 0) < $1 \
                    UNION ALL SELECT role || ' ' || name FROM users \
                    WHERE state = 'active' AND COALESCE(certified_ms, 0) < $1 ORDER BY 1";
-        Ok(sqlx::query_scalar(sql).bind(at.as_millis()).fetch_all(&self.pool).await?)
+        Ok(db::query_scalar(sql).bind(at.as_millis()).fetch_all(&self.pool).await?)
     }
 
     /// Auth cache entries of all users, by name.
     pub(super) async fn people(&self) -> Result<HashMap<Arc<str>, Entry>, RegistryError> {
         let sql = "SELECT name, role, spki_sha256, revoked_ms FROM users";
         let rows: Vec<(String, String, String, Option<i64>)> =
-            sqlx::query_as(sql).fetch_all(&self.pool).await?;
+            db::query_as(sql).fetch_all(&self.pool).await?;
         let entry = |(name, role, spki, revoked): (String, String, String, Option<i64>)| {
             let entry = Entry {
                 role: word("role", &role)?,
@@ -72,27 +72,27 @@ impl Registry {
 }
 
 /// All users, by name.
-pub(super) async fn list(db: &mut SqliteConnection) -> Result<Vec<UserRow>, RegistryError> {
+pub(super) async fn list(change: &mut Transaction) -> Result<Vec<UserRow>, RegistryError> {
     let sql = "SELECT name, role, COALESCE(certified_ms, created_ms) AS enrolled_ms, revoked_ms, revoke_reason, \
                (SELECT created_by FROM tokens WHERE tokens.name = users.name AND used_spki = users.spki_sha256 \
                ORDER BY used_ms DESC LIMIT 1) AS enrolled_by FROM users ORDER BY name";
-    let read = |row: &SqliteRow| {
+    let read = |row: &Row| {
         Ok(UserRow {
             name: row.try_get("name")?,
             role: word("role", row.try_get("role")?)?,
             enrolled: from_millis(row.try_get("enrolled_ms")?),
             enrolled_by: row.try_get("enrolled_by")?,
-            revoked: row.try_get::<Option<i64>, _>("revoked_ms")?.map(from_millis),
-            revoke_reason: row.try_get::<Option<String>, _>("revoke_reason")?.unwrap_or_default(),
+            revoked: row.try_get::<Option<i64>>("revoked_ms")?.map(from_millis),
+            revoke_reason: row.try_get::<Option<String>>("revoke_reason")?.unwrap_or_default(),
         })
     };
-    sqlx::query(sql).fetch_all(db).await?.iter().map(read).collect()
+    db::query(sql).fetch_all(change).await?.iter().map(read).collect()
 }
 
 /// Refuses a caller who was revoked after the call was authorized. Otherwise a token created at that moment would
 /// escape the revocation, and two admins could revoke each other.
-pub(super) async fn check_caller(change: &mut SqliteConnection, actor: &str) -> Result<(), RegistryError> {
-    let revoked = sqlx::query("SELECT 1 FROM users WHERE name = $1 AND state = 'revoked'").bind(actor);
+pub(super) async fn check_caller(change: &mut Transaction, actor: &str) -> Result<(), RegistryError> {
+    let revoked = db::query("SELECT 1 FROM users WHERE name = $1 AND state = 'revoked'").bind(actor);
     if revoked.fetch_optional(change).await?.is_none() {
         return Ok(());
     }
@@ -100,11 +100,8 @@ pub(super) async fn check_caller(change: &mut SqliteConnection, actor: &str) -> 
 }
 
 /// Refuses a key that a revoked user held.
-pub(super) async fn check_key(
-    change: &mut SqliteConnection,
-    spki_sha256: &[u8; 32],
-) -> Result<(), RegistryError> {
-    let revoked = sqlx::query("SELECT 1 FROM revoked_keys WHERE spki_sha256 = $1").bind(to_hex(spki_sha256));
+pub(super) async fn check_key(change: &mut Transaction, spki_sha256: &[u8; 32]) -> Result<(), RegistryError> {
+    let revoked = db::query("SELECT 1 FROM revoked_keys WHERE spki_sha256 = $1").bind(to_hex(spki_sha256));
     if revoked.fetch_optional(change).await?.is_none() {
         return Ok(());
     }
@@ -115,7 +112,7 @@ pub(super) async fn check_key(
 
 /// Inserts or updates a user's row within a transaction.
 pub(super) async fn put(
-    change: &mut Transaction<'_, Sqlite>,
+    change: &mut Transaction,
     (name, role): (&str, &str),
     spki_sha256: &[u8; 32],
     now: WallTime,
@@ -124,12 +121,12 @@ pub(super) async fn put(
                VALUES ($1, $2, 'active', $3, $4, $4) ON CONFLICT (name) DO UPDATE SET role = excluded.role, \
                state = 'active', spki_sha256 = excluded.spki_sha256, revoked_ms = NULL, revoke_reason = NULL, \
                certified_ms = excluded.certified_ms";
-    sqlx::query(sql)
+    db::query(sql)
         .bind(name)
         .bind(role)
         .bind(to_hex(spki_sha256))
         .bind(now.as_millis())
-        .execute(&mut **change)
+        .execute(&mut *change)
         .await?;
     Ok(())
 }

@@ -8,7 +8,9 @@ use quorate_alerting::{Change, Transition};
 #[tokio::test]
 async fn round_trips_stored_state() {
     let dir = tempfile::tempdir().unwrap();
-    let pages = PageStore::new(Database::open(&dir.path().join("alerts.db")).await.unwrap());
+    let pages = PageStore::new(
+        Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await).await.unwrap(),
+    );
     assert_eq!(pages.load().await.unwrap(), StoredNotifyState::default());
     let now = WallTime(1_000_000_000_000);
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms("")), now);

@@ -49,7 +49,9 @@ struct Bench {
 impl Bench {
     /// With the receivers `a`, which hangs, and `b`.
     async fn open(dir: &tempfile::TempDir) -> Bench {
-        let database = Database::open(&dir.path().join("alerts.db")).await.unwrap();
+        let database = Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await)
+            .await
+            .unwrap();
         let (news, heard) = watch::channel(TransitionUpdate::default());
         let ((sink, pages), (memory, recalled)) = (mpsc::channel(100), mpsc::channel(100));
         let route = "[[route]]\nname = 'r'\nreceivers = ['a', 'b']";
@@ -137,7 +139,9 @@ async fn non_durable_page_is_stored_once_alert_is_committed() {
 #[tokio::test]
 async fn expired_silences_do_not_count_towards_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let pages = PageStore::new(Database::open(&dir.path().join("alerts.db")).await.unwrap());
+    let pages = PageStore::new(
+        Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await).await.unwrap(),
+    );
     let now = SystemClock.now().wall;
     let matchers = vec!["node=x".parse().unwrap()];
     let silence = |id: &str, hours: i64| Silence {
@@ -163,7 +167,9 @@ async fn expired_silences_do_not_count_towards_limit() {
 #[tokio::test]
 async fn creating_a_silence_copies_no_others() {
     let dir = tempfile::tempdir().unwrap();
-    let pages = PageStore::new(Database::open(&dir.path().join("alerts.db")).await.unwrap());
+    let pages = PageStore::new(
+        Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await).await.unwrap(),
+    );
     let (now, matchers) = (WallTime(0), vec!["node=x".parse().unwrap()]);
     let new = Silence {
         id: "".into(),

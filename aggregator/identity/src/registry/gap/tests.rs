@@ -93,16 +93,16 @@ async fn resumes_after_restart() {
 #[tokio::test]
 async fn resumes_without_writing() {
     let dir = tempfile::tempdir().unwrap();
-    let registry = open(&dir).await;
+    let registry = Registry::open(&dir.path().join("registry.db"), "q").await.unwrap();
     let [n1, _] = two_nodes(&registry).await;
     let both = [stretch(12, Some(13)), stretch(40, None)];
     registry.write_gaps(&[part(n1, 5, &both)], &[], at(100)).await.unwrap();
-    sqlx::query("PRAGMA query_only = ON").execute(&registry.pool).await.unwrap();
+    sqlx::query("PRAGMA query_only = ON").execute(registry.pool()).await.unwrap();
     let memory = registry.load_gaps(at(0)).await.unwrap();
     let parts: Vec<u64> = memory.open[&n1].iter().map(|(part, _)| *part).collect();
     assert_eq!(parts.len(), 2);
     assert!(registry.write_gaps(&[], &[], at(101)).await.is_err(), "there is no room");
-    sqlx::query("PRAGMA query_only = OFF").execute(&registry.pool).await.unwrap();
+    sqlx::query("PRAGMA query_only = OFF").execute(registry.pool()).await.unwrap();
     registry.write_gaps(&[part(n1, parts[0], &[])], &[], at(102)).await.unwrap();
     assert_eq!(registry.list_gaps(ALL, 10).await.unwrap().0, [(n1, stretch(40, None))], "one goes alone");
 }

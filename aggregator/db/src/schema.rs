@@ -1,0 +1,88 @@
+//! The migrations of both backends, and the CA that a PostgreSQL database belongs to.
+//!
+//! A change to a table needs a migration for each backend.
+
+use crate::session::DEADLINE;
+use crate::{OpenError, Pool, Postgres, Schema, Transaction, query, query_scalar};
+use sqlx::migrate::Migrator;
+use std::time::Duration;
+
+/// The migrations of `registry.db`.
+pub static SQLITE_REGISTRY: Migrator = sqlx::migrate!("./migrations/sqlite/registry");
+/// The migrations of `alerts.db`.
+pub static SQLITE_ALERTS: Migrator = sqlx::migrate!("./migrations/sqlite/alerts");
+static POSTGRES_REGISTRY: Migrator = sqlx::migrate!("./migrations/postgres/registry");
+static POSTGRES_SHARD: Migrator = sqlx::migrate!("./migrations/postgres/shard");
+
+/// A migration may rewrite a large table.
+const MIGRATION_DEADLINE: Duration = Duration::from_secs(600);
+
+impl Postgres {
+    /// Checks that this release can use the database, and returns the fingerprints of its CA's root certificates: none
+    /// if it is not initialised. Changes nothing.
+    pub async fn inspect(&self) -> Result<Vec<String>, OpenError> {
+        self.within(DEADLINE, async {
+            self.check(Schema::Registry, &POSTGRES_REGISTRY).await?;
+            self.check(Schema::Shard, &POSTGRES_SHARD).await?;
+            let pool = Pool::for_postgres(self, 1).await;
+            let encoding: String = query_scalar("SHOW server_encoding").fetch_one(&pool).await?;
+            if !["UTF8", "SQL_ASCII"].contains(&&*encoding) {
+                return Err(OpenError::Encoding(encoding));
+            }
+            let exists = query("SELECT 1 WHERE to_regclass('quorate.roots') IS NOT NULL");
+            let roots = match exists.fetch_optional(&pool).await? {
+                Some(_) => query_scalar("SELECT sha256 FROM roots").fetch_all(&pool).await?,
+                None => Vec::new(),
+            };
+            pool.close().await;
+            Ok(roots)
+        })
+        .await
+    }
+
+    /// Creates or migrates all schemas.
+    pub async fn prepare(&self) -> Result<(), OpenError> {
+        self.within(MIGRATION_DEADLINE, async {
+            self.migrate(Schema::Registry, &POSTGRES_REGISTRY).await?;
+            self.migrate(Schema::Shard, &POSTGRES_SHARD).await
+        })
+        .await
+    }
+
+    /// Records the root certificates of the database's CA. Fails if it has others and none of these.
+    pub async fn set_roots(&self, roots: &[String]) -> Result<(), OpenError> {
+        let pool = Pool::for_postgres(self, 1).await;
+        let mut change = pool.begin_exclusive().await?;
+        set_roots(&mut change, roots).await?;
+        change.commit().await?;
+        pool.close().await;
+        Ok(())
+    }
+
+    async fn within<T>(
+        &self,
+        deadline: Duration,
+        work: impl Future<Output = Result<T, OpenError>>,
+    ) -> Result<T, OpenError> {
+        tokio::time::timeout(deadline, work).await.unwrap_or_else(|_| {
+            let source = std::io::Error::from(std::io::ErrorKind::TimedOut).into();
+            Err(OpenError::Connect { server: self.to_string(), source })
+        })
+    }
+}
+
+/// As [`Postgres::set_roots`]. Returns whether the database was initialised before.
+pub(crate) async fn set_roots(change: &mut Transaction, roots: &[String]) -> Result<bool, OpenError> {
+    let before: Vec<String> =
+        query_scalar("DELETE FROM roots RETURNING sha256").fetch_all(&mut *change).await?;
+    if !before.is_empty() && !before.iter().any(|root| roots.contains(root)) {
+        return Err(OpenError::OtherAuthority);
+    }
+    for root in roots {
+        query("INSERT INTO roots VALUES ($1) ON CONFLICT DO NOTHING")
+            .bind(root)
+            .execute(&mut *change)
+            .await?;
+    }
+    Ok(!before.is_empty())
+}
