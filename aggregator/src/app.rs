@@ -26,6 +26,7 @@ mod live;
 mod local_admin;
 mod logs;
 mod maintenance;
+mod migrate;
 mod node_expiry;
 mod pages;
 mod periodic_series;
@@ -67,6 +68,7 @@ use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, Progress};
 use quorate_common::telemetry::LogLevelHandle;
+use quorate_db::{Location, Postgres};
 use quorate_health::task;
 use quorate_identity::ca::Authority;
 use quorate_identity::generation::grace;
@@ -102,6 +104,7 @@ pub fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         Some(Command::Import(Import::Alertmanager(flags))) => import::alertmanager(&flags),
         Some(Command::Ca(change)) => authority::change(&change),
         Some(Command::Restore(flags)) => restore::run(&flags),
+        Some(Command::MigrateDatabase { common }) => migrate::run(&common),
         Some(Command::ResetClock { force, common }) => clock::reset(&common, force, &*wall),
         Some(Command::Init(flags)) => init::run(&flags, wall.now().wall),
         Some(Command::Doctor { json, common }) => doctor::run(&common, json, wall.now().wall),
@@ -180,16 +183,22 @@ impl State {
         StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))
     }
 
-    /// `lock` is the standby's.
-    async fn open(config: &Config, lock: Option<StateLock>) -> Result<State, Failure> {
+    /// `lock` is the standby's. `postgres` has passed [`database::check`].
+    async fn open(
+        config: &Config,
+        postgres: Option<&Postgres>,
+        lock: Option<StateLock>,
+    ) -> Result<State, Failure> {
         let (paths, lock) =
             (StatePaths::below(&config.state_dir), lock.map_or_else(|| State::lock(config), Ok)?);
         let authority = Authority::load(&paths.authority).map_err(|error| Failure::failed(&error))?;
         let grace = grace(Duration::from_secs(config.identity.node_leaf_s.into()));
-        reserve::pin(&paths).await?;
-        let registry = Registry::open(&paths.registry, authority.trust_domain()).await;
-        let registry = registry.map_err(|error| Failure::failed(&error))?.with_grace(grace).await;
-        let registry = registry.map_err(|error| Failure::failed(&error))?;
+        if postgres.is_none() {
+            database::diagnose(None, &paths).await?;
+            reserve::pin(&paths).await?;
+        }
+        let registry = database::open_registry(postgres, &paths, authority.trust_domain()).await?;
+        let registry = registry.with_grace(grace).await.map_err(|error| Failure::failed(&error))?;
         Ok(State { paths, registry, lock })
     }
 }
@@ -202,7 +211,8 @@ async fn build(
     Promotion { leader, lock, listeners, compiled }: Promotion,
     shutdown: &Shutdown,
 ) -> Result<Aggregator, Failure> {
-    let State { paths, registry, lock } = State::open(&loaded.value, lock).await?;
+    let postgres = leader.as_ref().map(|leader| &leader.postgres);
+    let State { paths, registry, lock } = State::open(&loaded.value, postgres, lock).await?;
     // Certificates and tokens use the wall clock. Samples, health and alerts use the aggregator's own clock.
     let (own, last) = clock::resume(&registry, wall.clone()).await?;
     let clock: Arc<dyn Clock> = own.clone();
@@ -226,7 +236,7 @@ async fn build(
         logs: rules.logs().clone(),
         record: Arc::new(alert::RuleWriter(keeper.clone())),
     };
-    let (alerts, alerting) = alert::open(&paths.alerts, sources).await?;
+    let (alerts, alerting) = alert::open(&Location::new(postgres, &paths.alerts), sources).await?;
     let asked = (agents.clone(), history.store.clone(), clock.clone());
     let looking = evidence::looking(&alerts, verdicts.subscribe(), asked);
     let pages = (settings.pages.clone(), NotifyGate::new(leader.as_ref()));
@@ -273,6 +283,7 @@ fn start_upkeep(services: &Services, config: &Config, wall: &Arc<dyn Clock>, shu
     let gaps = gap::GapTask { gaps, registry: registry.clone(), live, clock: clock.clone() };
     shutdown.spawn("gaps", gaps.run(shutdown.clone()));
     shutdown.spawn("upkeep", maintenance::run(registry.clone(), wall.clone(), shutdown.clone()));
+    database::follow(services, shutdown);
     logs::export_metrics(services, shutdown);
     let expiry = node_expiry::NodeExpiry::new(services, &config.history);
     shutdown.spawn("node expiry", expiry.run(shutdown.clone()));
@@ -288,8 +299,8 @@ impl Aggregator {
         (notifier, hangups): (Notifier, Signal),
         shutdown: Shutdown,
     ) -> Result<(), Failure> {
-        let pools =
-            [self.services.registry.pool(), self.alerts.transitions().database().pool()].map(Clone::clone);
+        let alerts = self.alerts.transitions().database().clone();
+        let pools = [self.services.registry.write_pool(), alerts.write_pool()];
         let reserves = reserve::Reserves::begin(pools, &shutdown).await;
         let (inputs, publish) = self.judge;
         let progress = Progress::default().with("judge", &inputs.pulse, HANG_MIN);

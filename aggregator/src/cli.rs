@@ -32,6 +32,13 @@ pub enum Command {
     Ca(Ca),
     /// Restores a backup into the state directory; the aggregator must be stopped.
     Restore(Restore),
+    /// Copies the SQLite state into the empty PostgreSQL database of `DATABASE_URL` or `database.url_file`, and verifies
+    /// it; the aggregator must be stopped.
+    MigrateDatabase {
+        /// Flags shared by all commands.
+        #[command(flatten)]
+        common: Common,
+    },
     /// Returns to the system time after the clock was in the future; the aggregator must be stopped.
     ResetClock {
         /// Resets even if no recorded clock jump explains the difference.
@@ -184,9 +191,13 @@ pub struct Restore {
     /// A file created by `quorate backup`.
     #[arg(value_name = "FILE")]
     pub from: PathBuf,
-    /// Moves existing state into `before-restore-N` in the state directory.
+    /// Moves existing state into `before-restore-N` in the state directory. With PostgreSQL, also replaces the
+    /// database's contents, after saving them in `before-restore-database-N`.
     #[arg(long, conflicts_with = "check")]
     pub force: bool,
+    /// Restores only the files, such as the CA and history, and leaves PostgreSQL as it is.
+    #[arg(long, conflicts_with = "check")]
+    pub keep_database: bool,
     /// Verifies the backup without restoring it.
     #[arg(long)]
     pub check: bool,

@@ -9,7 +9,7 @@
 set -eu
 
 init_aggregator() {
-  [ ! -e "${QUORATE__STATE_DIR:-/var/lib/quorate-aggregator}/registry.db" ] || return 0
+  [ ! -e "${QUORATE__STATE_DIR:-/var/lib/quorate-aggregator}/ca" ] || return 0
   output=$(quorate-aggregator init --no-start --config "$config" ${INIT_ADDRESS:+--address "$INIT_ADDRESS"})
   # The token stays out of the container log. Only the two services can enter the directory of TOKEN_FILE.
   if [ -n "${TOKEN_FILE:-}" ]; then

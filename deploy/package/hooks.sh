@@ -57,7 +57,7 @@ after_install() {
     state=agent.key
     next="paste the \`quorate-agent enroll\` line that \`quorate-aggregator init\` or \`quorate token create\` printed"
   else
-    state=registry.db
+    state=ca
     next="quorate-aggregator init"
   fi
   # The unit may be running from another state directory.

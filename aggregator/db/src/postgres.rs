@@ -154,7 +154,7 @@ impl Postgres {
         self.migrate_one(schema, migrator).await
     }
 
-    async fn migrate_one(&self, schema: Schema, migrator: &Migrator) -> Result<(), OpenError> {
+    pub(crate) async fn migrate_one(&self, schema: Schema, migrator: &Migrator) -> Result<(), OpenError> {
         let (name, mut connection) = (self.schema_name(schema), self.connect(schema).await?);
         if self.applied(&mut connection, schema, migrator).await? < migrator.iter().count() {
             let mut change = connection.begin().await?;
@@ -172,7 +172,7 @@ impl Postgres {
     }
 
     /// The number of migrations that `schema` has.
-    async fn applied(
+    pub(crate) async fn applied(
         &self,
         connection: &mut PgConnection,
         schema: Schema,

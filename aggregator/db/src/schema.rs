@@ -2,8 +2,10 @@
 //!
 //! A change to a table needs a migration for each backend.
 
+use crate::postgres::LEASE_MIGRATIONS;
 use crate::session::DEADLINE;
 use crate::{OpenError, Pool, Postgres, Schema, Transaction, query, query_scalar};
+use sqlx::Connection;
 use sqlx::migrate::Migrator;
 use std::time::Duration;
 
@@ -14,6 +16,13 @@ pub static SQLITE_ALERTS: Migrator = sqlx::migrate!("./migrations/sqlite/alerts"
 static POSTGRES_REGISTRY: Migrator = sqlx::migrate!("./migrations/postgres/registry");
 static POSTGRES_SHARD: Migrator = sqlx::migrate!("./migrations/postgres/shard");
 
+/// In the order in which they depend on each other.
+static MIGRATIONS: [(Schema, &Migrator); 3] = [
+    (Schema::Leases, &LEASE_MIGRATIONS),
+    (Schema::Registry, &POSTGRES_REGISTRY),
+    (Schema::Shard, &POSTGRES_SHARD),
+];
+
 /// A migration may rewrite a large table.
 const MIGRATION_DEADLINE: Duration = Duration::from_secs(600);
 
@@ -22,19 +31,19 @@ impl Postgres {
     /// if it is not initialised. Changes nothing.
     pub async fn inspect(&self) -> Result<Vec<String>, OpenError> {
         self.within(DEADLINE, async {
-            self.check(Schema::Registry, &POSTGRES_REGISTRY).await?;
-            self.check(Schema::Shard, &POSTGRES_SHARD).await?;
-            let pool = Pool::for_postgres(self, 1).await;
-            let encoding: String = query_scalar("SHOW server_encoding").fetch_one(&pool).await?;
+            let mut connection = self.connect(Schema::Registry).await?;
+            let encoding: String =
+                sqlx::query_scalar("SHOW server_encoding").fetch_one(&mut connection).await?;
             if !["UTF8", "SQL_ASCII"].contains(&&*encoding) {
                 return Err(OpenError::Encoding(encoding));
             }
-            let exists = query("SELECT 1 WHERE to_regclass('quorate.roots') IS NOT NULL");
-            let roots = match exists.fetch_optional(&pool).await? {
-                Some(_) => query_scalar("SELECT sha256 FROM roots").fetch_all(&pool).await?,
-                None => Vec::new(),
-            };
-            pool.close().await;
+            let mut roots = Vec::new();
+            for (schema, migrator) in MIGRATIONS {
+                if self.applied(&mut connection, schema, migrator).await? > 0 && schema == Schema::Registry {
+                    roots = sqlx::query_scalar("SELECT sha256 FROM roots").fetch_all(&mut connection).await?;
+                }
+            }
+            connection.close().await?;
             Ok(roots)
         })
         .await
@@ -42,11 +51,21 @@ impl Postgres {
 
     /// Creates or migrates all schemas.
     pub async fn prepare(&self) -> Result<(), OpenError> {
-        self.within(MIGRATION_DEADLINE, async {
-            self.migrate(Schema::Registry, &POSTGRES_REGISTRY).await?;
-            self.migrate(Schema::Shard, &POSTGRES_SHARD).await
-        })
-        .await
+        // Usually nothing is pending. A takeover then costs one connection, and waits for no migration's deadline.
+        let pending = self.within(DEADLINE, async {
+            let (mut connection, mut pending) = (self.connect(Schema::Registry).await?, Vec::new());
+            for (schema, migrator) in MIGRATIONS {
+                if self.applied(&mut connection, schema, migrator).await? < migrator.iter().count() {
+                    pending.push((schema, migrator));
+                }
+            }
+            connection.close().await?;
+            Ok(pending)
+        });
+        for (schema, migrator) in pending.await? {
+            self.within(MIGRATION_DEADLINE, self.migrate_one(schema, migrator)).await?;
+        }
+        Ok(())
     }
 
     /// Records the root certificates of the database's CA. Fails if it has others and none of these.

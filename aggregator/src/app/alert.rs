@@ -13,6 +13,7 @@ use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
+use quorate_db::Location;
 use quorate_identity::registry::Registry;
 use quorate_ingest::samples::{InternalBatch, InternalWriter, Value};
 use quorate_logstore::LogStore;
@@ -20,7 +21,6 @@ use quorate_promql::LabelSet;
 use quorate_promql::labels::NAME;
 use quorate_rules::RuleSet;
 use quorate_tsdb::Select;
-use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
@@ -75,8 +75,8 @@ pub struct Alerting {
 }
 
 /// Opens the alerts database, the engine and the state history writer.
-pub async fn open(file: &Path, sources: Sources) -> Result<(Alerts, Alerting), Failure> {
-    let database = Database::open(file).await.map_err(|error| Failure::failed(&error))?;
+pub async fn open(location: &Location, sources: Sources) -> Result<(Alerts, Alerting), Failure> {
+    let database = Database::open_at(location).await.map_err(|error| Failure::failed(&error))?;
     let (audit, lines) = mpsc::channel(LINES_MAX);
     let Sources { rules, snapshots, store, logs, clock, record } = sources;
     let chronicle = StateHistory::new(database.clone());

@@ -1,5 +1,6 @@
 //! The `ca roll` and `ca retire` commands. They change the CA on disk; a running aggregator must then be reloaded.
 
+use super::database::{self, with_registry};
 use super::{configure, runtime};
 use crate::cli::Ca;
 use quorate_common::clock::{Clock, SystemClock};
@@ -8,9 +9,9 @@ use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::service::Service;
 use quorate_common::telemetry;
+use quorate_db::Postgres;
 use quorate_identity::ca::rotation::{retire, roll, rolled_at};
 use quorate_identity::init::StatePaths;
-use quorate_identity::registry::Registry;
 
 /// Maximum number of names listed in an error.
 const NAMED_MAX: usize = 10;
@@ -20,15 +21,20 @@ pub fn change(change: &Ca) -> Result<(), Failure> {
     let (Ca::Roll { common } | Ca::Retire { common, .. }) = change;
     let config = configure(&common.into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
-    Service::AGGREGATOR.with_state(&config.state_dir, || apply(change, &StatePaths::below(&config.state_dir)))
+    let (postgres, paths) = (config.postgres()?, StatePaths::below(&config.state_dir));
+    Service::AGGREGATOR.with_state(&config.state_dir, || apply(change, (postgres.as_ref(), &paths)))
 }
 
-fn apply(change: &Ca, paths: &StatePaths) -> Result<(), Failure> {
-    let now = SystemClock.now().wall;
+fn apply(change: &Ca, state: (Option<&Postgres>, &StatePaths)) -> Result<(), Failure> {
+    let (now, paths) = (SystemClock.now().wall, state.1);
+    if paths.authority.is_dir() {
+        // First, so that the CA does not change unless the registry can record it.
+        with_registry(state, async |_| Ok(()))?;
+    }
     match change {
         Ca::Roll { .. } => {
             roll(paths, now).map_err(|error| Failure::failed(&error))?;
-            note(paths, "roll_ca", now)?;
+            note(state, "roll_ca", now)?;
             tracing::info!(
                 class = "success",
                 "created a new root CA, both are trusted: reload the aggregator"
@@ -36,10 +42,10 @@ fn apply(change: &Ca, paths: &StatePaths) -> Result<(), Failure> {
         }
         Ca::Retire { force, .. } => {
             if !force {
-                refuse_if_needed(paths)?;
+                refuse_if_needed(state)?;
             }
             retire(paths).map_err(|error| Failure::failed(&error))?;
-            note(paths, "retire_ca", now)?;
+            note(state, "retire_ca", now)?;
             tracing::info!(class = "success", "the old root is no longer trusted: reload the aggregator");
         }
     }
@@ -47,9 +53,9 @@ fn apply(change: &Ca, paths: &StatePaths) -> Result<(), Failure> {
 }
 
 /// Fails if any node or user still depends on the old root.
-fn refuse_if_needed(paths: &StatePaths) -> Result<(), Failure> {
-    let Some(at) = rolled_at(paths).map_err(|error| Failure::failed(&error))? else { return Ok(()) };
-    let left = with_registry(paths, async |registry| registry.certified_before(at).await)?;
+fn refuse_if_needed(state: (Option<&Postgres>, &StatePaths)) -> Result<(), Failure> {
+    let Some(at) = rolled_at(state.1).map_err(|error| Failure::failed(&error))? else { return Ok(()) };
+    let left = with_registry(state, async |registry| registry.certified_before(at).await)?;
     if left.is_empty() {
         return Ok(());
     }
@@ -60,23 +66,18 @@ fn refuse_if_needed(paths: &StatePaths) -> Result<(), Failure> {
     )))
 }
 
-fn note(paths: &StatePaths, action: &'static str, now: WallTime) -> Result<(), Failure> {
-    with_registry(paths, async |registry| {
+/// Records the change in the audit log, and the new roots in PostgreSQL.
+fn note(state: (Option<&Postgres>, &StatePaths), action: &'static str, now: WallTime) -> Result<(), Failure> {
+    with_registry(state, async |registry| {
         registry.note_local(action, ("authority", String::new()), now).await
-    })
-}
-
-/// Runs `act` on the registry, whether or not the aggregator is running.
-pub(super) fn with_registry<T>(
-    paths: &StatePaths,
-    act: impl AsyncFnOnce(&Registry) -> Result<T, quorate_identity::registry::RegistryError>,
-) -> Result<T, Failure> {
-    runtime()?.block_on(async {
-        // The trust domain is irrelevant here, because no caller is authenticated.
-        let registry =
-            Registry::open(&paths.registry, "local").await.map_err(|error| Failure::failed(&error))?;
-        let done = act(&registry).await.map_err(|error| Failure::failed(&error));
-        registry.close().await;
-        done
-    })
+    })?;
+    let (Some(postgres), paths) = state else { return Ok(()) };
+    runtime()?
+        .block_on(postgres.set_roots(&database::roots(paths)?))
+        .map_err(|error| Failure::failed(&error))?;
+    tracing::info!(
+        class = "action",
+        "copy ca/ to every other aggregator that uses this database, and reload it"
+    );
+    Ok(())
 }

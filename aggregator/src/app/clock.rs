@@ -3,7 +3,7 @@
 mod rewind;
 
 use super::storage::OwnClock;
-use super::{State, configure, runtime};
+use super::{State, configure, database, runtime};
 use crate::cli::Common;
 use crate::config::Config;
 use quorate_alerting::database::Database;
@@ -13,8 +13,10 @@ use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::service::Service;
 use quorate_common::telemetry;
+use quorate_db::{Postgres, transfer};
 use quorate_identity::ca::Authority;
 use quorate_identity::ca::rotation::renew_server_if;
+use quorate_identity::init::StatePaths;
 use quorate_identity::registry::Registry;
 use quorate_tsdb::db::set_aside_future;
 use rewind::Rewind;
@@ -38,12 +40,23 @@ pub fn reset(common: &Common, force: bool, wall: &dyn Clock) -> Result<(), Failu
     let config = configure(&common.into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(failed)?;
     let now = wall.now().wall;
-    Service::AGGREGATOR.with_state(&config.state_dir, || reset_state(&config, force, now))
+    let postgres = config.postgres()?;
+    Service::AGGREGATOR.with_state(&config.state_dir, || reset_state(&config, postgres.as_ref(), force, now))
 }
 
-fn reset_state(config: &Config, force: bool, now: WallTime) -> Result<(), Failure> {
+fn reset_state(
+    config: &Config,
+    postgres: Option<&Postgres>,
+    force: bool,
+    now: WallTime,
+) -> Result<(), Failure> {
     runtime()?.block_on(async {
-        let state = State::open(config, None).await?;
+        let lock = State::lock(config)?;
+        if let Some(postgres) = postgres {
+            database::check(postgres, &StatePaths::below(&config.state_dir)).await?;
+            transfer::ensure_unused(postgres, Some(postgres.shard())).await.map_err(failed)?;
+        }
+        let state = State::open(config, postgres, Some(lock)).await?;
         match state.registry.last_time().await.map_err(failed)?.filter(|last| *last > now) {
             Some(last) => set_back(&state, last, now, force).await?,
             None => tracing::info!(%now, "the aggregator's clock is not ahead of the system time"),
@@ -68,10 +81,13 @@ async fn set_back(state: &State, last: WallTime, now: WallTime, force: bool) -> 
     })?;
     let rewind = Rewind::new(jump, last, now);
     let files = set_aside_future(&paths.history, now).map_err(failed)?;
-    let alerts = Database::open(&paths.alerts).await.map_err(failed)?;
-    rewind.alerts(alerts.pool()).await.map_err(failed)?;
+    // With PostgreSQL, the registry's connection sees the alerts too.
+    if registry.postgres().is_none() {
+        let alerts = Database::open(&paths.alerts).await.map_err(failed)?;
+        rewind.alerts(alerts.write_pool()).await.map_err(failed)?;
+    }
     // Last, so that an interrupted reset can be run again.
-    rewind.registry(registry.pool()).await.map_err(failed)?;
+    rewind.registry(registry.write_pool()).await.map_err(failed)?;
     let detail = format!("from {last}, {files} files moved to history/future");
     registry.note_local("reset_clock", ("aggregator", detail), now).await.map_err(failed)?;
     tracing::info!(class = "success", %now, "the clock is reset: start the aggregator");

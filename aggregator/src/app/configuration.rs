@@ -53,6 +53,7 @@ pub fn locate(cli: &mut Cli) {
             | Command::Restore(Restore { common, .. })
             | Command::TestRoutes(TestRoutes { common, .. })
             | Command::ResetClock { common, .. }
+            | Command::MigrateDatabase { common }
             | Command::CheckConfig { common }
             | Command::Doctor { common, .. },
         ) => common,

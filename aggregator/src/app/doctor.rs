@@ -1,6 +1,7 @@
 //! The `doctor` command: checks that the aggregator can start, as the user that runs it. It changes nothing.
 
 use super::configuration::{configure, describe, made};
+use super::{database, runtime};
 use crate::cli::Common;
 use crate::config::Config;
 use quorate_common::account::{check_access, run_as};
@@ -22,9 +23,10 @@ use std::path::Path;
 /// Runs `doctor`.
 pub fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Failure> {
     let configured = configure(&common.into()).map_or_else(|_| Config::default(), |loaded| loaded.value);
-    let dir = common.dir.clone().unwrap_or(configured.state_dir);
+    let dir = common.dir.clone().unwrap_or_else(|| configured.state_dir.clone());
     let account = Service::AGGREGATOR.account(&dir);
-    let findings = run_as(account.as_ref(), || Ok([configuration(common), state(&dir, now)].concat()))?;
+    let all = || Ok([configuration(common), state(&dir, now), backend(&configured, &dir)].concat());
+    let findings = run_as(account.as_ref(), all)?;
     let (report, environment) = (Report { findings }, Environment::capture());
     if json {
         print(&serde_json::to_string(&report).map_err(|error| Failure::failed(&error))?);
@@ -74,6 +76,29 @@ fn state(dir: &Path, now: WallTime) -> Vec<Finding> {
         Err(error) => findings.push(Finding::failed("certificate", chain(&error))),
     }
     findings
+}
+
+/// Checks that the configured database holds the state. Working SQLite files are not listed.
+fn backend(config: &Config, dir: &Path) -> Vec<Finding> {
+    let paths = StatePaths::below(dir);
+    let checked = config.postgres().and_then(|postgres| {
+        let check = async {
+            match (&postgres, paths.authority.is_dir()) {
+                (postgres, true) => database::diagnose(postgres.as_ref(), &paths).await,
+                (Some(postgres), false) => database::inspect(postgres).await.map(drop),
+                (None, false) => Ok(()),
+            }
+        };
+        runtime()?.block_on(check)?;
+        Ok(postgres)
+    });
+    match checked {
+        Ok(postgres) => {
+            postgres.iter().map(|it| Finding::ok("database", format!("PostgreSQL {it}"))).collect()
+        }
+        Err(Failure::Configuration(text) | Failure::Failed(text)) => vec![Finding::failed("database", text)],
+        Err(Failure::Verdict(_)) => Vec::new(),
+    }
 }
 
 fn finding(check: &str, result: Result<String, impl std::error::Error>) -> Finding {

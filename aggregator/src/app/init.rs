@@ -1,6 +1,6 @@
 //! The `init` command: creates the state, starts the service and prints how to add nodes.
 
-use super::{configuration, host_addresses, local_admin, runtime};
+use super::{configuration, database, host_addresses, local_admin, runtime};
 use crate::cli::Init;
 use crate::config::Config;
 use quorate_common::config::Environment;
@@ -10,8 +10,9 @@ use quorate_common::service::Service;
 use quorate_common::telemetry;
 use quorate_common::terminal::text::quoted;
 use quorate_common::token::ADDRESSES_MAX;
+use quorate_db::Postgres;
 use quorate_identity::init::{self, InitError, Initialised, StatePaths};
-use quorate_identity::registry::{JoinSpec, Registry};
+use quorate_identity::registry::JoinSpec;
 
 const SERVICE: Service = Service::AGGREGATOR;
 
@@ -19,13 +20,20 @@ const SERVICE: Service = Service::AGGREGATOR;
 pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
     let config = configuration::configure(&(&flags.common).into())?.value;
     telemetry::start_quietly(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
+    let postgres = config.postgres()?;
+    let postgres = postgres.as_ref();
     if flags.recover {
-        return recover(&config, now);
+        return recover(&config, postgres, now);
     }
     let dir = &config.state_dir;
-    let created = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, flags, now)))?;
+    let created = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, postgres, flags, now)))?;
     let (hosts, enroll) = created.ok_or_else(|| already_initialised(&config, flags))?;
     print(&format!("Created the CA and the admin credential in {}.", dir.display()));
+    if let Some(postgres) = postgres {
+        print(&format!(
+            "Created the registry in PostgreSQL ({postgres}). The aggregator needs the same URL."
+        ));
+    }
     let hosts_file = StatePaths::below(dir).hosts;
     print(&format!("Nodes will connect to {} (listed in {}).", hosts.join(", "), hosts_file.display()));
     let started = if flags.no_start { Ok(false) } else { SERVICE.start(dir, true) };
@@ -50,6 +58,7 @@ pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
 /// Creates the state. Returns the aggregator's hosts and the command that enrols a node; `None` if it exists.
 async fn create(
     config: &Config,
+    postgres: Option<&Postgres>,
     flags: &Init,
     now: WallTime,
 ) -> Result<Option<(Vec<String>, Option<String>)>, Failure> {
@@ -60,18 +69,33 @@ async fn create(
     let (dir, name, trust_domain) =
         (config.state_dir.clone(), flags.name.clone(), flags.trust_domain.clone());
     let options = init::Options { dir, name, hosts, trust_domain };
-    let made = match init::init(&options, now).await {
+    if let Some(postgres) = postgres.filter(|_| !StatePaths::below(&options.dir).authority.is_dir()) {
+        prepare_empty(postgres).await?;
+    }
+    let made = match init::init_with(&options, postgres, now).await {
         Err(InitError::Present(_)) => return Ok(None),
         made => made.map_err(|error| Failure::failed(&error))?,
     };
-    finish(&made, config);
-    let enroll = if flags.no_token { None } else { enroll_command(config, &options, &made, now).await? };
+    finish(&made, config, postgres)?;
+    let enroll =
+        if flags.no_token { None } else { enroll_command(config, postgres, &options, &made, now).await? };
     Ok(Some((options.hosts, enroll)))
+}
+
+async fn prepare_empty(postgres: &Postgres) -> Result<(), Failure> {
+    if !database::inspect(postgres).await?.is_empty() {
+        return Err(Failure::Failed(format!(
+            "the PostgreSQL database {postgres} is already initialised, so nothing was changed: use an empty database, \
+             or for a standby or another shard copy `ca/` from one of its aggregators instead of running `init`"
+        )));
+    }
+    database::prepare(postgres).await
 }
 
 /// Creates a join token and returns the command that uses it; `None` if the enrolment port is only chosen at startup.
 async fn enroll_command(
     config: &Config,
+    postgres: Option<&Postgres>,
     options: &init::Options,
     made: &Initialised,
     now: WallTime,
@@ -82,8 +106,7 @@ async fn enroll_command(
         (advertised, _) => advertised.to_vec(),
     };
     addresses.truncate(ADDRESSES_MAX);
-    let registry = Registry::open(&made.paths.registry, &options.trust_domain).await;
-    let registry = registry.map_err(|error| Failure::failed(&error))?;
+    let registry = database::open_registry(postgres, &made.paths, &options.trust_domain).await?;
     let created = registry.create_join_token("local", &JoinSpec::default(), now).await;
     registry.close().await;
     let token =
@@ -91,22 +114,32 @@ async fn enroll_command(
     Ok(Some(token.command().map_err(|error| Failure::failed(&error))?.to_string()))
 }
 
-fn recover(config: &Config, now: WallTime) -> Result<(), Failure> {
+fn recover(config: &Config, postgres: Option<&Postgres>, now: WallTime) -> Result<(), Failure> {
     let dir = &config.state_dir;
-    SERVICE.with_state(dir, || {
-        let made = runtime()?.block_on(init::recover(dir, now)).map_err(|error| Failure::failed(&error))?;
-        finish(&made, config);
-        Ok(())
-    })?;
+    let recovered = || {
+        runtime()?.block_on(async {
+            database::check_or_empty(postgres, &StatePaths::below(dir)).await?;
+            if let Some(postgres) = postgres {
+                database::prepare(postgres).await?;
+            }
+            let made =
+                init::recover_with(dir, postgres, now).await.map_err(|error| Failure::failed(&error))?;
+            finish(&made, config, postgres)
+        })
+    };
+    SERVICE.with_state(dir, recovered)?;
     print(&format!("Created a new admin credential in {}.", dir.join("admin").display()));
-    if !SERVICE.if_running(dir, "reload")? {
+    if postgres.is_none() && !SERVICE.if_running(dir, "reload")? {
         print("If the aggregator is running, reload it (SIGHUP) so that it accepts the credential.");
     }
     print(&format!("Next: {} status", cli_command(config)));
     Ok(())
 }
 
-fn finish(made: &Initialised, config: &Config) {
+fn finish(made: &Initialised, config: &Config, postgres: Option<&Postgres>) -> Result<(), Failure> {
+    if let Some(postgres) = postgres {
+        database::mark(postgres, &made.paths)?;
+    }
     // An existing file has the port that the aggregator really bound.
     if !local_admin::config_path(&made.paths).is_file() {
         local_admin::write_config(&made.paths, config.listen.grpc);
@@ -118,6 +151,7 @@ fn finish(made: &Initialised, config: &Config) {
         ca = %made.paths.admin_roots.display(),
         "the admin credential is ready"
     );
+    Ok(())
 }
 
 fn already_initialised(config: &Config, flags: &Init) -> Failure {

@@ -1,4 +1,5 @@
-//! Removes ephemeral nodes that have been absent for their expiry time, and later their history.
+//! Removes ephemeral nodes that have been absent for their expiry time, and later their history. Also drops what is
+//! left here of a node that was forgotten through another shard.
 
 use super::listeners::Services;
 use quorate_api::grpc::cluster::Clusters;
@@ -6,6 +7,7 @@ use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_health::Expiry;
+use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::RegistryError;
 use quorate_tsdb::Append;
 use std::sync::Arc;
@@ -37,12 +39,19 @@ impl NodeExpiry {
     pub async fn run(self, shutdown: Shutdown) {
         let mut expiry = Expiry::default();
         let (mut check, mut trim) = (tokio::time::interval(CHECK_EVERY), tokio::time::interval(TRIM_EVERY));
+        let mut roster = self.clusters.registry.roster();
+        let (mut known, is_shared) =
+            (roster.borrow_and_update().clone(), self.clusters.registry.postgres().is_some());
         loop {
             let done = tokio::select! {
                 biased;
                 () = shutdown.asked() => return,
                 _ = trim.tick() => self.trim().await,
                 _ = check.tick() => self.expire(&mut expiry).await,
+                Ok(()) = roster.changed(), if is_shared => {
+                    let current = roster.borrow_and_update().clone();
+                    self.drop_forgotten(&mut known, current).await
+                }
             };
             if let Err(error) = done {
                 tracing::error!(class = "failure", error = chain(&error), "failed to remove expired nodes");
@@ -61,6 +70,27 @@ impl NodeExpiry {
                 live.forget(member.id);
             }
         }
+        Ok(())
+    }
+
+    /// Drops the state of the nodes that are in `known` and no longer in the registry, and then updates `known`.
+    async fn drop_forgotten(
+        &self,
+        known: &mut Arc<AuthCache>,
+        current: Arc<AuthCache>,
+    ) -> Result<(), RegistryError> {
+        let Clusters { registry, live, agents, .. } = &self.clusters;
+        for member in known.members() {
+            if current.node(member.name.as_str()).is_some_and(|entry| entry.node == Some(member.id)) {
+                continue;
+            }
+            agents.end(member.id, true).await;
+            live.forget(member.id);
+            if !registry.is_expired(member.id).await? {
+                self.store.forget(member.id);
+            }
+        }
+        *known = current;
         Ok(())
     }
 

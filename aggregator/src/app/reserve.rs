@@ -3,6 +3,7 @@
 use quorate_common::error::chain;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
+use quorate_db::Pool;
 use quorate_identity::init::StatePaths;
 use quorate_identity::sqlite;
 use quorate_tsdb::db::RESERVE_FILE;
@@ -28,12 +29,14 @@ pub async fn pin(paths: &StatePaths) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The writing connections of the pinned databases.
-pub struct Reserves([SqlitePool; 2]);
+/// The writing connections of the pinned databases. With PostgreSQL there are none.
+pub struct Reserves(Vec<SqlitePool>);
 
 impl Reserves {
     /// Fills the reserves now, and keeps them filled until shutdown.
-    pub async fn begin(pools: [SqlitePool; 2], shutdown: &Shutdown) -> Reserves {
+    pub async fn begin(pools: [&Pool; 2], shutdown: &Shutdown) -> Reserves {
+        let files = pools.into_iter().filter(|pool| pool.postgres().is_none());
+        let pools: Vec<SqlitePool> = files.map(|pool| pool.sqlite().clone()).collect();
         let (reserves, stop) = (Reserves(pools.clone()), shutdown.clone());
         reserves.refill().await;
         shutdown.spawn("database reserves", async move {

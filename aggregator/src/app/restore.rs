@@ -1,17 +1,20 @@
 //! The `restore` command: unpacks a backup into the state directory of a stopped aggregator.
 
-use super::authority::with_registry;
-use super::configure;
+use super::database::{self, with_registry};
+use super::{configure, runtime};
 use crate::cli::Restore;
 use quorate_common::archive::Summary;
+use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::config::Environment;
 use quorate_common::model::time::{BootTime, WallTime};
 use quorate_common::program::Failure;
 use quorate_common::service::Service;
 use quorate_common::telemetry;
+use quorate_db::Postgres;
+use quorate_db::transfer::{self, Existing, Files};
 use quorate_identity::init::StatePaths;
-use quorate_identity::restore::{check_opened, restore_opened};
+use quorate_identity::restore::{Staged, check_opened};
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
@@ -32,7 +35,11 @@ pub fn run(flags: &Restore) -> Result<(), Failure> {
         return Ok(());
     }
     let dir = &config.state_dir;
-    let summary = Service::AGGREGATOR.with_state(dir, || unpack(flags, file, dir))?;
+    let postgres = match flags.keep_database {
+        true => Some(database::required(&config, "--keep-database")?),
+        false => config.postgres()?,
+    };
+    let summary = Service::AGGREGATOR.with_state(dir, || unpack(flags, file, dir, postgres.as_ref()))?;
     tell(&summary, "restored");
     if !summary.about.has_keys {
         tracing::warn!(
@@ -53,17 +60,78 @@ fn open(backup: &Path) -> Result<File, Failure> {
     })
 }
 
-fn unpack(flags: &Restore, file: File, dir: &Path) -> Result<Summary, Failure> {
+fn unpack(flags: &Restore, file: File, dir: &Path, postgres: Option<&Postgres>) -> Result<Summary, Failure> {
+    if let Some(postgres) = postgres {
+        // Before unpacking, which can take long.
+        runtime()?.block_on(check_database(flags, postgres))?;
+    }
     let all = file.metadata().map_or(0, |metadata| metadata.len());
     let mut progress = Progress { all, shown: None, live: io::stderr().is_terminal() };
-    let restored = restore_opened((&flags.from, file), dir, flags.force, &mut |bytes| progress.show(bytes));
+    let staged = Staged::unpack((&flags.from, file), dir, flags.force, &mut |bytes| progress.show(bytes));
     progress.end();
-    let summary = restored.map_err(|error| Failure::failed(&error))?;
-    let detail = format!("backup of {} at {}", summary.about.aggregator, created(&summary));
-    with_registry(&StatePaths::below(dir), async |registry| {
+    let staged = staged.map_err(|error| Failure::failed(&error))?;
+    if let Some(postgres) = postgres {
+        runtime()?.block_on(load(flags, postgres, &StatePaths::below(staged.path()), dir))?;
+    }
+    let summary = staged.finish().map_err(|error| Failure::failed(&error))?;
+    let only = if flags.keep_database { ", without the database" } else { "" };
+    let detail = format!("backup of {} at {}{only}", summary.about.aggregator, created(&summary));
+    with_registry((postgres, &StatePaths::below(dir)), async |registry| {
         registry.note_local("restore", ("aggregator", detail), SystemClock.now().wall).await
     })?;
     Ok(summary)
+}
+
+/// Fails if the flags do not fit the database, or an aggregator uses what would be replaced. Returns its roots.
+async fn check_database(flags: &Restore, postgres: &Postgres) -> Result<Vec<String>, Failure> {
+    let stored = database::inspect(postgres).await?;
+    let problem = match (stored.is_empty(), flags.keep_database) {
+        (true, true) => "is empty: correct the URL, or restore without --keep-database",
+        (true, false) | (false, true) => return Ok(stored),
+        (false, false) if flags.force => {
+            transfer::ensure_unused(postgres, None).await.map_err(|error| Failure::failed(&error))?;
+            return Ok(stored);
+        }
+        (false, false) => {
+            "is not empty: --keep-database restores only this host's files, and --force also replaces the database's \
+             contents with the backup's"
+        }
+    };
+    Err(Failure::Failed(format!("the PostgreSQL database {postgres} {problem}")))
+}
+
+/// Moves the staged databases into PostgreSQL.
+async fn load(flags: &Restore, postgres: &Postgres, staged: &StatePaths, dir: &Path) -> Result<(), Failure> {
+    let is_initialised = database::belongs(postgres, &check_database(flags, postgres).await?, staged)?;
+    if !flags.keep_database {
+        database::prepare(postgres).await?;
+        if is_initialised {
+            save_database(postgres, dir).await?;
+        }
+        let files = Files { registry: &staged.registry, alerts: &staged.alerts };
+        let existing = if is_initialised { Existing::Replace } else { Existing::Refuse };
+        let counts = transfer::import(postgres, files, &database::roots(staged)?, existing).await;
+        let rows: u64 = counts.map_err(|error| Failure::failed(&error))?.iter().map(|(_, rows)| rows).sum();
+        tracing::info!(class = "success", %postgres, rows, "loaded and verified the database");
+    }
+    for file in [&staged.registry, &staged.alerts] {
+        // A file that stays does no harm: the marker says that it is stale.
+        std::fs::remove_file(file).ok();
+    }
+    database::mark(postgres, staged)
+}
+
+/// Writes what a restore replaces to SQLite files, so that no old state is deleted.
+async fn save_database(postgres: &Postgres, dir: &Path) -> Result<(), Failure> {
+    let mut names = (1..u32::MAX).map(|number| dir.join(format!("before-restore-database-{number}")));
+    let aside = names.find(|path| path.symlink_metadata().is_err()).unwrap_or_default();
+    atomic_file::create_directory(&aside)
+        .map_err(|error| Failure::Failed(format!("failed to create `{}`: {error}", aside.display())))?;
+    let StatePaths { registry, alerts, .. } = StatePaths::below(&aside);
+    let saved = transfer::export(postgres, Files { registry: &registry, alerts: &alerts }).await;
+    saved.map_err(|error| Failure::failed(&error))?;
+    tracing::info!(directory = %aside.display(), "saved the database's previous contents");
+    Ok(())
 }
 
 fn tell(summary: &Summary, what: &str) {

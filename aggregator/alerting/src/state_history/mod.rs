@@ -16,7 +16,7 @@ mod rule_version;
 mod timeline;
 mod writer;
 
-pub use database::{StateHistory, insert};
+pub use database::{StateHistory, insert, statements};
 pub use health_record::HealthRecord;
 pub use rule_version::RuleVersion;
 pub use timeline::{Pause, Timeline};

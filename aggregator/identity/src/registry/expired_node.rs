@@ -41,6 +41,12 @@ impl Registry {
         self.expired.subscribe()
     }
 
+    /// Whether the history of this expired node is kept.
+    pub async fn is_expired(&self, node: NodeId) -> Result<bool, RegistryError> {
+        let row = db::query("SELECT 1 FROM expired_nodes WHERE id = $1").bind(node.0);
+        Ok(row.fetch_optional(&self.pool).await?.is_some())
+    }
+
     /// Loads the expired nodes, and deletes those that expired before `before` or exceed the limit. Returns the
     /// deleted ones, whose history can be dropped.
     pub async fn trim_expired_nodes(&self, before: WallTime) -> Result<Vec<NodeId>, RegistryError> {

@@ -5,8 +5,8 @@
 //! nanoseconds since the epoch.
 
 use quorate_common::model::time::WallTime;
+use quorate_db::{self as db, ColumnType, Pool, Scan, Table, Transaction};
 use serde_json::Value;
-use sqlx::{AssertSqlSafe, SqliteConnection, SqlitePool};
 use std::ops::Range;
 
 const NS_PER_MS: i64 = 1_000_000;
@@ -14,10 +14,6 @@ const NS_PER_MS: i64 = 1_000_000;
 const LEAD_MS: i64 = 3_600_000;
 /// Beyond this an integer means "never", or is no timestamp.
 const HORIZON_MS: i64 = 10 * 366 * 86_400_000;
-/// Columns to convert. The audit log is immutable, and `enrolled_ms` identifies a node's certificates.
-const COLUMNS: &str = "SELECT t.name, c.name FROM sqlite_schema t, pragma_table_info(t.name) c \
-    WHERE t.type = 'table' AND t.name != 'audit' AND c.name != 'enrolled_ms' \
-    AND (c.name GLOB '*_ms' OR c.name IN ('body', 'life') AND c.type = 'TEXT') ORDER BY t.name, c.cid DESC";
 
 /// A mapping of future timestamps to present ones.
 pub struct Rewind {
@@ -38,17 +34,15 @@ impl Rewind {
     }
 
     /// Converts `alerts.db`, in one transaction.
-    pub async fn alerts(&self, pool: &SqlitePool) -> sqlx::Result<()> {
+    pub async fn alerts(&self, pool: &Pool) -> sqlx::Result<()> {
         let mut change = pool.begin().await?;
         self.tables(&mut change).await?;
-        let sql = "UPDATE silences SET until_ms = (body ->> 'until') / $1";
-        sqlx::query(sql).bind(NS_PER_MS).execute(&mut *change).await?;
         change.commit().await
     }
 
-    /// Converts `registry.db`, in one transaction.
-    pub async fn registry(&self, pool: &SqlitePool) -> sqlx::Result<()> {
-        let mut change = pool.begin().await?;
+    /// Converts `registry.db`, or all of a shard's tables in PostgreSQL, in one transaction.
+    pub async fn registry(&self, pool: &Pool) -> sqlx::Result<()> {
+        let mut change = pool.begin_exclusive().await?;
         // Samples since the jump are set aside, so the next start reports that time as a gap.
         for sql in [
             "DELETE FROM clock_jumps WHERE to_ms > $1",
@@ -57,49 +51,56 @@ impl Rewind {
             "UPDATE heard SET at_ms = $1 WHERE at_ms > $1",
             "UPDATE ran SET at_ms = $1",
         ] {
-            sqlx::query(sql).bind(self.floor_ms).execute(&mut *change).await?;
+            db::query(sql).bind(self.floor_ms).execute(&mut change).await?;
         }
         self.tables(&mut change).await?;
         change.commit().await
     }
 
-    async fn tables(&self, change: &mut SqliteConnection) -> sqlx::Result<()> {
-        let columns: Vec<(String, String)> = sqlx::query_as(COLUMNS).fetch_all(&mut *change).await?;
-        for (table, column) in &columns {
-            match column.ends_with("_ms") {
-                true => self.millis(change, table, column).await?,
-                false => self.json(change, table, column).await?,
+    async fn tables(&self, change: &mut Transaction) -> sqlx::Result<()> {
+        // The audit log is immutable, and `enrolled_ms` identifies a node's certificates.
+        for Table { name, columns } in Table::list(change).await?.iter().filter(|table| table.name != "audit")
+        {
+            for (column, kind) in columns.iter().rev() {
+                if column.ends_with("_ms") && column != "enrolled_ms" {
+                    self.millis(change, name, column).await?;
+                } else if ["body", "life"].contains(&&**column) && *kind == ColumnType::Text {
+                    self.json(change, name, column).await?;
+                }
+            }
+            if name == "silences" {
+                copy_silence_ends(change).await?;
             }
         }
         Ok(())
     }
 
-    async fn millis(&self, change: &mut SqliteConnection, table: &str, column: &str) -> sqlx::Result<()> {
+    async fn millis(&self, change: &mut Transaction, table: &str, column: &str) -> sqlx::Result<()> {
         // A token that was created before the jump keeps its expiry. `created_ms` is converted afterwards.
         let written = if column == "expires_ms" { "created_ms" } else { column };
-        let sql = format!(
-            "UPDATE OR IGNORE {table} SET {column} = MAX({column} - $1, $2) WHERE {written} >= $3 AND {written} < $4"
+        let mut sql = format!(
+            "UPDATE {table} SET {column} = CASE WHEN {column} - $1 > $2 THEN {column} - $1 ELSE $2 END \
+             WHERE {written} >= $3 AND {written} < $4"
         );
-        let update = sqlx::query(AssertSqlSafe(sql)).bind(self.by_ms).bind(self.floor_ms);
+        if table == "escalations" {
+            // The time is part of the key, so a row stays if another has or gets its new time.
+            sql += " AND NOT EXISTS (SELECT 1 FROM escalations AS other \
+                    WHERE other.alert = escalations.alert AND other.level = escalations.level \
+                    AND (other.at_ms = escalations.at_ms - $1 OR escalations.at_ms - $1 <= $2 \
+                    AND (other.at_ms = $2 OR other.at_ms > escalations.at_ms AND other.at_ms - $1 <= $2)))";
+        }
+        let update = db::query(sql).bind(self.by_ms).bind(self.floor_ms);
         update.bind(self.future_ms.start).bind(self.future_ms.end).execute(change).await.map(drop)
     }
 
-    async fn json(&self, change: &mut SqliteConnection, table: &str, column: &str) -> sqlx::Result<()> {
-        let select = format!(
-            "SELECT rowid, {column} FROM {table} WHERE rowid > $1 AND {column} IS NOT NULL ORDER BY rowid LIMIT 500"
-        );
-        let update = format!("UPDATE {table} SET {column} = $1 WHERE rowid = $2");
-        let mut after = Some(i64::MIN);
-        while let Some(id) = after {
-            let rows: Vec<(i64, String)> =
-                sqlx::query_as(AssertSqlSafe(&*select)).bind(id).fetch_all(&mut *change).await?;
-            after = rows.last().map(|(id, _)| *id);
-            for (id, text) in rows {
-                let mut body: Value = serde_json::from_str(&text).unwrap_or_default();
+    async fn json(&self, change: &mut Transaction, table: &str, column: &str) -> sqlx::Result<()> {
+        let mut scan = Scan::new(table, column);
+        while let Some(rows) = scan.next(change).await? {
+            for row in rows {
+                let mut body = json(&row)?;
                 let stays = table == "silences" && self.spans_jump(&body);
                 if !stays && self.shift(&mut body) > 0 {
-                    let update = sqlx::query(AssertSqlSafe(&*update)).bind(body.to_string()).bind(id);
-                    update.execute(&mut *change).await?;
+                    scan.update(change, &row, column, body.to_string().into()).await?;
                 }
             }
         }
@@ -126,10 +127,29 @@ impl Rewind {
     }
 }
 
+/// Sets each silence's `until_ms` from its converted body.
+async fn copy_silence_ends(change: &mut Transaction) -> sqlx::Result<()> {
+    let mut scan = Scan::new("silences", "body");
+    while let Some(rows) = scan.next(change).await? {
+        for row in rows {
+            if let Some(until) = json(&row)?["until"].as_i64() {
+                scan.update(change, &row, "until_ms", (until / NS_PER_MS).into()).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The JSON in a row's first column; null if it has none.
+fn json(row: &db::Row) -> sqlx::Result<Value> {
+    Ok(row.at::<Option<&str>>(0)?.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use quorate_alerting::database::Database;
+    use quorate_db::testing::location;
     use quorate_identity::registry::Registry;
     use quorate_notify::database::PageStore;
     use quorate_notify::silence::Silence;
@@ -146,7 +166,7 @@ mod tests {
     #[tokio::test]
     async fn silences_keep_their_real_dates_or_their_remaining_time() {
         let dir = tempfile::tempdir().unwrap();
-        let database = Database::open(&dir.path().join("alerts.db")).await.unwrap();
+        let database = Database::open_at(&location(&dir.path().join("alerts.db")).await).await.unwrap();
         let pages = PageStore::new(database.clone());
         let cases = [
             ("ended in the future", (-1, 366), (-1, 1)),
@@ -162,7 +182,7 @@ mod tests {
             pages.keep_silence(&silence(id, before), day(0)).await.unwrap();
         }
         for _ in 0..2 {
-            rewind().alerts(database.pool()).await.unwrap();
+            rewind().alerts(database.write_pool()).await.unwrap();
             assert_eq!(pages.silences().await.unwrap(), cases.map(|(id, _, after)| silence(id, after)));
         }
     }
@@ -170,16 +190,31 @@ mod tests {
     #[tokio::test]
     async fn tokens_keep_their_lifetimes() {
         let dir = tempfile::tempdir().unwrap();
-        let registry = Registry::open(&dir.path().join("registry.db"), "q").await.unwrap();
+        let registry =
+            Registry::open_at(&location(&dir.path().join("registry.db")).await, "q").await.unwrap();
         let millis = |(from, to)| (day(from).as_millis(), day(to).as_millis());
         for (created, expires) in [(-1, 400), (366, 400)].map(millis) {
             let sql = "INSERT INTO access_tokens (id, secret_sha256, name, role, owner, created_ms, expires_ms) \
                        VALUES ($1, $1, 'grafana', 'viewer', 'ada', $1, $2)";
-            sqlx::query(sql).bind(created).bind(expires).execute(registry.pool()).await.unwrap();
+            db::query(sql).bind(created).bind(expires).execute(registry.write_pool()).await.unwrap();
         }
-        rewind().registry(registry.pool()).await.unwrap();
-        let tokens = sqlx::query_as("SELECT created_ms, expires_ms FROM access_tokens ORDER BY id");
-        let tokens: Vec<(i64, i64)> = tokens.fetch_all(registry.pool()).await.unwrap();
+        rewind().registry(registry.write_pool()).await.unwrap();
+        let tokens = db::query_as("SELECT created_ms, expires_ms FROM access_tokens ORDER BY id");
+        let tokens: Vec<(i64, i64)> = tokens.fetch_all(registry.write_pool()).await.unwrap();
         assert_eq!(tokens, [(-1, 400), (1, 35)].map(millis));
+    }
+
+    #[tokio::test]
+    async fn escalations_that_would_get_the_same_time_do_not_fail_the_reset() {
+        let dir = tempfile::tempdir().unwrap();
+        let database = Database::open_at(&location(&dir.path().join("alerts.db")).await).await.unwrap();
+        let (pool, jumped) = (database.write_pool(), day(365).as_millis());
+        for at_ms in [jumped - 2, jumped - 1, jumped + 5] {
+            let insert = db::query("INSERT INTO escalations VALUES ('a', $1, 1, '{}')");
+            insert.bind(at_ms).execute(pool).await.unwrap();
+        }
+        rewind().alerts(pool).await.unwrap();
+        let times = db::query_scalar::<i64>("SELECT at_ms FROM escalations ORDER BY at_ms").fetch_all(pool);
+        assert_eq!(times.await.unwrap()[..2], [day(0).as_millis(), day(0).as_millis() + 5]);
     }
 }

@@ -71,7 +71,7 @@ impl Standby<'_> {
         let program = std::env::current_exe().map_err(|error| Failure::failed(&error))?;
         let dir = self.loaded.value.state_dir.clone();
         let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
-        database::check(&postgres).await?;
+        database::check(&postgres, &paths).await?;
         let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
         let mut compiled = compile(self.loaded, &listeners)?;
         self.point_cli(&listeners);
