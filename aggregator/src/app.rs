@@ -14,6 +14,7 @@ mod database;
 mod doctor;
 mod durations;
 mod evidence;
+mod export;
 mod gap;
 mod health;
 mod host_addresses;
@@ -119,6 +120,7 @@ struct Aggregator {
     settings: Settings,
     agents: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>,
     history: History,
+    export: Option<export::Export>,
     /// Handle to the alert engine, for the APIs.
     alerts: Alerts,
     alerting: alert::Alerting,
@@ -220,6 +222,7 @@ async fn build(
     let doors = open_listeners(&loaded.value, &paths, listeners, started).await?;
     let settings = Settings::new((loaded, compiled), &doors.public_url, telling, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
+    let export = export::start(&settings.config, (&history.store, &registry), &clock, shutdown).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
     let verdicts = watch::Sender::new(Arc::new(Snapshot::empty()));
@@ -258,6 +261,7 @@ async fn build(
     let (services, judge) = checks::wire((parts, &doors), &settings, last, shutdown).await?;
     notify.removed.connect(services.checks.checks());
     config_series::start(&services, settings.evaluate.subscribe(), shutdown);
+    export.iter().for_each(|export| export.report(&services, shutdown));
     tracing::info!(limits = %status::limits(&settings.config.limits), "limits");
     Ok(Aggregator {
         doors,
@@ -266,6 +270,7 @@ async fn build(
         settings,
         agents: Box::pin(agents_task),
         history,
+        export,
         alerts,
         alerting,
         notify,
@@ -361,6 +366,7 @@ impl Aggregator {
         let close = join3(release, self.history.close(), reserves.checkpoint());
         let stopped = async {
             let finished = shutdown.finished(STOP_DEADLINE).await;
+            export::drain(self.export.as_ref()).await;
             // A hung disk must not block exit. Agents still hold whatever was not persisted.
             finished && tokio::time::timeout(STOP_DEADLINE, close).await.is_ok()
         };

@@ -40,6 +40,8 @@ pub struct Config {
     pub history: quorate_tsdb::db::Config,
     /// Log storage, retention and limits.
     pub logs: quorate_logstore::Config,
+    /// Export to remote stores.
+    pub export: quorate_export::Config,
     /// Service checks that the aggregator runs, or assigns to agents.
     pub check: Vec<quorate_probe::Check>,
     /// Limits on the checks that operators create through the API.
@@ -111,6 +113,7 @@ impl Default for Config {
             evaluate: quorate_health::Config::default(),
             history: quorate_tsdb::db::Config::default(),
             logs: quorate_logstore::Config::default(),
+            export: quorate_export::Config::default(),
             check: Vec::new(),
             api_checks: quorate_checks::ApiConfig::default(),
             rules: quorate_rules::config::Config::default(),
@@ -181,6 +184,7 @@ impl Config {
             ("ha", self.ha != new.ha),
             ("identity", self.identity != new.identity),
             ("history", self.history != new.history),
+            ("export", self.export != new.export),
             ("log.format, log.colour", log(self) != log(new)),
         ];
         parts.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
@@ -192,6 +196,7 @@ impl Config {
         let log = telemetry::Config { level: new.log.level, ..self.log };
         let (state_dir, listen) = (self.state_dir.clone(), self.listen.clone());
         let http = http::Config { url: new.http.url.clone(), ..self.http.clone() };
+        let new = Config { export: self.export.clone(), ..new };
         let Config { identity, history, .. } = *self;
         let new = Config { database: self.database.clone(), ha: self.ha.clone(), ..new };
         Config { state_dir, host_job: self.host_job.clone(), listen, http, identity, history, log, ..new }
@@ -261,6 +266,6 @@ mod tests {
         assert_eq!((merged.limits.door.connections_max, merged.log.level), (7, telemetry::Level::Debug));
         // A new section may need adding to both `needs_restart` and `merged`.
         let keys = serde_json::to_value(&old).unwrap().as_object().unwrap().len();
-        assert_eq!(keys, 16, "a section was added or removed");
+        assert_eq!(keys, 19, "a section was added or removed");
     }
 }

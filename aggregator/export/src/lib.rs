@@ -1,1 +1,14 @@
 //! Exports stored samples and logs to remote stores.
+//!
+//! Both signals share the configuration of a [`Destination`], the HTTP [`Client`], its [`Backoff`] and the [`Stats`].
+
+mod backoff;
+mod client;
+mod config;
+pub mod samples;
+mod stats;
+
+pub use backoff::Backoff;
+pub use client::{Client, SendError, SendErrorKind};
+pub use config::{Authorization, BasicAuth, Config, Destination};
+pub use stats::{Signal, Stats, StatsValue, reason};

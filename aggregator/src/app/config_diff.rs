@@ -28,6 +28,10 @@ pub(super) fn changes(old: &Config, new: &Config) -> String {
 /// A value as the log may show it: without a receiver's inline credentials, or the path of its URL.
 fn shown(key: &str, value: Option<&Value>) -> String {
     let Some(value) = value else { return "unset".to_owned() };
+    // URLs, credentials and headers are all strings.
+    if key.starts_with("export.") && value.is_string() {
+        return "<secret>".to_owned();
+    }
     if !key.starts_with("notify.receiver.") || value.is_null() || *value == "" {
         return value.to_string();
     }

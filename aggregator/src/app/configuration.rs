@@ -100,8 +100,8 @@ fn read(common: &Common) -> (Option<Loaded<Config>>, Vec<Problem>) {
         problems.extend(
             loaded.value.host_job_problem().map(|text| loaded.problem("aggregator", "host_job", &text)),
         );
-        let quorum = loaded.value.evaluate.problems();
-        problems.extend(quorum.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
+        let sections = loaded.value.evaluate.problems().chain(loaded.value.export.problems());
+        problems.extend(sections.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
     }
     (loaded, problems)
 }
@@ -154,6 +154,10 @@ fn check_files(common: &Common) -> Result<(), Failure> {
     let dir = common.dir.as_ref().or(loaded.as_ref().map(|loaded| &loaded.value.state_dir));
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
     problems.extend(loaded.iter().flat_map(checks::file_problems));
+    if let Some(loaded) = &loaded {
+        let files = loaded.value.export.file_problems().into_iter();
+        problems.extend(files.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
+    }
     match loaded.as_ref().map(|loaded| (loaded, made(loaded, None))) {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
             describe(loaded, &rules).iter().for_each(|line| print(line));

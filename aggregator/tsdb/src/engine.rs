@@ -12,6 +12,7 @@ use crate::block_store::BlockStore;
 use crate::block_writer::Writing;
 use crate::config::Config;
 use crate::db::Nodes;
+use crate::feed::CURSOR_FILE;
 use crate::head::Head;
 use crate::ledgers::Ledgers;
 use crate::maintenance::Upkeep;
@@ -151,6 +152,9 @@ impl Engine {
     ) -> Result<(), CommitError> {
         let Some(batch) = self.log.take() else { return Ok(()) };
         let ticket = batch.ticket;
+        if let Some(feed) = self.log.feed.get().filter(|_| may_write) {
+            feed.sync();
+        }
         let done = if may_write { writer.commit(batch) } else { Err(writer.refuse(batch)) };
         match &done {
             Ok(()) => self.log.land(),
@@ -200,8 +204,8 @@ impl Engine {
             tracing::warn!(error = chain(&error), "the snapshot omits uncommitted samples");
         }
         let mut files = writer.files();
-        let marker = self.shelf.directory.join(crate::format_marker::NAME);
-        files.extend(self.shelf.disk.length(&marker).is_ok().then_some(marker));
+        let optional = [crate::format_marker::NAME, CURSOR_FILE].map(|name| self.shelf.directory.join(name));
+        files.extend(optional.into_iter().filter(|path| self.shelf.disk.length(path).is_ok()));
         Snapshot::take(&self.shelf, &files)
     }
 

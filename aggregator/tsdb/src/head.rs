@@ -5,6 +5,7 @@ mod observers;
 
 use crate::dictionary::Dictionary;
 use crate::dictionary::interner::Pool;
+use crate::feed;
 use crate::layout::Layout;
 use crate::segment::Segment;
 use crate::staleness;
@@ -150,11 +151,10 @@ impl Head {
         samples: &[UnframedSample],
         log: Option<&Log>,
     ) -> Vec<AppendOutcome> {
-        let times = || samples.iter().map(|loose| loose.sample.at);
-        if let Some((first, last)) = times().min().zip(times().max()) {
+        if let Some((first, last)) = feed::bounds(samples) {
             self.edition.grow(first, last);
         }
-        let outcomes = self.piles.put((self.node, class), samples, log);
+        let outcomes = self.put_unframed(class, samples, log);
         self.notify(|observer| observer.appended(samples, &outcomes));
         outcomes
     }
@@ -171,6 +171,9 @@ impl Head {
         let at = whole_ms(at);
         self.edition.grow(at, at);
         self.mark_retired(lane, at, decoder, log);
+        if let Some(feed) = log.and_then(|log| log.feed.get()).filter(|_| !again) {
+            feed.push_frame(self.node, (at, groups), &self.stream(lane).layout, decoder);
+        }
         let frame = Frame { node: self.node, lane, at, head, origin, again, groups, cells };
         let (span, window) = (Span::of(head.window, at), head.window);
         let is_over = |open: &Segment| open.span != span || open.is_full(frame.node) || !open.is_next(head);
@@ -203,7 +206,7 @@ impl Head {
         let pending = layout.retired.get(std::mem::replace(marked, layout.retired.len())..);
         if let Some(pending) = pending.filter(|pending| !pending.is_empty()) {
             let markers = staleness::markers(layout, pending, decoder, at);
-            self.piles.put((self.node, SeriesClass::System), &markers, log);
+            self.put_unframed(SeriesClass::System, &markers, log);
         }
     }
 

@@ -17,6 +17,7 @@ mod data_version;
 pub mod db;
 mod dictionary;
 mod engine;
+pub mod feed;
 mod file_cache;
 mod format_marker;
 mod future_samples;

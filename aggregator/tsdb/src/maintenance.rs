@@ -256,6 +256,7 @@ impl Engine {
             if reason == Reason::Size {
                 tracing::warn!(%file, %from, "history.size_max exceeded; deleting the oldest block");
             }
+            self.log.feed.get().into_iter().for_each(|feed| feed.count_expired(&self.shelf, &volume));
             match self.shelf.delete(&volume) {
                 Ok(()) => self.deletions().add(&volume, reason),
                 Err(error) => tracing::warn!(%file, %error, "failed to delete old history"),

@@ -134,7 +134,7 @@ fn overlap(ranges: &[Range], (first, last): Range) -> u128 {
 }
 
 /// How many of a span's evenly spaced rows lie within the ranges. At least one, unless the span lies outside them.
-fn share(rows: u64, span: Range, ranges: &[Range]) -> u64 {
+pub(crate) fn share(rows: u64, span: Range, ranges: &[Range]) -> u64 {
     let whole = u128::from(span.1.0.abs_diff(span.0.0)) + 1;
     (u128::from(rows.max(1)) * overlap(ranges, span)).div_ceil(whole) as u64
 }

@@ -354,6 +354,6 @@ fn place_of(log: &[u8], groups: &[u8]) -> Option<usize> {
 }
 
 /// Whether a frame's bitmap has a group.
-fn has_group(bitmap: &[u8], group: usize) -> bool {
+pub(crate) fn has_group(bitmap: &[u8], group: usize) -> bool {
     bitmap.get(group / 8).is_some_and(|byte| byte >> (group % 8) & 1 == 1)
 }

@@ -270,7 +270,7 @@ impl Db {
     }
 
     /// The time ranges that have data in the head.
-    fn held(&self, node: NodeId, (from, to): Range) -> Vec<Range> {
+    pub(crate) fn held(&self, node: NodeId, (from, to): Range) -> Vec<Range> {
         let Some(history) = self.get(node) else { return Vec::new() };
         let history = history.lock().unwrap_or_else(PoisonError::into_inner);
         let segments = history.segments(from, to);

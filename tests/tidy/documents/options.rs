@@ -84,6 +84,8 @@ pub const PROGRAMS: &[Program] = &[
             ("quorate_health::Config", "aggregator/health/src/config.rs"),
             ("quorate_tsdb::db::Config", "aggregator/tsdb/src/config.rs"),
             ("quorate_logstore::Config", "aggregator/logstore/src/config.rs"),
+            ("quorate_export::Config", "aggregator/export/src/config.rs"),
+            ("Destination", "aggregator/export/src/config.rs"),
             ("quorate_checks::ApiConfig", "aggregator/checks/src/config.rs"),
             ("quorate_rules::config::Config", "aggregator/rules/src/config.rs"),
             ("quorate_notify::Config", "aggregator/notify/src/config.rs"),

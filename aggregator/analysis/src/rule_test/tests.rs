@@ -34,6 +34,11 @@ fn shipped_rules_report_problems_with_logs() {
 }
 
 #[test]
+fn shipped_rules_report_export_lag_and_drops() {
+    check(include_str!("testdata/export.yml"), &[]);
+}
+
+#[test]
 fn an_idle_node_is_not_busy_in_its_first_minute() {
     let text = r#"
 evaluation_interval: 5s

@@ -46,6 +46,7 @@ mod broken;
 mod classes;
 mod compaction;
 mod ended;
+mod feed;
 mod full;
 mod loose;
 mod rollups;

@@ -1,8 +1,12 @@
-//! Registers and notifies the observers of a head.
+//! Registers and notifies the observers of a head, and passes unframed samples to the feed.
 
 use super::{Head, whole_ms};
-use crate::{Arrival, Column, FrameRecord, Lane, LayoutVersion, Observer, SessionLayout};
+use crate::wal::buffer::Log;
+use crate::{
+    AppendOutcome, Arrival, Column, FrameRecord, Lane, LayoutVersion, Observer, SessionLayout, UnframedSample,
+};
 use quorate_common::cell::Decoder;
+use quorate_common::model::series::SeriesClass;
 use std::sync::Arc;
 
 impl Head {
@@ -29,6 +33,25 @@ impl Head {
         let (at, sampled) = (whole_ms(record.at), record.groups);
         let arrival = Arrival { lane, at, shape: self.shape(), sampled, decoder };
         self.notify(|observer| observer.hear(&arrival));
+    }
+
+    /// Stores unframed samples. The feed needs their range before the WAL has them, and then those that were new.
+    pub(super) fn put_unframed(
+        &mut self,
+        class: SeriesClass,
+        samples: &[UnframedSample],
+        log: Option<&Log>,
+    ) -> Vec<AppendOutcome> {
+        let feed = log.and_then(|log| Some((log.feed.get()?, crate::feed::bounds(samples)?)));
+        if let Some((feed, range)) = feed {
+            feed.push(self.node, range, Vec::new());
+        }
+        let outcomes = self.piles.put((self.node, class), samples, log);
+        if let Some((feed, range)) = feed {
+            let kept = samples.iter().zip(&outcomes).filter(|(_, outcome)| **outcome == AppendOutcome::Kept);
+            feed.push(self.node, range, kept.map(|(sample, _)| *sample).collect());
+        }
+        outcomes
     }
 
     pub(super) fn notify(&mut self, call: impl Fn(&dyn Observer)) {

@@ -12,12 +12,13 @@
 //! module does no I/O and reads no clock.
 
 use super::record::Record;
+use crate::feed::Feed;
 use crate::window::Span;
 use crate::{Boot, CommitId, Lost, Origin};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::session::Epoch;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// The group-commit interval.
@@ -100,6 +101,8 @@ pub struct Batch {
 pub struct Log {
     gathered: Mutex<BufferState>,
     changed: Condvar,
+    /// The feed, if the store has one. A write enters it before its records are buffered.
+    pub(crate) feed: OnceLock<Arc<Feed>>,
 }
 
 #[derive(Debug, Default)]
@@ -123,7 +126,7 @@ impl Log {
     /// Creates an empty buffer whose file numbers start at `next`.
     pub fn new(next: FileNumber) -> Log {
         let gathered = BufferState { next: next.max(1), ..BufferState::default() };
-        Log { gathered: Mutex::new(gathered), changed: Condvar::new() }
+        Log { gathered: Mutex::new(gathered), changed: Condvar::new(), feed: OnceLock::new() }
     }
 
     /// The number of a window's current file.

@@ -1,0 +1,279 @@
+//! The section `[export]`. Keys have the names and meanings of Prometheus' `remote_write`.
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+use quorate_common::model::label::{Labels, is_legacy_name};
+use quorate_common::quantity::Period;
+use quorate_fetch::{Auth, Credential, Request, SecretText, TlsOptions, Url, redact_url};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// Headers that the protocol or the client sets.
+const RESERVED_HEADERS: [&str; 7] = [
+    "authorization",
+    "connection",
+    "content-encoding",
+    "content-length",
+    "content-type",
+    "transfer-encoding",
+    "x-prometheus-remote-write-version",
+];
+
+/// A key of a destination, and what is wrong with it.
+type Problem = (&'static str, String);
+
+/// The section `[export]`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Config {
+    /// Export of all samples by Prometheus remote write.
+    pub samples: Destination,
+}
+
+/// A remote store, and how to send to it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Destination {
+    /// The URL that receives the data. If it is empty, nothing is exported.
+    pub url: SecretText,
+    /// Basic authentication: `username`, and `password` or `password_file`.
+    pub basic_auth: BasicAuth,
+    /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
+    pub authorization: Authorization,
+    /// More request headers, such as `X-Scope-OrgID`.
+    pub headers: BTreeMap<String, SecretText>,
+    /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
+    pub tls_config: TlsOptions,
+    /// Labels that are added to all exported data, unless it has a label of the same name.
+    pub external_labels: BTreeMap<String, String>,
+    /// The time limit for a request.
+    pub remote_timeout: Period,
+    /// How long new data is collected before it is sent.
+    pub batch_send_deadline: Period,
+    /// How long the remote store may take to make accepted data durable. Data that it accepted within this time before
+    /// an outage or restart is sent again.
+    pub flush_delay: Period,
+    /// How much of the existing history the first export includes.
+    pub initial_backfill: Period,
+}
+
+/// Basic authentication.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct BasicAuth {
+    /// The user name.
+    pub username: Option<String>,
+    /// The password.
+    pub password: Option<SecretText>,
+    /// A file with the password, read for each request.
+    pub password_file: Option<PathBuf>,
+}
+
+/// The `Authorization` header.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Authorization {
+    /// The scheme; `Bearer` by default.
+    #[serde(rename = "type")]
+    pub scheme: Option<String>,
+    /// The token.
+    pub credentials: Option<SecretText>,
+    /// A file with the token, read for each request.
+    pub credentials_file: Option<PathBuf>,
+}
+
+impl Default for Destination {
+    fn default() -> Destination {
+        Destination {
+            url: SecretText::default(),
+            basic_auth: BasicAuth::default(),
+            authorization: Authorization::default(),
+            headers: BTreeMap::new(),
+            tls_config: TlsOptions::default(),
+            external_labels: BTreeMap::new(),
+            remote_timeout: Period::from_secs(30),
+            batch_send_deadline: Period::from_secs(2),
+            flush_delay: Period::from_secs(30),
+            initial_backfill: Period::from_secs(0),
+        }
+    }
+}
+
+impl Config {
+    /// Each invalid key with a message that names it. Reads no files.
+    pub fn problems(&self) -> Vec<(String, String)> {
+        self.collect(Destination::problems)
+    }
+
+    /// Each key whose file is unusable, for `check-config`. At run time, the export waits for the file.
+    pub fn file_problems(&self) -> Vec<(String, String)> {
+        self.collect(Destination::file_problems)
+    }
+
+    fn collect(&self, find: fn(&Destination) -> Vec<Problem>) -> Vec<(String, String)> {
+        let mut problems = Vec::new();
+        for (section, destination) in self.destinations() {
+            for (key, message) in find(destination) {
+                let key = format!("export.{section}.{key}");
+                problems.push((key.clone(), format!("`{key}`: {message}")));
+            }
+        }
+        problems
+    }
+
+    fn destinations(&self) -> impl Iterator<Item = (&'static str, &Destination)> {
+        [("samples", &self.samples)].into_iter()
+    }
+}
+
+impl Destination {
+    /// Whether it has a URL.
+    pub fn is_enabled(&self) -> bool {
+        !self.url.expose().is_empty()
+    }
+
+    /// The URL without secrets.
+    pub fn redacted_url(&self) -> String {
+        redact_url(self.url.expose())
+    }
+
+    /// A POST request without a body.
+    pub(crate) fn request(&self) -> Result<Request, Problem> {
+        let (url, headers, auth) = (self.parse_url()?, self.header_map()?, self.auth()?);
+        Ok(Request { method: http::Method::POST, headers, auth, ..Request::get(url) })
+    }
+
+    fn problems(&self) -> Vec<Problem> {
+        let url = self.parse_url().err().filter(|_| self.is_enabled());
+        let tls = self.tls_config.validate().err().map(|message| ("tls_config", message));
+        let all = [url, self.header_map().err(), self.auth().err(), tls, self.check_labels().err()];
+        let periods = [
+            ("remote_timeout", self.remote_timeout, 100, 600_000),
+            ("batch_send_deadline", self.batch_send_deadline, 100, 60_000),
+            ("flush_delay", self.flush_delay, 0, 600_000),
+        ];
+        let periods = periods.into_iter().filter_map(|(key, value, min, max)| {
+            let (min, max) = (Period::from_millis(min), Period::from_millis(max));
+            (!(min..=max).contains(&value)).then(|| (key, format!("expected {min} to {max}, got {value}")))
+        });
+        all.into_iter().flatten().chain(periods).collect()
+    }
+
+    fn file_problems(&self) -> Vec<Problem> {
+        let Ok(request) = self.request() else { return Vec::new() };
+        let key = if matches!(request.auth, Auth::Basic { .. }) { "basic_auth" } else { "authorization" };
+        let auth = request.auth.header(&request.url).err().map(|error| (key, error.message));
+        let tls = self.tls_config.verify_files().err().map(|error| ("tls_config", error.message));
+        auth.into_iter().chain(tls).collect()
+    }
+
+    /// The error never quotes the URL, in which a misplaced password could not be redacted.
+    fn parse_url(&self) -> Result<Url, Problem> {
+        let url = Url::parse(self.url.expose()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        url.ok_or_else(|| ("url", "expected a valid URL that starts with http:// or https://".to_owned()))
+    }
+
+    fn header_map(&self) -> Result<HeaderMap, Problem> {
+        let header = |(name, value): (&String, &SecretText)| {
+            let parsed =
+                HeaderName::try_from(name).ok().filter(|it| !RESERVED_HEADERS.contains(&it.as_str()));
+            let parsed = parsed.ok_or_else(|| ("headers", format!("the header {name:?} cannot be set")))?;
+            let invalid = |_| ("headers", format!("the header {name:?} contains a control character"));
+            Ok((parsed, HeaderValue::from_str(value.expose()).map_err(invalid)?))
+        };
+        self.headers.iter().map(header).collect()
+    }
+
+    fn auth(&self) -> Result<Auth, Problem> {
+        let BasicAuth { username, password, password_file } = &self.basic_auth;
+        let Authorization { scheme, credentials, credentials_file } = &self.authorization;
+        let problem = |key, message: &str| Err((key, message.to_owned()));
+        if self.authorization == Authorization::default() {
+            let given = Credential::from_options(password.as_ref(), password_file.as_deref());
+            return match (username.clone(), given) {
+                _ if password.is_some() && password_file.is_some() => {
+                    problem("basic_auth", "set only one of `password` and `password_file`")
+                }
+                (None, None) => Ok(Auth::None),
+                (username, given) => Ok(Auth::Basic {
+                    username: username.unwrap_or_default(),
+                    password: given.unwrap_or_else(|| Credential::Text(SecretText::default())),
+                }),
+            };
+        }
+        if self.basic_auth != BasicAuth::default() {
+            return problem("authorization", "set only one of `basic_auth` and `authorization`");
+        }
+        match Credential::from_options(credentials.as_ref(), credentials_file.as_deref()) {
+            Some(given) if credentials.is_some() != credentials_file.is_some() => {
+                let scheme = scheme.clone().unwrap_or_else(|| "Bearer".to_owned());
+                Ok(Auth::Token { scheme, credentials: given })
+            }
+            _ => problem("authorization", "set exactly one of `credentials` and `credentials_file`"),
+        }
+    }
+
+    fn check_labels(&self) -> Result<(), Problem> {
+        let is_invalid = |name: &&String| !is_legacy_name(name) || name.starts_with("__");
+        let message = match self.external_labels.keys().find(is_invalid) {
+            Some(name) => Some(format!(
+                "the label name {name:?} must match [a-zA-Z_][a-zA-Z0-9_]* and must not start with two underscores"
+            )),
+            None => {
+                let pairs = self.external_labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+                Labels::new(pairs).err().map(|error| error.to_string())
+            }
+        };
+        message.map_or(Ok(()), |message| Err(("external_labels", message)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn config(mut samples: Value) -> Config {
+        samples.as_object_mut().unwrap().entry("url").or_insert("https://store.example/write".into());
+        serde_json::from_value(json!({ "samples": samples })).unwrap()
+    }
+
+    #[test]
+    fn problems_name_the_key_and_show_no_secret() {
+        assert_eq!(Config::default().problems(), []);
+        assert_eq!(config(json!({"basic_auth": {"username": "a"}, "flush_delay": "0s"})).problems(), []);
+        for (key, samples) in [
+            ("url", json!({"url": "ann:hunter2@store:8428/write"})),
+            ("url", json!({"url": "http://ann:hunter2/x@store/write"})),
+            ("headers", json!({"headers": {"Authorization": "hunter2"}})),
+            ("headers", json!({"headers": {"X-Key": "hunter2\n"}})),
+            ("basic_auth", json!({"basic_auth": {"password": "hunter2", "password_file": "/p"}})),
+            ("authorization", json!({"authorization": {"type": "Token"}})),
+            (
+                "authorization",
+                json!({"authorization": {"credentials": "hunter2"}, "basic_auth": {"username": "a"}}),
+            ),
+            ("tls_config", json!({"tls_config": {"key": "hunter2"}})),
+            ("external_labels", json!({"external_labels": {"__name__": "x"}})),
+            ("external_labels", json!({"external_labels": {"data-center": "x"}})),
+            ("remote_timeout", json!({"remote_timeout": "0s"})),
+            ("flush_delay", json!({"flush_delay": "1h"})),
+        ] {
+            let config = config(samples);
+            let problems = config.problems();
+            assert_eq!(problems.len(), 1, "{key}: {problems:?}");
+            assert!(problems[0].1.starts_with(&format!("`export.samples.{key}`: ")), "{problems:?}");
+            assert!(!format!("{problems:?} {config:?}").contains("hunter2"), "{problems:?}");
+        }
+    }
+
+    #[test]
+    fn missing_credential_file_is_only_a_file_problem() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = config(json!({"authorization": {"credentials_file": dir.path().join("token")}}));
+        assert_eq!(config.problems(), []);
+        assert_eq!(config.file_problems()[0].0, "export.samples.authorization");
+        std::fs::write(dir.path().join("token"), "abc\n").unwrap();
+        assert_eq!(config.file_problems(), []);
+    }
+}

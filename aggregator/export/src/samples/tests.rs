@@ -1,0 +1,230 @@
+//! The exporter between a real store and a receiver that fails on demand. The clock moves only when a test moves it.
+
+mod receiver;
+
+use super::*;
+use crate::{Signal, Stats};
+use futures_util::FutureExt;
+use quorate_common::appender::{STALE_BITS, series};
+use quorate_common::clock::Clock;
+use quorate_common::model::label::Labels;
+use quorate_common::model::node::{MemberRole, NodeId};
+use quorate_common::model::series::SeriesClass;
+use quorate_common::model::time::{BootTime, Now, WallTime};
+use quorate_common::quantity::Size;
+use quorate_common::rng::{Rng, SystemRng};
+use quorate_tsdb::db::{self, Db};
+use quorate_tsdb::{Append, Sample, UnframedSample};
+use receiver::{Point, Receiver};
+use serde_json::json;
+use std::collections::BTreeSet;
+
+const SECOND: i64 = 1_000_000_000;
+const START_S: i64 = 1_800_000_000;
+const WRITER: NodeId = NodeId(-1);
+
+#[derive(Default)]
+struct TestClock(AtomicU64);
+
+impl Clock for TestClock {
+    fn now(&self) -> Now {
+        let second = self.0.load(Ordering::SeqCst);
+        Now { boot: BootTime(second * SECOND as u64), wall: WallTime((START_S + second as i64) * SECOND) }
+    }
+}
+
+async fn in_time<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(std::time::Duration::from_secs(60), future).await.expect("the export hangs")
+}
+
+struct World {
+    store: Arc<Db>,
+    clock: Arc<TestClock>,
+    stats: Arc<Stats>,
+    remote: Receiver,
+    export: SampleExport,
+    /// What `write` has stored.
+    written: BTreeSet<Point>,
+    _dir: tempfile::TempDir,
+}
+
+impl World {
+    async fn start() -> World {
+        let (dir, remote) = (tempfile::tempdir().unwrap(), Receiver::start().await);
+        let (clock, dice): (Arc<TestClock>, [Box<dyn Rng>; 2]) =
+            (Arc::default(), [Box::new(SystemRng), Box::new(SystemRng)]);
+        let config = db::Config { reserve: Size::from_bytes(4_096), ..db::Config::default() };
+        let store = Arc::new(Db::open(dir.path(), config, clock.clone(), dice).unwrap().0);
+        let destination = json!({
+            "url": remote.url, "batch_send_deadline": "100ms", "external_labels": {"dc": "east"},
+            "basic_auth": {"username": "ann", "password": "pw"}, "headers": {"X-Scope-OrgID": "ops"},
+        });
+        let members: Members = Arc::new(|| {
+            let (id, name, cluster, role) = (NodeId(1), "n1".parse().unwrap(), "c".into(), MemberRole::Voter);
+            vec![Member { id, name, cluster, role, zone: None, weight: 1, maintenance: None, barred: None }]
+        });
+        let (stats, destination) =
+            (Arc::new(Stats::new(Signal::Samples)), serde_json::from_value(destination).unwrap());
+        let exporter =
+            Exporter::open(&destination, (store.clone(), members), clock.clone(), stats.clone()).unwrap();
+        let export = exporter.handle();
+        tokio::spawn(exporter.run());
+        World { store, clock, stats, remote, export, written: BTreeSet::new(), _dir: dir }
+    }
+
+    fn put(&self, owner: NodeId, labels: &[(&str, &str)], second: i64, value: f64) {
+        let id = self.store.intern(owner, &series("m".into(), Labels::new(labels.iter().copied()).unwrap()));
+        let sample = Sample { at: WallTime((START_S + second) * SECOND), value };
+        self.store.put(owner, SeriesClass::Other, &[UnframedSample { id, sample }]);
+    }
+
+    /// Stores a sample at each second for each of `count` series.
+    fn write(&mut self, count: u32, seconds: impl IntoIterator<Item = i64>) {
+        for second in seconds {
+            for n in 0..count {
+                self.put(WRITER, &[("n", &n.to_string())], second, n.into());
+                let labels = format!("__name__=m dc=east n={n}");
+                self.written.insert((labels, (START_S + second) * 1_000, f64::from(n).to_bits()));
+            }
+        }
+    }
+
+    fn advance(&self, seconds: u64) {
+        self.clock.0.fetch_add(seconds, Ordering::SeqCst);
+    }
+
+    /// The sum of the series whose name contains `part`.
+    fn metric(&self, part: &str) -> f64 {
+        let values = self.stats.values(self.clock.now().wall);
+        values.iter().filter(|(def, ..)| def.name.contains(part)).map(|(.., value)| value).sum()
+    }
+
+    async fn assert_all_arrive(&self) {
+        in_time(self.export.drain()).await;
+        assert_eq!(self.remote.state().points, self.written);
+    }
+}
+
+#[tokio::test]
+async fn sends_the_labels_of_queries_in_sorted_order_and_each_sample_once() {
+    let world = World::start().await;
+    world.put(NodeId(1), &[("node", "own"), ("Upper", "1")], 0, 1.5);
+    in_time(world.export.drain()).await;
+    world.put(WRITER, &[("dc", "west")], 0, f64::from_bits(STALE_BITS));
+    in_time(world.export.drain()).await;
+    let node = "Upper=1 __name__=m cluster=c dc=east exported_node=own instance=n1 job=quorate node=n1";
+    let expected = [(node, 1.5_f64.to_bits()), ("__name__=m dc=west", STALE_BITS)];
+    let state = world.remote.state();
+    assert_eq!(
+        state.points,
+        expected.map(|(labels, bits)| (labels.to_owned(), START_S * 1_000, bits)).into()
+    );
+    assert_eq!((state.accepted, world.metric("sent")), (2, 2.0));
+    for header in ["Authorization: Basic YW5uOnB3", "X-Scope-Orgid: ops", "Content-Encoding: snappy"] {
+        assert!(state.head.contains(header), "{}", state.head);
+    }
+}
+
+#[tokio::test]
+async fn outages_and_wrong_settings_lose_nothing() {
+    // VictoriaMetrics answers a wrong path with 400.
+    for status in ["503 X", "429 X", "401 X", "404 X", "400 X", "302 X\r\nlocation: /login"] {
+        let mut world = World::start().await;
+        world.remote.answer(move |_| status);
+        world.write(3, 0..3);
+        world.remote.wait(3).await;
+        world.write(3, [-7_000, -3_000, 3]);
+        world.advance(4_000);
+        assert!(world.store.keep_up(world.clock.now()).is_empty());
+        assert!(world.metric("lag") >= 3_990.0 && world.metric("failed") > 0.0, "{status}");
+        world.remote.answer(|_| "200 OK");
+        world.assert_all_arrive().await;
+        assert_eq!((world.metric("dropped"), world.metric("lag")), (0.0, 0.0), "{status}");
+    }
+}
+
+#[tokio::test]
+async fn rejected_samples_do_not_cost_their_neighbours() {
+    let mut world = World::start().await;
+    let is_bad = |(labels, ms, _): &Point| {
+        let second = ms / 1_000 - START_S;
+        labels.ends_with("n=7")
+            || labels.ends_with("n=3") && second < 5
+            || labels.ends_with("n=12") && second == 6
+    };
+    world.remote.answer(move |points| match points.len() {
+        100.. => "413 X",
+        _ if points.iter().any(is_bad) => "400 X",
+        _ => "200 OK",
+    });
+    world.write(20, 0..10);
+    world.written.retain(|point| !is_bad(point));
+    world.assert_all_arrive().await;
+    assert_eq!((world.metric("dropped"), world.metric("sent")), (16.0, 184.0));
+}
+
+#[tokio::test]
+async fn rejection_of_everything_costs_a_bounded_number_of_requests() {
+    let mut world = World::start().await;
+    world.remote.answer(|points| if points.is_empty() { "200 OK" } else { "400 X" });
+    world.write(3_000, [0]);
+    in_time(world.export.drain()).await;
+    assert_eq!(world.metric("dropped"), 3_000.0);
+    assert!(world.metric("failed") < 1_100.0, "{}", world.metric("failed"));
+}
+
+#[tokio::test]
+async fn restart_of_the_remote_store_repeats_what_was_not_replicated() {
+    let mut world = World::start().await;
+    world.write(2, [0]);
+    let export = world.export.clone();
+    let mut replicated = std::pin::pin!(export.replicated());
+    assert!((&mut replicated).now_or_never().is_none());
+    world.assert_all_arrive().await;
+    world.advance(29);
+    world.remote.restart();
+    world.assert_all_arrive().await;
+    world.advance(29);
+    in_time(world.export.drain()).await;
+    assert!((&mut replicated).now_or_never().is_none(), "the delay starts again");
+    world.advance(1);
+    in_time(replicated).await;
+    world.remote.restart();
+    in_time(world.export.drain()).await;
+    assert_eq!(world.remote.state().accepted, 4, "replicated samples are not sent again");
+}
+
+#[tokio::test]
+async fn closed_connections_and_single_errors_do_not_prevent_replication() {
+    let mut world = World::start().await;
+    let mut has_failed = false;
+    world.remote.answer(move |points| {
+        match !points.is_empty() && !std::mem::replace(&mut has_failed, true) {
+            true => "500 X",
+            false => "200 OK\r\nconnection: close",
+        }
+    });
+    world.write(2, [0]);
+    let replicated = tokio::spawn({
+        let export = world.export.clone();
+        async move { export.replicated().await }
+    });
+    while !replicated.is_finished() {
+        world.assert_all_arrive().await;
+        world.advance(10);
+    }
+    assert_eq!(world.remote.state().accepted, 2);
+}
+
+#[tokio::test]
+async fn unknown_node_delays_no_other_and_is_given_up() {
+    let mut world = World::start().await;
+    world.put(NodeId(9), &[], 0, 1.0);
+    world.write(1, [0]);
+    while world.remote.state().points.is_empty() {
+        world.remote.wait(1).await;
+    }
+    world.remote.wait(1).await;
+    world.advance(30);
+    world.assert_all_arrive().await;
+}

@@ -1,0 +1,130 @@
+//! The export of samples to a real VictoriaMetrics, across crashes of both sides.
+
+use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_tests::cluster::Cluster;
+use quorate_tests::programs;
+use quorate_tests::scraping::{PrometheusApi, eventually};
+use quorate_tests::victoria::{Labels, Victoria};
+use rustix::process::Signal;
+use serde_json::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// Remote-writes one sample of `late_write` to the aggregator.
+async fn write_late(cluster: &Cluster, at_ms: u64) {
+    let field = |number: u8, bytes: &[u8]| [&[number << 3 | 2, bytes.len() as u8], bytes].concat();
+    let mut sample = [&[9][..], &7_f64.to_le_bytes(), &[16]].concat();
+    prost::encoding::encode_varint(at_ms, &mut sample);
+    let name = [field(1, b"__name__"), field(2, b"late_write")].concat();
+    let request = field(1, &[field(1, &name), field(2, &sample)].concat());
+    let body = snap::raw::Encoder::new().compress_vec(&request).unwrap();
+    let writer = v1::HttpDeclaration { name: "writer".into(), role: v1::Role::Operator.into() };
+    let (token, address) = (cluster.token(Subject::Http(writer)).await.token, &cluster.doors.http);
+    let head = format!(
+        "POST /api/v1/write HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\nContent-Encoding: snappy\r\n\
+         Content-Type: application/x-protobuf\r\nContent-Length: {}\r\n\r\n",
+        body.len()
+    );
+    let (mut stream, mut answer) = (tokio::net::TcpStream::connect(address).await.unwrap(), String::new());
+    stream.write_all(&[head.as_bytes(), &body].concat()).await.unwrap();
+    stream.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.contains(" 204 "), "{answer}");
+}
+
+/// Every sample of a local range query, with the labels that it must have in the remote store.
+async fn local_samples(api: &PrometheusApi) -> Vec<(Labels, Vec<(i64, f64)>)> {
+    let mut data = api.get("query?query=%7B__name__=~%22.%2B%22%7D%5B30m%5D").await;
+    let result: Vec<Value> = serde_json::from_value(data["result"].take()).unwrap();
+    let series = |mut series: Value| {
+        let mut labels: Labels = serde_json::from_value(series["metric"].take()).unwrap();
+        labels.insert("site".into(), "east".into());
+        let values: Vec<(f64, String)> = serde_json::from_value(series["values"].take()).unwrap();
+        let samples =
+            values.iter().map(|(at, value)| ((at * 1e3).round() as i64, value.parse::<f64>().unwrap()));
+        // VictoriaMetrics does not store NaN.
+        (labels, samples.filter(|(_, value)| value.is_finite()).collect())
+    };
+    result.into_iter().map(series).collect()
+}
+
+async fn until_exported(victoria: &Victoria, local: &[(Labels, Vec<(i64, f64)>)]) {
+    eventually("every local sample in the remote store", async || {
+        let remote = victoria.export(r#"{site="east"}"#).await;
+        for (labels, samples) in local {
+            for (at, value) in samples {
+                let found = remote.get(labels).and_then(|samples| samples.get(at));
+                // VictoriaMetrics rounds to about twelve digits.
+                if !found.is_some_and(|found| (found - value).abs() <= value.abs() * 1e-9) {
+                    return Err(format!("{labels:?} at {at}: {value} locally, {found:?} remotely"));
+                }
+            }
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn every_local_sample_arrives_across_crashes_of_both_sides() {
+    let mut victoria = Victoria::start().await;
+    // The long delay keeps the test independent of how soon VictoriaMetrics flushes.
+    let config = format!(
+        "host_job = 'node'\n[export.samples]\nurl = '{}'\nexternal_labels = {{ site = 'east' }}\nflush_delay = '10m'",
+        victoria.url("/api/v1/write")
+    );
+    let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
+    cluster.enrol("n1", v1::MemberRole::Voter, "rack1").await;
+    let agent = cluster.start_agent("n1");
+    let mut api = PrometheusApi::of(&cluster).await;
+    api.until("count_over_time(node_load1[5m]) > bool 3", &[1.0]).await;
+
+    // It loses the last seconds of what it accepted.
+    victoria.stop(Signal::KILL).await;
+    let now_s = api.query("vector(time())").await[0].1 as u64;
+    write_late(&cluster, (now_s - 1_200) * 1_000).await;
+    cluster.aggregator.kill();
+    // A restarted agent back-fills what it sampled without an aggregator.
+    let attempts =
+        async || (agent.log().matches("session ended").count() >= 5).then_some(()).ok_or_else(|| agent.log());
+    eventually("failed attempts of the agent", attempts).await;
+    agent.stop().await;
+    let cluster = cluster.revive_aggregator().await;
+    api.address.clone_from(&cluster.doors.http);
+    let agent = cluster.start_agent("n1");
+    eventually("back-fill", async || {
+        agent.log().contains("backfill complete").then_some(()).ok_or_else(|| agent.log())
+    })
+    .await;
+
+    victoria.resume().await;
+    api.until("count(up{job='node'})", &[1.0]).await;
+    let local = local_samples(&api).await;
+    for name in ["node_load1", "late_write", "up", "quorate_node_up", "quorate_export_lag_seconds"] {
+        assert!(
+            local.iter().any(|(labels, samples)| labels["__name__"] == name && !samples.is_empty()),
+            "{name}"
+        );
+    }
+    until_exported(&victoria, &local).await;
+
+    // A restart of the remote store alone.
+    victoria.stop(Signal::KILL).await;
+    victoria.resume().await;
+    until_exported(&victoria, &local_samples(&api).await).await;
+    api.until("sum(quorate_export_dropped_total)", &[0.0]).await;
+}
+
+#[tokio::test]
+async fn invalid_settings_are_reported_without_secrets() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = dir.path().join("aggregator.toml");
+    std::fs::write(&config, "[export.samples]\nurl = 'ann:hunter2@store/write'\nflush_delay = '1d'\n")
+        .unwrap();
+    let mut check = tokio::process::Command::new(programs!().aggregator);
+    let output = check.args(["check-config", "--config"]).arg(&config).output().await.unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(78), "{stderr}");
+    for expected in [":2:7: `export.samples.url`: expected", ":3:15: `export.samples.flush_delay`: expected"]
+    {
+        assert!(stderr.contains(expected) && !stderr.contains("hunter2"), "{stderr}");
+    }
+}
