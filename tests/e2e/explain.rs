@@ -83,3 +83,14 @@ async fn explain_and_plan_reproduce_node_failure() {
     assert_eq!((really, &plan["same"]), ([1, 1], &true.into()), "{plan:#}");
     assert!(keys(&heard, "firing", "n2").is_empty(), "{heard:#?}");
 }
+
+#[tokio::test]
+async fn plan_replays_without_nodes() {
+    let cluster = Cluster::start(programs!()).await;
+    let rules = cluster.dir().join("always.yml");
+    let text = "groups:\n- name: always\n  rules:\n  - {alert: Always, expr: vector(1), for: 5m}\n";
+    std::fs::write(&rules, text).unwrap();
+    let plan = client(&cluster, &["plan", rules.to_str().unwrap(), "--since", "10m"]).await;
+    let rule = plan["rules"].as_array().unwrap().iter().find(|rule| rule["name"] == "Always");
+    assert_eq!(rule.map(|rule| &rule["after"]["alerts"]), Some(&1.into()), "{plan:#}");
+}

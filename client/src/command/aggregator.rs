@@ -116,7 +116,7 @@ fn certificate(certificate: &Certificate, now: Option<Stamp>, marks: Marks) -> T
 
 fn door(door: &Door, marks: Marks) -> Text {
     let Door { name, address, open, accepted, handshakes, accept_errors } = door;
-    let text = format!("{name} at {address}: {open} open, {accepted} accepted, {handshakes} with TLS");
+    let text = format!("{name} at {address}: {open} open, {accepted} accepted, {handshakes} established");
     let line = field("port").with(Style::Plain, text);
     match accept_errors {
         0 => line,
@@ -178,7 +178,7 @@ agg  0.1.0, up 2 h 46 min, 32.0 MiB
             ▲ listen.grpc changed; restart to apply
   trust     ▲ spiffe://quorate/aggregator/agg until 2026-11-23T19:06:05.000Z
   trust     CN=Quorate root until 2036-11-17T19:06:05.000Z
-  port      grpc at 0.0.0.0:7443: 3 open, 9 accepted, 7 with TLS  ✖ accept failed 1 time
+  port      grpc at 0.0.0.0:7443: 3 open, 9 accepted, 7 established  ✖ accept failed 1 time
   refused   2: not tls
   agents    ▲ 1 agent on a newer version: upgrade the aggregator
   clock     ▲ the wall clock is 1 h behind the internal clock

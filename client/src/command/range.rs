@@ -63,6 +63,7 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
     output.show(&answer, draw)?;
     if output.format() != Format::Table {
         answer.warnings.iter().for_each(|warning| output.message(&format!("warning: {warning}")));
+        answer.infos.iter().for_each(|info| output.message(&format!("info: {info}")));
     }
     Ok(0)
 }
@@ -202,7 +203,8 @@ min 0   max 10   last 10
 
     #[tokio::test]
     async fn csv_has_one_row_per_value() {
-        let (results, _, _) = said("quorate query range node_load1", Format::Csv).await;
+        let (results, messages, _) = said("quorate query range node_load1", Format::Csv).await;
+        assert!(messages.contains("info: values are the avg of 1m rollups"), "{messages}");
         let mut lines = results.lines();
         assert_eq!(lines.next(), Some("labels.__name__,labels.node,timestamp,value"));
         assert_eq!(lines.next(), Some("node_load1,n1,2026-11-20T19:04:25.000Z,0.0"));

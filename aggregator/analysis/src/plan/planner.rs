@@ -177,7 +177,8 @@ impl Planner {
         let mut notes = proposed_warnings(&planned, &files);
         let sets = [self.book.in_force().borrow().clone(), Arc::new(planned)];
         let slot = self.slots.take(AT_ONCE_MAX).ok_or(PlanError::Busy)?;
-        let known = self.chronicle.begins(Kind::Node).await?.unwrap_or(now);
+        // Without nodes there is no state to miss, and other series are replayed in full.
+        let known = self.chronicle.begins(Kind::Node).await?.unwrap_or_default();
         let (from_known, begin) = (from.max(known).min(to), beginning(from).max(known).min(to));
         if known > from {
             notes.push(format!("node state history is only available since {known}: the plan starts there"));
