@@ -15,7 +15,7 @@ WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
-.PHONY: help web screenshots build package install uninstall demo test test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help web screenshots build package install uninstall demo demo-ha test test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
@@ -47,6 +47,10 @@ demo: ## Runs an aggregator and three agents on this machine until Ctrl-C
 	@$(MAKE) --no-print-directory web || echo "the demo serves the plain status page instead of the dashboard" >&2
 	cargo build --locked -p quorate-agent -p quorate-aggregator -p quorate
 	$(TARGET)/debug/quorate demo
+
+demo-ha: ## Runs PostgreSQL, VictoriaMetrics, two aggregators and three agents on this machine until Ctrl-C
+	cargo build --locked -p quorate-agent -p quorate-aggregator -p quorate
+	deploy/demo-ha $(TARGET)/debug
 
 screenshots: web ## Captures both dashboards from the demo into target/screenshots; NODES=1000 adds virtual nodes
 	cargo build $(if $(NODES),--release) --locked -p quorate-tests --bin agent --bin aggregator --bin client --bin swarm
