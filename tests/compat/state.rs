@@ -111,6 +111,13 @@ async fn a_state_directory_opens_without_loss() {
 }
 
 #[tokio::test]
+async fn a_state_directory_migrates_to_postgresql_without_loss() {
+    for release in Release::all() {
+        check_state(&release, &Upgrade::start(&release, Source::Postgres).await).await;
+    }
+}
+
+#[tokio::test]
 async fn a_backup_is_verified_and_restored_without_loss() {
     for release in Release::all() {
         let upgrade = Upgrade::start(&release, Source::Backup).await;

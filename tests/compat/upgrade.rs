@@ -6,6 +6,7 @@ use crate::credentials;
 use crate::release::Release;
 use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_db::testing::TestServer;
 use quorate_proto::v1;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
@@ -23,6 +24,8 @@ const DOWNTIME_S: i64 = 10;
 pub enum Source {
     StateDirectory,
     Backup,
+    /// The state directory after `migrate-database`.
+    Postgres,
 }
 
 /// An upgraded aggregator. The agent of `n1` has its state directory, but is not started.
@@ -32,6 +35,7 @@ pub struct Upgrade {
     pub webhook: Sink,
     token: OnceCell<String>,
     _clock: TempDir,
+    _postgres: Option<TestServer>,
 }
 
 /// Creates a token for the HTTP API.
@@ -66,13 +70,22 @@ impl Upgrade {
         let webhook = Sink::web(None, always(Turn::status(200))).await;
         std::fs::write(cluster.dir().join("rules.toml"), release.text("rules.toml")).unwrap();
         let config = release.text("aggregator.toml").replace("/mnt", cluster.dir().to_str().unwrap());
-        cluster.configure(&config.replace("127.0.0.1:9/", &format!("{}/", webhook.address)));
+        let config = config.replace("127.0.0.1:9/", &format!("{}/", webhook.address));
+        cluster.configure(&config);
+        let postgres = matches!(source, Source::Postgres).then(TestServer::start);
+        if let Some(server) = &postgres {
+            let [url_file, config_file] = ["url", "aggregator.toml"].map(|name| cluster.dir().join(name));
+            std::fs::write(&url_file, server.url()).unwrap();
+            cluster.configure(&format!("{config}\n[database]\nurl_file = {url_file:?}\n"));
+            let migrated = cluster.run_aggregator(&["migrate-database", "--config", config_file.to_str().unwrap()]).await;
+            assert_eq!(migrated.code, Some(0), "{}", migrated.stderr);
+        }
 
         let stopped_s: i64 = release.text("stopped-at.txt").trim().parse().unwrap();
         let offset_s = stopped_s + DOWNTIME_S - SystemClock.now().wall.as_millis() / 1000;
         std::fs::write(&clock_file, format!("{offset_s}s")).unwrap();
         let cluster = cluster.revive_aggregator().await;
-        Upgrade { token: OnceCell::new(), cluster, webhook, _clock: clock }
+        Upgrade { token: OnceCell::new(), cluster, webhook, _clock: clock, _postgres: postgres }
     }
 
     /// Sends a request, which is an HTTP path or CLI arguments, and returns the JSON response.

@@ -31,3 +31,6 @@ pub use query::{Executor, FromRow, Query, query, query_as, query_scalar};
 pub use schema::{SQLITE_ALERTS, SQLITE_REGISTRY};
 pub use table::{ColumnType, Scan, Table};
 pub use value::{FromValue, Row, Value};
+
+#[cfg(test)]
+mod tests;

@@ -329,3 +329,5 @@ fn word<T: std::str::FromStr>(what: &'static str, text: &str) -> Result<T, Regis
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod portability;
