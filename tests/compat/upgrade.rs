@@ -77,7 +77,9 @@ impl Upgrade {
             let [url_file, config_file] = ["url", "aggregator.toml"].map(|name| cluster.dir().join(name));
             std::fs::write(&url_file, server.url()).unwrap();
             cluster.configure(&format!("{config}\n[database]\nurl_file = {url_file:?}\n"));
-            let migrated = cluster.run_aggregator(&["migrate-database", "--config", config_file.to_str().unwrap()]).await;
+            let migrated = cluster
+                .run_aggregator(&["migrate-database", "--config", config_file.to_str().unwrap()])
+                .await;
             assert_eq!(migrated.code, Some(0), "{}", migrated.stderr);
         }
 

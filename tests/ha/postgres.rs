@@ -18,9 +18,11 @@ pub const RUN: &str = "run --listen-grpc 127.0.0.1:0 --listen-enrol 127.0.0.1:0 
 /// Runs an aggregator command on `state`. An empty URL counts as none.
 pub async fn command(state: &Path, url: &str, words: &str) -> Ended {
     let output = tempfile::tempdir().unwrap();
-    let args: Vec<&OsStr> = words.split(' ').chain(["--dir"]).map(OsStr::new).chain([state.as_ref()]).collect();
+    let args: Vec<&OsStr> =
+        words.split(' ').chain(["--dir"]).map(OsStr::new).chain([state.as_ref()]).collect();
     let variables = [("DATABASE_URL", url)];
-    let mut process = Process::start_with(output.path(), "command", &programs!().aggregator, (&args, &variables));
+    let mut process =
+        Process::start_with(output.path(), "command", &programs!().aggregator, (&args, &variables));
     let code = process.ended().await.code();
     let stdout = std::fs::read_to_string(output.path().join("command.out")).unwrap();
     let ended = Ended { code, stdout, stderr: process.log() };
@@ -123,12 +125,16 @@ async fn a_silent_database_delays_no_agent_or_page_and_is_reconnected_to() {
     let first = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
 
-    proxy.set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() }) });
+    proxy
+        .set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() }) });
     let _second = cluster.start_agent("n2");
     cluster.until_all("connects", &["n2"], Liveness::Up, UP_MAX).await;
     first.kill();
-    sink.until(|heard| heard.iter().any(|page| page.body.contains("NodeDown") && page.body.contains("n1"))).await;
-    for words in ["nodes maintenance n2 on", "services add job push:", "silence add node=n9 --for 1h --comment x"] {
+    sink.until(|heard| heard.iter().any(|page| page.body.contains("NodeDown") && page.body.contains("n1")))
+        .await;
+    for words in
+        ["nodes maintenance n2 on", "services add job push:", "silence add node=n9 --for 1h --comment x"]
+    {
         eventually("a refusal", async || {
             let ended = cluster.run_client(&words.split(' ').collect::<Vec<_>>()).await;
             assert_ne!(ended.code, Some(0), "{words}");
@@ -136,7 +142,9 @@ async fn a_silent_database_delays_no_agent_or_page_and_is_reconnected_to() {
         })
         .await;
     }
-    assert!(client(&cluster, "nodes").await.contains("n2"));
+    for (words, expect) in [("nodes", "n2"), ("alerts", "NodeDown"), ("query range node_load1", "n2")] {
+        until_listed(&cluster, words, expect, true).await;
+    }
 
     // The old connections stay dead.
     proxy.set(Weather::default());
@@ -159,7 +167,8 @@ async fn changes_by_commands_and_other_shards_apply_without_a_reload() {
     let other = Registry::open_at(&quorate_db::Location::Postgres(postgres.into()), "quorate").await.unwrap();
     let now = quorate_common::clock::Clock::now(&quorate_common::clock::SystemClock).wall;
 
-    let rule = RuleRow { name: "Shared".into(), definition: r#"{"name":"Shared","expr":"vector(1)"}"#.into() };
+    let rule =
+        RuleRow { name: "Shared".into(), definition: r#"{"name":"Shared","expr":"vector(1)"}"#.into() };
     other.write_rule("ann", (None, &rule), now).await.unwrap();
     let definition = r#"{"name":"nightly","url":"push:"}"#;
     other.write_check("ann", NewCheck { name: "nightly", definition, redacted: "" }, now).await.unwrap();

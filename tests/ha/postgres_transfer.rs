@@ -8,7 +8,8 @@ use quorate_tests::programs;
 
 /// What users see of the state.
 async fn listed(cluster: &Cluster) -> Vec<String> {
-    let mut lists = vec![format!("{:?}", cluster.list().await.iter().map(|node| &node.name).collect::<Vec<_>>())];
+    let mut lists =
+        vec![format!("{:?}", cluster.list().await.iter().map(|node| &node.name).collect::<Vec<_>>())];
     for words in ["users", "token list", "silence list"] {
         lists.push(client(cluster, &format!("{words} -o json")).await);
     }
@@ -73,7 +74,11 @@ async fn the_state_moves_to_postgresql_and_back_through_a_backup() {
     let ahead_ms = last_ms() + 86_400_000;
     server.sql(&format!("UPDATE quorate_shard_default.ran SET at_ms = {ahead_ms}"));
     let reset = command(&state, &url, "reset-clock --force").await;
-    assert!(reset.stderr.contains("the clock is reset") && last_ms() < ahead_ms - 80_000_000, "{}", reset.stderr);
+    assert!(
+        reset.stderr.contains("the clock is reset") && last_ms() < ahead_ms - 80_000_000,
+        "{}",
+        reset.stderr
+    );
 
     server.sql("DROP SCHEMA quorate, quorate_shard_default, quorate_ha CASCADE");
     fails(&state, &url, RUN, "is empty, but the state was in").await;

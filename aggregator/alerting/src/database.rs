@@ -47,6 +47,13 @@ pub enum DatabaseError {
     Row(#[from] serde_json::Error),
 }
 
+impl DatabaseError {
+    /// Whether PostgreSQL cannot be used at the moment.
+    pub fn is_unavailable(&self) -> bool {
+        matches!(self, DatabaseError::Failed(error) if db::is_unavailable(error))
+    }
+}
+
 /// The state needed to continue evaluating an alert.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct AlertRuntimeState {

@@ -60,7 +60,9 @@ async fn both_backends_have_the_same_tables_and_columns() {
     found.sort();
     details.sort();
     assert_eq!(found, details, "NOT NULL and defaults");
-    let sql = format!("SELECT column_name {columns} AND data_type = 'text' AND collation_name IS DISTINCT FROM 'C'");
+    let sql = format!(
+        "SELECT column_name {columns} AND data_type = 'text' AND collation_name IS DISTINCT FROM 'C'"
+    );
     assert_eq!(server.sql(&sql), "", "text must sort by bytes");
 }
 
@@ -72,12 +74,16 @@ async fn transfers_keep_every_value_or_change_nothing() {
     let [(_, registry), (_, alerts)] = &original.0;
     let text = "NUL \0, escapes \u{1}\u{2}\u{1}\u{1}, 'quotes' \\ $1 ? and é🔥";
     let mut audit = query("INSERT INTO audit (id, at_ms, actor, action, subject, detail)");
-    let row = |id: i64| [(3 * id).into(), i64::MIN.into(), "".into(), "a".into(), "s".into(), Value::from(text)];
+    let row =
+        |id: i64| [(3 * id).into(), i64::MIN.into(), "".into(), "a".into(), "s".into(), Value::from(text)];
     audit.push_values((1..=1_201).map(row));
     audit.execute(registry).await.unwrap();
     let evidence = query("INSERT INTO evidence VALUES ('k', 1, '', $1)").bind(vec![0, 1, 255]);
     evidence.execute(alerts).await.unwrap();
-    query("INSERT INTO alerts VALUES ('a', 'r', 's', 0, 1, NULL, 2, '{}', NULL)").execute(alerts).await.unwrap();
+    query("INSERT INTO alerts VALUES ('a', 'r', 's', 0, 1, NULL, 2, '{}', NULL)")
+        .execute(alerts)
+        .await
+        .unwrap();
 
     let roots = ["root".to_owned()];
     let import = async |files, existing| transfer::import(&postgres, files, &roots, existing).await;
@@ -85,7 +91,8 @@ async fn transfers_keep_every_value_or_change_nothing() {
     assert!(counts.contains(&("audit".to_owned(), 1_201)) && counts.contains(&("evidence".to_owned(), 1)));
     assert_eq!(postgres.inspect().await.unwrap(), roots);
     assert!(matches!(import(original.files(), Existing::Refuse).await, Err(TransferError::NotEmpty)));
-    let foreign = transfer::import(&postgres, original.files(), &["other".to_owned()], Existing::Replace).await;
+    let foreign =
+        transfer::import(&postgres, original.files(), &["other".to_owned()], Existing::Replace).await;
     assert!(matches!(foreign, Err(TransferError::Open(OpenError::OtherAuthority))));
 
     let copy = Sqlite::create(dir.path(), "copy").await;
@@ -103,7 +110,8 @@ async fn transfers_keep_every_value_or_change_nothing() {
     query("UPDATE alerts SET life = ''").execute(&pool).await.unwrap();
     let error = transfer::verify(&postgres, original.files()).await.unwrap_err();
     assert_eq!(error.to_string(), "the table `alerts` differs between SQLite and PostgreSQL");
-    let sql = "INSERT INTO audit (at_ms, actor, action, subject, detail) VALUES (0, '', '', '', '') RETURNING id";
+    let sql =
+        "INSERT INTO audit (at_ms, actor, action, subject, detail) VALUES (0, '', '', '', '') RETURNING id";
     assert!(query_scalar::<i64>(sql).fetch_one(&pool).await.unwrap() > 3 * 1_201, "the sequence continues");
 }
 

@@ -69,3 +69,15 @@ fn rule_definition_round_trips() {
         }
     }
 }
+
+#[tokio::test]
+async fn subjects_may_be_long_and_contain_nul() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path()).await;
+    // Hashes, because an index compresses its keys.
+    let long =
+        (0..=255).map(|byte| format!("{:?}\0", quorate_common::tls::sha256(&[byte]))).collect::<String>();
+    let entries = [&*long, "short"].map(|name| Entry::new(at(1), (Kind::Rule, &name.into()), &name).unwrap());
+    history.write(&entries).await.unwrap();
+    assert_eq!(history.of((Kind::Rule, &long), 9).await.unwrap(), entries[..1]);
+}

@@ -111,7 +111,7 @@ fn wire(node: &str, gap: &Gap) -> v1::Gap {
 }
 
 fn failed(error: &RegistryError) -> Status {
-    status::of(Kind::Internal, error)
+    status::of(if error.is_unavailable() { Kind::Unavailable } else { Kind::Internal }, error)
 }
 
 #[cfg(test)]

@@ -328,6 +328,6 @@ fn word<T: std::str::FromStr>(what: &'static str, text: &str) -> Result<T, Regis
 }
 
 #[cfg(test)]
-mod tests;
-#[cfg(test)]
 mod portability;
+#[cfg(test)]
+mod tests;

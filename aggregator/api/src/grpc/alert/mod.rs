@@ -245,6 +245,7 @@ pub fn unexplained(error: &ExplainError) -> Kind {
         ExplainError::Nothing | ExplainError::Future(_) => Kind::Invalid,
         ExplainError::Rule(_) => Kind::NotFound,
         ExplainError::Alert(error) => kind(error),
+        ExplainError::Database(error) if error.is_unavailable() => Kind::Unavailable,
         ExplainError::Database(_) => Kind::Internal,
         ExplainError::Slow => Kind::Timeout,
     }
@@ -259,6 +260,7 @@ pub fn kind(error: &AlertError) -> Kind {
         AlertError::NotKept | AlertError::Stopped => Kind::Unavailable,
         AlertError::Full(_) => Kind::Exhausted,
         AlertError::Slow => Kind::Timeout,
+        AlertError::Database(error) if error.is_unavailable() => Kind::Unavailable,
         AlertError::Database(_) => Kind::Internal,
     }
 }

@@ -233,8 +233,13 @@ impl MatchedSeries {
         let mut end = v1::RangeEnd { left_out, warnings: warnings(left_out), infos, gaps: Vec::new() };
         let Question { grid, end_ms, .. } = &self.question;
         let filter = GapFilter { node: None, from: at(grid.start_ms), to: at(*end_ms) };
-        let gaps = gap::of(registry, &self.names, filter).await?;
-        gap::tell(&mut end, &self.names, &gaps);
+        match gap::of(registry, &self.names, filter).await {
+            // The samples do not depend on PostgreSQL.
+            Err(status) if status.code() == tonic::Code::Unavailable => {
+                end.warnings.push("gaps are not listed: the database is unavailable".to_owned());
+            }
+            gaps => gap::tell(&mut end, &self.names, &gaps?),
+        }
         Ok(end)
     }
 }
