@@ -4,3 +4,5 @@
 
 mod export;
 mod lease;
+mod postgres;
+mod postgres_transfer;
