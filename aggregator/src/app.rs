@@ -3,6 +3,7 @@
 mod advertised;
 mod alert;
 mod authority;
+mod ca_bundle;
 mod cert_metrics;
 mod certificate;
 mod checks;
@@ -47,7 +48,10 @@ mod status;
 mod storage;
 mod web;
 
-use crate::cli::{Cli, Command, Import, Run};
+#[cfg(test)]
+pub(crate) use leader::reconnect_time;
+
+use crate::cli::{CaCommand, Cli, Command, Import, Run};
 use crate::config::Config;
 use configuration::{ConfigSource, configure, made};
 use futures_util::future::{OptionFuture, join3};
@@ -103,7 +107,9 @@ pub fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         Some(Command::TestRules { files }) => rule_test::run(&files),
         Some(Command::TestRoutes(flags)) => route_test::run(&flags, wall.now().wall),
         Some(Command::Import(Import::Alertmanager(flags))) => import::alertmanager(&flags),
-        Some(Command::Ca(change)) => authority::change(&change),
+        Some(Command::Ca(CaCommand::Rotate(change))) => authority::change(&change),
+        Some(Command::Ca(CaCommand::Export(flags))) => ca_bundle::export(&flags),
+        Some(Command::Ca(CaCommand::Import(flags))) => ca_bundle::import(&flags, wall.now().wall),
         Some(Command::Restore(flags)) => restore::run(&flags),
         Some(Command::MigrateDatabase { common }) => migrate::run(&common),
         Some(Command::ResetClock { force, common }) => clock::reset(&common, force, &*wall),

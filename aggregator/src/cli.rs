@@ -27,9 +27,9 @@ pub enum Command {
     Run(Run),
     /// Creates the CA and the admin credential, starts the service, and prints the `enroll` command for nodes.
     Init(Init),
-    /// Rotates the root CA.
+    /// Rotates the root CA, or copies the CA to another aggregator.
     #[command(subcommand)]
-    Ca(Ca),
+    Ca(CaCommand),
     /// Restores a backup into the state directory; the aggregator must be stopped.
     Restore(Restore),
     /// Copies the SQLite state into the empty PostgreSQL database of `DATABASE_URL` or `database.url_file`, and verifies
@@ -74,6 +74,47 @@ pub enum Command {
         #[command(flatten)]
         common: Common,
     },
+}
+
+/// A `ca` subcommand.
+#[derive(Debug, Subcommand)]
+pub enum CaCommand {
+    /// A step of a rotation.
+    #[command(flatten)]
+    Rotate(Ca),
+    /// Writes the CA, without its root key, and the admin credential to a file for `ca import`.
+    Export(CaExport),
+    /// Sets up this host as a further aggregator, or updates its CA after a rotation.
+    Import(CaImport),
+}
+
+/// Flags of `ca export`.
+#[derive(Args, Clone, Debug)]
+pub struct CaExport {
+    /// The file to create, or `-` for standard output.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Flags shared by all commands.
+    #[command(flatten)]
+    pub common: Common,
+}
+
+/// Flags of `ca import`.
+#[derive(Args, Clone, Debug)]
+pub struct CaImport {
+    /// A file created by `ca export`, or `-` for standard input.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// The name of this aggregator, in its certificate.
+    #[arg(long, default_value = "aggregator")]
+    pub name: String,
+    /// Host names and IP addresses, without port, that agents and clients use to reach this host [default: its IP
+    /// addresses and names].
+    #[arg(long, value_delimiter = ',')]
+    pub address: Vec<String>,
+    /// Flags shared by all commands.
+    #[command(flatten)]
+    pub common: Common,
 }
 
 /// CA rotation commands. A running aggregator applies the change on reload.

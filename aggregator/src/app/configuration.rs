@@ -7,7 +7,7 @@
 //! ```
 
 use super::{checks, pages};
-use crate::cli::{Ca, Cli, Command, Common, Init, Restore, TestRoutes};
+use crate::cli::{Ca, CaCommand, CaExport, CaImport, Cli, Command, Common, Init, Restore, TestRoutes};
 use crate::config::Config;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::config::{ConfigError, Environment, Loaded, Problem, survey};
@@ -49,7 +49,10 @@ pub fn locate(cli: &mut Cli) {
         Some(Command::TestRules { .. } | Command::Import(_)) => return,
         Some(
             Command::Init(Init { common, .. })
-            | Command::Ca(Ca::Roll { common } | Ca::Retire { common, .. })
+            | Command::Ca(CaCommand::Rotate(Ca::Roll { common } | Ca::Retire { common, .. }))
+            | Command::Ca(
+                CaCommand::Export(CaExport { common, .. }) | CaCommand::Import(CaImport { common, .. }),
+            )
             | Command::Restore(Restore { common, .. })
             | Command::TestRoutes(TestRoutes { common, .. })
             | Command::ResetClock { common, .. }

@@ -8,6 +8,7 @@
 //!
 //! During a root rotation, the root and intermediate files are bundles. See [`rotation`].
 
+pub mod bundle;
 mod csr;
 mod leaf;
 pub mod local;

@@ -132,7 +132,11 @@ fn follow(dir: &Path, now: WallTime) -> Result<Files, CaError> {
 }
 
 /// Reissues the server's chain under the newest intermediate, for its existing key.
-fn certify_server(authority: &Authority, paths: &StatePaths, now: WallTime) -> Result<(), InitError> {
+pub(super) fn certify_server(
+    authority: &Authority,
+    paths: &StatePaths,
+    now: WallTime,
+) -> Result<(), InitError> {
     let own = Credential::load(&paths.server_chain, &paths.server_key).map_err(CaError::Load)?;
     let foreign = |_| CaError::Foreign(paths.server_chain.clone());
     let name = peer_identity(&own.chain).map_err(foreign)?.identity.name;
@@ -140,7 +144,7 @@ fn certify_server(authority: &Authority, paths: &StatePaths, now: WallTime) -> R
     replace(&paths.server_chain, &authority.issue_server_again((&name, &hosts), &own.key, now)?)
 }
 
-fn take_place(next: &Path, dir: &Path, before: &str) -> Result<(), CaError> {
+pub(super) fn take_place(next: &Path, dir: &Path, before: &str) -> Result<(), CaError> {
     let failed = |source| CaError::Place(dir.to_owned(), source);
     atomic_file::exchange(next, dir).map_err(failed)?;
     let kept = beside(dir, before);
@@ -148,7 +152,7 @@ fn take_place(next: &Path, dir: &Path, before: &str) -> Result<(), CaError> {
     atomic_file::rename(next, &kept).map_err(failed)
 }
 
-fn beside(dir: &Path, name: &str) -> PathBuf {
+pub(super) fn beside(dir: &Path, name: &str) -> PathBuf {
     let mut path = dir.as_os_str().to_owned();
     path.push(".");
     path.push(name);
@@ -156,7 +160,7 @@ fn beside(dir: &Path, name: &str) -> PathBuf {
 }
 
 /// Removes a directory if it exists, such as one left by an earlier attempt.
-fn remove(path: &Path) -> Result<(), CaError> {
+pub(super) fn remove(path: &Path) -> Result<(), CaError> {
     match std::fs::remove_dir_all(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(CaError::Place(path.to_owned(), error))
