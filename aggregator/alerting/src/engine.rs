@@ -31,7 +31,7 @@ use crate::handle::{AlertAuditEvent, Alerts};
 use crate::log_eval::Logs;
 use crate::recording::Record;
 use crate::state::Moment;
-use crate::transition_reader::{TransitionUpdate, Transitions};
+use crate::transition_reader::{RecentTransitions, TransitionUpdate, Transitions};
 use crate::worker::{WorkerContext, Workers};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
@@ -98,6 +98,7 @@ pub struct Engine {
     calls: mpsc::Receiver<EngineRequest>,
     shown: watch::Sender<Arc<AlertSnapshot>>,
     news: watch::Sender<TransitionUpdate>,
+    recent: RecentTransitions,
 }
 
 /// A request that waits for its change to be durable.
@@ -163,6 +164,7 @@ impl Engine {
             calls,
             shown,
             news,
+            recent: alerts.transitions.recent.clone(),
             inputs,
             logs,
         };

@@ -188,7 +188,7 @@ impl Owner {
             self.is_reading = true;
             self.awaited.spawn(async move {
                 pause(is_again).await;
-                IoCompletion::Read(transitions.since(seq, READ_MAX).await)
+                IoCompletion::Read(transitions.since_or_recent(seq, READ_MAX).await)
             });
             return;
         }

@@ -77,8 +77,10 @@ impl Engine {
         log(&told);
         if self.write.is_none() && now.own_ms >= self.paused_ms {
             self.write = self.book.journal.take(now).map(|batch| {
-                let database = self.inputs.database.clone();
-                tokio::spawn(async move { database.write(&batch).await })
+                let (database, recent) = (self.inputs.database.clone(), self.recent.clone());
+                tokio::spawn(
+                    async move { database.write(&batch).await.map(|()| recent.push(&batch.transitions)) },
+                )
             });
         }
         // Publish the snapshot first: the dispatcher reads both, and must not take a new alert for a lapsed one.
