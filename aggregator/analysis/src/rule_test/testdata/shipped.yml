@@ -403,3 +403,25 @@ tests:
               summary: "Target a:80 of job app cannot be scraped from n1"
               description: "Rules on its metrics cannot fire. `/api/v1/targets` and the scraper's log show the error."
       - {eval_time: 4m, alertname: TargetDown}
+  # A standby that restarts is not missing.
+  - interval: 1m
+    input_series:
+      - {series: quorate_ha_lease_held, values: '1x4 0x6'}
+      - {series: quorate_ha_standbys, values: '1 0 0 1 0x7'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: LeaseNotRenewed}
+      - {eval_time: 8m, alertname: StandbyMissing}
+      - eval_time: 6m
+        alertname: LeaseNotRenewed
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: The aggregator cannot renew its lease in PostgreSQL
+              description: Notifications continue from memory, but no change can be stored. Check PostgreSQL and the aggregator's log.
+      - eval_time: 10m
+        alertname: StandbyMissing
+        exp_alerts:
+          - exp_labels: {severity: high}
+            exp_annotations:
+              summary: No standby aggregator is ready to take over
+              description: If the leader fails now, alerting stops. Check the other aggregator and its connection to PostgreSQL.
