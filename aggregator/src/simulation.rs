@@ -6,10 +6,12 @@
 //! ```
 //!
 //! The oracle derives its expectations from the injected faults, never from the aggregator's state.
-//! `QUORATE_OUTAGE_SEEDS=5000` runs more seeds.
+//! `QUORATE_OUTAGE_SEEDS=5000` runs more seeds. [`pair`] does the same for a leader and its standby.
 
+mod database;
 mod monitor;
 mod oracle;
+mod pair;
 mod scenario;
 
 use monitor::Monitor;
@@ -44,13 +46,16 @@ fn run(seed: u64, rules: &RuleSet) -> Result<Oracle, String> {
     oracle.finish().map_err(|error| format!("seed {seed}: {error}\n{scenario}"))
 }
 
+#[allow(clippy::disallowed_methods, reason = "the environment sets the number of seeds")]
+fn seeds() -> u64 {
+    std::env::var("QUORATE_OUTAGE_SEEDS").map_or(70, |count| count.parse().unwrap())
+}
+
 #[test]
 fn every_outage_is_reported_and_resolved_without_false_alerts() {
-    #[allow(clippy::disallowed_methods, reason = "the environment sets the number of seeds")]
-    let seeds = std::env::var("QUORATE_OUTAGE_SEEDS").map_or(70, |count| count.parse().unwrap());
     let rules = rules("");
     let (oracles, failures): (Vec<_>, Vec<_>) =
-        (0..seeds).map(|seed| run(seed, &rules)).partition(Result::is_ok);
+        (0..seeds()).map(|seed| run(seed, &rules)).partition(Result::is_ok);
     let failures: Vec<String> = failures.into_iter().filter_map(Result::err).collect();
     assert!(
         failures.is_empty(),

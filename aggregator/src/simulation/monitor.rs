@@ -1,8 +1,9 @@
 //! Simulated agents, and the aggregator's real health evaluation, alerting and dispatcher, wired without tasks or I/O.
 //!
 //! A restart rebuilds the health evaluator from the stored node states. Alerts and the dispatcher are carried over
-//! unchanged: their own simulations cover crashes.
+//! unchanged: their own simulations cover crashes. A takeover loads everything from the database.
 
+use super::database::{Database, Write};
 use super::scenario::{NodeState, Scenario, State, TICK_MS};
 use quorate_alerting::active_alerts::ActiveAlerts;
 use quorate_alerting::condition::ConditionEvaluator;
@@ -25,6 +26,7 @@ use quorate_notify::silence::Silence;
 use quorate_rules::{Rule, RuleSet};
 use quorate_tsdb::db::Db;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The aggregator closes a silent stream after this long.
 const KEEPALIVE_MS: u64 = 10_000;
@@ -52,20 +54,38 @@ pub struct Monitor {
     alerts: ActiveAlerts,
     pager: Dispatcher,
     uptime_ms: u64,
+    /// The difference between the times that consecutive agents take to connect.
+    stagger_ms: u64,
+    /// The start grace after a takeover.
+    reconnect: Option<Duration>,
+    /// The newest health state has not been written.
+    is_unwritten: bool,
 }
 
-fn clock(ms: u64) -> Now {
+/// The database and the lease, for one tick.
+pub struct Store<'a> {
+    /// Returns whether the write succeeded.
+    pub commit: &'a mut dyn FnMut(Write<'_>) -> bool,
+    pub may_notify: bool,
+}
+
+pub fn clock(ms: u64) -> Now {
     let ns = (86_400_000 + ms) * 1_000_000;
     Now { boot: BootTime(ns), wall: WallTime(ns.cast_signed()) }
 }
 
+fn routing(routes: &str) -> Arc<RoutingConfig> {
+    let text = format!("{routes}[receiver.team]\npages_per_minute_max = 1000");
+    Arc::new(RoutingConfig::new(&toml::from_str(&text).unwrap()).unwrap())
+}
+
 impl Agent {
     /// What the aggregator sees of this agent in one tick. Agents differ in their phase and in how fast they reconnect.
-    fn tick(&mut self, state: &NodeState, place: u64, ms: u64) -> Option<StreamEvent> {
+    fn tick(&mut self, state: &NodeState, (place, stagger_ms): (u64, u64), ms: u64) -> Option<StreamEvent> {
         let is_reachable = state.is_running() && !state.is_cut;
         if !self.has_session {
             self.dialling_ms = if is_reachable { self.dialling_ms + TICK_MS } else { 0 };
-            if self.dialling_ms <= place * TICK_MS {
+            if self.dialling_ms <= place * stagger_ms {
                 return None;
             }
             self.beat(ms);
@@ -104,9 +124,6 @@ impl Monitor {
             maintenance: None,
             barred: None,
         };
-        let routing =
-            RoutingConfig::new(&toml::from_str("[receiver.team]\npages_per_minute_max = 1000").unwrap())
-                .unwrap();
         Monitor {
             members: (0..scenario.nodes).map(member).collect(),
             agents: Vec::new(),
@@ -117,13 +134,42 @@ impl Monitor {
             rules: Rules::new(rules, 1, clock(0).wall),
             store: Db::default(),
             alerts: ActiveAlerts::default(),
-            pager: Dispatcher::new(Default::default(), Arc::new(routing), clock(0).wall),
+            pager: Dispatcher::new(Default::default(), routing(""), clock(0).wall),
             uptime_ms: 0,
+            stagger_ms: TICK_MS,
+            reconnect: None,
+            is_unwritten: false,
+        }
+    }
+
+    /// A new leader. Its frequent reminders make sure that a paused one has something to send.
+    pub fn take_over(
+        nodes: usize,
+        rules: &RuleSet,
+        database: &Database,
+        (reconnect, ms): (Option<Duration>, u64),
+    ) -> Monitor {
+        let routing = routing("[[route]]\nname = 'all'\nreceivers = ['team']\nreminders = ['15s']\n");
+        let mut pager = Dispatcher::new(database.pages.clone(), routing, clock(ms).wall);
+        pager.hear(&database.transitions);
+        Monitor {
+            stored: database.health.clone(),
+            alerts: ActiveAlerts::restore(database.mark, database.alerts.values().cloned().collect()),
+            pager,
+            uptime_ms: database.mark.own_ms,
+            stagger_ms: 0,
+            reconnect,
+            ..Monitor::new(&Scenario::without_faults(nodes), rules)
         }
     }
 
     /// Advances by one tick, and returns the notifications that the receiver gets.
     pub fn tick(&mut self, state: &State, ms: u64) -> Vec<Page> {
+        self.tick_with(state, &mut Store { commit: &mut |_| true, may_notify: true }, ms)
+    }
+
+    /// Like [`Monitor::tick`], for a leader.
+    pub fn tick_with(&mut self, state: &State, store: &mut Store<'_>, ms: u64) -> Vec<Page> {
         if !state.is_aggregator_up {
             (self.health, self.world) = (None, None);
             return Vec::new();
@@ -131,13 +177,16 @@ impl Monitor {
         self.uptime_ms += TICK_MS;
         let now = Moment { own_ms: self.uptime_ms, at: clock(ms).wall };
         let has_changed = self.sweep(state, ms);
+        if has_changed || self.is_unwritten {
+            self.write_health(store);
+        }
         if has_changed || ms.is_multiple_of(5_000) {
             self.rules.on_verdicts.clone().iter().for_each(|rule| self.evaluate(rule, now));
         }
         if ms.is_multiple_of(15_000) {
             self.rules.on_history.clone().iter().for_each(|(rule, _)| self.evaluate(rule, now));
         }
-        if has_changed || ms.is_multiple_of(1_000) { self.notify(state, now) } else { Vec::new() }
+        if has_changed || ms.is_multiple_of(1_000) { self.notify(state, store, now) } else { Vec::new() }
     }
 
     fn start(&mut self, ms: u64) -> HealthEvaluator {
@@ -145,7 +194,8 @@ impl Monitor {
         self.picture = HealthRecord::default();
         self.stored.iter().for_each(|entry| self.picture.set(entry));
         let previous = previous_states(&self.picture.snapshot(clock(ms).wall), []);
-        let mut health = HealthEvaluator::new(Default::default(), clock(ms)).resume(previous);
+        let health = HealthEvaluator::new(Default::default(), clock(ms));
+        let mut health = health.resume(previous).after_takeover(self.reconnect);
         health.declare(&self.members);
         health
     }
@@ -158,7 +208,7 @@ impl Monitor {
                 self.members[at].maintenance = node.in_maintenance.then(Maintenance::default);
                 health.declare(&self.members);
             }
-            if let Some(event) = self.agents[at].tick(node, at as u64, ms) {
+            if let Some(event) = self.agents[at].tick(node, (at as u64, self.stagger_ms), ms) {
                 health.observe(self.members[at].id, event, clock(ms));
             }
         }
@@ -167,10 +217,19 @@ impl Monitor {
         let has_changed =
             self.world.as_ref().is_none_or(|world| world.snapshot.revision != snapshot.revision);
         if has_changed {
-            self.stored.extend(self.picture.follow(&snapshot).unwrap());
             self.world = Some(Arc::new(ClusterContext::new(Arc::new(snapshot))));
         }
         has_changed
+    }
+
+    fn write_health(&mut self, store: &mut Store<'_>) {
+        let mut picture = self.picture.clone();
+        let entries = picture.follow(&self.world.as_ref().unwrap().snapshot).unwrap();
+        self.is_unwritten = !(store.commit)(Write::Health(&entries));
+        if !self.is_unwritten {
+            self.picture = picture;
+            self.stored.extend(entries);
+        }
     }
 
     fn evaluate(&mut self, rule: &Rule, now: Moment) {
@@ -184,19 +243,22 @@ impl Monitor {
         verdicts.apply(&mut self.alerts, (&rule.id, terms(rule)), drafts, now);
     }
 
-    fn notify(&mut self, state: &State, now: Moment) -> Vec<Page> {
+    fn notify(&mut self, state: &State, store: &mut Store<'_>, now: Moment) -> Vec<Page> {
         self.alerts.pass(now);
         if let Some(batch) = self.alerts.journal.take(now) {
-            self.alerts.journal.settle(true);
-            self.pager.hear(&batch.transitions);
+            let is_written = (store.commit)(Write::Alerts(&batch));
+            self.alerts.journal.settle(is_written);
+            self.pager.hear(if is_written { &batch.transitions } else { &[] });
         }
+        self.pager.hear_unkept(&self.alerts.journal.news(now).unkept);
         self.pager.set_lapsed(Arc::new(self.alerts.lapsed()));
         let (quiet, mut received) = (self.quiet(state), Vec::new());
         loop {
             self.pager.advance(&quiet, now.at);
-            self.pager.take();
-            self.pager.settle(true);
-            let pages = self.pager.send(now.at);
+            if let Some(batch) = self.pager.take() {
+                self.pager.settle((store.commit)(Write::Pages(&batch)));
+            }
+            let pages = if store.may_notify { self.pager.send(now.at) } else { Vec::new() };
             if pages.is_empty() {
                 return received;
             }

@@ -65,6 +65,10 @@ impl NodeState {
 }
 
 impl Scenario {
+    pub fn without_faults(nodes: usize) -> Scenario {
+        Scenario { nodes, observer: None, late: None, faults: Vec::new() }
+    }
+
     pub fn new(seed: u64) -> Scenario {
         let mut rng = SeededRng::new(seed);
         let mut below = |bound: u64| rng.below(bound);

@@ -1,6 +1,6 @@
 //! A seeded simulation of the dispatcher, without a real clock, disk or network. Alerts fire, rise and resolve; users
 //! acknowledge and silence them; receivers fail, hang or respond late; the disk fails or hangs; and the process is
-//! killed between any two steps.
+//! killed between any two steps, or paused until a standby has taken over.
 //!
 //! After the faults stop, exactly the receivers that got a firing notification must have got the resolved one, and no
 //! due notification may be lost. Mutants injected at the interfaces show that the oracle detects violations.
@@ -52,6 +52,8 @@ words! {
         KeyOfAttempt = "key_of_attempt",
         /// Pages go to the wrong receiver.
         WrongReceiver = "wrong_receiver",
+        /// A former leader notifies before it has checked its lease.
+        LeaseNotChecked = "lease_not_checked",
         /// Time runs slowly.
         SlowClock = "slow_clock",
     }

@@ -3,6 +3,7 @@
 mod escalation_model;
 mod invariants;
 mod lifecycle;
+mod takeover;
 
 use super::Mutant;
 use super::faults::{Disk, Flight, ReceiverBehaviour};
@@ -74,8 +75,15 @@ impl SimulatedEvents {
     /// Whether every expected kind of event occurred.
     pub fn is_rough(&self) -> bool {
         let kinds = Kind::ALL.iter().filter(|kind| **kind != Kind::Test).map(|kind| kind.as_str());
-        let mishaps =
-            ["killed", "disk failed", "from memory", "instead of another", "possible duplicate", "rise"];
+        let mishaps = [
+            "killed",
+            "disk failed",
+            "from memory",
+            "instead of another",
+            "possible duplicate",
+            "rise",
+            "taken over",
+        ];
         kinds.chain(mishaps).all(|what| self.0.contains_key(what))
     }
 }
@@ -99,6 +107,7 @@ pub struct World {
     is_steady: bool,
     disk: Disk,
     pager: Dispatcher,
+    paused: Option<takeover::PausedLeader>,
     alerts: Vec<Truth>,
     log: Vec<Transition>,
     /// Uncommitted transitions.
@@ -132,6 +141,7 @@ impl World {
             is_steady: seed.is_multiple_of(4),
             disk: Disk::default(),
             pager: Dispatcher::new(Default::default(), OURS.clone(), at(now)),
+            paused: None,
             alerts: (0..ALERTS).map(truth).collect(),
             log: Vec::new(),
             unkept: Vec::new(),
@@ -193,9 +203,9 @@ impl World {
                 .for_each(|old| *old = if is_last { ReceiverBehaviour::Good } else { mood });
         }
         if !self.is_steady && self.chance(30) {
-            self.kill()?;
+            if self.chance(3) { self.take_over()? } else { self.kill()? }
         }
-        Ok(())
+        self.resume_paused()
     }
 
     /// Loses all in-memory state. Pages in flight may still arrive.
