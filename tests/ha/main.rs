@@ -6,3 +6,4 @@ mod export;
 mod lease;
 mod postgres;
 mod postgres_transfer;
+mod standby;
