@@ -357,7 +357,9 @@ impl Agent {
             aggregators = sender.aggregators.borrow().join(", "),
             "agent started"
         );
-        shutdown.spawn("renew", renewer.run(shutdown.clone()));
+        let session = standing.clone();
+        shutdown
+            .spawn("renew", renewer.run_following(move || session.borrow().peer.clone(), shutdown.clone()));
         shutdown.spawn("send", sender.run(shutdown.clone()));
         if let Some(backfiller) = backfiller {
             shutdown.spawn("backfill", backfiller.run(shutdown.clone()));

@@ -10,7 +10,7 @@
 
 use crate::send::SendStatus;
 use crate::session::ACK_DEADLINE;
-use crate::spool::SpoolWorker;
+use crate::spool::{Checkpoint, SpoolWorker};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
@@ -48,6 +48,8 @@ enum Ended {
     Unreadable(#[from] ConvertError),
     #[error("no answer for {} s", ACK_DEADLINE.as_secs())]
     Silent,
+    #[error("the session is with another aggregator")]
+    Moved,
 }
 
 /// The backfill task.
@@ -91,7 +93,13 @@ impl Backfiller {
         },);
         // The spool or the sender has stopped, so the process is exiting.
         let (true, Some(address)) = (due, peer) else { return std::future::pending().await };
-        match self.send_all(&address).await {
+        let mut standing = self.standing.clone();
+        let sent = tokio::select! {
+            biased;
+            () = SendStatus::moved(&mut standing, &address) => return REST,
+            sent = self.send_all(&address) => sent,
+        };
+        match sent {
             Ok(sent) => {
                 tracing::info!(class = "success", address, sent, "backfill complete");
                 self.backoff.accepted();
@@ -111,9 +119,11 @@ impl Backfiller {
         let tls = self.tls.borrow_and_update().clone();
         let mut way = BackfillConnection::open(address, tls).await?;
         loop {
-            let known = way.exchange(next).await?;
+            let (known, checkpoint) = way.exchange(next).await?;
             sent += 1;
-            self.keeper.known(known);
+            if !self.keeper.backfilled(known, checkpoint) {
+                return Err(Ended::Moved);
+            }
             tokio::time::sleep(REST).await;
             match self.keeper.next().await {
                 Some(message) => next = message,
@@ -139,14 +149,15 @@ impl BackfillConnection {
         Ok(BackfillConnection { outbox, inbound })
     }
 
-    async fn exchange(&mut self, message: Backfill) -> Result<Known, Ended> {
+    async fn exchange(&mut self, message: Backfill) -> Result<(Known, Checkpoint), Ended> {
         let bytes = if let Backfill::Piece(piece) = &message { piece.packed.len() } else { 0 };
         let deadline = ACK_DEADLINE + Duration::from_secs((bytes / BYTES_PER_S_MIN) as u64);
         let exchange = async {
             // If the stream is closed, the receiving half reports why.
             self.outbox.send(message.into()).await.ok();
             let reply = self.inbound.message().await.map_err(Ended::Status)?.ok_or(Ended::Closed)?;
-            Ok(reply.try_into()?)
+            let v1::Replication { term, replicated, .. } = reply.replication.unwrap_or_default();
+            Ok((reply.try_into()?, Checkpoint { term, replicated }))
         };
         tokio::time::timeout(deadline, exchange).await.map_err(|_| Ended::Silent)?
     }

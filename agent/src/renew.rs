@@ -97,7 +97,12 @@ pub struct Renewer {
 
 impl Renewer {
     /// Renews the certificate until shutdown.
-    pub async fn run(mut self, shutdown: Shutdown) {
+    pub async fn run(self, shutdown: Shutdown) {
+        self.run_following(|| None, shutdown).await;
+    }
+
+    /// Like `run`, asking the session's aggregator first. `peer` returns its address.
+    pub(crate) async fn run_following(mut self, peer: impl Fn() -> Option<String>, shutdown: Shutdown) {
         let mut backoff = Backoff::default();
         let mut late = self.late();
         loop {
@@ -116,7 +121,7 @@ impl Renewer {
             };
             let failed = tokio::select! {
                 () = shutdown.asked() => return,
-                done = self.take(step) => done.err(),
+                done = self.take(step, peer()) => done.err(),
             };
             match failed {
                 None => {
@@ -155,16 +160,20 @@ impl Renewer {
     }
 
     /// Tries each address once. The error is the minimum delay before a retry.
-    async fn take(&mut self, step: Step) -> Result<(), Duration> {
+    async fn take(&mut self, step: Step, peer: Option<String>) -> Result<(), Duration> {
         let rejoining = step == Step::Rejoin;
         let mut addresses = self.addresses(rejoining);
+        if let Some(peer) = peer.filter(|_| !rejoining) {
+            addresses.retain(|address| *address != peer);
+            addresses.push(peer);
+        }
         let mut least = Duration::ZERO;
         while let Some(address) = addresses.pop() {
             match self.ask(&address, rejoining).await {
                 Ok(()) => return Ok(()),
                 // The aggregator's clock decides whether the certificate has expired.
                 Err(NotRenewed::Asked(error)) if !rejoining && error.says_expired() => {
-                    return Box::pin(self.take(Step::Rejoin)).await;
+                    return Box::pin(self.take(Step::Rejoin, None)).await;
                 }
                 Err(error) => {
                     least = if error.is_final() { REFUSED_WAIT } else { Duration::ZERO };

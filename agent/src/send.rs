@@ -1,9 +1,11 @@
 //! Runs sessions over mTLS gRPC and reconnects when one ends.
 //!
 //! One task owns the spool and consumes rounds whether or not it is connected; start-up never waits for a connection.
-//! The first reconnect happens within 250 ms, later ones use full jitter.
+//! [`Route`] decides where and when to reconnect.
 
+mod dial;
 mod records;
+mod route;
 mod run_session;
 mod status;
 mod stream;
@@ -12,6 +14,8 @@ mod successor;
 #[doc(hidden)]
 pub use crate::compat::send_aliases::*;
 
+pub use dial::{Call, DialError, Dialled, dial};
+pub use route::{Attempt, Failure, Route};
 pub use status::SendStatus;
 
 use crate::encode::{Round, TickBuilder};
@@ -26,14 +30,14 @@ use quorate_common::error::chain;
 use quorate_common::rng::Rng;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::Pulse;
-use quorate_proto::connect::ConnectError;
+use quorate_proto::connect::{ConnectError, Options};
 use quorate_proto::convert::ConvertError;
 use quorate_proto::renew::is_expired;
-use quorate_proto::status::{is_refusal, reason};
+use quorate_proto::status::reason;
 use rustls::ClientConfig;
 use std::sync::Arc;
 use std::time::Duration;
-use stream::{Stream, open};
+use stream::{OUTBOX_MAX, Stream};
 use tokio::sync::{Notify, mpsc, watch};
 use tonic::Status;
 
@@ -79,10 +83,15 @@ impl Ended {
     fn is_last(&self) -> bool {
         matches!(self, Ended::Session(SessionError::SetBack { .. }))
     }
+}
 
-    /// Whether the aggregator ended the session for something this agent did.
-    fn is_refusal(&self) -> bool {
-        matches!(self, Ended::Status(status) if is_refusal(status))
+impl From<DialError> for Ended {
+    fn from(error: DialError) -> Ended {
+        match error {
+            DialError::Connect(error) => Ended::Connect(error),
+            DialError::Status(status) => Ended::Status(status),
+            DialError::Silent => Ended::Session(SessionError::Silent),
+        }
     }
 }
 
@@ -130,24 +139,20 @@ impl Sender {
         if self.meanwhile(looked(self.keeper.clone()), &shutdown).await.is_none() {
             return;
         }
-        let (mut addresses, mut before, mut ready) = (Vec::new(), None, None);
+        let (mut route, mut before, mut ready) = (Route::default(), None, None::<Stream>);
         loop {
-            let opened = match ready.take() {
-                Some(stream) => Ok(stream),
+            let (address, opened) = match ready.take() {
+                Some(stream) => (Some(stream.address.clone()), Ok(stream)),
                 None => {
-                    let opening = self.dial(&mut addresses);
-                    let Some(opened) = self.meanwhile(opening, &shutdown).await else { return };
-                    opened
+                    route.configure(&self.aggregators.borrow());
+                    self.tls.mark_unchanged();
+                    let opening = self.dial(route.reconnect());
+                    let Some(dialled) = self.meanwhile(opening, &shutdown).await else { return };
+                    (dialled.address.clone(), Stream::new(dialled))
                 }
             };
-            let used = opened
-                .as_ref()
-                .ok()
-                .and_then(|stream| addresses.iter().position(|one| *one == stream.address));
-            addresses.rotate_left(used.unwrap_or(0));
-            let address = addresses.first().cloned().unwrap_or_default();
             let next = match opened {
-                Ok(stream) => self.session((stream, before.take()), &mut addresses, &shutdown).await,
+                Ok(stream) => self.session((stream, before.take()), &mut route, &shutdown).await,
                 Err(ended) => Next::Again(ended),
             };
             self.answerer.session_ended();
@@ -167,24 +172,16 @@ impl Sender {
                 );
                 return shutdown.fail("send");
             }
-            // An address that worked stays first; one that connects but gives no session goes last.
-            if !self.was_live && !matches!(ended, Ended::Connect(_)) && !addresses.is_empty() {
-                addresses.rotate_left(1);
-            }
-            let wait = self.rest(&address, &ended);
+            let wait = self.rest(&mut route, address.as_deref(), &ended);
             if self.meanwhile(tokio::time::sleep(wait), &shutdown).await.is_none() {
                 return;
             }
         }
     }
 
-    /// Opens a stream with the current certificate. The addresses keep their order unless they have changed.
-    fn dial(&mut self, addresses: &mut Vec<String>) -> impl Future<Output = Result<Stream, Ended>> + use<> {
-        let all = self.aggregators.borrow();
-        if all.len() != addresses.len() || all.iter().any(|address| !addresses.contains(address)) {
-            *addresses = all.to_vec();
-        }
-        open(addresses.clone(), self.tls.borrow_and_update().clone())
+    /// Makes an attempt with the current certificate.
+    fn dial(&self, attempt: Attempt) -> impl Future<Output = Dialled> + use<> {
+        dial(attempt, self.tls.borrow().clone(), Options::AGENT, OUTBOX_MAX)
     }
 
     /// Awaits a future while spooling incoming rounds; `None` on shutdown.
@@ -201,7 +198,8 @@ impl Sender {
     }
 
     /// Logs why a session ended and returns the reconnect delay.
-    fn rest(&mut self, address: &str, ended: &Ended) -> Duration {
+    fn rest(&mut self, route: &mut Route, answered: Option<&str>, ended: &Ended) -> Duration {
+        let address = answered.map_or_else(|| route.first(), str::to_owned);
         self.standing.send_modify(|standing| standing.peer = None);
         if ended.says_expired() {
             self.expired.notify_one();
@@ -213,13 +211,9 @@ impl Sender {
         if let Some(doubt) = SkewHint::of(ended, *self.life.borrow(), self.clock.now().wall) {
             tracing::warn!(class = "action", address, %doubt, "possible clock skew");
         }
-        let now = self.clock.now().boot;
-        let again = if std::mem::take(&mut self.was_live) && !ended.is_refusal() {
-            self.backoff.lost(now, &mut *self.rng)
-        } else {
-            self.backoff.refused(now, &mut *self.rng)
-        };
-        let wait = again.since(now);
+        let status = if let Ended::Status(status) = ended { Some(status) } else { None };
+        let failure = Failure { address: answered, status, was_live: std::mem::take(&mut self.was_live) };
+        let wait = route.failed(failure, &mut self.backoff, (self.clock.now().boot, &mut *self.rng));
         let retry_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         tracing::warn!(class = "failure", address, reason = chain(ended), retry_ms, "session ended");
         wait

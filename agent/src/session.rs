@@ -18,7 +18,8 @@ use crate::spool::Spool;
 use quorate_common::cell::CellError;
 use quorate_common::model::node::HostFacts;
 use quorate_common::model::session::{
-    Ack, AgentMessage, AggregatorMessage, ByeReason, Epoch, Held, Hello, PROTOCOL, Request, SeqRange, Welcome,
+    ACK_EVERY, Ack, AgentMessage, AggregatorMessage, ByeReason, Epoch, Held, Hello, PROTOCOL, Request,
+    SeqRange, Welcome,
 };
 use quorate_common::model::time::{BootTime, Now};
 use std::time::Duration;
@@ -240,7 +241,12 @@ impl Session {
         self.stretch.is_fragmented()
     }
 
-    /// Fails if an acknowledgement is overdue.
+    /// Whether an acknowledgement should have arrived, although the deadline may not have passed.
+    pub(crate) fn is_overdue(&self, now: Now) -> bool {
+        self.waiting_since.is_some_and(|since| now.boot.since(since) >= ACK_EVERY)
+    }
+
+    /// Fails if no acknowledgement has arrived by the deadline.
     pub fn check(&self, now: Now) -> Result<(), SessionError> {
         match self.waiting_since {
             Some(since) if now.boot.since(since) >= ACK_DEADLINE => Err(SessionError::Silent),

@@ -8,6 +8,7 @@
 //! The in-memory part tracks the series registered before its oldest tick, so that a new session can start there.
 
 mod age;
+mod hold_back;
 mod log;
 mod loss;
 mod segment;
@@ -16,6 +17,7 @@ mod worker;
 #[doc(hidden)]
 pub use crate::compat::spool_aliases::*;
 
+pub use hold_back::Checkpoint;
 pub use log::Log;
 pub use worker::{SpoolSummary, SpoolWorker};
 

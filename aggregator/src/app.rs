@@ -5,6 +5,7 @@ mod alert;
 mod authority;
 mod cert_metrics;
 mod certificate;
+mod checkpoint;
 mod checks;
 mod clock;
 mod config_diff;
@@ -223,8 +224,10 @@ async fn build(
     let settings = Settings::new((loaded, compiled), &doors.public_url, telling, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
     let export = export::start(&settings.config, (&history.store, &registry), &clock, shutdown).await?;
+    let checkpoints = checkpoint::resume(leader.as_ref(), &history.store, export.as_ref()).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
+    let agents = agents.with_leadership(checkpoints.as_ref().map(|task| task.leadership()));
     let verdicts = watch::Sender::new(Arc::new(Snapshot::empty()));
     let intake = Arc::new(Intake::new(history.store.clone()));
     let keeper = InternalWriter::begin(intake.clone(), verdicts.subscribe());
@@ -261,6 +264,7 @@ async fn build(
     let (services, judge) = checks::wire((parts, &doors), &settings, last, shutdown).await?;
     notify.removed.connect(services.checks.checks());
     config_series::start(&services, settings.evaluate.subscribe(), shutdown);
+    checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));
     export.iter().for_each(|export| export.report(&services, shutdown));
     tracing::info!(limits = %status::limits(&settings.config.limits), "limits");
     Ok(Aggregator {

@@ -4,3 +4,4 @@
 
 mod export;
 mod lease;
+mod resend;

@@ -49,12 +49,21 @@ impl Aggregator {
         mutant: Option<Mutant>,
         rng: &mut dyn Rng,
     ) -> Result<Aggregator, StoreError> {
+        Ok(Aggregator::new(disk.clone(), Aggregator::open(disk, clock, rng)?, mutant))
+    }
+
+    /// Opens only the store.
+    pub fn open(disk: Arc<Shim>, clock: Arc<dyn Clock>, rng: &mut dyn Rng) -> Result<Db, StoreError> {
         let dice: FileNameRngs =
             [rng.u64(), rng.u64()].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
         let directory = Path::new(DIRECTORIES[0]);
         // The default reserve would be most of what a run writes.
         let config = Config { reserve: Size::from_bytes(1_000), ..Config::default() };
-        let (store, _) = Db::open_on(disk.clone(), directory, config, clock, dice)?;
+        Ok(Db::open_on(disk, directory, config, clock, dice)?.0)
+    }
+
+    /// Starts on an open store.
+    pub fn new(disk: Arc<Shim>, store: Db, mutant: Option<Mutant>) -> Aggregator {
         let store = Arc::new(store);
         let tap = Arc::new(Tap::new(store.clone(), mutant));
         let row = Live::default().row(NODE, &"n1".parse().expect("a name"));
@@ -62,7 +71,7 @@ impl Aggregator {
         let node = NodeHandle { id: NODE, row, delivery: delivery.clone() };
         let commits = store.commits();
         let (session, waiting, failed) = (None, None, 0);
-        Ok(Aggregator { disk, store, delivery, session, node, tap, commits, failed, waiting, mutant })
+        Aggregator { disk, store, delivery, session, node, tap, commits, failed, waiting, mutant }
     }
 
     /// A session begins.

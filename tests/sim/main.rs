@@ -6,7 +6,7 @@
 //! sample must be stored once with its value and time, or be declared lost. A failing seed is printed;
 //! `replays_one_seed` runs it alone with a trace.
 //!
-//! Mutants (planted bugs) show that the final check detects errors: each must be found.
+//! Mutants (planted bugs) show that the final check detects errors: each must be found. [`pair`] simulates failover.
 
 #![allow(
     clippy::expect_used,
@@ -20,6 +20,7 @@ mod link;
 mod met;
 mod mishap;
 mod mutant;
+mod pair;
 mod shim;
 mod tap;
 mod time;

@@ -1,16 +1,16 @@
 //! Counts the situations a run encountered, to show that the runs exercise the faults.
 
 macro_rules! met {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
+    ($type:ident: $($(#[$doc:meta])* $name:ident,)*) => {
         /// What happened in a run, and how often.
         #[derive(Clone, Debug, Default)]
-        pub struct Met {
+        pub struct $type {
             $($(#[$doc])* pub $name: u64,)*
         }
 
-        impl Met {
+        impl $type {
             /// Adds the counts of another run.
-            pub fn add(&mut self, other: &Met) {
+            pub fn add(&mut self, other: &$type) {
                 $(self.$name += other.$name;)*
             }
 
@@ -24,6 +24,7 @@ macro_rules! met {
 }
 
 met! {
+    Met:
     /// Links that broke.
     breaks,
     registered,
@@ -82,4 +83,22 @@ met! {
     announced_and_never_sent,
     /// Windows that were sealed.
     seals,
+}
+
+met! {
+    PairMet:
+    disks_lost,
+    failovers_during_backfill,
+    takeovers_from_a_paused_leader,
+    /// The new leader's disk had ledgers from an earlier term.
+    takeovers_with_older_state,
+    /// It was cut off from the database, and another had taken over.
+    sessions_with_a_former_leader,
+    /// Backfill responses that arrived during the next session's greeting or after it.
+    stray_responses,
+    agent_restarts,
+    earlier_epochs_resent,
+    /// Loss reports sent.
+    losses,
+    samples_declared_lost,
 }

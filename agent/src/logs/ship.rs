@@ -1,6 +1,7 @@
 //! Sends spooled log batches to the aggregator of the live session, a few at a time, and records the acknowledgements.
 
 use super::{Logs, Shared};
+use crate::send::SendStatus;
 use quorate_common::backoff::Backoff;
 use quorate_common::error::chain;
 use quorate_common::model::time::{BootTime, Now, WallTime};
@@ -84,7 +85,12 @@ impl Shipper {
     /// Uses one connection, and pauses if it failed. `None` if the agent is stopping.
     async fn round(&mut self) -> Option<()> {
         let address = self.logs.status.wait_for(|status| status.peer.is_some()).await.ok()?.peer.clone()?;
-        let Err(ended) = self.send(&address).await else { return Some(()) };
+        let mut status = self.logs.status.clone();
+        let sent = tokio::select! {
+            () = SendStatus::moved(&mut status, &address) => Ok(()),
+            sent = self.send(&address) => sent,
+        };
+        let Err(ended) = sent else { return Some(()) };
         let reason = chain(&ended);
         if self.failure.as_ref() != Some(&reason) {
             tracing::warn!(class = "failure", address, reason, "cannot send logs, keeping them in the spool");
@@ -94,7 +100,7 @@ impl Shipper {
         let pause = self.backoff.refused(now, &mut SystemRng).since(now);
         // A new session means that the aggregator is back, or has been upgraded.
         let pause = if matches!(ended, Ended::Unsupported) { CONNECTION_LIFETIME } else { pause };
-        timeout(pause, self.logs.status.wait_for(|status| status.peer.is_none())).await.ok();
+        timeout(pause, status.wait_for(|status| status.peer.as_ref() != Some(&address))).await.ok();
         Some(())
     }
 
@@ -102,6 +108,7 @@ impl Shipper {
         let (outbox, mut replies) = self.open(address).await?;
         let mut progress = self.logs.clock.now().boot;
         let (end, mut sent, mut in_flight) = (progress + CONNECTION_LIFETIME, 0, 0);
+        let mut marker = self.spool().marker()?;
         loop {
             let now = self.logs.clock.now();
             if in_flight == 0 {
@@ -111,7 +118,8 @@ impl Shipper {
                 }
             }
             while in_flight < IN_FLIGHT_MAX && now.boot < end {
-                let Some(shipment) = self.spool().next(sent, now.wall.0)? else { break };
+                let next = self.spool().next(sent, now.wall.0)?;
+                let Some(shipment) = marker.take().or(next) else { break };
                 let Shipment { spool_id, sequence, acknowledged, batch } = shipment;
                 // If the stream is closed, the receiving half reports why.
                 outbox

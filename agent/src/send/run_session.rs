@@ -2,9 +2,10 @@
 
 use super::records::Replication;
 use super::stream::{Inbound, Stream};
-use super::successor::Successor;
-use super::{Ended, Next, Sender};
+use super::successor::{Purpose, Successor};
+use super::{Dialled, Ended, Next, Route, Sender};
 use crate::session::{Effect, HeldFrames, Session};
+use crate::spool::Checkpoint;
 use quorate_common::error::chain;
 use quorate_common::model::backfill::Known;
 use quorate_common::model::session::{
@@ -29,11 +30,11 @@ impl Sender {
     pub(super) async fn session(
         &mut self,
         (mut stream, before): (Stream, Option<Stream>),
-        addresses: &mut Vec<String>,
+        route: &mut Route,
         shutdown: &Shutdown,
     ) -> Next {
         let mut successor = Successor::default();
-        match self.carry((&mut stream, before), (&mut successor, addresses), shutdown).await {
+        match self.carry((&mut stream, before), (&mut successor, route), shutdown).await {
             Ok(SessionExit::Replaced(new)) => Next::TakeOver { old: Box::new(stream), new },
             Ok(SessionExit::Farewell(reason)) => match stream.close(AgentMessage::Bye(reason)).await {
                 Ok(()) if reason == ByeReason::Stop => Next::Stop,
@@ -41,11 +42,15 @@ impl Sender {
                 Err(ended) => Next::Again(ended),
             },
             // The aggregator may end this stream just before it answers the call that supersedes it.
-            Err(ended @ Ended::Status(_)) => match self.meanwhile(successor.finish(), shutdown).await {
-                None => Next::Stop,
-                Some(Some(Ok(new))) => Next::TakeOver { old: Box::new(stream), new: Box::new(new) },
-                Some(_) => Next::Again(ended),
-            },
+            Err(ended @ Ended::Status(_)) => {
+                let Some(dialled) = self.meanwhile(successor.finish(), shutdown).await else {
+                    return Next::Stop;
+                };
+                match dialled.map(Stream::new) {
+                    Some(Ok(new)) => Next::TakeOver { old: Box::new(stream), new: Box::new(new) },
+                    _ => Next::Again(ended),
+                }
+            }
             Err(ended) => Next::Again(ended),
         }
     }
@@ -53,11 +58,11 @@ impl Sender {
     async fn carry(
         &mut self,
         (stream, mut before): (&mut Stream, Option<Stream>),
-        (successor, addresses): (&mut Successor, &mut Vec<String>),
+        (successor, route): (&mut Successor, &mut Route),
         shutdown: &Shutdown,
     ) -> Result<SessionExit, Ended> {
         let (mut session, hello) = Session::begin(&self.me, self.holding(), self.clock.now());
-        stream.send(hello).await?;
+        stream.greet(hello, route.term()).await?;
         let mut check = tokio::time::interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut records = Replication::new(&self.answerer.records);
@@ -68,7 +73,7 @@ impl Sender {
             tokio::select! {
                 reply = stream.next() => match reply? {
                     Inbound::Message(reply) => {
-                        self.settle(&reply);
+                        self.settle(&reply, stream.checkpoint);
                         effect = session.receive(reply, &mut self.spool, self.clock.now())?;
                     }
                     Inbound::Records(batch) => records.receive(batch),
@@ -84,19 +89,16 @@ impl Sender {
                     tracing::info!(class = "action", "switching the session to the new certificate");
                     is_renewed = true;
                 }
-                opened = successor.next() => match opened {
-                    Some(Ok(new)) => return Ok(SessionExit::Replaced(Box::new(new))),
-                    Some(Err(ended)) => successor.pause(self.retry_delay(&ended)),
-                    None => {}
-                },
+                opened = successor.next() => {
+                    if let Some(new) = opened.and_then(|opened| self.opened(opened, successor, route)) {
+                        return Ok(SessionExit::Replaced(Box::new(new)));
+                    }
+                }
                 () = shutdown.asked() => return Ok(SessionExit::Farewell(ByeReason::Stop)),
             }
             match effect {
                 Effect::None => {}
-                Effect::Live => {
-                    drop(before.take());
-                    self.went_live(&stream.address);
-                }
+                Effect::Live => self.went_live((stream, before.take()), route, shutdown),
                 Effect::Answer(Request { kind: RequestKind::Drain, .. }) => {
                     return Ok(SessionExit::Farewell(ByeReason::Drain));
                 }
@@ -105,21 +107,58 @@ impl Sender {
             for message in session.due(&self.spool, self.clock.now())? {
                 stream.send(message).await?;
             }
-            if session.is_live() && successor.is_idle() && (is_renewed || session.is_fragmented()) {
-                successor.start(self.dial(addresses));
+            if !session.is_live() {
+                continue;
+            }
+            let is_in_doubt = stream.is_lease_lost || session.is_overdue(self.clock.now());
+            if !is_in_doubt {
+                route.stop_searching();
+            }
+            if successor.is_idle() && (is_renewed || session.is_fragmented()) {
+                route.configure(&self.aggregators.borrow());
+                self.tls.mark_unchanged();
+                successor.start(Purpose::Replace, self.dial(route.replace()));
+            } else if successor.is_idle()
+                && is_in_doubt
+                && let Some(attempt) = route.search(&stream.address)
+            {
+                successor.start(Purpose::Search, self.dial(attempt));
             }
         }
     }
 
-    /// Logs why the next stream did not open, and returns the delay before another attempt.
-    fn retry_delay(&mut self, ended: &Ended) -> Duration {
+    /// Returns the stream that an attempt beside the session opened, or else schedules another attempt.
+    fn opened(
+        &mut self,
+        (purpose, mut dialled): (Purpose, Dialled),
+        successor: &mut Successor,
+        route: &mut Route,
+    ) -> Option<Stream> {
+        let (address, outdated) = (dialled.address.clone(), std::mem::take(&mut dialled.outdated));
+        let ended = match Stream::new(dialled) {
+            Ok(stream) => return Some(stream),
+            Err(ended) => ended,
+        };
+        route.missed(address.as_deref(), outdated);
         if ended.says_expired() {
             self.expired.notify_one();
         }
-        let reason = chain(ended);
-        tracing::warn!(class = "failure", reason, "failed to open a new session, keeping the current one");
-        let now = self.clock.now().boot;
-        self.backoff.refused(now, &mut *self.rng).since(now)
+        let (reason, now) = (chain(&ended), self.clock.now().boot);
+        successor.pause(match purpose {
+            Purpose::Replace => {
+                tracing::warn!(
+                    class = "failure",
+                    reason,
+                    "failed to open a new session, keeping the current one"
+                );
+                self.backoff.refused(now, &mut *self.rng).since(now)
+            }
+            Purpose::Search => {
+                tracing::debug!(reason, "found no leader with a higher term");
+                Route::search_delay(&mut *self.rng)
+            }
+        });
+        None
     }
 
     /// The frame ranges to announce in the Hello.
@@ -132,7 +171,7 @@ impl Sender {
     }
 
     /// Forwards the quota to sampling, and an acknowledgement to the disk spool.
-    fn settle(&self, message: &AggregatorMessage) {
+    fn settle(&self, message: &AggregatorMessage, checkpoint: Checkpoint) {
         if let AggregatorMessage::Welcome(welcome) = message {
             self.answerer.set_quota(welcome.series_max);
         }
@@ -142,14 +181,27 @@ impl Sender {
             AggregatorMessage::Request(_) => return,
         };
         if let Some(keeper) = &self.keeper {
-            keeper.known(Known { epoch: self.me.epoch, durable, above, refused: None });
+            keeper.acknowledged(Known { epoch: self.me.epoch, durable, above, refused: None }, checkpoint);
         }
     }
 
-    fn went_live(&mut self, address: &str) {
+    fn went_live(
+        &mut self,
+        (stream, before): (&Stream, Option<Stream>),
+        route: &mut Route,
+        shutdown: &Shutdown,
+    ) {
+        let (address, term) = (&stream.address, stream.checkpoint.term);
+        // A former leader must not take the move for the loss of this node.
+        if let Some(former) = before.filter(|before| before.checkpoint.term != term) {
+            shutdown.spawn("farewell", async move {
+                former.close(AgentMessage::Bye(ByeReason::Drain)).await.ok();
+            });
+        }
+        route.welcomed(address, term, stream.is_lease_lost);
         self.backoff.accepted();
         self.was_live = true;
-        self.standing.send_modify(|standing| standing.peer = Some(address.to_owned()));
-        tracing::info!(class = "success", address, "session is live");
+        self.standing.send_modify(|standing| standing.peer = Some(address.clone()));
+        tracing::info!(class = "success", address, term = (term > 0).then_some(term), "session is live");
     }
 }

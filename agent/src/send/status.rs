@@ -1,6 +1,7 @@
 //! The sender's status, displayed as one line.
 
 use std::fmt;
+use tokio::sync::watch;
 
 /// The sender's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,6 +12,16 @@ pub struct SendStatus {
     pub series: u64,
     /// Number of unacknowledged ticks.
     pub waiting: usize,
+}
+
+impl SendStatus {
+    /// Waits until there is a session at another address.
+    pub(crate) async fn moved(status: &mut watch::Receiver<SendStatus>, address: &str) {
+        let has_moved = |status: &SendStatus| status.peer.as_ref().is_some_and(|peer| peer != address);
+        if status.wait_for(has_moved).await.is_err() {
+            std::future::pending().await
+        }
+    }
 }
 
 impl fmt::Display for SendStatus {

@@ -1,26 +1,20 @@
-//! One gRPC session stream: opens it, converts messages to and from the wire, and closes it with a Bye.
+//! One gRPC session stream: converts messages to and from the wire, and closes it with a Bye.
 
-use super::Ended;
+use super::{Dialled, Ended};
 use crate::session::{ACK_DEADLINE, SessionError};
+use crate::spool::Checkpoint;
 use quorate_common::model::session::{AgentMessage, AggregatorMessage};
 use quorate_common::records::RecordBatch;
-use quorate_proto::connect::{Options, any_channel};
 use quorate_proto::convert::SessionWriter;
 use quorate_proto::v1;
-use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use quorate_proto::v1::session_request::Message as Up;
 use quorate_proto::v1::session_response::Message as Down;
-use rustls::ClientConfig;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 /// Capacity of the outgoing queue; further ticks wait in the spool.
-const OUTBOX_MAX: usize = 64;
-/// Maximum message size, matching the aggregator's limit.
-const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
+pub(super) const OUTBOX_MAX: usize = 64;
 /// How long to wait after a Bye for the aggregator to close its side.
 const FAREWELL: Duration = Duration::from_secs(1);
 
@@ -34,41 +28,59 @@ pub(super) enum Inbound {
 pub(super) struct Stream {
     /// The aggregator's `host:port`.
     pub(super) address: String,
+    /// The aggregator's term and checkpoint, as of the last message.
+    pub(super) checkpoint: Checkpoint,
+    /// Whether the aggregator cannot renew its lease.
+    pub(super) is_lease_lost: bool,
     writer: SessionWriter,
     outbox: mpsc::Sender<v1::SessionRequest>,
     inbound: Streaming<v1::SessionResponse>,
 }
 
-/// Connects to the first address that works and begins the call.
-pub(super) async fn open(addresses: Vec<String>, tls: Arc<ClientConfig>) -> Result<Stream, Ended> {
-    let (address, channel) = any_channel(&addresses, tls, Options::AGENT).await.map_err(Ended::Connect)?;
-    let mut client = IngestServiceClient::new(channel)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let (outbox, messages) = mpsc::channel(OUTBOX_MAX);
-    let call = client.session(ReceiverStream::new(messages));
-    let response = tokio::time::timeout(Options::AGENT.connect_timeout, call).await;
-    let response = response.map_err(|_| Ended::Session(SessionError::Silent))?;
-    let inbound = response.map_err(Ended::Status)?.into_inner();
-    Ok(Stream { address, writer: SessionWriter::default(), outbox, inbound })
-}
-
 impl Stream {
+    /// The stream that an attempt opened.
+    pub(super) fn new(Dialled { call, address, .. }: Dialled) -> Result<Stream, Ended> {
+        let (outbox, inbound) = call?;
+        let (checkpoint, is_lease_lost, writer) = Default::default();
+        Ok(Stream {
+            address: address.unwrap_or_default(),
+            checkpoint,
+            is_lease_lost,
+            writer,
+            outbox,
+            inbound,
+        })
+    }
+
     /// Receives the next message. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Inbound, Ended> {
         let message = self.inbound.message().await.map_err(Ended::Status)?.ok_or(Ended::Closed)?;
+        if let Some(
+            Down::Welcome(v1::Welcome { replication: Some(lease), .. })
+            | Down::Ack(v1::Ack { replication: Some(lease), .. }),
+        ) = &message.message
+        {
+            self.checkpoint = Checkpoint { term: lease.term, replicated: lease.replicated };
+            self.is_lease_lost = lease.lease_lost;
+        }
         match message.message {
             Some(Down::Records(batch)) => Ok(Inbound::Records(batch.into())),
             message => Ok(Inbound::Message(v1::SessionResponse { message }.try_into()?)),
         }
     }
 
+    /// Hands the Hello to the stream, with the highest term seen.
+    pub(super) async fn greet(&mut self, hello: AgentMessage, term: u64) -> Result<(), Ended> {
+        let mut message = self.writer.write(hello);
+        if let Some(Up::Hello(hello)) = &mut message.message {
+            (hello.accepts_records, hello.term) = (true, term);
+        }
+        self.queue(message).await
+    }
+
     /// Hands a message to the stream.
     pub(super) async fn send(&mut self, message: AgentMessage) -> Result<(), Ended> {
-        let mut message = self.writer.write(message);
-        if let Some(Up::Hello(hello)) = &mut message.message {
-            hello.accepts_records = true;
-        }
+        let message = self.writer.write(message);
         self.queue(message).await
     }
 

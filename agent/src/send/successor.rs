@@ -6,13 +6,19 @@
 //!             paused
 //! ```
 
-use super::Ended;
-use super::stream::Stream;
+use super::dial::Dialled;
 use std::pin::Pin;
 use std::time::Duration;
 use tokio::time::Sleep;
 
-type Opening = Pin<Box<dyn Future<Output = Result<Stream, Ended>> + Send>>;
+/// Why another stream is opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// To use a new certificate or new series indices. It supersedes the current stream.
+    Replace,
+    /// To find a leader with a higher term.
+    Search,
+}
 
 /// The progress of opening the next stream.
 #[derive(Default)]
@@ -20,7 +26,7 @@ pub(super) enum Successor {
     #[default]
     Idle,
     Paused(Pin<Box<Sleep>>),
-    Opening(Opening),
+    Opening(Purpose, Pin<Box<dyn Future<Output = Dialled> + Send>>),
 }
 
 impl Successor {
@@ -28,8 +34,12 @@ impl Successor {
         matches!(self, Successor::Idle)
     }
 
-    pub(super) fn start(&mut self, opening: impl Future<Output = Result<Stream, Ended>> + Send + 'static) {
-        *self = Successor::Opening(Box::pin(opening));
+    pub(super) fn start(
+        &mut self,
+        purpose: Purpose,
+        opening: impl Future<Output = Dialled> + Send + 'static,
+    ) {
+        *self = Successor::Opening(purpose, Box::pin(opening));
     }
 
     pub(super) fn pause(&mut self, delay: Duration) {
@@ -37,22 +47,22 @@ impl Successor {
     }
 
     /// Waits for the outcome of an attempt, or for the end of a pause, which is `None`. Cancel safe.
-    pub(super) async fn next(&mut self) -> Option<Result<Stream, Ended>> {
+    pub(super) async fn next(&mut self) -> Option<(Purpose, Dialled)> {
         let opened = match self {
             Successor::Idle => std::future::pending().await,
             Successor::Paused(sleep) => {
                 sleep.await;
                 None
             }
-            Successor::Opening(opening) => Some(opening.await),
+            Successor::Opening(purpose, opening) => Some((*purpose, opening.await)),
         };
         *self = Successor::Idle;
         opened
     }
 
-    /// The outcome of the attempt in progress, if there is one.
-    pub(super) async fn finish(self) -> Option<Result<Stream, Ended>> {
-        let Successor::Opening(opening) = self else { return None };
+    /// The outcome of the attempt in progress, if it can supersede the current stream.
+    pub(super) async fn finish(self) -> Option<Dialled> {
+        let Successor::Opening(Purpose::Replace, opening) = self else { return None };
         Some(opening.await)
     }
 }

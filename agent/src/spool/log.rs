@@ -8,15 +8,19 @@
 //!
 //! Every tick is written immediately. Ticks that the live session delivers in time are never read again. The rest are
 //! backfilled oldest first and deleted once acknowledged. A segment that must be deleted earlier is first recorded
-//! durably as a loss. The log never fails as a whole: a failed write is a loss too.
+//! durably as a loss. With a standby, acknowledged segments and losses stay until they are replicated, see
+//! [`super::hold_back`]. The log never fails as a whole: a failed write is a loss too.
+
+mod due;
 
 use super::age::Age;
+use super::hold_back::{Checkpoint, HoldBack};
 use super::loss::Losses;
 use super::segment::{self, Entry, Open, PieceError};
 use crate::encode::{Catalogue, Tick};
 use quorate_common::disk::Disk;
 use quorate_common::error::chain;
-use quorate_common::model::backfill::{self, Backfill, Known, Loss, LossCause};
+use quorate_common::model::backfill::{Known, Loss, LossCause};
 use quorate_common::model::session::{Epoch, Held};
 use quorate_common::model::time::BootTime;
 use quorate_common::rng::Rng;
@@ -48,6 +52,7 @@ pub struct Log {
     unwritten: VecDeque<Loss>,
     /// Acknowledged frames of the current epoch.
     known: Known,
+    hold_back: HoldBack,
     /// Tracks overdue ticks.
     age: Age,
     next_seq: u64,
@@ -84,6 +89,7 @@ impl Log {
             losses,
             unwritten: VecDeque::new(),
             known: Known { epoch: me.0, ..Known::default() },
+            hold_back: HoldBack::default(),
             age: Age::default(),
             next_seq: 1,
             rest_until: BootTime(0),
@@ -201,31 +207,47 @@ impl Log {
         let open = self.open.as_ref().and_then(Open::entry).map_or(0, |open| open.bytes);
         let mut bytes = open + self.closed.iter().map(|entry| entry.bytes).sum::<u64>();
         while bytes > self.bytes_max
-            && let Some(oldest) = self.closed.front().map(|oldest| oldest.bytes)
-            && self.drop_oldest()
+            && let Some(freed) = self.drop_one()
         {
-            bytes -= oldest;
+            bytes -= freed;
         }
     }
 
-    /// Records the oldest segment as lost, then deletes it; `false` if the loss could not be recorded.
-    fn drop_oldest(&mut self) -> bool {
-        let Some(Entry { epoch, first, last, collected_total, .. }) = self.closed.front().cloned() else {
-            return false;
-        };
+    /// Records a segment as lost, then deletes it: the oldest that is only held back, or else the oldest. Returns its
+    /// size, or `None` if that failed.
+    fn drop_one(&mut self) -> Option<u64> {
+        let is_held_back = |entry: &Entry| self.hold_back.covers(entry.epoch, entry.first, entry.last);
+        let at = self.closed.iter().position(is_held_back).unwrap_or(0);
+        let Entry { epoch, first, last, collected_total, .. } = *self.closed.get(at)?;
         let loss = Loss { epoch, first, last, collected_total, cause: LossCause::Overflow };
         if !told("record a loss", &self.directory, self.losses.add(loss)) {
-            return false;
+            return None;
         }
-        self.closed.pop_front().is_some_and(|entry| self.remove(&entry))
+        self.closed.remove(at).filter(|entry| self.remove(entry)).map(|entry| entry.bytes)
     }
 
     fn remove(&self, entry: &Entry) -> bool {
         told("remove", &entry.path, self.disk.remove(&entry.path))
     }
 
-    /// Applies the aggregator's acknowledgement for an epoch.
+    /// Applies an acknowledgement from an aggregator without a lease.
     pub fn known(&mut self, known: Known) {
+        self.acknowledged(known, Checkpoint::default());
+    }
+
+    /// Applies an acknowledgement from the session.
+    pub fn acknowledged(&mut self, known: Known, checkpoint: Checkpoint) {
+        self.hold_back.follow(checkpoint);
+        self.backfilled(known, checkpoint);
+    }
+
+    /// Applies the response to a backfill message, unless it comes from another leader than the session's.
+    pub fn backfilled(&mut self, known: Known, checkpoint: Checkpoint) {
+        if checkpoint.term != self.hold_back.term() {
+            return;
+        }
+        self.hold_back.record(&known);
+        let released = checkpoint.released(&known);
         if let Some(entry) =
             self.handed.take_if(|entry| entry.epoch == known.epoch && known.refused.is_some())
         {
@@ -233,7 +255,7 @@ impl Log {
         }
         let (gone, kept): (Vec<_>, Vec<_>) = std::mem::take(&mut self.closed)
             .into_iter()
-            .partition(|entry| entry.epoch == known.epoch && known.covers(entry.first, entry.last));
+            .partition(|entry| entry.epoch == known.epoch && released.covers(entry.first, entry.last));
         self.closed = kept.into();
         for entry in gone {
             self.remove(&entry);
@@ -243,8 +265,12 @@ impl Log {
             }
         }
         self.gone = Held::joined(std::mem::take(&mut self.gone));
+        // A Hello that listed them would make the next leader wait for frames that no checkpoint has.
+        if checkpoint.term > 0 && checkpoint.replicated.is_none() && !self.gone.is_empty() {
+            self.sync();
+        }
         self.unwritten.retain(|loss| loss.epoch != known.epoch || !known.covers(loss.first, loss.last));
-        told("clear reported losses", &self.directory, self.losses.settle(&known));
+        told("clear reported losses", &self.directory, self.losses.settle(&released));
         if known.epoch == self.me.0 {
             self.known = known;
         }
@@ -261,89 +287,6 @@ impl Log {
         let Entry { epoch, last, collected_total, .. } = *entry;
         let loss = Loss { epoch, first, last, collected_total, cause: LossCause::Damaged };
         told("record a loss", &self.directory, self.losses.add(loss));
-    }
-
-    /// The next backfill message: for the oldest epoch, its losses and then its oldest segment. The same message is
-    /// returned until it is acknowledged.
-    pub fn due(&mut self) -> Option<Backfill> {
-        self.declare_unwritten();
-        if self.closed.is_empty() && self.is_due_open() {
-            self.close();
-        }
-        loop {
-            let entry = self.closed.iter().find(|entry| self.is_due(entry)).cloned();
-            let is_first = |loss: &Loss| entry.as_ref().is_none_or(|entry| loss.epoch <= entry.epoch);
-            if let Some(loss) = self.losses.first().filter(is_first) {
-                return Some(Backfill::Loss(loss));
-            }
-            let entry = entry?;
-            if let Some(piece) = self.read(&entry) {
-                self.handed = Some(entry);
-                return Some(Backfill::Piece(piece));
-            }
-            self.closed.retain(|other| *other != entry);
-            self.remove(&entry);
-        }
-    }
-
-    /// Whether any data needs backfill.
-    pub fn has_due(&self) -> bool {
-        self.losses.first().is_some()
-            || self.has_lost()
-            || self.closed.iter().any(|entry| self.is_due(entry))
-            || self.is_due_open()
-    }
-
-    /// Whether any ticks were neither written to disk nor delivered by a session.
-    fn has_lost(&self) -> bool {
-        let old = self.age.old;
-        let is_lost = |loss: &Loss| loss.first <= old && !self.known.covers(loss.first, loss.last.min(old));
-        self.unwritten.front().is_some_and(is_lost)
-    }
-
-    fn declare_unwritten(&mut self) {
-        let old = self.age.old;
-        while self.has_lost() {
-            let Some(mut loss) = self.unwritten.pop_front() else { return };
-            if loss.last > old {
-                // A session may still deliver the newer ones.
-                self.unwritten.push_front(Loss { first: old + 1, ..loss });
-                (loss.last, loss.collected_total) = (old, 0);
-            }
-            told("record a loss", &self.directory, self.losses.add(loss));
-        }
-    }
-
-    fn is_due_open(&self) -> bool {
-        self.open.as_ref().and_then(Open::entry).is_some_and(|entry| self.is_due(&entry))
-    }
-
-    /// Whether a segment has unacknowledged frames that no session will deliver.
-    fn is_due(&self, entry: &Entry) -> bool {
-        let last = entry.last.min(self.age.old);
-        entry.epoch != self.me.0 || (entry.first <= last && !self.known.covers(entry.first, last))
-    }
-
-    /// Reads a segment for sending; `None` if none of it is readable. Unreadable frames are recorded as lost.
-    fn read(&mut self, entry: &Entry) -> Option<backfill::Piece> {
-        let read = match segment::read(&*self.disk, &entry.path) {
-            Ok((read, _)) => read,
-            Err(error) => {
-                tracing::warn!(class = "failure", path = %entry.path.display(), %error, "failed to read a spool segment");
-                segment::Read::default()
-            }
-        };
-        let good = read.last.unwrap_or(entry.first - 1);
-        if good < entry.last {
-            tracing::warn!(class = "failure", path = %entry.path.display(), "spool segment is corrupt");
-            self.damaged(entry, good + 1);
-        }
-        read.last?;
-        read.pack(entry.epoch)
-            .inspect_err(
-                |error| tracing::warn!(class = "failure", %error, "failed to compress a spool segment"),
-            )
-            .ok()
     }
 
     /// The ranges for a Hello: frames that are held, may reappear after a power cut, or are unreported losses.

@@ -32,11 +32,6 @@ impl Losses {
         Ok(Losses { disk, path, list })
     }
 
-    /// The first unreported loss of the oldest epoch.
-    pub fn first(&self) -> Option<Loss> {
-        self.list.iter().min_by_key(|loss| (loss.epoch, loss.first)).copied()
-    }
-
     /// All unreported losses.
     pub fn all(&self) -> &[Loss] {
         &self.list

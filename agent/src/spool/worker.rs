@@ -3,11 +3,14 @@
 //! Ticks arrive on a bounded queue without blocking the sender. The spool's contents are published for the Hello and
 //! for backfill.
 
+use super::hold_back::Checkpoint;
 use super::log::Log;
 use crate::encode::{Catalogue, Tick};
 use quorate_common::model::backfill::{Backfill, Known};
 use quorate_common::model::session::Held;
 use quorate_common::shutdown::Shutdown;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -17,7 +20,8 @@ const QUEUE_MAX: usize = 256;
 enum Command {
     Tick { tick: Tick, is_live: bool },
     Rebase(Catalogue),
-    Known(Known),
+    Acknowledged(Known, Checkpoint),
+    Backfilled(Known, Checkpoint),
     Next(oneshot::Sender<Option<Backfill>>),
 }
 
@@ -43,6 +47,8 @@ pub struct SpoolSummary {
 pub struct SpoolWorker {
     inbox: mpsc::Sender<Command>,
     shown: watch::Receiver<SpoolSummary>,
+    /// The term of the session's leader.
+    term: Arc<AtomicU64>,
 }
 
 impl SpoolWorker {
@@ -64,7 +70,7 @@ impl SpoolWorker {
             .await
             .ok();
         });
-        SpoolWorker { inbox, shown }
+        SpoolWorker { inbox, shown, term: Arc::default() }
     }
 
     /// Queues a tick; `false` if the queue is full.
@@ -79,7 +85,19 @@ impl SpoolWorker {
 
     /// Reports which frames the aggregator has. Dropped if the queue is full, since the next report repeats it.
     pub fn known(&self, known: Known) {
-        self.send(Command::Known(known));
+        self.acknowledged(known, Checkpoint::default());
+    }
+
+    /// Like `known`, with the checkpoint of the session's leader.
+    pub(crate) fn acknowledged(&self, known: Known, checkpoint: Checkpoint) {
+        self.term.store(checkpoint.term, Ordering::Relaxed);
+        self.send(Command::Acknowledged(known, checkpoint));
+    }
+
+    /// Reports a backfill response; `false` if it comes from another leader than the session's.
+    pub(crate) fn backfilled(&self, known: Known, checkpoint: Checkpoint) -> bool {
+        self.send(Command::Backfilled(known, checkpoint));
+        checkpoint.term == self.term.load(Ordering::Relaxed)
     }
 
     /// If the worker has exited, the command is discarded and counts as sent.
@@ -111,7 +129,8 @@ fn keep(mut log: Log, mut commands: mpsc::Receiver<Command>, show: &watch::Sende
                 }
             }
             Command::Rebase(base) => log.rebase(base),
-            Command::Known(known) => log.known(known),
+            Command::Acknowledged(known, checkpoint) => log.acknowledged(known, checkpoint),
+            Command::Backfilled(known, checkpoint) => log.backfilled(known, checkpoint),
             Command::Next(reply) => drop(reply.send(log.due())),
         }
         publish(&log, show);
@@ -144,7 +163,6 @@ mod tests {
     use quorate_common::model::session::Epoch;
     use quorate_common::rng::SeededRng;
     use std::path::Path;
-    use std::sync::Arc;
 
     #[tokio::test]
     async fn overdue_ticks_survive_power_cut() {

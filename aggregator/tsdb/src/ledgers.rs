@@ -1,5 +1,6 @@
 //! Ledgers: which frames are durable, for every epoch of every node.
 
+use crate::checkpoint::Checkpoint;
 use crate::wal::buffer::LedgerUpdate;
 use crate::wal::record::Record;
 use crate::{Boot, ENDED_MAX, Lost, Origin};
@@ -142,6 +143,16 @@ impl Ledgers {
         self.ledgers.get(&(node, epoch))
     }
 
+    /// A copy of all ledgers and boots.
+    pub fn export(&self) -> Checkpoint {
+        let mut all = Checkpoint::new();
+        for ((node, epoch), ledger) in &self.ledgers {
+            all.entry(*node).or_default().ledgers.insert(*epoch, ledger.clone());
+        }
+        self.boots.iter().for_each(|(node, boots)| all.entry(*node).or_default().boots.clone_from(boots));
+        all
+    }
+
     /// A copy of one node's ledgers.
     pub fn only(&self, node: NodeId) -> Ledgers {
         let ledgers = self.of(node).map(|(epoch, ledger)| ((node, epoch), ledger.clone())).collect();
@@ -215,6 +226,15 @@ impl Ledgers {
                 self.spoilt.retain(|(of, _), _| *of != node);
                 self.boots.remove(&node);
             }
+        }
+    }
+
+    /// Sets one ledger.
+    pub fn replace(&mut self, node: NodeId, epoch: Epoch, ledger: Ledger) {
+        let is_closed = ledger.is_closed();
+        self.ledgers.insert((node, epoch), ledger);
+        if is_closed {
+            self.end(node, epoch);
         }
     }
 

@@ -7,6 +7,7 @@ mod block_meta;
 mod block_store;
 mod block_writer;
 pub mod bucket;
+pub mod checkpoint;
 mod chunk;
 mod chunk_index;
 mod chunk_reader;

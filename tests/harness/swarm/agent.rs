@@ -2,8 +2,9 @@
 
 use super::Standing;
 use super::count::Counters;
-use super::link::{FAREWELL, Link, LinkError};
+use super::link::{FAREWELL, Link, LinkError, OUTBOX_MAX};
 use super::machine::{Heard, Machine, MachineError};
+use quorate_agent::send::{Dialled, Failure, Route, dial};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::session::{AgentMessage, ByeReason};
@@ -12,7 +13,7 @@ use quorate_common::rng::SeededRng;
 use quorate_common::shutdown::Shutdown;
 use quorate_proto::connect::Options;
 use rustls::ClientConfig;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use tokio::sync::watch;
 /// The state of one virtual agent.
 pub(super) struct Agent {
     pub machine: Machine,
-    pub address: Arc<str>,
+    pub route: Route,
     pub options: Options,
     pub tls: Arc<ClientConfig>,
     pub rng: SeededRng,
@@ -30,6 +31,9 @@ pub(super) struct Agent {
     pub live: watch::Sender<usize>,
     pub standing: Arc<Standing>,
 }
+
+/// An attempt to find a leader with a higher term.
+type Search = Pin<Box<dyn Future<Output = Dialled> + Send>>;
 
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
@@ -58,19 +62,22 @@ impl Agent {
     pub(super) async fn run(mut self, delay: Duration, stop: Shutdown) {
         let mut backoff = Backoff::default();
         let mut lost_at = None;
-        let mut wait = delay;
+        let (mut wait, mut found) = (delay, None);
         loop {
-            tokio::select! {
-                () = tokio::time::sleep(wait) => {}
-                () = stop.asked() => return,
-            }
-            self.counters.attempt();
-            let opened = tokio::select! {
-                opened = Link::open(&self.address, self.tls.clone(), self.options) => opened,
-                () = stop.asked() => return,
+            let attempt = async {
+                tokio::time::sleep(wait).await;
+                self.counters.attempt();
+                dial(self.route.reconnect(), self.tls.clone(), self.options, OUTBOX_MAX).await
             };
-            let mut was_live = false;
-            let ended = match opened {
+            let dialled = match found.take() {
+                Some(dialled) => dialled,
+                None => tokio::select! {
+                    dialled = attempt => dialled,
+                    () = stop.asked() => return,
+                },
+            };
+            let (address, mut was_live) = (dialled.address.clone(), false);
+            let ended = match Link::new(dialled) {
                 Ok(link) => self.session(link, (&mut was_live, lost_at), &stop).await,
                 Err(error) => {
                     self.counters.unreachable();
@@ -78,8 +85,11 @@ impl Agent {
                 }
             };
             self.machine.end();
-            let Err(ended) = ended else { return };
-            wait = self.rest(&ended, was_live, &mut backoff);
+            match ended {
+                Ok(None) => return,
+                Ok(successor) => found = successor,
+                Err(ended) => wait = self.rest((&ended, address.as_deref()), was_live, &mut backoff),
+            }
             if was_live {
                 lost_at = Some(now().boot);
             }
@@ -87,45 +97,56 @@ impl Agent {
     }
 
     /// Counts the end of a session and returns the delay before the next attempt.
-    fn rest(&mut self, ended: &Ended, was_live: bool, backoff: &mut Backoff) -> Duration {
-        let refused = matches!(ended, Ended::Link(error) if error.is_refusal());
+    fn rest(
+        &mut self,
+        (ended, address): (&Ended, Option<&str>),
+        was_live: bool,
+        backoff: &mut Backoff,
+    ) -> Duration {
         self.standing.say(ended.to_string());
-        if refused {
+        if matches!(ended, Ended::Link(error) if error.is_refusal()) {
             self.counters.refused();
         }
         if was_live {
             self.counters.lost();
             backoff.accepted();
         }
-        let now = now().boot;
-        let again = if was_live && !refused {
-            backoff.lost(now, &mut self.rng)
-        } else {
-            backoff.refused(now, &mut self.rng)
-        };
-        again.since(now)
+        let status = if let Ended::Link(LinkError::Status(status)) = ended { Some(&**status) } else { None };
+        self.route.failed(Failure { address, status, was_live }, backoff, (now().boot, &mut self.rng))
     }
 
-    /// One session. `Ok` when it ended because the swarm was asked to stop.
+    /// One session. Returns the call to a newer leader, or `None` when the swarm was asked to stop.
     async fn session(
         &mut self,
         mut link: Link,
         (was_live, lost_at): (&mut bool, Option<BootTime>),
         stop: &Shutdown,
-    ) -> Result<(), Ended> {
-        let mut alive = None;
+    ) -> Result<Option<Dialled>, Ended> {
+        let (mut alive, mut search, mut pause) = (None, None::<Search>, Duration::ZERO);
         let mut acked_at: Option<BootTime> = None;
         let mut stopping = pin!(stop.asked());
         link.send(self.machine.begin(now())).await?;
         loop {
             self.send_due(&mut link).await?;
             let before = now().boot;
+            if *was_live && search.is_none() {
+                search = self.search(&link, std::mem::take(&mut pause));
+            }
             let heard = tokio::select! {
                 message = link.next() => Some(self.machine.receive(&message?, now().boot)?),
                 () = tokio::time::sleep(self.machine.next(before).since(before)) => None,
+                Some(dialled) = async { Some(search.as_mut()?.await) } => {
+                    if dialled.call.is_ok() {
+                        drop(tokio::spawn(link.close(AgentMessage::Bye(ByeReason::Drain), FAREWELL)));
+                        return Ok(Some(dialled));
+                    }
+                    self.route.missed(dialled.address.as_deref(), dialled.outdated);
+                    (search, pause) = (None, Route::search_delay(&mut self.rng));
+                    None
+                }
                 () = &mut stopping => {
                     link.close(AgentMessage::Bye(ByeReason::Stop), FAREWELL).await;
-                    return Ok(());
+                    return Ok(None);
                 }
             };
             self.standing.durable.store(self.machine.durable(), Relaxed);
@@ -136,6 +157,7 @@ impl Agent {
                 Some(Heard::Question) => {}
                 Some(Heard::Welcome) => {
                     *was_live = true;
+                    self.route.welcomed(&link.address, link.lease.term, link.lease.lease_lost);
                     self.counters.live(lost_at.map(|at| now.since(at)));
                     self.live.send_modify(|live| *live += 1);
                     alive = Some(Alive { live: self.live.clone() });
@@ -151,6 +173,19 @@ impl Agent {
                 }
             }
         }
+    }
+
+    /// The next attempt to find a newer leader, if this one has lost its lease or is silent.
+    fn search(&mut self, link: &Link, pause: Duration) -> Option<Search> {
+        if !link.lease.lease_lost && !self.machine.is_overdue(now().boot) {
+            self.route.stop_searching();
+            return None;
+        }
+        let attempt = dial(self.route.search(&link.address)?, self.tls.clone(), self.options, OUTBOX_MAX);
+        Some(Box::pin(async move {
+            tokio::time::sleep(pause).await;
+            attempt.await
+        }))
     }
 
     async fn send_due(&mut self, link: &mut Link) -> Result<(), Ended> {

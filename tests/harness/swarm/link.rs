@@ -1,5 +1,6 @@
 //! One connection and session of a virtual agent. The only place that converts between model and wire messages.
 
+use quorate_agent::send::{DialError, Dialled};
 use quorate_agent::session::ACK_DEADLINE;
 use quorate_common::model::session::{AgentMessage, AggregatorMessage};
 use quorate_proto::connect::{ConnectError, Options, channel};
@@ -7,6 +8,7 @@ use quorate_proto::convert::{ConvertError, SessionWriter};
 use quorate_proto::status;
 use quorate_proto::v1;
 use quorate_proto::v1::ingest_service_client::IngestServiceClient;
+use quorate_proto::v1::session_response::Message as Down;
 use rustls::ClientConfig;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 /// Queue length. With one, each frame is written separately, as in a real session, instead of in unrealistic bursts.
-const OUTBOX_MAX: usize = 1;
+pub(super) const OUTBOX_MAX: usize = 1;
 /// How long a real agent waits for its stream to end during a clean shutdown.
 pub const FAREWELL: Duration = Duration::from_secs(1);
 
@@ -48,6 +50,10 @@ impl LinkError {
 
 /// An open stream.
 pub struct Link {
+    /// The aggregator's address.
+    pub(super) address: String,
+    /// Its lease, as of the last message.
+    pub(super) lease: v1::Replication,
     writer: SessionWriter,
     outbox: mpsc::Sender<v1::SessionRequest>,
     inbound: Streaming<v1::SessionResponse>,
@@ -65,7 +71,19 @@ impl Link {
         let call = client.session(ReceiverStream::new(messages));
         let answer =
             tokio::time::timeout(options.connect_timeout, call).await.map_err(|_| LinkError::Stuck)?;
-        Ok(Link { writer: SessionWriter::default(), outbox, inbound: answer.map_err(ended)?.into_inner() })
+        let call = Ok((outbox, answer.map_err(ended)?.into_inner()));
+        Link::new(Dialled { call, address: Some(address.to_owned()), outdated: Vec::new() })
+    }
+
+    /// The stream that an attempt opened.
+    pub(super) fn new(Dialled { call, address, .. }: Dialled) -> Result<Link, LinkError> {
+        let (outbox, inbound) = call.map_err(|error| match error {
+            DialError::Connect(error) => LinkError::Connect(error),
+            DialError::Status(status) => ended(status),
+            DialError::Silent => LinkError::Stuck,
+        })?;
+        let (lease, writer) = Default::default();
+        Ok(Link { address: address.unwrap_or_default(), lease, writer, outbox, inbound })
     }
 
     /// Queues a message, waiting for room.
@@ -88,13 +106,20 @@ impl Link {
     /// The stream is over.
     pub async fn next(&mut self) -> Result<AggregatorMessage, LinkError> {
         let message = self.inbound.message().await.map_err(ended)?.ok_or(LinkError::Closed)?;
+        if let Some(
+            Down::Welcome(v1::Welcome { replication: Some(lease), .. })
+            | Down::Ack(v1::Ack { replication: Some(lease), .. }),
+        ) = &message.message
+        {
+            self.lease = *lease;
+        }
         Ok(message.try_into()?)
     }
 
     /// Sends a final message and waits for the aggregator to close its side, which means it has read everything.
     /// Returns `false` on timeout.
     pub async fn close(self, farewell: AgentMessage, limit: Duration) -> bool {
-        let Link { mut writer, outbox, mut inbound } = self;
+        let Link { mut writer, outbox, mut inbound, .. } = self;
         let end = async {
             outbox.send(writer.write(farewell)).await.ok();
             drop(outbox);

@@ -13,7 +13,9 @@
 use super::script::{Profile, Script, ScriptError};
 use quorate_agent::session::ACK_DEADLINE;
 use quorate_agent::spool;
-use quorate_common::model::session::{Ack, AgentMessage, AggregatorMessage, RequestKind, SeqRange, Welcome};
+use quorate_common::model::session::{
+    ACK_EVERY, Ack, AgentMessage, AggregatorMessage, RequestKind, SeqRange, Welcome,
+};
 use quorate_common::model::time::{BootTime, Now, WallTime};
 use std::time::Duration;
 
@@ -201,6 +203,11 @@ impl Machine {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether an acknowledgement should have arrived.
+    pub fn is_overdue(&self, now: BootTime) -> bool {
+        self.waiting_since.is_some_and(|since| now.since(since) >= ACK_EVERY)
     }
 
     /// When the next tick is due.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A virtual agent behaves like a real one: Hello, Register, key frame, one frame per second at its own phase,
-//! acknowledgement echo and deadline, the shipped backoff, and a clean shutdown. It has no host or on-disk spool and
+//! acknowledgement echo and deadline, the shipped reconnect policy, and a clean shutdown. It has no host or on-disk spool and
 //! does not answer requests.
 
 mod agent;
@@ -28,6 +28,7 @@ pub use script::Profile;
 use agent::Agent;
 use count::Counters;
 use machine::Machine;
+use quorate_agent::send::Route;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::Now;
 use quorate_common::rng::{Rng, SeededRng};
@@ -57,7 +58,7 @@ pub enum Callers {
 /// A swarm's settings.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The aggregator, `host:port`.
+    /// The aggregator, `host:port`, or several separated by commas.
     pub address: String,
     /// The data that each node sends.
     pub profile: Profile,
@@ -143,7 +144,8 @@ impl Swarm {
         let (counters, stop) = (Arc::<Counters>::default(), Shutdown::new());
         let (live, seen) = watch::channel(0);
         let (mut members, mut tasks) = (Vec::with_capacity(identities.len()), JoinSet::new());
-        let (begin, address): (Now, Arc<str>) = (SystemClock.now(), plan.address.as_str().into());
+        let begin = SystemClock.now();
+        let addresses: Vec<String> = plan.address.split(',').map(str::to_owned).collect();
         let share = |part: usize| plan.ramp * part as u32 / identities.len().max(1) as u32;
         for (at, delay) in (0..identities.len()).map(share).enumerate() {
             let Identity { name, node, tls } = identities[at].clone();
@@ -153,9 +155,11 @@ impl Swarm {
             // A later start of the same swarm has a greater number.
             let order = begin.wall.0.unsigned_abs() / 1_000_000_000;
             let standing = Arc::<Standing>::default();
+            let mut route = Route::default();
+            route.configure(&addresses);
             let agent = Agent {
                 machine: Machine::new(&plan.profile, (node, order), first),
-                address: address.clone(),
+                route,
                 options: Options { source: plan.callers.address(at), ..Options::AGENT },
                 tls,
                 rng,

@@ -6,6 +6,7 @@ use crate::spool::{Config, Spool};
 use crate::testing::{at, tick};
 use quorate_common::compress::unpack;
 use quorate_common::disk::{Fault, MemoryDisk, Operation};
+use quorate_common::model::backfill::{self, Backfill};
 use quorate_common::model::node::HostFacts;
 use quorate_common::model::session::{AgentMessage, SeqRange};
 use quorate_common::rng::SeededRng;
@@ -439,4 +440,76 @@ fn many_application_series_get_longer_segments() {
     log.rebase(base);
     push(&mut log, 2..=200);
     assert_eq!(log.closed.iter().map(|entry| entry.last + 1 - entry.first).collect::<Vec<_>>(), [164]);
+}
+
+fn leader(term: u64, replicated: u64) -> Checkpoint {
+    Checkpoint { term, replicated: Some(replicated) }
+}
+
+/// The frames of the next backfill message, which must be a piece. A query has none.
+fn next_frames(log: &mut Log) -> Vec<u64> {
+    match log.due() {
+        Some(Backfill::Piece(piece)) if unpack(&piece.packed, 1 << 20).unwrap().is_empty() => Vec::new(),
+        Some(Backfill::Piece(piece)) => frames(&piece),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn holds_back_until_replicated_and_resends_under_a_new_term() {
+    let mut log = open(&MemoryDisk::default(), 1, 1 << 20);
+    push(&mut log, 1..=150);
+    log.acknowledged(known(1, 150), leader(1, 70));
+    assert!(!log.has_due() && !log.is_late());
+    assert_eq!(log.held(), [Held { epoch: epoch(1), first: 65, last: 150 }]);
+    log.acknowledged(known(1, 70), leader(2, 70));
+    log.backfilled(known(1, 150), leader(1, 70));
+    assert_eq!(next_frames(&mut log), Vec::from_iter(65..=128), "the former leader's response is ignored");
+    log.backfilled(known(1, 128), leader(2, 70));
+    assert_eq!(next_frames(&mut log), Vec::from_iter(129..=150), "the open segment");
+    log.acknowledged(known(1, 150), leader(2, 150));
+    assert_eq!(log.held(), []);
+}
+
+#[test]
+fn asks_before_resending_an_earlier_epoch() {
+    let disk = MemoryDisk::default();
+    push(&mut open(&disk, 1, 1 << 20), 1..=70);
+    let mut log = open(&disk, 2, 1 << 20);
+    for (term, mark) in [(1, 0), (1, 5), (2, 5)] {
+        log.acknowledged(known(2, 0), leader(term, mark));
+        assert_eq!(next_frames(&mut log), [0; 0]);
+        log.backfilled(known(1, if term == 1 { 70 } else { 64 }), leader(term, 60));
+        assert_eq!(log.has_due(), term == 2);
+    }
+    assert_eq!(next_frames(&mut log), Vec::from_iter(65..=70));
+    log.backfilled(known(1, 70), leader(2, 70));
+    assert_eq!((log.size(), log.has_due()), ((0, 0), false));
+}
+
+#[test]
+fn full_spool_drops_held_back_data_first_and_declares_it_only_to_a_leader_without_it() {
+    let mut sized = open(&MemoryDisk::default(), 1, 1 << 20);
+    push(&mut sized, 1..=150);
+    let mut log = open(&MemoryDisk::default(), 1, sized.size().1);
+    push(&mut log, 1..=140);
+    let above = |last| Known { above: vec![SeqRange { first: 65, last }], ..known(1, 0) };
+    log.acknowledged(above(140), leader(1, 0));
+    push(&mut log, 141..=160);
+    assert_eq!(next_frames(&mut log), Vec::from_iter(1..=64), "older, but not delivered");
+    log.acknowledged(known(1, 160), leader(1, 64));
+    assert!(!log.has_due());
+    log.acknowledged(known(1, 64), leader(2, 64));
+    let Some(Backfill::Loss(loss)) = log.due() else { panic!("no loss") };
+    assert_eq!((loss.first, loss.last, loss.cause), (65, 128, LossCause::Overflow));
+}
+
+#[test]
+fn declares_deleted_frames_that_a_new_leader_waits_for() {
+    let mut log = open(&MemoryDisk::default(), 1, 1 << 20);
+    push(&mut log, 1..=100);
+    log.acknowledged(known(1, 100), Checkpoint { term: 1, replicated: None });
+    log.acknowledged(known(1, 60), Checkpoint { term: 2, replicated: None });
+    let Some(Backfill::Loss(loss)) = log.due() else { panic!("no loss") };
+    assert_eq!((loss.first, loss.last), (61, 64));
 }

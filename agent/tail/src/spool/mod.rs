@@ -230,6 +230,21 @@ impl Spool {
         Ok(Some(Shipment { spool_id, sequence, acknowledged, batch }))
     }
 
+    /// An empty batch under the last acknowledged number, if no other is waiting. An aggregator that has that number
+    /// ignores it. Any other declares a gap for the batches that it lacks, even if the node logs nothing more.
+    pub fn marker(&self) -> io::Result<Option<Shipment>> {
+        let State { id: spool_id, sequence, acknowledged, .. } = self.state;
+        if acknowledged == 0 || acknowledged < sequence {
+            return Ok(None);
+        }
+        Ok(Some(Shipment {
+            spool_id,
+            sequence: acknowledged,
+            acknowledged,
+            batch: Batch::default().encode()?,
+        }))
+    }
+
     fn read(&self, sequence: u64) -> io::Result<Option<Vec<u8>>> {
         for segment in self.segments.iter().rev() {
             let Ok(found) = segment.records.binary_search_by_key(&sequence, |record| record.0) else {

@@ -6,13 +6,15 @@
 //! state is rolled back to what the store will still make durable, and the agent resends the rest.
 
 mod epoch_state;
+mod frame;
 mod offset;
+
+pub use frame::{Arrival, Content, FrameCounts};
 
 use super::gap::GapReporter;
 use epoch_state::Heard;
 use offset::Offset;
-use quorate_common::cell::{Decoder, FrameHead};
-use quorate_common::ledger::{Admission, LedgerError, Totals};
+use quorate_common::ledger::{Admission, LedgerError};
 use quorate_common::model::backfill::Loss;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::session::{Epoch, Held, SeqRange};
@@ -86,57 +88,6 @@ impl Inner {
     }
 }
 
-/// The sample counts of one frame.
-#[derive(Clone, Copy, Debug)]
-pub struct FrameCounts {
-    /// Its sequence number.
-    pub seq: u64,
-    /// Samples collected in its epoch, including this frame.
-    pub collected_total: u64,
-    /// Samples in this frame.
-    pub sampled: u64,
-    /// How many of those belong to admitted series.
-    pub admitted: u64,
-    /// Why the frame cannot be stored at all, if so.
-    pub outside: Option<Cause>,
-}
-
-impl FrameCounts {
-    fn origin(&self, epoch: Epoch) -> Origin {
-        let before = self.collected_total.saturating_sub(self.sampled);
-        Origin { epoch, totals: Totals { before, after: self.collected_total }, admitted: self.admitted }
-    }
-}
-
-/// A frame's content, and the decoder state after it.
-#[derive(Clone, Copy, Debug)]
-pub struct Content<'a> {
-    /// The stream that it arrived on: live or backfill.
-    pub lane: Lane,
-    /// When it was sampled, in aggregator time.
-    pub at: WallTime,
-    /// Its position in its chain.
-    pub head: FrameHead,
-    /// Bitmap of the sampled groups, as received.
-    pub groups: &'a [u8],
-    /// Changed cells, as received.
-    pub cells: &'a [u8],
-    /// The decoder state after this frame.
-    pub decoder: &'a Decoder,
-}
-
-/// How a received frame was classified.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Arrival {
-    /// Not seen before.
-    New,
-    /// A duplicate: it is decoded to continue its chain, but not stored again.
-    Known,
-    /// Not stored, because there are too many holes below it or the store rejected it. It updates only the latest
-    /// values, and the agent keeps it.
-    Unkept,
-}
-
 impl Delivery {
     /// Resumes from the store's state.
     pub fn new(node: NodeId, store: Arc<dyn Append>) -> Delivery {
@@ -150,6 +101,17 @@ impl Delivery {
         let delivery = Delivery { node, gaps: GapReporter::default(), store, inner };
         delivery.set_back();
         delivery
+    }
+
+    /// Takes over from another leader, before the first session. Frames that the agent no longer holds were lost with
+    /// that leader's disk, including the `unreplicated` ones after the last that is known.
+    pub fn inherit(&self, unreplicated: Vec<Lost>) {
+        self.with(|inner| {
+            for lost in unreplicated {
+                inner.epochs.entry(lost.epoch).or_default().unreplicated = Some(lost);
+            }
+            inner.epochs.values_mut().for_each(|heard| heard.is_inherited = true);
+        });
     }
 
     /// Starts a session. Missing frames that the agent no longer holds are lost, and other epochs of which it holds
@@ -278,7 +240,8 @@ impl Delivery {
     /// Records frames that are lost without a declared cause.
     fn miss(&self, epoch: Epoch, heard: &mut Heard, range: SeqRange) {
         for (part, cause) in heard.blamed(range) {
-            self.lose((epoch, cause), heard, part, 0);
+            let known = heard.unreplicated.filter(|lost| lost.range.last == part.last);
+            self.lose((epoch, cause), heard, part, known.map_or(0, |lost| lost.collected_total));
         }
     }
 

@@ -1,15 +1,17 @@
 //! The ingest gRPC service: moves messages between the streams and the session and backfill state machines.
 
+mod backfill_stream;
+
 use super::backfill::Backfill;
 use super::buffer_pin::BufferPin;
+use super::lease::{LeaseReporter, check_term};
 use super::records::Replication;
 use super::session::{NodeHandle, Refusal, Session, Step};
 use crate::connections::{Agents, Arrival, Attached, SessionEndReason};
 use prost::Message;
 use quorate_common::clock::Clock;
-use quorate_common::model::backfill::{self, Known};
 use quorate_common::model::node::{NodeId, NodeName};
-use quorate_common::model::session::AggregatorMessage;
+use quorate_common::model::session::Epoch;
 use quorate_common::model::stream::{Observation, StreamEnd, StreamEvent};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
@@ -21,13 +23,13 @@ use quorate_proto::v1;
 use quorate_proto::v1::ingest_service_server::IngestService;
 use quorate_proto::v1::session_request::Message as Up;
 use quorate_proto::v1::session_response::Message as Down;
+use quorate_tsdb::Append;
 use quorate_tsdb::latest::Live;
-use quorate_tsdb::{Append, Commits};
 use std::error::Error;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, watch};
 use tokio_stream::{Stream, wrappers::ReceiverStream};
 use tonic::{Code, Request, Response, Status, Streaming};
 
@@ -68,11 +70,12 @@ impl IngestService for Ingest {
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let caller = agent(&request)?;
+        let metadata = check_term(self.agents.leadership.as_ref(), request.metadata())?;
         let (replies, outbox) = mpsc::channel(REPLIES_MAX);
         let inbound = request.into_inner();
         let ingest = self.clone();
         self.shutdown.spawn("session", async move { ingest.run(caller, inbound, replies).await });
-        Ok(Response::new(Box::pin(ReceiverStream::new(outbox))))
+        Ok(Response::from_parts(metadata, Box::pin(ReceiverStream::new(outbox)), Default::default()))
     }
 
     type BackfillStream = Pin<Box<dyn Stream<Item = Result<v1::BackfillResponse, Status>> + Send>>;
@@ -138,69 +141,6 @@ enum End {
 }
 
 impl Ingest {
-    /// Runs a backfill stream until either side ends it. Each message is answered before the next is read.
-    async fn fill(
-        self,
-        caller: Caller,
-        mut backfill: Backfill,
-        mut inbound: Streaming<v1::BackfillRequest>,
-        replies: mpsc::Sender<Result<v1::BackfillResponse, Status>>,
-    ) {
-        let mut stopping = pin!(self.shutdown.asked());
-        let mut expelled = pin!(caller.peer.ending.told());
-        let mut commits = self.store.commits();
-        loop {
-            let message = tokio::select! {
-                message = inbound.message() => message,
-                reason = &mut expelled => Err(Status::unauthenticated(&*reason)),
-                () = &mut stopping => Err(Status::unavailable("the aggregator is stopping")),
-            };
-            let reply = match message {
-                Ok(Some(message)) => message.try_into().map_err(|error| status::invalid(&error)),
-                Ok(None) => return,
-                Err(status) => Err(status),
-            };
-            let reply = match reply {
-                Ok(message) => tokio::select! {
-                    known = self.take_earlier(&mut backfill, &mut commits, message) => Ok(known),
-                    // The agent is no longer waiting for the reply.
-                    () = replies.closed() => return,
-                    reason = &mut expelled => Err(Status::unauthenticated(&*reason)),
-                    () = &mut stopping => Err(Status::unavailable("the aggregator is stopping")),
-                },
-                Err(status) => Err(status),
-            };
-            if let Ok(Known { refused: Some(text), .. }) = &reply {
-                self.refusals.refuse(
-                    Reason::Decode,
-                    caller.peer.address,
-                    &format!("backfill from {}: {text}", caller.name),
-                );
-            }
-            let is_over = reply.is_err();
-            if replies.send(reply.map(Into::into)).await.is_err() || is_over {
-                return;
-            }
-        }
-    }
-
-    /// Processes a message and waits for the outcome of its commit. Nothing is accepted while the disk fails: it would
-    /// use memory, go unacknowledged, and be resent. A whole fleet may backfill after an outage, so permits limit
-    /// concurrency to what sealing can keep up with.
-    async fn take_earlier(
-        &self,
-        backfill: &mut Backfill,
-        commits: &mut watch::Receiver<Commits>,
-        message: backfill::Backfill,
-    ) -> Known {
-        let _turn = self.agents.turn().await;
-        // This fails only if the store is gone, which means shutdown.
-        commits.wait_for(|commits| !commits.is_failing).await.ok();
-        let taken = backfill.receive(message, self.clock.now().wall);
-        commits.wait_for(|commits| commits.has(taken.ticket)).await.ok();
-        backfill.known(taken)
-    }
-
     async fn run(self, caller: Caller, mut inbound: Streaming<v1::SessionRequest>, replies: Replies) {
         let Caller { node, ref name, ref peer } = caller;
         let (now, limits) = (self.clock.now(), self.limits.borrow().agent);
@@ -249,6 +189,8 @@ impl Ingest {
         let mut hello = pin!(tokio::time::sleep(millis(limits.hello_deadline_ms)));
         let mut records: Option<Replication> = None;
         let mut buffer = BufferPin::default();
+        let mut lease =
+            self.agents.leadership.as_ref().map(|leadership| LeaseReporter::new(leadership, caller.node));
         loop {
             let step = tokio::select! {
                 // Half the queue stays free for acknowledgements. The next frame retries.
@@ -268,6 +210,7 @@ impl Ingest {
                     Err(status) => return broken(status),
                 },
                 Some(question) = attached.questions.recv() => Step::Reply(question),
+                () = LeaseReporter::lost(&mut lease) => session.acknowledge_now(self.clock.now()),
                 why = &mut attached.ended => return ended(why.unwrap_or(SessionEndReason::Removed), caller),
                 reason = &mut expelled => {
                     return End::Ours(Reason::Unauthenticated, Status::unauthenticated(&*reason));
@@ -281,7 +224,7 @@ impl Ingest {
                     return End::Theirs(StreamEnd::Superseded);
                 }
             };
-            if let Err(end) = self.follow(caller, step, replies).await {
+            if let Err(end) = self.follow(caller, step, replies, lease.as_mut().zip(session.epoch())).await {
                 return end;
             }
         }
@@ -336,16 +279,26 @@ impl Ingest {
         self.refusals.refuse(Reason::IdentityFlapping, peer.address, &detail);
     }
 
-    async fn follow(&self, caller: &Caller, step: Step, replies: &Replies) -> Result<(), End> {
-        match step {
-            Step::Quiet => Ok(()),
-            Step::Reply(message) => reply(replies, message),
-            Step::Farewell(reason) => Err(End::Theirs(StreamEnd::Bye(reason))),
+    async fn follow(
+        &self,
+        caller: &Caller,
+        step: Step,
+        replies: &Replies,
+        lease: Option<(&mut LeaseReporter, Epoch)>,
+    ) -> Result<(), End> {
+        let mut message = match step {
+            Step::Quiet => return Ok(()),
+            Step::Reply(message) => message.into(),
+            Step::Farewell(reason) => return Err(End::Theirs(StreamEnd::Bye(reason))),
             Step::Opened { welcome, boot_id, facts } => {
                 self.observe(caller, StreamEvent::Opened { boot_id, facts }).await;
-                reply(replies, welcome)
+                welcome.into()
             }
+        };
+        if let Some((lease, epoch)) = lease {
+            lease.annotate(&mut message, epoch);
         }
+        reply(replies, message)
     }
 
     async fn observe(&self, caller: &Caller, event: StreamEvent) {
@@ -356,8 +309,8 @@ impl Ingest {
 }
 
 /// Ends the session if the agent is not reading replies. Waiting would block its frames and its end of stream.
-fn reply(replies: &Replies, message: AggregatorMessage) -> Result<(), End> {
-    replies.try_send(Ok(message.into())).map_err(|error| match error {
+fn reply(replies: &Replies, message: v1::SessionResponse) -> Result<(), End> {
+    replies.try_send(Ok(message)).map_err(|error| match error {
         TrySendError::Full(_) => {
             End::Ours(Reason::Replies, Status::resource_exhausted("the agent is not reading its replies"))
         }

@@ -157,6 +157,11 @@ impl Session {
         self.live.is_some()
     }
 
+    /// The agent's epoch, once it has sent its Hello.
+    pub(super) fn epoch(&self) -> Option<Epoch> {
+        self.live.as_ref().map(|live| live.epoch)
+    }
+
     /// Takes the limit hits since the last call.
     pub fn take_bites(&mut self) -> LimitHits {
         std::mem::take(&mut self.bites)
@@ -266,6 +271,12 @@ impl Session {
         {
             return Step::Quiet;
         }
+        self.acknowledge_now(now)
+    }
+
+    /// Acknowledges what has arrived.
+    pub(super) fn acknowledge_now(&mut self, now: Now) -> Step {
+        let Some(live) = &mut self.live else { return Step::Quiet };
         live.echo += 1;
         live.unacknowledged = 0;
         live.acknowledged_at = now.boot;

@@ -150,7 +150,7 @@ impl Db {
     }
 
     /// The durable ledgers, or those of an in-memory store.
-    fn ledgers(&self) -> MutexGuard<'_, Ledgers> {
+    pub(crate) fn ledgers(&self) -> MutexGuard<'_, Ledgers> {
         match &self.engine {
             Some(engine) => engine.ledgers(),
             None => self.ledgers.lock().unwrap_or_else(PoisonError::into_inner),

@@ -4,7 +4,7 @@ use super::{Arrival, Cause};
 use quorate_common::ledger::{Ledger, LedgerError};
 use quorate_common::model::session::SeqRange;
 use quorate_common::sample_counts::Tally;
-use quorate_tsdb::Origin;
+use quorate_tsdb::{Lost, Origin};
 
 /// The received and lost frames of one epoch.
 #[derive(Debug)]
@@ -25,13 +25,29 @@ pub struct Heard {
     pub spoilt: Vec<SeqRange>,
     /// The final sample counts, once the epoch is closed and durable.
     pub settled: Option<Tally>,
+    /// The epoch was with another leader until the next Hello.
+    pub is_inherited: bool,
+    /// The frames that a former leader received.
+    pub unreplicated: Option<Lost>,
 }
 
 impl Default for Heard {
     fn default() -> Self {
         let (ledger, held_to, unheld, is_over, spoilt, settled) = Default::default();
         let (cause, held_from) = (Cause::Earlier, u64::MAX);
-        Heard { ledger, cause, held_from, held_to, unheld, is_over, spoilt, settled }
+        let (is_inherited, unreplicated) = Default::default();
+        Heard {
+            ledger,
+            cause,
+            held_from,
+            held_to,
+            unheld,
+            is_over,
+            spoilt,
+            settled,
+            is_inherited,
+            unreplicated,
+        }
     }
 }
 
@@ -43,14 +59,16 @@ impl Heard {
         ranges.sort_unstable();
         self.held_from = ranges.first().map_or(u64::MAX, |range| range.0);
         self.held_to = ranges.iter().map(|range| range.1).max().unwrap_or_default();
-        self.cause = if self.ledger.last() > 0 { Cause::Node } else { Cause::Earlier };
+        let is_inherited = std::mem::take(&mut self.is_inherited);
+        self.cause = if self.ledger.last() > 0 && !is_inherited { Cause::Node } else { Cause::Earlier };
         let mut lost = Vec::new();
         let mut next = 1;
         for (first, last) in ranges {
             lost.extend(self.unknown(next, first.saturating_sub(1)));
             next = next.max(last.saturating_add(1));
         }
-        lost.extend(self.unknown(next, self.ledger.last()));
+        let last = self.ledger.last().max(self.unreplicated.map_or(0, |lost| lost.range.last));
+        lost.extend(self.unknown(next, last));
         self.unheld.clone_from(&lost);
         lost
     }

@@ -1,0 +1,76 @@
+//! Reports the leader's term, lease and checkpoint to agents.
+
+use crate::connections::checkpoint::Leadership;
+use quorate_common::model::node::NodeId;
+use quorate_common::model::session::Epoch;
+use quorate_proto::v1;
+use quorate_proto::v1::session_response::Message as Down;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+/// Request metadata: the lowest term that the agent accepts.
+const TERM_MIN: &str = "quorate-term-min";
+/// Response metadata: this aggregator's term, 0 without a lease.
+const TERM: &str = "quorate-term";
+
+/// Returns the response metadata of a session call, or refuses an agent that is looking for a later leader. The node's
+/// session is unaffected, because the agent may only have reached this aggregator by another address.
+pub(super) fn check_term(
+    leadership: Option<&Arc<Leadership>>,
+    request: &MetadataMap,
+) -> Result<MetadataMap, Status> {
+    let (term, mut metadata) = (leadership.map_or(0, |leadership| leadership.term), MetadataMap::new());
+    let least = request.get(TERM_MIN).and_then(|least| least.to_str().ok()?.parse::<u64>().ok());
+    metadata.insert(TERM, term.into());
+    match least.filter(|least| term < *least) {
+        Some(least) => {
+            let text = format!("this aggregator has term {term}, and the agent needs at least {least}");
+            Err(Status::with_metadata(tonic::Code::FailedPrecondition, text, metadata))
+        }
+        None => Ok(metadata),
+    }
+}
+
+/// The leader's state for one epoch of a node.
+pub(super) fn replication(leadership: &Leadership, node: NodeId, epoch: Epoch) -> v1::Replication {
+    let lease_lost = !*leadership.held.borrow();
+    v1::Replication { term: leadership.term, replicated: leadership.replicated(node, epoch), lease_lost }
+}
+
+/// Adds the leader's state to one session's replies whenever it has changed.
+pub(super) struct LeaseReporter {
+    leadership: Arc<Leadership>,
+    held: watch::Receiver<bool>,
+    node: NodeId,
+    sent: Option<v1::Replication>,
+}
+
+impl LeaseReporter {
+    pub(super) fn new(leadership: &Arc<Leadership>, node: NodeId) -> LeaseReporter {
+        LeaseReporter { leadership: leadership.clone(), held: leadership.held.clone(), node, sent: None }
+    }
+
+    pub(super) fn annotate(&mut self, reply: &mut v1::SessionResponse, epoch: Epoch) {
+        if let Some(
+            Down::Welcome(v1::Welcome { replication: field, .. })
+            | Down::Ack(v1::Ack { replication: field, .. }),
+        ) = &mut reply.message
+        {
+            let state = Some(replication(&self.leadership, self.node, epoch));
+            *field = state.filter(|_| std::mem::replace(&mut self.sent, state) != state);
+        }
+    }
+
+    /// Waits until the lease is lost and the agent does not know it; forever without a lease. Cancel safe.
+    pub(super) async fn lost(reporter: &mut Option<LeaseReporter>) {
+        if let Some(LeaseReporter { held, sent: Some(v1::Replication { lease_lost: false, .. }), .. }) =
+            reporter
+            && held.wait_for(|held| !held).await.is_ok()
+        {
+            return;
+        }
+        std::future::pending().await
+    }
+}
