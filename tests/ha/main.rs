@@ -7,3 +7,4 @@ mod lease;
 mod postgres;
 mod postgres_transfer;
 mod standby;
+mod resend;
