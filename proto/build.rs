@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 const FILES: &[&str] = &[
     "model",
+    "shard",
     "evidence",
     "ingest",
     "enrolment",

@@ -41,6 +41,7 @@ mod route_warnings;
 mod rule_test;
 mod scrape;
 mod services;
+mod shards;
 mod start;
 mod status;
 mod storage;
@@ -199,6 +200,8 @@ impl State {
         }
         let registry = database::open_registry(postgres, &paths, authority.trust_domain()).await?;
         let registry = registry.with_grace(grace).await.map_err(|error| Failure::failed(&error))?;
+        let registry = registry.with_placement(shards::placement(config)).await;
+        let registry = registry.map_err(|error| Failure::failed(&error))?;
         Ok(State { paths, registry, lock })
     }
 }

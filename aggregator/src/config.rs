@@ -29,6 +29,8 @@ pub struct Config {
     pub database: database::Database,
     /// Failover between aggregators.
     pub ha: ha::Ha,
+    /// The shards of a fleet that is split by cluster. Give all aggregators the same sections.
+    pub shard: Vec<quorate_identity::placement::Shard>,
     /// Certificate lifetimes.
     pub identity: quorate_identity::Config,
     /// Resource and rate limits.
@@ -106,6 +108,7 @@ impl Default for Config {
             http: http::Config::default(),
             database: database::Database::default(),
             ha: ha::Ha::default(),
+            shard: Vec::new(),
             identity: quorate_identity::Config::default(),
             limits: Limits::default(),
             evaluate: quorate_health::Config::default(),
@@ -179,6 +182,7 @@ impl Config {
             ("http", http(self) != http(new)),
             ("database", self.database != new.database),
             ("ha", self.ha != new.ha),
+            ("shard", self.shard != new.shard),
             ("identity", self.identity != new.identity),
             ("history", self.history != new.history),
             ("log.format, log.colour", log(self) != log(new)),
@@ -193,7 +197,8 @@ impl Config {
         let (state_dir, listen) = (self.state_dir.clone(), self.listen.clone());
         let http = http::Config { url: new.http.url.clone(), ..self.http.clone() };
         let Config { identity, history, .. } = *self;
-        let new = Config { database: self.database.clone(), ha: self.ha.clone(), ..new };
+        let new =
+            Config { database: self.database.clone(), ha: self.ha.clone(), shard: self.shard.clone(), ..new };
         Config { state_dir, host_job: self.host_job.clone(), listen, http, identity, history, log, ..new }
     }
 }

@@ -80,6 +80,10 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.RuleService/UpdateRule", OPERATOR, "InvalidArgument field `definition` is missing"),
     row("/quorate.v1.RuleService/DeleteRule", OPERATOR, NO_RULE),
     row("/quorate.v1.RuleService/PlanRules", OPERATOR, "InvalidArgument field `files` is missing"),
+    // Only for the leaders of a sharded fleet.
+    row("/quorate.v1.ShardService/PingShard", NOBODY, ""),
+    row("/quorate.v1.ShardService/MergeSilences", NOBODY, ""),
+    row("/quorate.v1.ShardService/ForwardHttp", NOBODY, ""),
     row("/quorate.v1.SilenceService/ListSilences", VIEWER, "Ok"),
     row("/quorate.v1.SilenceService/CreateSilence", OPERATOR, "InvalidArgument field `lasts` is missing"),
     row(

@@ -7,6 +7,7 @@
 //! - [`http`]: REST, the Prometheus, Loki and Alertmanager APIs, remote write, `/metrics` and the web UI.
 //! - [`live`]: streams of state changes. [`export`]: state files, Redis export and self-scraping.
 //! - [`logs`]: log queries and live tail, for both gRPC and HTTP.
+//! - [`shard`]: fleet-wide responses in a sharded fleet.
 //! - [`dto`]: views and JSON records that these share. `scheduler`: limits concurrent queries.
 
 pub mod dto;
@@ -18,3 +19,4 @@ pub mod logs;
 mod scheduler;
 pub mod server;
 mod service_history;
+pub mod shard;

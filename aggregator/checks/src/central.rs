@@ -4,6 +4,7 @@ use crate::selector::NodeSelector;
 use crate::service::Origin;
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
+use quorate_identity::auth_cache::AuthCache;
 use quorate_probe::{AssignedCheck, Check, CheckError, CheckReport, Dialer, Job, SecretText};
 use serde_json::{Map, Value};
 
@@ -68,6 +69,14 @@ pub(crate) fn parse(keys: &Map<String, Value>) -> Result<Check, String> {
     valid.map(|()| check).map_err(|error| error.to_string())
 }
 
+/// The shard that runs a check without `locations`, unless it is this one: the shard of its `cluster`, or else the one
+/// that takes all unlisted clusters.
+pub(crate) fn other_shard<'a>(check: &Check, roster: &'a AuthCache) -> Option<&'a str> {
+    let placement = roster.placement()?;
+    let owner = &placement.owner(check.cluster.as_deref().unwrap_or_default()).name;
+    (owner != placement.own()).then_some(owner)
+}
+
 impl Definition {
     pub(crate) fn new(check: &Check, origin: Origin) -> Definition {
         let keys = match serde_json::to_value(check.redacted()) {
@@ -95,6 +104,16 @@ impl Central {
         let (endpoints, assigned) =
             (endpoints.collect(), AssignedCheck { check: check.clone(), store_series: true });
         Central { assigned, origin, endpoints, nodes, since: now }
+    }
+
+    /// Whether only other shards run it. One that selects no node anywhere is reported by a single shard.
+    pub fn is_elsewhere(&self, roster: &AuthCache) -> bool {
+        let selects_foreign = || {
+            let selector = NodeSelector::parse(&self.check().locations);
+            selector.is_ok_and(|it| roster.foreign_members().iter().any(|member| it.matches(member)))
+        };
+        self.nodes.as_ref().is_none_or(Vec::is_empty)
+            && (other_shard(self.check(), roster).is_some() || self.nodes.is_some() && selects_foreign())
     }
 
     pub fn check(&self) -> &Check {

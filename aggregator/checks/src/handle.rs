@@ -56,6 +56,9 @@ pub enum CheckError {
     /// The check does not wait for heartbeats.
     #[error("check `{0}` takes no heartbeats: only one with the URL `push:` does")]
     NotPush(String),
+    /// Another shard waits for the check's heartbeats.
+    #[error("check `{0}` runs on shard {1}: send its heartbeats to that shard's leader")]
+    OtherShard(String, String),
     /// The limit on checks is reached.
     #[error("{API_CHECKS_MAX} checks were already created through the API: remove some")]
     Full,
@@ -107,7 +110,10 @@ impl CheckError {
         match self {
             CheckError::Invalid(_) => Kind::Invalid,
             CheckError::NoService(_) | CheckError::NoCheck(_) => Kind::NotFound,
-            CheckError::Exists(_) | CheckError::ReadOnly(_) | CheckError::NotPush(_) => Kind::Conflict,
+            CheckError::Exists(_)
+            | CheckError::ReadOnly(_)
+            | CheckError::NotPush(_)
+            | CheckError::OtherShard(..) => Kind::Conflict,
             CheckError::Full | CheckError::Busy => Kind::Exhausted,
             CheckError::Stopped | CheckError::Registry(_) => Kind::Unavailable,
         }
@@ -160,6 +166,11 @@ impl Checks {
     /// The central checks, by name.
     pub fn definitions(&self) -> Vec<Definition> {
         self.0.defined.borrow().active().map(|(check, origin)| Definition::new(check, origin)).collect()
+    }
+
+    /// The names of the checks in the configuration.
+    pub fn configured_names(&self) -> std::collections::BTreeSet<String> {
+        self.0.defined.borrow().settings.checks.iter().map(|check| check.name.clone()).collect()
     }
 
     /// The names of central checks whose [`Definition`] hides credentials in a URL.
@@ -231,6 +242,7 @@ impl Checks {
     /// There is no such push check.
     pub async fn heartbeat(&self, name: &str, run: &JobRun) -> Result<(), CheckError> {
         self.ensure_push(name)?;
+        self.ensure_here(name)?;
         {
             let mut heartbeats = lock(&self.0.heartbeats);
             let heartbeat = Heartbeat::received(run, self.0.clock.now().wall);
@@ -328,6 +340,14 @@ impl Checks {
             false if defined.api.len() >= API_CHECKS_MAX => Err(CheckError::Full),
             _ => Ok(()),
         }
+    }
+
+    fn ensure_here(&self, name: &str) -> Result<(), CheckError> {
+        let roster = self.0.registry.roster().borrow().clone();
+        let defined = self.0.defined.borrow();
+        let check = defined.configured(name).or(defined.api.get(name));
+        let shard = check.and_then(|check| central::other_shard(check, &roster));
+        shard.map_or(Ok(()), |shard| Err(CheckError::OtherShard(name.to_owned(), shard.to_owned())))
     }
 
     fn ensure_push(&self, name: &str) -> Result<(), CheckError> {

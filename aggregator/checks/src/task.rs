@@ -179,6 +179,9 @@ impl ServiceTask {
         let old = std::mem::take(&mut self.central);
         for (check, origin) in defined.active() {
             let mut central = Central::new(check, origin, roster.members(), now);
+            if central.is_elsewhere(&roster) {
+                continue;
+            }
             let before = old.binary_search_by(|old| old.check().name.cmp(&check.name)).ok();
             let before = before.and_then(|index| old.get(index)).filter(|old| old.is_same(&central));
             central.since = before.map_or(now, |old| old.since);

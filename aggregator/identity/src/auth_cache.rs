@@ -4,6 +4,7 @@
 
 use crate::api_token::Grants;
 use crate::generation::{Key, KeyStatus, Keys, PresentedKey};
+use crate::placement::Placement;
 use quorate_common::model::identity::Role;
 use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::time::WallTime;
@@ -20,6 +21,9 @@ pub struct AuthCache {
     pub(super) people: HashMap<Arc<str>, Entry>,
     /// See [`crate::api_token`].
     pub(super) grants: Grants,
+    pub(super) placement: Option<Arc<Placement>>,
+    /// Other shards' nodes, by name.
+    pub(super) foreign: Vec<Member>,
 }
 
 /// What the registry knows of one name.
@@ -137,10 +141,34 @@ impl AuthCache {
         nodes: HashMap<Arc<str>, Entry>,
         people: HashMap<Arc<str>, Entry>,
     ) -> AuthCache {
-        AuthCache { trust_domain: trust_domain.into(), members, nodes, people, grants: Grants::new() }
+        AuthCache { trust_domain: trust_domain.into(), members, nodes, people, ..AuthCache::default() }
     }
 
-    /// All declared nodes, sorted by name. Includes revoked ones, which still count towards quorum.
+    /// The same view for one shard, whose members are only the nodes of its own clusters.
+    #[must_use]
+    pub fn with_placement(mut self, placement: Option<Arc<Placement>>) -> AuthCache {
+        let Some(placement) = placement else { return self };
+        self.foreign = self.members.extract_if(.., |member| !placement.owns(&member.cluster)).collect();
+        self.foreign.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
+        AuthCache { placement: Some(placement), ..self }
+    }
+
+    /// The assignment of clusters to shards, if the fleet is sharded.
+    pub fn placement(&self) -> Option<&Arc<Placement>> {
+        self.placement.as_ref()
+    }
+
+    /// The nodes that other shards monitor, sorted by name.
+    pub fn foreign_members(&self) -> &[Member] {
+        &self.foreign
+    }
+
+    /// A node that another shard monitors.
+    pub fn foreign_member(&self, name: &str) -> Option<&Member> {
+        self.foreign.get(self.foreign.binary_search_by(|member| member.name.as_str().cmp(name)).ok()?)
+    }
+
+    /// This shard's declared nodes, sorted by name. Includes revoked ones, which still count towards quorum.
     pub fn members(&self) -> &[Member] {
         &self.members
     }
@@ -174,6 +202,11 @@ impl AuthCache {
         let identity = &certificate.identity;
         if identity.trust_domain != self.trust_domain {
             return Err(Denied::Identity(PeerError));
+        }
+        // Aggregators have no row: each holds the CA's key, and could certify itself as anyone.
+        if identity.role == Role::Aggregator && self.placement.is_some() {
+            let principal = Principal { role: identity.role, name: identity.name.clone(), node: None };
+            return Ok(Admitted { principal, is_first: false });
         }
         let kind = if identity.role == Role::Agent { "node" } else { identity.role.as_str() };
         let subject = || format!("{kind} {}", identity.name);

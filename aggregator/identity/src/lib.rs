@@ -19,6 +19,7 @@ mod config;
 pub mod generation;
 pub mod init;
 pub mod key_usage;
+pub mod placement;
 pub mod registry;
 pub mod restore;
 pub mod sqlite;

@@ -1,5 +1,7 @@
 //! The public handle to notifications: silences, test pages and delivery status.
 
+mod replication;
+
 use crate::database::{PageStore, SILENCES_KEPT};
 use crate::page::Page;
 use crate::receiver::{Code, DeliveryError, Receipt};
@@ -12,6 +14,7 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::{Rng, SystemRng};
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use tokio::sync::{Mutex, watch};
 
@@ -24,6 +27,8 @@ pub struct Notify {
     clock: Arc<dyn Clock>,
     /// Serializes silence changes, so that concurrent ones are not lost.
     changing: Arc<Mutex<()>>,
+    /// Whether other shards hold copies of the silences.
+    is_replicated: Arc<AtomicBool>,
     status: watch::Receiver<Arc<Status>>,
     /// Published by the dispatcher's task: the built-in inhibitions depend on what was delivered.
     pub inhibited: watch::Sender<Arc<crate::dedup::Inhibited>>,
@@ -114,6 +119,7 @@ impl Notify {
             silences,
             clock: Arc::new(SystemClock),
             changing: Arc::default(),
+            is_replicated: Arc::default(),
             status,
             inhibited: watch::Sender::default(),
         }
@@ -185,15 +191,18 @@ impl Notify {
     ) -> Result<Arc<str>, NotifyError> {
         silence.check(is_forced, now)?;
         let _turn = self.changing.lock().await;
-        if silence.id.is_empty() {
+        let old = (!silence.id.is_empty()).then(|| self.running(&silence.id, now)).transpose()?;
+        let replaced = old.filter(|_| self.is_replicated.load(Ordering::Relaxed));
+        if silence.id.is_empty() || replaced.is_some() {
             if self.index().is_full(now) {
                 return Err(NotifyError::Full);
             }
             silence.id = format!("{:016x}", SystemRng.u64()).into();
-        } else {
-            self.running(&silence.id, now)?;
         }
         self.keep(silence.clone(), now).await?;
+        if let Some(old) = replaced {
+            self.keep(ended(old, now), now).await?;
+        }
         Ok(silence.id)
     }
 
@@ -203,8 +212,7 @@ impl Notify {
     /// It does not exist, has expired, or could not be stored.
     pub async fn end_silence(&self, id: &str, now: WallTime) -> Result<(), NotifyError> {
         let _turn = self.changing.lock().await;
-        let silence = self.running(id, now)?;
-        self.keep(Silence { from: silence.from.min(now), until: now, ..silence }, now).await
+        self.keep(ended(self.running(id, now)?, now), now).await
     }
 
     /// The silence with this id, expired or not.
@@ -226,4 +234,8 @@ impl Notify {
     fn index(&self) -> MutexGuard<'_, Index> {
         self.silences.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn ended(silence: Silence, now: WallTime) -> Silence {
+    Silence { from: silence.from.min(now), until: now, ..silence }
 }

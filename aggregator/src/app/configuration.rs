@@ -95,6 +95,7 @@ fn read(common: &Common) -> (Option<Loaded<Config>>, Vec<Problem>) {
             Ok(scrape) => loaded.value.scrape = scrape,
             Err(error) => problems.extend(error.problems),
         }
+        problems.extend(super::shards::problems(loaded));
         let wrong = loaded.value.wrong();
         problems.extend(wrong.map(|error| loaded.problem("aggregator", error.field, &error.to_string())));
         problems.extend(

@@ -26,7 +26,9 @@ use quorate_api::server::auth::{Auth, AuthLayer, Gate, METHODS, enforce};
 use quorate_api::server::call_limits::{Calls, Guard, GuardLayer};
 use quorate_api::server::denial_audit;
 use quorate_api::server::listener::{Listener, serve};
+use quorate_api::shard::Shards;
 use quorate_common::clock::Clock;
+use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::TlsError;
@@ -251,6 +253,10 @@ impl Listeners {
         let port = http_door::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
         let updates = live::updates(&services, shutdown);
         let (router, logs) = web::router(&mut services, &diagnostics, updates.clone(), shutdown);
+        let shards =
+            super::shards::start(&services, self.certificate.authority(), grpc.connections(), shutdown);
+        let shards = shards.map(|shards| (shards, router.clone()));
+        let router = shards.as_ref().map_or(router, |(shards, local)| shards.http(local.clone()));
         http_door::serve(port, router, http_gate(self.public_url.hosts, &services), &web, shutdown);
         let issuer = Issuer {
             authority: self.certificate.authority(),
@@ -261,7 +267,7 @@ impl Listeners {
         let own = (Arc::new(Renewal { registry, issuer, clock }), diagnostics, updates, logs);
         let stop = || shutdown.clone();
         shutdown.spawn("enrol", serve(enrol.start(shutdown), enrolment, stop()));
-        shutdown.spawn("grpc", serve(grpc.start(shutdown), api(services, gate, own)?, stop()));
+        shutdown.spawn("grpc", serve(grpc.start(shutdown), api(services, gate, own, shards)?, stop()));
         Ok((self.certificate, self.advertised))
     }
 }
@@ -307,6 +313,7 @@ fn api(
     services: Services,
     gate: Gate,
     (renewal, diagnostics, updates, logs): (Arc<Renewal>, Diagnostics, Updates, Logs),
+    shards: Option<(Arc<Shards>, axum::Router)>,
 ) -> Result<impl Fn(&Limits) -> Auth<Guard<Routes>>, DoorError> {
     let (health, health_service) = tonic_health::server::health_reporter();
     let shutdown = services.ingest.shutdown.clone();
@@ -334,6 +341,10 @@ fn api(
             .add_service(new.clone().max_decoding_message_size(small))
             .add_service(old.clone().max_decoding_message_size(small));
         let routes = super::logs::include_in_backups(routes, &services.logs);
+        let routes = match &shards {
+            Some((shards, http)) => shards.grpc(routes, http.clone(), small),
+            None => routes,
+        };
         AuthLayer::new(gate.clone()).layer(guard(limits.call, &calls).layer(routes.prepare()))
     })
 }
@@ -351,9 +362,9 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
     served().into_iter().fold(builder, tonic_reflection::server::Builder::with_service_name)
 }
 
-/// The services that at least one role may call.
+/// The services that users or agents may call.
 fn served() -> BTreeSet<&'static str> {
-    let methods = METHODS.iter().filter(|(_, roles)| !roles.is_empty());
+    let methods = METHODS.iter().filter(|(_, roles)| !matches!(roles, [] | [Role::Aggregator]));
     methods.filter_map(|(path, _)| path.split('/').nth(1)).collect()
 }
 

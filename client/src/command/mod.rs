@@ -45,10 +45,18 @@ use crate::cli::{Cli, Command, Global};
 use crate::config::{self, Targets};
 use crate::conn::Connection;
 use crate::output::Output;
+use std::sync::OnceLock;
 
 /// Runs the parsed command.
 pub async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
-    let connect = || connect(&cli.global);
+    let opened = OnceLock::new();
+    let result = dispatch(cli, &opened, output).await;
+    opened.get().iter().flat_map(|conn| conn.warnings()).for_each(|warning| output.message(&warning));
+    result
+}
+
+async fn dispatch(cli: Cli, opened: &OnceLock<Connection>, output: &mut Output) -> anyhow::Result<u8> {
+    let connect = || connect(&cli.global, opened);
     match cli.command {
         Command::Status(args) => status::run(&args, &connect().await?, output).await,
         Command::Top(args) => top::run(args, &cli.global, output).await,
@@ -93,8 +101,10 @@ pub async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
     }
 }
 
-async fn connect(global: &Global) -> anyhow::Result<Connection> {
-    Ok(Connection::open_any(&target(global)?).await?)
+async fn connect(global: &Global, opened: &OnceLock<Connection>) -> anyhow::Result<Connection> {
+    let conn = Connection::open_any(&target(global)?).await?;
+    opened.get_or_init(|| conn.clone());
+    Ok(conn)
 }
 
 fn target(global: &Global) -> anyhow::Result<Targets> {

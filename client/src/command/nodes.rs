@@ -135,6 +135,8 @@ pub fn role(node: &Node) -> String {
 /// Time since the last frame; `now` if under two seconds.
 pub fn heard(node: &Node, now: Option<Stamp>) -> String {
     match (now, node.last_heard) {
+        // Only the node's own shard knows.
+        (_, None) if node.reasons.iter().any(|reason| reason.starts_with("shard ")) => "unknown".to_owned(),
         (_, None) => "never".to_owned(),
         (None, Some(heard)) => heard.to_string(),
         (Some(now), Some(heard)) => match age(now, heard) {

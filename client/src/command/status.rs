@@ -22,7 +22,11 @@ pub struct Args {
 
 /// Reads the health and shows it.
 pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
-    let report = conn.health(args.cluster.as_deref().unwrap_or_default()).await?;
+    let mut report = conn.health(args.cluster.as_deref().unwrap_or_default()).await?;
+    if args.cluster.is_some() {
+        // The cluster is unknown if its own shard is unreachable, and the other shards do not matter.
+        report.unreachable_shards.clear();
+    }
     // An older aggregator has no services, and the state of the clusters is worth showing without them.
     let services = conn.services(false).await.unwrap_or_default();
     output.show(&report, |report, marks| {
@@ -31,7 +35,7 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
     Ok(if args.exit_code { exit_code(&report) } else { 0 })
 }
 
-/// Unhealthy outranks unknown, because it is certain. No clusters at all counts as unknown.
+/// Unhealthy outranks unknown, because it is certain. No clusters at all, or an unreachable shard, counts as unknown.
 fn exit_code(report: &HealthReport) -> u8 {
     let code = |cluster: &ClusterHealth| match (cluster.status, cluster.quorum_status) {
         (Health::Unhealthy, _) | (_, QuorumStatus::Lost) => 2,
@@ -40,7 +44,13 @@ fn exit_code(report: &HealthReport) -> u8 {
         (Health::Healthy, _) => 0,
     };
     let rank = |code: &u8| [0, 1, 3, 2].iter().position(|ranked| ranked == code);
-    report.clusters.iter().map(code).max_by_key(rank).unwrap_or(3)
+    report
+        .clusters
+        .iter()
+        .map(code)
+        .chain(report.unreachable_shards.first().map(|_| 3))
+        .max_by_key(rank)
+        .unwrap_or(3)
 }
 
 /// Renders one paragraph per cluster.
@@ -54,6 +64,10 @@ pub fn draw(report: &HealthReport, marks: Marks) -> Vec<Text> {
             lines.push(Text::new());
         }
         lines.extend(paragraph(cluster, report.timestamp.or(cluster.timestamp), marks));
+    }
+    for shard in &report.unreachable_shards {
+        let line = format!("{} shard {shard} is unreachable", marks.of(Style::Bad));
+        lines.extend([Text::new(), Text::new().with(Style::Bad, line)]);
     }
     lines
 }

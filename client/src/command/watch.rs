@@ -142,7 +142,11 @@ struct WatchState {
 impl WatchState {
     fn full(&mut self, full: &FullState, marks: Marks) -> Vec<Text> {
         self.nodes = full.nodes.iter().map(|node| (node.name.clone(), brief(node))).collect();
-        let report = HealthReport { clusters: full.clusters.clone(), timestamp: None };
+        let report = HealthReport {
+            clusters: full.clusters.clone(),
+            timestamp: None,
+            unreachable_shards: full.unreachable_shards.clone(),
+        };
         let mut lines = status::draw(&report, marks);
         if full.missed > 0 {
             lines.push(

@@ -96,7 +96,11 @@ fn sample(sample: v1::Sample) -> view::Sample {
 
 impl From<v1::GetHealthResponse> for view::HealthReport {
     fn from(message: v1::GetHealthResponse) -> Self {
-        view::HealthReport { clusters: all(message.clusters), timestamp: stamp(message.timestamp) }
+        view::HealthReport {
+            clusters: all(message.clusters),
+            timestamp: stamp(message.timestamp),
+            unreachable_shards: super::shard::names(message.unreachable_shards),
+        }
     }
 }
 
@@ -149,6 +153,7 @@ impl From<v1::FullState> for view::FullState {
             clusters: all(message.clusters),
             nodes: all(message.nodes),
             missed: message.missed,
+            unreachable_shards: super::shard::names(message.unreachable_shards),
         }
     }
 }

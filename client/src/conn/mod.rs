@@ -18,6 +18,7 @@ mod range;
 mod request;
 mod rule;
 mod service;
+mod shard;
 mod silence;
 mod user;
 mod watch;
@@ -43,6 +44,8 @@ use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::diagnostic_service_client::DiagnosticServiceClient;
 use quorate_proto::v1::query_service_client::QueryServiceClient;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -59,6 +62,8 @@ const PAGES_MAX: usize = 1000;
 pub struct Connection {
     channel: Channel,
     limit: Duration,
+    /// By shard.
+    warnings: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl Connection {
@@ -74,13 +79,14 @@ impl Connection {
 
     /// Wraps an existing channel; `limit` is the timeout for each call.
     pub fn over(channel: Channel, limit: Duration) -> Connection {
-        Connection { channel, limit }
+        Connection { channel, limit, warnings: Arc::default() }
     }
 
     /// The health of one cluster, or of all if the name is empty.
     pub async fn health(&self, cluster: &str) -> Result<view::HealthReport, CallError> {
         let request = v1::GetHealthRequest { cluster: cluster.to_owned() };
         let answer = self.call("read the health", self.cluster().get_health(self.request(request))).await?;
+        self.note_unreachable(&answer.unreachable_shards, shard::STATUS);
         Ok(answer.into())
     }
 
@@ -91,6 +97,7 @@ impl Connection {
         for _ in 0..PAGES_MAX {
             let request = v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 0, page_token };
             let page = self.call("list nodes", self.cluster().list_nodes(self.request(request))).await?;
+            self.note_unreachable(&page.unreachable_shards, shard::STATUS);
             nodes.extend(convert::all(page.nodes));
             page_token = page.next_page_token;
             if page_token.is_empty() {

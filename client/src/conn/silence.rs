@@ -1,7 +1,7 @@
 //! Silence requests and response conversions.
 
 use super::convert::{all, stamp};
-use super::{CallError, Connection, PAGES_MAX};
+use super::{CallError, Connection, PAGES_MAX, shard};
 use crate::view::{self, Stamp};
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1::{self, silence_service_client::SilenceServiceClient};
@@ -31,6 +31,7 @@ impl Connection {
         for _ in 0..PAGES_MAX {
             let request = v1::ListSilencesRequest { with_ended, page_size: 0, page_token };
             let page = self.call(action, self.silence().list_silences(self.request(request))).await?;
+            self.note_unreachable(&page.unreachable_shards, shard::SILENCES);
             silences.extend(all::<_, view::Silence>(page.silences));
             page_token = page.next_page_token;
             if page_token.is_empty() {
@@ -51,14 +52,17 @@ impl Connection {
             everything: new.everything,
             silence_id: String::new(),
         });
-        let made = self.call(action, self.silence().create_silence(request)).await?.silence;
-        made.map(Into::into).ok_or(CallError::Answer { action, problem: "has no silence" })
+        let made = self.call(action, self.silence().create_silence(request)).await?;
+        self.note_unreachable(&made.unreachable_shards, shard::SILENCE_CHANGE);
+        made.silence.map(Into::into).ok_or(CallError::Answer { action, problem: "has no silence" })
     }
 
     /// Ends a silence now.
     pub async fn end_silence(&self, id: &str) -> Result<(), CallError> {
         let request = self.request(v1::EndSilenceRequest { silence_id: id.to_owned() });
-        self.call("end the silence", self.silence().end_silence(request)).await.map(drop)
+        let ended = self.call("end the silence", self.silence().end_silence(request)).await?;
+        self.note_unreachable(&ended.unreachable_shards, shard::SILENCE_CHANGE);
+        Ok(())
     }
 
     fn silence(&self) -> SilenceServiceClient<Channel> {

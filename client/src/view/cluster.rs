@@ -13,6 +13,8 @@ pub struct HealthReport {
     pub clusters: Vec<ClusterHealth>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Stamp>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreachable_shards: Vec<String>,
 }
 
 /// The evaluated state of a cluster.
@@ -112,6 +114,8 @@ pub struct FullState {
     pub clusters: Vec<ClusterHealth>,
     pub nodes: Vec<Node>,
     pub missed: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreachable_shards: Vec<String>,
 }
 
 /// Changes since the previous message.

@@ -4,6 +4,7 @@ use quorate_common::error::chain;
 use quorate_common::model::identity::{Generation, Role};
 use quorate_common::model::time::WallTime;
 use quorate_identity::ca::{Authority, Request, Subject};
+use quorate_identity::registry::Registry;
 use quorate_proto::v1;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -21,6 +22,24 @@ pub struct Issuer {
 }
 
 impl Issuer {
+    /// Like [`Issuer::issue`], but in a sharded fleet a node gets the addresses of its own shard.
+    pub(crate) fn issue_placed(
+        &self,
+        registry: &Registry,
+        request: &Request,
+        subject @ (role, name, _): (Role, &str, Option<Generation>),
+        now: WallTime,
+    ) -> Result<v1::Issued, Status> {
+        let mut issued = self.issue(request, subject, now)?;
+        let roster = registry.roster().borrow().clone();
+        if let Some(placement) = roster.placement().filter(|_| role == Role::Agent) {
+            let owner = roster.foreign_member(name).map(|member| placement.owner(&member.cluster));
+            let shard = owner.or_else(|| placement.shards().find(|shard| shard.name == placement.own()));
+            issued.aggregators = shard.map_or(issued.aggregators, |shard| shard.addresses.clone());
+        }
+        Ok(issued)
+    }
+
     /// Issues a certificate for the key in a CSR.
     #[allow(clippy::result_large_err, reason = "tonic requires `Status` errors")]
     pub fn issue(

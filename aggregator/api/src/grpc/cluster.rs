@@ -119,7 +119,11 @@ impl ClusterService for Clusters {
         known_cluster(&snapshot, &cluster)?;
         let clusters = snapshot.clusters.iter().filter(|c| cluster.is_empty() || *c.name == *cluster);
         let clusters = clusters.map(|c| v1::ClusterHealth::with_voters(c, &snapshot)).collect();
-        Ok(Response::new(v1::GetHealthResponse { clusters, timestamp: Some(timestamp(snapshot.at)) }))
+        Ok(Response::new(v1::GetHealthResponse {
+            clusters,
+            timestamp: Some(timestamp(snapshot.at)),
+            ..Default::default()
+        }))
     }
 
     async fn list_nodes(
@@ -140,7 +144,7 @@ impl ClusterService for Clusters {
         let nodes: Vec<v1::Node> = rest.by_ref().take(size).map(Into::into).collect();
         let more = rest.next().is_some();
         let next_page_token = nodes.last().filter(|_| more).map(|node| node.name.clone()).unwrap_or_default();
-        Ok(Response::new(v1::ListNodesResponse { nodes, next_page_token }))
+        Ok(Response::new(v1::ListNodesResponse { nodes, next_page_token, ..Default::default() }))
     }
 
     async fn get_node(

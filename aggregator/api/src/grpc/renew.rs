@@ -44,7 +44,8 @@ impl RenewalService for Renewal {
         let claim = Claim { name, shown, address: peer.address };
         let renewed = self.registry.renew(claim, &request.spki_sha256, "renew").await;
         let generation = renewed.map_err(refused)?;
-        let issued = self.issuer.issue(&request, (Role::Agent, name, Some(generation)), now)?;
+        let issued =
+            self.issuer.issue_placed(&self.registry, &request, (Role::Agent, name, Some(generation)), now)?;
         Ok(Response::new(v1::RenewResponse { issued: Some(issued) }))
     }
 }

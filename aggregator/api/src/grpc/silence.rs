@@ -39,7 +39,10 @@ impl SilenceService for NotifyHandler {
             let kept = calls.notify.silence(silence.clone(), is_forced, now).await;
             silence.id = kept.map_err(|error| refused(&error))?;
             calls.note((&silence.by, action), (&silence.id, &told(&silence))).await;
-            Ok(Response::new(v1::CreateSilenceResponse { silence: Some(message(&silence, now)) }))
+            Ok(Response::new(v1::CreateSilenceResponse {
+                silence: Some(message(&silence, now)),
+                ..Default::default()
+            }))
         })
         .await
     }
@@ -54,7 +57,7 @@ impl SilenceService for NotifyHandler {
             let ended = calls.notify.end_silence(&id, calls.now()).await;
             ended.map_err(|error| refused(&error))?;
             calls.note((&by, "end_silence"), (&id, "")).await;
-            Ok(Response::new(v1::EndSilenceResponse {}))
+            Ok(Response::new(v1::EndSilenceResponse::default()))
         })
         .await
     }
@@ -109,6 +112,7 @@ fn page(
     Ok(v1::ListSilencesResponse {
         silences: found.into_iter().map(|silence| message(silence, now)).collect(),
         next_page_token: next.unwrap_or_default(),
+        unreachable_shards: Vec::new(),
     })
 }
 

@@ -33,6 +33,7 @@ const AGENT: &[Role] = &[Role::Agent];
 const VIEWER: &[Role] = &[Role::Viewer, Role::Operator, Role::Admin];
 const OPERATOR: &[Role] = &[Role::Operator, Role::Admin];
 const ADMIN: &[Role] = &[Role::Admin];
+const AGGREGATOR: &[Role] = &[Role::Aggregator];
 
 /// Every method that is served, and the roles that may call it.
 pub const METHODS: &[(&str, &[Role])] = &[
@@ -100,6 +101,9 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.AdminService/ListAudit", ADMIN),
     ("/quorate.v1.AdminService/Backup", ADMIN),
     ("/quorate.v1.AdminService/CreateWebLink", VIEWER),
+    ("/quorate.v1.ShardService/PingShard", AGGREGATOR),
+    ("/quorate.v1.ShardService/MergeSilences", AGGREGATOR),
+    ("/quorate.v1.ShardService/ForwardHttp", AGGREGATOR),
     // Served on the enrolment port, where callers have no certificate yet.
     ("/quorate.v1.EnrolmentService/Enrol", UNAUTHENTICATED),
     ("/quorate.v1.EnrolmentService/Join", UNAUTHENTICATED),
@@ -170,7 +174,7 @@ where
 
     fn call(&mut self, mut request: http::Request<B>) -> Self::Future {
         let peer = request.extensions().get::<Arc<Peer>>().cloned();
-        match self.gate.admit(peer.as_deref(), request.uri().path()) {
+        match self.gate.admit(peer.as_deref(), request.uri().path(), request.headers()) {
             Ok(principal) => {
                 request.extensions_mut().insert(principal);
                 request.extensions_mut().insert(peer.map(|peer| peer.ending.clone()).unwrap_or_default());
@@ -231,7 +235,7 @@ impl Gate {
     }
 
     #[allow(clippy::result_large_err, reason = "tonic requires `Status` errors")]
-    fn admit(&self, peer: Option<&Peer>, path: &str) -> Result<Principal, Status> {
+    fn admit(&self, peer: Option<&Peer>, path: &str, headers: &http::HeaderMap) -> Result<Principal, Status> {
         let named = peer.and_then(|peer| Some((peer, peer.certificate.as_ref()?)));
         let (peer, certificate) = named.ok_or_else(|| Status::unauthenticated(PeerError.to_string()))?;
         let looked = self.look(peer, certificate, self.clock.now());
@@ -239,6 +243,7 @@ impl Gate {
             Denied::Copied { .. } => Status::failed_precondition(denied.to_string()),
             _ => Status::unauthenticated(denied.to_string()),
         })?;
+        let principal = crate::shard::on_behalf(principal, headers)?;
         let Some((_, roles)) = METHODS.iter().find(|(method, _)| *method == path) else {
             let shown: String = path.chars().take(200).collect();
             return Err(Status::unimplemented(format!("no method `{shown}`")));
@@ -300,7 +305,8 @@ mod tests {
                 || path.starts_with("/quorate.v1.RenewalService/");
             assert_eq!(roles.contains(&Role::Agent), ingest, "{path}");
             assert!(!ingest || *roles == AGENT, "{path}");
-            assert!(!roles.contains(&Role::Aggregator), "{path}");
+            let is_between_shards = path.starts_with("/quorate.v1.ShardService/");
+            assert_eq!(roles.contains(&Role::Aggregator), is_between_shards, "{path}");
         }
     }
 }

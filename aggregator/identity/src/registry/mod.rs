@@ -37,6 +37,7 @@ pub use user::UserRow;
 
 use crate::auth_cache::{AuthCache, Entry, IdentityKeys};
 use crate::generation::{GRACE_MAX, Keys};
+use crate::placement::Placement;
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
 use quorate_db::{self as db, Location, Pool, Postgres, Transaction};
@@ -60,6 +61,7 @@ pub struct Registry {
     trust_domain: Arc<str>,
     /// How long a node's previous key stays valid.
     grace: Duration,
+    placement: Option<Arc<Placement>>,
     roster: watch::Sender<Arc<AuthCache>>,
     expired: watch::Sender<Arc<[Member]>>,
     /// Held while loading and publishing a view, so that an older one never replaces a newer one. Contains the number of
@@ -182,6 +184,7 @@ impl Registry {
             changes,
             trust_domain: trust_domain.into(),
             grace: GRACE_MAX,
+            placement: None,
             roster: watch::Sender::new(Arc::default()),
             expired: watch::Sender::default(),
             publishing: Arc::default(),
@@ -199,6 +202,15 @@ impl Registry {
     pub async fn with_grace(self, grace: Duration) -> Result<Registry, RegistryError> {
         let registry = Registry { grace, ..self };
         registry.reload().await?;
+        Ok(registry)
+    }
+
+    /// Limits the members in the auth cache to one shard's. Call it before cloning the handle.
+    pub async fn with_placement(self, placement: Option<Arc<Placement>>) -> Result<Registry, RegistryError> {
+        let registry = Registry { placement, ..self };
+        if registry.placement.is_some() {
+            registry.reload().await?;
+        }
         Ok(registry)
     }
 
@@ -224,7 +236,7 @@ impl Registry {
         let people = self.people().await?;
         let roster =
             AuthCache::new(&self.trust_domain, members, nodes, people).with_grants(self.grants().await?);
-        self.roster.send_replace(Arc::new(roster));
+        self.roster.send_replace(Arc::new(roster.with_placement(self.placement.clone())));
         self.roster_revision.store(revision, Ordering::SeqCst);
         *published = covered;
         Ok(())

@@ -6,6 +6,7 @@ import { messageOf, token } from "../api/client";
 import { connection, outage } from "../api/live";
 import { user } from "../api/session";
 import { Notice } from "../components/feedback";
+import { ShardBanner } from "../components/shards";
 import { formatTime } from "../format";
 import { route } from "../route";
 import { Header } from "./header";
@@ -33,7 +34,7 @@ function Dashboard(): JSX.Element {
   return (
     <>
       <Header onSkip={() => main.current?.focus()} />
-      {isLost && <OutageBanner />}
+      {isLost ? <OutageBanner /> : <ShardBanner />}
       <main ref={main} tabIndex={-1} class={isLost ? "outdated" : undefined}>
         <CurrentPage key={path} />
       </main>

@@ -73,7 +73,7 @@ impl AlertService for Fake {
                 start.seconds
             ));
         }
-        Ok(Response::new(ListAlertsResponse { alerts: alerts(), next_page_token: String::new() }))
+        Ok(Response::new(ListAlertsResponse { alerts: alerts(), ..Default::default() }))
     }
 
     async fn get_alert(
@@ -182,7 +182,8 @@ impl AlertService for Fake {
         &self,
         _: Request<WatchAlertsRequest>,
     ) -> Result<Response<Self::WatchAlertsStream>, Status> {
-        let full = Event::Full(AlertsState { alerts: alerts().into_iter().take(1).collect(), missed: 0 });
+        let full =
+            Event::Full(AlertsState { alerts: alerts().into_iter().take(1).collect(), ..Default::default() });
         let first = tokio_stream::once(Ok(WatchAlertsResponse { event: Some(full) }));
         Ok(Response::new(Box::pin(first.chain(tokio_stream::pending()))))
     }

@@ -32,7 +32,7 @@ pub fn health() -> GetHealthResponse {
         since: at(100),
         ..demo.clone()
     };
-    GetHealthResponse { clusters: vec![demo, prod], timestamp: at(0) }
+    GetHealthResponse { clusters: vec![demo, prod], timestamp: at(0), ..Default::default() }
 }
 
 fn node(name: &str, liveness: Liveness, health: Health) -> Node {
@@ -115,7 +115,7 @@ impl ClusterService for Fake {
         let all = nodes();
         let next_page_token = if next < all.len() { next.to_string() } else { String::new() };
         let nodes = all.into_iter().skip(first).take(self.page).collect();
-        Ok(Response::new(ListNodesResponse { nodes, next_page_token }))
+        Ok(Response::new(ListNodesResponse { nodes, next_page_token, ..Default::default() }))
     }
 
     async fn get_node(&self, request: Request<GetNodeRequest>) -> Result<Response<GetNodeResponse>, Status> {
@@ -169,7 +169,8 @@ impl ClusterService for Fake {
             to: to.into(),
             reason: reason.into(),
         };
-        let full = FullState { revision: 1, clusters: health().clusters, nodes: nodes(), missed: 0 };
+        let full =
+            FullState { revision: 1, clusters: health().clusters, nodes: nodes(), ..Default::default() };
         let n1 =
             Node { reasons: vec!["no heartbeat".into()], ..node("n1", Liveness::Down, Health::Unhealthy) };
         let changes = Changes {

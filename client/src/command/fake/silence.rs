@@ -34,7 +34,7 @@ impl SilenceService for Fake {
         if request.into_inner().with_ended {
             silences.push(silence("0000", SilenceState::Ended, &[]));
         }
-        Ok(Response::new(ListSilencesResponse { silences, next_page_token: String::new() }))
+        Ok(Response::new(ListSilencesResponse { silences, ..Default::default() }))
     }
 
     async fn create_silence(
@@ -46,7 +46,7 @@ impl SilenceService for Fake {
         let which = if everything { "everything".to_owned() } else { matchers.join(",") };
         self.note(format!("silence {which} from {start:?} for {lasts} s: {comment}"));
         let silence = Silence { matchers, ..silence("0c0c", SilenceState::Active, &[]) };
-        Ok(Response::new(CreateSilenceResponse { silence: Some(silence) }))
+        Ok(Response::new(CreateSilenceResponse { silence: Some(silence), ..Default::default() }))
     }
 
     async fn end_silence(
@@ -54,6 +54,6 @@ impl SilenceService for Fake {
         request: Request<EndSilenceRequest>,
     ) -> Result<Response<EndSilenceResponse>, Status> {
         self.note(format!("end silence {}", request.into_inner().silence_id));
-        Ok(Response::new(EndSilenceResponse {}))
+        Ok(Response::new(EndSilenceResponse::default()))
     }
 }

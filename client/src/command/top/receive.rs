@@ -175,6 +175,7 @@ impl State {
         live.nodes = full.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
         live.clusters = full.clusters.into_iter().map(|cluster| (cluster.cluster.clone(), cluster)).collect();
         live.is_loaded = true;
+        self.link.unreachable_shards = full.unreachable_shards;
     }
 
     fn change_nodes(&mut self, changes: Changes) {

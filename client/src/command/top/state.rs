@@ -155,6 +155,8 @@ pub struct Link {
     pub aggregator_started: Option<Stamp>,
     /// When the watch began. Earlier transitions come from stored series.
     pub watched_since: Option<Stamp>,
+    /// The shards that the aggregator cannot reach.
+    pub unreachable_shards: Vec<String>,
 }
 
 /// The whole state.

@@ -339,6 +339,8 @@ tests:
       - {series: quorate_config_last_reload_success, values: '1x4 0x5'}
       - {series: 'quorate_queue_length{queue="q"}', values: '8x4 9x5'}
       - {series: 'quorate_queue_capacity{queue="q"}', values: '10x10'}
+      - {series: 'quorate_shard_up{shard="a"}', values: '1x4 0x5'}
+      - {series: 'quorate_shard_up{shard="b",config="differs"}', values: '1x10'}
       - {series: 'pg_up{instance="a"}', values: '0x10'}
       - {series: 'pg_up{instance="b"}', values: '1x10'}
       - {series: 'http_request_duration_seconds_bucket{job="a",le="2"}', values: '0+60x15'}
@@ -351,6 +353,15 @@ tests:
       - {eval_time: 4m, alertname: HistoryDamaged}
       - {eval_time: 4m, alertname: ReloadFailed}
       - {eval_time: 4m, alertname: QueueFull}
+      - {eval_time: 4m, alertname: ShardDown}
+      - {eval_time: 4m, alertname: ShardConfigDiffers}
+      - eval_time: 10m
+        alertname: ShardDown
+        exp_alerts:
+          - exp_labels: {shard: a, severity: critical}
+            exp_annotations:
+              summary: "Shard a has no reachable leader"
+              description: "Its clusters may be unmonitored. `quorate status` shows the cause. Check its aggregators, and the network to them."
       - eval_time: 10m
         alertname: ClockSkew
         exp_alerts:

@@ -81,7 +81,11 @@ impl AlertService for AlertHandler {
         let list = self.board.alerts.list(&filter(request)?, size).await.map_err(|error| refused(&error))?;
         let next = list.alerts.last().filter(|_| list.has_more).map(|last| token(last));
         let alerts = list.alerts.iter().map(|alert| convert::alert(alert)).collect();
-        Ok(Response::new(v1::ListAlertsResponse { alerts, next_page_token: next.unwrap_or_default() }))
+        Ok(Response::new(v1::ListAlertsResponse {
+            alerts,
+            next_page_token: next.unwrap_or_default(),
+            ..Default::default()
+        }))
     }
 
     async fn get_alert(

@@ -42,7 +42,9 @@ impl WatchSource for AlertWatch {
     fn full(&self, missed: u64) -> v1::WatchAlertsResponse {
         let active = self.next.alerts.iter().filter(|alert| alert.state != AlertState::Resolved);
         let alerts = active.map(|alert| convert::alert(alert)).collect();
-        v1::WatchAlertsResponse { event: Some(Event::Full(v1::AlertsState { alerts, missed })) }
+        v1::WatchAlertsResponse {
+            event: Some(Event::Full(v1::AlertsState { alerts, missed, ..Default::default() })),
+        }
     }
 
     fn changes(&self) -> Option<v1::WatchAlertsResponse> {

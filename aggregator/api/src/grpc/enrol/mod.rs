@@ -76,7 +76,7 @@ impl Enrolment {
         let secret = Secret::new(asked.token_secret);
         let redeemed = self.registry.redeem_token((&asked.token_id, &secret), &request.spki_sha256, now.wall);
         let made = redeemed.await.map_err(|error| self.refused(error, address, now))?;
-        self.issuer.issue(&request, (made.role, &made.name, made.generation), now.wall)
+        self.issuer.issue_placed(&self.registry, &request, (made.role, &made.name, made.generation), now.wall)
     }
 
     fn parse(&self, csr: &[u8], address: SocketAddr, now: Now) -> Result<CertificateRequest, Status> {
@@ -158,7 +158,12 @@ impl EnrolmentService for Enrolment {
                 unusable(&error.to_string(), "--join")
             }
         })?;
-        let issued = self.issuer.issue(&request, (Role::Agent, name.as_str(), Some(generation)), now.wall)?;
+        let issued = self.issuer.issue_placed(
+            &self.registry,
+            &request,
+            (Role::Agent, name.as_str(), Some(generation)),
+            now.wall,
+        )?;
         Ok(Response::new(v1::JoinResponse { issued: Some(issued) }))
     }
 

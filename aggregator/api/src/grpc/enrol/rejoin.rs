@@ -86,7 +86,7 @@ impl Rejoin {
         let renewed = self.registry.renew(claim, &request.spki_sha256, "rejoin").await;
         let generation = renewed.map_err(refused)?;
         tracing::info!(class = "success", node = &**name, %address, "node rejoined");
-        self.issuer.issue(&request, (Role::Agent, name, Some(generation)), now.wall)
+        self.issuer.issue_placed(&self.registry, &request, (Role::Agent, name, Some(generation)), now.wall)
     }
 
     /// Whether a certificate belongs to a member that can connect, and if so its name.

@@ -64,6 +64,7 @@ impl WatchSource for ClusterState {
             clusters: clusters.map(|c| v1::ClusterHealth::with_voters(c, snapshot)).collect(),
             nodes: nodes.map(Into::into).collect(),
             missed,
+            unreachable_shards: Vec::new(),
         };
         v1::WatchResponse { event: Some(v1::watch_response::Event::Full(full)) }
     }

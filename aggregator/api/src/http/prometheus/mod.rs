@@ -28,7 +28,7 @@ mod scrape_reports;
 mod series;
 mod status;
 mod target;
-pub(super) mod time;
+pub(crate) mod time;
 mod value;
 
 pub use api::Prometheus;

@@ -56,6 +56,13 @@ pub struct AlertsParams {
     pub after: Option<String>,
 }
 
+impl AlertsParams {
+    /// Prometheus lists all active alerts at once. Resolved alerts can be many, so they are paginated.
+    pub(crate) fn page_size(&self) -> Result<usize, Failure> {
+        limit(self.limit, if self.status.is_some() { 1000 } else { LISTED_MAX }, LISTED_MAX)
+    }
+}
+
 /// A list of alerts.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 pub struct AlertList {
@@ -186,9 +193,7 @@ pub async fn list(
     State(rest): State<Rest>,
     Query(asked): Query<AlertsParams>,
 ) -> Result<Success<AlertList>, Failure> {
-    // Prometheus lists all active alerts at once. Resolved alerts can be many, so they are paginated.
-    let usual = if asked.status.is_some() { 1000 } else { LISTED_MAX };
-    let most = limit(asked.limit, usual, LISTED_MAX)?;
+    let most = asked.page_size()?;
     let list =
         rest.board.alerts.list(&filter(&rest, &asked)?, most).await.map_err(|error| refused(&error))?;
     let alerts = list.alerts.iter().map(|alert| AlertRecord::from(&**alert)).collect();

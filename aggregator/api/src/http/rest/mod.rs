@@ -4,10 +4,10 @@
 //!   request ─ extract ─→ handler ─→ snapshot │ latest values and TSDB (blocking pool) │ agents ─→ envelope
 //! ```
 
-mod alert;
+pub(crate) mod alert;
 mod alert_rule;
 mod bridge;
-mod cluster;
+pub(crate) mod cluster;
 mod collect;
 mod dashboard;
 mod diagnostic;
@@ -34,6 +34,7 @@ mod reload;
 mod routes;
 mod rule;
 pub(crate) mod service;
+mod shard;
 mod status;
 mod strict_json;
 mod system;
@@ -162,6 +163,7 @@ fn routes() -> Routes {
         .get("/api/v1/diagnostics/performance-analysis", diagnostic::performance_analysis)
         .get("/api/v1/diagnostics/debug-trace", diagnostic::debug_trace)
         .get("/api/v1/clusters", cluster::list)
+        .get("/api/v1/shards", shard::list)
         .get("/api/v1/alerts", alert::list)
         .also("/prometheus/api/v1/alerts", alert::list)
         .post("/api/v1/alerts", alert::create)

@@ -28,6 +28,12 @@ pub struct NodesParams {
     pub after: Option<String>,
 }
 
+impl NodesParams {
+    pub(crate) fn page_size(&self) -> Result<usize, Failure> {
+        limit(self.limit, 1000, 10_000)
+    }
+}
+
 /// One node.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 pub struct Node {
@@ -130,7 +136,7 @@ pub async fn list(
     State(rest): State<Rest>,
     Query(asked): Query<NodesParams>,
 ) -> Result<Success<Vec<Node>>, Failure> {
-    let (most, snapshot) = (limit(asked.limit, 1000, 10_000)?, rest.snapshot());
+    let (most, snapshot) = (asked.page_size()?, rest.snapshot());
     let of = |node: &&NodeVerdict| asked.cluster.as_deref().is_none_or(|it| it == &*node.member.cluster);
     let after = asked.after.as_deref().unwrap_or("");
     let all: Vec<&NodeVerdict> =

@@ -5,7 +5,8 @@ use super::error_schemas::CommonErrors;
 use super::extract::Query;
 use super::{
     alert, alert_rule, cluster, collect, dashboard, diagnostic, explain, fleet, gap, health, heartbeat,
-    membership, metric, node, plan, process, receiver, reload, rule, service, status, system, token, user,
+    membership, metric, node, plan, process, receiver, reload, rule, service, shard, status, system, token,
+    user,
 };
 use crate::http::envelope::{Failure, FailureKind};
 use crate::http::{alertmanager, loki, openapi as beside, prometheus};
@@ -45,6 +46,7 @@ use utoipa::openapi::OpenApi as Document;
         diagnostic::performance_analysis,
         diagnostic::debug_trace,
         cluster::list,
+        shard::list,
         alert::list,
         alert::create,
         alert::stats,

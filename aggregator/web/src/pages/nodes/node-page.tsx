@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { Empty, Loaded, Notice } from "../../components/feedback";
 import { Page, Tabs } from "../../components/layout";
 import { RelatedAlerts } from "../../components/related-alerts";
+import { OtherShardNotice } from "../../components/shards";
 import { Status, toneOf } from "../../components/status";
 import { href, param } from "../../route";
 import { NodeLogs } from "../logs/logs";
@@ -56,6 +57,7 @@ export function NodePage({ name }: { name: string }): JSX.Element {
   );
   return (
     <Page title={node?.node ?? name} badge={badge} actions={node && <MaintenanceAction node={node} />}>
+      {node && <OtherShardNotice cluster={node.cluster} />}
       <Loaded from={resource}>{(node) => <Content node={node} />}</Loaded>
     </Page>
   );

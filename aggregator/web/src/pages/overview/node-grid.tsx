@@ -139,7 +139,7 @@ function NodeCard({ node }: { node: FleetNode }): JSX.Element {
           <Meter label="Disk" percent={node.disk_percent} />
         </span>
       ) : (
-        <small>Last contact: {node.last_heard ? <Age time={node.last_heard} /> : "never"}</small>
+        <small>Last contact: {node.last_heard ? <Age time={node.last_heard} /> : "none known"}</small>
       )}
       {why && (
         <small class="reason" title={why}>

@@ -42,7 +42,7 @@ pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     tabs(canvas, third, state);
 }
 
-/// One line each for the past and for an unreachable aggregator.
+/// One line each for the past, an unreachable aggregator and unreachable shards.
 pub fn banners(state: &State, theme: &Theme) -> Vec<Text> {
     let past = state.at.map(|at| {
         let stored = state.past.stored_at.filter(|stored| age(at, *stored).as_secs() > STORED_AGE_MAX_S);
@@ -63,7 +63,12 @@ pub fn banners(state: &State, theme: &Theme) -> Vec<Text> {
             format!("Service Unreachable: {data}, retrying {}: {cause}", state.options.address),
         )
     });
-    outage.into_iter().chain(past).collect()
+    let shards =
+        Some(state.link.unreachable_shards.join(", ")).filter(|names| !names.is_empty()).map(|names| {
+            Text::new()
+                .with(Style::Bad, format!("Shard Unreachable: {names}: clusters unknown, alerts incomplete"))
+        });
+    outage.or(shards).into_iter().chain(past).collect()
 }
 
 /// `available 3/3, margin 1`.

@@ -42,7 +42,7 @@ pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let [one, all] = Layout::horizontal([Constraint::Percentage(42), Constraint::Fill(1)]).areas(bottom);
     canvas.page(one, &node.name, &node_lines(state, node, canvas), 0);
     let clusters = state.shown().clusters.get(&node.cluster).cloned().into_iter().collect();
-    let report = HealthReport { clusters, timestamp: Some(state.time()) };
+    let report = HealthReport { clusters, timestamp: Some(state.time()), unreachable_shards: Vec::new() };
     canvas.page(all, "Quorum", &status::draw(&report, canvas.theme.marks), 0);
 }
 

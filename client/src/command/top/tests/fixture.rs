@@ -58,7 +58,13 @@ impl Top {
         past::fill(&mut snapshot, &stored_states(count, down));
         let (clusters, nodes) =
             (snapshot.clusters.into_values().collect(), snapshot.nodes.into_values().collect());
-        self.input(Input::Watch(WatchEvent::Full(FullState { revision: 1, clusters, nodes, missed: 0 })));
+        self.input(Input::Watch(WatchEvent::Full(FullState {
+            revision: 1,
+            clusters,
+            nodes,
+            missed: 0,
+            unreachable_shards: Vec::new(),
+        })));
     }
 
     pub fn set_alerts(&mut self, alerts: Vec<Alert>) {

@@ -1,0 +1,313 @@
+//! Sits in front of the gRPC services: redirects other shards' agents, and makes users' calls fleet-wide.
+
+use super::link::{Link, within};
+use super::raw::{self, Raw, decode, encode};
+use super::unknown::NodePage;
+use super::{LIST_DEADLINE, LOOKUP_DEADLINE, Shards, caller, merge, not_found_so_far, watch};
+use axum::Router;
+use axum::extract::State;
+use bytes::Bytes;
+use futures_util::future::{join, join_all};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use http::uri::PathAndQuery;
+use prost::Message;
+use quorate_common::model::identity::Role;
+use quorate_identity::auth_cache::Principal;
+use quorate_limits::peer::Peer;
+use quorate_proto::convert::timestamp;
+use quorate_proto::status;
+use quorate_proto::v1::{self, UnreachableShard};
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::body::Body;
+use tonic::metadata::MetadataMap;
+use tonic::service::Routes;
+use tonic::{Code, Request, Response, Status, Streaming};
+use tower::{ServiceExt, service_fn};
+
+/// The metadata in which an agent gets its shard's addresses.
+const AGGREGATORS_KEY: &str = "quorate-aggregators";
+const GET_ALERT: &str = "/quorate.v1.AlertService/GetAlert";
+/// As in the services that list nodes and alerts.
+const PAGE_MAX: usize = 1000;
+const ALERT_ID_DIGITS: usize = 16;
+
+/// How a method becomes fleet-wide.
+#[derive(Clone, Copy)]
+enum Method {
+    Health,
+    Nodes,
+    Alerts,
+    /// Answered by the shard that has the node.
+    Lookup,
+    /// The same for an alert, whose ID is field 1 of the request.
+    AlertLookup,
+    ListSilences,
+    CreateSilence,
+    EndSilence,
+    WatchClusters,
+    WatchAlerts,
+}
+
+impl Method {
+    fn of(path: &str) -> Option<Method> {
+        Some(match path.rsplit_once('/')?.1 {
+            "GetHealth" => Method::Health,
+            "ListNodes" => Method::Nodes,
+            "ListAlerts" => Method::Alerts,
+            "GetNode" | "GetSnapshot" | "ListProcesses" | "ReadRecorder" | "ListGaps" | "SetRate" => {
+                Method::Lookup
+            }
+            "GetAlert" | "GetAlertHistory" | "AcknowledgeAlert" | "ResolveAlert" | "ExplainAlert" => {
+                Method::AlertLookup
+            }
+            "ListSilences" => Method::ListSilences,
+            "CreateSilence" => Method::CreateSilence,
+            "EndSilence" => Method::EndSilence,
+            "Watch" if path.starts_with("/quorate.") => Method::WatchClusters,
+            "WatchAlerts" => Method::WatchAlerts,
+            _ => return None,
+        })
+    }
+}
+
+#[derive(Clone)]
+struct Front {
+    shards: Arc<Shards>,
+    local: Routes,
+    request_bytes_max: usize,
+}
+
+impl Shards {
+    /// Wraps this shard's services, and adds `ShardService`. `http` is this shard's HTTP router.
+    pub fn grpc(self: &Arc<Self>, local: Routes, http: Router, request_bytes_max: usize) -> Routes {
+        let local = local.add_service(super::service::server(self.clone(), http)).prepare();
+        let front = Front { shards: self.clone(), local, request_bytes_max };
+        Router::new().fallback(dispatch).with_state::<()>(front).into()
+    }
+
+    /// The refusal for a node of another shard.
+    fn redirect(&self, node: &str) -> Option<Status> {
+        let roster = self.roster();
+        let cluster = &roster.foreign_member(node)?.cluster;
+        let (owner, own) = (self.placement.owner(cluster), self.placement.own());
+        let addresses = owner.addresses.join(",");
+        let mut status = Status::failed_precondition(format!(
+            "node {node} is in cluster {cluster}, which belongs to shard {}, not {own}: connect to {addresses}",
+            owner.name
+        ));
+        if let Ok(addresses) = addresses.parse() {
+            status.metadata_mut().insert(AGGREGATORS_KEY, addresses);
+        }
+        Some(status)
+    }
+}
+
+async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -> http::Response<Body> {
+    let Front { shards, local, request_bytes_max } = front;
+    let (path, extensions) = (request.uri().path(), request.extensions());
+    let Some(user) = extensions.get::<Principal>().cloned() else {
+        return Status::unauthenticated("unauthenticated").into_http();
+    };
+    // Any shard renews certificates, and thereby tells an agent its addresses.
+    if user.role == Role::Agent
+        && !path.starts_with("/quorate.v1.RenewalService/")
+        && let Some(refusal) = shards.redirect(&user.name)
+    {
+        return refusal.into_http();
+    }
+    let certificate = extensions.get::<Arc<Peer>>().and_then(|peer| peer.certificate.as_ref());
+    let is_forwarded = certificate.is_some_and(|it| it.identity.role == Role::Aggregator);
+    let method = Method::of(path).filter(|_| !is_forwarded);
+    let Some((method, path)) = method.zip(request.uri().path_and_query().cloned()) else {
+        let Ok(response) = local.oneshot(request).await;
+        return response;
+    };
+    let call = Call { shards, local, path, user, extensions: extensions.clone() };
+    let mut server = tonic::server::Grpc::new(Raw).max_decoding_message_size(request_bytes_max);
+    // On the wire, a unary response is a stream of one message.
+    let respond =
+        service_fn(move |request: Request<Bytes>| call.clone().respond(method, request.into_inner()));
+    server.server_streaming(respond, request).await
+}
+
+/// A user's call.
+#[derive(Clone)]
+pub(super) struct Call {
+    pub shards: Arc<Shards>,
+    local: Routes,
+    path: PathAndQuery,
+    user: Principal,
+    extensions: http::Extensions,
+}
+
+/// The responses to a call that went to all shards.
+struct Gathered<M> {
+    responses: Vec<M>,
+    /// This shard's `NOT_FOUND`.
+    not_found: Option<Status>,
+    unreachable: Vec<UnreachableShard>,
+}
+
+impl Call {
+    async fn respond(self, method: Method, request: Bytes) -> Result<Response<watch::Messages>, Status> {
+        let message = match method {
+            Method::WatchClusters => return watch::clusters(self, request).await.map(Response::new),
+            Method::WatchAlerts => return watch::alerts(self, request).await.map(Response::new),
+            Method::Health => encode(&self.health(request).await?),
+            Method::Nodes => encode(&self.nodes(request).await?),
+            Method::Alerts => encode(&self.alerts(request).await?),
+            Method::Lookup => self.lookup(request).await?,
+            Method::AlertLookup => self.lookup(self.with_full_id(request).await?).await?,
+            Method::ListSilences => {
+                let response = decode(&self.local(request).await?)?;
+                encode(&v1::ListSilencesResponse {
+                    unreachable_shards: self.shards.unreachable(),
+                    ..response
+                })
+            }
+            Method::CreateSilence => {
+                let response = decode(&self.local(request).await?)?;
+                let unreachable_shards = self.shards.push_silences().await;
+                encode(&v1::CreateSilenceResponse { unreachable_shards, ..response })
+            }
+            Method::EndSilence => {
+                self.local(request).await?;
+                encode(&v1::EndSilenceResponse { unreachable_shards: self.shards.push_silences().await })
+            }
+        };
+        Ok(Response::new(futures_util::stream::iter([Ok(message)]).boxed()))
+    }
+
+    pub async fn open_local(&self, request: Bytes) -> Result<Streaming<Bytes>, Status> {
+        let request = Request::from_parts(MetadataMap::new(), self.extensions.clone(), request);
+        raw::open(self.local.clone(), self.path.clone(), request).await
+    }
+
+    pub async fn open_remote(&self, link: &Link, request: Bytes) -> Result<Streaming<Bytes>, Status> {
+        raw::open(link.channel()?, self.path.clone(), caller::request(&self.user, request)).await
+    }
+
+    async fn local(&self, request: Bytes) -> Result<Bytes, Status> {
+        raw::only(self.open_local(request).await?).await
+    }
+
+    async fn remote<'a>(
+        &self,
+        link: &'a Link,
+        request: Bytes,
+        deadline: Duration,
+    ) -> (&'a Link, Result<Bytes, Status>) {
+        (link, within(deadline, async { raw::only(self.open_remote(link, request).await?).await }).await)
+    }
+
+    async fn gather<M: Message + Default>(&self, request: Bytes) -> Result<Gathered<M>, Status> {
+        let links = self.shards.links.iter();
+        let remote: Vec<_> = links.map(|link| self.remote(link, request.clone(), LIST_DEADLINE)).collect();
+        let (local, remote) = join(self.local(request), join_all(remote)).await;
+        let mut all = Gathered { responses: Vec::new(), not_found: None, unreachable: Vec::new() };
+        match local {
+            Ok(response) => all.responses.push(decode(&response)?),
+            Err(status) if status.code() == Code::NotFound => all.not_found = Some(status),
+            Err(status) => return Err(status),
+        }
+        for (link, result) in remote {
+            match result.and_then(|response| decode(&response)) {
+                Ok(response) => all.responses.push(response),
+                Err(status) if status.code() == Code::NotFound => {}
+                Err(status) if status.code() == Code::InvalidArgument => return Err(status),
+                Err(status) => all.unreachable.push(link.failure(&status)),
+            }
+        }
+        Ok(all)
+    }
+
+    async fn health(&self, request: Bytes) -> Result<v1::GetHealthResponse, Status> {
+        let v1::GetHealthRequest { cluster } = decode(&request)?;
+        let Gathered::<v1::GetHealthResponse> { responses, not_found, unreachable } =
+            self.gather(request).await?;
+        let unknown = self.shards.unknown(&unreachable);
+        let timestamp = responses.first().and_then(|it| it.timestamp).or(Some(timestamp(unknown.now)));
+        let mut clusters = responses.into_iter().flat_map(|response| response.clusters).collect();
+        merge::clusters(&mut clusters, &cluster, &unknown);
+        match not_found {
+            Some(status) if clusters.is_empty() => Err(status),
+            _ => Ok(v1::GetHealthResponse { clusters, timestamp, unreachable_shards: unreachable }),
+        }
+    }
+
+    async fn nodes(&self, request: Bytes) -> Result<v1::ListNodesResponse, Status> {
+        let v1::ListNodesRequest { cluster, page_size, page_token } = decode(&request)?;
+        let Gathered { responses, not_found, unreachable } = self.gather(request).await?;
+        let wanted = NodePage { cluster: &cluster, after: &page_token, size: size(page_size) };
+        let page = merge::node_pages(responses, wanted, &self.shards.unknown(&unreachable));
+        not_found.filter(|_| page.nodes.is_empty() && page_token.is_empty()).map_or(Ok(page), Err)
+    }
+
+    async fn alerts(&self, request: Bytes) -> Result<v1::ListAlertsResponse, Status> {
+        let size = size(decode::<v1::ListAlertsRequest>(&request)?.page_size);
+        let Gathered { responses, unreachable, .. } = self.gather(request).await?;
+        Ok(v1::ListAlertsResponse { unreachable_shards: unreachable, ..merge::alert_pages(responses, size) })
+    }
+
+    /// Asks this shard, and the others if the object is not here.
+    async fn lookup(&self, request: Bytes) -> Result<Bytes, Status> {
+        let not_found = match self.local(request.clone()).await {
+            Err(status) if status.code() == Code::NotFound => status,
+            result => return result,
+        };
+        let mut calls: FuturesUnordered<_> = self
+            .shards
+            .links
+            .iter()
+            .map(|link| self.remote(link, request.clone(), LOOKUP_DEADLINE))
+            .collect();
+        let (mut unreachable, mut refusal) = (Vec::new(), None);
+        while let Some((link, result)) = calls.next().await {
+            match result {
+                Ok(response) => return Ok(response),
+                Err(status) if status.code() == Code::NotFound => {}
+                Err(status) if is_from_transport(link, &status) => unreachable.push(link.failure(&status)),
+                Err(status) => refusal = Some(status),
+            }
+        }
+        Err(refusal.unwrap_or_else(|| match unreachable.is_empty() {
+            true => not_found,
+            false => Status::unavailable(not_found_so_far(not_found.message(), &unreachable)),
+        }))
+    }
+
+    /// Expands the prefix of an alert ID, which must be unique across shards.
+    async fn with_full_id(&self, request: Bytes) -> Result<Bytes, Status> {
+        let prefix: v1::GetAlertRequest = decode(&request)?;
+        if !(1..ALERT_ID_DIGITS).contains(&prefix.alert_id.len()) {
+            return Ok(request);
+        }
+        let get = Call { path: PathAndQuery::from_static(GET_ALERT), ..self.clone() };
+        let found = get.gather::<v1::GetAlertResponse>(encode(&prefix)).await?.responses;
+        let ids: Vec<String> = found.into_iter().filter_map(|response| Some(response.alert?.id)).collect();
+        match &ids[..] {
+            [] => Ok(request),
+            // Of a field that occurs twice, the last value counts.
+            [id] => Ok([request, encode(&v1::GetAlertRequest { alert_id: id.clone() })].concat().into()),
+            _ => {
+                let problem = format!("`{}` is a prefix of {}", prefix.alert_id, ids.join(", "));
+                Err(status::field(
+                    "alert_id",
+                    format!("field `alert_id` is ambiguous: {problem}; give more digits"),
+                ))
+            }
+        }
+    }
+}
+
+/// Whether the error is not the other shard's own response.
+fn is_from_transport(link: &Link, status: &Status) -> bool {
+    link.outage().is_some()
+        || status.code() == Code::DeadlineExceeded
+        || std::error::Error::source(status).is_some()
+}
+
+fn size(requested: u32) -> usize {
+    if requested == 0 { PAGE_MAX } else { PAGE_MAX.min(requested as usize) }
+}

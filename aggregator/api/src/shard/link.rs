@@ -1,0 +1,174 @@
+//! The connection to another shard's leader. It is pinged every second, so requests do not wait for a shard that is
+//! known to be down.
+
+use super::{LIST_DEADLINE, Shards};
+use quorate_common::clock::Clock;
+use quorate_common::error::chain;
+use quorate_common::model::time::WallTime;
+use quorate_identity::placement::Shard;
+use quorate_notify::handle::Notify;
+use quorate_proto::connect::{Options, any_channel};
+use quorate_proto::convert::timestamp;
+use quorate_proto::status::reason;
+use quorate_proto::v1::shard_service_client::ShardServiceClient;
+use quorate_proto::v1::{self, UnreachableShard};
+use rustls::ClientConfig;
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{sleep, timeout};
+use tonic::Status;
+use tonic::transport::Channel;
+
+/// The pause between pings, between connection attempts, and between looks for silences to copy.
+pub(super) const PAUSE: Duration = Duration::from_secs(1);
+const SILENCES_PER_CALL: usize = 100;
+
+/// Builds a client configuration from the aggregator's current certificate.
+pub type TlsSource = Arc<dyn Fn() -> Result<Arc<ClientConfig>, String> + Send + Sync>;
+
+enum State {
+    Up { channel: Channel, agrees: bool },
+    Down { reason: String, since: WallTime },
+}
+
+pub(super) struct Link {
+    pub shard: Shard,
+    state: watch::Sender<State>,
+    /// The end of each silence that the shard is known to have.
+    copied: Mutex<HashMap<Arc<str>, WallTime>>,
+    clock: Arc<dyn Clock>,
+}
+
+impl Link {
+    pub fn new(shard: Shard, clock: Arc<dyn Clock>) -> Link {
+        let state = State::Down { reason: "not connected yet".to_owned(), since: clock.now().wall };
+        Link { shard, state: watch::Sender::new(state), copied: Mutex::default(), clock }
+    }
+
+    pub fn agrees(&self) -> Option<bool> {
+        match *self.state.borrow() {
+            State::Up { agrees, .. } => Some(agrees),
+            State::Down { .. } => None,
+        }
+    }
+
+    pub fn outage(&self) -> Option<UnreachableShard> {
+        let State::Down { reason, since } = &*self.state.borrow() else { return None };
+        let (name, reason) = (self.shard.name.clone(), reason.clone());
+        Some(UnreachableShard { name, reason, since: Some(timestamp(*since)) })
+    }
+
+    /// Describes a failed call.
+    pub fn failure(&self, status: &Status) -> UnreachableShard {
+        self.outage().unwrap_or_else(|| UnreachableShard {
+            name: self.shard.name.clone(),
+            reason: reason(status),
+            since: Some(timestamp(self.clock.now().wall)),
+        })
+    }
+
+    pub fn channel(&self) -> Result<Channel, Status> {
+        match &*self.state.borrow() {
+            State::Up { channel, .. } => Ok(channel.clone()),
+            State::Down { reason, .. } => Err(Status::unavailable(reason)),
+        }
+    }
+
+    /// Resolves once the link is down.
+    pub async fn lost(&self) -> Status {
+        drop(self.state.subscribe().wait_for(|state| matches!(state, State::Down { .. })).await);
+        Status::unavailable("the connection was lost")
+    }
+
+    /// Keeps the link connected. Never returns.
+    pub async fn maintain(&self, shards: &Shards, tls: &TlsSource) {
+        loop {
+            let Err(reason) = self.session(shards, tls).await;
+            let (since, is_news) = match &*self.state.borrow() {
+                State::Up { .. } => (self.clock.now().wall, true),
+                State::Down { since, reason: before } => (*since, *before != reason),
+            };
+            if is_news {
+                tracing::warn!(class = "health", shard = self.shard.name, reason, "shard is unreachable");
+            }
+            self.state.send_replace(State::Down { reason, since });
+            // The shard may return with a restored database.
+            self.copied.lock().await.clear();
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn session(&self, shards: &Shards, tls: &TlsSource) -> Result<Infallible, String> {
+        let connected = any_channel(&self.shard.addresses, tls()?, Options::CALL).await;
+        let (address, channel) = connected.map_err(|error| chain(&error))?;
+        let (mut client, shard) = (ShardServiceClient::new(channel.clone()), &self.shard.name);
+        loop {
+            let response = within(LIST_DEADLINE, client.ping_shard(v1::PingShardRequest {})).await;
+            let response = response.map_err(|status| format!("`{address}`: {}", ping_error(&status)))?;
+            let v1::PingShardResponse { name, config_digest } = response.into_inner();
+            if name != *shard {
+                return Err(format!("`{address}` belongs to shard {name:?}: correct `addresses`"));
+            }
+            let agrees = config_digest == shards.config_digest();
+            if self.agrees() != Some(agrees) {
+                tracing::info!(class = "health", shard, address, same_config = agrees, "shard is reachable");
+                self.state.send_replace(State::Up { channel: channel.clone(), agrees });
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Copies what the shard missed, such as silences from while it was down. Never returns.
+    pub async fn replicate(&self, notify: &Notify) {
+        let mut was_failing = false;
+        loop {
+            sleep(PAUSE).await;
+            let failure = self.push_silences(notify).await.err().filter(|_| self.agrees().is_some());
+            if let Some(status) = failure.as_ref().filter(|_| !was_failing) {
+                let (shard, error) = (&self.shard.name, reason(status));
+                tracing::warn!(class = "failure", shard, error, "failed to copy silences, retrying");
+            }
+            was_failing = failure.is_some();
+        }
+    }
+
+    /// Sends the silences that the shard may lack.
+    pub async fn push_silences(&self, notify: &Notify) -> Result<(), Status> {
+        let mut client = ShardServiceClient::new(self.channel()?);
+        let push = async move {
+            let mut copied = self.copied.lock().await;
+            let all = notify.silences().borrow().clone();
+            if copied.len() > 2 * all.len() {
+                // Forget evicted silences.
+                copied.clear();
+            }
+            let new: Vec<_> = all.iter().filter(|it| copied.get(&it.id) != Some(&it.until)).collect();
+            for batch in new.chunks(SILENCES_PER_CALL) {
+                let silences = batch.iter().map(|silence| silence.encode()).collect();
+                client.merge_silences(v1::MergeSilencesRequest { silences }).await?;
+                copied.extend(batch.iter().map(|silence| (silence.id.clone(), silence.until)));
+            }
+            Ok(())
+        };
+        within(LIST_DEADLINE, push).await
+    }
+}
+
+/// Applies a deadline to a call.
+pub(super) async fn within<T>(
+    deadline: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let late = || Status::deadline_exceeded(format!("no response within {} s", deadline.as_secs()));
+    timeout(deadline, call).await.unwrap_or_else(|_| Err(late()))
+}
+
+fn ping_error(status: &Status) -> String {
+    match status.code() {
+        tonic::Code::Unauthenticated => format!("{} (does it have `[[shard]]` sections?)", reason(status)),
+        _ => reason(status),
+    }
+}

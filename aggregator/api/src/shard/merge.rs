@@ -1,0 +1,142 @@
+//! Merges the shards' protobuf lists. Every shard pages in the same order, so one page token is valid on all of them.
+
+use super::unknown::{NodePage, Unknown};
+use quorate_proto::convert::wall_time;
+use quorate_proto::v1;
+use std::cmp::Reverse;
+
+/// Sorts by `key` and keeps the first `size` items. Of equal keys, the earliest item stays. Returns whether any were
+/// cut off.
+pub(super) fn page<T, K: Ord>(items: &mut Vec<T>, size: usize, key: impl Fn(&T) -> K) -> bool {
+    items.sort_by_cached_key(&key);
+    items.dedup_by_key(|item| key(item));
+    let has_more = items.len() > size;
+    items.truncate(size);
+    has_more
+}
+
+/// Completes and sorts the reported clusters.
+pub(super) fn clusters(clusters: &mut Vec<v1::ClusterHealth>, only: &str, unknown: &Unknown<'_>) {
+    let missing = unknown.clusters(only, &clusters.iter().map(|it| it.cluster.as_str()).collect());
+    clusters.extend(missing.iter().map(|cluster| v1::ClusterHealth::of(cluster, unknown.now)));
+    page(clusters, usize::MAX, |it| it.cluster.clone());
+}
+
+/// Completes, sorts and cuts the reported nodes. Returns whether any were cut off.
+pub(super) fn nodes(nodes: &mut Vec<v1::Node>, wanted: NodePage<'_>, unknown: &Unknown<'_>) -> bool {
+    let missing = unknown.nodes(wanted, &nodes.iter().map(|node| node.name.as_str()).collect());
+    nodes.extend(missing.iter().map(v1::Node::from));
+    page(nodes, wanted.size, |node| node.name.clone())
+}
+
+pub(super) fn node_pages(
+    pages: Vec<v1::ListNodesResponse>,
+    wanted: NodePage<'_>,
+    unknown: &Unknown<'_>,
+) -> v1::ListNodesResponse {
+    let had_more = pages.iter().any(|page| !page.next_page_token.is_empty());
+    let mut all = pages.into_iter().flat_map(|page| page.nodes).collect();
+    let has_more = nodes(&mut all, wanted, unknown) || had_more;
+    let next_page_token = all.last().filter(|_| has_more).map(|last| last.name.clone()).unwrap_or_default();
+    v1::ListNodesResponse { nodes: all, next_page_token, unreachable_shards: unknown.unreachable.to_vec() }
+}
+
+pub(super) fn alert_pages(pages: Vec<v1::ListAlertsResponse>, size: usize) -> v1::ListAlertsResponse {
+    let had_more = pages.iter().any(|page| !page.next_page_token.is_empty());
+    let mut alerts: Vec<v1::Alert> = pages.into_iter().flat_map(|page| page.alerts).collect();
+    let since = |alert: &v1::Alert| wall_time(&alert.since.unwrap_or_default());
+    let has_more = page(&mut alerts, size, |it| Reverse((since(it).as_millis(), it.id.clone()))) || had_more;
+    let next = alerts.last().filter(|_| has_more).map(|last| format!("{}-{}", since(last).0, last.id));
+    v1::ListAlertsResponse { alerts, next_page_token: next.unwrap_or_default(), ..Default::default() }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::grpc::alert::pagination::behind;
+    use quorate_common::model::node::{Member, MemberRole, NodeId};
+    use quorate_common::model::time::WallTime;
+    use quorate_identity::auth_cache::AuthCache;
+    use quorate_identity::placement::{Placement, Shard};
+    use quorate_proto::convert::timestamp;
+    use std::sync::Arc;
+
+    /// As shard `a` sees it. Each node is in the cluster that its last letter names, and so is each shard.
+    pub fn roster(names: &[&str]) -> Arc<AuthCache> {
+        let member = |(name, id): (&&str, i64)| Member {
+            id: NodeId(id),
+            name: name.parse().unwrap(),
+            cluster: name[name.len() - 1..].into(),
+            role: MemberRole::Voter,
+            zone: None,
+            weight: 1,
+            maintenance: None,
+            barred: None,
+        };
+        let shard = |name: &str| Shard {
+            name: name.into(),
+            addresses: vec![format!("{name}:1")],
+            clusters: Vec::from_iter((name != "a").then(|| name.into())),
+        };
+        let placement = Placement::new(&["a", "b", "c"].map(shard), "a").unwrap();
+        let members = names.iter().zip(1..).map(member).collect();
+        let roster = AuthCache::new("q", members, Default::default(), Default::default());
+        Arc::new(roster.with_placement(Some(Arc::new(placement))))
+    }
+
+    pub fn down(name: &str) -> [v1::UnreachableShard; 1] {
+        [v1::UnreachableShard { name: name.into(), reason: "refused".into(), since: None }]
+    }
+
+    #[test]
+    fn node_pages_list_every_node_once_with_a_shard_down() {
+        let names = ["n1b", "n2b", "n3b", "n4c", "n5a", "n6c", "n7b", "n8c", "n9c"];
+        let unknown = Unknown { roster: roster(&names), unreachable: &down("c"), now: WallTime(0) };
+        for size in 1..=10 {
+            let (mut listed, mut after) = (Vec::new(), String::new());
+            loop {
+                let of_shard = |shard| {
+                    let mut rest = names.iter().filter(|name| name.ends_with(shard) && **name > &*after);
+                    let node = |name: &&str| v1::Node { name: (*name).into(), ..Default::default() };
+                    let nodes = rest.by_ref().take(size).map(node).collect();
+                    let next_page_token = rest.next().map(|_| "more".to_owned()).unwrap_or_default();
+                    v1::ListNodesResponse { nodes, next_page_token, ..Default::default() }
+                };
+                let wanted = NodePage { cluster: "", after: &after, size };
+                let page = node_pages(['a', 'b'].map(of_shard).into(), wanted, &unknown);
+                listed.extend(page.nodes);
+                after = page.next_page_token;
+                if after.is_empty() {
+                    break;
+                }
+            }
+            assert_eq!(listed.iter().map(|node| &*node.name).collect::<Vec<_>>(), names, "{size}");
+            assert!(listed.iter().all(|it| (it.health() == v1::Health::Unknown) == it.name.ends_with('c')));
+        }
+    }
+
+    #[test]
+    fn unreported_clusters_are_unknown_with_their_cause() {
+        let unknown = Unknown { roster: roster(&["n1b", "n2c"]), unreachable: &down("c"), now: WallTime(0) };
+        let mut all = Vec::new();
+        clusters(&mut all, "", &unknown);
+        assert!(all.iter().all(|it| it.quorum_status() == v1::QuorumStatus::Unknown));
+        assert!(all[0].reasons[0].starts_with("shard b does not monitor it"));
+        assert_eq!(all[1].reasons, ["shard c is unreachable: refused"]);
+    }
+
+    #[test]
+    fn alert_pages_continue_after_the_last_merged_alert() {
+        let page = |alerts: &[(&str, i64)]| {
+            let alert = |(id, ms): &(&str, i64)| v1::Alert {
+                id: (*id).into(),
+                since: Some(timestamp(WallTime(ms * 1_000_000))),
+                ..Default::default()
+            };
+            v1::ListAlertsResponse { alerts: alerts.iter().map(alert).collect(), ..Default::default() }
+        };
+        let merged = alert_pages(vec![page(&[("a", 5), ("d", 1)]), page(&[("c", 9), ("b", 5)])], 2);
+        assert_eq!(merged.alerts.iter().map(|it| &*it.id).collect::<Vec<_>>(), ["c", "b"]);
+        assert_eq!(behind(&merged.next_page_token), Some((WallTime(5_000_000), "b".into())));
+    }
+}

@@ -1,0 +1,135 @@
+//! Fleet-wide responses from any leader of a sharded fleet. Without `[[shard]]`, none of this is installed.
+//!
+//! ```text
+//!   user ─► grpc, http ─┬─► this shard's handlers ──────────┬─► merge, watch ─► response
+//!                       └─► link ─► another shard's leader ─┘      └─ unknown: what no shard reported
+//! ```
+//!
+//! A leader calls another with its server certificate, and names the user. Such a call is never passed on, so there are
+//! no loops. Silences are not fanned out on reads: each link copies them to its shard.
+
+mod caller;
+mod grpc;
+mod http;
+mod link;
+mod merge;
+mod raw;
+mod service;
+mod unknown;
+mod watch;
+
+pub(crate) use caller::on_behalf;
+pub use link::TlsSource;
+
+use futures_util::future::join_all;
+use link::Link;
+use quorate_checks::Checks;
+use quorate_common::clock::Clock;
+use quorate_common::shutdown::Shutdown;
+use quorate_common::tls::sha256;
+use quorate_identity::auth_cache::AuthCache;
+use quorate_identity::placement::Placement;
+use quorate_identity::registry::Registry;
+use quorate_notify::handle::Notify;
+use quorate_proto::v1::UnreachableShard;
+use std::sync::Arc;
+use std::time::Duration;
+use unknown::Unknown;
+
+/// How long a list or a silence waits for another shard.
+const LIST_DEADLINE: Duration = Duration::from_secs(3);
+/// How long a request for one object waits. The other shard may have to ask an agent.
+const LOOKUP_DEADLINE: Duration = Duration::from_secs(8);
+/// The largest message between shards.
+const MESSAGE_BYTES_MAX: usize = 64 << 20;
+
+/// This leader's view of all shards.
+pub struct Shards {
+    placement: Arc<Placement>,
+    registry: Registry,
+    notify: Notify,
+    checks: Checks,
+    clock: Arc<dyn Clock>,
+    links: Vec<Arc<Link>>,
+}
+
+/// The state of the connection to another shard.
+pub struct PeerState<'a> {
+    /// The shard's name.
+    pub name: &'a str,
+    /// Whether its configuration agrees with this shard's; `None` if it is unreachable.
+    pub agrees: Option<bool>,
+}
+
+impl Shards {
+    /// Connects to the other shards in the background. `None` if the registry has no placement.
+    pub fn start(
+        (registry, notify, checks): (&Registry, &Notify, &Checks),
+        tls: &TlsSource,
+        clock: &Arc<dyn Clock>,
+        shutdown: &Shutdown,
+    ) -> Option<Arc<Shards>> {
+        let placement = registry.roster().borrow().placement()?.clone();
+        let others = placement.shards().filter(|shard| shard.name != placement.own());
+        let links = others.map(|shard| Arc::new(Link::new(shard.clone(), clock.clone()))).collect();
+        notify.replicate_silences();
+        let (registry, notify, checks) = (registry.clone(), notify.clone(), checks.clone());
+        let shards = Arc::new(Shards { placement, registry, notify, checks, clock: clock.clone(), links });
+        for link in &shards.links {
+            let (link, shards, tls, stop) = (link.clone(), shards.clone(), tls.clone(), shutdown.clone());
+            shutdown.spawn("shard link", async move {
+                tokio::select! {
+                    () = link.maintain(&shards, &tls) => {}
+                    () = link.replicate(&shards.notify) => {}
+                    () = stop.asked() => {}
+                }
+            });
+        }
+        Some(shards)
+    }
+
+    /// The other shards.
+    pub fn peers(&self) -> impl Iterator<Item = PeerState<'_>> {
+        self.links.iter().map(|link| PeerState { name: &link.shard.name, agrees: link.agrees() })
+    }
+
+    pub(crate) fn placement(&self) -> &Placement {
+        &self.placement
+    }
+
+    /// The shards that are not connected.
+    pub(crate) fn unreachable(&self) -> Vec<UnreachableShard> {
+        self.links.iter().filter_map(|link| link.outage()).collect()
+    }
+
+    fn roster(&self) -> Arc<AuthCache> {
+        self.registry.roster().borrow().clone()
+    }
+
+    fn unknown<'a>(&self, unreachable: &'a [UnreachableShard]) -> Unknown<'a> {
+        Unknown { roster: self.roster(), unreachable, now: self.clock.now().wall }
+    }
+
+    /// Covers what decides where nodes and checks are monitored.
+    fn config_digest(&self) -> [u8; 32] {
+        sha256(format!("{} {:?}", self.placement.assignment(), self.checks.configured_names()).as_bytes())
+    }
+
+    /// Copies new and ended silences to all shards now, and returns those that did not take them.
+    async fn push_silences(&self) -> Vec<UnreachableShard> {
+        let pushes: Vec<_> = self.links.iter().map(|link| link.push_silences(&self.notify)).collect();
+        let results = join_all(pushes).await.into_iter().zip(&self.links);
+        results.filter_map(|(result, link)| Some(link.failure(&result.err()?))).collect()
+    }
+}
+
+/// `shard b is unreachable: connection refused`.
+fn describe(shard: &UnreachableShard) -> String {
+    format!("shard {} is unreachable: {}", shard.name, shard.reason)
+}
+
+/// Extends a "not found" message, because the object may be on one of these shards.
+fn not_found_so_far(message: &str, unreachable: &[UnreachableShard]) -> String {
+    let shards: Vec<String> = unreachable.iter().map(describe).collect();
+    format!("{message} on the shards that responded, and {}", shards.join("; "))
+}

@@ -1,0 +1,112 @@
+//! Wiring for a sharded fleet: the placement, the links to other shards, their metric, and nodes that move away.
+
+use super::listeners::Services;
+use crate::config::Config;
+use quorate_api::grpc::cluster::Clusters;
+use quorate_api::server::listener::Connections;
+use quorate_api::shard::{PeerState, Shards, TlsSource};
+use quorate_common::catalog;
+use quorate_common::config::{Loaded, Problem};
+use quorate_common::error::chain;
+use quorate_common::model::identity::Role;
+use quorate_common::model::label::Labels;
+use quorate_common::model::node::NodeId;
+use quorate_common::shutdown::Shutdown;
+use quorate_common::tls::{self, Credential, TlsError};
+use quorate_identity::ca::Authority;
+use quorate_identity::init::StatePaths;
+use quorate_identity::placement::Placement;
+use quorate_ingest::samples::{InternalBatch, Value};
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Shorter than for the aggregator's other series, because it adds to the time until `ShardDown` fires.
+const METRIC_EVERY: Duration = Duration::from_secs(2);
+
+/// The placement of a valid configuration; `None` without `[[shard]]`.
+pub(super) fn placement(config: &Config) -> Option<Arc<Placement>> {
+    Placement::new(&config.shard, &config.ha.shard).ok().map(Arc::new)
+}
+
+/// The problems of the `[[shard]]` sections.
+pub(super) fn problems(loaded: &Loaded<Config>) -> Vec<Problem> {
+    let config = &loaded.value;
+    if config.shard.is_empty() {
+        return Vec::new();
+    }
+    let mut messages = Placement::new(&config.shard, &config.ha.shard).err().unwrap_or_default();
+    if matches!(config.postgres(), Ok(None)) {
+        let message = "`[[shard]]` needs PostgreSQL, where shards share the registry: set DATABASE_URL";
+        messages.push(message.to_owned());
+    }
+    messages.iter().map(|message| loaded.problem("aggregator", "shard", message)).collect()
+}
+
+/// Starts the tasks; `None` without `[[shard]]`.
+pub(super) fn start(
+    services: &Services,
+    authority: watch::Receiver<Arc<Authority>>,
+    connections: Arc<Connections>,
+    shutdown: &Shutdown,
+) -> Option<Arc<Shards>> {
+    let paths = services.admin.backups.paths.clone();
+    let tls: TlsSource = Arc::new(move || client_tls(&paths, &authority.borrow()).map_err(|it| chain(&it)));
+    let (clock, writer) = (services.clusters.clock.clone(), services.keeper.clone());
+    let parts = (&services.registry, &services.notify.notify, services.checks.checks());
+    let shards = Shards::start(parts, &tls, &clock, shutdown)?;
+    shutdown.spawn("moved nodes", release_nodes(services.clusters.clone(), connections, shutdown.clone()));
+    let (peers, stop) = (shards.clone(), shutdown.clone());
+    shutdown.spawn("shard metrics", async move {
+        while tokio::time::timeout(METRIC_EVERY, stop.asked()).await.is_err() {
+            let values = peers.peers().filter_map(|peer| shard_up(&peer)).collect();
+            writer.keep(InternalBatch { source: "shards".into(), at: clock.now().wall, values });
+        }
+    });
+    Some(shards)
+}
+
+/// Reads the server certificate for each connection, because it is renewed while the aggregator runs.
+fn client_tls(paths: &StatePaths, authority: &Authority) -> Result<Arc<rustls::ClientConfig>, TlsError> {
+    let roots = tls::certificates_from_pem(authority.root_pem().as_bytes(), "ca")?;
+    let own = Credential::load(&paths.server_chain, &paths.server_key)?;
+    tls::client_config(&roots, Some(own)).map(Arc::new)
+}
+
+fn shard_up(peer: &PeerState<'_>) -> Option<Value> {
+    let differs = (peer.agrees == Some(false)).then_some(("config", "differs"));
+    let labels = Labels::new([("shard", peer.name)].into_iter().chain(differs)).ok()?;
+    Some(Value { metric: catalog::SHARD_UP.name.into(), labels, value: peer.agrees.is_some().into() })
+}
+
+/// Drops the connections and state of nodes that leave this shard: by an edit, or by removal on another shard. An agent
+/// that reconnects is redirected.
+async fn release_nodes(clusters: Clusters, connections: Arc<Connections>, shutdown: Shutdown) {
+    let mut roster = clusters.registry.roster();
+    let mut before = roster.borrow_and_update().clone();
+    loop {
+        tokio::select! {
+            () = shutdown.asked() => return,
+            changed = roster.changed() => if changed.is_err() { return },
+        }
+        let now = roster.borrow_and_update().clone();
+        let kept: HashSet<NodeId> = now.members().iter().map(|member| member.id).collect();
+        for member in before.members().iter().filter(|member| !kept.contains(&member.id)) {
+            let name = member.name.as_str();
+            if let Some(moved) = now.foreign_member(name) {
+                let reason = format!("node {name} moved to cluster {} on another shard", moved.cluster);
+                tracing::info!(class = "health", node = name, "node moved to another shard");
+                for peer in connections.peers() {
+                    let identity = peer.certificate.as_ref().map(|certificate| &certificate.identity);
+                    if identity.is_some_and(|it| it.role == Role::Agent && *it.name == *name) {
+                        peer.end(&reason);
+                    }
+                }
+            }
+            clusters.agents.end(member.id, true).await;
+            clusters.live.forget(member.id);
+        }
+        before = now;
+    }
+}

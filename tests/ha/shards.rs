@@ -1,0 +1,175 @@
+//! Sharding, with two leaders, real agents and the CLI.
+
+mod fleet;
+
+use fleet::{Fleet, column, list};
+use quorate_proto::v1::alert_service_client::AlertServiceClient;
+use quorate_proto::v1::ingest_service_client::IngestServiceClient;
+use quorate_proto::v1::{self, Liveness};
+use quorate_tests::cluster::UP_MAX;
+use quorate_tests::pair::until_leading;
+use quorate_tests::scraping::{PrometheusApi, eventually};
+use serde_json::{Value, json};
+use tonic::Code;
+
+const NODE_DOWN: &str = "/api/v1/alerts?name=NodeDown";
+
+#[tokio::test]
+async fn any_leader_serves_the_whole_fleet() {
+    let fleet = Fleet::start().await;
+    let nodes = [("db1", "db"), ("web1", "web"), ("web2", "web")];
+    for (name, cluster) in nodes {
+        fleet.enrol(name, cluster).await;
+    }
+    agents_are_sent_to_their_shard(&fleet).await;
+    let agents = nodes.map(|(name, _)| fleet.main.start_agent(name));
+    fleet.main.until_all("up", &["db1", "web1", "web2"], Liveness::Up, UP_MAX).await;
+    for leader in [&fleet.main.doors, &fleet.east.1] {
+        fleet.until(leader, "/api/v1/fleet", |it| column(&it["data"], "/liveness") == ["up"; 3]).await;
+        fleet.until(leader, "/api/v1/clusters", |it| column(&it["data"], "/name") == ["db", "web"]).await;
+        fleet.until(leader, "/api/v1/nodes/db1", |it| it["data"]["liveness"] == "up").await;
+        let is_first_page =
+            |it: &Value| column(&it["data"], "/node") == ["db1", "web1"] && it["infos"].is_array();
+        fleet.until(leader, "/api/v1/nodes?limit=2", is_first_page).await;
+    }
+    assert!(fleet.until_cli("node db1", 0).await.contains("db1"));
+    assert!(fleet.until_cli("node nobody", 1).await.contains("no node is named `nobody`"));
+    checks_run_on_one_shard(&fleet).await;
+
+    agents[0].kill();
+    agents[1].kill();
+    alerts_are_changed_where_they_live(&fleet).await;
+
+    // One node that is down and one that is up move to the other shard.
+    fleet.until_cli("nodes edit web1 --cluster db", 0).await;
+    fleet.until_cli("nodes edit web2 --cluster db", 0).await;
+    let east = PrometheusApi { address: fleet.east.1.http.clone(), token: fleet.token.clone() };
+    east.until(r#"quorate_node_up{node="web2"}"#, &[1.0]).await;
+    fleet
+        .until(&fleet.main.doors, NODE_DOWN, |it| column(&it["data"]["alerts"], "/labels/node") == ["db1"])
+        .await;
+    let in_web = |it: &Value| column(&it["data"]["alerts"], "/labels/cluster").contains(&"web");
+    fleet.until(&fleet.main.doors, "/api/v1/alerts", |it| !in_web(it)).await;
+    let has_moved = |node: &v1::Node| node.cluster == "db" && node.liveness() == Liveness::Up;
+    fleet.main.until("the move", UP_MAX, |record| record.nodes.get("web2").is_some_and(has_moved)).await;
+}
+
+async fn agents_are_sent_to_their_shard(fleet: &Fleet) {
+    let stored = |name| std::fs::read_to_string(fleet.main.agent_dir(name).join("aggregators")).unwrap();
+    assert_eq!(stored("db1").trim(), fleet.east.1.grpc);
+    assert_eq!(stored("web1").trim(), fleet.main.doors.grpc);
+    let channel = fleet.main.node_files("db1").open(&fleet.main.doors.grpc).await.unwrap();
+    let refusal = IngestServiceClient::new(channel).session(tokio_stream::empty()).await.unwrap_err();
+    assert_eq!(refusal.code(), Code::FailedPrecondition);
+    assert!(refusal.message().contains("cluster db, which belongs to shard east"), "{refusal}");
+    assert_eq!(refusal.metadata().get("quorate-aggregators").unwrap(), &fleet.east.1.grpc);
+}
+
+async fn checks_run_on_one_shard(fleet: &Fleet) {
+    for (leader, check) in [(&fleet.main.doors, "backup"), (&fleet.east.1, "vacuum")] {
+        fleet.until(leader, "/api/v1/services", |it| column(&it["data"], "/name") == [check]).await;
+    }
+    let request = v1::SendHeartbeatRequest { name: "vacuum".into(), ..Default::default() };
+    let mut checks = v1::check_service_client::CheckServiceClient::new(fleet.main.channel.clone());
+    let refusal = checks.send_heartbeat(request).await.unwrap_err();
+    assert!(refusal.message().contains("runs on shard east"), "{refusal}");
+}
+
+/// `db1` and `web1` are down.
+async fn alerts_are_changed_where_they_live(fleet: &Fleet) {
+    let (main, east) = (&fleet.main.doors, &fleet.east.1);
+    let alerts =
+        fleet.until(main, NODE_DOWN, |it| list(&it["data"]["alerts"]).len() == 2).await["data"].take();
+    let id_of = |node: &str| {
+        let alert = list(&alerts["alerts"]).iter().find(|alert| alert["labels"]["node"] == node);
+        alert.unwrap()["id"].as_str().unwrap().to_owned()
+    };
+    let first = fleet.until(east, &format!("{NODE_DOWN}&limit=1"), |it| it["infos"].is_array()).await;
+    let after = first["infos"][0].as_str().unwrap().split_once("after=").unwrap().1;
+    let second =
+        fleet.until(east, &format!("{NODE_DOWN}&after={after}"), |it| it["warnings"].is_null()).await;
+    let pages = [&first, &second].map(|page| column(&page["data"]["alerts"], "/id"));
+    assert_eq!(pages.concat(), column(&alerts["alerts"], "/id"));
+
+    let acknowledge = async |name: &str, role| {
+        let channel = until_leading(&fleet.main.person(name, role).await, &main.grpc).await;
+        let request =
+            v1::AcknowledgeAlertRequest { alert_id: id_of("db1")[..8].into(), ..Default::default() };
+        AlertServiceClient::new(channel).acknowledge_alert(request).await.map(tonic::Response::into_inner)
+    };
+    assert_eq!(acknowledge("vera", v1::Role::Viewer).await.unwrap_err().code(), Code::PermissionDenied);
+    let alert = acknowledge("olga", v1::Role::Operator).await.unwrap().alert.unwrap();
+    assert_eq!((alert.id, &*alert.ack.unwrap().acknowledged_by), (id_of("db1"), "olga"));
+    let line = format!("PATCH /api/v1/alerts/{}", id_of("web1"));
+    let changed = fleet.http(east, &line, r#"{"status": "acknowledged"}"#).await;
+    assert!(
+        changed.json()["data"]["ack"]["acknowledged_by"].as_str().unwrap().contains("robot"),
+        "{changed:?}"
+    );
+    let text = fleet.until_cli("alerts", 0).await;
+    assert!(text.contains("db1") && text.contains("web1"), "{text}");
+
+    fleet.until_cli("silence add node=db1 --for 1h", 0).await;
+    let id = fleet.until(east, "/api/v2/silences", |it| list(it).len() == 1).await[0]["id"].take();
+    fleet
+        .until(main, "/api/v2/alerts", |it| list(it).iter().any(|it| it["status"]["silencedBy"][0] == id))
+        .await;
+    let update = json!({
+        "id": id, "matchers": [{"name": "node", "value": "db1", "isRegex": false}], "createdBy": "robot",
+        "comment": "longer", "startsAt": "2020-01-01T00:00:00Z", "endsAt": "2100-01-01T00:00:00Z",
+    });
+    let new_id =
+        fleet.http(east, "POST /api/v2/silences", &update.to_string()).await.json()["silenceID"].take();
+    let all = fleet
+        .until(main, "/api/v2/silences", |it| column(it, "/status/state") == ["active", "expired"])
+        .await;
+    assert_eq!((&all[0]["id"], &all[1]["id"]), (&new_id, &id));
+    let audit = fleet.until_cli("audit", 0).await;
+    assert_eq!(audit.matches("_silence").count(), 2, "copies are not audited: {audit}");
+}
+
+#[tokio::test]
+async fn a_lost_shard_is_never_left_out() {
+    let mut fleet = Fleet::start().await;
+    fleet.enrol("db1", "db").await;
+    let _agent = fleet.main.start_agent("db1");
+    fleet.main.until_all("up", &["db1"], Liveness::Up, UP_MAX).await;
+    fleet.until_cli("silence add node=old --for 1h", 0).await;
+    let old = fleet.until(&fleet.east.1, "/api/v2/silences", |it| list(it).len() == 1).await[0]["id"].take();
+
+    fleet.east.0.kill();
+    fleet.main.until_all("unknown", &["db1"], Liveness::Unknown, UP_MAX).await;
+    let main = fleet.main.doors.clone();
+    let status = fleet.until_cli("status --exit-code", 3).await;
+    assert!(status.contains("db  unknown") && status.contains("shard east is unreachable"), "{status}");
+    assert!(
+        fleet.until_cli("alerts", 0).await.contains("shard east is unreachable, so its alerts are missing")
+    );
+    assert!(fleet.until_cli("node db1", 1).await.contains("shard east is unreachable"));
+    for path in ["/api/v1/clusters", "/api/v1/nodes", "/api/v1/fleet"] {
+        let body = fleet.until(&main, path, |it| column(&it["data"], "/status") == ["unknown"]).await;
+        assert!(body["warnings"][0].as_str().unwrap().starts_with("shard east is unreachable"), "{body}");
+    }
+    let listed = fleet.http(&main, "GET /api/v2/alerts", "").await;
+    assert_eq!(listed.header("quorate-unreachable-shards"), Some("east"));
+    assert_eq!(fleet.http(&main, "GET /api/v1/nodes/db1", "").await.status, 503);
+    for change in ["add node=new --for 1h".to_owned(), format!("end {}", old.as_str().unwrap())] {
+        let text = fleet.until_cli(&format!("silence {change}"), 0).await;
+        assert!(text.contains("shard east is unreachable, so the change takes effect there"), "{text}");
+    }
+    let names = |it: &Value| column(&it["data"]["alerts"], "/labels/shard") == ["east"];
+    fleet.until(&main, "/api/v1/alerts?name=ShardDown", names).await;
+
+    // It returns with another configuration, so each shard leaves `db` to the other.
+    fleet.revive_east("other").await;
+    let caught_up = |it: &Value| column(it, "/status/state") == ["active", "expired"] && it[1]["id"] == old;
+    fleet.until(&fleet.east.1, "/api/v2/silences", caught_up).await;
+    let viewer = PrometheusApi::of(&fleet.main).await;
+    viewer.until(r#"quorate_shard_up{shard="east",config="differs"}"#, &[1.0]).await;
+    fleet.until(&main, "/api/v1/alerts?name=ShardDown", |it| !names(it)).await;
+    eventually("the cluster without a shard", async || {
+        let status = fleet.until_cli("status --exit-code", 3).await;
+        status.contains("shard east does not monitor it").then_some(()).ok_or(status)
+    })
+    .await;
+}
