@@ -156,7 +156,7 @@ impl Settings {
         let (rules, pages) = compiled.map_err(|error| Failure::configuration(&error))?;
         let (rules, Loaded { value: config, files, .. }) = (watch::Sender::new(rules), loaded);
         let limits = watch::Sender::new(Arc::new(config.limits));
-        let evaluate = watch::Sender::new(config.evaluate.clone());
+        let evaluate = watch::Sender::new(shards::own_evaluate(&config));
         let rule_files = watch::Sender::new(config.rules.clone());
         let shown = Configuration { revision: 1, since: now, files, ..Configuration::default() };
         let shown = watch::Sender::new(shown);

@@ -145,7 +145,7 @@ impl Reload {
         let (config, live, now) = (&self.config, &self.live, self.clock.now().wall);
         live.telling.set_level(config.log.level);
         live.limits.send_if_modified(|limits| replace(limits, Arc::new(config.limits)));
-        live.evaluate.send_if_modified(|evaluate| replace(evaluate, config.evaluate.clone()));
+        live.evaluate.send_if_modified(|evaluate| replace(evaluate, super::shards::own_evaluate(config)));
         live.rule_files.send_if_modified(|files| replace(files, config.rules.clone()));
         live.checks.configure(super::checks::settings(config));
         live.advertised.set(&config.advertise);

@@ -30,6 +30,16 @@ pub(super) fn placement(config: &Config) -> Option<Arc<Placement>> {
     Placement::new(&config.shard, &config.ha.shard).ok().map(Arc::new)
 }
 
+/// `[evaluate]` without other shards' clusters, which would be reported as having no voters.
+pub(super) fn own_evaluate(config: &Config) -> quorate_health::Config {
+    let mut evaluate = config.evaluate.clone();
+    if let Some(placement) = placement(config) {
+        evaluate.quorum.retain(|cluster, _| placement.owns(cluster));
+        evaluate.quorum_need.retain(|cluster, _| placement.owns(cluster));
+    }
+    evaluate
+}
+
 /// The problems of the `[[shard]]` sections.
 pub(super) fn problems(loaded: &Loaded<Config>) -> Vec<Problem> {
     let config = &loaded.value;
@@ -108,5 +118,34 @@ async fn release_nodes(clusters: Clusters, connections: Arc<Connections>, shutdo
             clusters.live.forget(member.id);
         }
         before = now;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::config::{Environment, load};
+
+    fn loaded(text: &str) -> Loaded<Config> {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("a.toml");
+        let shards = "[[shard]]\nname = 'default'\naddresses = ['a:1']\n\
+                      [[shard]]\nname = 'east'\naddresses = ['b:1']\nclusters = ['db']\n";
+        std::fs::write(&file, [text, shards].concat()).unwrap();
+        load("aggregator", Some(&file), &Environment::default()).unwrap()
+    }
+
+    #[test]
+    fn needs_postgres_and_its_own_shard() {
+        let problems = problems(&loaded("[ha]\nshard = 'west'\n"));
+        let [missing, database] = &problems[..] else { panic!("{problems:?}") };
+        assert!(missing.message.contains("no `[[shard]]` has that name"), "{missing}");
+        assert!(database.message.contains("needs PostgreSQL"), "{database}");
+    }
+
+    #[test]
+    fn ignores_quorum_settings_of_other_shards() {
+        let evaluate = own_evaluate(&loaded("[evaluate.quorum_need]\ndb = 2\nweb = 2\n").value);
+        assert_eq!(evaluate.quorum_need.keys().collect::<Vec<_>>(), ["web"]);
     }
 }

@@ -73,6 +73,7 @@ fn lines(text: &mut String, items: Vec<Item>) {
 fn is_written_as_sections(kind: &str) -> bool {
     kind.ends_with("::Config>")
         || kind == "Vec<quorate_probe::Check>"
+        || kind.ends_with("::Shard>")
         || kind == "Vec<FileConfig>"
         || kind.ends_with("QuorumCheck>")
         || ["Vec<Node>", "Vec<Route>", "Vec<Escalation>", "Vec<Window>", "Vec<Inhibit>", "Vec<TimeInterval>"]

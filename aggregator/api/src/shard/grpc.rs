@@ -303,9 +303,7 @@ impl Call {
 
 /// Whether the error is not the other shard's own response.
 fn is_from_transport(link: &Link, status: &Status) -> bool {
-    link.outage().is_some()
-        || status.code() == Code::DeadlineExceeded
-        || std::error::Error::source(status).is_some()
+    link.outage().is_some() || status.code() == Code::Cancelled || std::error::Error::source(status).is_some()
 }
 
 fn size(requested: u32) -> usize {

@@ -157,12 +157,12 @@ impl Link {
     }
 }
 
-/// Applies a deadline to a call.
+/// Applies a deadline to a call. Its code is not `DEADLINE_EXCEEDED`, with which the shard reports a slow agent.
 pub(super) async fn within<T>(
     deadline: Duration,
     call: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
-    let late = || Status::deadline_exceeded(format!("no response within {} s", deadline.as_secs()));
+    let late = || Status::cancelled(format!("no response within {} s", deadline.as_secs()));
     timeout(deadline, call).await.unwrap_or_else(|_| Err(late()))
 }
 
