@@ -44,6 +44,7 @@ mod route_warnings;
 mod rule_test;
 mod scrape;
 mod services;
+mod shards;
 mod start;
 mod status;
 mod storage;
@@ -164,7 +165,7 @@ impl Settings {
         let (rules, pages) = compiled.map_err(|error| Failure::configuration(&error))?;
         let (rules, Loaded { value: config, files, .. }) = (watch::Sender::new(rules), loaded);
         let limits = watch::Sender::new(Arc::new(config.limits));
-        let evaluate = watch::Sender::new(config.evaluate.clone());
+        let evaluate = watch::Sender::new(shards::own_evaluate(&config));
         let rule_files = watch::Sender::new(config.rules.clone());
         let shown = Configuration { revision: 1, since: now, files, ..Configuration::default() };
         let shown = watch::Sender::new(shown);
@@ -208,6 +209,8 @@ impl State {
         }
         let registry = database::open_registry(postgres, &paths, authority.trust_domain()).await?;
         let registry = registry.with_grace(grace).await.map_err(|error| Failure::failed(&error))?;
+        let registry = registry.with_placement(shards::placement(config)).await;
+        let registry = registry.map_err(|error| Failure::failed(&error))?;
         Ok(State { paths, registry, lock })
     }
 }

@@ -8,3 +8,4 @@ mod postgres;
 mod postgres_transfer;
 mod standby;
 mod resend;
+mod shards;
