@@ -2,6 +2,7 @@
 //!
 //! - [`tsdb_source`] exposes the store to PromQL, using [`resolution`], `stream`, [`scan`] and [`cache`].
 //! - [`series`] and [`range`] read the series that match a [`selector`], without evaluating PromQL.
+//! - [`remote`] adds the history that only a remote store has.
 //! - [`resource`] and [`performance`] summarise a node's usage and spare capacity.
 
 pub mod cache;
@@ -10,6 +11,7 @@ mod latest;
 mod parallel;
 pub mod performance;
 pub mod range;
+pub mod remote;
 pub mod resolution;
 pub mod resource;
 pub mod scan;

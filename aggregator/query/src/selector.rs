@@ -7,11 +7,11 @@
 
 mod labels;
 
-pub(crate) use labels::stored_labels;
+pub(crate) use labels::{is_target, stored_labels};
 pub use labels::{labels_of, seen, value_of};
 
 use crate::host_job::{self, COLLECTED_BY};
-use labels::{identity, is_target, own_value};
+use labels::{identity, own_value};
 use promql_parser::label::{MatchOp, Matcher};
 use promql_parser::parser::Expr;
 use quorate_common::model::label::Labels;
@@ -174,6 +174,11 @@ impl Selector {
     /// Lets `select_while` skip ended series that have no samples in a scope.
     pub fn within(self, scope: Scope) -> Selector {
         Selector(self.0, Some(scope))
+    }
+
+    /// Its name and matchers.
+    pub(crate) fn selection(&self) -> &Selection {
+        &self.0
     }
 
     /// The labels that its matchers test.

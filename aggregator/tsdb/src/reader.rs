@@ -2,8 +2,9 @@
 
 use crate::{Bucket, DataVersion, Observer, ReadPlan, Resolution, Sample, Search, SeriesId, SessionLayout};
 use quorate_common::model::node::NodeId;
-use quorate_common::model::series::SeriesSpec;
+use quorate_common::model::series::{SeriesClass, SeriesSpec};
 use quorate_common::model::time::WallTime;
+use std::any::Any;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -29,6 +30,14 @@ pub trait Select: Send + Sync + 'static {
     /// coarser data.
     fn thinned(&self, _resolution: Option<Resolution>) -> WallTime {
         WallTime(i64::MIN)
+    }
+    /// Like `thinned(None)`, for the raw samples of one class.
+    fn retained(&self, _class: SeriesClass) -> WallTime {
+        self.thinned(None)
+    }
+    /// State of the query layer that every reader of this store shares: where the history that it lacks can be read.
+    fn attachment(&self) -> Option<&dyn Any> {
+        None
     }
     /// The series of a node that may have samples from `from` to `to`, determined without reading samples. `None` if
     /// the engine cannot tell.

@@ -1,5 +1,6 @@
 //! The read path: merges the head, raw blocks and rollups. Writers do not wait for reads.
 
+use crate::block_meta::Contents;
 use crate::block_store::BlockStore;
 use crate::bucket::{roll, superseded};
 use crate::db::Db;
@@ -12,8 +13,9 @@ use crate::{
     Bucket, DataVersion, Exact, Observer, ReadPlan, Resolution, Sample, Select, SeriesId, SessionLayout,
 };
 use quorate_common::model::node::NodeId;
-use quorate_common::model::series::{CellForm, SeriesSpec};
+use quorate_common::model::series::{CellForm, SeriesClass, SeriesSpec};
 use quorate_common::model::time::WallTime;
+use std::any::Any;
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
@@ -56,6 +58,23 @@ impl Select for Db {
         let Some(engine) = &self.engine else { return WallTime(i64::MIN) };
         let now = engine.clock.now().wall;
         engine.deletions().thinned(&engine.config.across_jumps(&*engine.clock), resolution, now)
+    }
+
+    fn retained(&self, class: SeriesClass) -> WallTime {
+        let (Some(engine), any_class) = (&self.engine, self.thinned(None)) else { return WallTime(i64::MIN) };
+        let kept = engine.config.across_jumps(&*engine.clock).raw(class).duration();
+        let by_age =
+            engine.clock.now().wall.0.saturating_sub(i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX));
+        // The size limit deletes the blocks of a class in the order of their ends.
+        let blocks = engine.shelf.of(WallTime(0), any_class, Contents::is_raw);
+        let own =
+            blocks.iter().filter(|block| matches!(block.contents, Contents::Raw(_, own) if own == class));
+        let by_size = own.map(|block| block.contents.end()).min().unwrap_or(any_class);
+        by_size.max(WallTime(by_age)).min(any_class)
+    }
+
+    fn attachment(&self) -> Option<&dyn Any> {
+        self.attachment.get().map(|attachment| &**attachment as &dyn Any)
     }
 
     fn present(&self, node: NodeId, from: WallTime, to: WallTime) -> Option<HashSet<SeriesId>> {

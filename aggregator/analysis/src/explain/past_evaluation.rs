@@ -51,7 +51,7 @@ impl PastEvaluation<'_> {
         let mut sight = match result {
             Ok(sight) => sight,
             Err(error) => {
-                let error = format!("evaluation failed: {error}");
+                let error = format!("evaluation failed: {}", quorate_common::error::chain(&error));
                 return (ConditionResult { error, ..ConditionResult::default() }, about, Some(world));
             }
         };

@@ -12,6 +12,7 @@ use quorate_promql::{
     Budget, Data, Error, Grid, LabelSet, Limits, Options, Query, STEPS_MAX, Sample, Selection, Series,
     Source, SourceSeries, Stop, evaluate,
 };
+use quorate_query::remote::Extent;
 use quorate_query::tsdb_source::TsdbSource;
 use quorate_rules::{LogRule, Rule};
 use quorate_tsdb::Select;
@@ -249,7 +250,10 @@ impl Source for RecordingSource<'_> {
         let RecordedData { members, store } = self.ledge.past;
         let series = match is_made {
             true => made.select(selection, from_ms, to_ms, budget)?,
-            false => TsdbSource { members, store }.select(selection, from_ms, to_ms, budget)?,
+            false => {
+                let (stored, remote) = (TsdbSource { members, store }, Extent::Configured);
+                stored.select_with_remote(selection, (from_ms, to_ms), (remote, &|_| true), budget)?
+            }
         };
         if let Some(reads) = &self.reads {
             let samples: usize = series.iter().map(|(_, samples)| samples.len()).sum();

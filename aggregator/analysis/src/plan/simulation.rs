@@ -240,7 +240,7 @@ impl<'a> Simulation<'a> {
 
     /// Records a rule's first evaluation error.
     fn fail(&mut self, rule: &Rule, error: &Error) {
-        self.log.errors.entry(rule.id.clone()).or_insert_with(|| error.to_string());
+        self.log.errors.entry(rule.id.clone()).or_insert_with(|| quorate_common::error::chain(error));
     }
 
     /// A group's query times in a range, at most `most_ms` apart, and its query offset.

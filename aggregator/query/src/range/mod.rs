@@ -8,7 +8,10 @@
 //! Time is read in slices, so a year takes no more memory than a day. May block; reads no clock.
 
 mod bucket;
+mod remote;
 mod sample;
+
+pub use remote::{RemoteRange, SeriesPoints};
 
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;

@@ -12,6 +12,7 @@
 
 mod bucket;
 mod cost;
+mod remote;
 pub mod synthesize;
 
 use crate::cache::CachingSource;
@@ -60,6 +61,7 @@ pub struct ResolutionSource<'a> {
     /// The limit per selector, so that the first cannot use up the whole budget.
     each_max: usize,
     said: RefCell<BTreeSet<String>>,
+    warnings: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> ResolutionSource<'a> {
@@ -70,7 +72,14 @@ impl<'a> ResolutionSource<'a> {
         (samples_max, selectors): (usize, usize),
     ) -> ResolutionSource<'a> {
         let each_max = samples_max / selectors.max(1);
-        ResolutionSource { samples, asked, samples_max, each_max, said: RefCell::default() }
+        ResolutionSource {
+            samples,
+            asked,
+            samples_max,
+            each_max,
+            said: RefCell::default(),
+            warnings: RefCell::default(),
+        }
     }
 
     /// Annotations on what was read from rollups, and why.
@@ -155,6 +164,7 @@ impl Source for ResolutionSource<'_> {
         let is_retained = is_raw || need.from_ms() >= self.stored().store.thinned(None).as_millis();
         let wants_rollups = has_rollups && self.asked != RequestedResolution::Auto;
         if budget.is_in_memory()
+            || self.remote_part(selection, need).is_some()
             || !is_retained
             || wants_rollups
             || self.samples.is_preferred(selection, need)
@@ -188,6 +198,9 @@ impl Source for ResolutionSource<'_> {
         need: &Need<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
+        if let Some(found) = self.with_remote(selection, need, budget)? {
+            return Ok(found);
+        }
         let taken = RollupStatistic::of(need.function).filter(|_| self.asked != RequestedResolution::Samples);
         if let (Some(taken), RequestedResolution::Buckets(resolution)) = (taken, self.asked) {
             self.say(selection, resolution, "requested resolution");
@@ -228,6 +241,9 @@ impl Source for ResolutionSource<'_> {
         let need = Need::newest(from_ms, to_ms);
         if let RequestedResolution::Buckets(_) = self.asked {
             return self.seen(selection, &need, budget);
+        }
+        if let Some(found) = self.with_remote(selection, &need, budget)? {
+            return Ok(found);
         }
         let found = self.samples.last(selection, from_ms, to_ms, budget)?;
         self.with_older(found, (selection, None), (&need, RollupStatistic::Value), budget)

@@ -10,7 +10,7 @@ const EXPORTED: &str = "exported_";
 
 /// Whether a node's series describes a target, and so keeps its `job` and `instance`. No agent can claim the default
 /// job, which would let it pass for another node.
-pub(super) fn is_target(spec: &SeriesSpec) -> bool {
+pub(crate) fn is_target(spec: &SeriesSpec) -> bool {
     spec.labels.get("job").is_some_and(|job| job != JOB) && spec.labels.get("instance").is_some()
 }
 

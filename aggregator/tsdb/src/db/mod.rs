@@ -72,9 +72,15 @@ pub struct Db {
     pub(crate) quiet: watch::Sender<Commits>,
     /// The directory lock, held for the store's lifetime.
     pub(crate) lock: Option<StateLock>,
+    pub(crate) attachment: std::sync::OnceLock<Box<dyn std::any::Any + Send + Sync>>,
 }
 
 impl Db {
+    /// Sets [`crate::Select::attachment`]. Only the first call has an effect.
+    pub fn attach(&self, attachment: impl std::any::Any + Send + Sync) {
+        self.attachment.get_or_init(|| Box::new(attachment));
+    }
+
     /// Chunks that could not be read since the start.
     pub fn damaged(&self) -> u64 {
         self.engine.as_ref().map_or(0, |engine| engine.shelf.damaged())

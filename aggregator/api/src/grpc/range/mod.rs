@@ -7,6 +7,7 @@
 //! Files are read off the async runtime, one node at a time. Reading does not run ahead of a slow client, and stops
 //! when the client disconnects.
 
+mod remote;
 mod request;
 
 pub use request::Question;
@@ -89,7 +90,10 @@ impl Ranges {
             let text = format!("too many range queries are running, the limit is {}", limits.ranges_max);
             counted(Reason::Ranges, Status::resource_exhausted(text))
         })?;
-        let found = MatchedSeries::find(question, store.clone(), members).await?;
+        let remote = remote::read(self.promql(), &question, (&*store, &members)).await?;
+        // Samples that were read remotely need no coarser resolution.
+        let question = Question { is_free: question.is_free && remote.series.is_none(), ..question };
+        let found = MatchedSeries { remote, ..MatchedSeries::find(question, store.clone(), members).await? };
         let (work, answers) =
             found.answer((store, self.registry.clone()), slot, millis(limits.deadline_ms_max));
         let shutdown = self.shutdown.clone();
@@ -110,6 +114,7 @@ pub struct MatchedSeries {
     /// Names of the nodes with matching series.
     names: gap::Names,
     left_out: u64,
+    remote: remote::Answer,
 }
 
 impl MatchedSeries {
@@ -123,8 +128,8 @@ impl MatchedSeries {
         members: Vec<Member>,
     ) -> Result<MatchedSeries, Status> {
         let search = move || {
-            let mut found =
-                MatchedSeries { question, nodes: Vec::new(), names: gap::Names::new(), left_out: 0 };
+            let (nodes, names, remote) = Default::default();
+            let mut found = MatchedSeries { question, nodes, names, left_out: 0, remote };
             owners(&members, &*store).for_each(|owner| found.search(&*store, owner, None));
             // Ended series stay indexed for years and come first, so they can use up the limit. Excluding them needs
             // the series list of every raw sample file, so rollup queries skip this step.
@@ -206,11 +211,18 @@ impl MatchedSeries {
     }
 
     async fn fill(
-        self,
+        mut self,
         (store, registry): (&Arc<dyn Select>, &Registry),
         replies: &Replies,
     ) -> Result<(), Status> {
         send(replies, Part::Head(self.question.head())).await?;
+        if let Some(series) = self.remote.series.take() {
+            (self.nodes, self.left_out) =
+                (Vec::new(), series.len().saturating_sub(self.question.limit) as u64);
+            for (own, points) in series.into_iter().take(self.question.limit) {
+                send(replies, Part::Series(series_of(remote::labels(&own), &points))).await?;
+            }
+        }
         let (mut left, unread) = (READ_MAX, store.unread());
         for (node, series) in &self.nodes {
             for some in series.chunks(TOGETHER) {
@@ -224,7 +236,7 @@ impl MatchedSeries {
             }
         }
         let mut end = self.end(registry).await?;
-        end.warnings.extend(unread_since(&**store, unread));
+        end.warnings.extend(self.remote.warning.into_iter().chain(unread_since(&**store, unread)));
         send(replies, Part::End(end)).await
     }
 

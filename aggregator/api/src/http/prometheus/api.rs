@@ -20,9 +20,10 @@ use quorate_common::records::{FleetRecords, Records};
 use quorate_limits::{Current, Reason, Refusals};
 use quorate_promql::{Budget, Error, Limits, Memory, Overrun, Share, Stop};
 use quorate_query::cache::{CachingSource, Held};
+use quorate_query::remote::{Extent, RemotePart, failure_warning, takeover_warning};
 use quorate_query::tsdb_source::{TsdbSource, unread_since};
-use quorate_tsdb::Select;
 use quorate_tsdb::latest::Live;
+use quorate_tsdb::{Resolution, Select};
 use serde::Serialize;
 use std::cell::{Cell, LazyCell};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -89,6 +90,28 @@ impl Work<'_> {
             self.overrun = Some(overrun.clone());
         }
         failure::of(error, name)
+    }
+
+    /// Lists series or labels of the remote store, if the local one lacks a part of the range. Also returns the warning
+    /// for a part that cannot be listed.
+    pub(super) fn list_remote<T>(
+        &mut self,
+        span_ms: Option<(i64, i64)>,
+        list: impl FnOnce(RemotePart<'_>, &mut Budget<'_>) -> Result<Vec<T>, Error>,
+    ) -> Result<(Vec<T>, Option<String>), Failure> {
+        // The local index has a series for as long as it has rollups.
+        let (all_time, local) = ((i64::MIN, i64::MAX), (Extent::Configured, Some(Resolution::Hour)));
+        let Some(part) = self.stored.remote_part(None, span_ms.unwrap_or(all_time), local) else {
+            return Ok((
+                Vec::new(),
+                span_ms.and_then(|(from_ms, _)| takeover_warning(self.stored.store, from_ms)),
+            ));
+        };
+        match list(part, &mut self.budget).map_err(failure_warning) {
+            Ok(found) => Ok((found, None)),
+            Err(Ok(warning)) => Ok((Vec::new(), Some(warning))),
+            Err(Err(error)) => Err(self.fail(&error, "match[]")),
+        }
     }
 }
 
@@ -183,7 +206,7 @@ impl Prometheus {
     }
 
     /// Like `answer`, for work that encodes its own response.
-    pub(super) async fn work<T: Send + 'static>(
+    pub(crate) async fn work<T: Send + 'static>(
         &self,
         weight: Weight,
         timeout: Option<Duration>,

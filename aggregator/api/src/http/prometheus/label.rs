@@ -54,9 +54,12 @@ async fn list(
         let outcome =
             work.stored.each_distinct((&selectors, label.as_deref()), span_ms, &mut work.budget, gather);
         outcome.map_err(|error| work.fail(&error, "match[]"))?;
+        let (remote, warning) =
+            work.list_remote(span_ms, |part, budget| part.labels((&selectors, label.as_deref()), budget))?;
+        found.extend(remote);
         let is_cut = found.len() > limit;
         let mut success = Success::of(found.into_iter().take(limit).collect::<Vec<_>>());
-        success.warnings.extend(is_cut.then(|| TRUNCATED.to_owned()));
+        success.warnings.extend(warning.into_iter().chain(is_cut.then(|| TRUNCATED.to_owned())));
         Ok(success)
     })
     .await

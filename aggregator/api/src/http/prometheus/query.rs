@@ -110,13 +110,14 @@ fn answer(
     let source = ResolutionSource::new(&work.source, question.resolution, (samples_max, query.selectors()));
     let unread = work.stored.store.unread();
     let outcome = evaluate(query, &source, question.options, &mut work.budget);
-    let said = source.said();
+    let (incomplete, said) = (source.warnings(), source.said());
     let mut answer = outcome.map_err(|error| work.fail(&error, "query"))?;
     let Notes { warnings, infos } = std::mem::take(&mut answer.notes);
     let (grid, is_instant) = (question.options.grid, question.options.is_instant);
     let (values, is_cut) = ResultEncoder::of(answer, grid, is_instant, question.limit);
     let missing = lacks(query, gaps, grid, &work.stored);
-    let warnings = warnings.into_iter().chain(missing).chain(is_cut.then(|| TRUNCATED.to_owned()));
+    let warnings =
+        warnings.into_iter().chain(incomplete).chain(missing).chain(is_cut.then(|| TRUNCATED.to_owned()));
     let warnings = warnings.chain(unread_since(work.stored.store, unread)).collect();
     Ok(QueryResult { values, warnings, infos: infos.into_iter().chain(said).collect() })
 }

@@ -45,9 +45,11 @@ pub async fn list(State(api): State<Prometheus>, parameters: Parameters) -> Resu
         };
         let outcome = work.stored.each(&selectors, span_ms, &mut work.budget, gather);
         outcome.map_err(|error| work.fail(&error, "match[]"))?;
+        let (remote, warning) = work.list_remote(span_ms, |part, budget| part.series(&selectors, budget))?;
+        found.extend(remote);
         let is_cut = found.len() > limit;
         let mut success = Success::of(Listed(found.into_iter().take(limit).collect()));
-        success.warnings.extend(is_cut.then(|| TRUNCATED.to_owned()));
+        success.warnings.extend(warning.into_iter().chain(is_cut.then(|| TRUNCATED.to_owned())));
         Ok(success)
     })
     .await

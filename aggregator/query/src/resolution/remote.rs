@@ -1,0 +1,58 @@
+//! Reads a selector from the remote store and the local samples, if the local store lacks a part of its range.
+
+use super::synthesize::RollupStatistic;
+use super::{RequestedResolution, ResolutionSource, shared};
+use crate::remote::{Extent, RemotePart, failure_warning, merge, rollups_for, takeover_warning};
+use quorate_promql::{Budget, Error, Need, Selection, SharedSeries};
+
+impl ResolutionSource<'_> {
+    /// The warnings so far: the result may lack samples.
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.borrow().iter().cloned().collect()
+    }
+
+    /// The part of the range to read remotely. Warns if a part is missing and cannot be read.
+    pub(super) fn remote_part(&self, selection: &Selection, need: &Need<'_>) -> Option<RemotePart<'_>> {
+        let (stored, has_rollups) = (self.stored(), RollupStatistic::of(need.function).is_some());
+        let span_ms = (need.from_ms(), need.to_ms());
+        let read = |rollups| stored.remote_part(Some(selection), span_ms, (Extent::Configured, rollups));
+        let part = match self.asked {
+            RequestedResolution::Buckets(_) if has_rollups => None,
+            RequestedResolution::Auto if has_rollups => read(rollups_for(need.span_ms())),
+            _ => read(None),
+        };
+        if part.is_none() {
+            // The latest sample of a series that still exists is after the takeover.
+            let from_ms = if need.function.is_none() { need.ends.start_ms } else { need.from_ms() };
+            self.warnings.borrow_mut().extend(takeover_warning(stored.store, from_ms));
+        }
+        part
+    }
+
+    /// The merged series; `None` if the local store alone is to answer, which includes a failure of the remote one.
+    pub(super) fn with_remote(
+        &self,
+        selection: &Selection,
+        need: &Need<'_>,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Vec<SharedSeries>>, Error> {
+        let Some(part) = self.remote_part(selection, need) else { return Ok(None) };
+        let mut trial = budget.clone();
+        let remote = match part.samples(selection, need, &mut trial) {
+            Ok(remote) if remote.is_empty() => return Ok(None),
+            Ok(remote) => remote,
+            Err(error) => {
+                self.warnings.borrow_mut().insert(failure_warning(error)?);
+                return Ok(None);
+            }
+        };
+        *budget = trial;
+        let local = self.stored().sweep(&selection.clone().into(), need, budget)?;
+        let found = shared(merge(local, remote, budget)?);
+        // Local rollups may go back further than the export.
+        match RollupStatistic::of(need.function) {
+            Some(taken) => self.with_older(found, (selection, None), (need, taken), budget).map(Some),
+            None => Ok(Some(found)),
+        }
+    }
+}
