@@ -57,6 +57,11 @@ impl ConditionEvaluator<'_> {
         // A remote writer or a log client may use `node` labels of its own.
         let is_forgotten = !name.is_empty() && node.is_none() && value.is_none() && trace.is_none();
         let reads_logs = self.sight.ground == DataSource::Logs;
+        let inputs = &self.sight.inputs;
+        let partial = inputs.partial.as_ref().filter(|_| value.is_none());
+        if partial.is_some_and(|partial| partial.keeps(inputs, (labels, life), is_forgotten && !reads_logs)) {
+            return Event::Seen(Finding::Unknown);
+        }
         if is_forgotten && !reads_logs || self.is_cluster_gone(labels, value) {
             return Event::Gone(Ending::NodeGone);
         }

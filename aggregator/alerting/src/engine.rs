@@ -14,6 +14,7 @@ mod command;
 mod effects;
 mod eval_clock;
 mod events;
+mod remote;
 pub mod rules;
 mod snapshot;
 
@@ -32,7 +33,7 @@ use crate::log_eval::Logs;
 use crate::recording::Record;
 use crate::state::Moment;
 use crate::transition_reader::{TransitionUpdate, Transitions};
-use crate::worker::{WorkerContext, Workers};
+use crate::worker::{Job, WorkerContext, Workers};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
@@ -89,6 +90,8 @@ pub struct Engine {
     due: BTreeSet<usize>,
     /// Groups whose fast-path rules are due, which happens every second.
     prompt: BTreeSet<usize>,
+    /// Rules that wait for the remote store, in at most one job per group.
+    deferred: Vec<Job>,
     hindsight: BackfillEval,
     write: Option<JoinHandle<Result<(), DatabaseError>>>,
     /// Engine time before which a failed write is not retried.
@@ -155,6 +158,7 @@ impl Engine {
             expired_ms: mark.own_ms,
             due: BTreeSet::new(),
             prompt: BTreeSet::new(),
+            deferred: Vec::new(),
             hindsight: BackfillEval::default(),
             write: None,
             paused_ms: 0,
@@ -193,7 +197,7 @@ impl Engine {
                 Ok(()) = self.inputs.rules.changed() => self.load(),
                 Some(outcome) = outcomes.recv() => {
                     workers.done(outcome.worker);
-                    self.take(outcome);
+                    self.take(workers.is_remote(outcome.worker), outcome);
                 }
                 Some(past) = pasts.recv() => self.remember(past),
                 Some(call) = self.calls.recv() => self.answer(call),
@@ -204,6 +208,7 @@ impl Engine {
                 }
             }
             self.give(&mut workers);
+            self.give_deferred(&mut workers);
             self.publish();
         }
         self.end().await;

@@ -14,6 +14,7 @@ mod input;
 mod results;
 mod writer_staleness;
 
+pub use crate::history_gap::PartialData;
 pub use input::{AGE_MAX, Input, Inputs, age, metric};
 pub use results::{Rows, instant, keyed, result_key, with_kept_name};
 pub use writer_staleness::{WriterActivity, written};
@@ -24,6 +25,8 @@ use quorate_common::catalog;
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::node::{Liveness, Member};
 use quorate_promql::{Budget, Error, LabelSet, Options, Query, Sample, Selection, Source, SourceSeries};
+use quorate_query::host_job;
+use quorate_query::remote::{Extent, reads_recent};
 use quorate_query::selector::{Owner, Selector, seen};
 use quorate_query::tsdb_source::TsdbSource;
 use quorate_tsdb::Select;
@@ -34,6 +37,8 @@ use std::sync::Arc;
 
 /// A stored liveness sample that is younger than this is current.
 const CURRENT_MS: i64 = 20_000;
+/// How long the samples of other shards may take to reach the remote store before they count as old.
+const EXPORT_DELAY_MS: i64 = 60_000;
 
 /// The cluster state shared by rules that are evaluated at the same time.
 #[derive(Debug)]
@@ -52,7 +57,7 @@ impl ClusterContext {
     }
 
     /// Nodes that may have unreported series. A cleanly stopped or ephemeral node has none, once that is confirmed.
-    fn absent(&self) -> impl Iterator<Item = &NodeVerdict> {
+    pub(crate) fn absent(&self) -> impl Iterator<Item = &NodeVerdict> {
         self.snapshot
             .nodes
             .iter()
@@ -89,7 +94,7 @@ pub struct EvalContext<'a> {
     pub made: &'a [(LabelSet, f64)],
 }
 
-/// Evaluates an expression and the optional recovery expression.
+/// Evaluates an expression and the optional recovery expression. May wait for the remote store.
 ///
 /// # Errors
 /// An expression fails, exceeds a limit or times out.
@@ -98,20 +103,21 @@ pub fn look(
     queries: (&Query, Option<&Query>),
     budget: &mut Budget<'_>,
 ) -> Result<EvalResult, Error> {
-    evaluate_named((scene, &Prefetched::default()), queries, false, budget).map(|(result, _)| result)
+    let sources = (scene, &Prefetched::default(), Some(Extent::Configured));
+    evaluate_named(sources, queries, false, budget).map(|(result, _)| result)
 }
 
 /// Like [`look`]. Also returns the metric name of each result, for templates. The inputs lack the series that
 /// `prefetched` has reduced; see [`Prefetched::add_inputs`].
 pub(crate) fn evaluate_named(
-    (scene, prefetched): (EvalContext<'_>, &Prefetched),
+    (scene, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
     (query, recover): (&Query, Option<&Query>),
     is_keyed_by_name: bool,
     budget: &mut Budget<'_>,
 ) -> Result<(EvalResult, Vec<String>), Error> {
     let options = Options::instant(scene.at_ms);
     let ground = DataSource::of([Some(query), recover].into_iter().flatten());
-    let watched = InputTrackingSource { scene, prefetched, ground, inputs: RefCell::default() };
+    let watched = InputTrackingSource { scene, prefetched, remote, ground, inputs: RefCell::default() };
     let named = instant(&watched, query, options, budget)?;
     let names = named.iter().map(|(labels, _)| labels.name().to_owned()).collect();
     let rows = keyed(&named, is_keyed_by_name)?;
@@ -131,7 +137,7 @@ pub(crate) fn evaluate_named(
     Ok((EvalResult { ground, rows, recovered, inputs, written }, names))
 }
 
-/// Like [`template_query`], but drops metric names.
+/// Like [`template_query`], but drops metric names and may wait for the remote store.
 ///
 /// # Errors
 /// A one-line description of the failure.
@@ -141,7 +147,8 @@ pub fn ask(
     text: &str,
     budget: &mut Budget<'_>,
 ) -> Result<Rows, String> {
-    keyed(&template_query(scene, ground, text, budget)?, false).map_err(|error| error.to_string())
+    keyed(&query_rows((scene, Some(Extent::Configured)), ground, text, budget)?, false)
+        .map_err(|error| error.to_string())
 }
 
 /// Runs a template's query. Health rules must not wait for the disk, so their templates cannot read stored series.
@@ -154,6 +161,15 @@ pub fn template_query(
     text: &str,
     budget: &mut Budget<'_>,
 ) -> Result<Vec<(LabelSet, f64)>, String> {
+    query_rows((scene, None), ground, text, budget)
+}
+
+fn query_rows(
+    (scene, remote): (EvalContext<'_>, Option<Extent>),
+    ground: DataSource,
+    text: &str,
+    budget: &mut Budget<'_>,
+) -> Result<Rows, String> {
     let query = Query::parse(text).map_err(|error| error.to_string())?;
     let reads_store =
         DataSource::of([&query].into_iter()) == DataSource::History && !query.selections().is_empty();
@@ -161,7 +177,7 @@ pub fn template_query(
         return Err("templates of a rule on node or cluster health cannot query stored series".to_owned());
     }
     let prefetched = &Prefetched::default();
-    let source = InputTrackingSource { scene, prefetched, ground, inputs: RefCell::default() };
+    let source = InputTrackingSource { scene, prefetched, remote, ground, inputs: RefCell::default() };
     instant(&source, &query, Options::instant(scene.at_ms), budget).map_err(|error| error.to_string())
 }
 
@@ -193,6 +209,8 @@ fn reads_awaited_node(world: &ClusterContext, query: &Query) -> bool {
 struct InputTrackingSource<'a> {
     scene: EvalContext<'a>,
     prefetched: &'a Prefetched,
+    /// `None` reads only the local store.
+    remote: Option<Extent>,
     ground: DataSource,
     inputs: RefCell<Inputs>,
 }
@@ -275,10 +293,21 @@ impl Source for InputTrackingSource<'_> {
             return Ok(self.verdicts(selection, name));
         }
         let EvalContext { world, store, .. } = self.scene;
-        let mut read = match self.prefetched.samples(selection, (from_ms, to_ms), budget)? {
-            Some(read) => read,
-            None => {
-                TsdbSource { members: &world.members, store }.select(selection, from_ms, to_ms, budget)?
+        let stored = TsdbSource { members: &world.members, store };
+        let is_fleet_wide = self.remote == Some(Extent::Configured) && reads_recent(store);
+        // Otherwise a forgotten node, or one of another shard, would raise alerts here.
+        let is_wanted = |labels: &LabelSet| {
+            let node = labels.get("node");
+            is_fleet_wide
+                || node.is_empty()
+                || !host_job::is_host(labels)
+                || world.snapshot.node(node).is_some()
+        };
+        let mut read = match (self.prefetched.samples(selection, (from_ms, to_ms), budget)?, self.remote) {
+            (Some(read), _) => read,
+            (None, None) => stored.select(selection, from_ms, to_ms, budget)?,
+            (None, Some(extent)) => {
+                stored.select_with_remote(selection, (from_ms, to_ms), (extent, &is_wanted), budget)?
             }
         };
         if (from_ms..=to_ms).contains(&self.scene.at_ms) {
@@ -290,7 +319,10 @@ impl Source for InputTrackingSource<'_> {
             }
         }
         for (labels, samples) in &read {
-            self.inputs.borrow_mut().add((labels, samples), to_ms, self.scene.at_ms);
+            let is_exported = is_fleet_wide && world.snapshot.node(labels.get("node")).is_none();
+            let delay_ms = if is_exported { EXPORT_DELAY_MS } else { 0 };
+            let (to_ms, at_ms) = (to_ms.saturating_sub(delay_ms), self.scene.at_ms.saturating_sub(delay_ms));
+            self.inputs.borrow_mut().add((labels, samples), to_ms, at_ms);
         }
         Ok(read)
     }

@@ -9,7 +9,7 @@
 //!
 //! - [`engine`] owns the alerts and is reached through [`handle`]. [`rule_manager`] manages the active rules.
 //! - [`schedule`], [`worker`], [`eval`] and [`fast_path`] evaluate rules; [`backfill_eval`] does so for late data,
-//!   and [`log_eval`] for logs.
+//!   and [`log_eval`] for logs. `history_gap` handles rules that reach before the local history.
 //! - [`condition`], [`state`] and [`active_alerts`] turn the results into alerts.
 //! - [`write_buffer`] and [`database`] store them, and [`transition_reader`] reads their transitions.
 //! - [`state_history`] records the past state of nodes, clusters, rules and pages.
@@ -25,6 +25,7 @@ pub mod external;
 pub mod fast_path;
 pub mod handle;
 pub mod health_series;
+mod history_gap;
 pub mod log_eval;
 pub mod node_labels;
 pub mod recording;

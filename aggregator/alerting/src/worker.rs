@@ -1,5 +1,6 @@
 //! Dedicated threads for rule evaluation, so that a hung disk cannot block the async runtime. Health rules have their
-//! own thread, which never reads the disk. Log rules have theirs too, because a scan can be long.
+//! own thread, which never reads the disk. Log rules have theirs too, because a scan can be long, and so do
+//! rules that wait for the remote store.
 //!
 //! ```text
 //!              ┌─ job ─► health rules ───┐
@@ -13,10 +14,12 @@ pub use pool::Workers;
 
 use crate::active_alerts::AlertContent;
 use crate::eval::{
-    ClusterContext, EvalContext, EvalResult, evaluate_named, template_query, with_kept_name, written,
+    ClusterContext, EvalContext, EvalResult, WriterActivity, evaluate_named, template_query, with_kept_name,
+    written,
 };
 use crate::fast_path::{FastPath, Prefetched};
 use crate::health_series::DataSource;
+use crate::history_gap::HistoryGap;
 use crate::log_eval::{self, Logs};
 use crate::node_labels;
 use crate::render::{Expander, External};
@@ -25,6 +28,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_promql::labels::NAME;
 use quorate_promql::{Budget, Error, LabelSet, Limits, Overrun, Stop};
+use quorate_query::remote::Extent;
 use quorate_rules::{Kind, LogRule, Rule};
 use quorate_tsdb::Select;
 use std::collections::HashMap;
@@ -135,10 +139,14 @@ pub(super) fn isolate<T>(evaluate: impl FnOnce() -> Result<T, Error>) -> Result<
 /// Evaluates rules in order; later ones see what earlier ones record. For a fast-path job, `job.rules` is reduced to
 /// the rules that were evaluated.
 pub fn judge(job: &mut Job, tools: &WorkerContext) -> Vec<(Duration, Result<RuleOutput, Error>)> {
-    run(job, tools, &Logs::default())
+    run(job, tools, (&Logs::default(), &HistoryGap::default()))
 }
 
-fn run(job: &mut Job, tools: &WorkerContext, logs: &Logs) -> Vec<(Duration, Result<RuleOutput, Error>)> {
+fn run(
+    job: &mut Job,
+    tools: &WorkerContext,
+    (logs, gap): (&Logs, &HistoryGap),
+) -> Vec<(Duration, Result<RuleOutput, Error>)> {
     let (mut made, at_ms) = (Vec::new(), job.at.as_millis() - i64::from(job.offset_ms));
     let (world, store) = (job.world.clone(), &*tools.store);
     let began = tools.clock.now().boot;
@@ -157,21 +165,25 @@ fn run(job: &mut Job, tools: &WorkerContext, logs: &Logs) -> Vec<(Duration, Resu
     let one = |(place, rule): (usize, &Arc<Rule>)| {
         let began = tools.clock.now().boot;
         let scene = EvalContext { world: &world, store, at_ms, made: &made };
-        let stop = || (tools.clock.now().boot.since(began) > DEADLINE).then_some(Stop::Deadline);
-        let sight = sights.get_mut(place).and_then(Option::take);
-        let found = isolate(|| match sight {
-            Some(mut sight) => {
-                node_labels::use_keys(&mut sight, &scene.world.snapshot);
-                find(rule, (sight, None), (scene, manner), &stop)
-            }
-            None => {
-                let known = job.held.as_ref().and_then(|held| held.known.get(place));
-                let known = known.map(Vec::as_slice).unwrap_or_default();
-                match &rule.logql {
-                    Some(logql) => evaluate_logs((rule, logql, known), (scene, logs), manner, &stop),
-                    None => evaluate_prefetched((rule, known), (scene, &prefetched), manner, &stop),
+        let known = job.held.as_ref().and_then(|held| held.known.get(place));
+        let known = known.map(Vec::as_slice).unwrap_or_default();
+        let mut sight = sights.get_mut(place).and_then(Option::take);
+        let mut attempt = |remote| {
+            let began = tools.clock.now().boot;
+            let stop = || (tools.clock.now().boot.since(began) > DEADLINE).then_some(Stop::Deadline);
+            match (sight.take(), &rule.logql) {
+                (Some(mut sight), _) => {
+                    node_labels::use_keys(&mut sight, &scene.world.snapshot);
+                    find(rule, (sight, None), (scene, manner), &stop)
+                }
+                (None, Some(logql)) => evaluate_logs((rule, logql, known), (scene, logs), manner, &stop),
+                (None, None) => {
+                    evaluate_prefetched((rule, known), (scene, &prefetched, remote), manner, &stop)
                 }
             }
+        };
+        let found = isolate(|| {
+            if job.group.is_none() { attempt(None) } else { gap.evaluate((rule, known), scene, &mut attempt) }
         });
         if let Ok(RuleOutput::Series(series)) = &found {
             made.extend(series.iter().cloned());
@@ -212,23 +224,29 @@ pub fn evaluate(
     manner: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
-    evaluate_prefetched(rule, (scene, &Prefetched::default()), manner, stop)
+    evaluate_prefetched(rule, (scene, &Prefetched::default(), None), manner, stop)
 }
 
 fn evaluate_prefetched(
     (rule, known): (&Rule, &[LabelSet]),
-    (scene, prefetched): (EvalContext<'_>, &Prefetched),
+    (scene, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
     manner: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
     let (queries, mut budget) = ((&rule.expr, rule.recovery()), Budget::new(LIMITS, stop));
     let (mut sight, names) =
-        evaluate_named((scene, prefetched), queries, rule.is_keyed_by_name(), &mut budget)?;
+        evaluate_named((scene, prefetched, remote), queries, rule.is_keyed_by_name(), &mut budget)?;
     if matches!(rule.kind, Kind::Alert(_)) {
         prefetched.add_inputs((rule, known), &mut sight);
         node_labels::use_keys(&mut sight, &scene.world.snapshot);
     }
     sight.written = written((scene, &rule.expr), (&sight, known));
+    if remote.is_some() {
+        // The writer of a series that only the remote store has is not known here, nor is its `node`.
+        for labels in known.iter().filter(|labels| sight.inputs.behind(labels).next().is_some()) {
+            sight.written.entry(labels.clone()).or_insert(WriterActivity::There);
+        }
+    }
     find(rule, (sight, Some(&names)), (scene, manner), stop)
 }
 

@@ -76,6 +76,11 @@ impl LogExpr {
         self.query.selectors()
     }
 
+    /// How far before an evaluation it reads, in milliseconds.
+    pub fn lookback_ms(&self) -> i64 {
+        self.query.lookback_ns() / 1_000_000
+    }
+
     /// Splits `x > 5` into its left side, operator and number.
     pub fn split(&self) -> Option<(LogExpr, &'static str, f64)> {
         let (_, Comparison { operator, number }) = Comparison::of(self.outline().ok()?.expr())?;

@@ -1,5 +1,6 @@
 //! The engine's event handlers: health changes, reloads, ticks, commands, finished evaluations and finished writes.
 
+use super::remote::remote_maker;
 use super::rules::{Rules, is_mass_loss, terms};
 use super::{Check, Engine, EngineCommand, EngineRequest, RuleEvalStatus, Waiting};
 use crate::Alert;
@@ -9,14 +10,17 @@ use crate::backfill_eval::BackfillJob;
 use crate::condition::ConditionEvaluator;
 use crate::eval::ClusterContext;
 use crate::health_series::is_about_liveness;
+use crate::history_gap::Incomplete;
 use crate::request::AlertError;
-use crate::state::{Event, Moment};
+use crate::state::{Event, Finding, Moment};
 use crate::worker::{Outcome, RuleOutput};
 use quorate_common::error::chain;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::Liveness;
 use quorate_common::model::time::WallTime;
+use quorate_query::remote::Coverage;
 use quorate_rules::Rule;
+use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -63,6 +67,9 @@ impl Engine {
             if !self.rules.groups.iter().any(|group| group.maker == *maker) {
                 // Mark the removed group's series as stale.
                 self.inputs.record.record(maker, now.at, Vec::new());
+                if Coverage::of(&*self.inputs.store).is_some() {
+                    self.inputs.record.record(&remote_maker(maker), now.at, Vec::new());
+                }
             }
         }
         let rules = &self.rules;
@@ -70,6 +77,7 @@ impl Engine {
         self.judged_ms = None;
         self.due.clear();
         self.prompt.clear();
+        self.deferred.clear();
         // Release requests that wait for the replaced rules.
         for check in self.checks.drain(..) {
             check.answer.send(Ok(None)).ok();
@@ -165,14 +173,22 @@ impl Engine {
         if refused > 0 { Err(AlertError::Full(refused)) } else { Ok(alert) }
     }
 
-    /// Applies a finished evaluation job.
-    pub(super) fn take(&mut self, Outcome { job, found, .. }: Outcome) {
+    /// Applies a finished evaluation job. `is_remote` says that it had the deferred rules of a group.
+    pub(super) fn take(&mut self, is_remote: bool, Outcome { job, found, .. }: Outcome) {
         if job.revision != self.rules.revision {
             return;
         }
         let now = self.now();
-        let mut made = Vec::new();
+        let (mut made, mut deferred) = (Vec::new(), Vec::new());
         for (rule, (took, found)) in job.rules.iter().zip(found) {
+            if found.as_ref().err().and_then(Incomplete::of) == Some(&Incomplete::Deferred) {
+                deferred.push(rule.clone());
+                continue;
+            }
+            // The local history may have become sufficient while the remote store was slow.
+            if is_remote && self.rules.evaluated.get(&rule.id).is_some_and(|status| status.at > job.at) {
+                continue;
+            }
             if !job.is_prompt {
                 let error = found.as_ref().err().map(|error| chain(error).into());
                 self.rules.note(rule, RuleEvalStatus { at: job.at, took, error });
@@ -190,6 +206,10 @@ impl Engine {
                         ConditionEvaluator { sight: &sight, world, is_mass_loss: is_mass_loss(rule) };
                     verdicts.apply(&mut self.book, (&rule.id, terms(rule)), drafts, now);
                 }
+                Err(error) if is_remote || Incomplete::of(&error).is_some() => {
+                    let rule = (&rule.id, terms(rule));
+                    self.book.judge(rule, HashMap::new(), &|_, _, _| Event::Seen(Finding::Unknown), now);
+                }
                 Err(_) => {}
             }
         }
@@ -197,8 +217,12 @@ impl Engine {
             return;
         }
         if let Some(group) = job.group.and_then(|group| self.rules.groups.get(group)) {
+            if is_remote {
+                return self.inputs.record.record(&remote_maker(&group.maker), job.at, made);
+            }
             self.inputs.record.record(&group.maker, job.at, made);
         }
+        self.defer(&job, deferred);
         for check in self.checks.iter_mut().filter(|check| check.since <= job.at) {
             check.groups.remove(&job.group);
         }

@@ -1,3 +1,5 @@
+mod takeover;
+
 use super::*;
 use crate::Change;
 use crate::database::{Filter, Span};

@@ -1,5 +1,6 @@
 //! The series that an expression read, and their age.
 
+use crate::history_gap::PartialData;
 use quorate_promql::cell::{is_absent, is_stale};
 use quorate_promql::labels::NAME;
 use quorate_promql::{LabelSet, Sample};
@@ -28,6 +29,8 @@ pub struct Inputs {
     pub by_node: HashMap<String, Vec<Input>>,
     /// A node that is not up has further matching series.
     pub is_hidden: bool,
+    /// Set if the store lacked a part of the range.
+    pub partial: Option<PartialData>,
 }
 
 impl Inputs {

@@ -2,13 +2,17 @@
 
 use super::{Job, Outcome, StopOnPanic, WorkerContext, reads_logs, run};
 use crate::health_series::DataSource;
+use crate::history_gap::HistoryGap;
 use crate::log_eval::Logs;
+use quorate_query::remote::Coverage;
 use std::io;
 use tokio::sync::mpsc;
 
 /// The data source of each thread.
 const THREADS: [DataSource; 5] =
     [DataSource::Verdicts, DataSource::History, DataSource::History, DataSource::Logs, DataSource::Logs];
+/// Further threads if there is a remote store.
+const REMOTE_THREADS: usize = 2;
 
 /// The worker pool.
 pub struct Workers {
@@ -17,7 +21,8 @@ pub struct Workers {
 
 /// One thread.
 struct Worker {
-    source: DataSource,
+    /// `None` for a thread that reads the remote store.
+    source: Option<DataSource>,
     jobs: mpsc::Sender<Job>,
     is_busy: bool,
     /// The group of its latest job.
@@ -38,15 +43,21 @@ impl Workers {
         tools: &WorkerContext,
         logs: &Logs,
     ) -> io::Result<(Workers, mpsc::Receiver<Outcome>)> {
-        let (outcomes, inbox) = mpsc::channel(THREADS.len());
-        let start = |(worker, source)| {
+        let (outcomes, inbox) = mpsc::channel(THREADS.len() + REMOTE_THREADS);
+        let gap = HistoryGap::default();
+        let start = |(worker, source): (usize, Option<DataSource>)| {
+            let mut gap = gap.clone();
+            gap.is_remote_thread = source.is_none();
             let (jobs, queue) = mpsc::channel(1);
             let (tools, logs, outcomes) = (tools.clone(), logs.clone(), outcomes.clone());
-            let work = move || work(worker, (&tools, &logs), queue, &outcomes);
+            let work = move || work(worker, (&tools, &logs, &gap), queue, &outcomes);
             std::thread::Builder::new().name(format!("rules-{worker}")).spawn(work)?;
             Ok(Worker { source, jobs, is_busy: false, group: None })
         };
-        let workers = THREADS.into_iter().enumerate().map(start).collect::<io::Result<_>>()?;
+        let has_remote = Coverage::of(&*tools.store).is_some_and(|coverage| coverage.remote.is_some());
+        let remote = std::iter::repeat_n(None, if has_remote { REMOTE_THREADS } else { 0 });
+        let workers =
+            THREADS.into_iter().map(Some).chain(remote).enumerate().map(start).collect::<io::Result<_>>()?;
         Ok((Workers { workers }, inbox))
     }
 
@@ -57,6 +68,27 @@ impl Workers {
             Some(_) if reads_logs(&job.rules) => DataSource::Logs,
             Some(_) => DataSource::History,
         };
+        self.assign(Some(source), job)
+    }
+
+    /// Assigns a job to an idle thread that reads the remote store.
+    pub(crate) fn give_remote(&mut self, job: Job) -> bool {
+        self.assign(None, job)
+    }
+
+    /// Whether such a thread is idle, and none has a job of this group.
+    pub(crate) fn can_read_remotely(&self, group: Option<usize>) -> bool {
+        let mut remote = self.workers.iter().filter(|worker| worker.source.is_none());
+        remote.clone().any(|worker| !worker.is_busy)
+            && !remote.any(|worker| worker.is_busy && worker.group == group)
+    }
+
+    /// Whether a worker is such a thread.
+    pub(crate) fn is_remote(&self, worker: usize) -> bool {
+        self.workers.get(worker).is_some_and(|worker| worker.source.is_none())
+    }
+
+    fn assign(&mut self, source: Option<DataSource>, job: Job) -> bool {
         let mut fitting = self.workers.iter_mut().filter(|worker| worker.source == source);
         let Some(worker) = fitting.find(|worker| !worker.is_busy) else { return false };
         worker.group = job.group;
@@ -64,9 +96,11 @@ impl Workers {
         worker.is_busy
     }
 
-    /// Whether a worker is evaluating this group.
+    /// Whether a worker is evaluating this group on local data.
     pub fn has(&self, group: usize) -> bool {
-        self.workers.iter().any(|worker| worker.is_busy && worker.group == Some(group))
+        self.workers
+            .iter()
+            .any(|worker| worker.is_busy && worker.source.is_some() && worker.group == Some(group))
     }
 
     /// Whether a worker for stored series is idle.
@@ -76,7 +110,7 @@ impl Workers {
 
     /// Whether a worker for a data source is idle.
     pub(crate) fn has_idle(&self, source: DataSource) -> bool {
-        self.workers.iter().any(|worker| worker.source == source && !worker.is_busy)
+        self.workers.iter().any(|worker| worker.source == Some(source) && !worker.is_busy)
     }
 
     /// Marks a worker as idle.
@@ -89,13 +123,13 @@ impl Workers {
 
 fn work(
     worker: usize,
-    (tools, logs): (&WorkerContext, &Logs),
+    (tools, logs, gap): (&WorkerContext, &Logs, &HistoryGap),
     mut jobs: mpsc::Receiver<Job>,
     outcomes: &mpsc::Sender<Outcome>,
 ) {
     let _stop = StopOnPanic(&tools.shutdown);
     while let Some(mut job) = jobs.blocking_recv() {
-        let found = run(&mut job, tools, logs);
+        let found = run(&mut job, tools, (logs, gap));
         if outcomes.blocking_send(Outcome { worker, job, found }).is_err() {
             return;
         }

@@ -276,7 +276,7 @@ fn steady_evaluations_do_not_read_the_store_and_ended_series_are_freed() {
         let mut budget = Budget::new(Default::default(), &|| None);
         let queries = (&cluster.rules[0].expr, None);
         let (result, _) =
-            crate::eval::evaluate_named((scene, &prefetched), queries, false, &mut budget).unwrap();
+            crate::eval::evaluate_named((scene, &prefetched, None), queries, false, &mut budget).unwrap();
         (result.rows.len(), store.reads.swap(0, Ordering::Relaxed), pool.used())
     };
     assert!(turn(0, 500).1 > 0);

@@ -1,0 +1,257 @@
+//! Evaluates rules whose range begins before the local history, as after a failover. Missing data must neither resolve
+//! an alert nor fire one.
+//!
+//! ```text
+//!   range is local? ─ yes ─► as usual
+//!     └ no ─ monotonic, and needs only the latest samples? ─ yes ─► local data: may fire, resolves only with inputs
+//!              └ no ─ remote store? ─ yes ─► on a thread of its own ─ failure ─┐
+//!                       └ no ─► monotonic? ◄───────────────────────────────────┘
+//!                                 ├ yes ─► local data: may fire, does not resolve
+//!                                 └ no ──► unknown
+//! ```
+//!
+//! A rule is *monotonic* if more data cannot remove a result, see [`analysis`].
+
+mod analysis;
+
+use crate::eval::{EvalContext, Inputs};
+use crate::health_series;
+use crate::state::Lifecycle;
+use crate::worker::RuleOutput;
+use analysis::{Read, Shape};
+use quorate_common::model::time::WallTime;
+use quorate_promql::{Error, LabelSet, Options, Selection};
+use quorate_query::host_job;
+use quorate_query::remote::{Coverage, Extent, reads_recent, takeover_after};
+use quorate_query::selector::{Selector, owners};
+use quorate_query::tsdb_source::TsdbSource;
+use quorate_rules::{Kind, Rule, is_shipped_name};
+use quorate_tsdb::Search;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// Later than the start of any alert.
+const ALWAYS: WallTime = WallTime(i64::MAX);
+
+/// Why a rule has no result.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Incomplete {
+    /// The engine passes it on to a thread that may wait for the remote store.
+    #[error("the rule is evaluated with the remote store")]
+    Deferred,
+    #[error("its range begins before this aggregator took over at {0}, so its alerts keep their state")]
+    Takeover(WallTime),
+    #[error("the recording rule `{0}` lacks history, so the alerts of this rule keep their state")]
+    Recorded(String),
+}
+
+/// Marks an evaluation on incomplete data, in which the lack of a result does not prove a recovery.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartialData {
+    /// Alerts that began later have only ever depended on local data.
+    since: WallTime,
+    /// The metrics whose inputs together prove a recovery, if any do.
+    proof: Option<Vec<String>>,
+    /// Writers may not have sent their series yet, so a `node` that is not enrolled may still be one of theirs.
+    is_early: bool,
+    /// Only alerts without a `node` are affected.
+    is_for_aggregates: bool,
+}
+
+/// Decides how rules are evaluated. Clones share the state of recording rules.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HistoryGap {
+    /// When each recording rule last lacked history. Its series are missing too.
+    unrecorded: Arc<Mutex<HashMap<Arc<str>, i64>>>,
+    /// Whether this thread may wait for the remote store.
+    pub is_remote_thread: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Strategy {
+    Local(Option<PartialData>),
+    /// With the local evaluation to fall back to.
+    Remote(Extent, Option<PartialData>),
+    Unknown(Incomplete),
+}
+
+impl Incomplete {
+    pub fn of(error: &Error) -> Option<&Incomplete> {
+        let Error::Source(cause) = error else { return None };
+        cause.downcast_ref()
+    }
+}
+
+impl PartialData {
+    /// Whether an alert without a result keeps its state. `is_forgotten` says that its `node` is not enrolled.
+    pub(crate) fn keeps(
+        &self,
+        inputs: &Inputs,
+        (labels, life): (&LabelSet, &Lifecycle),
+        is_forgotten: bool,
+    ) -> bool {
+        let is_read =
+            |name: &String| inputs.behind(labels).any(|input| name.is_empty() || input.labels.name() == name);
+        life.is_active()
+            && life.began < self.since
+            && (self.is_early || !is_forgotten)
+            && (!self.is_for_aggregates || labels.get("node").is_empty())
+            && !self.proof.as_ref().is_some_and(|names| names.iter().all(is_read))
+    }
+}
+
+impl HistoryGap {
+    /// Evaluates a rule, whose alerts have the `known` labels. `evaluate` gets the extent of remote reads, if any.
+    pub fn evaluate(
+        &self,
+        (rule, known): (&Rule, &[LabelSet]),
+        scene: EvalContext<'_>,
+        mut evaluate: impl FnMut(Option<Extent>) -> Result<RuleOutput, Error>,
+    ) -> Result<RuleOutput, Error> {
+        let Some(coverage) = Coverage::of(scene.store) else { return evaluate(None) };
+        let (output, partial) = match self.strategy((rule, known), scene, coverage) {
+            Strategy::Local(partial) => (evaluate(None), partial),
+            Strategy::Remote(..) if !self.is_remote_thread => {
+                return Err(Error::Source(Incomplete::Deferred.into()));
+            }
+            Strategy::Remote(extent, fallback) => match evaluate(Some(extent)) {
+                Err(Error::Source(_) | Error::Overrun(_)) if fallback.is_some() => (evaluate(None), fallback),
+                output => (output, None),
+            },
+            Strategy::Unknown(reason) => (Err(Error::Source(reason.into())), None),
+        };
+        let is_unrecorded = match &output {
+            Ok(_) => partial.as_ref().is_some_and(|partial| partial.since == ALWAYS),
+            Err(error) => self.is_remote_thread || Incomplete::of(error).is_some(),
+        };
+        if is_unrecorded && matches!(rule.kind, Kind::Record) {
+            self.unrecorded
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(rule.name.clone(), scene.at_ms);
+        }
+        output.map(|mut output| {
+            if let RuleOutput::Alerts(_, result) = &mut output {
+                result.inputs.partial = partial;
+            }
+            output
+        })
+    }
+
+    fn strategy(
+        &self,
+        (rule, known): (&Rule, &[LabelSet]),
+        scene: EvalContext<'_>,
+        coverage: &Coverage,
+    ) -> Strategy {
+        let is_early = takeover_after(scene.store, scene.at_ms.saturating_sub(lookback_ms())).is_some();
+        let partial = |since, proof| PartialData { since, proof, is_early, is_for_aggregates: false };
+        if let Some(logql) = &rule.logql {
+            let queries = [&logql.condition].into_iter().chain(logql.recover.iter().map(|it| &it.operand));
+            let from_ms =
+                scene.at_ms.saturating_sub(queries.map(|query| query.lookback_ms()).max().unwrap_or(0));
+            return match coverage.since.filter(|since| from_ms < since.as_millis()) {
+                None => Strategy::Local(None),
+                Some(since) if analysis::is_monotonic_log_alert(rule) => {
+                    Strategy::Local(Some(partial(since, None)))
+                }
+                Some(since) => Strategy::Unknown(Incomplete::Takeover(since)),
+            };
+        }
+        let mut reads = analysis::reads(rule, scene.at_ms);
+        let is_fleet_wide = reads_recent(scene.store) && !stays_on_its_shard(rule, &reads);
+        reads.retain(|read| read.is_past || !is_current(&read.selection));
+        let stored = TsdbSource { members: &scene.world.members, store: scene.store };
+        let is_missing = |read: &&Read| {
+            let span_ms = (read.from_ms, scene.at_ms);
+            takeover_after(scene.store, read.from_ms).is_some()
+                || stored.remote_part(Some(&read.selection), span_ms, (Extent::Missing, None)).is_some()
+        };
+        let missing: Vec<&Read> = reads.iter().filter(is_missing).collect();
+        let (shape, is_instant) =
+            (Shape::of(rule.expr.expr(), &is_current), reads.iter().all(|read| !read.is_past));
+        let is_exact = is_instant && shape <= Shape::PerSeries;
+        let is_usable = is_exact || shape <= Shape::Growing && matches!(rule.kind, Kind::Alert(_));
+        let local = |since| is_usable.then(|| partial(since, is_exact.then(|| metrics(&reads))));
+        let or_unknown = |partial: Option<_>, reason| {
+            partial.map_or(Strategy::Unknown(reason), |it| Strategy::Local(Some(it)))
+        };
+        if let Some(name) = self.unrecorded(&reads, scene.at_ms) {
+            return or_unknown(local(ALWAYS), Incomplete::Recorded(name));
+        }
+        if is_fleet_wide {
+            return Strategy::Remote(Extent::Configured, is_usable.then(|| partial(ALWAYS, None)));
+        }
+        if missing.is_empty() {
+            return Strategy::Local(
+                coverage.since.and_then(|since| unseen_inputs(&reads, known, (scene, since))),
+            );
+        }
+        match (&coverage.remote, coverage.since.unwrap_or(ALWAYS)) {
+            (_, since) if is_usable && missing.iter().all(|read| !read.is_past) => {
+                Strategy::Local(local(since))
+            }
+            (Some(_), _) => Strategy::Remote(Extent::Missing, local(ALWAYS)),
+            (None, since) => or_unknown(local(since), Incomplete::Takeover(since)),
+        }
+    }
+
+    /// A selected metric whose recording rule lacked history within the lookback.
+    fn unrecorded(&self, reads: &[Read], at_ms: i64) -> Option<String> {
+        let mut unrecorded = self.unrecorded.lock().unwrap_or_else(PoisonError::into_inner);
+        unrecorded.retain(|_, last_ms| at_ms.saturating_sub(*last_ms) < lookback_ms());
+        let mut names = reads.iter().filter_map(|read| read.selection.metric());
+        names.find(|name| unrecorded.contains_key(*name)).map(str::to_owned)
+    }
+}
+
+fn lookback_ms() -> i64 {
+    Options::instant(0).lookback_ms
+}
+
+/// The selected metrics. An empty name stands for any.
+fn metrics(reads: &[Read]) -> Vec<String> {
+    reads.iter().map(|read| read.selection.metric().unwrap_or_default().to_owned()).collect()
+}
+
+/// Whether the latest values of a selection come from the health state, and so need no history.
+fn is_current(selection: &Selection) -> bool {
+    let is_host_job = || selection.exact().contains(&("job", vec![host_job::name()]));
+    let name = selection.name.as_deref().unwrap_or_default();
+    health_series::is_present(name) || name == health_series::UP && is_host_job()
+}
+
+/// Whether a rule ignores `read_recent`. Every shard has the built-in rules, and liveness must not depend on the store.
+fn stays_on_its_shard(rule: &Rule, reads: &[Read]) -> bool {
+    let is_liveness =
+        |read: &Read| !read.is_past && read.selection.metric().is_some_and(health_series::is_about_liveness);
+    is_shipped_name(&rule.name)
+        || reads.iter().all(is_liveness) && Shape::of(rule.expr.expr(), &|_| false) <= Shape::PerSeries
+}
+
+/// Keeps the aggregate alerts of an earlier leader if their series may all be on a node that has not connected since.
+fn unseen_inputs(
+    reads: &[Read],
+    known: &[LabelSet],
+    (scene, since): (EvalContext<'_>, WallTime),
+) -> Option<PartialData> {
+    known.iter().find(|labels| labels.get("node").is_empty())?;
+    let selectors: Vec<Selector> = reads.iter().map(|read| read.selection.clone().into()).collect();
+    let mut absent = scene.world.absent().filter(|node| !node.never_connected());
+    let is_unseen = absent.any(|node| {
+        let (all, mut has_series) = (Search { name: None, exact: &[], scope: None, distinct: None }, false);
+        scene.store.search(node.member.id, all, &mut |_, _| {
+            has_series = true;
+            false
+        });
+        !has_series && selectors.iter().any(|selector| selector.may_match(&node.member))
+    });
+    let is_stored = |selector: &Selector| {
+        owners(&scene.world.members, scene.store).any(|owner| selector.has_any(scene.store, owner))
+    };
+    let partial = PartialData { since, proof: None, is_early: false, is_for_aggregates: true };
+    (is_unseen && !selectors.iter().all(is_stored)).then_some(partial)
+}
+
+#[cfg(test)]
+mod tests;
