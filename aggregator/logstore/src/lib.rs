@@ -15,6 +15,7 @@ mod backup;
 mod block;
 mod checkpoint;
 mod config;
+mod cursor;
 mod delivery;
 mod encoding;
 mod gaps;
@@ -33,9 +34,10 @@ mod writer;
 
 pub use backup::BackupFile;
 pub use config::Config;
+pub use cursor::Cursor;
 pub use request::{AppendError, Appended, Origin, REJECTION_REASONS, Rejection};
 pub use shared::Stats;
-pub use snapshot::Snapshot;
+pub use snapshot::{Follower, Page, Snapshot};
 pub use store::LogStore;
 
 /// The store's directory, relative to the state directory.

@@ -3,6 +3,7 @@
 use crate::admission::{is_exempt, with_node};
 use crate::block::Block;
 use crate::checkpoint::Checkpoint;
+use crate::cursor::Cursor;
 use crate::delivery::BatchId;
 use crate::gaps::{GapCoalescer, Loss};
 use crate::head::{Head, copy_entries};
@@ -63,7 +64,10 @@ pub fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> {
         wal.insert(number, WalFile { path, bytes });
     }
     let writer = replay.finish();
+    // If it cannot be read, the export reports that.
+    let cursor = Cursor::load(shared).ok().flatten();
     shared.update(|state| {
+        state.cursor = cursor;
         state.blocks = Arc::new(blocks.into_iter().map(Arc::new).collect());
         state.head.clone_from(&writer.head.segments);
         state.wal = wal;

@@ -1,7 +1,8 @@
 //! The sealer: turns frozen heads into blocks, writes the checkpoint, and applies retention.
 
-use crate::block::{self, Block};
+use crate::block::{self, Block, BlockFile};
 use crate::checkpoint::Checkpoint;
+use crate::cursor::Cursor;
 use crate::layout::CHECKPOINT;
 use crate::shared::Shared;
 use quorate_common::model::time::WallTime;
@@ -124,10 +125,35 @@ impl Sealer {
             self.checkpoint.evicted_ns = self.checkpoint.evicted_ns.max(until_ns);
             self.is_stale = true;
         }
+        let unread = self.unexported(&blocks, count);
         self.retired.extend(blocks.drain(..count));
         let mut state = self.shared.state();
+        state.deleted_unread += unread;
         state.blocks = Arc::new(blocks);
         state.evicted_ns = state.evicted_ns.max(evicted);
+    }
+
+    /// The lines after the export's cursor in the first `count` blocks.
+    fn unexported(&self, blocks: &[Arc<Block>], count: usize) -> u64 {
+        let Some(cursor) = self.shared.state().cursor else { return 0 };
+        let is_later = |block: &&Arc<Block>| block.name.number > cursor.block();
+        let current = blocks.iter().filter(is_later).map(|block| block.name.number).min();
+        let lines = |block: &Arc<Block>| {
+            let file =
+                BlockFile::open(&*self.shared.disk, &self.shared.directory.join(block.name.file_name()))
+                    .ok()?;
+            let all: u64 =
+                file.index().ok()?.chunks.iter().flat_map(|chunk| &chunk.runs).map(|run| run.lines).sum();
+            let is_current = current == Some(block.name.number);
+            Some(all.saturating_sub(if is_current { cursor.place() } else { 0 }))
+        };
+        let retired = || blocks.iter().take(count).filter(is_later);
+        let unread = retired().filter_map(lines).sum();
+        if let Some(gone) = current.filter(|number| retired().any(|block| block.name.number == *number)) {
+            // Its exported lines must not be subtracted from the next block too.
+            self.shared.state().cursor = Some(Cursor::after_block(gone));
+        }
+        unread
     }
 
     fn delete_retired(&mut self) {

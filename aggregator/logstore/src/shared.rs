@@ -3,6 +3,7 @@
 use crate::admission::Limits;
 use crate::block::Block;
 use crate::config::Config;
+use crate::cursor::Cursor;
 use crate::delivery::Deliveries;
 use crate::head::Segment;
 use quorate_common::clock::Clock;
@@ -73,6 +74,9 @@ pub struct State {
     pub wal: BTreeMap<u64, WalFile>,
     /// The newest line that was deleted for lack of space.
     pub evicted_ns: Option<i64>,
+    /// The position of the export, and the lines after it that retention has deleted.
+    pub cursor: Option<Cursor>,
+    pub deleted_unread: u64,
     pub stats: Stats,
     /// Whether the sealer should run before its next interval.
     pub sealer_due: bool,

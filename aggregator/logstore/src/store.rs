@@ -6,7 +6,7 @@ use crate::recovery::recover;
 use crate::request::{AppendError, Appended, Origin, Payload, Request};
 use crate::sealer::Sealer;
 use crate::shared::{Shared, Sizes, Stats};
-use crate::snapshot::Snapshot;
+use crate::snapshot::{Follower, Snapshot};
 use crate::writer::{Group, Writer};
 use quorate_common::clock::Clock;
 use quorate_common::disk::Disk;
@@ -95,6 +95,11 @@ impl LogStore {
     /// A snapshot and every batch committed after it: no entry is in both, and none in neither.
     pub fn subscribe(&self) -> (Snapshot, broadcast::Receiver<Arc<Batch>>) {
         Snapshot::take(&self.shared, || self.shared.subscribers.subscribe())
+    }
+
+    /// The reader for the export.
+    pub fn follower(&self) -> Follower {
+        Follower(self.shared.clone())
     }
 
     /// A consistent set of the store's files, with every acknowledged line. Blocks.

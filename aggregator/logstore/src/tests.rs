@@ -2,6 +2,7 @@
 
 mod admission;
 mod durability;
+mod follow;
 mod retention;
 mod search;
 mod threads;

@@ -1,7 +1,10 @@
 //! An unchanging view of the blocks and the head. Memory holds one block's index and one chunk at a time.
 
+mod follow;
 mod scan;
 mod selection;
+
+pub use follow::{Follower, Page};
 
 use crate::block::{Block, BlockFile, Run};
 use crate::head::Segment;
