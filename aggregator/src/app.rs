@@ -25,6 +25,7 @@ mod leader;
 mod listeners;
 mod live;
 mod local_admin;
+mod log_export;
 mod logs;
 mod maintenance;
 mod migrate;
@@ -34,6 +35,7 @@ mod periodic_series;
 mod process;
 mod public_url;
 mod reload;
+mod remote_read;
 mod removed_checks;
 mod reserve;
 mod restore;
@@ -222,6 +224,7 @@ async fn build(
     let doors = open_listeners(&loaded.value, &paths, listeners, started).await?;
     let settings = Settings::new((loaded, compiled), &doors.public_url, telling, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
+    remote_read::attach(&settings.config, &history.store, leader.as_ref(), clock.now().wall)?;
     let export = export::start(&settings.config, (&history.store, &registry), &clock, shutdown).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
@@ -290,6 +293,7 @@ fn start_upkeep(services: &Services, config: &Config, wall: &Arc<dyn Clock>, shu
     shutdown.spawn("upkeep", maintenance::run(registry.clone(), wall.clone(), shutdown.clone()));
     database::follow(services, shutdown);
     logs::export_metrics(services, shutdown);
+    remote_read::report(services, shutdown);
     let expiry = node_expiry::NodeExpiry::new(services, &config.history);
     shutdown.spawn("node expiry", expiry.run(shutdown.clone()));
     let writer = (services.keeper.clone(), Duration::from_secs(config.identity.node_leaf_s.into()));
@@ -325,6 +329,7 @@ impl Aggregator {
         shutdown.spawn("state files", files.run_with_services(checks.subscribe(), shutdown.clone()));
         self.paging.begin(&shutdown);
         start_upkeep(&self.services, &self.settings.config, &self.clock, &shutdown);
+        log_export::start(&self.settings.config, &self.services, &shutdown).await?;
         // Ends when the last handle is dropped, so shutdown does not wait for it.
         shutdown.watch("agents", self.agents);
         let ready = self.doors.ready();

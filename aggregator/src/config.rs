@@ -5,6 +5,7 @@ mod ha;
 
 use quorate_api::http::config as http;
 use quorate_common::telemetry;
+use quorate_export::remote_read::RemoteRead;
 use quorate_limits::Limits;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -42,6 +43,8 @@ pub struct Config {
     pub logs: quorate_logstore::Config,
     /// Export to remote stores.
     pub export: quorate_export::Config,
+    /// The remote store that has the samples that the local history lacks.
+    pub remote_read: RemoteRead,
     /// Service checks that the aggregator runs, or assigns to agents.
     pub check: Vec<quorate_probe::Check>,
     /// Limits on the checks that operators create through the API.
@@ -114,6 +117,7 @@ impl Default for Config {
             history: quorate_tsdb::db::Config::default(),
             logs: quorate_logstore::Config::default(),
             export: quorate_export::Config::default(),
+            remote_read: RemoteRead::default(),
             check: Vec::new(),
             api_checks: quorate_checks::ApiConfig::default(),
             rules: quorate_rules::config::Config::default(),
@@ -185,6 +189,7 @@ impl Config {
             ("identity", self.identity != new.identity),
             ("history", self.history != new.history),
             ("export", self.export != new.export),
+            ("remote_read", self.remote_read != new.remote_read),
             ("log.format, log.colour", log(self) != log(new)),
         ];
         parts.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
@@ -196,7 +201,7 @@ impl Config {
         let log = telemetry::Config { level: new.log.level, ..self.log };
         let (state_dir, listen) = (self.state_dir.clone(), self.listen.clone());
         let http = http::Config { url: new.http.url.clone(), ..self.http.clone() };
-        let new = Config { export: self.export.clone(), ..new };
+        let new = Config { export: self.export.clone(), remote_read: self.remote_read.clone(), ..new };
         let Config { identity, history, .. } = *self;
         let new = Config { database: self.database.clone(), ha: self.ha.clone(), ..new };
         Config { state_dir, host_job: self.host_job.clone(), listen, http, identity, history, log, ..new }
@@ -266,6 +271,6 @@ mod tests {
         assert_eq!((merged.limits.door.connections_max, merged.log.level), (7, telemetry::Level::Debug));
         // A new section may need adding to both `needs_restart` and `merged`.
         let keys = serde_json::to_value(&old).unwrap().as_object().unwrap().len();
-        assert_eq!(keys, 19, "a section was added or removed");
+        assert_eq!(keys, 20, "a section was added or removed");
     }
 }

@@ -4,3 +4,5 @@
 
 mod export;
 mod lease;
+mod log_export;
+mod remote_read;

@@ -41,6 +41,8 @@ pub struct Client {
     /// The last response left the connection open.
     is_open: bool,
     was_interrupted: bool,
+    /// The body of the last response.
+    response: Vec<u8>,
 }
 
 impl Client {
@@ -66,7 +68,7 @@ impl Client {
         };
         let (http, timeout) =
             (HttpClient::new(Dialer::default(), options), destination.remote_timeout.duration());
-        Ok(Client { http, request, timeout, is_open: false, was_interrupted: false })
+        Ok(Client { http, request, timeout, is_open: false, was_interrupted: false, response: Vec::new() })
     }
 
     /// Posts a body once.
@@ -84,7 +86,8 @@ impl Client {
                 .get(CONNECTION)
                 .is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"close"));
             self.is_open = text.is_ok() && !closes && response.version == Version::HTTP_11;
-            Ok(classify(response.status, &response.headers, &text.unwrap_or_default()))
+            self.response = text.unwrap_or_default();
+            Ok(classify(response.status, &response.headers, &self.response))
         };
         let outcome: Result<Result<_, FetchError>, _> = tokio::time::timeout(self.timeout, exchange).await;
         // The trace has an address only if the request opened a connection.
@@ -99,6 +102,11 @@ impl Client {
     /// Whether the last request found its connection closed without notice, as after a restart of the store.
     pub fn was_interrupted(&self) -> bool {
         self.was_interrupted
+    }
+
+    /// The body of the last response.
+    pub(crate) fn response_text(&self) -> std::borrow::Cow<'_, str> {
+        String::from_utf8_lossy(&self.response)
     }
 
     /// Whether the last response left the connection open.

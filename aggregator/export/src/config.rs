@@ -1,5 +1,6 @@
 //! The section `[export]`. Keys have the names and meanings of Prometheus' `remote_write`.
 
+use crate::logs::LogDestination;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use quorate_common::model::label::{Labels, is_legacy_name};
 use quorate_common::quantity::Period;
@@ -28,6 +29,8 @@ type Problem = (&'static str, String);
 pub struct Config {
     /// Export of all samples by Prometheus remote write.
     pub samples: Destination,
+    /// Export of all log lines by Loki's push API.
+    pub logs: LogDestination,
 }
 
 /// A remote store, and how to send to it.
@@ -112,17 +115,13 @@ impl Config {
 
     fn collect(&self, find: fn(&Destination) -> Vec<Problem>) -> Vec<(String, String)> {
         let mut problems = Vec::new();
-        for (section, destination) in self.destinations() {
+        for (section, destination) in [("samples", &self.samples), ("logs", &self.logs.destination())] {
             for (key, message) in find(destination) {
                 let key = format!("export.{section}.{key}");
                 problems.push((key.clone(), format!("`{key}`: {message}")));
             }
         }
         problems
-    }
-
-    fn destinations(&self) -> impl Iterator<Item = (&'static str, &Destination)> {
-        [("samples", &self.samples)].into_iter()
     }
 }
 
@@ -143,7 +142,7 @@ impl Destination {
         Ok(Request { method: http::Method::POST, headers, auth, ..Request::get(url) })
     }
 
-    fn problems(&self) -> Vec<Problem> {
+    pub(crate) fn problems(&self) -> Vec<Problem> {
         let url = self.parse_url().err().filter(|_| self.is_enabled());
         let tls = self.tls_config.validate().err().map(|message| ("tls_config", message));
         let all = [url, self.header_map().err(), self.auth().err(), tls, self.check_labels().err()];
@@ -159,7 +158,7 @@ impl Destination {
         all.into_iter().flatten().chain(periods).collect()
     }
 
-    fn file_problems(&self) -> Vec<Problem> {
+    pub(crate) fn file_problems(&self) -> Vec<Problem> {
         let Ok(request) = self.request() else { return Vec::new() };
         let key = if matches!(request.auth, Auth::Basic { .. }) { "basic_auth" } else { "authorization" };
         let auth = request.auth.header(&request.url).err().map(|error| (key, error.message));

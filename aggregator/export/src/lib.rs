@@ -1,10 +1,12 @@
-//! Exports stored samples and logs to remote stores.
+//! Exports stored samples and logs to remote stores, and reads samples back.
 //!
 //! Both signals share the configuration of a [`Destination`], the HTTP [`Client`], its [`Backoff`] and the [`Stats`].
 
 mod backoff;
 mod client;
 mod config;
+pub mod logs;
+pub mod remote_read;
 pub mod samples;
 mod stats;
 

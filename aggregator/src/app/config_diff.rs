@@ -29,7 +29,7 @@ pub(super) fn changes(old: &Config, new: &Config) -> String {
 fn shown(key: &str, value: Option<&Value>) -> String {
     let Some(value) = value else { return "unset".to_owned() };
     // URLs, credentials and headers are all strings.
-    if key.starts_with("export.") && value.is_string() {
+    if (key.starts_with("export.") || key.starts_with("remote_read.")) && value.is_string() {
         return "<secret>".to_owned();
     }
     if !key.starts_with("notify.receiver.") || value.is_null() || *value == "" {
@@ -91,6 +91,14 @@ mod tests {
         let text = changes(&config("hunter2"), &config("hunter3"));
         assert_eq!(text.matches("<secret> → <secret>").count(), 4, "{text}");
         assert!(text.contains("url: \"https://hooks.example/…\"") && !text.contains("hunter"), "{text}");
+    }
+
+    #[test]
+    fn hides_the_secrets_of_remote_reads_and_log_export() {
+        let section = "url = 'https://a:hunter2@store.example'\nheaders = { X-Key = 'hunter2' }";
+        let new = toml::from_str(&format!("[remote_read]\n{section}\n[export.logs]\n{section}")).unwrap();
+        let text = changes(&Config::default(), &new);
+        assert!(text.matches("→ <secret>").count() == 4 && !text.contains("hunter2"), "{text}");
     }
 
     #[test]

@@ -101,6 +101,7 @@ fn read(common: &Common) -> (Option<Loaded<Config>>, Vec<Problem>) {
             loaded.value.host_job_problem().map(|text| loaded.problem("aggregator", "host_job", &text)),
         );
         let sections = loaded.value.evaluate.problems().chain(loaded.value.export.problems());
+        let sections = sections.chain(loaded.value.remote_read.problems());
         problems.extend(sections.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
     }
     (loaded, problems)
@@ -155,7 +156,8 @@ fn check_files(common: &Common) -> Result<(), Failure> {
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
     problems.extend(loaded.iter().flat_map(checks::file_problems));
     if let Some(loaded) = &loaded {
-        let files = loaded.value.export.file_problems().into_iter();
+        let files =
+            loaded.value.export.file_problems().into_iter().chain(loaded.value.remote_read.file_problems());
         problems.extend(files.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
     }
     match loaded.as_ref().map(|loaded| (loaded, made(loaded, None))) {

@@ -86,6 +86,8 @@ pub const PROGRAMS: &[Program] = &[
             ("quorate_logstore::Config", "aggregator/logstore/src/config.rs"),
             ("quorate_export::Config", "aggregator/export/src/config.rs"),
             ("Destination", "aggregator/export/src/config.rs"),
+            ("LogDestination", "aggregator/export/src/logs/config.rs"),
+            ("RemoteRead", "aggregator/export/src/remote_read.rs"),
             ("quorate_checks::ApiConfig", "aggregator/checks/src/config.rs"),
             ("quorate_rules::config::Config", "aggregator/rules/src/config.rs"),
             ("quorate_notify::Config", "aggregator/notify/src/config.rs"),
