@@ -9,3 +9,5 @@ mod postgres_transfer;
 mod standby;
 mod resend;
 mod shards;
+mod log_export;
+mod remote_read;
