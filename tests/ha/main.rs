@@ -3,11 +3,12 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
 mod export;
+mod failover;
 mod lease;
+mod log_export;
 mod postgres;
 mod postgres_transfer;
-mod standby;
+mod remote_read;
 mod resend;
 mod shards;
-mod log_export;
-mod remote_read;
+mod standby;

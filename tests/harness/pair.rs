@@ -8,6 +8,7 @@ use crate::door::Files;
 use crate::process::Process;
 use crate::scraping::eventually;
 use crate::watch::Recorder;
+use std::ffi::OsStr;
 use std::path::PathBuf;
 use tokio::net::TcpSocket;
 use tonic::transport::Channel;
@@ -32,10 +33,14 @@ impl Peer {
         let (programs, dir) = (cluster.programs.clone(), cluster.dir().join(name));
         let peer = Peer { grpc, enrol, programs, dir, _ports: ports };
         std::fs::create_dir(&peer.dir).unwrap();
-        let mut copy = tokio::process::Command::new("sh");
-        let script = r#"mkdir -m 700 "$0" && cp -a ca admin hosts server.* "$0""#;
-        copy.current_dir(cluster.dir().join("aggregator")).args(["-c", script]).arg(peer.state());
-        assert!(copy.status().await.unwrap().success());
+        let bundle = peer.dir.join("ca.json");
+        let exported = cluster.run_aggregator(&["ca", "export", bundle.to_str().unwrap()]).await;
+        assert_eq!(exported.code, Some(0), "{}", exported.stderr);
+        let (state, import) =
+            (peer.state(), ["ca", "import", "--name", name, "--address", LOOPBACK, "--dir"]);
+        let import = [&import.map(OsStr::new)[..], &[state.as_os_str(), bundle.as_os_str()]].concat();
+        let imported = Process::run(&peer.dir, "import", &peer.programs.aggregator, &import).await;
+        assert_eq!(imported.code, Some(0), "{}", imported.stderr);
         peer
     }
 
