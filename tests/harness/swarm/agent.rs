@@ -64,7 +64,7 @@ impl Agent {
         let mut lost_at = None;
         let (mut wait, mut found) = (delay, None);
         loop {
-            let attempt = async {
+            let attempt = async || {
                 tokio::time::sleep(wait).await;
                 self.counters.attempt();
                 dial(self.route.reconnect(), self.tls.clone(), self.options, OUTBOX_MAX).await
@@ -72,7 +72,7 @@ impl Agent {
             let dialled = match found.take() {
                 Some(dialled) => dialled,
                 None => tokio::select! {
-                    dialled = attempt => dialled,
+                    dialled = attempt() => dialled,
                     () = stop.asked() => return,
                 },
             };
