@@ -65,12 +65,17 @@ impl Sender {
             return Ok(Vec::new());
         }
         if self.send(batch.encode(&(start..start + 1)), 1).await? {
-            return Ok(halves(start + 1..end));
+            let middle = (start + 1).midpoint(end);
+            return Ok(vec![middle..end, start + 1..middle]);
         }
-        // Stores reject a series for its labels, or its samples up to some age. Both ends decide which it is.
-        if self.send(batch.encode(&(end - 1..end)), 1).await? {
-            self.stats.dropped(reason::REJECTED, 1);
-            return Ok(halves(start + 1..end - 1));
+        // Stores reject a series for its labels, or its samples up to some time. Search from the front, since a store
+        // that needs samples in order rejects all before the first one that it accepts.
+        let steps = (1..usize::BITS).map(|power| (1 << power) - 1).take_while(|step| *step < part.len() - 1);
+        for at in steps.map(|step| start + step).chain([end - 1]) {
+            if self.send(batch.encode(&(at..at + 1)), 1).await? {
+                self.stats.dropped(reason::REJECTED, 1);
+                return Ok(vec![at + 1..end, start + 1..at]);
+            }
         }
         self.stats.dropped(reason::REJECTED, part.len() as u64);
         Ok(Vec::new())
@@ -110,9 +115,4 @@ impl Sender {
             tokio::time::sleep(delay).await;
         }
     }
-}
-
-fn halves(Range { start, end }: Range<usize>) -> Vec<Range<usize>> {
-    let middle = start.midpoint(end);
-    vec![middle..end, start..middle]
 }

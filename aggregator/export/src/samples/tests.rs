@@ -164,6 +164,23 @@ async fn rejected_samples_do_not_cost_their_neighbours() {
 }
 
 #[tokio::test]
+async fn store_that_needs_order_keeps_the_backlog_after_repeated_samples() {
+    let mut world = World::start().await;
+    let mut newest_ms = (START_S + 2) * 1_000;
+    world.remote.answer(move |points| {
+        if points.first().is_some_and(|(_, ms, _)| *ms <= newest_ms) {
+            return "400 X";
+        }
+        newest_ms = points.last().map_or(newest_ms, |(_, ms, _)| *ms);
+        "200 OK"
+    });
+    world.write(1, 0..200);
+    world.written.retain(|(_, ms, _)| *ms > (START_S + 2) * 1_000);
+    world.assert_all_arrive().await;
+    assert_eq!(world.metric("dropped"), 3.0);
+}
+
+#[tokio::test]
 async fn rejection_of_everything_costs_a_bounded_number_of_requests() {
     let mut world = World::start().await;
     world.remote.answer(|points| if points.is_empty() { "200 OK" } else { "400 X" });
