@@ -66,8 +66,8 @@ impl SampleExtent {
         let average = sampled / (count - 1) as f64;
         let threshold = average * 1.1;
         let bounded = |gap: f64| if gap >= threshold { average / 2.0 } else { gap };
-        let before = bounded((first_ms - start_ms) as f64 / 1000.0);
-        let after = bounded((end_ms - last_ms) as f64 / 1000.0);
+        let before = bounded(first_ms.saturating_sub(start_ms) as f64 / 1000.0);
+        let after = bounded(end_ms.saturating_sub(last_ms) as f64 / 1000.0);
         Some(SampleExtent { sampled, before, after })
     }
 
@@ -184,5 +184,13 @@ mod tests {
         assert_eq!(lost_to_resets(&[1.0, 5.0, 2.0, 3.0]), 5.0);
         assert_eq!(irate(&window(&times, &[1.0, 5.0, 9.0, 3.0]), &[]), 0.2);
         assert_eq!(resets(&window(&times, &[1.0, 0.0, 2.0, 1.0]), &[]), 2.0);
+    }
+
+    #[test]
+    fn unbounded_range_extends_by_half_an_interval() {
+        for ends in [(1_000, 3_000), (-3_000, -1_000)] {
+            let extent = SampleExtent::new(ends, 3, (i64::MIN, i64::MAX)).unwrap();
+            assert_eq!(extent.extrapolate(false, 1.0, (10.0, 12.0, 0.0)), 3.0);
+        }
     }
 }
