@@ -104,22 +104,28 @@ impl Outage {
         eventually("backfill", delivered).await;
         survivor.stop().await;
 
-        let selector = format!("{{node=\"{SURVIVOR}\"}}");
+        let api = PrometheusApi::of(cluster).await;
+        let labels = format!("node=\"{SURVIVOR}\",job=\"quorate\"");
         let exported = async || {
             let stored = cluster.node(SURVIVOR).await.delivery.unwrap_or_default().stored;
-            let series = deployment.victoria.export(&selector).await;
-            let is_sampled = |name: &str| name.starts_with("node_") || name.starts_with("quorate_agent_");
-            let sampled = series.iter().filter(|(labels, _)| is_sampled(&labels["__name__"]));
-            let count =
-                sampled.flat_map(|(_, samples)| samples.values()).filter(|value| !value.is_nan()).count();
-            let loads = series.iter().filter(|(labels, _)| labels["__name__"] == "node_load1");
-            let loads =
-                loads.flat_map(|(_, samples)| samples.values()).filter(|value| !value.is_nan()).count();
-            (count as u64 >= stored).then_some(loads).ok_or_else(|| format!("{count} of {stored} samples"))
+            let sampled =
+                deployment.victoria.export(&format!("{{{labels},__name__!~\"up|ALERTS.*\"}}")).await;
+            let times = |name: Option<&str>| {
+                let series =
+                    sampled.iter().filter(|(labels, _)| name.is_none_or(|name| labels["__name__"] == name));
+                let samples = series.flat_map(|(_, samples)| samples).filter(|(_, value)| !value.is_nan());
+                samples.map(|(at_ms, _)| *at_ms).collect::<Vec<_>>()
+            };
+            let (count, loads) = (times(None).len() as u64, times(Some("node_load1")));
+            let queried = api.query(&format!("count_over_time(node_load1{{{labels}}}[1h])")).await;
+            // A resent frame may be stored twice, if its timestamp changed.
+            let is_whole =
+                count >= stored && queried.iter().map(|(_, count)| *count).eq([loads.len() as f64]);
+            is_whole
+                .then_some(())
+                .ok_or_else(|| format!("{count} of {stored} samples, {queried:?} of {loads:?}"))
         };
-        let loads = eventually("the export", exported).await;
-        let query = format!("count_over_time(node_load1{selector}[1h])");
-        PrometheusApi::of(cluster).await.until(&query, &[loads as f64]).await;
+        eventually("every sample", exported).await;
     }
 }
 
@@ -144,7 +150,8 @@ async fn leader_is_killed_and_its_disk_deleted() {
 
     let alert = outage.client(&["alerts", "show", &id]).await;
     assert_eq!((&alert["state"], &alert["ack"]), (&"acknowledged".into(), &acknowledged["ack"]));
-    assert_eq!(outage.client(&["silence", "list"]).await["silences"][0]["id"], silence["id"]);
+    assert_eq!(outage.client(&["silence", "list"]).await["silences"][0]["id"], silence["silences"][0]["id"]);
+    assert!(silence["silences"][0]["id"].is_string(), "{silence}");
     outage.finish().await;
 }
 
