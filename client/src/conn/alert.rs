@@ -56,7 +56,7 @@ impl Connection {
             let left = question.limit.saturating_sub(u32::try_from(alerts.len()).unwrap_or(u32::MAX));
             let request = self.request(question.page(left.min(PAGE), page_token));
             let page = self.call(action, self.alert().list_alerts(request)).await?;
-            self.note_unreachable(&page.unreachable_shards, super::shard::ALERTS);
+            self.note_unreachable(&page.unreachable_shards, super::shard::Effect::Alerts);
             alerts.extend(all::<_, view::Alert>(page.alerts));
             page_token = page.next_page_token;
             if page_token.is_empty() || alerts.len() >= question.limit as usize {

@@ -62,8 +62,8 @@ const PAGES_MAX: usize = 1000;
 pub struct Connection {
     channel: Channel,
     limit: Duration,
-    /// By shard.
-    warnings: Arc<Mutex<BTreeMap<String, String>>>,
+    /// The effect and the reason, by shard.
+    unreachable: Arc<Mutex<BTreeMap<String, (shard::Effect, String)>>>,
 }
 
 impl Connection {
@@ -79,14 +79,14 @@ impl Connection {
 
     /// Wraps an existing channel; `limit` is the timeout for each call.
     pub fn over(channel: Channel, limit: Duration) -> Connection {
-        Connection { channel, limit, warnings: Arc::default() }
+        Connection { channel, limit, unreachable: Arc::default() }
     }
 
     /// The health of one cluster, or of all if the name is empty.
     pub async fn health(&self, cluster: &str) -> Result<view::HealthReport, CallError> {
         let request = v1::GetHealthRequest { cluster: cluster.to_owned() };
         let answer = self.call("read the health", self.cluster().get_health(self.request(request))).await?;
-        self.note_unreachable(&answer.unreachable_shards, shard::STATUS);
+        self.note_unreachable(&answer.unreachable_shards, shard::Effect::Status);
         Ok(answer.into())
     }
 
@@ -97,7 +97,7 @@ impl Connection {
         for _ in 0..PAGES_MAX {
             let request = v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 0, page_token };
             let page = self.call("list nodes", self.cluster().list_nodes(self.request(request))).await?;
-            self.note_unreachable(&page.unreachable_shards, shard::STATUS);
+            self.note_unreachable(&page.unreachable_shards, shard::Effect::Status);
             nodes.extend(convert::all(page.nodes));
             page_token = page.next_page_token;
             if page_token.is_empty() {

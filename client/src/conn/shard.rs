@@ -4,24 +4,37 @@ use super::Connection;
 use quorate_proto::v1::UnreachableShard;
 use std::sync::PoisonError;
 
-pub(super) const STATUS: &str = "the state of its clusters is unknown";
-pub(super) const ALERTS: &str = "its alerts are missing";
-pub(super) const SILENCES: &str = "its silences may differ";
-pub(super) const SILENCE_CHANGE: &str = "the change takes effect there once it is reachable again";
+/// What an unreachable shard means for a call. A command that makes several calls reports the greatest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Effect {
+    Silences,
+    Status,
+    Alerts,
+    SilenceChange,
+}
 
 impl Connection {
-    /// Records the shards that a response lacks. A later `effect` replaces an earlier one.
-    pub(super) fn note_unreachable(&self, shards: &[UnreachableShard], effect: &str) {
-        let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Records the shards that a response lacks.
+    pub(super) fn note_unreachable(&self, shards: &[UnreachableShard], effect: Effect) {
+        let mut unreachable = self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
         for UnreachableShard { name, reason, .. } in shards {
-            warnings
-                .insert(name.clone(), format!("warning: shard {name} is unreachable, so {effect}: {reason}"));
+            let (greatest, _) = unreachable.entry(name.clone()).or_insert_with(|| (effect, reason.clone()));
+            *greatest = effect.max(*greatest);
         }
     }
 
     /// One warning for each shard that a response lacked.
     pub fn warnings(&self) -> Vec<String> {
-        self.warnings.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        let warning = |(name, (effect, reason)): (&String, &(Effect, String))| {
+            let effect = match effect {
+                Effect::Silences => "its silences may differ",
+                Effect::Status => "the state of its clusters is unknown",
+                Effect::Alerts => "its alerts are missing",
+                Effect::SilenceChange => "the change takes effect there once it is reachable again",
+            };
+            format!("warning: shard {name} is unreachable, so {effect}: {reason}")
+        };
+        self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).iter().map(warning).collect()
     }
 }
 

@@ -31,7 +31,7 @@ impl Connection {
         for _ in 0..PAGES_MAX {
             let request = v1::ListSilencesRequest { with_ended, page_size: 0, page_token };
             let page = self.call(action, self.silence().list_silences(self.request(request))).await?;
-            self.note_unreachable(&page.unreachable_shards, shard::SILENCES);
+            self.note_unreachable(&page.unreachable_shards, shard::Effect::Silences);
             silences.extend(all::<_, view::Silence>(page.silences));
             page_token = page.next_page_token;
             if page_token.is_empty() {
@@ -53,7 +53,7 @@ impl Connection {
             silence_id: String::new(),
         });
         let made = self.call(action, self.silence().create_silence(request)).await?;
-        self.note_unreachable(&made.unreachable_shards, shard::SILENCE_CHANGE);
+        self.note_unreachable(&made.unreachable_shards, shard::Effect::SilenceChange);
         made.silence.map(Into::into).ok_or(CallError::Answer { action, problem: "has no silence" })
     }
 
@@ -61,7 +61,7 @@ impl Connection {
     pub async fn end_silence(&self, id: &str) -> Result<(), CallError> {
         let request = self.request(v1::EndSilenceRequest { silence_id: id.to_owned() });
         let ended = self.call("end the silence", self.silence().end_silence(request)).await?;
-        self.note_unreachable(&ended.unreachable_shards, shard::SILENCE_CHANGE);
+        self.note_unreachable(&ended.unreachable_shards, shard::Effect::SilenceChange);
         Ok(())
     }
 

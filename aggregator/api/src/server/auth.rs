@@ -119,6 +119,9 @@ pub const METHODS: &[(&str, &[Role])] = &[
 /// Interval between checks for certificates that have expired or been superseded.
 const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 
+/// How long an enrolment may take to reach the other shards.
+const PROPAGATION_MS: i64 = 10_000;
+
 /// The state against which every call is checked.
 #[derive(Clone)]
 pub struct Gate {
@@ -241,6 +244,9 @@ impl Gate {
         let looked = self.look(peer, certificate, self.clock.now());
         let principal = looked.map_err(|denied| match denied {
             Denied::Copied { .. } => Status::failed_precondition(denied.to_string()),
+            Denied::Unknown { .. } if self.may_be_new(certificate) => {
+                Status::unavailable("this shard has not seen the node's enrolment yet")
+            }
             _ => Status::unauthenticated(denied.to_string()),
         })?;
         let principal = crate::shard::on_behalf(principal, headers)?;
@@ -252,6 +258,13 @@ impl Gate {
             return Err(Status::permission_denied(format!("role {} may not call {path}", principal.role)));
         }
         Ok(principal)
+    }
+
+    /// Whether a node enrolled so recently, at another shard, that the auth cache may not have it yet.
+    fn may_be_new(&self, certificate: &PeerCertificate) -> bool {
+        let age_ms = |enrolled_ms| self.clock.now().wall.as_millis().saturating_sub(enrolled_ms);
+        self.roster.borrow().placement().is_some()
+            && certificate.generation.is_some_and(|it| age_ms(it.enrolment) < PROPAGATION_MS)
     }
 
     /// Authenticates a peer, and reports a first use or a copy of its key.

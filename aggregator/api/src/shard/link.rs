@@ -3,18 +3,17 @@
 
 use super::{LIST_DEADLINE, Shards};
 use quorate_common::clock::Clock;
-use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
 use quorate_identity::placement::Shard;
 use quorate_notify::handle::Notify;
 use quorate_proto::connect::{Options, any_channel};
 use quorate_proto::convert::timestamp;
-use quorate_proto::status::reason;
 use quorate_proto::v1::shard_service_client::ShardServiceClient;
 use quorate_proto::v1::{self, UnreachableShard};
 use rustls::ClientConfig;
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -103,7 +102,7 @@ impl Link {
 
     async fn session(&self, shards: &Shards, tls: &TlsSource) -> Result<Infallible, String> {
         let connected = any_channel(&self.shard.addresses, tls()?, Options::CALL).await;
-        let (address, channel) = connected.map_err(|error| chain(&error))?;
+        let (address, channel) = connected.map_err(|error| format!("{error}: {}", root_cause(&error)))?;
         let (mut client, shard) = (ShardServiceClient::new(channel.clone()), &self.shard.name);
         loop {
             let response = within(LIST_DEADLINE, client.ping_shard(v1::PingShardRequest {})).await;
@@ -164,6 +163,15 @@ pub(super) async fn within<T>(
 ) -> Result<T, Status> {
     let late = || Status::cancelled(format!("no response within {} s", deadline.as_secs()));
     timeout(deadline, call).await.unwrap_or_else(|_| Err(late()))
+}
+
+/// A transport error's chain repeats itself, and the text is shown beside every node of the shard.
+fn root_cause(error: &dyn Error) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
+}
+
+fn reason(status: &Status) -> String {
+    status.source().map_or_else(|| status.message().to_owned(), root_cause)
 }
 
 fn ping_error(status: &Status) -> String {
