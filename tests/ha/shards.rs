@@ -91,23 +91,30 @@ async fn alerts_are_changed_where_they_live(fleet: &Fleet) {
     let pages = [&first, &second].map(|page| column(&page["data"]["alerts"], "/id"));
     assert_eq!(pages.concat(), column(&alerts["alerts"], "/id"));
 
-    let acknowledge = async |name: &str, role| {
-        let channel = until_leading(&fleet.main.person(name, role).await, &main.grpc).await;
+    let viewer = until_leading(&fleet.main.person("vera", v1::Role::Viewer).await, &main.grpc).await;
+    let operator = until_leading(&fleet.main.person("olga", v1::Role::Operator).await, &main.grpc).await;
+    let acknowledge = async |channel| {
         let request =
             v1::AcknowledgeAlertRequest { alert_id: id_of("db1")[..8].into(), ..Default::default() };
         AlertServiceClient::new(channel).acknowledge_alert(request).await.map(tonic::Response::into_inner)
     };
-    assert_eq!(acknowledge("vera", v1::Role::Viewer).await.unwrap_err().code(), Code::PermissionDenied);
-    let alert = acknowledge("olga", v1::Role::Operator).await.unwrap().alert.unwrap();
+    assert_eq!(acknowledge(viewer).await.unwrap_err().code(), Code::PermissionDenied);
+    // On a stalled machine, a shard may be unreachable for a moment.
+    let accepted = async || acknowledge(operator.clone()).await.map_err(|status| status.to_string());
+    let alert = eventually("the acknowledgement", accepted).await.alert.unwrap();
     assert_eq!((alert.id, &*alert.ack.unwrap().acknowledged_by), (id_of("db1"), "olga"));
     let line = format!("PATCH /api/v1/alerts/{}", id_of("web1"));
-    let changed = fleet.http(east, &line, r#"{"status": "acknowledged"}"#).await;
-    assert!(
-        changed.json()["data"]["ack"]["acknowledged_by"].as_str().unwrap().contains("robot"),
-        "{changed:?}"
-    );
-    let text = fleet.until_cli("alerts", 0).await;
-    assert!(text.contains("db1") && text.contains("web1"), "{text}");
+    let changed = eventually(&line, async || {
+        let answer = fleet.http(east, &line, r#"{"status": "acknowledged"}"#).await;
+        if answer.status == 200 { Ok(answer.json()) } else { Err(answer.body) }
+    });
+    let changed = changed.await;
+    assert!(changed["data"]["ack"]["acknowledged_by"].as_str().unwrap().contains("robot"), "{changed}");
+    eventually("both alerts in the CLI", async || {
+        let text = fleet.until_cli("alerts", 0).await;
+        (text.contains("Node db1 is down") && text.contains("Node web1 is down")).then_some(()).ok_or(text)
+    })
+    .await;
 
     fleet.until_cli("silence add node=db1 --for 1h", 0).await;
     let id = fleet.until(east, "/api/v2/silences", |it| list(it).len() == 1).await[0]["id"].take();
@@ -172,4 +179,11 @@ async fn a_lost_shard_is_never_left_out() {
         status.contains("shard east does not monitor it").then_some(()).ok_or(status)
     })
     .await;
+
+    // Both agree that `db` is no longer on `east`, and its agent follows.
+    let fleet = fleet.reassign("other").await;
+    let viewer = PrometheusApi { address: fleet.main.doors.http.clone(), ..viewer };
+    viewer.until(r#"quorate_shard_up{config=""}"#, &[1.0]).await;
+    assert_eq!(viewer.query(r#"quorate_shard_up{config="differs"}"#).await, []);
+    viewer.until(r#"quorate_node_up{node="db1"}"#, &[1.0]).await;
 }

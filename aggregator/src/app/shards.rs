@@ -17,6 +17,7 @@ use quorate_identity::ca::Authority;
 use quorate_identity::init::StatePaths;
 use quorate_identity::placement::Placement;
 use quorate_ingest::samples::{InternalBatch, Value};
+use quorate_promql::cell::STALE;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +71,7 @@ pub(super) fn start(
     let (peers, stop) = (shards.clone(), shutdown.clone());
     shutdown.spawn("shard metrics", async move {
         while tokio::time::timeout(METRIC_EVERY, stop.asked()).await.is_err() {
-            let values = peers.peers().filter_map(|peer| shard_up(&peer)).collect();
+            let values = peers.peers().flat_map(|peer| shard_up(&peer)).collect();
             writer.keep(InternalBatch { source: "shards".into(), at: clock.now().wall, values });
         }
     });
@@ -84,10 +85,16 @@ fn client_tls(paths: &StatePaths, authority: &Authority) -> Result<Arc<rustls::C
     tls::client_config(&roots, Some(own)).map(Arc::new)
 }
 
-fn shard_up(peer: &PeerState<'_>) -> Option<Value> {
-    let differs = (peer.agrees == Some(false)).then_some(("config", "differs"));
-    let labels = Labels::new([("shard", peer.name)].into_iter().chain(differs)).ok()?;
-    Some(Value { metric: catalog::SHARD_UP.name.into(), labels, value: peer.agrees.is_some().into() })
+/// A shard's series with and without the label `config`. One of them is stale, which also ends a series that the
+/// previous run wrote.
+fn shard_up(peer: &PeerState<'_>) -> Vec<Value> {
+    let series = |differs: bool| {
+        let labels = [("shard", peer.name)].into_iter().chain(differs.then_some(("config", "differs")));
+        let value =
+            if differs == (peer.agrees == Some(false)) { peer.agrees.is_some().into() } else { STALE };
+        Some(Value { metric: catalog::SHARD_UP.name.into(), labels: Labels::new(labels).ok()?, value })
+    };
+    [false, true].into_iter().filter_map(series).collect()
 }
 
 /// Drops the connections and state of nodes that leave this shard: by an edit, or by removal on another shard. An agent

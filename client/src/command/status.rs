@@ -235,6 +235,11 @@ mod tests {
         check(&[(Healthy, Q::Unknown)], 3);
         check(&[(Unknown, Q::Unknown), (Degraded, Q::Lost), (Healthy, Q::Available)], 2);
         check(&[(Unhealthy, Q::Available)], 2);
+        let mut report = report();
+        report.clusters.retain(|cluster| cluster.status == Healthy);
+        assert_eq!(exit_code(&report), 0);
+        report.unreachable_shards.push("east".into());
+        assert_eq!(exit_code(&report), 3);
     }
 
     #[tokio::test]

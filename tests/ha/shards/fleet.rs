@@ -67,6 +67,13 @@ impl Fleet {
         }
     }
 
+    /// Restarts the shard `default` with another cluster on `east`.
+    pub async fn reassign(mut self, cluster: &str) -> Fleet {
+        self.main.configure(&config(&self.main, &self.east_host, ("default", cluster)));
+        self.main = self.main.restart_aggregator().await;
+        self
+    }
+
     pub async fn east_channel(&self) -> Channel {
         until_leading(&self.main.admin(), &self.east.1.grpc).await
     }
