@@ -72,6 +72,7 @@ async fn answer(stream: TcpStream, loki: Arc<watch::Sender<Loki>>) -> Option<()>
     while !head.ends_with("\r\n\r\n") {
         stream.read_line(&mut head).await.ok().filter(|bytes| *bytes > 0)?;
     }
+    head.make_ascii_lowercase();
     let mut body =
         vec![0; head.lines().find_map(|line| line.strip_prefix("content-length: "))?.parse().ok()?];
     stream.read_exact(&mut body).await.ok()?;

@@ -115,6 +115,7 @@ async fn victoria_metrics_has_the_lost_history_and_its_outage_is_reported() {
     let past = [("query", METRIC), ("time", &time)];
     assert_eq!(get(&api, "query", &past).await["data"]["result"][0]["metric"]["node"], "n1");
 
+    api.until("count(quorate_remote_read_requests_total)", &[2.0]).await;
     victoria.stop(Signal::KILL).await;
     for answer in [get(&api, "query", &past).await, get(&api, "labels", &[]).await] {
         let warning = answer["warnings"][0].as_str().unwrap_or_default();

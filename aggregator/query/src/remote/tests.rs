@@ -224,6 +224,9 @@ fn limits_apply_to_remote_samples() {
         |samples_max, bytes_max| Budget::new(Limits { samples_max, bytes_max, series_max: 9 }, &|| None);
     assert_eq!(overrun(limited(300, 1 << 20)), Overrun::Samples(300));
     assert_eq!(overrun(limited(1_000, 4_000)), Overrun::Bytes(4_000));
+    let at = Options::instant(TAKEOVER_S * 1_000);
+    let (values, warning) = ask(&store, "max_over_time(x[1d])", at, &mut limited(300, 1 << 20)).unwrap();
+    assert!(values == [TAKEOVER_S as f64] && warning.contains("too many samples"), "{values:?} {warning}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::synthesize::RollupStatistic;
 use super::{RequestedResolution, ResolutionSource, shared};
 use crate::remote::{Extent, RemotePart, failure_warning, merge, rollups_for, takeover_warning};
-use quorate_promql::{Budget, Error, Need, Selection, SharedSeries};
+use quorate_promql::{Budget, Error, Need, Overrun, Selection, SharedSeries};
 
 impl ResolutionSource<'_> {
     /// The warnings so far: the result may lack samples.
@@ -29,6 +29,12 @@ impl ResolutionSource<'_> {
         part
     }
 
+    fn prefers_rollups(&self, need: &Need<'_>) -> bool {
+        self.asked == RequestedResolution::Auto
+            && RollupStatistic::of(need.function).is_some()
+            && rollups_for(need.span_ms()).is_some()
+    }
+
     /// The merged series; `None` if the local store alone is to answer, which includes a failure of the remote one.
     pub(super) fn with_remote(
         &self,
@@ -41,6 +47,13 @@ impl ResolutionSource<'_> {
         let remote = match part.samples(selection, need, &mut trial) {
             Ok(remote) if remote.is_empty() => return Ok(None),
             Ok(remote) => remote,
+            // As with too many local samples, a long graph is then drawn from rollups.
+            Err(Error::Overrun(Overrun::Samples(_) | Overrun::Bytes(_))) if self.prefers_rollups(need) => {
+                let text = "the result has only local data: the remote store has too many samples for this \
+                            range; shorten it or select fewer series";
+                self.warnings.borrow_mut().insert(text.to_owned());
+                return Ok(None);
+            }
             Err(error) => {
                 self.warnings.borrow_mut().insert(failure_warning(error)?);
                 return Ok(None);
