@@ -276,6 +276,6 @@ mod tests {
         assert_eq!((merged.limits.door.connections_max, merged.log.level), (7, telemetry::Level::Debug));
         // A new section may need adding to both `needs_restart` and `merged`.
         let keys = serde_json::to_value(&old).unwrap().as_object().unwrap().len();
-        assert_eq!(keys, 20, "a section was added or removed");
+        assert_eq!(keys, 21, "a section was added or removed");
     }
 }
