@@ -6,7 +6,8 @@ use crate::init::{InitError, StatePaths, replace};
 use quorate_common::atomic_file;
 use quorate_common::model::node::is_name;
 use quorate_common::model::time::WallTime;
-use quorate_common::tls::load_certificates;
+use quorate_common::tls::{load_certificates, sha256, spki_sha256};
+use rcgen::PublicKeyData;
 use std::path::{Path, PathBuf};
 
 /// What another host needs, as PEM. It contains private keys.
@@ -110,7 +111,12 @@ impl Bundle {
         write(&ca.root_certificate, &self.roots)?;
         write(&ca.intermediate_key, &self.intermediate_key)?;
         write(&ca.intermediate_certificate, &self.intermediates)?;
-        Authority::load(dir)
+        let authority = Authority::load(dir)?;
+        // Loading does not check this, and certificates signed with another key would be refused by every peer.
+        let key = sha256(&authority.issuer.key().subject_public_key_info());
+        let certificates = load_certificates(&ca.intermediate_certificate)?;
+        let is_matching = certificates.iter().all(|one| spki_sha256(one).is_ok_and(|hash| hash == key));
+        if is_matching { Ok(authority) } else { Err(CaError::Foreign(ca.intermediate_key)) }
     }
 
     fn write_admin(&self, paths: &StatePaths) -> Result<(), ImportError> {
