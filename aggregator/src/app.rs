@@ -48,6 +48,7 @@ mod scrape;
 mod services;
 mod shards;
 mod start;
+mod state;
 mod status;
 mod storage;
 mod web;
@@ -77,19 +78,16 @@ use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, Progress};
 use quorate_common::telemetry::LogLevelHandle;
-use quorate_db::{Location, Postgres};
+use quorate_db::Location;
 use quorate_health::task;
-use quorate_identity::ca::Authority;
-use quorate_identity::generation::grace;
-use quorate_identity::init::StatePaths;
 use quorate_identity::registry::Registry;
 use quorate_ingest::connections::Agents;
-use quorate_ingest::samples::{Intake, InternalWriter};
 use quorate_limits::Limits;
 use quorate_rules::RuleSet;
 use reload::{Reload, ReloadTargets};
 use services::Parts;
 use start::{open_listeners, start};
+use state::State;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::History;
@@ -175,48 +173,6 @@ impl Settings {
     }
 }
 
-/// The opened and locked state directory.
-struct State {
-    paths: StatePaths,
-    registry: Registry,
-    lock: StateLock,
-}
-
-impl State {
-    /// Locks a state directory that has a CA.
-    fn lock(config: &Config) -> Result<StateLock, Failure> {
-        let paths = StatePaths::below(&config.state_dir);
-        if paths.authority.try_exists().is_ok_and(|found| !found) {
-            let dir = config.state_dir.display();
-            return Err(Failure::Failed(format!(
-                "`{dir}` contains no CA: run `quorate-aggregator init` first"
-            )));
-        }
-        StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))
-    }
-
-    /// `lock` is the standby's. `postgres` has passed [`database::check`].
-    async fn open(
-        config: &Config,
-        postgres: Option<&Postgres>,
-        lock: Option<StateLock>,
-    ) -> Result<State, Failure> {
-        let (paths, lock) =
-            (StatePaths::below(&config.state_dir), lock.map_or_else(|| State::lock(config), Ok)?);
-        let authority = Authority::load(&paths.authority).map_err(|error| Failure::failed(&error))?;
-        let grace = grace(Duration::from_secs(config.identity.node_leaf_s.into()));
-        if postgres.is_none() {
-            database::diagnose(None, &paths).await?;
-            reserve::pin(&paths).await?;
-        }
-        let registry = database::open_registry(postgres, &paths, authority.trust_domain()).await?;
-        let registry = registry.with_grace(grace).await.map_err(|error| Failure::failed(&error))?;
-        let registry = registry.with_placement(shards::placement(config)).await;
-        let registry = registry.map_err(|error| Failure::failed(&error))?;
-        Ok(State { paths, registry, lock })
-    }
-}
-
 /// Opens the on-disk state and binds the ports, without accepting connections yet.
 async fn build(
     loaded: Loaded<Config>,
@@ -241,9 +197,7 @@ async fn build(
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
     let agents = agents.with_leadership(checkpoints.as_ref().map(|task| task.leadership()));
     let verdicts = watch::Sender::new(Arc::new(Snapshot::empty()));
-    let intake = Arc::new(Intake::new(history.store.clone()));
-    let keeper = InternalWriter::begin(intake.clone(), verdicts.subscribe());
-    let keeper = keeper.map_err(|error| Failure::failed(&error))?;
+    let (intake, keeper) = history.writers(verdicts.subscribe())?;
     let rules = RuleManager::open(registry.clone(), settings.rules.subscribe(), wall.clone()).await;
     let rules = rules.map_err(|error| Failure::failed(&error))?.with_logs(alert::logs(&history.logs));
     let sources = alert::Sources {

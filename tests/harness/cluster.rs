@@ -2,6 +2,7 @@
 
 use crate::Programs;
 use crate::door::{Files, enrol_person};
+use crate::launch::{listen, reserve};
 use crate::netns::Host;
 use crate::process::{Ended, Process};
 use crate::swarm::{Identity, enrol};
@@ -47,7 +48,7 @@ pub struct Cluster {
     pub(crate) programs: Programs,
     /// The aggregator's environment at every start.
     variables: Vec<(String, String)>,
-    /// Its ports, see [`reserve`].
+    /// Its ports, which stay reserved while it is down.
     ports: [TcpSocket; 2],
     // Dropped last, after the processes that write to it.
     dir: TempDir,
@@ -344,59 +345,4 @@ impl Cluster {
         let at = self.recorder.until(&what, limit, |record| record.became(node, liveness, since)).await;
         at.since(since)
     }
-}
-
-/// Reserves a port so that no other test gets it while the aggregator is down. The socket never listens, so the
-/// aggregator can bind the port, and connections are refused when it is not running.
-pub(crate) fn reserve(address: &str) -> TcpSocket {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.set_reuseaddr(true).unwrap();
-    socket.bind(format!("{address}:0").parse().unwrap()).unwrap();
-    socket
-}
-
-/// Starts the aggregator and waits until it listens.
-pub(crate) async fn listen(
-    programs: &Programs,
-    dir: &Path,
-    (grpc, enrol): (&str, &str),
-    variables: &[(String, String)],
-) -> (Process, Doors) {
-    let (state, ready) = (dir.join("aggregator"), dir.join("ready.json"));
-    // Remove the stale ready file of an earlier start.
-    std::fs::remove_file(&ready).ok();
-    let http = variables.iter().find(|(name, _)| name == "QUORATE_LISTEN__HTTP");
-    let flags = [
-        "run",
-        "--stop-on-stdin-eof",
-        "--listen-grpc",
-        grpc,
-        "--listen-enrol",
-        enrol,
-        "--listen-http",
-        http.map_or("127.0.0.1:0", |(_, address)| address),
-    ]
-    .map(OsStr::new);
-    let files = [OsStr::new("--dir"), state.as_ref(), "--ready-file".as_ref(), ready.as_ref()];
-    let config = dir.join(CONFIG);
-    let configured = [OsStr::new("--config"), config.as_ref()];
-    let configured = if config.try_exists().unwrap() { &configured[..] } else { &[] };
-    let args = [&flags[..], &files[..], configured].concat();
-    let variables: Vec<_> = variables.iter().map(|(name, value)| (&**name, &**value)).collect();
-    let mut aggregator = Process::start_with(dir, "aggregator", &programs.aggregator, (&args, &variables));
-    let mut look = tokio::time::interval(Duration::from_millis(20));
-    let written = async {
-        loop {
-            look.tick().await;
-            if let Ok(text) = std::fs::read(&ready) {
-                return serde_json::from_slice::<Doors>(&text).unwrap();
-            }
-        }
-    };
-    let doors = tokio::select! {
-        doors = written => doors,
-        status = aggregator.ended() => panic!("the aggregator ended with {status}"),
-    };
-    assert_eq!(doors.pid, aggregator.pid);
-    (aggregator, doors)
 }

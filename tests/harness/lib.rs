@@ -21,6 +21,7 @@ pub mod door;
 pub mod exporter;
 pub mod figure;
 pub mod http;
+mod launch;
 pub mod netns;
 pub mod pair;
 pub mod process;

@@ -3,8 +3,9 @@
 //! Start the cluster with `DATABASE_URL` among its variables.
 
 use crate::Programs;
-use crate::cluster::{CONFIG, Cluster, Doors, LOOPBACK, listen, reserve};
+use crate::cluster::{CONFIG, Cluster, Doors, LOOPBACK};
 use crate::door::Files;
+use crate::launch::{listen, reserve};
 use crate::process::Process;
 use crate::scraping::eventually;
 use crate::watch::Recorder;

@@ -2,13 +2,16 @@
 
 use crate::config::Config;
 use quorate_common::clock::{Clock, SlewedClock};
+use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::rng::{Rng, SystemRng};
+use quorate_ingest::samples::{Intake, InternalWriter};
 use quorate_logstore::LogStore;
 use quorate_tsdb::db::{Db, Report, Running, StoreError};
 use std::path::Path;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// The aggregator's own clock, used for all timestamps.
 pub type OwnClock = Arc<SlewedClock<Arc<dyn Clock>>>;
@@ -52,6 +55,17 @@ impl History {
         }
         let logs = super::logs::open(config, clock).await?;
         Ok(History { store, logs, running })
+    }
+
+    /// The admission of samples that do not come from agents, and the writer of the aggregator's own series.
+    pub fn writers(
+        &self,
+        health: watch::Receiver<Arc<Snapshot>>,
+    ) -> Result<(Arc<Intake>, InternalWriter), Failure> {
+        let intake = Arc::new(Intake::new(self.store.clone()));
+        let writer =
+            InternalWriter::begin(intake.clone(), health).map_err(|error| Failure::failed(&error))?;
+        Ok((intake, writer))
     }
 
     /// Flushes pending samples and stops the threads.

@@ -4,21 +4,27 @@ use super::Config;
 use quorate_common::config::Environment;
 use quorate_common::program::Failure;
 use quorate_db::Postgres;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The section `[database]`. With a URL, shared state is in PostgreSQL instead of SQLite files in the state directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Database {
     /// A file that contains a `postgres://` URL. The environment variable `DATABASE_URL` overrides it.
-    pub url_file: Option<PathBuf>,
+    pub url_file: PathBuf,
+}
+
+impl Database {
+    fn url_file(&self) -> Option<&Path> {
+        Some(&*self.url_file).filter(|file| !file.as_os_str().is_empty())
+    }
 }
 
 impl Config {
     /// The configured PostgreSQL database, if any.
     pub(crate) fn postgres(&self) -> Result<Option<Postgres>, Failure> {
         let given = Environment::capture().get("DATABASE_URL").map(str::to_owned);
-        let url = match (given.filter(|url| !url.is_empty()), &self.database.url_file) {
+        let url = match (given.filter(|url| !url.is_empty()), self.database.url_file()) {
             (Some(url), _) => url,
             (None, Some(file)) => std::fs::read_to_string(file).map_err(|error| {
                 Failure::Configuration(format!(

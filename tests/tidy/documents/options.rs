@@ -70,6 +70,8 @@ pub const PROGRAMS: &[Program] = &[
             ("Config", "aggregator/src/config.rs"),
             ("Listen", "aggregator/src/config.rs"),
             ("Advertise", "aggregator/src/config.rs"),
+            ("database::Database", "aggregator/src/config/database.rs"),
+            ("ha::Ha", "aggregator/src/config/ha.rs"),
             ("quorate_identity::Config", "aggregator/identity/src/config.rs"),
             ("Limits", "aggregator/limits/src/lib.rs"),
             ("ListenerLimits", "aggregator/limits/src/lib.rs"),
