@@ -39,7 +39,7 @@ pub enum OpenError {
     Encoding(String),
     /// The database was initialised with another CA.
     #[error(
-        "the PostgreSQL database belongs to another CA: use an empty database, or copy `ca/` from one of its aggregators"
+        "the PostgreSQL database belongs to another CA: use an empty database, or `ca import` what `ca export` writes on one of its aggregators"
     )]
     OtherAuthority,
     /// A migration failed.

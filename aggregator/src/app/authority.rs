@@ -77,7 +77,7 @@ fn note(state: (Option<&Postgres>, &StatePaths), action: &'static str, now: Wall
         .map_err(|error| Failure::failed(&error))?;
     tracing::info!(
         class = "action",
-        "copy ca/ to every other aggregator that uses this database, and reload it"
+        "run `ca export` here, and `ca import` on every other aggregator that uses this database"
     );
     Ok(())
 }

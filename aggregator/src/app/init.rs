@@ -86,7 +86,7 @@ async fn prepare_empty(postgres: &Postgres) -> Result<(), Failure> {
     if !database::inspect(postgres).await?.is_empty() {
         return Err(Failure::Failed(format!(
             "the PostgreSQL database {postgres} is already initialised, so nothing was changed: use an empty database, \
-             or for a standby or another shard copy `ca/` from one of its aggregators instead of running `init`"
+             or set up a standby or another shard with `ca export` and `ca import` instead of `init`"
         )));
     }
     database::prepare(postgres).await
