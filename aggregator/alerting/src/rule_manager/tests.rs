@@ -127,7 +127,7 @@ fn api_rule_uses_configured_interval() {
 
 #[tokio::test]
 async fn only_init_narrows_the_default_presets() {
-    use quorate_identity::init::{Options, init, recover};
+    use quorate_identity::init::{Options, init_with, recover_with};
     let config = quorate_rules::config::Config { files: Vec::new(), ..Default::default() };
     let (rig, now) = (Rig::new(), SystemClock.now().wall);
     rig.files.send_replace(Arc::new(quorate_rules::load(&config).unwrap()));
@@ -140,11 +140,22 @@ async fn only_init_narrows_the_default_presets() {
     };
     let dir = rig.dir.path().to_owned();
     let (name, hosts) = ("aggregator".to_owned(), vec!["localhost".to_owned()]);
-    init(&Options { dir: dir.clone(), name, hosts, trust_domain: "quorate".into() }, now).await.unwrap();
-    recover(&dir, now).await.unwrap();
+    let postgres = match quorate_db::testing::location(&dir.join("registry.db")).await {
+        quorate_db::Location::Postgres(postgres) => Some(*postgres),
+        quorate_db::Location::File(_) => None,
+    };
+    let options = Options { dir: dir.clone(), name, hosts, trust_domain: "quorate".into() };
+    init_with(&options, postgres.as_ref(), now).await.unwrap();
+    recover_with(&dir, postgres.as_ref(), now).await.unwrap();
     assert!(!has_chat_rule().await);
 
-    std::fs::remove_file(dir.join("registry.db")).unwrap();
-    recover(&dir, now).await.unwrap();
+    if let Some(postgres) = &postgres {
+        let pool = quorate_db::Pool::for_postgres(postgres, 1).await;
+        quorate_db::query("DROP SCHEMA quorate CASCADE").execute(&pool).await.unwrap();
+        postgres.prepare().await.unwrap();
+    } else {
+        std::fs::remove_file(dir.join("registry.db")).unwrap();
+    }
+    recover_with(&dir, postgres.as_ref(), now).await.unwrap();
     assert!(has_chat_rule().await, "an empty registry is not a new installation");
 }
