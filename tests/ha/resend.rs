@@ -90,7 +90,7 @@ async fn samples_are_resent_or_declared_lost_when_the_leaders_disk_is_gone() {
 
     cluster.aggregator.kill();
     cluster.aggregator.ended().await;
-    std::fs::remove_dir_all(cluster.take_history()).unwrap();
+    cluster.take_history();
     victoria.resume().await;
     let standby = peer.start(&variables, &config).await;
     cluster.follow(standby).await;

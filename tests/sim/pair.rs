@@ -24,7 +24,7 @@ use quorate_common::model::backfill::Known;
 use quorate_common::rng::{Rng, SeededRng};
 
 const SEEDS: u64 = 40;
-/// Seconds without faults at the start, in which the clock offset reaches the database.
+/// Seconds without faults at the start.
 const CALM_S: u64 = 8;
 /// Seconds with faults: several spool segments.
 const ROUGH_S: u64 = 280;
@@ -90,6 +90,10 @@ impl Pair {
 
     fn run(&mut self) -> Result<(), String> {
         (0..CALM_S).for_each(|_| self.second(false));
+        // Without the clock offset in the database, a successor would measure its own.
+        while self.database.row.is_none() {
+            self.second(false);
+        }
         for _ in 0..ROUGH_S {
             self.fault();
             self.second(true);
@@ -98,11 +102,16 @@ impl Pair {
         self.remote.is_down = false;
         for second in 0..SETTLE_S {
             self.second(false);
+            // Until then, a Hello also lists deleted segments of earlier epochs.
+            self.agent.log.sync();
             if second > 20 && self.is_settled() {
                 return self.verdict();
             }
         }
-        Err(format!("it never settles: the agent holds {:?}", self.agent.log.held()))
+        let leader = self.hosts[self.database.holder].leader.as_ref();
+        let (held, ledgers) =
+            (self.agent.log.held(), leader.map(|leader| leader.aggregator.store.export_ledgers()));
+        Err(format!("it never settles: held {held:?}, due {:?}, ledgers {ledgers:?}", self.agent.log.due()))
     }
 
     fn fault(&mut self) {
@@ -143,7 +152,7 @@ impl Pair {
         self.elect();
         self.connect();
         self.exchange(is_rough);
-        (0..2).for_each(|host| self.checkpoint(host));
+        (0..2).for_each(|host| self.checkpoint(host, is_rough));
     }
 }
 

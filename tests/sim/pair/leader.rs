@@ -34,7 +34,7 @@ pub struct Database {
     pub term: u64,
     pub holder: usize,
     expires: u64,
-    row: Option<Vec<u8>>,
+    pub row: Option<Vec<u8>>,
 }
 
 #[derive(Default)]
@@ -50,7 +50,6 @@ pub struct Host {
 pub struct Leader {
     pub aggregator: Aggregator,
     pub checkpointer: Checkpointer,
-    held: watch::Sender<bool>,
     /// Ledgers, and their samples on the way to the remote store.
     pending: Option<(Checkpoint, Samples)>,
 }
@@ -94,7 +93,6 @@ impl Pair {
         let first = self.rng.below(2) as usize;
         for at in [first, 1 - first] {
             let Host { leader, is_paused: false, is_partitioned, .. } = &self.hosts[at] else { continue };
-            leader.iter().for_each(|leader| drop(leader.held.send_replace(!is_partitioned)));
             match leader.as_ref().map(|leader| leader.checkpointer.leadership().term) {
                 _ if *is_partitioned => {}
                 Some(term) if term == self.database.term => {
@@ -117,13 +115,8 @@ impl Pair {
         self.database.expires = self.time.second + LEASE_S;
         let row = self.database.row.as_ref().filter(|_| self.bug != Some(Bug::NoImport));
         let written = row.map(|row| (NODE, NodeCheckpoint::decode(row).expect("it was encoded")));
-        let held = watch::Sender::new(true);
-        let promotion = Promotion {
-            term: self.database.term,
-            held: held.subscribe(),
-            is_takeover,
-            exports: self.exports,
-        };
+        let held = watch::channel(true).1;
+        let promotion = Promotion { term: self.database.term, held, is_takeover, exports: self.exports };
         let checkpointer = Checkpointer::resume(written.into_iter().collect(), &store, promotion);
         let aggregator = Aggregator::new(disk, store, None);
         checkpointer
@@ -131,12 +124,12 @@ impl Pair {
             .take_inherited(NODE)
             .into_iter()
             .for_each(|lost| aggregator.delivery.inherit(lost));
-        self.hosts[host].leader = Some(Leader { aggregator, checkpointer, held, pending: None });
+        self.hosts[host].leader = Some(Leader { aggregator, checkpointer, pending: None });
     }
 
     /// Commits, and regularly exports and writes a checkpoint. Without an exporter, the remote store stands for the
     /// disks of former leaders.
-    pub(super) fn checkpoint(&mut self, host: usize) {
+    pub(super) fn checkpoint(&mut self, host: usize, is_rough: bool) {
         let now = self.clock(host);
         let Host { leader: Some(leader), is_paused: false, is_partitioned, .. } = &mut self.hosts[host]
         else {
@@ -151,7 +144,7 @@ impl Pair {
         if leader.pending.is_none() {
             leader.pending = Some((current.clone(), leader.samples()));
         }
-        let is_exported = !self.exports || (!self.remote.is_down && self.rng.below(3) == 0);
+        let is_exported = !self.exports || !is_rough || (!self.remote.is_down && self.rng.below(3) == 0);
         let mut replicated = leader.pending.take_if(|_| is_exported).map(|(ledgers, samples)| {
             self.remote.samples.extend(samples);
             ledgers
