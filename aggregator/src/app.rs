@@ -80,7 +80,6 @@ use quorate_common::systemd::{Notifier, Progress};
 use quorate_common::telemetry::LogLevelHandle;
 use quorate_db::Location;
 use quorate_health::task;
-use quorate_identity::registry::Registry;
 use quorate_ingest::connections::Agents;
 use quorate_limits::Limits;
 use quorate_rules::RuleSet;

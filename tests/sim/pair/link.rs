@@ -92,7 +92,6 @@ impl Pair {
         if self.hosts[host].is_paused {
             return if self.rng.below(8) == 0 {
                 self.cut()
-            } else {
             };
         }
         let Ok(messages) = session.due(&self.agent.spool, now) else { return self.cut() };
