@@ -139,12 +139,14 @@ async fn alerts_are_changed_where_they_live(fleet: &Fleet) {
 async fn a_lost_shard_is_never_left_out() {
     let mut fleet = Fleet::start().await;
     fleet.enrol("db1", "db").await;
-    let _agent = fleet.main.start_agent("db1");
+    let agent = fleet.main.start_agent("db1");
     fleet.main.until_all("up", &["db1"], Liveness::Up, UP_MAX).await;
     fleet.until_cli("silence add node=old --for 1h", 0).await;
     let old = fleet.until(&fleet.east.1, "/api/v2/silences", |it| list(it).len() == 1).await[0]["id"].take();
 
     fleet.east.0.kill();
+    // It would back off for the rest of the test.
+    agent.stop().await;
     fleet.main.until_all("unknown", &["db1"], Liveness::Unknown, UP_MAX).await;
     let main = fleet.main.doors.clone();
     let status = fleet.until_cli("status --exit-code", 3).await;
@@ -182,6 +184,7 @@ async fn a_lost_shard_is_never_left_out() {
 
     // Both agree that `db` is no longer on `east`, and its agent follows.
     let fleet = fleet.reassign("other").await;
+    let _agent = fleet.main.start_agent("db1");
     let viewer = PrometheusApi { address: fleet.main.doors.http.clone(), ..viewer };
     viewer.until(r#"quorate_shard_up{config=""}"#, &[1.0]).await;
     assert_eq!(viewer.query(r#"quorate_shard_up{config="differs"}"#).await, []);
