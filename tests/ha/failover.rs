@@ -31,7 +31,7 @@ struct Outage {
 }
 
 impl Outage {
-    /// Starts a deployment, and waits until its standby is ready and samples are exported.
+    /// Starts a deployment, and waits until samples are exported and checkpointed.
     async fn prepare() -> Outage {
         let deployment = Deployment::start(programs!(), "flush_delay = \"2s\"").await;
         let survivor = deployment.start_agent(SURVIVOR, &AGENT).await;
@@ -42,6 +42,11 @@ impl Outage {
             (series.len() == 2).then_some(()).ok_or_else(|| format!("{series:?}"))
         };
         eventually("the first export", exported).await;
+        let has_checkpoints = async || {
+            let count = deployment.database.sql("SELECT count(*) FROM quorate_ha.checkpoints WHERE node > 0");
+            (count == "2").then_some(()).ok_or(count)
+        };
+        eventually("the first checkpoint", has_checkpoints).await;
         Outage { deployment, survivor, victim }
     }
 
@@ -118,9 +123,11 @@ impl Outage {
             };
             let (count, loads) = (times(None).len() as u64, times(Some("node_load1")));
             let queried = api.query(&format!("count_over_time(node_load1{{{labels}}}[1h])")).await;
-            // A resent frame may be stored twice, if its timestamp changed.
-            let is_whole =
-                count >= stored && queried.iter().map(|(_, count)| *count).eq([loads.len() as f64]);
+            // A resent frame whose timestamp changed is in the remote store twice, and a query may merge the two.
+            let distinct = loads.chunk_by(|earlier, later| later - earlier < 100).count();
+            let is_queried =
+                |(_, count): &(Value, f64)| (distinct..=loads.len()).contains(&(*count as usize));
+            let is_whole = count >= stored && queried.iter().any(is_queried);
             is_whole
                 .then_some(())
                 .ok_or_else(|| format!("{count} of {stored} samples, {queried:?} of {loads:?}"))

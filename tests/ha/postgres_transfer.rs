@@ -5,11 +5,16 @@ use quorate_db::testing::TestServer;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::scraping::eventually;
 
-/// What users see of the state.
-async fn listed(cluster: &Cluster) -> Vec<String> {
-    let mut lists =
-        vec![format!("{:?}", cluster.list().await.iter().map(|node| &node.name).collect::<Vec<_>>())];
+/// What users see of the state, once it has exactly `nodes`. That list follows the next health evaluation.
+async fn listed(cluster: &Cluster, nodes: &[&str]) -> Vec<String> {
+    let has_nodes = async || {
+        let names: Vec<String> = cluster.list().await.into_iter().map(|node| node.name).collect();
+        (names == nodes).then_some(()).ok_or_else(|| format!("{names:?}"))
+    };
+    eventually("the nodes", has_nodes).await;
+    let mut lists = Vec::new();
     for words in ["users", "token list", "silence list"] {
         lists.push(client(cluster, &format!("{words} -o json")).await);
     }
@@ -23,7 +28,7 @@ async fn the_state_moves_to_postgresql_and_back_through_a_backup() {
     let (url, state) = (server.url(), cluster.dir().join("aggregator"));
     cluster.enrol("n1", MemberRole::Observer, "").await;
     client(&cluster, "silence add node=n1 --for 1h --comment first").await;
-    let before = listed(&cluster).await;
+    let before = listed(&cluster, &["n1"]).await;
 
     fails(&state, &url, "migrate-database", "is in use by process").await;
     stop(&mut cluster).await;
@@ -42,10 +47,10 @@ async fn the_state_moves_to_postgresql_and_back_through_a_backup() {
     cluster.configure(&format!("[database]\nurl_file = {url_file:?}\n"));
     let mut cluster = cluster.revive_aggregator().await;
     cluster.channel = quorate_tests::pair::until_leading(&cluster.admin(), &cluster.doors.grpc).await;
-    assert_eq!(listed(&cluster).await, before);
+    assert_eq!(listed(&cluster, &["n1"]).await, before);
     cluster.enrol("n2", MemberRole::Observer, "").await;
     client(&cluster, "silence add node=n2 --for 1h --comment second").await;
-    let backed_up = listed(&cluster).await;
+    let backed_up = listed(&cluster, &["n1", "n2"]).await;
     let archive = cluster.dir().join("backup.tar").display().to_string();
     client(&cluster, &format!("backup {archive}")).await;
     cluster.enrol("n3", MemberRole::Observer, "").await;
@@ -66,7 +71,7 @@ async fn the_state_moves_to_postgresql_and_back_through_a_backup() {
     assert!(state.join("before-restore-database-1/registry.db").is_file());
     assert!(!state.join("registry.db").try_exists().unwrap());
     let mut cluster = cluster.revive_aggregator().await;
-    assert_eq!(listed(&cluster).await, backed_up);
+    assert_eq!(listed(&cluster, &["n1", "n2"]).await, backed_up);
     stop(&mut cluster).await;
 
     // As if the clock had been a day ahead.
@@ -87,5 +92,5 @@ async fn the_state_moves_to_postgresql_and_back_through_a_backup() {
 
     succeeds(&state, "", &format!("{restore} --force")).await;
     cluster.configure("");
-    assert_eq!(listed(&cluster.revive_aggregator().await).await, backed_up);
+    assert_eq!(listed(&cluster.revive_aggregator().await, &["n1", "n2"]).await, backed_up);
 }
