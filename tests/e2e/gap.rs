@@ -67,8 +67,8 @@ async fn gaps_distinguish_kill_stop_and_aggregator_restart() {
     grown(&spool, 20).await;
     let cluster = cluster.revive_aggregator().await;
     cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
-    let ours = until_gap(&cluster, "aggregator_down", |gap| gap.filled.is_some()).await;
-    assert!(lasted(&ours) >= 3.0, "{ours:?}");
+    // Backfill arrives in segments, and the first may fill only a second.
+    until_gap(&cluster, "aggregator_down", |gap| gap.filled.is_some() && lasted(gap) >= 3.0).await;
     let kept = until_gap(&cluster, "agent_stopped", |gap| gap.from == stopped.from).await;
     assert_eq!(kept, stopped, "what was said before is still said");
     drop(again);
