@@ -58,7 +58,7 @@ pub fn attach(config: &Config, store: &Db, leader: Option<&Leader>, now: WallTim
     }
     let path = config.state_dir.join(SINCE_FILE);
     let stored = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok()).map(WallTime);
-    // Nobody has led before the first term.
+    // The first term has no earlier leader.
     let later_term = leader.filter(|leader| leader.term > 1);
     // The aggregator writes its own series all the time.
     let (own, recently) = (Writer::own().id(), WallTime(now.0.saturating_sub(RESTART_NS)));
