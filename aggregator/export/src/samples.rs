@@ -21,13 +21,14 @@ mod tests;
 pub use task::Exporter;
 
 use progress::Watermarks;
-use quorate_common::model::node::Member;
+use quorate_common::model::node::{Member, NodeId};
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{Notify, watch};
 
-/// Lists the nodes whose series queries show.
-pub type Members = Arc<dyn Fn() -> Vec<Member> + Send + Sync>;
+/// Looks up nodes in the registry.
+pub type Members = Arc<dyn Fn(&HashSet<NodeId>) -> Vec<Member> + Send + Sync>;
 
 /// Waits for the progress of an [`Exporter`]. If that has stopped, the calls never resolve.
 #[derive(Clone, Default)]

@@ -39,9 +39,11 @@ pub async fn start(
     }
     tracing::info!(url = destination.redacted_url(), "exporting samples");
     let (roster, expired) = (registry.roster(), registry.expired_nodes());
-    let members: Members = Arc::new(move || {
+    let members: Members = Arc::new(move |wanted| {
         let (roster, expired) = (roster.borrow().clone(), expired.borrow().clone());
-        [&*expired, roster.members()].concat()
+        // A node that has moved to another shard may have left unsent samples here.
+        let all = expired.iter().chain(roster.foreign_members()).chain(roster.members());
+        all.filter(|member| wanted.contains(&member.id)).cloned().collect()
     });
     let stats = Arc::new(Stats::new(Signal::Samples));
     let (source, clock, counters) = ((store.clone(), members), clock.clone(), stats.clone());

@@ -210,9 +210,14 @@ impl Exporter {
             read.push((owner, last));
         }
         // Queries do not show these either.
-        read.extend(
-            unknown.into_iter().filter(|owner| gives_up(*owner)).map(|owner| (owner, WallTime(i64::MAX))),
-        );
+        for owner in unknown.into_iter().filter(|owner| gives_up(*owner)) {
+            tracing::warn!(
+                class = "failure",
+                owner = owner.0,
+                "export skipped the samples of a removed node"
+            );
+            read.push((owner, WallTime(i64::MAX)));
+        }
         self.progress.accept(&read, now);
     }
 

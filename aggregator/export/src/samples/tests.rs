@@ -59,7 +59,7 @@ impl World {
             "url": remote.url, "batch_send_deadline": "100ms", "external_labels": {"dc": "east"},
             "basic_auth": {"username": "ann", "password": "pw"}, "headers": {"X-Scope-OrgID": "ops"},
         });
-        let members: Members = Arc::new(|| {
+        let members: Members = Arc::new(|_| {
             let (id, name, cluster, role) = (NodeId(1), "n1".parse().unwrap(), "c".into(), MemberRole::Voter);
             vec![Member { id, name, cluster, role, zone: None, weight: 1, maintenance: None, barred: None }]
         });
