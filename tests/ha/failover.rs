@@ -11,6 +11,7 @@ use quorate_tests::programs;
 use quorate_tests::scraping::{PrometheusApi, eventually};
 use rustix::process::Signal;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 const SURVIVOR: &str = "survivor";
 const VICTIM: &str = "victim";
@@ -115,18 +116,21 @@ impl Outage {
             let stored = cluster.node(SURVIVOR).await.delivery.unwrap_or_default().stored;
             let sampled =
                 deployment.victoria.export(&format!("{{{labels},__name__!~\"up|ALERTS.*\"}}")).await;
-            let times = |name: Option<&str>| {
-                let series =
-                    sampled.iter().filter(|(labels, _)| name.is_none_or(|name| labels["__name__"] == name));
-                let samples = series.flat_map(|(_, samples)| samples).filter(|(_, value)| !value.is_nan());
-                samples.map(|(at_ms, _)| *at_ms).collect::<Vec<_>>()
+            let times = |samples: &BTreeMap<i64, f64>| -> Vec<i64> {
+                samples.iter().filter(|(_, value)| !value.is_nan()).map(|(at_ms, _)| *at_ms).collect()
             };
-            let (count, loads) = (times(None).len() as u64, times(Some("node_load1")));
-            let queried = api.query(&format!("count_over_time(node_load1{{{labels}}}[1h])")).await;
             // A resent frame whose timestamp changed is in the remote store twice, and a query may merge the two.
-            let distinct = loads.chunk_by(|earlier, later| later - earlier < 100).count();
-            let is_queried =
-                |(_, count): &(Value, f64)| (distinct..=loads.len()).contains(&(*count as usize));
+            let distinct = |times: &[i64], within_ms| {
+                times.chunk_by(|earlier, later| later - earlier < within_ms).count()
+            };
+            // An agent's first two ticks can be closer than 100 ms.
+            let count: u64 = sampled.iter().map(|(_, samples)| distinct(&times(samples), 5) as u64).sum();
+            let loads = sampled.iter().find(|(labels, _)| labels["__name__"] == "node_load1");
+            let loads = loads.map(|(_, samples)| times(samples)).unwrap_or_default();
+            let queried = api.query(&format!("count_over_time(node_load1{{{labels}}}[1h])")).await;
+            let is_queried = |(_, count): &(Value, f64)| {
+                (distinct(&loads, 100)..=loads.len()).contains(&(*count as usize))
+            };
             let is_whole = count >= stored && queried.iter().any(is_queried);
             is_whole
                 .then_some(())
