@@ -62,8 +62,8 @@ async fn run(programs: &Programs, signal: Signal) -> anyhow::Result<(Duration, u
 
     // A mass loss is one notification, so count alerts as well.
     let mut down: BTreeSet<String> = deployment.sink.heard().iter().flat_map(nodes_down).collect();
-    let sql = "SELECT body::json->'labels'->>'node' FROM quorate_shard_default.alerts \
-               WHERE body::json->'labels'->>'alertname' = 'NodeDown'";
+    let sql = "SELECT label->>1 FROM quorate_shard_default.alerts, json_array_elements(body::json->'labels') label \
+               WHERE rule = 'cluster/NodeDown' AND label->>0 = 'node'";
     let stored = deployment.database.sql(sql);
     ensure!(stored.lines().any(|node| node == VICTIM), "the victim's alert is not in the database");
     down.extend(stored.lines().map(str::to_owned));

@@ -7,8 +7,9 @@
 
 mod corpus;
 
+use crate::median;
 use crate::report::Figure;
-use crate::{SERVER_CORE, median};
+use crate::store::Cores;
 use anyhow::{Context, ensure};
 use corpus::{Corpus, RARE_WORDS, SOURCES};
 use quorate_common::clock::{Clock, SystemClock};
@@ -16,7 +17,6 @@ use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::scraping::{PrometheusApi, start_agent};
 use quorate_tests::{Programs, http, usage};
-use rustix::thread::{sched_getaffinity, sched_setaffinity};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
@@ -40,13 +40,8 @@ pub struct Flags {
 
 /// Runs the benchmark on every core, which the programs inherit.
 pub async fn measure(programs: &Programs, flags: &Flags) -> anyhow::Result<Vec<Figure>> {
-    let pinned = sched_getaffinity(None)?;
-    let mut all = pinned;
-    all.set(SERVER_CORE);
-    sched_setaffinity(None, &all)?;
-    let figures = run(programs, flags.log_mib << 20).await;
-    sched_setaffinity(None, &pinned)?;
-    figures
+    let _cores = Cores::all()?;
+    run(programs, flags.log_mib << 20).await
 }
 
 async fn run(programs: &Programs, bytes: u64) -> anyhow::Result<Vec<Figure>> {

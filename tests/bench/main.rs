@@ -13,6 +13,7 @@ mod churn;
 mod codec;
 mod crowd;
 mod dashboard;
+mod export;
 mod failover;
 mod fleet;
 mod full;
@@ -252,7 +253,9 @@ async fn features(
         figures.extend(scrape::measure(programs.clone()).await.context("scrape benchmark failed")?);
     }
     if is_asked(Part::Ha) {
+        let _cores = store::Cores::all()?;
         figures.extend(failover::measure(programs).await.context("failover benchmark failed")?);
+        figures.extend(export::measure(programs).await.context("export benchmark failed")?);
     }
     if is_asked(Part::Churn) {
         figures.extend(churn::measure(&programs.aggregator).await.context("churn benchmark failed")?);

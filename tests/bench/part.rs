@@ -25,7 +25,7 @@ pub enum Part {
     Detect,
     /// Time to page, compared with Prometheus and Alertmanager.
     Page,
-    /// Time to page across a failover, with 1,000 agents.
+    /// Time to page across a failover, and the cost of exporting, with 1,000 agents.
     Ha,
     /// Backfill of a one-day outage from a node's journal.
     Outage,
