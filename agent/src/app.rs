@@ -357,9 +357,9 @@ impl Agent {
             aggregators = sender.aggregators.borrow().join(", "),
             "agent started"
         );
-        let session = standing.clone();
-        shutdown
-            .spawn("renew", renewer.run_following(move || session.borrow().peer.clone(), shutdown.clone()));
+        let (session, assigned) = (standing.clone(), sender.answerer.records.1.clone());
+        let peer = move || session.borrow().peer.clone();
+        shutdown.spawn("renew", renewer.run_following(peer, assigned, shutdown.clone()));
         shutdown.spawn("send", sender.run(shutdown.clone()));
         if let Some(backfiller) = backfiller {
             shutdown.spawn("backfill", backfiller.run(shutdown.clone()));

@@ -8,6 +8,7 @@
 //! It evaluates no rules, and the only program that it runs is `journalctl`, if `[logs.journal]` is enabled. It listens
 //! only on loopback, and only if `[receiver]` is enabled.
 
+mod addresses;
 mod app;
 pub mod backfill;
 pub mod check;

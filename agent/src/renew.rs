@@ -9,15 +9,18 @@
 //! Runs as a separate task, so sampling and sending continue if it fails. [`Plan`] decides when to act and reads no
 //! clock.
 
+use crate::addresses;
 use crate::enrol::read_addresses;
 use crate::identity::{Identity, LoadError, ValidityPeriod};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
+use quorate_common::records::Records;
 use quorate_common::rng::Rng;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::{client_config, load_certificates};
+use quorate_proto::identity::AssignedAddresses;
 use quorate_proto::probe::clock_of;
 use quorate_proto::renew::{RenewError, rejoin, renew};
 use std::sync::Arc;
@@ -98,11 +101,18 @@ pub struct Renewer {
 impl Renewer {
     /// Renews the certificate until shutdown.
     pub async fn run(self, shutdown: Shutdown) {
-        self.run_following(|| None, shutdown).await;
+        self.run_following(|| None, Records::default(), shutdown).await;
     }
 
-    /// Like `run`, asking the session's aggregator first. `peer` returns its address.
-    pub(crate) async fn run_following(mut self, peer: impl Fn() -> Option<String>, shutdown: Shutdown) {
+    /// Like `run`, asking the session's aggregator first. `peer` returns its address. It also stores the addresses
+    /// among the `assigned` records, so that one task writes the identity files.
+    pub(crate) async fn run_following(
+        mut self,
+        peer: impl Fn() -> Option<String>,
+        assigned: Records,
+        shutdown: Shutdown,
+    ) {
+        let mut assigned = assigned.view::<AssignedAddresses>();
         let mut backoff = Backoff::default();
         let mut late = self.late();
         loop {
@@ -112,6 +122,11 @@ impl Renewer {
                 Step::Wait(wait) => tokio::select! {
                     () = shutdown.asked() => return,
                     () = tokio::time::sleep(wait) => continue,
+                    () = assigned.changed() => {
+                        let in_use = (!self.is_configured).then_some(&self.aggregators);
+                        assigned.get("").inspect(|it| addresses::learn(it, &self.identity.paths, in_use));
+                        continue;
+                    }
                     () = self.expired.notified() => {
                         self.compare_clocks().await;
                         Step::Rejoin

@@ -226,7 +226,8 @@ async fn build(
         rules,
         notify: notify.handle.clone(),
     };
-    let (services, judge) = checks::wire((parts, &doors), &settings, last, shutdown).await?;
+    let (mut services, judge) = checks::wire((parts, &doors), &settings, last, shutdown).await?;
+    services.lease = leader.as_ref().map(Leader::status);
     notify.removed.connect(services.checks.checks());
     config_series::start(&services, settings.evaluate.subscribe(), shutdown);
     checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));

@@ -13,6 +13,7 @@ use crate::v1;
 use quorate_common::atomic_file;
 use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
+use quorate_common::records::Record;
 use quorate_common::tls::{self, TlsError, certificates_from_pem, peer_identity};
 use rcgen::{CertificateParams, KeyPair};
 use std::io;
@@ -43,6 +44,21 @@ pub struct Pending {
     /// PKCS#10 in DER.
     pub csr: Vec<u8>,
     spki_sha256: [u8; 32],
+}
+
+/// The addresses of a leader and its standbys. The leader assigns them to its agents, which would otherwise learn of a
+/// new standby only at their next renewal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(default)]
+pub struct AssignedAddresses {
+    /// As in [`Issued`].
+    pub aggregators: Vec<String>,
+    /// As in [`Issued`].
+    pub enrolment: Vec<String>,
+}
+
+impl Record for AssignedAddresses {
+    const KIND: &'static str = "addresses";
 }
 
 /// A validated response from the server, not yet saved.

@@ -35,6 +35,7 @@ async fn any_leader_serves_the_whole_fleet() {
     assert!(fleet.until_cli("node db1", 0).await.contains("db1"));
     assert!(fleet.until_cli("node nobody", 1).await.contains("no node is named `nobody`"));
     checks_run_on_one_shard(&fleet).await;
+    queries_run_on_the_shard_that_they_select(&fleet).await;
 
     agents[0].kill();
     agents[1].kill();
@@ -73,6 +74,25 @@ async fn checks_run_on_one_shard(fleet: &Fleet) {
     let mut checks = v1::check_service_client::CheckServiceClient::new(fleet.main.channel.clone());
     let refusal = checks.send_heartbeat(request).await.unwrap_err();
     assert!(refusal.message().contains("runs on shard east"), "{refusal}");
+}
+
+async fn queries_run_on_the_shard_that_they_select(fleet: &Fleet) {
+    let (main, note) = (&fleet.main.doors, "the result covers only shard default");
+    let nodes = |it: &Value| column(&it["data"]["result"], "/metric/node").join(" ");
+    let routed = "/api/v1/query?query=quorate_node_up%7Bcluster=%22db%22%7D";
+    assert!(fleet.until(main, routed, |it| nodes(it) == "db1").await["infos"].is_null());
+    let local = fleet.until(main, "/api/v1/query?query=quorate_node_up", |it| nodes(it) == "web1 web2").await;
+    assert!(local["infos"][0].as_str().unwrap().starts_with(note), "{local}");
+    let invalid = fleet.http(main, &format!("GET {routed}&time=never"), "").await;
+    assert_eq!((invalid.status, &invalid.json()["errorType"]), (400, &json!("bad_data")));
+    let text = fleet.until_cli(r#"query promql quorate_node_up{node="db1"}"#, 0).await;
+    assert!(text.contains("db1") && !text.contains(note), "{text}");
+    assert!(fleet.until_cli("query promql quorate_node_up", 0).await.contains(note));
+
+    let logs = "/loki/api/v1/query_range?query=%7Bunit=%22a%22%7D";
+    assert!(fleet.until(main, logs, |_| true).await["warnings"][0].as_str().unwrap().starts_with(note));
+    assert!(fleet.until_cli(r#"logs {unit="a"}"#, 0).await.contains(note));
+    assert!(!fleet.until_cli(r#"logs {node="db1"}"#, 0).await.contains(note));
 }
 
 /// `db1` and `web1` are down.
@@ -154,7 +174,12 @@ async fn a_lost_shard_is_never_left_out() {
     assert!(
         fleet.until_cli("alerts", 0).await.contains("shard east is unreachable, so its alerts are missing")
     );
-    assert!(fleet.until_cli("node db1", 1).await.contains("shard east is unreachable"));
+    for command in ["node db1", r#"query promql up{node="db1"}"#, r#"logs {node="db1"}"#] {
+        let text = fleet.until_cli(command, 1).await;
+        assert!(text.contains("shard east is unreachable") && !text.contains("no node is named"), "{text}");
+    }
+    assert!(fleet.until_cli("aggregator", 0).await.contains("unreachable: "));
+    assert_eq!(fleet.http(&main, "GET /api/v1/query?query=up%7Bnode=%22db1%22%7D", "").await.status, 503);
     for path in ["/api/v1/clusters", "/api/v1/nodes", "/api/v1/fleet"] {
         let body = fleet.until(&main, path, |it| column(&it["data"], "/status") == ["unknown"]).await;
         assert!(body["warnings"][0].as_str().unwrap().starts_with("shard east is unreachable"), "{body}");

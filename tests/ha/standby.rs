@@ -66,7 +66,7 @@ async fn import_ca(cluster: &Cluster) -> Peer {
 async fn standby_takes_over_from_a_stopped_leader() {
     let (server, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
     let url = server.url();
-    let variables = [("DATABASE_URL", &*url), ("QUORATE_IDENTITY__NODE_LEAF_S", "12")];
+    let variables = [("DATABASE_URL", &*url)];
     let mut cluster = Cluster::configured(programs!(), &variables, Some("")).await;
     for name in ["n1", "n2"] {
         cluster.enrol(name, MemberRole::Observer, "").await;
@@ -103,9 +103,23 @@ async fn standby_takes_over_from_a_stopped_leader() {
     standby.signal(Signal::HUP);
     until_logged(&standby, "reloaded", 1).await;
     std::fs::write(&config, "nonsense").unwrap();
-    let known = cluster.agent_dir("n1").join("aggregators");
-    let has_learnt = |text: String| text.contains(&peer.grpc).then_some(()).ok_or(text);
-    eventually("a renewal", async || has_learnt(std::fs::read_to_string(&known).unwrap())).await;
+    for (file, address) in [
+        (cluster.agent_dir("n1").join("aggregators"), &peer.grpc),
+        (cluster.agent_dir("n1").join("enrolment"), &peer.enrol),
+        (cluster.dir().join("aggregator/admin/client.toml"), &peer.grpc),
+    ] {
+        let has_learnt = |text: String| text.contains(address).then_some(()).ok_or(text);
+        eventually("the standby's address", async || has_learnt(std::fs::read_to_string(&file).unwrap()))
+            .await;
+    }
+    eventually("the standby in the status", async || {
+        let status =
+            run(cluster.dir(), &programs!().client, &["aggregator", nodes[1], nodes[2]]).await.stdout;
+        let port = peer.grpc.rsplit_once(':').unwrap().1;
+        let lines = [format!("at {}, term 1", cluster.doors.grpc), format!("b at b.example:{port}, ready")];
+        lines.iter().all(|line| status.contains(line)).then_some(()).ok_or(status)
+    })
+    .await;
 
     cluster.aggregator.signal(Signal::TERM);
     assert!(cluster.aggregator.ended().await.success());

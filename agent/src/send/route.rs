@@ -66,17 +66,16 @@ pub struct Route {
 }
 
 impl Route {
-    /// Sets the configured addresses. They keep their order unless they have changed.
+    /// Sets the configured addresses. They keep their order unless they have changed. They replace a redirect that they
+    /// include, because they may list further standbys of that shard.
     pub fn configure(&mut self, addresses: &[String]) {
         let known = &mut self.configured;
         if addresses.len() != known.len() || addresses.iter().any(|address| !known.contains(address)) {
             *known = addresses.to_vec();
+            if self.redirect.iter().all(|address| addresses.contains(address)) {
+                self.redirect.clear();
+            }
         }
-    }
-
-    /// The highest term seen from this shard.
-    pub fn term(&self) -> u64 {
-        self.highest_term
     }
 
     /// The address that the next attempt tries first.
@@ -297,6 +296,15 @@ mod tests {
         rig.route.welcomed("a", 9, false);
         rig.fail(LOST);
         assert_eq!(rig.route.reconnect().addresses, ["a"], "the cluster has moved back");
+    }
+
+    #[test]
+    fn assigned_addresses_replace_a_redirect() {
+        let mut rig = Rig::new(&["a"], 9);
+        rig.redirect("x:1");
+        rig.route.welcomed("x:1", 1, false);
+        rig.route.configure(&["x:1", "y:2", "a"].map(str::to_owned));
+        assert_eq!(rig.route.search("x:1").unwrap().addresses, ["y:2", "a"]);
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl Sender {
         shutdown: &Shutdown,
     ) -> Result<SessionExit, Ended> {
         let (mut session, hello) = Session::begin(&self.me, self.holding(), self.clock.now());
-        stream.greet(hello, route.term()).await?;
+        stream.greet(hello).await?;
         let mut check = tokio::time::interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut records = Replication::new(&self.answerer.records);
@@ -114,8 +114,8 @@ impl Sender {
             if !is_in_doubt {
                 route.stop_searching();
             }
+            route.configure(&self.aggregators.borrow());
             if successor.is_idle() && (is_renewed || session.is_fragmented()) {
-                route.configure(&self.aggregators.borrow());
                 self.tls.mark_unchanged();
                 successor.start(Purpose::Replace, self.dial(route.replace()));
             } else if successor.is_idle()

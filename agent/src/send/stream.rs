@@ -69,11 +69,11 @@ impl Stream {
         }
     }
 
-    /// Hands the Hello to the stream, with the highest term seen.
-    pub(super) async fn greet(&mut self, hello: AgentMessage, term: u64) -> Result<(), Ended> {
+    /// Hands the Hello to the stream.
+    pub(super) async fn greet(&mut self, hello: AgentMessage) -> Result<(), Ended> {
         let mut message = self.writer.write(hello);
         if let Some(Up::Hello(hello)) = &mut message.message {
-            (hello.accepts_records, hello.term) = (true, term);
+            hello.accepts_records = true;
         }
         self.queue(message).await
     }

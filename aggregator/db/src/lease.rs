@@ -122,12 +122,12 @@ impl LeaseClient {
         sqlx::query(sql).bind(self.postgres.shard()).bind(name).execute(&mut self.connection).await.map(drop)
     }
 
-    /// Counts the standbys that announced themselves recently. `None` if the shard never had one.
-    pub async fn standbys(&mut self, within: Duration) -> sqlx::Result<Option<u64>> {
-        let sql = "SELECT sum((name <> holder AND seen > clock_timestamp() - make_interval(secs => $2))::int) \
-                   FROM standbys JOIN leases USING (shard) WHERE shard = $1";
-        let count = sqlx::query_scalar::<_, Option<i64>>(sql).bind(self.postgres.shard());
-        let count = count.bind(within.as_secs_f64()).fetch_one(&mut self.connection).await?;
-        Ok(count.map(i64::cast_unsigned))
+    /// Lists all aggregators that have stood by, each with whether it announced itself recently. That can include the
+    /// leader.
+    pub async fn standbys(&mut self, within: Duration) -> sqlx::Result<Vec<(String, bool)>> {
+        let sql = "SELECT name, seen > clock_timestamp() - make_interval(secs => $2) \
+                   FROM standbys WHERE shard = $1 ORDER BY name";
+        let list = sqlx::query_as(sql).bind(self.postgres.shard()).bind(within.as_secs_f64());
+        list.fetch_all(&mut self.connection).await
     }
 }

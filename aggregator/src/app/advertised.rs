@@ -1,7 +1,11 @@
 //! The addresses that the aggregator advertises to agents and users.
 
-use super::local_admin::with_port;
+use super::listeners::Services;
+use super::local_admin::{with_port, write_config_with};
 use crate::config::Advertise;
+use quorate_common::shutdown::Shutdown;
+use quorate_proto::identity::AssignedAddresses;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -13,13 +17,15 @@ pub struct Advertised {
     ports: (u16, u16),
     grpc: watch::Sender<Arc<[String]>>,
     enrol: watch::Sender<Arc<[String]>>,
+    /// Without the fallback, which names only this host.
+    listed: watch::Sender<Advertise>,
 }
 
 impl Advertised {
     /// Advertises nothing until [`Advertised::set`].
     pub fn new(hosts: Vec<String>, ports: (u16, u16)) -> Advertised {
         let nowhere = || watch::Sender::new(Arc::default());
-        Advertised { hosts, ports, grpc: nowhere(), enrol: nowhere() }
+        Advertised { hosts, ports, grpc: nowhere(), enrol: nowhere(), listed: watch::Sender::default() }
     }
 
     /// Applies `[advertise]`. An empty list falls back to the hosts given to `init`.
@@ -30,6 +36,34 @@ impl Advertised {
         };
         self.grpc.send_replace(advertise(&config.grpc, self.ports.0));
         self.enrol.send_replace(advertise(&config.enrol, self.ports.1));
+        self.listed.send_replace(config.clone());
+    }
+
+    /// Spawns a task that keeps this shard's agents and the CLI on this host informed of the standbys' addresses.
+    pub fn assign(&self, services: &Services, listen: SocketAddr, shutdown: &Shutdown) {
+        let (mut listed, mut roster) = (self.listed.subscribe(), services.registry.roster());
+        let (records, paths) =
+            (services.ingest.agents.records().clone(), services.admin.backups.paths.clone());
+        let stop = shutdown.clone();
+        shutdown.spawn("addresses", async move {
+            loop {
+                let Advertise { grpc, enrol } = listed.borrow_and_update().clone();
+                let nodes = roster.borrow_and_update().clone();
+                let shard =
+                    nodes.placement().and_then(|all| all.shards().find(|shard| shard.name == all.own()));
+                let aggregators = shard.map_or(grpc, |shard| shard.addresses.clone());
+                write_config_with(&paths, listen, &aggregators);
+                let addresses = AssignedAddresses { aggregators, enrolment: enrol };
+                for member in nodes.members() {
+                    records.node(member.id).assigned.set("", &addresses);
+                }
+                tokio::select! {
+                    () = stop.asked() => return,
+                    Ok(()) = listed.changed() => {}
+                    Ok(()) = roster.changed() => {}
+                }
+            }
+        });
     }
 
     /// Subscribes to the gRPC addresses, which agents are given at enrolment.

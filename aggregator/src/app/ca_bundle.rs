@@ -62,11 +62,11 @@ fn provision(bundle: &Bundle, flags: &CaImport, config: &Config, now: WallTime) 
     };
     SERVICE.with_state(dir, || {
         bundle.provision(&paths, (&flags.name, &hosts), now).map_err(failed)?;
-        local_admin::write_config_with(&paths, config.listen.grpc, &config.advertise.grpc);
+        local_admin::write_config_with(&paths, config.listen.grpc, super::shards::own_addresses(config));
         Ok(())
     })?;
     print(&format!("Set up {} with a server certificate for {}.", dir.display(), hosts.join(", ")));
-    print("\nUse the same [database] and [advertise] as on the other host, then start the aggregator:");
+    print("\nUse the other host's configuration; for a new shard, change only `[ha] shard`. Then start it:");
     print(&format!("\n  {}", SERVICE.start_command(dir, flags.common.config.as_deref())));
     Ok(())
 }

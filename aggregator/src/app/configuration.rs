@@ -173,6 +173,9 @@ fn check_files(common: &Common) -> Result<(), Failure> {
             if let Some(warning) = quorate_rules::preset::warning(&loaded.value.rules) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
+            if let Some(warning) = super::shards::warning(&loaded.value) {
+                writeln!(io::stderr(), "warning: {warning}").ok();
+            }
             return pages::show_windows(&settings, SystemClock.now().wall);
         }
         Some((_, Err(error))) => problems.extend(error.problems),

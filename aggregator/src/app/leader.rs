@@ -18,6 +18,7 @@ pub(super) use gate::NotifyGate;
 
 use super::listeners::Services;
 use super::periodic_series;
+use quorate_api::grpc::diagnostic::{LeaseSource, LeaseStatus};
 use quorate_common::atomic_file;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::clock::{Clock, SystemClock};
@@ -27,8 +28,10 @@ use quorate_db::Postgres;
 use quorate_db::election::{Succession, Timing};
 use quorate_ingest::samples::Value;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
+use tonic::service::Routes;
 
 /// The longest that an agent needs to find a new leader. One of release 0.1.0 tries the addresses in turn, with up to
 /// 5 s between attempts.
@@ -76,15 +79,34 @@ impl Leader {
                 value: value as f64,
             };
             let held = value(&catalog::HA_LEASE_HELD, u64::from(*leader.held.borrow()));
-            let standbys = leader.state.borrow().standbys.map(|count| value(&catalog::HA_STANDBYS, count));
+            let standbys =
+                leader.state.borrow().ready_standbys().map(|count| value(&catalog::HA_STANDBYS, count));
             [value(&catalog::HA_TERM, leader.term), held].into_iter().chain(standbys).collect()
         });
+    }
+
+    /// Describes the lease for the status.
+    pub(super) fn status(&self) -> LeaseSource {
+        let (term, held, state) = (self.term, self.held.clone(), self.state.clone());
+        Arc::new(move || {
+            let state = state.borrow().clone();
+            let standbys = state.standbys().cloned().collect();
+            LeaseStatus { leader: state.name, term, is_held: *held.borrow(), standbys }
+        })
     }
 
     /// Gives up the lease, and waits for the outcome. Later calls do nothing.
     pub(super) async fn release(&self) {
         self.release.try_send(()).ok();
         self.release.closed().await;
+    }
+}
+
+/// Lets `GetStatus` among `routes` report the lease.
+pub(super) fn include_in_status(routes: Routes, lease: Option<&LeaseSource>) -> Routes {
+    match lease {
+        Some(lease) => routes.into_axum_router().layer(axum::Extension(lease.clone())).into(),
+        None => routes,
     }
 }
 

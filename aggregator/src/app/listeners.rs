@@ -11,7 +11,7 @@ use quorate_api::grpc::alert::AlertHandler;
 use quorate_api::grpc::cert_issuer::Issuer;
 use quorate_api::grpc::check::CheckHandler;
 use quorate_api::grpc::cluster::Clusters;
-use quorate_api::grpc::diagnostic::{Configuration, Diagnostics, ListenerInfo};
+use quorate_api::grpc::diagnostic::{Configuration, Diagnostics, LeaseSource, ListenerInfo};
 use quorate_api::grpc::enrol::Enrolment;
 use quorate_api::grpc::notify::NotifyHandler;
 use quorate_api::grpc::query::Queries;
@@ -139,6 +139,8 @@ pub struct Services {
     pub keeper: InternalWriter,
     /// The state of the aggregator's own scrapes.
     pub scrape_reports: quorate_common::records::Records,
+    /// The lease; `None` without PostgreSQL.
+    pub lease: Option<LeaseSource>,
     /// The active limits.
     pub limits: Current,
     /// Counts and logs rejections.
@@ -263,6 +265,9 @@ impl Listeners {
             aggregators: self.advertised.grpc(),
             enrolment: self.advertised.enrol(),
         };
+        if services.lease.is_some() {
+            self.advertised.assign(&services, self.grpc.1, shutdown);
+        }
         let enrolment = enrolment(&services, issuer.clone(), refused)?;
         let own = (Arc::new(Renewal { registry, issuer, clock }), diagnostics, updates, logs);
         let stop = || shutdown.clone();
@@ -341,6 +346,7 @@ fn api(
             .add_service(new.clone().max_decoding_message_size(small))
             .add_service(old.clone().max_decoding_message_size(small));
         let routes = super::logs::include_in_backups(routes, &services.logs);
+        let routes = super::leader::include_in_status(routes, services.lease.as_ref());
         let routes = match &shards {
             Some((shards, http)) => shards.grpc(routes, http.clone(), small),
             None => routes,

@@ -134,6 +134,7 @@ impl Parts {
             intake: self.written.0,
             keeper: self.written.1,
             scrape_reports: Default::default(),
+            lease: None,
             limits,
             refusals,
             configuration: settings.shown.subscribe(),

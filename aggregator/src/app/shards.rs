@@ -31,6 +31,24 @@ pub(super) fn placement(config: &Config) -> Option<Arc<Placement>> {
     Placement::new(&config.shard, &config.ha.shard).ok().map(Arc::new)
 }
 
+/// The configured gRPC addresses of this shard's aggregators.
+pub(super) fn own_addresses(config: &Config) -> &[String] {
+    let own = config.shard.iter().find(|shard| shard.name == config.ha.shard);
+    own.map_or(&config.advertise.grpc, |shard| &shard.addresses)
+}
+
+/// A warning if this shard cannot tell its own exported history from that of other shards.
+pub(super) fn warning(config: &Config) -> Option<&'static str> {
+    let is_ambiguous = config.shard.len() > 1
+        && config.remote_read.destination().is_enabled()
+        && !config.remote_read.read_recent
+        && config.export.samples.external_labels.is_empty();
+    is_ambiguous.then_some(
+        "if shards share the store in `[remote_read]`, queries return the other shards' older series too: \
+         give each shard its own `export.samples.external_labels`",
+    )
+}
+
 /// `[evaluate]` without other shards' clusters, which would be reported as having no voters.
 pub(super) fn own_evaluate(config: &Config) -> quorate_health::Config {
     let mut evaluate = config.evaluate.clone();
@@ -66,7 +84,8 @@ pub(super) fn start(
     let tls: TlsSource = Arc::new(move || client_tls(&paths, &authority.borrow()).map_err(|it| chain(&it)));
     let (clock, writer) = (services.clusters.clock.clone(), services.keeper.clone());
     let parts = (&services.registry, &services.notify.notify, services.checks.checks());
-    let shards = Shards::start(parts, &tls, &clock, shutdown)?;
+    let reads_fleet = quorate_query::remote::reads_recent(&*services.queries.store);
+    let shards = Shards::start(parts, reads_fleet, &tls, &clock, shutdown)?;
     shutdown.spawn("moved nodes", release_nodes(services.clusters.clone(), connections, shutdown.clone()));
     let (peers, stop) = (shards.clone(), shutdown.clone());
     shutdown.spawn("shard metrics", async move {
@@ -148,6 +167,16 @@ mod tests {
         let [missing, database] = &problems[..] else { panic!("{problems:?}") };
         assert!(missing.message.contains("no `[[shard]]` has that name"), "{missing}");
         assert!(database.message.contains("needs PostgreSQL"), "{database}");
+    }
+
+    #[test]
+    fn warns_of_remote_reads_without_external_labels() {
+        let warns = |rest: &str| {
+            warning(&loaded(&format!("[remote_read]\nurl = 'http://s'\n{rest}")).value).is_some()
+        };
+        assert!(warns(""));
+        assert!(!warns("read_recent = true\n"));
+        assert!(!warns("[export.samples]\nurl = 'http://s/w'\nexternal_labels = { site = 'a' }\n"));
     }
 
     #[test]

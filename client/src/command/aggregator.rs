@@ -7,7 +7,10 @@ use crate::output::Output;
 use crate::quantity::{age, bytes, count, span};
 use crate::table::{Table, left, right};
 use crate::text::{Style, Text};
-use crate::view::{Aggregator, Certificate, Configuration, Door, Limit, SpoiltFile, Stamp, StoredHistory};
+use crate::view::{
+    Aggregator, Certificate, Configuration, Door, Lease, Limit, ShardStatus, SpoiltFile, Stamp, Standby,
+    StoredHistory,
+};
 use std::time::Duration;
 
 /// Certificates that expire within this time get a warning.
@@ -33,6 +36,8 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
 
 fn draw(status: &Aggregator, all: bool, marks: Marks) -> Vec<Text> {
     let mut lines = vec![heading(status)];
+    lines.extend(status.lease.iter().flat_map(|one| lease(one, marks)));
+    lines.extend(status.shards.iter().flat_map(|one| shard(one, marks)));
     if let Some(configuration) = &status.configuration {
         lines.extend(settings(configuration, marks));
     }
@@ -52,6 +57,34 @@ fn draw(status: &Aggregator, all: bool, marks: Marks) -> Vec<Text> {
     lines.extend(clock(status.clock_ahead_ms, marks));
     lines.extend(status.history.iter().flat_map(|history| kept(history, marks)));
     lines.extend(limits(&status.limits, all, marks));
+    lines
+}
+
+fn lease(Lease { leader, term, is_held, standbys }: &Lease, marks: Marks) -> Vec<Text> {
+    let mut lines = vec![field("leader").with(Style::Plain, format!("{leader}, term {term}"))];
+    lines
+        .extend((!is_held).then(|| marked(Style::Bad, "cannot renew its lease: is PostgreSQL down?", marks)));
+    lines.extend(standbys.is_empty().then(|| field("standby").with(Style::Plain, "none")));
+    lines.extend(standbys.iter().map(|Standby { name, is_ready }| match is_ready {
+        true => field("standby").with(Style::Plain, format!("{name}, ready")),
+        false => field("standby").with(Style::Warn, format!("{} {name}, not ready", marks.of(Style::Warn))),
+    }));
+    lines
+}
+
+fn shard(shard: &ShardStatus, marks: Marks) -> Vec<Text> {
+    let ShardStatus { name, is_local, addresses, clusters, unreachable, config_differs } = shard;
+    let own = if *is_local { " (this one)" } else { "" };
+    let clusters = if clusters.is_empty() { "all other clusters".to_owned() } else { clusters.join(", ") };
+    let mut lines = vec![
+        field("shard").with(Style::Plain, format!("{name}{own} at {}: {clusters}", addresses.join(", "))),
+    ];
+    lines.extend(
+        unreachable.iter().map(|reason| marked(Style::Bad, &format!("unreachable: {reason}"), marks)),
+    );
+    lines.extend(
+        config_differs.then(|| marked(Style::Warn, "its [[shard]] or [[check]] sections differ", marks)),
+    );
     lines
 }
 
@@ -172,6 +205,13 @@ mod tests {
             shown(false, Format::Table).await,
             "\
 agg  0.1.0, up 2 h 46 min, 32.0 MiB
+  leader    agg at a:7443, term 4
+            ✖ cannot renew its lease: is PostgreSQL down?
+  standby   b at b:7443, ready
+  standby   ▲ c at c:7443, not ready
+  shard     default (this one) at a:7443, b:7443: all other clusters
+  shard     east at e:7443: db, queue
+            ✖ unreachable: connection refused
   config    revision 2 since 2026-11-20T19:04:25.000Z: a.toml, b.toml
             ✖ reload at 2026-11-20T19:05:55.000Z failed: a.toml:1:2: evil\\u{1b}[2J
             ✖ reload at 2026-11-20T19:05:55.000Z failed: b.toml:3:4: worse

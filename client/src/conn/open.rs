@@ -41,7 +41,9 @@ pub async fn open(targets: &Targets) -> Result<Channel, OpenError> {
             let cause = format!("{}{hint}", innermost(&source));
             let cause = match targets.others.is_empty() {
                 true => cause,
-                false => format!("no leader at any of these addresses ({address}: {cause})"),
+                false => format!(
+                    "no leader at any of these addresses ({address}: {cause}); a takeover takes a few seconds, so try again"
+                ),
             };
             Err(OpenError::Connect(targets.to_string(), cause))
         }

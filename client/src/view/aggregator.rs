@@ -27,6 +27,38 @@ pub struct Aggregator {
     pub clock_ahead_ms: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history: Option<StoredHistory>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease: Option<Lease>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shards: Vec<ShardStatus>,
+}
+
+/// The leader's lease.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Lease {
+    pub leader: String,
+    pub term: u64,
+    pub is_held: bool,
+    pub standbys: Vec<Standby>,
+}
+
+/// Another aggregator of the leader's shard.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Standby {
+    pub name: String,
+    pub is_ready: bool,
+}
+
+/// A shard, as the leader sees it.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct ShardStatus {
+    pub name: String,
+    pub is_local: bool,
+    pub addresses: Vec<String>,
+    pub clusters: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unreachable: Option<String>,
+    pub config_differs: bool,
 }
 
 /// The history on disk.

@@ -22,7 +22,8 @@ mod token;
 mod user;
 
 pub use aggregator::{
-    Aggregator, Certificate, Configuration, Door, Limit, Reload, SpoiltFile, StoredHistory,
+    Aggregator, Certificate, Configuration, Door, Lease, Limit, Reload, ShardStatus, SpoiltFile, Standby,
+    StoredHistory,
 };
 pub use alert::{
     Alert, AlertAck, AlertChange, AlertDetail, AlertList, AlertsChanges, AlertsState, Threshold,

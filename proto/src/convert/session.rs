@@ -45,7 +45,6 @@ impl From<Hello> for v1::Hello {
             boot_ns: hello.boot_ns,
             wall_ns: hello.wall_ns,
             accepts_records: false,
-            term: 0,
         }
     }
 }

@@ -63,6 +63,22 @@ pub struct ListenerInfo {
     pub connections: Arc<Connections>,
 }
 
+/// A leader's lease, as shown in the status.
+#[derive(Clone, Debug)]
+pub struct LeaseStatus {
+    /// The leader's name and address.
+    pub leader: String,
+    /// The lease's term.
+    pub term: u64,
+    /// Whether renewals succeed.
+    pub is_held: bool,
+    /// Each standby's name, and whether it is ready.
+    pub standbys: Vec<(String, bool)>,
+}
+
+/// A request extension, on an aggregator that has a lease.
+pub type LeaseSource = Arc<dyn Fn() -> LeaseStatus + Send + Sync>;
+
 /// Implements `DiagnosticService`.
 #[derive(Clone)]
 pub struct Diagnostics {
@@ -96,7 +112,7 @@ pub struct Diagnostics {
 impl DiagnosticService for Diagnostics {
     async fn get_status(
         &self,
-        _: Request<v1::GetStatusRequest>,
+        request: Request<v1::GetStatusRequest>,
     ) -> Result<Response<v1::GetStatusResponse>, Status> {
         let limits = self.limits.borrow().bounds();
         let refused = self.refusals.counts().filter(|(_, count)| *count > 0);
@@ -114,6 +130,8 @@ impl DiagnosticService for Diagnostics {
             newer_agents: self.newer_agents(),
             clock_ahead_ms: self.clock.difference_ms(),
             history: self.store.condition().map(history),
+            lease: request.extensions().get::<LeaseSource>().map(|source| lease(source())),
+            shards: Vec::new(),
         }))
     }
 
@@ -166,6 +184,11 @@ fn configuration(now: &Configuration) -> v1::Configuration {
         }),
         needs_restart: now.needs_restart.iter().map(|key| (*key).to_owned()).collect(),
     }
+}
+
+fn lease(LeaseStatus { leader, term, is_held, standbys }: LeaseStatus) -> v1::Lease {
+    let standbys = standbys.into_iter().map(|(name, is_ready)| v1::Standby { name, is_ready }).collect();
+    v1::Lease { leader, term, is_held, standbys }
 }
 
 fn certificate(validity: &Validity) -> v1::Certificate {

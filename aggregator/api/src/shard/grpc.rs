@@ -1,14 +1,18 @@
 //! Sits in front of the gRPC services: redirects other shards' agents, and makes users' calls fleet-wide.
 
 use super::link::{Link, within};
+use super::method::Method;
+use super::query::{Language, Target};
 use super::raw::{self, Raw, decode, encode};
 use super::unknown::NodePage;
-use super::{LIST_DEADLINE, LOOKUP_DEADLINE, Shards, caller, merge, not_found_so_far, watch};
+use super::{
+    LIST_DEADLINE, LOOKUP_DEADLINE, QUERY_DEADLINE, Shards, caller, describe, merge, not_found_so_far, watch,
+};
 use axum::Router;
 use axum::extract::State;
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::stream::{FuturesUnordered, StreamExt, TryStreamExt};
 use http::uri::PathAndQuery;
 use prost::Message;
 use quorate_common::model::identity::Role;
@@ -31,45 +35,6 @@ const GET_ALERT: &str = "/quorate.v1.AlertService/GetAlert";
 /// As in the services that list nodes and alerts.
 const PAGE_MAX: usize = 1000;
 const ALERT_ID_DIGITS: usize = 16;
-
-/// How a method becomes fleet-wide.
-#[derive(Clone, Copy)]
-enum Method {
-    Health,
-    Nodes,
-    Alerts,
-    /// Answered by the shard that has the node.
-    Lookup,
-    /// The same for an alert, whose ID is field 1 of the request.
-    AlertLookup,
-    ListSilences,
-    CreateSilence,
-    EndSilence,
-    WatchClusters,
-    WatchAlerts,
-}
-
-impl Method {
-    fn of(path: &str) -> Option<Method> {
-        Some(match path.rsplit_once('/')?.1 {
-            "GetHealth" => Method::Health,
-            "ListNodes" => Method::Nodes,
-            "ListAlerts" => Method::Alerts,
-            "GetNode" | "GetSnapshot" | "ListProcesses" | "ReadRecorder" | "ListGaps" | "SetRate" => {
-                Method::Lookup
-            }
-            "GetAlert" | "GetAlertHistory" | "AcknowledgeAlert" | "ResolveAlert" | "ExplainAlert" => {
-                Method::AlertLookup
-            }
-            "ListSilences" => Method::ListSilences,
-            "CreateSilence" => Method::CreateSilence,
-            "EndSilence" => Method::EndSilence,
-            "Watch" if path.starts_with("/quorate.") => Method::WatchClusters,
-            "WatchAlerts" => Method::WatchAlerts,
-            _ => return None,
-        })
-    }
-}
 
 #[derive(Clone)]
 struct Front {
@@ -154,6 +119,13 @@ impl Call {
         let message = match method {
             Method::WatchClusters => return watch::clusters(self, request).await.map(Response::new),
             Method::WatchAlerts => return watch::alerts(self, request).await.map(Response::new),
+            Method::Query(language, notes) => {
+                return self.query(language, notes, request).await.map(Response::new);
+            }
+            Method::Status => {
+                let response = decode(&self.local(request).await?)?;
+                encode(&v1::GetStatusResponse { shards: self.shards.statuses().collect(), ..response })
+            }
             Method::Health => encode(&self.health(request).await?),
             Method::Nodes => encode(&self.nodes(request).await?),
             Method::Alerts => encode(&self.alerts(request).await?),
@@ -250,6 +222,36 @@ impl Call {
         Ok(v1::ListAlertsResponse { unreachable_shards: unreachable, ..merge::alert_pages(responses, size) })
     }
 
+    /// Passes a query to the shard whose data it selects. `notes` is the number of the response's field for notes.
+    async fn query(
+        &self,
+        language: Language,
+        notes: Option<u32>,
+        request: Bytes,
+    ) -> Result<watch::Messages, Status> {
+        // A string is a message with only field 1.
+        let query: String = decode(&request).unwrap_or_default();
+        let mut note = match self.shards.target(language, &query) {
+            Target::Local(note) => notes.zip(note),
+            Target::Remote(link) => {
+                let opened = link.unless_lost(QUERY_DEADLINE, self.open_remote(link, request)).await;
+                return opened.map(StreamExt::boxed).map_err(|status| {
+                    match is_from_transport(link, &status) {
+                        true => Status::unavailable(describe(&link.failure(&status))),
+                        false => status,
+                    }
+                });
+            }
+        };
+        let annotate = move |message: Bytes| {
+            let Some((field, note)) = note.take() else { return message };
+            let mut message = Vec::from(message);
+            prost::encoding::string::encode(field, &note, &mut message);
+            message.into()
+        };
+        Ok(self.open_local(request).await?.map_ok(annotate).boxed())
+    }
+
     /// Asks this shard, and the others if the object is not here.
     async fn lookup(&self, request: Bytes) -> Result<Bytes, Status> {
         let not_found = match self.local(request.clone()).await {
@@ -273,7 +275,7 @@ impl Call {
         }
         Err(refusal.unwrap_or_else(|| match unreachable.is_empty() {
             true => not_found,
-            false => Status::unavailable(not_found_so_far(not_found.message(), &unreachable)),
+            false => Status::unavailable(not_found_so_far(&unreachable)),
         }))
     }
 

@@ -4,11 +4,14 @@
 //! `warnings` wherever the body is an object.
 
 use super::link::{Link, within};
+use super::query::{Language, Target};
+use super::query_response;
 use super::unknown::{NodePage, Unknown};
 use super::{
     LIST_DEADLINE, LOOKUP_DEADLINE, MESSAGE_BYTES_MAX, Shards, caller, describe, merge, not_found_so_far,
 };
 use crate::http::envelope::{Failure, FailureKind};
+use crate::http::prometheus::parameter::Parameters;
 use crate::http::prometheus::time::parse_time;
 use crate::http::rest::alert::AlertsParams;
 use crate::http::rest::cluster::ClusterHealth;
@@ -38,6 +41,8 @@ pub(super) enum Route {
     List(List),
     /// Answered by the shard that has the node or alert.
     Lookup,
+    /// Answered by the shard whose data it selects.
+    Query(Language),
     ReadSilences,
     ChangeSilence,
 }
@@ -55,6 +60,11 @@ pub(super) enum List {
 impl Route {
     pub fn of(method: &Method, path: &str) -> Option<Route> {
         let path = path.strip_prefix("/prometheus").or(path.strip_prefix("/alertmanager")).unwrap_or(path);
+        let (language, api) =
+            path.strip_prefix("/loki").map_or((Language::PromQl, path), |api| (Language::LogQl, api));
+        if matches!((method.as_str(), api), ("GET" | "POST", "/api/v1/query" | "/api/v1/query_range")) {
+            return Some(Route::Query(language));
+        }
         let segments: Vec<&str> = path.strip_prefix("/api/")?.splitn(5, '/').collect();
         Some(match (method.as_str(), &segments[..]) {
             ("GET", ["v1", "clusters"]) => Route::List(List::Clusters),
@@ -106,8 +116,17 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
         body: body.to_vec(),
     };
     let uri = parts.uri.clone();
-    let local = next.run(Request::from_parts(parts, Body::from(body)));
+    let request = || Request::from_parts(parts.clone(), Body::from(body.clone()));
+    let local = next.run(request());
     match route {
+        Route::Query(language) => {
+            let parameters = Parameters::from_request(request(), &()).await.unwrap_or_default();
+            match shards.target(language, parameters.get("query").unwrap_or_default()) {
+                Target::Local(None) => local.await,
+                Target::Local(Some(note)) => query_response::annotate(local.await, language, note).await,
+                Target::Remote(link) => query_response::fetch(link, forward).await,
+            }
+        }
         Route::List(list) => {
             let remote: Vec<_> = shards.links.iter().map(|link| ask(link, &forward, LIST_DEADLINE)).collect();
             let (local, remote) = join(local, join_all(remote)).await;
@@ -131,17 +150,20 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
 type Reply = Result<(StatusCode, Value), UnreachableShard>;
 
 async fn ask(link: &Link, request: &v1::ForwardHttpRequest, deadline: Duration) -> Reply {
-    let call = async {
-        let mut client =
-            ShardServiceClient::new(link.channel()?).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        client.forward_http(request.clone()).await
-    };
-    let response = within(deadline, call).await.map_err(|status| link.failure(&status))?.into_inner();
+    let (status, body) =
+        within(deadline, forward(link, request.clone())).await.map_err(|it| link.failure(&it))?;
+    Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
+}
+
+/// Returns the status and body of another shard's response.
+pub(super) async fn forward(
+    link: &Link,
+    request: v1::ForwardHttpRequest,
+) -> Result<(StatusCode, Vec<u8>), tonic::Status> {
+    let mut client = ShardServiceClient::new(link.channel()?).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let response = client.forward_http(request).await?.into_inner();
     let status = u16::try_from(response.status).ok().and_then(|code| StatusCode::from_u16(code).ok());
-    Ok((
-        status.unwrap_or(StatusCode::BAD_GATEWAY),
-        serde_json::from_slice(&response.body).unwrap_or_default(),
-    ))
+    Ok((status.unwrap_or(StatusCode::BAD_GATEWAY), response.body))
 }
 
 /// Asks the other shards if the object is not here.
@@ -159,14 +181,14 @@ async fn lookup(shards: &Shards, request: &v1::ForwardHttpRequest, local: Respon
             Err(shard) => unreachable.push(shard),
         }
     }
-    not_found(local, &unreachable).await
+    not_found(local, &unreachable)
 }
 
-async fn not_found(local: Response, unreachable: &[UnreachableShard]) -> Response {
+fn not_found(local: Response, unreachable: &[UnreachableShard]) -> Response {
     if unreachable.is_empty() {
         return local;
     }
-    let message = not_found_so_far(text(&json_of(local).await, "error"), unreachable);
+    let message = not_found_so_far(unreachable);
     with_header(Failure::new(FailureKind::Unavailable, message).into_response(), unreachable)
 }
 
@@ -186,7 +208,7 @@ async fn merged(shards: &Shards, (list, uri): (List, &Uri), local: Response, rem
     }
     match local.status() {
         StatusCode::OK => bodies.insert(0, json_of(local).await),
-        StatusCode::NOT_FOUND if bodies.is_empty() => return not_found(local, &unreachable).await,
+        StatusCode::NOT_FOUND if bodies.is_empty() => return not_found(local, &unreachable),
         StatusCode::NOT_FOUND => {}
         _ => return local,
     }
@@ -255,7 +277,7 @@ fn respond(mut body: Value, unreachable: &[UnreachableShard]) -> Response {
     with_header(Json(body).into_response(), unreachable)
 }
 
-fn with_header(mut response: Response, unreachable: &[UnreachableShard]) -> Response {
+pub(super) fn with_header(mut response: Response, unreachable: &[UnreachableShard]) -> Response {
     let names: Vec<&str> = unreachable.iter().map(|shard| shard.name.as_str()).collect();
     if let Some(names) = names.join(",").parse().ok().filter(|_| !names.is_empty()) {
         response.headers_mut().insert(UNREACHABLE_HEADER, names);

@@ -82,6 +82,18 @@ impl Link {
         Status::unavailable("the connection was lost")
     }
 
+    /// Applies a long deadline to a call, which also fails as soon as a ping does.
+    pub async fn unless_lost<T>(
+        &self,
+        deadline: Duration,
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        tokio::select! {
+            result = within(deadline, call) => result,
+            status = self.lost() => Err(status),
+        }
+    }
+
     /// Keeps the link connected. Never returns.
     pub async fn maintain(&self, shards: &Shards, tls: &TlsSource) {
         loop {

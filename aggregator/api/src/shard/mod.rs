@@ -13,6 +13,9 @@ mod grpc;
 mod http;
 mod link;
 mod merge;
+mod method;
+mod query;
+mod query_response;
 mod raw;
 mod service;
 mod unknown;
@@ -31,7 +34,7 @@ use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::placement::Placement;
 use quorate_identity::registry::Registry;
 use quorate_notify::handle::Notify;
-use quorate_proto::v1::UnreachableShard;
+use quorate_proto::v1::{ShardStatus, UnreachableShard};
 use std::sync::Arc;
 use std::time::Duration;
 use unknown::Unknown;
@@ -40,6 +43,8 @@ use unknown::Unknown;
 const LIST_DEADLINE: Duration = Duration::from_secs(3);
 /// How long a request for one object waits. The other shard may have to ask an agent.
 const LOOKUP_DEADLINE: Duration = Duration::from_secs(8);
+/// How long a query waits. The other shard applies its own limit, which is usually shorter.
+const QUERY_DEADLINE: Duration = Duration::from_secs(300);
 /// The largest message between shards.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
@@ -51,6 +56,8 @@ pub struct Shards {
     checks: Checks,
     clock: Arc<dyn Clock>,
     links: Vec<Arc<Link>>,
+    /// Whether PromQL queries read all shards' samples from the remote store.
+    reads_fleet: bool,
 }
 
 /// The state of the connection to another shard.
@@ -65,6 +72,7 @@ impl Shards {
     /// Connects to the other shards in the background. `None` if the registry has no placement.
     pub fn start(
         (registry, notify, checks): (&Registry, &Notify, &Checks),
+        reads_fleet: bool,
         tls: &TlsSource,
         clock: &Arc<dyn Clock>,
         shutdown: &Shutdown,
@@ -74,7 +82,15 @@ impl Shards {
         let links = others.map(|shard| Arc::new(Link::new(shard.clone(), clock.clone()))).collect();
         notify.replicate_silences();
         let (registry, notify, checks) = (registry.clone(), notify.clone(), checks.clone());
-        let shards = Arc::new(Shards { placement, registry, notify, checks, clock: clock.clone(), links });
+        let shards = Arc::new(Shards {
+            placement,
+            registry,
+            notify,
+            checks,
+            clock: clock.clone(),
+            links,
+            reads_fleet,
+        });
         for link in &shards.links {
             let (link, shards, tls, stop) = (link.clone(), shards.clone(), tls.clone(), shutdown.clone());
             shutdown.spawn("shard link", async move {
@@ -93,12 +109,28 @@ impl Shards {
         self.links.iter().map(|link| PeerState { name: &link.shard.name, agrees: link.agrees() })
     }
 
-    pub(crate) fn placement(&self) -> &Placement {
-        &self.placement
+    /// All shards, by name.
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = ShardStatus> {
+        self.placement.shards().map(|shard| {
+            let link = self.link(&shard.name);
+            ShardStatus {
+                name: shard.name.clone(),
+                is_local: link.is_none(),
+                addresses: shard.addresses.clone(),
+                clusters: shard.clusters.clone(),
+                unreachable: link.and_then(Link::outage).map(|outage| outage.reason),
+                config_differs: link.is_some_and(|link| link.agrees() == Some(false)),
+            }
+        })
+    }
+
+    /// `None` for this shard.
+    fn link(&self, shard: &str) -> Option<&Link> {
+        self.links.iter().map(|link| &**link).find(|link| link.shard.name == shard)
     }
 
     /// The shards that are not connected.
-    pub(crate) fn unreachable(&self) -> Vec<UnreachableShard> {
+    fn unreachable(&self) -> Vec<UnreachableShard> {
         self.links.iter().filter_map(|link| link.outage()).collect()
     }
 
@@ -128,8 +160,8 @@ fn describe(shard: &UnreachableShard) -> String {
     format!("shard {} is unreachable: {}", shard.name, shard.reason)
 }
 
-/// Extends a "not found" message, because the object may be on one of these shards.
-fn not_found_so_far(message: &str, unreachable: &[UnreachableShard]) -> String {
+/// Replaces a "not found" message, because the object may be on one of these shards.
+fn not_found_so_far(unreachable: &[UnreachableShard]) -> String {
     let shards: Vec<String> = unreachable.iter().map(describe).collect();
-    format!("{message} on the shards that responded, and {}", shards.join("; "))
+    format!("it may be on another shard, and {}", shards.join("; "))
 }

@@ -55,7 +55,7 @@ impl ShardService for Service {
         let request = request.header(http::header::CONTENT_TYPE, content_type).body(Body::from(body));
         let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (method, path) = (request.method(), request.uri().path());
-        if !matches!(Route::of(method, path), Some(Route::List(_) | Route::Lookup)) {
+        if !matches!(Route::of(method, path), Some(Route::List(_) | Route::Lookup | Route::Query(_))) {
             return Err(Status::permission_denied("this request is not passed between shards"));
         }
         let allowed = access::least(method, path).and_then(|least| access::check(role, least));

@@ -17,12 +17,26 @@ const STANDBY_FRESH: Duration = Duration::from_secs(5);
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(1);
 
 /// The lease, as the renewal task last saw it.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct LeaseState {
     /// `None` once it is released.
     pub(super) tenure: Option<Tenure>,
+    /// The leader's name.
+    pub(super) name: String,
+    /// All aggregators that have stood by, each with whether it did so recently.
+    announced: Vec<(String, bool)>,
+}
+
+impl LeaseState {
+    /// The other aggregators, each with whether it is ready.
+    pub(super) fn standbys(&self) -> impl Iterator<Item = &(String, bool)> {
+        self.announced.iter().filter(|(name, _)| *name != self.name)
+    }
+
     /// `None` if the shard never had a standby.
-    pub(super) standbys: Option<u64>,
+    pub(super) fn ready_standbys(&self) -> Option<u64> {
+        (!self.announced.is_empty()).then(|| self.standbys().filter(|(_, is_ready)| *is_ready).count() as u64)
+    }
 }
 
 struct Renewal {
@@ -36,11 +50,16 @@ struct Renewal {
 }
 
 /// Starts renewing. `program` is this process's executable.
-pub(super) fn start(elected: Elected, (dir, program): (&Path, PathBuf), shutdown: &Shutdown) -> Leader {
+pub(super) fn start(
+    elected: Elected,
+    name: String,
+    (dir, program): (&Path, PathBuf),
+    shutdown: &Shutdown,
+) -> Leader {
     let Elected { connection, claim, began } = elected;
     let (term, timing) = (claim.previous_term + 1, connection.timing);
     let tenure = Tenure::new(timing, began);
-    let state = watch::Sender::new(LeaseState { tenure: Some(tenure), standbys: None });
+    let state = watch::Sender::new(LeaseState { tenure: Some(tenure), name, announced: Vec::new() });
     let (held, (release, released)) = (watch::Sender::new(true), mpsc::channel(1));
     let leader = Leader {
         postgres: connection.postgres.with_term(term),
@@ -88,9 +107,9 @@ impl Renewal {
                 }
                 self.tenure.renew(began);
                 self.publish();
-                let counted = self.connection.run(|client| Box::pin(client.standbys(STANDBY_FRESH))).await;
-                if let Ok(standbys) = counted {
-                    self.state.send_modify(|state| state.standbys = standbys);
+                let listed = self.connection.run(|client| Box::pin(client.standbys(STANDBY_FRESH))).await;
+                if let Ok(announced) = listed {
+                    self.state.send_modify(|state| state.announced = announced);
                 }
                 (began + timing.renew_every()).since(now())
             }
@@ -142,7 +161,7 @@ impl Renewal {
         }
         tracing::info!(class = "success", term, "released the lease");
         // Otherwise a quick restart of this aggregator could take it back, without the waiting agents.
-        if self.state.borrow().standbys.is_some_and(|count| count > 0) {
+        if self.state.borrow().ready_standbys().is_some_and(|count| count > 0) {
             tokio::time::timeout(SUCCESSOR_WAIT, self.successor()).await.ok();
         }
     }

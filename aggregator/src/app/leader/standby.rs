@@ -11,7 +11,7 @@ use crate::app::listeners::Listeners;
 use crate::app::process::write_ready;
 use crate::app::reload::{LOOK_EVERY, text};
 use crate::app::start::open_listeners;
-use crate::app::{State, database, local_admin};
+use crate::app::{State, database, local_admin, shards};
 use crate::config::Config;
 use quorate_api::http::server::serve_standby;
 use quorate_common::clock::{Clock, monotonic_us};
@@ -82,7 +82,7 @@ impl Standby<'_> {
             self.notifier.tell(&[systemd::State::Stopping]);
             return Ok(None);
         };
-        let leader = Some(renewal::start(elected, (&dir, program), shutdown));
+        let leader = Some(renewal::start(elected, name(&listeners), (&dir, program), shutdown));
         self.notifier.tell(&[systemd::State::Status("taking over")]);
         self.reload(&listeners, &mut compiled);
         Ok(Some(Promotion { leader, lock: Some(lock), listeners: Some(listeners), compiled: Some(compiled) }))
@@ -134,8 +134,8 @@ impl Standby<'_> {
     }
 
     fn announce(&self, listeners: &Listeners) -> Result<(), Failure> {
-        if self.loaded.value.advertise.grpc.len() < 2 {
-            let advice = "list every aggregator of the shard in `advertise.grpc` and `advertise.enrol`";
+        if shards::own_addresses(&self.loaded.value).len() < 2 {
+            let advice = "list both aggregators in `[advertise]`, or in the `addresses` of their `[[shard]]`";
             tracing::warn!(class = "action", "agents may not find a new leader: {advice}");
         }
         let ready = listeners.ready();
@@ -174,8 +174,9 @@ impl Standby<'_> {
 
     /// Lets the CLI on this host reach whichever aggregator leads.
     fn point_cli(&self, listeners: &Listeners) {
-        let Config { state_dir, advertise, .. } = &self.loaded.value;
-        local_admin::write_config_with(&StatePaths::below(state_dir), listeners.grpc.1, &advertise.grpc);
+        let config = &self.loaded.value;
+        let paths = StatePaths::below(&config.state_dir);
+        local_admin::write_config_with(&paths, listeners.grpc.1, shards::own_addresses(config));
     }
 
     fn now(&self) -> WallTime {

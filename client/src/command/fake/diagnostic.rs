@@ -63,6 +63,35 @@ pub fn snapshot(node: &str) -> Snapshot {
     }
 }
 
+fn lease() -> Lease {
+    Lease {
+        leader: "agg at a:7443".into(),
+        term: 4,
+        is_held: false,
+        standbys: [("b at b:7443", true), ("c at c:7443", false)]
+            .map(|(name, is_ready)| Standby { name: name.into(), is_ready })
+            .into(),
+    }
+}
+
+fn shards() -> Vec<ShardStatus> {
+    vec![
+        ShardStatus {
+            name: "default".into(),
+            is_local: true,
+            addresses: vec!["a:7443".into(), "b:7443".into()],
+            ..Default::default()
+        },
+        ShardStatus {
+            name: "east".into(),
+            addresses: vec!["e:7443".into()],
+            clusters: vec!["db".into(), "queue".into()],
+            unreachable: Some("connection refused".into()),
+            ..Default::default()
+        },
+    ]
+}
+
 #[tonic::async_trait]
 impl DiagnosticService for Fake {
     async fn get_snapshot(
@@ -120,6 +149,8 @@ impl DiagnosticService for Fake {
             ],
             refused: [("not_tls".to_owned(), 2)].into(),
             newer_agents: 1,
+            lease: Some(lease()),
+            shards: shards(),
             clock_ahead_ms: -3_600_000,
             history: Some(StoredHistory {
                 files: 7,

@@ -20,7 +20,23 @@ impl From<v1::GetStatusResponse> for view::Aggregator {
             newer_agents: message.newer_agents,
             clock_ahead_ms: message.clock_ahead_ms,
             history: message.history.map(Into::into),
+            lease: message.lease.map(Into::into),
+            shards: all(message.shards),
         }
+    }
+}
+
+impl From<v1::Lease> for view::Lease {
+    fn from(v1::Lease { leader, term, is_held, standbys }: v1::Lease) -> Self {
+        let standby = |v1::Standby { name, is_ready }| view::Standby { name, is_ready };
+        view::Lease { leader, term, is_held, standbys: standbys.into_iter().map(standby).collect() }
+    }
+}
+
+impl From<v1::ShardStatus> for view::ShardStatus {
+    fn from(message: v1::ShardStatus) -> Self {
+        let v1::ShardStatus { name, is_local, addresses, clusters, unreachable, config_differs } = message;
+        view::ShardStatus { name, is_local, addresses, clusters, unreachable, config_differs }
     }
 }
 

@@ -20,7 +20,7 @@ mod gap_warnings;
 mod label;
 mod metadata;
 pub mod openapi;
-pub(super) mod parameter;
+pub(crate) mod parameter;
 mod parse_cache;
 mod query;
 mod result;

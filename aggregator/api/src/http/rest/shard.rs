@@ -35,14 +35,13 @@ pub async fn list(
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<Shard>>, Failure> {
     let Some(Extension(shards)) = shards else { return Ok(Success::of(Vec::new())) };
-    let (placement, unreachable) = (shards.placement(), shards.unreachable());
-    let all = placement.shards().map(|shard| Shard {
-        name: shard.name.clone(),
-        local: shard.name == placement.own(),
-        addresses: shard.addresses.clone(),
-        clusters: shard.clusters.clone(),
-        unreachable: unreachable.iter().find(|it| it.name == shard.name).map(|it| it.reason.clone()),
-        config_differs: shards.peers().any(|peer| peer.name == shard.name && peer.agrees == Some(false)),
+    let all = shards.statuses().map(|shard| Shard {
+        name: shard.name,
+        local: shard.is_local,
+        addresses: shard.addresses,
+        clusters: shard.clusters,
+        unreachable: shard.unreachable,
+        config_differs: shard.config_differs,
     });
     Ok(Success::of(all.collect()))
 }

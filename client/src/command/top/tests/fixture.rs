@@ -104,6 +104,8 @@ impl Top {
             newer_agents: 0,
             clock_ahead_ms: 0,
             history: None,
+            lease: None,
+            shards: Vec::new(),
         };
         self.answer(Slot::Status, Ok(Response::Status(status.into())));
     }

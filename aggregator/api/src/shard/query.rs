@@ -1,0 +1,96 @@
+//! Decides which shard evaluates a query. Samples and logs stay on their shard, so a query runs on exactly one.
+
+use super::Shards;
+use super::link::Link;
+use quorate_identity::auth_cache::AuthCache;
+use quorate_promql::{Query, Selection};
+use std::collections::BTreeSet;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Language {
+    PromQl,
+    LogQl,
+}
+
+/// Where a query runs.
+pub(super) enum Target<'a> {
+    /// On this shard, with a note if other shards may have matching data.
+    Local(Option<String>),
+    Remote(&'a Link),
+}
+
+impl Shards {
+    pub(super) fn target(&self, language: Language, query: &str) -> Target<'_> {
+        if self.links.is_empty() || language == Language::PromQl && self.reads_fleet {
+            return Target::Local(None);
+        }
+        let (roster, own) = (self.roster(), self.placement.own());
+        let note = || {
+            format!("the result covers only shard {own}: select another shard's node or cluster to query it")
+        };
+        match owners(language, query, &roster).map(Vec::from_iter).as_deref() {
+            Some([]) => Target::Local(None),
+            Some([owner]) => self.link(owner).map_or(Target::Local(None), Target::Remote),
+            _ => Target::Local(Some(note())),
+        }
+    }
+}
+
+/// The shards whose data a query selects; `None` if that could be any. It is empty for an invalid query.
+fn owners<'a>(language: Language, query: &str, roster: &'a AuthCache) -> Option<BTreeSet<&'a str>> {
+    let selections = |text: &str| Query::parse(text).map(|query| query.selections()).unwrap_or_default();
+    let selections = match language {
+        Language::PromQl => selections(query),
+        Language::LogQl => {
+            let Ok(query) = quorate_logql::Query::parse(query) else { return Some(BTreeSet::new()) };
+            // A stream selector is a PromQL selector, except that it may match everything.
+            query.selectors().iter().flat_map(|selector| selections(&format!("logs{selector}"))).collect()
+        }
+    };
+    let owners = selections.iter().map(|(selection, _)| owners_of(selection, roster));
+    Some(owners.collect::<Option<Vec<_>>>()?.into_iter().flatten().collect())
+}
+
+/// Names that the registry does not list may be labels of series that were written to this shard, so they are its own.
+fn owners_of<'a>(selection: &Selection, roster: &'a AuthCache) -> Option<Vec<&'a str>> {
+    let (placement, exact) = (roster.placement()?, selection.exact());
+    let listed = |label: &str| exact.iter().find(|(name, _)| *name == label).map(|(_, values)| values.iter());
+    let foreign: Vec<_> = match listed("node") {
+        Some(nodes) => nodes.map(|node| roster.foreign_member(node)).collect(),
+        None => {
+            let any_member =
+                |cluster: &&str| roster.foreign_members().iter().find(|it| *it.cluster == **cluster);
+            listed("cluster")?.map(any_member).collect()
+        }
+    };
+    let owners = foreign.iter().map(|it| it.map_or(placement.own(), |it| &placement.owner(&it.cluster).name));
+    Some(owners.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Language::{LogQl, PromQl};
+    use super::*;
+    use crate::shard::merge::tests::roster;
+
+    #[test]
+    fn finds_the_shards_that_a_query_selects() {
+        let roster = roster(&["n1a", "n2b", "n3b", "n4c"]);
+        for (language, query, expect) in [
+            (PromQl, r#"up{node="n2b"}"#, Some("b")),
+            (PromQl, r#"rate(a{node=~"n2b|n3b"}[5m]) / on() b{cluster="b"}"#, Some("b")),
+            (PromQl, r#"up{node=~"n1a|n4c"}"#, Some("a c")),
+            (PromQl, r#"up{node="unlisted"} + up{cluster="unlisted"}"#, Some("a")),
+            (PromQl, r#"a{node="n2b"} / b"#, None),
+            (PromQl, r#"up{node!="n2b"}"#, None),
+            (PromQl, r#"up{node=~"n.b"}"#, None),
+            (PromQl, "time()", Some("")),
+            (PromQl, "up{", Some("")),
+            (LogQl, r#"sum(count_over_time({node="n4c", unit="a \"b\""} |= "x" [1m]))"#, Some("c")),
+            (LogQl, r#"{} | node="n4c""#, None),
+        ] {
+            let found = owners(language, query, &roster).map(|owners| Vec::from_iter(owners).join(" "));
+            assert_eq!(found.as_deref(), expect, "{query}");
+        }
+    }
+}
