@@ -16,7 +16,8 @@ type Layer = (&'static str, &'static [&'static str]);
 const AGENT: &[Layer] = &[
     ("enrol", &[]),
     ("identity", &["enrol"]),
-    ("renew", &["enrol", "identity"]),
+    ("addresses", &["enrol"]),
+    ("renew", &["addresses", "enrol", "identity"]),
     ("skew", &["identity"]),
     ("epoch", &[]),
     ("sample", &[]),
