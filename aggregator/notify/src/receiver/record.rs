@@ -36,6 +36,7 @@ fn base(page: &Page, gist: &Gist<'_>) -> Value {
         "cluster": gist.cluster,
         "folded": page.folded,
         "possible_duplicate": page.is_possible_duplicate,
+        "durable": page.is_durable,
     })
 }
 

@@ -113,6 +113,7 @@ fn slack_abbreviates_resolutions_and_other_alerts() {
         .unwrap()
         .to_owned();
     assert!(text.contains("*Type:* Test\n") && text.contains("_possible duplicate: "), "{text}");
+    assert_eq!(super::record::records(&unsure, &Links::default())[0]["durable"], false);
     assert!(text.contains("_not durable: ") && text.ends_with("\n<https://grafana/d/x|More>"), "{text}");
 }
 
