@@ -1,7 +1,7 @@
 //! The aggregator's configuration: its state directory, listen addresses and one section per component.
 
 mod database;
-mod ha;
+pub(crate) mod ha;
 
 use quorate_api::http::config as http;
 use quorate_common::telemetry;

@@ -43,6 +43,8 @@ pub mod transition_reader;
 pub mod worker;
 pub mod write_buffer;
 
+pub use history_gap::aggregates_health_state;
+
 use quorate_common::model::alert::{AlertState, Ending, Severity};
 use quorate_common::model::time::WallTime;
 use quorate_common::words;

@@ -118,7 +118,8 @@ pub fn made(
 ) -> Result<(Arc<RuleSet>, Settings), ConfigError> {
     match (quorate_rules::load_with_warnings(&loaded.value.rules), pages::settings(loaded, dashboard)) {
         (Ok((rules, warnings)), Ok(pages)) => {
-            for warning in warnings {
+            let of_shards = super::shards::rule_warnings(&loaded.value, &rules);
+            for warning in warnings.iter().map(ToString::to_string).chain(of_shards) {
                 tracing::warn!(class = "health", %warning, "rule files have a likely mistake");
             }
             Ok((Arc::new(rules), pages))
@@ -173,7 +174,7 @@ fn check_files(common: &Common) -> Result<(), Failure> {
             if let Some(warning) = quorate_rules::preset::warning(&loaded.value.rules) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
-            if let Some(warning) = super::shards::warning(&loaded.value) {
+            for warning in super::shards::rule_warnings(&loaded.value, &rules) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
             return pages::show_windows(&settings, SystemClock.now().wall);

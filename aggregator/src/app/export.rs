@@ -33,7 +33,9 @@ pub async fn start(
     clock: &Arc<dyn Clock>,
     shutdown: &Shutdown,
 ) -> Result<Option<Export>, Failure> {
-    let destination = config.export.samples.clone();
+    let mut destination = config.export.samples.clone();
+    destination.external_labels = super::shards::external_labels(config);
+    destination.external_labels.retain(|_, value| !value.is_empty());
     if !destination.is_enabled() {
         return Ok(None);
     }

@@ -92,13 +92,10 @@ fn connect(config: &Config) -> Result<Option<RemoteStore>, Failure> {
         return Ok(None);
     }
     tracing::info!(url = destination.redacted_url(), "reading older samples from the remote store");
-    if let Some(warning) = super::shards::warning(config) {
-        tracing::warn!(class = "action", "{warning}");
-    }
     let transport = Box::new(HttpTransport::new(&config.remote_read).map_err(Failure::Configuration)?);
     Ok(Some(RemoteStore::new(
         transport,
-        config.export.samples.external_labels.clone(),
+        super::shards::external_labels(config),
         config.remote_read.read_recent,
     )))
 }

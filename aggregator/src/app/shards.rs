@@ -2,6 +2,8 @@
 
 use super::listeners::Services;
 use crate::config::Config;
+use crate::config::ha::Ha;
+use quorate_alerting::aggregates_health_state;
 use quorate_api::grpc::cluster::Clusters;
 use quorate_api::server::listener::Connections;
 use quorate_api::shard::{PeerState, Shards, TlsSource};
@@ -18,7 +20,9 @@ use quorate_identity::init::StatePaths;
 use quorate_identity::placement::Placement;
 use quorate_ingest::samples::{InternalBatch, Value};
 use quorate_promql::cell::STALE;
-use std::collections::HashSet;
+use quorate_query::remote::{SHARD_LABEL, reads_recent};
+use quorate_rules::{Rule, RuleSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -37,16 +41,34 @@ pub(super) fn own_addresses(config: &Config) -> &[String] {
     own.map_or(&config.advertise.grpc, |shard| &shard.addresses)
 }
 
-/// A warning if this shard cannot tell its own exported history from that of other shards.
-pub(super) fn warning(config: &Config) -> Option<&'static str> {
-    let is_ambiguous = config.shard.len() > 1
-        && config.remote_read.destination().is_enabled()
-        && !config.remote_read.read_recent
-        && config.export.samples.external_labels.is_empty();
-    is_ambiguous.then_some(
-        "if shards share the store in `[remote_read]`, queries return the other shards' older series too: \
-         give each shard its own `export.samples.external_labels`",
-    )
+/// The external labels of samples, with the shard's name. Its value is empty for the default shard, whose series
+/// therefore stay the same when a fleet becomes sharded.
+pub(super) fn external_labels(config: &Config) -> BTreeMap<String, String> {
+    let mut labels = config.export.samples.external_labels.clone();
+    if config.ha.shard != Ha::default().shard {
+        labels.entry(SHARD_LABEL.to_owned()).or_insert_with(|| config.ha.shard.clone());
+    } else if !config.shard.is_empty() {
+        labels.entry(SHARD_LABEL.to_owned()).or_default();
+    }
+    labels
+}
+
+/// A warning for each rule that a user may take for fleet-wide, and that is not.
+pub(super) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
+    let local = rules
+        .groups
+        .iter()
+        .flat_map(|group| &group.rules)
+        .filter(|rule| config.remote_read.read_recent && aggregates_health_state(rule));
+    let warning = |rule: &Arc<Rule>| {
+        format!(
+            "rule `{}` aggregates health state, so it sees only this shard despite `read_recent`: for all shards, \
+             aggregate `up{{job=\"{}\"}}`",
+            rule.name,
+            quorate_query::host_job::name()
+        )
+    };
+    local.map(warning).collect()
 }
 
 /// `[evaluate]` without other shards' clusters, which would be reported as having no voters.
@@ -84,7 +106,7 @@ pub(super) fn start(
     let tls: TlsSource = Arc::new(move || client_tls(&paths, &authority.borrow()).map_err(|it| chain(&it)));
     let (clock, writer) = (services.clusters.clock.clone(), services.keeper.clone());
     let parts = (&services.registry, &services.notify.notify, services.checks.checks());
-    let reads_fleet = quorate_query::remote::reads_recent(&*services.queries.store);
+    let reads_fleet = reads_recent(&*services.queries.store);
     let shards = Shards::start(parts, reads_fleet, &tls, &clock, shutdown)?;
     shutdown.spawn("moved nodes", release_nodes(services.clusters.clone(), connections, shutdown.clone()));
     let (peers, stop) = (shards.clone(), shutdown.clone());
@@ -170,13 +192,10 @@ mod tests {
     }
 
     #[test]
-    fn warns_of_remote_reads_without_external_labels() {
-        let warns = |rest: &str| {
-            warning(&loaded(&format!("[remote_read]\nurl = 'http://s'\n{rest}")).value).is_some()
-        };
-        assert!(warns(""));
-        assert!(!warns("read_recent = true\n"));
-        assert!(!warns("[export.samples]\nurl = 'http://s/w'\nexternal_labels = { site = 'a' }\n"));
+    fn labels_series_with_every_shard_but_the_default() {
+        assert_eq!(external_labels(&loaded("[ha]\nshard = 'east'\n").value)[SHARD_LABEL], "east");
+        assert_eq!(external_labels(&loaded("").value)[SHARD_LABEL], "");
+        assert!(external_labels(&Config::default()).is_empty());
     }
 
     #[test]

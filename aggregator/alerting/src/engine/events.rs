@@ -190,7 +190,9 @@ impl Engine {
                 continue;
             }
             if !job.is_prompt {
-                let error = found.as_ref().err().map(|error| chain(error).into());
+                let error = found.as_ref().err().map(|error| {
+                    Incomplete::of(error).map_or_else(|| chain(error), ToString::to_string).into()
+                });
                 self.rules.note(rule, RuleEvalStatus { at: job.at, took, error });
             }
             match found {

@@ -15,9 +15,9 @@
 mod analysis;
 
 use crate::eval::{EvalContext, Inputs};
-use crate::health_series;
+use crate::health_series::{self, DataSource};
 use crate::state::Lifecycle;
-use crate::worker::RuleOutput;
+use crate::worker::{RuleOutput, ground};
 use analysis::{Read, Shape};
 use quorate_common::model::time::WallTime;
 use quorate_promql::{Error, LabelSet, Options, Selection};
@@ -227,6 +227,13 @@ fn stays_on_its_shard(rule: &Rule, reads: &[Read]) -> bool {
         |read: &Read| !read.is_past && read.selection.metric().is_some_and(health_series::is_about_liveness);
     is_shipped_name(&rule.name)
         || reads.iter().all(is_liveness) && Shape::of(rule.expr.expr(), &|_| false) <= Shape::PerSeries
+}
+
+/// Whether a user's rule combines several series of the health state, which covers one shard even with `read_recent`.
+pub fn aggregates_health_state(rule: &Rule) -> bool {
+    !is_shipped_name(&rule.name)
+        && ground(rule) == DataSource::Verdicts
+        && Shape::of(rule.expr.expr(), &|_| false) > Shape::PerSeries
 }
 
 /// Keeps the aggregate alerts of an earlier leader if their series may all be on a node that has not connected since.

@@ -62,6 +62,18 @@ fn called(json: &str) -> Arc<Rule> {
 }
 
 #[test]
+fn recognises_aggregates_of_health_state() {
+    for (expr, expect) in [
+        ("sum(quorate_node_up) < 3", true),
+        ("count(quorate_node_up == 0) >= 2", true),
+        ("quorate_node_up == 0", false),
+        ("count(up == 0) >= 2", false),
+    ] {
+        assert_eq!(aggregates_health_state(&rule("r", expr, None)), expect, "{expr}");
+    }
+}
+
+#[test]
 fn strategy_follows_the_range_and_the_shape() {
     let leaders = [None, Some(false), Some(true)].map(Leader::new);
     for (expr, minutes, expect) in [

@@ -5,6 +5,7 @@
 //! responses.
 
 use super::selector_text::RemoteSelection;
+use super::{Extent, SHARD_LABEL};
 use crate::scan::APART_MS;
 use crate::selector::Selector;
 use quorate_common::terminal::text::clean;
@@ -125,14 +126,19 @@ impl RemoteStore {
             .map(|(name, count)| (name, count.load(Ordering::Relaxed)))
     }
 
+    fn selection<'a>(&'a self, selection: Option<&'a Selection>, extent: Extent) -> RemoteSelection<'a> {
+        let own = RemoteSelection::new(selection, &self.external_labels);
+        if extent == Extent::Configured && self.reads_recent { own.for_any(SHARD_LABEL) } else { own }
+    }
+
     /// The needed samples up to `until_ms`, sorted by labels.
     pub(super) fn samples(
         &self,
         selection: &Selection,
-        (need, until_ms): (&Need<'_>, i64),
+        (need, until_ms, extent): (&Need<'_>, i64, Extent),
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        let selection = RemoteSelection::new(Some(selection), &self.external_labels);
+        let selection = self.selection(Some(selection), extent);
         let (mut all, mut slice_ms) = (SamplesBySeries::new(), SLICE_MS);
         for text in selection.texts() {
             for (from_ms, to_ms) in need.stretches(APART_MS) {
@@ -167,12 +173,12 @@ impl RemoteStore {
     pub(super) fn series(
         &self,
         selectors: &[Selector],
-        span_ms: (i64, i64),
+        (span_ms, extent): ((i64, i64), Extent),
         budget: &mut Budget<'_>,
     ) -> Result<Vec<LabelSet>, Error> {
         let mut all = Vec::new();
         for selector in selectors {
-            let selection = RemoteSelection::new(Some(selector.selection()), &self.external_labels);
+            let selection = self.selection(Some(selector.selection()), extent);
             let body = self.send(&["series"], metadata_parameters(&selection, span_ms), budget)?;
             let found: Vec<BTreeMap<String, String>> = self.parse(&body)?;
             budget.take(body.len())?;
@@ -184,13 +190,13 @@ impl RemoteStore {
     pub(super) fn labels(
         &self,
         (selectors, label): (&[Selector], Option<&str>),
-        span_ms: (i64, i64),
+        (span_ms, extent): ((i64, i64), Extent),
         budget: &mut Budget<'_>,
     ) -> Result<Vec<String>, Error> {
         let each = selectors.iter().map(|selector| Some(selector.selection()));
         let mut all = Vec::new();
         for selection in each.chain(selectors.is_empty().then_some(None)) {
-            let selection = RemoteSelection::new(selection, &self.external_labels);
+            let selection = self.selection(selection, extent);
             let path = match label {
                 // The name becomes a path segment.
                 Some(label) if selection.is_added(label) || matches!(label, "." | "..") => continue,

@@ -23,6 +23,8 @@ use quorate_common::model::time::WallTime;
 use quorate_promql::{Budget, Error, LabelSet, Need, Selection, Source, SourceSeries};
 use quorate_tsdb::{Resolution, Select};
 
+/// The external label that tells the shards' series apart. With `read_recent`, all of its values are read.
+pub const SHARD_LABEL: &str = "quorate_shard";
 /// A longer range is read from local minute rollups, where they exist, rather than from remote samples.
 const MINUTES_FROM_MS: i64 = 6 * 3_600_000;
 /// The same for hour rollups.
@@ -50,6 +52,7 @@ pub enum Extent {
 pub struct RemotePart<'a> {
     remote: &'a RemoteStore,
     span_ms: (i64, i64),
+    extent: Extent,
 }
 
 impl Coverage {
@@ -114,7 +117,7 @@ impl<'a> TsdbSource<'a> {
         let coverage = Coverage::of(self.store)?;
         let remote = coverage.remote.as_ref()?;
         if extent == Extent::Configured && remote.reads_recent() {
-            return Some(RemotePart { remote, span_ms: (from_ms, to_ms) });
+            return Some(RemotePart { remote, span_ms: (from_ms, to_ms), extent });
         }
         let is_retained = |resolution| from_ms >= self.store.thinned(resolution).as_millis();
         let is_after_takeover = from_ms >= coverage.since_ms();
@@ -124,7 +127,11 @@ impl<'a> TsdbSource<'a> {
         let class = selection.filter(|_| !is_retained(None)).and_then(|selection| self.class_of(selection));
         let retained = class.map_or_else(|| self.store.thinned(None), |class| self.store.retained(class));
         let local_ms = retained.as_millis().max(coverage.since_ms());
-        (from_ms < local_ms).then(|| RemotePart { remote, span_ms: (from_ms, to_ms.min(local_ms - 1)) })
+        (from_ms < local_ms).then(|| RemotePart {
+            remote,
+            span_ms: (from_ms, to_ms.min(local_ms - 1)),
+            extent,
+        })
     }
 
     /// The retention class of all series of a selection, if it is known. An exporter may use the name of a host metric.
@@ -169,7 +176,7 @@ impl RemotePart<'_> {
         need: &Need<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        self.remote.samples(selection, (need, self.span_ms.1), budget)
+        self.remote.samples(selection, (need, self.span_ms.1, self.extent), budget)
     }
 
     /// The series that match any selector.
@@ -177,7 +184,7 @@ impl RemotePart<'_> {
     /// # Errors
     /// A limit is exceeded, or the remote store fails.
     pub fn series(&self, selectors: &[Selector], budget: &mut Budget<'_>) -> Result<Vec<LabelSet>, Error> {
-        self.remote.series(selectors, self.span_ms, budget)
+        self.remote.series(selectors, (self.span_ms, self.extent), budget)
     }
 
     /// The values of a label, or all label names, of the series that match any selector.
@@ -189,7 +196,7 @@ impl RemotePart<'_> {
         (selectors, label): (&[Selector], Option<&str>),
         budget: &mut Budget<'_>,
     ) -> Result<Vec<String>, Error> {
-        self.remote.labels((selectors, label), self.span_ms, budget)
+        self.remote.labels((selectors, label), (self.span_ms, self.extent), budget)
     }
 }
 

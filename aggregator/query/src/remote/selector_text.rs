@@ -15,6 +15,8 @@ pub struct RemoteSelection<'a> {
     selection: Option<&'a Selection>,
     /// The external labels that were added as matchers. As in Prometheus, a matcher of the query takes precedence.
     added: Vec<(&'a str, &'a str)>,
+    /// A label that only this shard's series have in the remote store, and that their local parts lack.
+    own: Option<(&'a str, &'a str)>,
 }
 
 impl<'a> RemoteSelection<'a> {
@@ -30,7 +32,17 @@ impl<'a> RemoteSelection<'a> {
             all.any(|matcher| matcher.name == name)
         };
         let external = external.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        RemoteSelection { selection, added: external.filter(|(name, _)| !is_matched(name)).collect() }
+        RemoteSelection {
+            selection,
+            added: external.filter(|(name, _)| !is_matched(name)).collect(),
+            own: None,
+        }
+    }
+
+    /// Matches every value of this external label, and hides only this shard's own.
+    pub fn for_any(mut self, label: &str) -> RemoteSelection<'a> {
+        self.own = self.added.extract_if(.., |(name, _)| *name == label).next();
+        self
     }
 
     /// One selector for each `or` branch. None if all series match.
@@ -68,7 +80,8 @@ impl<'a> RemoteSelection<'a> {
 
     /// The labels of a remote series as queries see them; `None` if it does not match.
     pub fn accept(&self, labels: &BTreeMap<String, String>) -> Option<LabelSet> {
-        let labels = LabelSet::new(labels.iter().filter(|(name, _)| !self.is_added(name)));
+        let is_hidden = |name: &str, value: &str| self.is_added(name) || self.own == Some((name, value));
+        let labels = LabelSet::new(labels.iter().filter(|(name, value)| !is_hidden(name, value)));
         self.selection.is_none_or(|selection| selection.matches(&labels)).then_some(labels)
     }
 }
@@ -110,6 +123,21 @@ mod tests {
             (r#"{"c.d"="1",e=""}"#, r#"{e="",__name__!=""}"#),
         ] {
             assert_eq!(texts(query, &[]), [expect]);
+        }
+    }
+
+    #[test]
+    fn fleet_wide_selection_keeps_only_the_other_shards_label() {
+        let (selection, _) = Query::parse("x").unwrap().selections().remove(0);
+        let labels =
+            |shard: &str| BTreeMap::from([("env".into(), "prod".into()), ("shard".into(), shard.into())]);
+        let external = labels("a");
+        let selection = RemoteSelection::new(Some(&selection), &external).for_any("shard");
+        assert_eq!(selection.texts(), [r#"{__name__="x",env="prod"}"#]);
+        for (shard, expect) in [("a", ""), ("b", "b")] {
+            let mut series = labels(shard);
+            series.insert(NAME.into(), "x".into());
+            assert_eq!(selection.accept(&series).unwrap().get("shard"), expect);
         }
     }
 
