@@ -124,7 +124,7 @@ impl Outage {
                 times.chunk_by(|earlier, later| later - earlier < within_ms).count()
             };
             // An agent's first two ticks can be closer than 100 ms.
-            let count: u64 = sampled.iter().map(|(_, samples)| distinct(&times(samples), 5) as u64).sum();
+            let count: u64 = sampled.values().map(|samples| distinct(&times(samples), 5) as u64).sum();
             let loads = sampled.iter().find(|(labels, _)| labels["__name__"] == "node_load1");
             let loads = loads.map(|(_, samples)| times(samples)).unwrap_or_default();
             let queried = api.query(&format!("count_over_time(node_load1{{{labels}}}[1h])")).await;

@@ -41,6 +41,16 @@ async fn any_leader_serves_the_whole_fleet() {
     agents[1].kill();
     alerts_are_changed_where_they_live(&fleet).await;
 
+    for leader in [&fleet.main.doors, &fleet.east.1] {
+        let has_both =
+            |it: &Value| ["db1", "web1"].iter().all(|node| column(&it["data"], "/node").contains(node));
+        fleet.until(leader, "/api/v1/gaps", has_both).await;
+        let newest = fleet.until(leader, "/api/v1/gaps?limit=1", |it| list(&it["data"]).len() == 1).await;
+        assert!(newest["warnings"][0].as_str().unwrap().starts_with("older gaps"), "{newest}");
+    }
+    let gaps = fleet.until_cli("gaps", 0).await;
+    assert!(gaps.contains("db1") && gaps.contains("web1"), "{gaps}");
+
     // One node that is down and one that is up move to the other shard.
     fleet.until_cli("nodes edit web1 --cluster db", 0).await;
     fleet.until_cli("nodes edit web2 --cluster db", 0).await;
@@ -92,6 +102,7 @@ async fn queries_run_on_the_shard_that_they_select(fleet: &Fleet) {
     let logs = "/loki/api/v1/query_range?query=%7Bunit=%22a%22%7D";
     assert!(fleet.until(main, logs, |_| true).await["warnings"][0].as_str().unwrap().starts_with(note));
     assert!(fleet.until_cli(r#"logs {unit="a"}"#, 0).await.contains(note));
+    assert!(fleet.until_cli("logs --gaps", 0).await.contains(note));
     assert!(!fleet.until_cli(r#"logs {node="db1"}"#, 0).await.contains(note));
 }
 

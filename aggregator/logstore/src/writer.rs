@@ -136,8 +136,8 @@ impl Writer {
         (origin.acknowledged > stored).then(|| {
             let missing = origin.acknowledged - stored;
             let detail = format!(
-                "this aggregator lacks {missing} acknowledged {}: it took over from another leader or was restored from \
-                 a backup, or its log directory was deleted or damaged",
+                "this aggregator lacks {missing} acknowledged {}: it took over from another leader or shard, it was \
+                 restored from a backup, or its log directory was deleted or damaged",
                 if missing == 1 { "batch" } else { "batches" }
             );
             self.loss_since_watermark(Some(origin), "restored", detail, limits)

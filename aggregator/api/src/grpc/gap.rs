@@ -52,7 +52,7 @@ pub async fn list(
     let (gaps, left_out) = registry.list_gaps(filter, limit).await.map_err(|error| failed(&error))?;
     let names = names(snapshot);
     let gaps = gaps.iter().filter_map(|(node, gap)| Some(wire(names.get(node)?, gap))).collect();
-    Ok(v1::ListGapsResponse { gaps, left_out })
+    Ok(v1::ListGapsResponse { gaps, left_out, unreachable_shards: Vec::new() })
 }
 
 /// The gaps of the given nodes; only the latest if there are very many.

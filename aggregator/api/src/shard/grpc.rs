@@ -129,6 +129,7 @@ impl Call {
             Method::Health => encode(&self.health(request).await?),
             Method::Nodes => encode(&self.nodes(request).await?),
             Method::Alerts => encode(&self.alerts(request).await?),
+            Method::Gaps => self.gaps(request).await?,
             Method::Lookup => self.lookup(request).await?,
             Method::AlertLookup => self.lookup(self.with_full_id(request).await?).await?,
             Method::ListSilences => {
@@ -220,6 +221,15 @@ impl Call {
         let size = size(decode::<v1::ListAlertsRequest>(&request)?.page_size);
         let Gathered { responses, unreachable, .. } = self.gather(request).await?;
         Ok(v1::ListAlertsResponse { unreachable_shards: unreachable, ..merge::alert_pages(responses, size) })
+    }
+
+    async fn gaps(&self, request: Bytes) -> Result<Bytes, Status> {
+        let v1::ListGapsRequest { node, limit, .. } = decode(&request)?;
+        if !node.is_empty() {
+            return self.lookup(request).await;
+        }
+        let Gathered { responses, unreachable, .. } = self.gather(request).await?;
+        Ok(encode(&v1::ListGapsResponse { unreachable_shards: unreachable, ..merge::gaps(responses, limit) }))
     }
 
     /// Passes a query to the shard whose data it selects. `notes` is the number of the response's field for notes.

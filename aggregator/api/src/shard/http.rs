@@ -15,6 +15,7 @@ use crate::http::prometheus::parameter::Parameters;
 use crate::http::prometheus::time::parse_time;
 use crate::http::rest::alert::AlertsParams;
 use crate::http::rest::cluster::ClusterHealth;
+use crate::http::rest::gap::GapsParams;
 use crate::http::rest::node::{Node, NodesParams};
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, Query, Request, State};
@@ -53,6 +54,7 @@ pub(super) enum List {
     Nodes,
     Fleet,
     Alerts,
+    Gaps,
     /// Alertmanager's alerts or groups: a bare array.
     Alertmanager,
 }
@@ -70,11 +72,12 @@ impl Route {
             ("GET", ["v1", "clusters"]) => Route::List(List::Clusters),
             ("GET", ["v1", "nodes"]) => Route::List(List::Nodes),
             ("GET", ["v1", "fleet"]) => Route::List(List::Fleet),
+            ("GET", ["v1", "gaps"]) => Route::List(List::Gaps),
             ("GET", ["v1", "alerts"]) => Route::List(List::Alerts),
             ("GET", ["v2", "alerts"] | ["v2", "alerts", "groups"]) => Route::List(List::Alertmanager),
             ("GET" | "PATCH", ["v1", "alerts", _])
             | ("POST", ["v1", "alerts"])
-            | ("GET", ["v1", "nodes", _] | ["v1", "nodes", _, "snapshot"] | ["v1", "explain" | "gaps"])
+            | ("GET", ["v1", "nodes", _] | ["v1", "nodes", _, "snapshot"] | ["v1", "explain"])
             | ("GET", ["v1", "metrics", ..]) => Route::Lookup,
             ("GET", ["v2", "silences"] | ["v2", "silence", _]) => Route::ReadSilences,
             ("POST", ["v2", "silences"]) | ("DELETE", ["v2", "silence", _]) => Route::ChangeSilence,
@@ -218,16 +221,18 @@ async fn merged(shards: &Shards, (list, uri): (List, &Uri), local: Response, rem
 impl List {
     fn merge(self, mut bodies: Vec<Value>, uri: &Uri, unknown: &Unknown<'_>) -> Value {
         let pointer = match self {
-            List::Clusters | List::Nodes | List::Fleet => "/data",
+            List::Clusters | List::Nodes | List::Fleet | List::Gaps => "/data",
             List::Alerts => "/data/alerts",
             List::Alertmanager => "",
         };
         // `infos` says that another page follows.
         let had_more = bodies.iter().any(|body| body.get("infos").is_some());
+        let was_cut = bodies.iter().any(|body| body.get("warnings").is_some());
         let arrays = bodies.iter_mut().filter_map(|body| body.pointer_mut(pointer)?.as_array_mut());
         let mut items: Vec<Value> = arrays.flat_map(std::mem::take).collect();
         let (data, info) = match self {
             List::Alertmanager => return items.into(),
+            List::Gaps => return newest_gaps(items, uri, was_cut),
             List::Clusters => {
                 let missing = unknown.clusters("", &items.iter().map(|it| text(it, "name")).collect());
                 items.extend(missing.iter().map(|cluster| json!(ClusterHealth::of(cluster, unknown.now))));
@@ -270,9 +275,20 @@ impl List {
     }
 }
 
+fn newest_gaps(mut gaps: Vec<Value>, uri: &Uri, was_cut: bool) -> Value {
+    let limit = Query::<GapsParams>::try_from_uri(uri).ok().and_then(|it| it.limit);
+    let limit = limit.map_or(merge::GAPS_DEFAULT, |limit| limit as usize);
+    gaps.sort_by_cached_key(|gap| Reverse(parse_time(text(gap, "from")).unwrap_or(0)));
+    let is_cut = gaps.drain(limit.min(gaps.len())..).count() > 0 || was_cut;
+    let warnings = is_cut.then(|| ("warnings", json!(["older gaps match: raise `limit` or lower `to`"])));
+    Value::from_iter([("status", "success".into()), ("data", gaps.into())].into_iter().chain(warnings))
+}
+
 fn respond(mut body: Value, unreachable: &[UnreachableShard]) -> Response {
     if let Some(object) = body.as_object_mut().filter(|_| !unreachable.is_empty()) {
-        object.insert("warnings".to_owned(), unreachable.iter().map(describe).collect());
+        let earlier = object.get("warnings").and_then(Value::as_array).into_iter().flatten().cloned();
+        let warnings = unreachable.iter().map(|shard| Value::from(describe(shard))).chain(earlier).collect();
+        object.insert("warnings".to_owned(), warnings);
     }
     with_header(Json(body).into_response(), unreachable)
 }

@@ -5,6 +5,9 @@ use quorate_proto::convert::wall_time;
 use quorate_proto::v1;
 use std::cmp::Reverse;
 
+/// As in the service that lists gaps.
+pub(super) const GAPS_DEFAULT: usize = 1000;
+
 /// Sorts by `key` and keeps the first `size` items. Of equal keys, the earliest item stays. Returns whether any were
 /// cut off.
 pub(super) fn page<T, K: Ord>(items: &mut Vec<T>, size: usize, key: impl Fn(&T) -> K) -> bool {
@@ -48,6 +51,15 @@ pub(super) fn alert_pages(pages: Vec<v1::ListAlertsResponse>, size: usize) -> v1
     let has_more = page(&mut alerts, size, |it| Reverse((since(it).as_millis(), it.id.clone()))) || had_more;
     let next = alerts.last().filter(|_| has_more).map(|last| format!("{}-{}", since(last).0, last.id));
     v1::ListAlertsResponse { alerts, next_page_token: next.unwrap_or_default(), ..Default::default() }
+}
+
+/// Keeps the newest gaps, up to the request's `limit`.
+pub(super) fn gaps(lists: Vec<v1::ListGapsResponse>, limit: u32) -> v1::ListGapsResponse {
+    let left_out: u64 = lists.iter().map(|list| list.left_out).sum();
+    let mut gaps: Vec<v1::Gap> = lists.into_iter().flat_map(|list| list.gaps).collect();
+    gaps.sort_by_key(|gap| Reverse(gap.from.as_ref().map(wall_time)));
+    let cut = gaps.drain(gaps.len().min(if limit == 0 { GAPS_DEFAULT } else { limit as usize })..).count();
+    v1::ListGapsResponse { gaps, left_out: left_out + cut as u64, ..Default::default() }
 }
 
 #[cfg(test)]

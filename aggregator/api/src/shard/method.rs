@@ -1,6 +1,6 @@
 //! The gRPC methods that involve other shards.
 
-use super::query::Language::{self, LogQl, PromQl};
+use super::query::Language::{self, LogQl, PromQl, Selector};
 
 /// How a method becomes fleet-wide.
 #[derive(Clone, Copy)]
@@ -8,6 +8,7 @@ pub(super) enum Method {
     Health,
     Nodes,
     Alerts,
+    Gaps,
     Status,
     /// Answered by the shard that has the node.
     Lookup,
@@ -32,10 +33,11 @@ impl Method {
             ("Cluster", "GetNode")
             | ("Diagnostic", "GetSnapshot")
             | ("Admin", "SetRate")
-            | ("Query", "ListProcesses" | "ReadRecorder" | "ListGaps") => Method::Lookup,
+            | ("Query", "ListProcesses" | "ReadRecorder") => Method::Lookup,
+            ("Query", "ListGaps") => Method::Gaps,
             ("Diagnostic", "GetStatus") => Method::Status,
             ("Query", "Evaluate") => Method::Query(PromQl, Some(8)),
-            ("Query", "QueryLatest" | "QueryRecent") => Method::Query(PromQl, Some(3)),
+            ("Query", "QueryLatest" | "QueryRecent") => Method::Query(Selector, Some(3)),
             ("Query", "QueryRange") => Method::Query(PromQl, None),
             ("Log", "QueryLogs") => Method::Query(LogQl, Some(3)),
             ("Log", "TailLogs") => Method::Query(LogQl, Some(2)),

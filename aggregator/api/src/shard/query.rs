@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Language {
     PromQl,
+    /// A PromQL selector for recent values, which are never read from the remote store.
+    Selector,
     LogQl,
 }
 
@@ -21,17 +23,18 @@ pub(super) enum Target<'a> {
 
 impl Shards {
     pub(super) fn target(&self, language: Language, query: &str) -> Target<'_> {
-        if self.links.is_empty() || language == Language::PromQl && self.reads_fleet {
-            return Target::Local(None);
-        }
         let (roster, own) = (self.roster(), self.placement.own());
-        let note = || {
-            format!("the result covers only shard {own}: select another shard's node or cluster to query it")
-        };
+        let reads_fleet = language == Language::PromQl && self.reads_fleet;
         match owners(language, query, &roster).map(Vec::from_iter).as_deref() {
             Some([]) => Target::Local(None),
-            Some([owner]) => self.link(owner).map_or(Target::Local(None), Target::Remote),
-            _ => Target::Local(Some(note())),
+            Some([owner]) => {
+                let link = self.link(owner).filter(|link| !reads_fleet || link.outage().is_none());
+                link.map_or(Target::Local(None), Target::Remote)
+            }
+            _ if reads_fleet || self.links.is_empty() => Target::Local(None),
+            _ => Target::Local(Some(format!(
+                "the result covers only shard {own}: to query another shard, select only nodes of that shard"
+            ))),
         }
     }
 }
@@ -40,7 +43,7 @@ impl Shards {
 fn owners<'a>(language: Language, query: &str, roster: &'a AuthCache) -> Option<BTreeSet<&'a str>> {
     let selections = |text: &str| Query::parse(text).map(|query| query.selections()).unwrap_or_default();
     let selections = match language {
-        Language::PromQl => selections(query),
+        Language::PromQl | Language::Selector => selections(query),
         Language::LogQl => {
             let Ok(query) = quorate_logql::Query::parse(query) else { return Some(BTreeSet::new()) };
             // A stream selector is a PromQL selector, except that it may match everything.

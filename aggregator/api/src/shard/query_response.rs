@@ -51,7 +51,7 @@ pub(super) async fn annotate(response: Response, language: Language, note: Strin
         return Response::from_parts(parts, body.into());
     };
     match language {
-        Language::PromQl => envelope.infos.push(note),
+        Language::PromQl | Language::Selector => envelope.infos.push(note),
         // Loki's API has no infos.
         Language::LogQl => envelope.warnings.push(note),
     }

@@ -45,7 +45,7 @@ export function OtherShardNotice({ cluster }: { cluster: string }): JSX.Element 
   if (!owner || owner.local) return null;
   return (
     <Notice tone="warn">
-      Shard {owner.name} monitors this node. Charts, logs and checks are in that shard’s dashboard.
+      Shard {owner.name} monitors this node. Its checks and live logs are in that shard’s dashboard.
     </Notice>
   );
 }

@@ -122,7 +122,7 @@ impl QueryService for Fake {
         let ListGapsRequest { node, start, end, limit } = request.into_inner();
         let [start, end] = [start, end].map(|moment| moment.map(|moment| moment.seconds));
         self.note(format!("gaps {node} {start:?}..{end:?} limit={limit}"));
-        Ok(Response::new(ListGapsResponse { gaps: gaps(), left_out: 2 }))
+        Ok(Response::new(ListGapsResponse { gaps: gaps(), left_out: 2, ..Default::default() }))
     }
 
     async fn list_processes(

@@ -71,6 +71,8 @@ pub(super) async fn gaps(
         [] => vec![none],
         gaps => draw_gaps(gaps, marks),
     })?;
+    // The other warnings describe the listed gaps.
+    page.warnings.iter().filter(|warning| warning.contains("only shard")).for_each(|it| output.message(it));
     if omitted > 0 || page.is_incomplete {
         output.message("older gaps omitted: raise -n or add filters");
     }

@@ -26,7 +26,7 @@ pub struct GapsParams {
     to: Option<String>,
     /// Maximum number of gaps.
     #[param(minimum = 1, maximum = 10000, default = 1000)]
-    limit: Option<u32>,
+    pub(crate) limit: Option<u32>,
 }
 
 /// A period in which samples of a node are missing.

@@ -16,7 +16,7 @@ mod explain;
 mod extract;
 mod fan_out;
 mod fleet;
-mod gap;
+pub(crate) mod gap;
 mod health;
 mod heartbeat;
 mod history;

@@ -28,7 +28,7 @@ const LOSSES: Record<string, string> = {
   damaged: "the agent's spool was damaged",
   lost_on_node: "they were lost on the node",
   quota: "over the node's series limit",
-  earlier: "they were out of order",
+  earlier: "only an earlier aggregator or another shard received them",
   too_old: "they were too old",
   too_new: "they were from the future",
 };
