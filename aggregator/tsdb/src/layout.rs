@@ -2,7 +2,10 @@
 //!
 //! A row of cells is stored as a key frame, so it needs no codec of its own.
 
+mod id_index;
+
 use crate::{Column, NewColumns, SeriesId};
+use id_index::IdIndex;
 use quorate_common::cell::{CellError, Decoder, Encoder, Form, FrameHead, GroupId, Index};
 use quorate_common::model::series::{SeriesClass, Window};
 
@@ -24,6 +27,8 @@ pub struct Layout {
     pub columns: Vec<Column>,
     /// Retired indices.
     pub retired: Vec<Index>,
+    /// Finds entries of `columns`.
+    pub by_id: IdIndex,
 }
 
 impl Layout {
@@ -33,6 +38,7 @@ impl Layout {
             self.groups.push(Group { window: new.window, class: new.class });
         }
         self.columns.extend_from_slice(&new.columns);
+        self.by_id = IdIndex::default();
     }
 
     /// Retires columns.
@@ -115,6 +121,25 @@ fn follows(before: Option<SeriesId>, id: Option<SeriesId>) -> bool {
 mod tests {
     use super::*;
     use quorate_common::model::series::CellForm;
+
+    #[test]
+    fn the_index_follows_registrations_and_finds_every_column_of_a_series() {
+        let mut layout = Layout::default();
+        let mut register = |ids: &[Option<u32>]| {
+            let column = |id: &Option<u32>| Column { id: id.map(SeriesId), form: CellForm::Float, group: 0 };
+            let (first, columns) = (layout.columns.len() as Index, ids.iter().map(column).collect());
+            layout.register(&NewColumns {
+                group: 0,
+                window: Window::Short,
+                class: SeriesClass::Other,
+                first,
+                columns,
+            });
+            layout.by_id.find(&layout.columns, &[9, 0, 4].map(SeriesId).into_iter().collect())
+        };
+        assert_eq!(register(&[Some(9), None, Some(5), Some(0)]), [(0, 0), (3, 1)]);
+        assert_eq!(register(&[Some(4), Some(9)]), [(0, 0), (3, 1), (4, 2), (5, 0)]);
+    }
 
     #[test]
     fn decoder_resumes_from_key_frame() {

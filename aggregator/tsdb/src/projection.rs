@@ -15,6 +15,11 @@ impl Projection {
         &self.ids
     }
 
+    /// The IDs, ascending, with their output positions.
+    pub fn iter(&self) -> impl Iterator<Item = (SeriesId, usize)> {
+        self.ids.iter().copied().zip(self.lists.iter().copied())
+    }
+
     /// The output position of a series, if selected.
     pub fn list(&self, id: SeriesId) -> Option<usize> {
         self.lists.get(self.ids.binary_search(&id).ok()?).copied()

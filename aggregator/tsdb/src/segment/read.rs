@@ -13,6 +13,8 @@ type Range = (WallTime, WallTime);
 
 /// Size of the filter that rules out most columns before a search for their ID.
 const FILTER_SLOTS: usize = 1024;
+/// Smaller layouts are scanned, which saves the memory of an index on every ordinary node.
+pub(super) const INDEXED_COLUMNS_MIN: usize = 4_096;
 
 impl Segment {
     /// Appends the wanted series' samples from `from` to `to` to their lists.
@@ -43,16 +45,45 @@ impl Segment {
 
     /// The wanted columns, in index order.
     fn cursors(&self, wanted: &Projection) -> Vec<Cursor> {
+        let Some((&least, &greatest)) = wanted.ids().first().zip(wanted.ids().last()) else {
+            return Vec::new();
+        };
         let slot = |id: SeriesId| id.0 as usize % FILTER_SLOTS;
         let mut filter = [wanted.ids().len() > FILTER_SLOTS; FILTER_SLOTS];
         wanted.ids().iter().take(FILTER_SLOTS).for_each(|id| filter[slot(*id)] = true);
-        let mut cursors = Vec::new();
-        self.columns().enumerate().for_each(|(index, Column { id, form, group })| {
-            if let Some(list) = id.filter(|id| filter[slot(*id)]).and_then(|id| wanted.list(id)) {
-                let is_live = index < self.layout.columns.len();
-                cursors.push(Cursor { index, group: group as usize, form, list, cell: 0, is_live });
+        let base = &self.layout.columns;
+        let cursor = |index: usize, &Column { form, group, .. }: &Column, list: usize| Cursor {
+            index,
+            group: group as usize,
+            form,
+            list,
+            cell: 0,
+            is_live: index < base.len(),
+        };
+        let scan = |first: usize, columns: &[Column], cursors: &mut Vec<Cursor>| {
+            for (offset, column) in columns.iter().enumerate() {
+                if let Some(id) = column.id
+                    && (least.0 <= id.0 && id.0 <= greatest.0 && filter[slot(id)])
+                    && let Some(list) = wanted.list(id)
+                {
+                    cursors.push(cursor(first + offset, column, list));
+                }
             }
-        });
+        };
+        let mut cursors = Vec::new();
+        if base.len() < INDEXED_COLUMNS_MIN {
+            scan(0, base, &mut cursors);
+        } else {
+            let found = self.layout.by_id.find(base, wanted).into_iter();
+            cursors.extend(found.map(|(index, list)| cursor(index, &base[index], list)));
+        }
+        let mut first = base.len();
+        for entry in &self.entries {
+            if let Entry::Register(new) = entry {
+                scan(first, &new.columns, &mut cursors);
+                first += new.columns.len();
+            }
+        }
         cursors
     }
 
@@ -92,7 +123,8 @@ impl Segment {
 }
 
 fn retire(cursors: &mut [Cursor], indices: &[Index]) {
-    for index in indices {
+    let near = cursors.first().zip(cursors.last()).map_or(0..0, |(first, last)| first.index..last.index + 1);
+    for index in indices.iter().filter(|index| near.contains(&(**index as usize))) {
         let found = cursors.binary_search_by_key(&(*index as usize), |cursor| cursor.index).ok();
         found.and_then(|at| cursors.get_mut(at)).into_iter().for_each(|cursor| cursor.is_live = false);
     }

@@ -23,7 +23,7 @@ struct Session {
 
 /// IDs descend with the index, and collide in the reader's filter.
 fn id(index: usize) -> SeriesId {
-    SeriesId(1_000_000 - 256 * index as u32)
+    SeriesId(10_000_000 - 256 * index as u32)
 }
 
 impl Session {
@@ -92,6 +92,9 @@ fn random_segment(seed: u64, frames: u64) -> (Session, Segment) {
     let (rng, decoder) = (SeededRng::new(seed), Decoder::new(10_000, GROUPS));
     let mut session = Session { rng, encoder, decoder, layout, row, expected };
     (0..GROUPS).for_each(|group| drop(session.register(group)));
+    while seed % 4 == 2 && session.row.len() < read::INDEXED_COLUMNS_MIN {
+        session.register(session.row.len() as u32 % GROUPS);
+    }
     session.retire();
     let mut segment = None;
     for seq in 1..=frames {

@@ -180,7 +180,7 @@ impl<'a> Reader<'a> {
     fn layout(&mut self) -> Result<Layout, RecordError> {
         let count = self.count()?;
         let groups = (0..count).map(|_| self.group()).collect::<Result<_, _>>()?;
-        Ok(Layout { groups, columns: self.columns()?, retired: self.indices()? })
+        Ok(Layout { groups, columns: self.columns()?, retired: self.indices()?, ..Layout::default() })
     }
 
     fn columns(&mut self) -> Result<Vec<Column>, RecordError> {

@@ -22,6 +22,7 @@ fn records() -> Vec<Record<'static>> {
         groups: vec![group(Window::Long), group(Window::Short)],
         columns: columns.clone(),
         retired: vec![3],
+        ..Layout::default()
     };
     let origin = Origin { epoch: EPOCH, totals: Totals { before: 5, after: u64::MAX }, admitted: 7 };
     let frame = Frame {
@@ -150,7 +151,7 @@ fn base_with_consecutive_ids_is_compact() {
     let columns =
         (0..800).map(|id| Column { id: Some(SeriesId(id)), form: CellForm::COUNT, group: 0 }).collect();
     let groups = vec![Group { window: Window::Short, class: SeriesClass::System }];
-    let layout = Layout { groups, columns, retired: Vec::new() };
+    let layout = Layout { groups, columns, ..Layout::default() };
     let Some(Record::Base(base)) = records().into_iter().next() else { panic!("the first is a base") };
     assert!(bytes(&Record::Base(Base { layout: layout.into(), ..base })).len() < 100);
 }

@@ -121,7 +121,7 @@ fn put_frame(out: &mut Vec<u8>, frame: &Frame<'_>) {
 
 fn put_base(out: &mut Vec<u8>, Base { frame, layout }: &Base<'_>) {
     put_frame(out, frame);
-    let Layout { groups, columns, retired } = &**layout;
+    let Layout { groups, columns, retired, .. } = &**layout;
     put(out, groups.len() as u64);
     out.extend(groups.iter().map(|group| group_byte(*group)));
     put_runs(out, columns.len(), layout.runs());
