@@ -84,8 +84,8 @@ struct Columns {
     is_shared: bool,
     cells: Vec<i64>,
     retired: Vec<bool>,
-    /// When each group was last sampled in this session.
-    sampled: Vec<Option<WallTime>>,
+    /// When each group was last sampled in this session, and the number of columns then. Later ones have no value yet.
+    sampled: Vec<Option<(WallTime, Index)>>,
     /// Values from the previous session or group, until newer ones arrive.
     before: HashMap<SeriesId, Newest>,
     /// Values of columns retired since the last frame. The next frame drops them unless they are re-registered.
@@ -139,6 +139,15 @@ impl NodeRow {
         self.write(|columns| {
             let before = columns.newest(&|_| true).into_iter().map(|newest| (newest.id, newest)).collect();
             *columns = Columns { before, ..Columns::default() };
+        });
+    }
+
+    /// Starts another session of a running agent. It registers all its series before its first frame, so the others
+    /// have ended, and their values go with that frame.
+    pub fn resume(&self) {
+        self.write(|columns| {
+            let leaving = columns.newest(&|_| true).into_iter().map(|newest| (newest.id, newest)).collect();
+            *columns = Columns { leaving, ..Columns::default() };
         });
     }
 
@@ -258,7 +267,7 @@ impl Columns {
         self.part();
         for group in groups {
             if let Some(sampled) = self.sampled.get_mut(*group as usize) {
-                *sampled = Some(at);
+                *sampled = Some((at, self.cells.len() as Index));
             }
         }
         for &(index, cell) in changed {
@@ -303,8 +312,8 @@ impl Columns {
     fn value(&self, index: Index) -> Option<Newest> {
         let at = index as usize;
         let column = self.shape.columns.get(at).filter(|_| self.retired.get(at) == Some(&false))?;
-        let sampled = self.sampled.get(column.group as usize).copied().flatten()?;
-        let cell = self.cells.get(at)?;
+        let (sampled, columns) = self.sampled.get(column.group as usize).copied().flatten()?;
+        let cell = self.cells.get(at).filter(|_| index < columns)?;
         Some(Newest { id: column.id?, at: sampled, value: column.form.value(*cell) })
     }
 
@@ -324,13 +333,8 @@ impl Columns {
             .filter(|newest| wanted(newest.id))
             .map(|newest| (newest.id, *newest))
             .collect();
-        for ((column, cell), retired) in self.shape.columns.iter().zip(&self.cells).zip(&self.retired) {
-            let sampled = self.sampled.get(column.group as usize).copied().flatten();
-            let (Some(id), Some(at), false) = (column.id, sampled, *retired) else { continue };
-            if wanted(id) {
-                all.insert(id, Newest { id, at, value: column.form.value(*cell) });
-            }
-        }
+        let current = (0..self.cells.len() as Index).filter_map(|index| self.value(index));
+        all.extend(current.filter(|newest| wanted(newest.id)).map(|newest| (newest.id, newest)));
         let mut all: Vec<Newest> = all.into_values().collect();
         all.sort_by_key(|newest| newest.id);
         all
@@ -386,6 +390,17 @@ mod tests {
         row.retire(&[0]);
         row.apply(WallTime(30), &[1], &[]);
         assert_eq!(values(&row), [(6, 0.0)]);
+    }
+
+    #[test]
+    fn a_new_series_has_no_value_before_its_first_frame() {
+        let row = row();
+        row.register(&columns(0, 0, &[Some(5)]), &|_| None);
+        row.apply(WallTime(10), &[0], &[(0, 3)]);
+        row.register(&columns(0, 1, &[Some(6)]), &|_| None);
+        assert_eq!(values(&row), [(5, 3.0)]);
+        row.apply(WallTime(20), &[0], &[]);
+        assert_eq!(values(&row), [(5, 3.0), (6, 0.0)]);
     }
 
     #[test]

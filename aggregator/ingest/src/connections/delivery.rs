@@ -6,6 +6,7 @@
 //! state is rolled back to what the store will still make durable, and the agent resends the rest.
 
 mod epoch_state;
+mod fence;
 mod frame;
 mod offset;
 
@@ -13,6 +14,7 @@ pub use frame::{Arrival, Content, FrameCounts};
 
 use super::gap::GapReporter;
 use epoch_state::Heard;
+use fence::Fence;
 use offset::Offset;
 use quorate_common::ledger::{Admission, LedgerError};
 use quorate_common::model::backfill::Loss;
@@ -50,6 +52,7 @@ impl Counts {
 pub struct Delivery {
     /// Reports frames to the node's gap timeline.
     pub gaps: GapReporter,
+    pub(crate) fence: Fence,
     node: NodeId,
     store: Arc<dyn Append>,
     inner: Mutex<Inner>,
@@ -98,7 +101,7 @@ impl Delivery {
             inner.epochs.entry(epoch).or_default().spoilt.push(range);
         }
         let inner = Mutex::new(inner);
-        let delivery = Delivery { node, gaps: GapReporter::default(), store, inner };
+        let delivery = Delivery { node, gaps: GapReporter::default(), fence: Fence::default(), store, inner };
         delivery.set_back();
         delivery
     }
@@ -132,6 +135,11 @@ impl Delivery {
             ended.for_each(|(known, heard)| self.end(*known, heard));
             inner.forget_oldest();
         });
+    }
+
+    /// Whether this epoch has had a session or stored frames.
+    pub(crate) fn knows(&self, epoch: Epoch) -> bool {
+        self.with(|inner| inner.epochs.contains_key(&epoch))
     }
 
     fn end(&self, epoch: Epoch, heard: &mut Heard) {

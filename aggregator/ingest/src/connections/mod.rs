@@ -48,7 +48,7 @@ pub struct Attached {
     pub ended: oneshot::Receiver<SessionEndReason>,
     /// The node's session takeovers in the last minute, if there were too many.
     pub flapping: Option<usize>,
-    number: u64,
+    pub(crate) number: u64,
 }
 
 /// Why the aggregator ends a session.

@@ -112,6 +112,7 @@ impl Owner {
         let (end, ended) = oneshot::channel();
         let store = &self.store;
         let node = self.nodes.entry(node).or_insert_with(|| Node::new(node, store.clone()));
+        node.delivery.fence.advance(self.next);
         let older = node.session.replace(Current { number: self.next, questions, ended: end });
         let flapping = older.and_then(|older| {
             // Replacing a session that has ended but is not detached yet is not a takeover.

@@ -76,6 +76,7 @@ impl Backfill {
         let series_max = self.limits.indices_max() as usize;
         let messages = SessionReader::new(RegisterLimits { series_max }).all(&bytes)?;
         let (delivery, store) = (self.delivery.clone(), self.store.clone());
+        let _lane = self.delivery.fence.backfill();
         let place = FrameDestination { node: self.node, lane: Lane::Late, delivery, store };
         let mut stretch = PieceReader {
             epoch: piece.epoch,
@@ -241,6 +242,28 @@ mod tests {
             (1..=6).map(|seq| (seq + 5, seq as f64)).collect::<Vec<_>>(),
             "by its own clock"
         );
+    }
+
+    #[test]
+    fn pieces_of_two_streams_do_not_mix() {
+        let rig = Rig::new(Limits::default());
+        let width = |seq: u64| if seq <= 50 { 200 } else { 300 };
+        let send = |seqs: std::ops::Range<u64>| {
+            let mut backfill =
+                Backfill::new(NODE, rig.delivery.clone(), rig.store.clone(), Limits::default());
+            for seq in seqs {
+                let mut messages = wide(width(seq), seq..=seq);
+                let AgentMessage::Frame(frame) = &mut messages[1] else { unreachable!() };
+                frame.collected_total = (1..=seq).map(width).sum();
+                assert_eq!(backfill.receive(piece(messages), WallTime(WALL)).refused, None);
+            }
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| send(1..51));
+            send(51..101);
+        });
+        let samples = |seq: u64| vec![(seq.cast_signed() + 5, seq as f64); width(seq) as usize];
+        assert!(rig.stored() == (1..=100).flat_map(samples).collect::<Vec<_>>());
     }
 
     #[test]

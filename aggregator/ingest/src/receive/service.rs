@@ -151,7 +151,8 @@ impl Ingest {
         }
         let handle =
             NodeHandle { id: node, row: self.live.row(node, name), delivery: attached.delivery.clone() };
-        let mut session = Session::new(handle, self.store.clone(), self.name.clone(), limits, now);
+        let mut session = Session::new(handle, self.store.clone(), self.name.clone(), limits, now)
+            .numbered(attached.number);
         let end = self.carry((&caller, limits), &mut session, &mut inbound, &replies, &mut attached).await;
         let current = self.agents.detach(node, &attached).await;
         let end = match end {
@@ -241,7 +242,8 @@ impl Ingest {
         let refuse = |refusal: Refusal| End::Ours(refusal.reason(), status::of(refusal.kind(), &refusal));
         let message = match (message.message, records.as_mut()) {
             (Some(Up::Records(batch)), Some(records)) => {
-                let dropped = records.receive(batch.into(), now.boot);
+                let dropped = session.unless_superseded(|_| records.receive(batch.into(), now.boot));
+                let Some(dropped) = dropped else { return Ok(Step::Quiet) };
                 let dropped = dropped.ok_or_else(|| refuse(Refusal::Rate(limits.messages_per_s_max)))?;
                 self.refusals.count(Reason::MessageBytes, dropped as u64);
                 return Ok(Step::Quiet);

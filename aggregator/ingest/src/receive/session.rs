@@ -108,6 +108,8 @@ pub struct NodeHandle {
 /// One session.
 pub struct Session {
     node: NodeHandle,
+    /// Its place in the order of the node's sessions.
+    number: u64,
     store: Arc<dyn Append>,
     aggregator: Arc<str>,
     limits: Limits,
@@ -149,7 +151,18 @@ impl Session {
     ) -> Session {
         let bucket = Bucket::new(limits.messages_per_s_max, limits.messages_burst_max, now.boot);
         let (live, bites, has_named) = Default::default();
-        Session { node, store, aggregator, limits, bucket, live, bites, has_named }
+        Session { node, number: 0, store, aggregator, limits, bucket, live, bites, has_named }
+    }
+
+    /// Sets the number that it was attached with.
+    pub(super) fn numbered(self, number: u64) -> Session {
+        Session { number, ..self }
+    }
+
+    /// Runs `write`, unless a newer session has attached. That session's messages wait for it.
+    pub(super) fn unless_superseded<T>(&mut self, write: impl FnOnce(&mut Session) -> T) -> Option<T> {
+        let delivery = self.node.delivery.clone();
+        delivery.fence.live(self.number).map(|_lane| write(self))
     }
 
     /// Whether the agent has sent its Hello.
@@ -167,8 +180,12 @@ impl Session {
         std::mem::take(&mut self.bites)
     }
 
-    /// Processes a message from the agent.
+    /// Processes a message from the agent. A superseded session ignores it: the agent resends what is unacknowledged.
     pub fn receive(&mut self, message: AgentMessage, now: Now) -> Result<Step, Refusal> {
+        self.unless_superseded(|session| session.process(message, now)).unwrap_or(Ok(Step::Quiet))
+    }
+
+    fn process(&mut self, message: AgentMessage, now: Now) -> Result<Step, Refusal> {
         if !self.bucket.take(now.boot) {
             return Err(Refusal::Rate(self.limits.messages_per_s_max));
         }
@@ -189,13 +206,17 @@ impl Session {
         if hello.protocol != PROTOCOL {
             return Err(Refusal::Protocol { found: hello.protocol });
         }
+        let is_same_run = self.node.delivery.knows(hello.epoch);
         self.node.delivery.begin(hello.epoch, &hello.held);
         let (durable, above) = self.node.delivery.durable(hello.epoch);
         self.node.delivery.greet(hello.boot_id, hello.boot_ns, now);
         let NodeHandle { id, delivery, .. } = &self.node;
         let (delivery, store) = (delivery.clone(), self.store.clone());
         let place = FrameDestination { node: *id, lane: Lane::Live, delivery, store };
-        self.node.row.begin();
+        match is_same_run {
+            true => self.node.row.resume(),
+            false => self.node.row.begin(),
+        }
         let interval_ms = hello.interval_ms.min(self.limits.interval_ms_max);
         self.node.delivery.gaps.opened(hello.epoch, hello.boot_id, interval_ms);
         self.live = Some(LiveSession {

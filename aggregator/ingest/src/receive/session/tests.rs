@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 mod bad_values;
 mod damage;
+mod takeover;
 
 const SECOND: u64 = 1_000_000_000;
 /// The aggregator's wall clock at boot time 0. The agent booted 1000 s earlier, and its wall clock is 3 s ahead.
@@ -84,6 +85,10 @@ impl Rig {
     fn begin(&mut self, series: u32) -> Welcome {
         self.session =
             Session::new(self.node.clone(), self.store.clone(), "a".into(), self.limits, at(self.seconds));
+        self.open(series)
+    }
+
+    fn open(&mut self, series: u32) -> Welcome {
         self.encoder = Encoder::new();
         let step = self.send(AgentMessage::Hello(hello(self.seconds, &[]))).unwrap();
         let Step::Opened { welcome: AggregatorMessage::Welcome(welcome), .. } = step else {
