@@ -61,8 +61,7 @@ fn complete(
     budget.make(all.len(), 1)?;
     stored.may_search(selector, budget)?;
     for (owner, found) in rest.into_iter().filter(|(_, found)| !found.is_empty()) {
-        budget.fetch()?;
-        stored.add((owner, &found), span_ms, &mut all, budget)?;
+        stored.add_last((owner, &found), span_ms, &mut all, budget)?;
     }
     stored.add_live(selector, span_ms, &mut all, budget)?;
     Ok(merged(all))
@@ -74,30 +73,36 @@ mod tests {
     use quorate_common::model::label::Labels;
     use quorate_common::model::node::{Member, MemberRole, NodeId};
     use quorate_common::model::series::{CellForm, Metric, MetricKind, SeriesClass, SeriesSpec, Window};
+    use quorate_promql::cell::STALE;
     use quorate_promql::{Limits, Query};
     use quorate_tsdb::{Bucket, Column, NewColumns, Resolution, Select, SeriesId};
 
     const SECOND: i64 = 1_000_000_000;
 
-    /// One series per node, with a sample at 100 seconds.
-    struct Once;
+    /// One series per node with a sample at 100 seconds, and others that ended then.
+    struct Once {
+        ended: u32,
+    }
 
     impl Select for Once {
         fn find(&self, _: NodeId, matches: &dyn Fn(&SeriesSpec) -> bool) -> Vec<Found> {
             let metric = Metric { name: "x".into(), kind: MetricKind::Gauge, form: CellForm::COUNT };
-            let spec = SeriesSpec { metric, labels: Labels::default() };
-            if matches(&spec) { vec![(SeriesId(0), spec)] } else { Vec::new() }
+            let labels = |id: u32| Labels::new([("id", id.to_string())]).unwrap();
+            let series = |id| (SeriesId(id), SeriesSpec { metric: metric.clone(), labels: labels(id) });
+            (0..=self.ended).map(series).filter(|(_, spec)| matches(spec)).collect()
         }
 
         fn samples(
             &self,
             _: NodeId,
-            _: &[SeriesId],
+            ids: &[SeriesId],
             from: WallTime,
             to: WallTime,
         ) -> Vec<Vec<quorate_tsdb::Sample>> {
-            let sample = quorate_tsdb::Sample { at: WallTime(100 * SECOND), value: 7.0 };
-            vec![[sample].into_iter().filter(|sample| from <= sample.at && sample.at <= to).collect()]
+            let at = WallTime(100 * SECOND);
+            let sample =
+                |id: &SeriesId| quorate_tsdb::Sample { at, value: if id.0 == 0 { 7.0 } else { STALE } };
+            ids.iter().map(|id| (from..=to).contains(&at).then(|| sample(id)).into_iter().collect()).collect()
         }
 
         fn rolled(
@@ -132,7 +137,7 @@ mod tests {
     #[test]
     fn uses_latest_values_only_for_current_queries() {
         let (members, live) = ([member(1), member(2)], live());
-        let stored = TsdbSource { members: &members, store: &Once };
+        let stored = TsdbSource { members: &members, store: &Once { ended: 0 } };
         let (selection, _) = Query::parse("x").unwrap().selections().remove(0);
         let check = |from_s: i64, to_s: i64, expect: Option<&[(&str, f64)]>| {
             let mut budget = Budget::new(Limits::default(), &|| None);
@@ -148,5 +153,13 @@ mod tests {
         check(150, 250, Some(&[("n1", 1.0)]));
         check(0, 199, None);
         check(201, 250, None);
+    }
+
+    #[test]
+    fn ended_series_do_not_use_up_the_series_limit() {
+        let stored = TsdbSource { members: &[member(1)], store: &Once { ended: 12_000 } };
+        let mut budget = Budget::new(Limits { series_max: 10_000, ..Limits::default() }, &|| None);
+        let found = current((&stored, &live()), &Selector::parse("x").unwrap(), (0, 250_000), &mut budget);
+        assert_eq!(found.unwrap().unwrap().len(), 1);
     }
 }

@@ -186,8 +186,7 @@ impl TsdbSource<'_> {
         done.map(|()| all)
     }
 
-    /// Adds the matching series of non-node writers for an instant query at the end of the span. If there are many
-    /// ended series, stale ones are left out, so that they do not count towards the series limit.
+    /// Adds the matching series of non-node writers for an instant query at the end of the span.
     pub(crate) fn add_live(
         &self,
         selector: &Selector,
@@ -197,16 +196,29 @@ impl TsdbSource<'_> {
     ) -> Result<(), Error> {
         let scope = Scope { live_at: end_of(span_ms.1), ..scope_of(span_ms) };
         for (writer, found) in self.of_writers(&selector.clone().within(scope), budget)? {
-            let drops_stale = self.store.has_many_ended(writer.id());
-            for some in found.chunks(LIVE_BATCH) {
-                budget.fetch()?;
-                let before = all.len();
-                self.add((writer, some), span_ms, all, budget)?;
-                let has_ended = |(_, samples): &mut SourceSeries| {
-                    drops_stale && samples.last().is_some_and(|last| is_stale(last.value))
-                };
-                all.extract_if(before.., has_ended).for_each(drop);
-            }
+            self.add_last((writer, &found), span_ms, all, budget)?;
+        }
+        Ok(())
+    }
+
+    /// Like `add`, for an instant query at the end of the span. If there are many ended series, stale ones are left
+    /// out, so that they do not count towards the series limit.
+    pub(crate) fn add_last(
+        &self,
+        (owner, found): (Owner<'_>, &[Found]),
+        span_ms: (i64, i64),
+        all: &mut Vec<SourceSeries>,
+        budget: &mut Budget<'_>,
+    ) -> Result<(), Error> {
+        let drops_stale = found.len() > LIVE_BATCH || self.store.has_many_ended(owner.id());
+        for some in found.chunks(LIVE_BATCH) {
+            budget.fetch()?;
+            let before = all.len();
+            self.add((owner, some), span_ms, all, budget)?;
+            let has_ended = |(_, samples): &mut SourceSeries| {
+                drops_stale && samples.last().is_some_and(|last| is_stale(last.value))
+            };
+            all.extract_if(before.., has_ended).for_each(drop);
         }
         Ok(())
     }
