@@ -56,6 +56,13 @@ impl HeldFrames {
         HeldFrames { held: held.into_iter().collect(), is_backed: false }
     }
 
+    /// Like `of`, and keeps the ticks until the Welcome. Without backfill, the aggregator would wait forever for a
+    /// frame that was announced and then evicted.
+    pub(crate) fn pinned(epoch: Epoch, spool: &mut Spool, now: BootTime) -> HeldFrames {
+        spool.pin(now + ACK_DEADLINE);
+        HeldFrames::of(epoch, spool)
+    }
+
     /// The disk spool's ranges, plus in-memory ticks that may not have reached it. Old ticks are on disk or already
     /// acknowledged, so no session sends them.
     pub fn backed(epoch: Epoch, spool: &Spool, mut held: Vec<Held>, now: BootTime) -> HeldFrames {
@@ -185,6 +192,7 @@ impl Session {
     fn welcome(&mut self, welcome: &Welcome, spool: &mut Spool, now: Now) -> Result<Effect, SessionError> {
         check_known(spool, welcome.durable, &welcome.above)?;
         spool.acknowledge(welcome.durable, &welcome.above);
+        spool.unpin();
         self.phase = Phase::Live;
         let first = spool.bounds().map_or(0, |(first, _)| first - 1);
         self.sent = if self.is_backed { first.max(spool.old(now.boot)) } else { first };
@@ -332,6 +340,28 @@ mod tests {
             }
         }
         seen
+    }
+
+    #[test]
+    fn a_full_spool_sends_every_frame_that_the_hello_announced() {
+        let mut spool = Spool::new(Config { ticks_max: 2, ..Config::default() });
+        let greet = |spool: &mut Spool, seq: u64| {
+            let holding = HeldFrames::pinned(me().epoch, spool, at(seq).boot);
+            assert_eq!((holding.held[0].first, holding.held[0].last), (seq - 1, seq));
+            spool.push(tick(seq + 1));
+            Session::begin(&me(), holding, at(seq)).0
+        };
+        (1..=3).for_each(|seq| spool.push(tick(seq)));
+        greet(&mut spool, 3);
+        let mut session = greet(&mut spool, 4);
+        session.receive(welcome(0), &mut spool, at(5)).unwrap();
+        assert_eq!(decode(&session.due(&spool, at(5)).unwrap()), [(3, 3), (4, 4), (5, 5)]);
+        spool.push(tick(6));
+        assert_eq!(spool.bounds(), Some((5, 6)));
+
+        greet(&mut spool, 6);
+        (8..=16).for_each(|seq| spool.push(tick(seq)));
+        assert_eq!(spool.bounds(), Some((15, 16)), "no welcome came");
     }
 
     #[test]

@@ -57,19 +57,39 @@ pub struct Spool {
     collected: u64,
     /// Ticks evicted before they were acknowledged.
     overflowed: u64,
+    /// Ticks sampled before this time evict nothing.
+    pinned_until: BootTime,
 }
 
 impl Spool {
     /// An empty spool.
     pub fn new(config: Config) -> Spool {
-        let (base, ticks, newest, collected, overflowed) = Default::default();
-        Spool { config, base, ticks, newest, collected, overflowed }
+        let (base, ticks, newest, collected, overflowed, pinned_until) = Default::default();
+        Spool { config, base, ticks, newest, collected, overflowed, pinned_until }
     }
 
     /// Appends a tick, evicting the oldest if the queue is full.
     pub fn push(&mut self, tick: Tick) {
         (self.newest, self.collected) = (tick.seq, tick.collected_total);
+        let is_pinned = tick.at.boot < self.pinned_until;
         self.ticks.push_back(tick);
+        if !is_pinned {
+            self.evict();
+        }
+    }
+
+    /// Suspends eviction until a time. The excess of an earlier pin goes first, which bounds the queue.
+    pub(crate) fn pin(&mut self, until: BootTime) {
+        self.evict();
+        self.pinned_until = until;
+    }
+
+    /// Lets the next tick evict again.
+    pub(crate) fn unpin(&mut self) {
+        self.pinned_until = BootTime::default();
+    }
+
+    fn evict(&mut self) {
         while self.ticks.len() > self.config.ticks_max.max(1) {
             self.pop();
             self.overflowed += 1;

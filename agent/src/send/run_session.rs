@@ -11,6 +11,7 @@ use quorate_common::model::backfill::Known;
 use quorate_common::model::session::{
     Ack, AgentMessage, AggregatorMessage, ByeReason, Request, RequestKind, Welcome,
 };
+use quorate_common::model::time::BootTime;
 use quorate_common::shutdown::Shutdown;
 use std::time::Duration;
 
@@ -61,7 +62,9 @@ impl Sender {
         (successor, route): (&mut Successor, &mut Route),
         shutdown: &Shutdown,
     ) -> Result<SessionExit, Ended> {
-        let (mut session, hello) = Session::begin(&self.me, self.holding(), self.clock.now());
+        let now = self.clock.now();
+        let holding = self.holding(now.boot);
+        let (mut session, hello) = Session::begin(&self.me, holding, now);
         stream.greet(hello).await?;
         let mut check = tokio::time::interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -162,11 +165,11 @@ impl Sender {
     }
 
     /// The frame ranges to announce in the Hello.
-    fn holding(&self) -> HeldFrames {
+    fn holding(&mut self, now: BootTime) -> HeldFrames {
         let shown = self.keeper.as_ref().map(|keeper| keeper.shown().borrow().clone());
         match shown.filter(|shown| shown.is_there) {
-            Some(shown) => HeldFrames::backed(self.me.epoch, &self.spool, shown.held, self.clock.now().boot),
-            None => HeldFrames::of(self.me.epoch, &self.spool),
+            Some(shown) => HeldFrames::backed(self.me.epoch, &self.spool, shown.held, now),
+            None => HeldFrames::pinned(self.me.epoch, &mut self.spool, now),
         }
     }
 
