@@ -1,7 +1,6 @@
 //! Error categories, and formatting of an error with its causes on one line.
 
 use std::error::Error;
-use std::fmt::Write;
 
 /// Error categories. Each interface (gRPC, HTTP, exit codes) maps them to its own codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -31,8 +30,11 @@ pub fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
-        // Writing to a String cannot fail.
-        write!(text, ": {error}").ok();
+        // Some libraries include the cause in their own message.
+        let message = format!(": {error}");
+        if !text.ends_with(&message) {
+            text.push_str(&message);
+        }
         cause = error.source();
     }
     text
@@ -50,5 +52,13 @@ mod tests {
     fn chains_are_one_line() {
         let error = Outer("x".into(), std::io::Error::other("disk on fire"));
         assert_eq!(chain(&error), "failed to read `x`: disk on fire");
+    }
+
+    #[test]
+    fn a_cause_is_not_repeated() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("query failed: {0}")]
+        struct Quoting(#[source] std::io::Error);
+        assert_eq!(chain(&Quoting(std::io::Error::other("refused"))), "query failed: refused");
     }
 }
