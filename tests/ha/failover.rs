@@ -199,7 +199,8 @@ async fn leader_is_cut_off_from_the_database() {
 async fn database_and_remote_store_are_down() {
     let mut outage = Outage::prepare().await;
     outage.deployment.database.stop();
-    outage.deployment.victoria.stop(Signal::KILL).await;
+    // A crash would lose more than this deployment's short `flush_delay` covers.
+    outage.deployment.victoria.stop(Signal::TERM).await;
     outage.victim.kill();
     outage.until_victim_is_paged().await;
     outage.deployment.database.resume();
