@@ -114,6 +114,52 @@ async fn every_local_sample_arrives_across_crashes_of_both_sides() {
 }
 
 #[tokio::test]
+async fn a_wrong_ca_or_password_loses_nothing_and_is_fixed_without_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| {
+        std::fs::write(dir.path().join(name), text).unwrap();
+        dir.path().join(name).display().to_string()
+    };
+    let [own, other] =
+        [(); 2].map(|()| rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap());
+    let certificate = format!("-tlsCertFile={}", write("server.crt", &own.cert.pem()));
+    let key = format!("-tlsKeyFile={}", write("server.key", &own.signing_key.serialize_pem()));
+    let mut victoria = Victoria::start().await;
+    victoria.stop(Signal::KILL).await;
+    victoria
+        .resume_with(&["-tls", &certificate, &key, "-httpAuth.username=ann", "-httpAuth.password=hunter2"])
+        .await;
+    let config = format!(
+        "[export.samples]\nurl = 'https://{}/api/v1/write'\nexternal_labels = {{ site = 'east' }}\n\
+         tls_config = {{ ca_file = '{}' }}\nbasic_auth = {{ username = 'ann', password_file = '{}' }}",
+        victoria.address,
+        write("ca.crt", &other.cert.pem()),
+        write("password", "hunter1\n"),
+    );
+    let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
+    let api = PrometheusApi::of(&cluster).await;
+    let until_logged = async |text: &str| {
+        let log = || cluster.aggregator.log();
+        eventually(text, async || log().contains(text).then_some(()).ok_or_else(log)).await;
+    };
+    let now_s = api.query("vector(time())").await[0].1 as u64;
+    write_late(&cluster, now_s * 1_000).await;
+    until_logged("update `ca_file`").await;
+    write("ca.crt", &own.cert.pem());
+    until_logged("401 Unauthorized").await;
+    write("password", "hunter2\n");
+    api.until("sum(quorate_export_sent_total) > bool 0", &[1.0]).await;
+    api.until("max(quorate_export_lag_seconds) < bool 5", &[1.0]).await;
+    api.until("sum(quorate_export_dropped_total)", &[0.0]).await;
+    assert!(!cluster.aggregator.log().contains("hunter"));
+
+    victoria.stop(Signal::INT).await;
+    victoria.resume().await;
+    let stored = victoria.export("late_write").await;
+    assert_eq!(stored.into_values().flatten().collect::<Vec<_>>(), [(now_s as i64 * 1_000, 7.0)]);
+}
+
+#[tokio::test]
 async fn invalid_settings_are_reported_without_secrets() {
     let dir = tempfile::tempdir().unwrap();
     let config = dir.path().join("aggregator.toml");

@@ -47,10 +47,15 @@ impl Victoria {
 
     /// Starts a stopped server with the same address and data.
     pub async fn resume(&mut self) {
+        self.resume_with(&[]).await;
+    }
+
+    /// Like `resume`, with more flags.
+    pub async fn resume_with(&mut self, flags: &[&str]) {
         let data = format!("-storageDataPath={}", self.dir.path().join("data").display());
         let listen = format!("-httpListenAddr={}", self.address);
         let args = ["--pdeathsig=KILL", "victoria-metrics", &data, &listen, "-memory.allowedBytes=256MiB"];
-        let args = args.map(OsStr::new);
+        let args: Vec<&OsStr> = args.iter().chain(flags).map(OsStr::new).collect();
         self.process = Some(Process::start(self.dir.path(), "victoria", "setpriv".as_ref(), &args));
         until_listening(self.address).await;
     }

@@ -1,6 +1,6 @@
 //! The counters of one signal's export, and its log lines about failures.
 
-use crate::SendError;
+use crate::{SendError, SendErrorKind};
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::time::WallTime;
 use std::collections::BTreeMap;
@@ -40,6 +40,7 @@ struct Counts {
     sent: u64,
     failures: u64,
     consecutive_failures: u64,
+    last_failure: Option<SendErrorKind>,
     rejections: u64,
     dropped: BTreeMap<&'static str, u64>,
     waiting_since: Option<WallTime>,
@@ -64,14 +65,16 @@ impl Stats {
         }
     }
 
-    /// Counts a request that will be retried. Logs the 1st, 2nd, 4th, … failure in a row, then every 64th.
+    /// Counts a request that will be retried. Logs the 1st, 2nd, 4th, … failure in a row, then every 64th, and
+    /// any that is of another kind than the last, so that fixing one setting shows the next problem.
     pub fn failed(&self, error: &SendError) {
         let mut counts = self.counts();
         counts.failures += 1;
         counts.consecutive_failures += 1;
         let failures = counts.consecutive_failures;
+        let is_new = counts.last_failure.replace(error.kind) != Some(error.kind);
         drop(counts);
-        if failures.is_power_of_two() || failures.is_multiple_of(64) {
+        if is_new || failures.is_power_of_two() || failures.is_multiple_of(64) {
             tracing::warn!(class = "failure", signal = self.signal, %error, failures, "export failed, retrying");
         }
     }

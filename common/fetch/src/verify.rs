@@ -142,6 +142,13 @@ pub(crate) fn explain(error: &Error) -> FetchError {
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
                 (reason::TLS_HOSTNAME, problem.to_string())
             }
+            CertificateError::BadSignature => {
+                let fix = "if the CA was recreated under the same name, update `ca_file`";
+                (
+                    reason::TLS_UNTRUSTED,
+                    format!("the certificate's signature does not match the trusted CA: {fix}"),
+                )
+            }
             _ if is_unknown_issuer(problem) => {
                 let fix = "set `ca_file`, or make the server send its intermediate certificates";
                 (reason::TLS_UNTRUSTED, format!("the certificate is not from a trusted CA: {fix}"))
