@@ -8,6 +8,7 @@ use quorate_tests::chaos::{Chaos, Door, Weather};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
+use quorate_tests::scraping::eventually;
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -23,8 +24,9 @@ pub async fn gaps(cluster: &Cluster) -> Vec<v1::Gap> {
 
 /// Waits for a gap with this cause that satisfies `holds`.
 pub async fn until_gap(cluster: &Cluster, cause: &str, holds: impl Fn(&v1::Gap) -> bool) -> v1::Gap {
-    until(cause, PATIENCE, async || {
-        gaps(cluster).await.into_iter().find(|gap| gap.cause == cause && holds(gap))
+    eventually(cause, async || {
+        let gaps = gaps(cluster).await;
+        gaps.iter().find(|gap| gap.cause == cause && holds(gap)).cloned().ok_or_else(|| format!("{gaps:?}"))
     })
     .await
 }

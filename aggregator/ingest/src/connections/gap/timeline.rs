@@ -19,6 +19,8 @@ use std::time::Duration;
 
 /// Outages that can still be backfilled. Beyond this, the oldest are no longer updated.
 const HOLES_MAX: usize = 16;
+/// Backfilled frames remembered until the live frame that ends their outage. Those beyond it leave a gap.
+const EARLY_MAX: usize = 4_096;
 /// How overdue a frame must be before a gap opens.
 const LATE: Duration = Duration::from_secs(3);
 /// How long agents need to reconnect after the aggregator starts.
@@ -48,6 +50,8 @@ pub struct Timeline {
     interval_ms: u32,
     farewell: Option<ByeReason>,
     holes: VecDeque<Hole>,
+    /// Backfilled frames after the last live one. Backfill has its own connection, so it can overtake a new session.
+    early: Vec<WallTime>,
     silence: Option<Silence>,
     /// Parts that turned out not to be gaps.
     withdrawn: Vec<u64>,
@@ -127,10 +131,17 @@ impl Timeline {
         }
         self.farewell = None;
         self.last = Some(now);
+        std::mem::take(&mut self.early)
+            .into_iter()
+            .filter(|early| *early < at)
+            .for_each(|at| self.filled(at));
     }
 
     /// Records a backfilled frame.
     pub fn filled(&mut self, at: WallTime) {
+        if self.last.is_some_and(|last| last.at < at) && self.early.len() < EARLY_MAX {
+            self.early.push(at);
+        }
         self.holes.iter_mut().rev().any(|hole| hole.fill(at));
     }
 

@@ -108,6 +108,12 @@ fn reports_open_gap_then_its_cause() {
 }
 
 #[test]
+fn backfill_may_overtake_the_first_live_frame() {
+    let life = Life::new(Run::default()).lives(EPOCH, BOOT, 100..=110).sends(111..=119);
+    life.lives(EPOCH, BOOT, 120..=130).seen(130).check(&["110-120 link_down*"]);
+}
+
+#[test]
 fn attributes_aggregator_downtime() {
     let last = |seconds| {
         let heard = LastHeard { at: at(seconds), due_ms: 1000, epoch: EPOCH, boot_id: BOOT };
