@@ -2,9 +2,9 @@
 //! `aggregator/web/tools/bench.ts`, and `quorate top` in tmux, beside btop.
 
 use crate::report::Figure;
-use crate::server::Server;
 use anyhow::{Context, ensure};
 use quorate_proto::v1;
+use quorate_tests::measure::server::Server;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm, enrol};
 use quorate_tests::usage;
@@ -52,7 +52,7 @@ pub async fn web(aggregator: &Path, core: Option<usize>) -> anyhow::Result<Vec<F
 /// Measures `quorate top` in the costlier of its two views that show every node.
 pub async fn top(aggregator: &Path, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
     let (server, swarm) = fleet(aggregator, core, TOP_NODES).await?;
-    let (client, config) = (aggregator.with_file_name("client"), server.client_config());
+    let (client, config) = (aggregator.with_file_name("quorate"), server.client_config());
     let (client, config) = (client.to_string_lossy(), config.to_string_lossy());
     let (mut percent, mut mib) = (0.0_f64, 0.0_f64);
     for view in ["dashboard", "cluster"] {

@@ -1,10 +1,10 @@
 //! The steady-state cost of a pair that keeps its state in PostgreSQL and exports every sample.
 
-use crate::fleet::declarations;
 use crate::report::Figure;
 use anyhow::{Context, ensure};
 use quorate_tests::Programs;
 use quorate_tests::deployment::Deployment;
+use quorate_tests::measure::fleet::declarations;
 use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm, enrol};

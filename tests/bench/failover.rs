@@ -2,13 +2,13 @@
 //!
 //! The leader is killed in one run, and frozen in another: like a dead host, it then closes no connection.
 
-use crate::fleet::declarations;
 use crate::report::Figure;
 use anyhow::ensure;
 use quorate_proto::v1::Liveness;
 use quorate_tests::Programs;
 use quorate_tests::cluster::now;
 use quorate_tests::deployment::{Deployment, nodes_down};
+use quorate_tests::measure::fleet::declarations;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm, enrol};
 use rustix::process::Signal;

@@ -1,7 +1,7 @@
 //! Full-size fleet and failure detection benchmarks. `small.rs` has the short versions.
 
-use crate::fleet::{Outcome, Plan};
 use crate::report::Figure;
+use quorate_tests::measure::fleet::{Outcome, Plan};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::{Programs, detect};
 use std::path::Path;

@@ -21,7 +21,6 @@ mod settle;
 
 use crate::query::host::Host;
 use crate::report::Figure;
-use crate::server::Place;
 use crate::store::rival::Make;
 use crate::store::{Cores, MAKES};
 use anyhow::Context;
@@ -30,6 +29,7 @@ use first::{Row, Timing};
 use load::{Cost, load};
 use panels::{PANELS, Panel};
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_tests::measure::server::Place;
 use remote::Shape;
 use settle::{Rollups, settle};
 use std::path::{Path, PathBuf};

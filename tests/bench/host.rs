@@ -1,8 +1,8 @@
 //! Converts the agent and wire measurements into reported figures.
 
-use crate::agent::{self, Plan};
 use crate::report::Figure;
-use crate::wire;
+use quorate_tests::measure::agent::{self, Plan};
+use quorate_tests::measure::wire;
 use std::path::Path;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ impl Plan {
     /// The plan for `make bench`, using the programs next to the aggregator.
     pub fn for_real(aggregator: &Path) -> anyhow::Result<Plan> {
         Ok(Plan {
-            agent: aggregator.with_file_name("agent"),
+            agent: aggregator.with_file_name("quorate-agent"),
             aggregator: aggregator.to_owned(),
             burner: std::env::current_exe()?,
             idle: 300,

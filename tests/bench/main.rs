@@ -5,51 +5,40 @@
 
 #![allow(clippy::print_stdout, reason = "it prints its results")]
 
-mod agent;
 mod alert;
-mod burner;
 mod check;
 mod churn;
 mod codec;
-mod crowd;
 mod dashboard;
 mod export;
 mod failover;
-mod fleet;
 mod full;
 mod history;
 mod host;
-mod ingest;
 mod join;
-mod load;
 mod logs;
-mod meter;
 mod outage;
 mod page;
 mod part;
-mod peer;
 mod promql;
 mod query;
-mod record;
-mod replay;
 mod replay_flags;
 mod report;
 mod scrape;
-mod server;
 mod steady;
 mod store;
-mod wire;
 
-use agent::Plan;
 use anyhow::Context;
 use clap::Parser;
 use codec::Cost;
-use ingest::Outcome;
-use load::Load;
 use part::Part;
 use quorate_tests::Programs;
+use quorate_tests::measure::agent::Plan;
+use quorate_tests::measure::ingest::Outcome;
+use quorate_tests::measure::load::Load;
+use quorate_tests::measure::record::Wanted;
+use quorate_tests::measure::{agent, burner, crowd, fleet, ingest, load, record, replay, wire};
 use quorate_tests::swarm::mix::Mix;
-use record::Wanted;
 use replay_flags::ReplayFlags;
 use report::Figure;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
@@ -119,6 +108,9 @@ struct Flags {
     alert: alert::AlertFlags,
     #[command(flatten)]
     logs: logs::Flags,
+    /// Directory of the programs to measure, such as another release's. By default, that of this program.
+    #[arg(long)]
+    programs: Option<PathBuf>,
     /// Results file.
     #[arg(long, default_value = "target/bench/results.json")]
     results: PathBuf,
@@ -142,7 +134,10 @@ fn main() -> anyhow::Result<()> {
         others.unset(SERVER_CORE);
         sched_setaffinity(None, &others as &CpuSet)?;
     }
-    let program = std::env::current_exe()?.with_file_name("aggregator");
+    let program = match &flags.programs {
+        Some(directory) => std::path::absolute(directory)?.join("quorate-aggregator"),
+        None => std::env::current_exe()?.with_file_name("quorate-aggregator"),
+    };
     println!("load average: {}", machine_load()?);
     println!("aggregator: default configuration and limits, pinned to core {core:?} of {cores}");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -203,7 +198,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     let programs = Programs {
         agent: plan.agent.clone(),
         aggregator: plan.aggregator.clone(),
-        client: program.with_file_name("client"),
+        client: program.with_file_name("quorate"),
     };
     if is_asked(Part::Join) {
         let joined = join::measure(programs.clone(), flags.join_nodes, core).await;

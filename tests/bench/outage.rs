@@ -8,9 +8,7 @@
 //!
 //! The day passes on a simulated clock. Every collected sample must be stored at the end.
 
-use crate::replay::{Shift, feed, idle};
 use crate::report::Figure;
-use crate::server::Server;
 use anyhow::{Context, ensure};
 use quorate_agent::backfill::Backfiller;
 use quorate_agent::encode::TickBuilder;
@@ -30,6 +28,8 @@ use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::Pulse;
 use quorate_proto::v1::QueryLatestRequest;
 use quorate_proto::v1::query_service_client::QueryServiceClient;
+use quorate_tests::measure::replay::{Shift, feed, idle};
+use quorate_tests::measure::server::Server;
 use quorate_tests::recording::{Player, Reader};
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! The flags of `--part replay`.
 
-use crate::replay;
+use quorate_tests::measure::replay;
 use std::path::{Path, PathBuf};
 
 /// Long enough to sample everything once: the longest interval is a minute.

@@ -7,11 +7,11 @@
 //! The window in which the agents connect is incomplete, so its seal is not measured. The memory figure is the peak
 //! since the aggregator started, so it includes enrolment and the first connections.
 
-use crate::fleet::{self, Plan};
 use crate::report::Figure;
-use crate::server::Server;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_tests::measure::fleet::{self, Plan};
+use quorate_tests::measure::server::Server;
 use quorate_tests::swarm::enrol;
 use std::path::Path;
 use std::time::Duration;

@@ -13,13 +13,11 @@
 mod child;
 mod ingest;
 pub mod keeper;
-pub mod node;
 pub mod query;
 pub mod remote;
 mod restart;
 pub mod rival;
 pub mod words;
-mod year;
 
 pub use child::run as run_child;
 

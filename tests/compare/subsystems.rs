@@ -1,6 +1,6 @@
 //! Checks the collectors of optional subsystems against node_exporter, on the synthetic host in `subsystems.txt`.
 
-use crate::exporter::{PROGRAM, Samples, parse, start};
+use crate::compare::exporter::{PROGRAM, Samples, parse, start};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use std::ffi::OsStr;

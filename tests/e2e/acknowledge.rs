@@ -1,6 +1,6 @@
 //! An alert's lifecycle as a user sees it: rule file, client, REST and state files.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get, post};

@@ -1,6 +1,6 @@
 //! A backup of a running aggregator restores elsewhere with the same identities, tokens and history.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{Liveness, NodeDeclaration, QueryRecentRequest};
 use quorate_tests::cluster::{Cluster, UP_MAX};
@@ -83,7 +83,7 @@ async fn restored_aggregator_resumes_from_backup() {
         audit.contains("backup,aggregator,with keys") && audit.contains("local,restore,aggregator"),
         "{audit}"
     );
-    let delivery = crate::delivery::settled(&cluster, "n1").await;
+    let delivery = crate::e2e::delivery::settled(&cluster, "n1").await;
     assert!(delivery.stored > 0, "{delivery:?}");
 }
 

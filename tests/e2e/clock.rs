@@ -1,7 +1,7 @@
 //! An aggregator whose clock is wrong by a year loses no history and returns to the present.
 
-use crate::delivery::times;
-use crate::membership::until;
+use crate::e2e::delivery::times;
+use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::{Cluster, UP_MAX};

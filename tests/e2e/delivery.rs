@@ -1,6 +1,6 @@
 //! Collected samples arrive once and in order, and can be read back.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_proto::v1;

@@ -15,7 +15,7 @@ use std::path::Path;
 
 /// The first line of a file, once it is whole.
 async fn first_line(path: &Path) -> Value {
-    let written = crate::membership::until("the ready line", UP_MAX, async || {
+    let written = crate::e2e::membership::until("the ready line", UP_MAX, async || {
         let text = std::fs::read_to_string(path).ok()?;
         text.split_once('\n').map(|(line, _)| serde_json::from_str(line).unwrap())
     });
@@ -72,7 +72,7 @@ async fn demo_starts_serves_tools_and_cleans_up() {
         let found = async || {
             quorate_tests::http::get(address, &path, token).await.json()["data"]["result"].get(0).cloned()
         };
-        crate::membership::until(query, UP_MAX, found).await;
+        crate::e2e::membership::until(query, UP_MAX, found).await;
     }
     search_logs(dir.path(), &work.join("client.toml")).await;
     let file = work.join("alertmanager.yml");

@@ -1,6 +1,6 @@
 //! Pages carry evidence: a CPU alert names the busy process, and a dead node's last minute is preserved.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_common::atomic_file;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::diagnostic_service_client::DiagnosticServiceClient;

@@ -1,7 +1,7 @@
 //! `quorate explain` shows why one dead node paged and another did not, and `quorate plan` with the shipped rules
 //! reproduces what happened.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;

@@ -1,6 +1,6 @@
 //! Node labels and ephemeral nodes, from the token to queries and notifications.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::process::Process;

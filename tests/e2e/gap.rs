@@ -1,7 +1,7 @@
 //! Missing samples are reported as gaps, with their cause.
 
-use crate::delivery::grown;
-use crate::membership::until;
+use crate::e2e::delivery::grown;
+use crate::e2e::membership::until;
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
@@ -46,7 +46,7 @@ pub fn lasted(gap: &v1::Gap) -> f64 {
 async fn gaps_distinguish_kill_stop_and_aggregator_restart() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let last = until("it was sampled for some seconds", PATIENCE, async || {
-        crate::delivery::times(&cluster).await.get(3).copied()
+        crate::e2e::delivery::times(&cluster).await.get(3).copied()
     });
     let last = last.await;
     assert!(gaps(&cluster).await.iter().all(|gap| gap.cause != "agent_stopped"));
@@ -92,7 +92,7 @@ async fn broken_link_is_a_gap_until_backfilled() {
     cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
     // A node is up from its first heartbeat on, but a gap starts at its last stored sample.
     until("it was sampled for some seconds", PATIENCE, async || {
-        crate::delivery::times(&cluster).await.get(2).copied()
+        crate::e2e::delivery::times(&cluster).await.get(2).copied()
     })
     .await;
     chaos.set(Weather { door: Door::Reset, ..Weather::default() });

@@ -1,6 +1,6 @@
 //! Outages other than a crash, as the receiver sees them: a clean stop, a cut link, and planned work.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};

@@ -1,6 +1,6 @@
 //! A dead node pages exactly once with the shipped rules, despite a failing receiver and an aggregator kill.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, AlertState, Liveness};

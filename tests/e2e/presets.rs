@@ -1,7 +1,7 @@
 //! A new installation enables only the default presets, and a reload applies changes to them. Also covers the commands
 //! that a user runs on the resulting alerts.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;

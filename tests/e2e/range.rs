@@ -1,7 +1,7 @@
 //! Range queries by selector and step, through the API and the client.
 
-use crate::gap::{seconds, until_gap};
-use crate::membership::until;
+use crate::e2e::gap::{seconds, until_gap};
+use crate::e2e::membership::until;
 use quorate_proto::v1::query_range_response::Part;
 use quorate_proto::{status, v1};
 use quorate_tests::cluster::Cluster;
@@ -47,7 +47,7 @@ fn every_second(selector: &str, back: i64) -> v1::QueryRangeRequest {
 async fn range_query_returns_each_step_and_reports_gaps() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1", "n2"]).await;
     until("it was sampled for some seconds", PATIENCE, async || {
-        crate::delivery::times(&cluster).await.get(3).copied()
+        crate::e2e::delivery::times(&cluster).await.get(3).copied()
     })
     .await;
     let mut killed = agents.remove(0);

@@ -29,7 +29,7 @@ async fn restart_keeps_members_and_agents_reconnect() {
     figure("restart.up_again_ms", now().since(begin).as_millis());
     cluster.recorder.record().assert_never(Liveness::Down, &["n1", "n2"], begin);
     for node in ["n1", "n2"] {
-        let delivery = crate::delivery::settled(&cluster, node).await;
+        let delivery = crate::e2e::delivery::settled(&cluster, node).await;
         assert_eq!(delivery.dropped_by_cause, Default::default(), "{node}: {delivery:?}");
     }
 }
@@ -44,7 +44,7 @@ async fn aggregator_recovers_after_kill() {
     figure("restart.up_again_after_kill_ms", now().since(begin).as_millis());
     cluster.recorder.record().assert_never(Liveness::Down, &["n1", "n2", "n3"], begin);
     for node in ["n1", "n2", "n3"] {
-        let delivery = crate::delivery::settled(&cluster, node).await;
+        let delivery = crate::e2e::delivery::settled(&cluster, node).await;
         assert_eq!(delivery.dropped_by_cause, Default::default(), "{node}: {delivery:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! The aggregator is killed with one alert about to fire, one acknowledged and a silence just created. Users see no
 //! effect.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::silence_service_client::SilenceServiceClient;

@@ -1,6 +1,6 @@
 //! A bad rule affects no other rule, and `quorate rules` reports its error.
 
-use crate::membership::until;
+use crate::e2e::membership::until;
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};

@@ -155,7 +155,7 @@ async fn root_needs_no_flags_and_leaves_no_files_of_its_own() {
     until("a session", || agent.log().contains("session is live")).await;
     // The node is listed from the next health sweep on.
     let is_listed = async || host.expect("CLI nodes", 0, "").await.contains("n1").then_some(());
-    crate::membership::until("n1 is listed", UP_MAX, is_listed).await;
+    crate::e2e::membership::until("n1 is listed", UP_MAX, is_listed).await;
     host.expect("setpriv --reuid 64003 --regid 64003 --clear-groups CLI status", 78, "with sudo").await;
     host.expect("CLI backup today.tar", 0, "today.tar").await;
     host.expect_reload_of_new_file(&agent, "agent").await;

@@ -1,6 +1,6 @@
 //! Topics over gRPC, and the aggregator's alerts about itself.
 
-use crate::gap::until_gap;
+use crate::e2e::gap::until_gap;
 use quorate_proto::convert::json::object;
 use quorate_proto::v1::live_service_client::LiveServiceClient;
 use quorate_proto::v1::watch_topics_response::Update;

@@ -8,8 +8,8 @@
 //! There is no coverage feedback. A target returns a number for how far it got, and an input with a new number joins
 //! the pool.
 
-use crate::mutate::Mutator;
-use crate::target::Target;
+use super::mutate::Mutator;
+use super::target::Target;
 use quorate_common::clock::{Clock, SystemClock};
 use rustix::time::{ClockId, clock_gettime};
 use std::collections::HashSet;

@@ -1,6 +1,6 @@
 //! The state moves between SQLite and PostgreSQL: `migrate-database`, backup and restore.
 
-use crate::postgres::{RUN, client, command, fails, stop, succeeds};
+use crate::ha::postgres::{RUN, client, command, fails, stop, succeeds};
 use quorate_db::testing::TestServer;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;

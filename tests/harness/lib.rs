@@ -22,6 +22,7 @@ pub mod exporter;
 pub mod figure;
 pub mod http;
 mod launch;
+pub mod measure;
 pub mod netns;
 pub mod pair;
 pub mod process;

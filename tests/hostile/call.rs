@@ -1,10 +1,10 @@
 //! Malformed calls and stalled readers.
 
-use crate::forge::client;
-use crate::good_agents;
-use crate::raw::{Raw, from};
-use crate::siege::Siege;
-use crate::wire::{self, frame, head, message};
+use crate::hostile::forge::client;
+use crate::hostile::good_agents;
+use crate::hostile::raw::{Raw, from};
+use crate::hostile::siege::Siege;
+use crate::hostile::wire::{self, frame, head, message};
 use prost::Message;
 use quorate_common::model::session::{AgentMessage, Hello};
 use quorate_proto::convert::SessionWriter;

@@ -1,9 +1,9 @@
 //! Unsupported TLS and invalid certificates.
 
-use crate::forge::{Leaf, Stolen, client};
-use crate::raw::{self, Raw, from, plain, rest};
-use crate::siege::Siege;
-use crate::weak_crypto;
+use crate::hostile::forge::{Leaf, Stolen, client};
+use crate::hostile::raw::{self, Raw, from, plain, rest};
+use crate::hostile::siege::Siege;
+use crate::hostile::weak_crypto;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::door::Files;
 use rcgen::ExtendedKeyUsagePurpose;

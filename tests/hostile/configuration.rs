@@ -1,9 +1,9 @@
 //! Invalid configuration, keys and certificates, and badly timed signals.
 
-use crate::forge::{Leaf, Stolen};
-use crate::raw::{Raw, from};
-use crate::siege::Siege;
-use crate::wire::head;
+use crate::hostile::forge::{Leaf, Stolen};
+use crate::hostile::raw::{Raw, from};
+use crate::hostile::siege::Siege;
+use crate::hostile::wire::head;
 use quorate_proto::v1;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
@@ -177,12 +177,14 @@ async fn reload_is_atomic() {
     let node = v1::NodeDeclaration { name: "n1".into(), ..v1::NodeDeclaration::default() };
     let token = quorate_common::token::Token::parse(&cluster.token(Subject::Node(node)).await.token).unwrap();
     assert_eq!(token.addresses, ["elsewhere.example:7"]);
-    let config = crate::forge::client(&cluster.admin());
+    let config = crate::hostile::forge::client(&cluster.admin());
     let mut raw = Raw::open(from(62), &cluster.doors.grpc, &config).await.unwrap();
     let path = "/quorate.v1.ClusterService/GetHealth";
-    raw.send(&[crate::wire::call(1, path, &[]), crate::wire::last(1, &head(0, 1025))].concat())
-        .await
-        .unwrap();
+    raw.send(
+        &[crate::hostile::wire::call(1, path, &[]), crate::hostile::wire::last(1, &head(0, 1025))].concat(),
+    )
+    .await
+    .unwrap();
     let (code, text) = raw.answer(1).await.status();
     assert!(code == 11 && text.ends_with("the limit is: 1024 bytes"), "{code} {text}");
     let doubt = "cluster `default` has 0 votes, but quorum_need is 5";

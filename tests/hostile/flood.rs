@@ -1,9 +1,9 @@
 //! Floods of connections, streams, headers and frames, and descriptor exhaustion.
 
-use crate::forge::client;
-use crate::raw::{Closed, Raw, from, plain, rest};
-use crate::siege::{Siege, resident};
-use crate::wire::{self, frame};
+use crate::hostile::forge::client;
+use crate::hostile::raw::{Closed, Raw, from, plain, rest};
+use crate::hostile::siege::{Siege, resident};
+use crate::hostile::wire::{self, frame};
 use quorate_proto::v1;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use std::time::Duration;

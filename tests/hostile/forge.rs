@@ -1,6 +1,6 @@
 //! Forges invalid certificates, most of them signed with the real CA's key.
 
-use crate::siege::Siege;
+use crate::hostile::siege::Siege;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::identity::Generation;
 use quorate_common::tls::{Credential, client_config, load_certificates, peer_identity};

@@ -1,9 +1,9 @@
 //! Agents with a valid certificate that exceed their rights or limits, expire, or are revoked.
 
-use crate::forge::{Leaf, Stolen, client};
-use crate::good_agents::{Session, group};
-use crate::raw::{Raw, from};
-use crate::siege::Siege;
+use crate::hostile::forge::{Leaf, Stolen, client};
+use crate::hostile::good_agents::{Session, group};
+use crate::hostile::raw::{Raw, from};
+use crate::hostile::siege::Siege;
 use quorate_common::model::session::{AgentMessage, Register};
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
@@ -61,7 +61,7 @@ async fn agent_claims_another_name(siege: &Siege) {
     session.outbox.send(frame).await.unwrap();
     siege.cluster.until_all("up", &["claimant"], v1::Liveness::Up, Duration::from_secs(10)).await;
     let node = siege.cluster.node("claimant").await;
-    assert_eq!(node.delivery.unwrap().stored, crate::good_agents::SERIES as u64);
+    assert_eq!(node.delivery.unwrap().stored, crate::hostile::good_agents::SERIES as u64);
 }
 
 async fn two_hosts_with_one_certificate(siege: &Siege) {
@@ -84,7 +84,7 @@ async fn two_hosts_with_one_certificate(siege: &Siege) {
 async fn series_flood(siege: &Siege) {
     let files = siege.node("explosive").await;
     let mut session = Session::open(siege.grpc(), client(&files), 4700).await.unwrap();
-    let already = crate::good_agents::SERIES;
+    let already = crate::hostile::good_agents::SERIES;
     let register = |session: &mut Session, at: u32| {
         let groups = vec![group(at + 1, already as u32 + at * 2000, 2000)];
         session.writer.write(AgentMessage::Register(Register { groups, retire: Vec::new() }))

@@ -1,6 +1,6 @@
 //! A low-level client that can misbehave: a socket, TLS and hand-written frames.
 
-use crate::wire::{self, Frame, hpack};
+use crate::hostile::wire::{self, Frame, hpack};
 use quorate_common::clock::{Clock, SystemClock};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;

@@ -6,9 +6,9 @@
 //!                       watch: freshness of every well-behaved node, resident memory
 //! ```
 
-use crate::forge::client;
-use crate::good_agents::Session;
-use crate::raw::Raw;
+use crate::hostile::forge::client;
+use crate::hostile::good_agents::Session;
+use crate::hostile::raw::Raw;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{self, Liveness};
@@ -93,7 +93,7 @@ impl Siege {
 
     /// An HTTP/2 connection with the admin's credential, from a local source address.
     pub async fn raw(&self, last: u8) -> Raw {
-        Raw::open(crate::raw::from(last), self.grpc(), &self.admin()).await.unwrap()
+        Raw::open(crate::hostile::raw::from(last), self.grpc(), &self.admin()).await.unwrap()
     }
 
     /// How often a reason was counted.

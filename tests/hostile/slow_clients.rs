@@ -1,9 +1,9 @@
 //! Clients that are slow or silent at each step of connecting.
 
-use crate::forge::{Stolen, client};
-use crate::raw::{Closed, PATIENCE, Raw, from, plain, rest};
-use crate::siege::Siege;
-use crate::wire;
+use crate::hostile::forge::{Stolen, client};
+use crate::hostile::raw::{Closed, PATIENCE, Raw, from, plain, rest};
+use crate::hostile::siege::Siege;
+use crate::hostile::wire;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 

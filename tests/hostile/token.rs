@@ -1,8 +1,8 @@
 //! Invalid and guessed tokens, and certificate requests that ask for more than the token allows.
 
-use crate::forge::Stolen;
-use crate::raw::{Raw, from};
-use crate::siege::Siege;
+use crate::hostile::forge::Stolen;
+use crate::hostile::raw::{Raw, from};
+use crate::hostile::siege::Siege;
 use prost::Message;
 use quorate_common::token::Token;
 use quorate_proto::v1;
@@ -91,7 +91,7 @@ async fn guessed_tokens(siege: &Siege, stolen: &Stolen) {
     }
     assert_eq!((codes[16], codes[8]), (5, 995), "five tries in a minute");
     // A client from another address can still use a valid token.
-    let mut honest = crate::token::raw(siege, stolen, 174).await;
+    let mut honest = crate::hostile::token::raw(siege, stolen, 174).await;
     let good = request(&victim, good_csr()).encode_to_vec();
     assert_eq!(honest.call(1, ENROL, &good).await.status().0, 0);
 }

@@ -1,6 +1,6 @@
 //! Certificates with weak keys or signatures, made and presented by OpenSSL with its security checks off.
 
-use crate::siege::Siege;
+use crate::hostile::siege::Siege;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;

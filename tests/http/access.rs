@@ -1,6 +1,6 @@
 //! Authentication, authorisation and request limits of the HTTP listener.
 
-use crate::token;
+use crate::http::token;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_proto::v1;
@@ -149,7 +149,7 @@ async fn overload_response_has_retry_after() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__PER_CALLER_MAX", "1")]).await;
     let greedy = token(&cluster, "greedy", v1::Role::Viewer).await.token;
     let other = token(&cluster, "other", v1::Role::Viewer).await.token;
-    let _stream = crate::live::listen(&cluster, &greedy, "alerts").await;
+    let _stream = crate::http::live::listen(&cluster, &greedy, "alerts").await;
     let answer = get(&cluster.doors.http, "/status", &greedy).await;
     assert_eq!((answer.status, answer.header("retry-after")), (429, Some("1")), "{answer:?}");
     assert_eq!(get(&cluster.doors.http, "/status", &other).await.status, 200);

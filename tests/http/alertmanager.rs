@@ -1,8 +1,8 @@
 //! Alertmanager API compatibility: `amtool` works, and alerts from a real Prometheus page once.
 
-use crate::browser::until;
-use crate::remote_write::{prometheus, relay};
-use crate::token;
+use crate::http::browser::until;
+use crate::http::remote_write::{prometheus, relay};
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;

@@ -1,6 +1,6 @@
 //! The HTTP APIs return the data of a real node.
 
-use crate::token;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, get, post};

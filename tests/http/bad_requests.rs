@@ -1,7 +1,7 @@
 //! Malformed and abusive HTTP requests that need a real socket to test.
 
-use crate::browser::until;
-use crate::token;
+use crate::http::browser::until;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, ask, get, post};

@@ -1,8 +1,8 @@
 //! Runs every query of the host dashboards, and those a well-known node_exporter dashboard needs, against a live
 //! aggregator with Grafana's intervals. No panel may be empty.
 
-use crate::browser::until;
-use crate::token;
+use crate::http::browser::until;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::dashboard::{Choice, Wanted, assert_data, filled, panels, sampled_every_s, values};

@@ -1,6 +1,6 @@
 //! Keep-alive connections, as proxies and load balancers hold them.
 
-use crate::token;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
@@ -58,7 +58,7 @@ async fn header_deadline_does_not_apply_to_idle_time() {
 #[tokio::test]
 async fn idle_timeout_is_quiet_and_spares_streams() {
     let (cluster, token) = start("idle_timeout_ms = 500").await;
-    let mut stream = crate::live::listen(&cluster, &token, "alerts").await;
+    let mut stream = crate::http::live::listen(&cluster, &token, "alerts").await;
     Connection::open(&cluster, &token, 200).await.closed().await;
     assert!(!cluster.aggregator.log().contains("refused"), "{}", cluster.aggregator.log());
     cluster.aggregator.stop().await;

@@ -1,6 +1,6 @@
 //! Links to the web dashboard from a real aggregator, before and after `http.url` is set.
 
-use crate::token;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get, post};

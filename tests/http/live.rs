@@ -1,7 +1,7 @@
 //! Live updates over HTTP: events for a real node, and the reason a stream ends.
 
-use crate::browser::until;
-use crate::token;
+use crate::http::browser::until;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};

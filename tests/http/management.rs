@@ -1,7 +1,7 @@
 //! The REST routes that manage nodes, tokens and receivers, and the fleet and gap lists.
 
-use crate::browser::until;
-use crate::token;
+use crate::http::browser::until;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::request;

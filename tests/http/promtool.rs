@@ -1,6 +1,6 @@
 //! Runs Debian's promtool with a token as its password.
 
-use crate::token;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;

@@ -1,7 +1,7 @@
 //! The HTTP listener behind real nginx, and the health checks of load balancers.
 
-use crate::browser::{Browser, until};
-use crate::token;
+use crate::http::browser::{Browser, until};
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get};

@@ -1,6 +1,6 @@
 //! `POST /-/reload`: a remote admin reloads the configuration and gets the result.
 
-use crate::token;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, get, post};

@@ -1,8 +1,8 @@
 //! Debian's Prometheus remote-writes above the concurrency limit and across an aggregator kill. Afterwards both have
 //! the same samples.
 
-use crate::browser::until;
-use crate::token;
+use crate::http::browser::until;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;

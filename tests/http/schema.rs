@@ -1,6 +1,6 @@
 //! Checks the API against its OpenAPI document with schemathesis, using valid and invalid requests.
 
-use crate::token;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;

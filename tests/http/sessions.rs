@@ -1,6 +1,6 @@
 //! Web sessions across a crash, a revocation and a restore.
 
-use crate::browser::until;
+use crate::http::browser::until;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::web_session::WebSession;

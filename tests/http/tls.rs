@@ -1,6 +1,6 @@
 //! HTTPS with curl: it is required off loopback, and certificates are replaced without a restart.
 
-use crate::token;
+use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;

@@ -1,6 +1,6 @@
 //! The status page in a browser, opened with the link from `quorate web`.
 
-use crate::browser::Browser;
+use crate::http::browser::Browser;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::ask;

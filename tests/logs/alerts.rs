@@ -44,7 +44,7 @@ impl Api {
 
     /// Pushes lines of `n1` that are already older than the query offset of log rules.
     async fn push(&self, job: &str, lines: &[&str]) {
-        let at = crate::client::now_ns() - 4_000_000_000;
+        let at = crate::logs::client::now_ns() - 4_000_000_000;
         let values: Vec<_> = (at..).zip(lines).map(|(ns, line)| json!([ns.to_string(), line])).collect();
         let streams = json!({"streams": [{"stream": {"job": job, "node": "n1"}, "values": values}]});
         assert_eq!(self.post("/loki/api/v1/push", streams).await, (204, String::new()));

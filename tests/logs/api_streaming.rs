@@ -1,6 +1,6 @@
 //! `LogService`, and the live tail over gRPC and WebSocket.
 
-use crate::client::{Loki, SECOND_NS, WAIT_MAX, form, lines_of, now_ns, start};
+use crate::logs::client::{Loki, SECOND_NS, WAIT_MAX, form, lines_of, now_ns, start};
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::log_service_client::LogServiceClient;
 use quorate_proto::v1::{self, QueryLogsRequest, TailLogsRequest};

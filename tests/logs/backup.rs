@@ -1,6 +1,6 @@
 //! Logs in a backup of a running aggregator.
 
-use crate::storage::{Shipper, gap_causes, start};
+use crate::logs::storage::{Shipper, gap_causes, start};
 use rustix::process::Signal;
 
 #[tokio::test]

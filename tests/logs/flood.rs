@@ -1,6 +1,6 @@
 //! A log flood affects neither liveness nor metrics.
 
-use crate::collection::{start_agent, until_lines};
+use crate::logs::collection::{start_agent, until_lines};
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;

@@ -1,6 +1,6 @@
 //! `/loki/api/v1/push`: encodings, rejected lines, retries and durability.
 
-use crate::client::{Loki, SECOND_NS, now_ns, start};
+use crate::logs::client::{Loki, SECOND_NS, now_ns, start};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message;

@@ -1,7 +1,7 @@
 //! Numbered lines, real logrotate and repeated kills: each line is stored once or lies in a declared gap.
 
-use crate::client::now_ns;
-use crate::collection::{query, start_agent, until_lines};
+use crate::logs::client::now_ns;
+use crate::logs::collection::{query, start_agent, until_lines};
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_logs::Gap;
 use quorate_proto::v1::MemberRole;

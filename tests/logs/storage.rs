@@ -1,6 +1,6 @@
 //! Log storage on a real aggregator, with the test in the role of an agent.
 
-use crate::client::{Loki, SECOND_NS, WAIT_MAX, now_ns};
+use crate::logs::client::{Loki, SECOND_NS, WAIT_MAX, now_ns};
 use quorate_common::model::label::Labels;
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_logs::{Batch, Entry, Gap, Level};

@@ -163,6 +163,7 @@ async fn audit_log_is_admin_only_and_immutable() {
     let refused =
         AdminServiceClient::new(otto).list_audit(v1::ListAuditRequest::default()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    let methods = crate::permissions::ROWS.iter().map(|row| row.path).filter(|path| path.contains("Audit"));
+    let methods =
+        crate::roles::permissions::ROWS.iter().map(|row| row.path).filter(|path| path.contains("Audit"));
     assert_eq!(methods.collect::<Vec<_>>(), ["/quorate.v1.AdminService/ListAudit"]);
 }

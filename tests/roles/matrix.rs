@@ -1,8 +1,8 @@
 //! Calls each method as each caller on both ports (about 800 calls) and checks every response.
 
-use crate::call::{Outcome, Way, call};
-use crate::callers::{Caller, Standing, all};
-use crate::permissions::{ENROLMENT, ROWS, Row, UNKNOWN};
+use crate::roles::call::{Outcome, Way, call};
+use crate::roles::callers::{Caller, Standing, all};
+use crate::roles::permissions::{ENROLMENT, ROWS, Row, UNKNOWN};
 use quorate_api::server::auth::{AuthLayer, Gate};
 use quorate_api::server::denial_audit::Refusals;
 use quorate_api::server::listener::Listener;

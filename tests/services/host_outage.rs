@@ -1,6 +1,6 @@
 //! A host with 30 checks dies and causes one notification, wherever the checks run.
 
-use crate::service_state::{TIMES, pages, services, until, until_pages};
+use crate::services::service_state::{TIMES, pages, services, until, until_pages};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Liveness, MemberRole, ServiceStatus};
 use quorate_tests::cluster::{Cluster, UP_MAX};

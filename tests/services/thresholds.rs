@@ -1,6 +1,6 @@
 //! Thresholds from the environment and the configuration, and host statistics of a node that has just started.
 
-use crate::service_state::until;
+use crate::services::service_state::until;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::scraping::PrometheusApi;

@@ -1,6 +1,6 @@
 //! Real programs send ready, status, watchdog, reloading and stopping notifications to a real socket.
 
-use crate::supervisor::{Message, Supervisor, with_agent};
+use crate::systemd::supervisor::{Message, Supervisor, with_agent};
 use quorate_common::clock::monotonic_us;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::Programs;

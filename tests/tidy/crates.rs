@@ -76,6 +76,7 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("client", &["common", "proto", "probe", "logs", "regexp"]),
+    ("deploy/programs", &["*"]),
     ("tests", &["*"]),
 ];
 
@@ -101,7 +102,7 @@ fn in_manifest(path: &str, text: &str) -> Vec<String> {
     }
     for (name, value) in SECTIONS.iter().filter_map(|section| manifest.get(*section)?.as_table()).flatten() {
         let is_program = ["quorate", "quorate-agent"].contains(&name.as_str());
-        let is_any = allowed.contains(&"*") && (folder == "tests" || !is_program);
+        let is_any = allowed.contains(&"*") && (folder != "aggregator" || !is_program);
         if name.starts_with("quorate") && !is_any && !allowed.contains(&name.trim_start_matches("quorate-")) {
             problems.push(format!("{path}: may not use {name}"));
         }

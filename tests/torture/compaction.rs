@@ -1,6 +1,6 @@
 //! Kills the aggregator while it compacts hours of five-minute blocks. Every sample stays, once.
 
-use crate::verdict::{is_long, verdict};
+use crate::torture::verdict::{is_long, verdict};
 use quorate_common::cell::{Decoder, Encoder, Form, FrameHead};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::label::Labels;

@@ -4,7 +4,7 @@
 //! Their values cannot be recomputed, so the check covers each second they ran, and every value in the journal at the
 //! kill.
 
-use crate::journal::{self, Journaled};
+use crate::torture::journal::{self, Journaled};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};

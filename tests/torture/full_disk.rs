@@ -1,9 +1,9 @@
 //! With a full disk the aggregator reports the fault, keeps evaluating health, retains its data, and catches up once
 //! there is space.
 
-use crate::fleet::{Fleet, Wrong};
-use crate::verdict::{is_long, verdict};
-use crate::volume::Volume;
+use crate::torture::fleet::{Fleet, Wrong};
+use crate::torture::verdict::{is_long, verdict};
+use crate::torture::volume::Volume;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{HttpDeclaration, Liveness, MemberRole, NodeDeclaration, Role};

@@ -1,8 +1,8 @@
 //! A hung disk blocks only the writer, and no data is missing afterwards.
 
-use crate::fleet::{Fleet, Wrong};
-use crate::verdict::{is_long, verdict};
-use crate::volume::Volume;
+use crate::torture::fleet::{Fleet, Wrong};
+use crate::torture::verdict::{is_long, verdict};
+use crate::torture::volume::Volume;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::Liveness;
 use quorate_tests::cluster::{Cluster, UP_MAX, now};

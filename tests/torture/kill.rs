@@ -1,7 +1,7 @@
 //! Repeatedly kills the aggregator, the agents or both at arbitrary moments.
 
-use crate::fleet::{Fleet, Wrong};
-use crate::verdict::{is_long, verdict};
+use crate::torture::fleet::{Fleet, Wrong};
+use crate::torture::verdict::{is_long, verdict};
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;

@@ -1,9 +1,9 @@
 //! With a full, read-only or unusable disk, an agent still starts, reports and keeps its certificate. Samples held
 //! only in memory are stored later or declared lost.
 
-use crate::full_disk::fill_bytes;
-use crate::verdict::verdict;
-use crate::volume::Volume;
+use crate::torture::full_disk::fill_bytes;
+use crate::torture::verdict::verdict;
+use crate::torture::volume::Volume;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::process::Process;

@@ -1,8 +1,8 @@
 //! Paused processes: no duplicates, no loss while the aggregator is paused, and no catch-up burst from a paused
 //! agent.
 
-use crate::fleet::{Fleet, Wrong};
-use crate::verdict::{is_long, verdict};
+use crate::torture::fleet::{Fleet, Wrong};
+use crate::torture::verdict::{is_long, verdict};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Acknowledged data survives repeated power cuts of the aggregator's disk.
 
-use crate::fleet::{Fleet, Wrong};
-use crate::verdict::{is_long, verdict};
-use crate::volume::Volume;
+use crate::torture::fleet::{Fleet, Wrong};
+use crate::torture::verdict::{is_long, verdict};
+use crate::torture::volume::Volume;
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;

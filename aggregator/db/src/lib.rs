@@ -18,7 +18,6 @@ mod query;
 mod schema;
 mod session;
 mod table;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod transfer;
 mod value;

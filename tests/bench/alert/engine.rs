@@ -3,7 +3,6 @@
 use super::fleet::Fleet;
 use super::workload::{GROUP, Mix, Source, Workload};
 use crate::store::keeper::cpu;
-use crate::store::node::Node;
 use crate::store::query::member;
 use crate::store::remote::cluster_of;
 use crate::store::words::SECOND;
@@ -25,6 +24,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_promql::LabelSet;
 use quorate_promql::labels::NAME;
 use quorate_rules::Rule;
+use quorate_tests::measure::node::Node;
 use quorate_tsdb::db::Db;
 use quorate_tsdb::latest::Live;
 use quorate_tsdb::owner::{Writer, series};

@@ -5,7 +5,6 @@
 
 use super::data::{Dataset, Generator, SERIES, collectors};
 use crate::store::keeper::{Standing, open};
-use crate::store::node::Node;
 use crate::store::words::SECOND;
 use anyhow::bail;
 use quorate_common::cell::Encoder;
@@ -13,6 +12,7 @@ use quorate_common::error::chain;
 use quorate_common::model::series::{SeriesClass, Window};
 use quorate_common::model::session::{AgentMessage, Frame, Register, RegisterGroup};
 use quorate_common::model::time::{BootTime, Now, WallTime};
+use quorate_tests::measure::node::Node;
 use quorate_tsdb::db::Db;
 use quorate_tsdb::latest::Live;
 use std::path::Path;

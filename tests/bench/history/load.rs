@@ -5,8 +5,8 @@ use super::remote::{self, Shape};
 use super::settle::{Disk, Rollups, disk, settle};
 use super::{Servers, frames};
 use crate::query::host::Host;
-use crate::server::{Place, Server};
 use futures_util::future::try_join_all;
+use quorate_tests::measure::server::{Place, Server};
 use std::time::Duration;
 
 /// What a load cost one server.

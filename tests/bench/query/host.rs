@@ -1,10 +1,10 @@
 //! The servers under test: the aggregator and two Debian-packaged peers, with their defaults, on loopback.
 
 use super::asked::Asked;
-use crate::server::{Place, Server};
 use crate::store::MAKES;
 use crate::store::rival::{Bound, Make, spawn};
 use anyhow::{Context, ensure};
+use quorate_tests::measure::server::{Place, Server};
 use quorate_tests::usage;
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};

@@ -1,6 +1,5 @@
 //! A store on a real disk with its two threads, as in the aggregator. A manual clock decides when windows close.
 
-use super::node::{Node, node_id};
 use super::words::Word;
 use anyhow::{Context, ensure};
 use quorate_common::appender::STALE_BITS;
@@ -9,6 +8,7 @@ use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::session::AgentMessage;
 use quorate_common::model::time::{Now, WallTime};
 use quorate_common::rng::SystemRng;
+use quorate_tests::measure::node::{Node, node_id};
 use quorate_tsdb::db::{Config, Db, FileNameRngs, Report, ReserveState, Running};
 use quorate_tsdb::latest::Live;
 use quorate_tsdb::{Append, Sample, Select};

@@ -4,14 +4,14 @@
 use super::ingest::OVER;
 use super::keeper::{Keeper, read};
 use super::words::Fleet;
-pub use super::year::Days;
-use super::year::Year;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::node::{Member, MemberRole};
 use quorate_common::model::time::WallTime;
 use quorate_query::selector::Selector;
 use quorate_query::series::{Source, latest};
+pub use quorate_tests::measure::year::Days;
+use quorate_tests::measure::year::Year;
 use rustix::time::{ClockId, clock_gettime};
 use std::fmt;
 use std::path::Path;
@@ -99,7 +99,7 @@ pub async fn newest(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
 /// A node as it is declared.
 pub fn member(number: usize) -> anyhow::Result<Member> {
     Ok(Member {
-        id: super::node::node_id(number),
+        id: quorate_tests::measure::node::node_id(number),
         name: format!("n{number}").parse()?,
         cluster: "bench".into(),
         role: MemberRole::Voter,

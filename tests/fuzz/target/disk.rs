@@ -47,7 +47,7 @@ fn block(input: &[u8]) -> u64 {
         let rows = u64::from(u16::from_le_bytes([low, high]));
         let mut bytes = vec![2, columns];
         let numbers = [rows, length, packed.len() as u64];
-        numbers.into_iter().for_each(|number| bytes.extend(crate::mutate::varint(number)));
+        numbers.into_iter().for_each(|number| bytes.extend(super::super::mutate::varint(number)));
         Some([&bytes, &packed[..], bits].concat())
     });
     let packed = packed.map_or(0, |bytes| opened(&bytes));

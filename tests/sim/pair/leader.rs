@@ -1,9 +1,9 @@
 //! The aggregators' hosts, the lease, the checkpoint and the export.
 
 use super::{Bug, Pair};
-use crate::aggregator::{Aggregator, NODE};
-use crate::shim::Shim;
-use crate::truth::number;
+use crate::sim::aggregator::{Aggregator, NODE};
+use crate::sim::shim::Shim;
+use crate::sim::truth::number;
 use quorate_common::appender::STALE_BITS;
 use quorate_common::disk::MemoryDisk;
 use quorate_common::model::time::{Now, WallTime};

@@ -2,8 +2,8 @@
 
 use super::leader::{Host, Leader};
 use super::{Bug, Pair};
-use crate::aggregator::NODE;
-use crate::time::Time;
+use crate::sim::aggregator::NODE;
+use crate::sim::time::Time;
 use quorate_agent::session::{AgentInfo, HeldFrames, Session};
 use quorate_agent::spool::Checkpoint;
 use quorate_common::model::backfill::{Backfill, Known};

@@ -1,7 +1,7 @@
 //! The final check of a pair: the last leader's ledgers claim no more than the remote store has, and cover every frame.
 
 use super::Pair;
-use crate::aggregator::NODE;
+use crate::sim::aggregator::NODE;
 use quorate_common::model::session::Epoch;
 use quorate_tsdb::Append;
 use std::collections::BTreeMap;

@@ -1,0 +1,35 @@
+//! End-to-end tests on real processes with the shipped defaults, one file per feature.
+//!
+//! Each test has its own cluster, ports and directory, so all can run at once. They mostly wait and use little CPU.
+
+mod acknowledge;
+mod backup;
+mod cli;
+mod clock;
+mod delivery;
+mod demo;
+mod doctor;
+mod evidence;
+mod explain;
+mod fleet;
+mod gap;
+mod host_paths;
+mod identity;
+mod liveness;
+mod membership;
+mod once;
+mod outage;
+mod page;
+mod presets;
+mod processes;
+mod python;
+mod range;
+mod rate;
+mod reflection;
+mod restart;
+mod resume;
+mod rules;
+mod setup;
+mod top;
+mod topic;
+mod watch;

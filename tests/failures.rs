@@ -1,0 +1,9 @@
+//! Behaviour under faults, load and misbehaving clients, on real processes.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
+
+mod faults;
+mod ha;
+mod hostile;
+mod load;
+mod torture;

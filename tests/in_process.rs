@@ -1,0 +1,7 @@
+//! Simulations, PromQL scripts and fuzzed decoders. They use the CPU, and wait for nothing.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
+
+mod fuzz;
+mod promql;
+mod sim;

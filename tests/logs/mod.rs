@@ -1,0 +1,13 @@
+//! Logs on real processes: collection, storage, queries and alerts.
+
+mod alerts;
+mod api;
+mod api_streaming;
+mod backup;
+mod cli;
+mod client;
+mod collection;
+mod flood;
+mod push;
+mod rotation;
+mod storage;

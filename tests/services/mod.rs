@@ -1,0 +1,13 @@
+//! Service checks, scraping, components and the quorum of real services, on real processes.
+
+mod applications;
+mod check_programs;
+mod check_protocols;
+mod dashboards;
+mod exporters;
+mod host_outage;
+mod quorum;
+mod scrape;
+mod service_state;
+mod thresholds;
+mod units;
