@@ -8,16 +8,20 @@
 //! This is the only file that reads the environment; everything else is handed an [`Environment`].
 //! A configuration type must deny unknown fields and use defaults for absent ones
 //! (`#[serde(default, deny_unknown_fields)]` on every struct), so that each file can be checked alone.
+//! A released type gets new keys through [`Extended`].
 
 mod document;
+mod extended;
 mod problem;
 mod rename;
 
+pub use extended::Extended;
 pub use problem::{ConfigError, Problem, nearest};
 pub use rename::documented_key;
 
 use crate::quantity::Period;
 use crate::text;
+use extended::{NoKeys, Rejection};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -32,6 +36,8 @@ pub const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Maximum number of braces in one file.
 pub const BRACES_MAX: usize = 4_000;
+/// Maximum number of sections above a key in a variable's name. Nested tables are processed recursively.
+const DEPTH_MAX: usize = 32;
 /// Stack size for the parser. Only the pages that it uses are committed.
 const STACK_BYTES: usize = 64 << 20;
 
@@ -150,10 +156,7 @@ pub fn load<T>(
 where
     T: DeserializeOwned + Default,
 {
-    match survey(program, path, environment) {
-        (Some(loaded), problems) if problems.is_empty() => Ok(loaded),
-        (_, problems) => Err(ConfigError { problems }),
-    }
+    all_or_nothing(survey(program, path, environment))
 }
 
 /// Like `load`, but returns all errors along with the valid remainder, if usable, so that the caller can validate
@@ -166,35 +169,65 @@ pub fn survey<T>(
 where
     T: DeserializeOwned + Default,
 {
-    let (mut problems, mut files, mut merged) = (Vec::new(), Vec::new(), Table::new());
-    for file in path.map(|path| expand(path, &mut problems)).unwrap_or_default() {
-        if let Some(text) = read(&file, &mut problems) {
-            match parse::<T>(&file, &text) {
-                Ok((found, table)) => {
-                    problems.extend(found);
-                    merge_file(&mut merged, rename::to_field_names(table, ""));
+    let (loaded, problems) = Extended::<T, NoKeys>::survey(program, path, environment);
+    let loaded =
+        loaded.map(|Loaded { value, files, variables }| Loaded { value: value.released, files, variables });
+    (loaded, problems)
+}
+
+impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
+    /// Like [`load`], with the added keys.
+    pub fn load(
+        program: &str,
+        path: Option<&Path>,
+        environment: &Environment,
+    ) -> Result<Loaded<Self>, ConfigError> {
+        all_or_nothing(Self::survey(program, path, environment))
+    }
+
+    /// Like [`survey`], with the added keys.
+    pub fn survey(
+        program: &str,
+        path: Option<&Path>,
+        environment: &Environment,
+    ) -> (Option<Loaded<Self>>, Vec<Problem>) {
+        let (mut problems, mut files, mut merged) = (Vec::new(), Vec::new(), Table::new());
+        for file in path.map(|path| expand(path, &mut problems)).unwrap_or_default() {
+            if let Some(text) = read(&file, &mut problems) {
+                match parse::<R, A>(&file, &text) {
+                    Ok((found, table)) => {
+                        problems.extend(found);
+                        merge_file(&mut merged, rename::to_field_names(table, ""));
+                    }
+                    Err(error) => problems.push(Problem::unreadable(&file, &error)),
                 }
-                Err(error) => problems.push(Problem::unreadable(&file, &error)),
+            }
+            files.push(file);
+        }
+        let mut variables = Vec::new();
+        for (name, key, text) in overrides(program, environment) {
+            match typed::<R, A>(&key, &text) {
+                Ok(value) => merge(&mut merged, rename::to_field_names(nest(&key, value), "")),
+                Err(error) => problems.push(Problem::in_variable(&name, &key.join("."), &error.message)),
+            }
+            variables.push((name, key.join(".")));
+        }
+        match Self::from_table(&merged) {
+            Ok(value) => (Some(Loaded { value, files, variables }), problems),
+            Err(error) => {
+                if problems.is_empty() {
+                    problems.push(Problem::in_whole(program, &error.message));
+                }
+                (None, problems)
             }
         }
-        files.push(file);
     }
-    let mut variables = Vec::new();
-    for (name, key, text) in overrides(program, environment) {
-        match typed::<T>(&key, &text) {
-            Ok(value) => merge(&mut merged, rename::to_field_names(nest(&key, value), "")),
-            Err(error) => problems.push(Problem::in_variable(&name, &key.join("."), error.message())),
-        }
-        variables.push((name, key.join(".")));
-    }
-    match T::deserialize(merged) {
-        Ok(value) => (Some(Loaded { value, files, variables }), problems),
-        Err(error) => {
-            if problems.is_empty() {
-                problems.push(Problem::in_whole(program, error.message()));
-            }
-            (None, problems)
-        }
+}
+
+fn all_or_nothing<T>(surveyed: (Option<Loaded<T>>, Vec<Problem>)) -> Result<Loaded<T>, ConfigError> {
+    match surveyed {
+        (Some(loaded), problems) if problems.is_empty() => Ok(loaded),
+        (_, problems) => Err(ConfigError { problems }),
     }
 }
 
@@ -240,11 +273,14 @@ fn read(file: &Path, problems: &mut Vec<Problem>) -> Option<String> {
 ///
 /// On malformed input the parser loses track of its depth and uses 5 KiB of stack per brace, so it runs with a stack
 /// large enough for the brace limit.
-fn parse<T: DeserializeOwned>(file: &Path, text: &str) -> std::io::Result<(Vec<Problem>, Table)> {
+fn parse<R: DeserializeOwned, A: DeserializeOwned>(
+    file: &Path,
+    text: &str,
+) -> std::io::Result<(Vec<Problem>, Table)> {
     if text.matches('{').count() > BRACES_MAX {
         return Ok((vec![Problem::nested(file)], Table::new()));
     }
-    let run = || document::check::<T>(file, text);
+    let run = || document::check::<R, A>(file, text);
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
     let parsed = std::thread::scope(|scope| thread.spawn_scoped(scope, run).map(|thread| thread.join()))?;
     parsed.map_err(|_| std::io::Error::other("the parser thread panicked"))
@@ -286,14 +322,15 @@ fn overrides(program: &str, environment: &Environment) -> Vec<(String, Vec<Strin
 }
 
 /// Parses the text as a TOML value if the key accepts that, otherwise as a string.
-fn typed<T: DeserializeOwned>(key: &[String], text: &str) -> Result<Value, toml::de::Error> {
+fn typed<R: DeserializeOwned, A: DeserializeOwned>(key: &[String], text: &str) -> Result<Value, Rejection> {
+    if key.len() > DEPTH_MAX + 1 {
+        return Err(Rejection { span: None, message: format!("more than {DEPTH_MAX} nested sections") });
+    }
+    let accept = |value: Value| Extended::<R, A>::from_table(&nest(key, value.clone())).map(|_| value);
     let string = Value::String(text.to_owned());
     let read = format!("value = {text}").parse::<Table>().ok().filter(|table| table.len() == 1);
     let candidate = read.and_then(|mut table| table.remove("value")).unwrap_or_else(|| string.clone());
-    match T::deserialize(nest(key, candidate.clone())) {
-        Ok(_) => Ok(candidate),
-        Err(error) => T::deserialize(nest(key, string.clone())).map(|_| string).map_err(|_| error),
-    }
+    accept(candidate).or_else(|error| accept(string).map_err(|_| error))
 }
 
 /// A document with nothing but this key.

@@ -3,6 +3,7 @@
 //! The parser stops at the first invalid key, so that key is removed and the rest is parsed again, until it is valid or
 //! nothing more can be removed. The remainder can then be validated further.
 
+use super::extended::Extended;
 use super::problem::{Problem, phrase};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -15,19 +16,22 @@ use toml::{Spanned, Table};
 const PROBLEMS_MAX: usize = 50;
 
 /// Returns a file's problems and its valid remainder.
-pub(super) fn check<T: DeserializeOwned>(file: &Path, text: &str) -> (Vec<Problem>, Table) {
+pub(super) fn check<R: DeserializeOwned, A: DeserializeOwned>(
+    file: &Path,
+    text: &str,
+) -> (Vec<Problem>, Table) {
     let (mut document, errors) = DeTable::parse_recoverable(text);
-    let place = |error: &Error| error.span().map_or(0, |span| span.start);
-    let broken = |error: &Error| Problem::at(file, text, place(error), phrase("", error.message()));
+    let place = |span: Option<Range<usize>>| span.map_or(0, |span| span.start);
+    let broken = |error: &Error| Problem::at(file, text, place(error.span()), phrase("", error.message()));
     if !errors.is_empty() {
         return (errors.iter().take(PROBLEMS_MAX).map(broken).collect(), Table::new());
     }
     let mut problems = Vec::new();
-    while let Err(error) = T::deserialize(toml::Deserializer::from(document.clone())) {
+    while let Err(error) = Extended::<R, A>::from_document(document.clone()) {
         let mut path = Vec::new();
-        let found = error.span().is_some_and(|span| take_out(document.get_mut(), &span, &mut path));
+        let found = error.span.as_ref().is_some_and(|span| take_out(document.get_mut(), span, &mut path));
         path.reverse();
-        problems.push(Problem::at(file, text, place(&error), phrase(&path.join("."), error.message())));
+        problems.push(Problem::at(file, text, place(error.span), phrase(&path.join("."), &error.message)));
         if !found || problems.len() == PROBLEMS_MAX {
             return (problems, Table::new());
         }

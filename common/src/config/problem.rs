@@ -118,10 +118,13 @@ pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     nearest.filter(|nearest| score(nearest) > 0.8)
 }
 
-/// `known` is the parser's list: "expected one of `a`, `b`", "expected `a`" or "there are no fields".
+/// The keys in the parser's list: "expected one of `a`, `b`", "expected `a`" or "there are no fields".
+pub(super) fn listed_keys(known: &str) -> Vec<&str> {
+    known.split('`').skip(1).step_by(2).collect()
+}
+
 fn advice(field: &str, known: &str) -> String {
-    let names: Vec<&str> = known.split('`').skip(1).step_by(2).collect();
-    match nearest(field, &names) {
+    match nearest(field, &listed_keys(known)) {
         Some(name) => format!("did you mean `{name}`?"),
         None => known.replace('`', ""),
     }

@@ -1,0 +1,212 @@
+//! New configuration keys beside a released type, which cannot gain a field.
+//!
+//! ```text
+//!   [[check]]             released.check[0]     added.check[0]
+//!   name = "web"    ──→     name = "web"
+//!   jitter = "2s"   ───────────────────────────→  jitter = "2s"
+//! ```
+//!
+//! A document is split by the keys that each type accepts, and each part is deserialised as usual. A section that both
+//! types have is split in turn, so lists have the same length on both sides, and named sections the same names.
+
+use super::problem::listed_keys;
+use serde::de::DeserializeOwned;
+use serde::ser::Error as _;
+use serde::{Deserialize, Serialize, Serializer};
+use std::ops::{Deref, Range};
+use toml::de::{DeTable, DeValue};
+use toml::{Spanned, Table, Value};
+
+/// A released configuration `R`, and the keys `A` that were added to it. Dereferences to `R`.
+///
+/// `A` repeats the sections of `R` that lead to a new key, with the same names and aliases, and only the new keys in
+/// them. Its structs need `#[serde(default, deny_unknown_fields)]`, like any other configuration type.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Extended<R, A> {
+    /// The released keys.
+    pub released: R,
+    /// The added keys.
+    pub added: A,
+}
+
+/// The additions of a configuration that has none.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NoKeys {}
+
+/// Why a document was rejected.
+pub(super) struct Rejection {
+    /// The bytes of the offending key or value.
+    pub(super) span: Option<Range<usize>>,
+    /// The message, in serde's wording.
+    pub(super) message: String,
+}
+
+/// One step from a table or list to a value in it.
+enum Step {
+    Key(String),
+    Item,
+}
+
+/// Moves the added keys out of a document.
+struct Splitter {
+    released_keys: fn(&[Step]) -> Option<Vec<String>>,
+    added_keys: fn(&[Step]) -> Option<Vec<String>>,
+    path: Vec<Step>,
+    /// The first unknown key of each split table, with a message that lists the keys of both types.
+    unknown: Vec<Rejection>,
+}
+
+impl<R, A> Deref for Extended<R, A> {
+    type Target = R;
+
+    fn deref(&self) -> &R {
+        &self.released
+    }
+}
+
+/// Writes one document with the keys of both types.
+impl<R: Serialize, A: Serialize> Serialize for Extended<R, A> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut joined = Value::try_from(&self.released).map_err(S::Error::custom)?;
+        join(&mut joined, Value::try_from(&self.added).map_err(S::Error::custom)?);
+        joined.serialize(serializer)
+    }
+}
+
+impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
+    pub(super) fn from_document(mut document: Spanned<DeTable<'_>>) -> Result<Self, Rejection> {
+        let mut splitter = Splitter {
+            released_keys: keys::<R>,
+            added_keys: keys::<A>,
+            path: Vec::new(),
+            unknown: Vec::new(),
+        };
+        let added = Spanned::new(document.span(), splitter.table(document.get_mut()));
+        let released = deserialize(document).map_err(|rejection| {
+            splitter.unknown.into_iter().find(|unknown| unknown.span == rejection.span).unwrap_or(rejection)
+        })?;
+        Ok(Extended { released, added: deserialize(added)? })
+    }
+
+    pub(super) fn from_table(table: &Table) -> Result<Self, Rejection> {
+        Self::from_document(DeTable::parse(&to_text(table)?)?)
+    }
+}
+
+impl From<toml::de::Error> for Rejection {
+    fn from(error: toml::de::Error) -> Rejection {
+        Rejection { span: error.span(), message: error.message().to_owned() }
+    }
+}
+
+impl Splitter {
+    /// Returns the added part of a table, and leaves the released part and the unknown keys in it.
+    fn table<'i>(&mut self, table: &mut DeTable<'i>) -> DeTable<'i> {
+        let added_keys = (self.added_keys)(&self.path);
+        let mut added = DeTable::new();
+        if added_keys.as_ref().is_some_and(Vec::is_empty) {
+            return added;
+        }
+        let released_keys = (self.released_keys)(&self.path);
+        let mut has_unknown = false;
+        for (key, mut value) in std::mem::take(table) {
+            let name = key.get_ref().to_string();
+            let accepts = |keys: &Option<Vec<String>>| keys.as_ref().is_none_or(|keys| keys.contains(&name));
+            match (accepts(&released_keys), accepts(&added_keys)) {
+                (false, true) => {
+                    added.insert(key, value);
+                    continue;
+                }
+                (true, true) => {
+                    added.insert(key.clone(), self.value(Step::Key(name), &mut value));
+                }
+                (false, false) if !has_unknown => {
+                    has_unknown = true;
+                    let known = released_keys.iter().chain(&added_keys).flatten();
+                    self.unknown
+                        .push(Rejection { span: Some(key.span()), message: unknown_key(&name, known) });
+                }
+                _ => {}
+            }
+            table.insert(key, value);
+        }
+        added
+    }
+
+    /// Returns the added part of a value that both types accept.
+    fn value<'i>(&mut self, step: Step, value: &mut Spanned<DeValue<'i>>) -> Spanned<DeValue<'i>> {
+        self.path.push(step);
+        let span = value.span();
+        let added = match value.get_mut() {
+            DeValue::Table(table) => DeValue::Table(self.table(table)),
+            DeValue::Array(items) => {
+                DeValue::Array(items.iter_mut().map(|item| self.value(Step::Item, item)).collect())
+            }
+            scalar => scalar.clone(),
+        };
+        self.path.pop();
+        Spanned::new(span, added)
+    }
+}
+
+/// The only deserialiser for configuration types: each further one would compile every struct's code again.
+fn deserialize<T: DeserializeOwned>(document: Spanned<DeTable<'_>>) -> Result<T, Rejection> {
+    Ok(T::deserialize(toml::Deserializer::from(document))?)
+}
+
+fn to_text(table: &Table) -> Result<String, Rejection> {
+    toml::to_string(table).map_err(|error| Rejection { span: None, message: error.to_string() })
+}
+
+/// The keys that `T` accepts in the table at `path`; `None` if it is not a struct, as for named sections.
+///
+/// serde has no reflection, but a struct lists its fields when it rejects a key.
+fn keys<T: DeserializeOwned>(path: &[Step]) -> Option<Vec<String>> {
+    let text = probe(path)?;
+    let rejection = deserialize::<T>(DeTable::parse(&text).ok()?).err()?;
+    let known = rejection.message.strip_prefix("unknown field ``, ")?;
+    Some(listed_keys(known).into_iter().map(String::from).collect())
+}
+
+/// A document whose only content is the empty key, at `path`.
+fn probe(path: &[Step]) -> Option<String> {
+    let entry = |key: &str, value: Value| Value::Table(Table::from_iter([(key.to_owned(), value)]));
+    let document = path.iter().rev().fold(entry("", Value::Integer(0)), |value, step| match step {
+        Step::Key(key) => entry(key, value),
+        Step::Item => Value::Array(vec![value]),
+    });
+    to_text(document.as_table()?).ok()
+}
+
+fn unknown_key<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> String {
+    let mut quoted: Vec<String> = Vec::new();
+    for key in known.map(|key| format!("`{key}`")) {
+        if !quoted.contains(&key) {
+            quoted.push(key);
+        }
+    }
+    format!("unknown field `{name}`, expected one of {}", quoted.join(", "))
+}
+
+/// The reverse of splitting. A value that both types have is taken from the released one.
+fn join(released: &mut Value, added: Value) {
+    match (released, added) {
+        (Value::Table(released), Value::Table(added)) => {
+            for (key, value) in added {
+                match released.get_mut(&key) {
+                    Some(shared) => join(shared, value),
+                    None => drop(released.insert(key, value)),
+                }
+            }
+        }
+        (Value::Array(released), Value::Array(added)) => {
+            released.iter_mut().zip(added).for_each(|(released, added)| join(released, added));
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests;
