@@ -1,6 +1,6 @@
 //! The statements on a shard's lease row. Callers decide when to run them, and set their own timeouts.
 
-use crate::postgres::LEASE_MIGRATIONS;
+use crate::migrations::LEASE_MIGRATIONS;
 use crate::{OpenError, Postgres, Schema};
 use sqlx::PgConnection;
 use std::time::Duration;

@@ -12,6 +12,7 @@
 pub mod election;
 mod error;
 mod lease;
+mod migrations;
 mod pool;
 mod postgres;
 mod query;
@@ -24,10 +25,10 @@ mod value;
 
 pub use error::{OpenError, is_fenced, is_unavailable};
 pub use lease::{Lease, LeaseClient};
+pub use migrations::{SQLITE_ALERTS, SQLITE_REGISTRY};
 pub use pool::{Location, Pool, Transaction};
 pub use postgres::{Postgres, Schema};
 pub use query::{Executor, FromRow, Query, query, query_as, query_scalar};
-pub use schema::{SQLITE_ALERTS, SQLITE_REGISTRY};
 pub use table::{ColumnType, Scan, Table};
 pub use value::{FromValue, Row, Value};
 

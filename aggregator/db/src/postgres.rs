@@ -1,6 +1,7 @@
 //! Connections to PostgreSQL, and the migration of its schemas.
 
 use crate::OpenError;
+use crate::migrations::LEASE_MIGRATIONS;
 use sqlx::migrate::Migrator;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection};
@@ -33,9 +34,6 @@ const PARAMETERS: [&str; 17] = [
     "password",
     "options",
 ];
-
-/// The migrations of [`Schema::Leases`].
-pub(crate) static LEASE_MIGRATIONS: Migrator = sqlx::migrate!("./migrations");
 
 /// One of Quorate's schemas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

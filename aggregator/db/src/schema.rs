@@ -2,19 +2,12 @@
 //!
 //! A change to a table needs a migration for each backend.
 
-use crate::postgres::LEASE_MIGRATIONS;
+use crate::migrations::{LEASE_MIGRATIONS, POSTGRES_REGISTRY, POSTGRES_SHARD};
 use crate::session::DEADLINE;
 use crate::{OpenError, Pool, Postgres, Schema, Transaction, query, query_scalar};
 use sqlx::Connection;
 use sqlx::migrate::Migrator;
 use std::time::Duration;
-
-/// The migrations of `registry.db`.
-pub static SQLITE_REGISTRY: Migrator = sqlx::migrate!("./migrations/sqlite/registry");
-/// The migrations of `alerts.db`.
-pub static SQLITE_ALERTS: Migrator = sqlx::migrate!("./migrations/sqlite/alerts");
-static POSTGRES_REGISTRY: Migrator = sqlx::migrate!("./migrations/postgres/registry");
-static POSTGRES_SHARD: Migrator = sqlx::migrate!("./migrations/postgres/shard");
 
 /// In the order in which they depend on each other.
 static MIGRATIONS: [(Schema, &Migrator); 3] = [

@@ -7,7 +7,8 @@
 //!
 //! The PostgreSQL side is one transaction. The files are migrated to this release first, so pass copies.
 
-use crate::schema::{SQLITE_ALERTS, SQLITE_REGISTRY, set_roots};
+use crate::migrations::{SQLITE_ALERTS, SQLITE_REGISTRY};
+use crate::schema::set_roots;
 use crate::{ColumnType, OpenError, Pool, Postgres, Scan, Table, Transaction, Value, query, query_scalar};
 use quorate_common::tls::sha256;
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePoolOptions};
