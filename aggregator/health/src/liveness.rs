@@ -1,7 +1,7 @@
 //! A node's liveness, derived from its heartbeats and stream ends.
 //!
 //! There are two steps. [`measure`] is stateless and derives the liveness at this instant; [`settle`] holds a bad state
-//! until the recovery is stable. I is the interval that the node announced for its next frame.
+//! until the recovery is stable. I is the interval at which the node's frames are expected.
 //!
 //! ```text
 //!             first frame                    no frame for 1.5 I + 0.5 s,
@@ -81,12 +81,6 @@ pub(super) fn interval(next_due_ms: u32) -> Duration {
         0 => INTERVAL_DEFAULT,
         ms => Duration::from_millis(ms.into()).min(INTERVAL_MAX),
     }
-}
-
-/// The interval to expect, from the last two announcements. A first frame or an extra round announces only the time to
-/// the next regular frame, so an interval below the default counts once it is announced twice.
-pub(super) fn expected_interval(announced: Duration, before: Duration) -> Duration {
-    announced.max(before.min(INTERVAL_DEFAULT))
 }
 
 /// The frame age at which a node is down. Also the window for correlating losses.

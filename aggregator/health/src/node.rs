@@ -26,7 +26,7 @@ const JOURNAL_LAG_MS_MAX: u64 = 60_000;
 pub struct NodeFacts {
     /// When the last frame was accepted.
     pub last_frame: Option<Now>,
-    /// The announced interval to the next frame. 0 means one second; the cap is one minute.
+    /// The interval at which frames are expected. 0 means one second; the cap is one minute.
     pub next_due_ms: u32,
     /// Frames accepted so far. Each counts as a heartbeat.
     pub frames: u64,
@@ -54,7 +54,6 @@ pub(super) struct Node {
     is_restored: bool,
     watched_from: BootTime,
     interval: Duration,
-    announced: Duration,
     frames: u64,
     beats: u64,
     streak: Streak,
@@ -74,7 +73,6 @@ impl Node {
             flapping: Flapping::default(),
             watched_from: now.boot,
             interval: liveness::interval(0),
-            announced: liveness::interval(0),
             frames: 0,
             beats: 0,
             streak: Streak::default(),
@@ -89,11 +87,7 @@ impl Node {
     /// Records measurements. The last frame time survives missing facts, and a reset of the frame counter is tolerated.
     pub(super) fn hear(&mut self, facts: &NodeFacts) {
         if facts.last_frame.is_some() {
-            let announced = liveness::interval(facts.next_due_ms);
-            if facts.last_frame != self.heard || announced != self.announced {
-                let before = std::mem::replace(&mut self.announced, announced);
-                self.interval = liveness::expected_interval(announced, before);
-            }
+            self.interval = liveness::interval(facts.next_due_ms);
             self.heard = facts.last_frame;
         }
         self.beats += facts.frames.checked_sub(self.frames).unwrap_or(facts.frames);

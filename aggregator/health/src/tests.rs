@@ -269,19 +269,6 @@ fn play(config: Config, members: &[Member], lines: &[&str]) -> Player {
 }
 
 #[test]
-fn a_node_that_goes_silent_after_its_first_frame_gets_the_usual_time() {
-    let lines = [
-        "0 pace 0.02 n1",
-        "0 open n1",
-        "0.02 stop n1",
-        "1.9 is up n1",
-        "3.5 is suspect n1",
-        "3.75 is down n1",
-    ];
-    play(Config::default(), &[member(1, "a", 1)], &lines);
-}
-
-#[test]
 fn reports_readable_reasons() {
     let members = [member(1, "a", 1), member(2, "a", 1), member(3, "a", 1)];
     let player = play(Config::default(), &members, &["0 open n1 n2 n3", "10 lost n2", "11.2 is suspect n2"]);

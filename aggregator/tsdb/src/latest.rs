@@ -107,7 +107,7 @@ struct Collector {
 pub struct NodeActivity {
     /// When the last frame was accepted, on the aggregator's clocks.
     pub last_frame: Option<Now>,
-    /// The announced delay until the next frame.
+    /// The interval at which frames are expected.
     pub next_due_ms: u32,
     /// Frames accepted so far.
     pub frames: u64,

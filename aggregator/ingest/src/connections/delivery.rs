@@ -25,6 +25,7 @@ use quorate_common::sample_counts::Tally;
 use quorate_tsdb::{Append, Boot, ENDED_MAX, FrameRecord, Lane, Lost, Origin};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -53,6 +54,8 @@ pub struct Delivery {
     /// Reports frames to the node's gap timeline.
     pub gaps: GapReporter,
     pub(crate) fence: Fence,
+    /// Whether a live frame has arrived since the last Hello.
+    pub(crate) has_new_frames: AtomicBool,
     node: NodeId,
     store: Arc<dyn Append>,
     inner: Mutex<Inner>,
@@ -101,7 +104,8 @@ impl Delivery {
             inner.epochs.entry(epoch).or_default().spoilt.push(range);
         }
         let inner = Mutex::new(inner);
-        let delivery = Delivery { node, gaps: GapReporter::default(), fence: Fence::default(), store, inner };
+        let (gaps, fence, has_new_frames) = Default::default();
+        let delivery = Delivery { node, gaps, fence, has_new_frames, store, inner };
         delivery.set_back();
         delivery
     }

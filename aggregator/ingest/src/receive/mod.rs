@@ -3,6 +3,7 @@
 pub mod admission;
 pub mod backfill;
 mod buffer_pin;
+mod cadence;
 mod lease;
 mod records;
 pub mod service;

@@ -10,6 +10,7 @@
 //! key frame.
 
 use super::admission::{FrameAdmissionError, FrameDestination, Intake};
+use super::cadence::Cadence;
 use crate::connections::delivery::Delivery;
 use quorate_common::catalog;
 use quorate_common::error::Kind;
@@ -23,6 +24,7 @@ use quorate_limits::{AgentLimits as Limits, Bucket, Reason, millis};
 use quorate_tsdb::latest::NodeRow;
 use quorate_tsdb::{Append, Lane};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// An Ack is sent after at most this many frames.
 const ACK_FRAMES: u64 = 64;
@@ -133,6 +135,9 @@ pub struct LimitHits {
 struct LiveSession {
     epoch: Epoch,
     intake: Intake,
+    cadence: Cadence,
+    /// Whether registrations count as a sign of life. Not for an agent whose sessions all fail before their first frame.
+    is_streaming: bool,
     boot_id: [u8; 16],
     received: u64,
     unacknowledged: u64,
@@ -219,7 +224,13 @@ impl Session {
         }
         let interval_ms = hello.interval_ms.min(self.limits.interval_ms_max);
         self.node.delivery.gaps.opened(hello.epoch, hello.boot_id, interval_ms);
+        let is_streaming = self.node.delivery.has_new_frames.swap(false, Ordering::Relaxed) && is_same_run;
+        if is_streaming {
+            self.node.row.note_activity(now);
+        }
         self.live = Some(LiveSession {
+            cadence: Cadence::new(interval_ms),
+            is_streaming,
             epoch: hello.epoch,
             intake: Intake::begin(place, self.limits),
             boot_id: hello.boot_id,
@@ -241,7 +252,7 @@ impl Session {
     fn register(&mut self, register: Register, now: Now) -> Result<Step, Refusal> {
         let Some(live) = &mut self.live else { return Ok(Step::Quiet) };
         // The next frame waits behind the registration of a large target, which can outlast the heartbeat deadline.
-        if live.received > 0 {
+        if live.is_streaming {
             self.node.row.note_activity(now);
         }
         live.intake.retire(&register.retire)?;
@@ -277,7 +288,10 @@ impl Session {
         self.bites.intervals += u64::from(frame.next_due_ms > self.limits.interval_ms_max);
         let next_due_ms = frame.next_due_ms.clamp(1, self.limits.interval_ms_max);
         self.node.delivery.gaps.frame(aligned, next_due_ms);
-        self.node.row.heard(now, next_due_ms, (frame.wall_ns.saturating_sub(aligned.0)) / 1_000_000);
+        let interval_ms = live.cadence.observe(frame.boot_ns, next_due_ms);
+        self.node.row.heard(now, interval_ms, (frame.wall_ns.saturating_sub(aligned.0)) / 1_000_000);
+        self.node.delivery.has_new_frames.store(true, Ordering::Relaxed);
+        live.is_streaming = true;
         live.received = frame.seq;
         live.unacknowledged += 1;
         Ok(self.acknowledge(now, next_due_ms))

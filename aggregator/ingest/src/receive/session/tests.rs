@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 mod bad_values;
 mod damage;
+mod heartbeat;
 mod takeover;
 
 const SECOND: u64 = 1_000_000_000;
