@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The oracle derives its expectations from the injected faults, never from the aggregator's state.
-//! `QUORATE_OUTAGE_SEEDS=5000` runs more seeds. [`pair`] does the same for a leader and its standby.
+//! [`pair`] does the same for a leader and its standby.
 
 mod database;
 mod monitor;
@@ -46,16 +46,11 @@ fn run(seed: u64, rules: &RuleSet) -> Result<Oracle, String> {
     oracle.finish().map_err(|error| format!("seed {seed}: {error}\n{scenario}"))
 }
 
-#[allow(clippy::disallowed_methods, reason = "the environment sets the number of seeds")]
-fn seeds() -> u64 {
-    std::env::var("QUORATE_OUTAGE_SEEDS").map_or(70, |count| count.parse().unwrap())
-}
-
 #[test]
 fn every_outage_is_reported_and_resolved_without_false_alerts() {
     let rules = rules("");
     let (oracles, failures): (Vec<_>, Vec<_>) =
-        (0..seeds()).map(|seed| run(seed, &rules)).partition(Result::is_ok);
+        (0..quorate_common::seeds::count(20, 210)).map(|seed| run(seed, &rules)).partition(Result::is_ok);
     let failures: Vec<String> = failures.into_iter().filter_map(Result::err).collect();
     assert!(
         failures.is_empty(),

@@ -33,6 +33,8 @@ pub mod rejoin;
 pub mod rng;
 pub mod sample_counts;
 pub mod secret;
+#[doc(hidden)]
+pub mod seeds;
 pub mod service;
 pub mod shutdown;
 pub mod systemd;

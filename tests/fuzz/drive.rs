@@ -21,8 +21,8 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// CPU time limit per input, in a debug build.
-const CPU_MAX: Duration = Duration::from_secs(1);
+/// CPU time limit per input for `make fuzz`, in a debug build.
+pub const CPU_MAX: Duration = Duration::from_secs(1);
 /// Wall time after which an input counts as hung. It cannot be interrupted, so the program exits.
 const HANG: Duration = Duration::from_secs(60);
 /// Peak memory limit per input.
@@ -39,6 +39,8 @@ const POOL_MAX: usize = 2_000;
 pub struct Until {
     pub runs: u64,
     pub time: Duration,
+    /// CPU time limit per input.
+    pub cpu_max: Duration,
     /// Whether each input is saved before it is run.
     pub is_traced: bool,
 }
@@ -93,8 +95,9 @@ fn drive_here(target: &Target, seed: u64, until: Until) -> Result<Report, Box<Fa
     let watch = Watch::begin(target.name, seed);
     let mut pool = pool(target);
     let (mut ways, mut batch) = (HashSet::new(), Vec::new());
+    let once = |input: &[u8]| once(target, &watch, input, until.cpu_max);
     for input in &pool {
-        ways.insert(once(target, &watch, input).map_err(|problem| failure(target, problem, input, None))?);
+        ways.insert(once(input).map_err(|problem| failure(target, problem, input, None))?);
     }
     look(target, &pool).map_err(|(problem, input)| failure(target, problem, &input, None))?;
     let (clock, mut mutator, mut runs) = (SystemClock, Mutator::new(seed), 0);
@@ -105,8 +108,7 @@ fn drive_here(target: &Target, seed: u64, until: Until) -> Result<Report, Box<Fa
             if until.is_traced {
                 std::fs::write(trace(target.name), &input).unwrap();
             }
-            let way = once(target, &watch, &input)
-                .map_err(|problem| failure(target, problem, &input, Some(seed)))?;
+            let way = once(&input).map_err(|problem| failure(target, problem, &input, Some(seed)))?;
             if ways.insert(way) && pool.len() < POOL_MAX {
                 pool.push(input.clone());
             }
@@ -121,7 +123,7 @@ fn drive_here(target: &Target, seed: u64, until: Until) -> Result<Report, Box<Fa
 
 /// Runs one input, for debugging.
 pub fn replay(target: &Target, input: &[u8]) -> Result<u64, String> {
-    on_small_stack(|| once(target, &Watch::begin(target.name, 0), input))
+    on_small_stack(|| once(target, &Watch::begin(target.name, 0), input, CPU_MAX))
 }
 
 /// Where `--trace` leaves the input that is running.
@@ -129,7 +131,7 @@ pub fn trace(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/fuzz").join(format!("{name}-last"))
 }
 
-fn once(target: &Target, watch: &Watch, input: &[u8]) -> Result<u64, String> {
+fn once(target: &Target, watch: &Watch, input: &[u8], cpu_max: Duration) -> Result<u64, String> {
     watch.running(Some(input));
     let begin = clock_gettime(ClockId::ThreadCPUTime);
     let ended = catch_unwind(AssertUnwindSafe(|| (target.run)(input)));
@@ -141,7 +143,7 @@ fn once(target: &Target, watch: &Watch, input: &[u8]) -> Result<u64, String> {
     );
     match ended {
         Err(panic) => Err(format!("panics: {}", text(&*panic))),
-        Ok(_) if taken > CPU_MAX => Err(format!("takes {taken:?}")),
+        Ok(_) if taken > cpu_max => Err(format!("takes {taken:?}")),
         Ok(way) => Ok(way),
     }
 }

@@ -14,7 +14,7 @@ mod mutate;
 mod target;
 
 use clap::Parser;
-use drive::{Until, drive, replay};
+use drive::{CPU_MAX, Until, drive, replay};
 use quorate_common::rng::{Rng, SystemRng};
 use std::path::PathBuf;
 use std::process::{Command, ExitCode, ExitStatus};
@@ -70,7 +70,12 @@ fn one(target: &Target, file: &PathBuf) -> ExitCode {
 }
 
 fn drawn(target: &Target, seed: u64, flags: &Flags) -> ExitCode {
-    let until = Until { runs: u64::MAX, time: Duration::from_secs(flags.seconds), is_traced: flags.trace };
+    let until = Until {
+        runs: u64::MAX,
+        time: Duration::from_secs(flags.seconds),
+        cpu_max: CPU_MAX,
+        is_traced: flags.trace,
+    };
     match drive(target, seed, until) {
         Ok(report) => {
             println!("{:<18} {report}", target.name);

@@ -12,17 +12,20 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use target::Target;
 
-/// Generated inputs per target.
-const RUNS: u64 = 2_000;
-/// Time limit per target, which keeps the total under ten seconds on any machine.
-const TIME_MAX: Duration = Duration::from_millis(400);
+/// Catches a decoder whose time explodes, on any machine. `make fuzz` applies the real limit.
+const CPU_MAX: Duration = Duration::from_secs(20);
 const SEED: u64 = 1;
+
+/// A number of generated inputs, however long they take.
+fn inputs(runs: u64) -> Until {
+    Until { runs, time: Duration::MAX, cpu_max: CPU_MAX, is_traced: false }
+}
 
 #[test]
 fn no_input_breaks_a_decoder() {
     let mut told = Vec::new();
     for target in target::all() {
-        match drive(&target, SEED, Until { runs: RUNS, time: TIME_MAX, is_traced: false }) {
+        match drive(&target, SEED, inputs(quorate_common::seeds::count(2_048, 20_480))) {
             Ok(report) => println!("{:<18} {report}", target.name),
             Err(failure) => told.push(failure.tell()),
         }
@@ -87,22 +90,24 @@ fn driver_detects_planted_failures() {
         0
     }
     fn burns(input: &[u8]) -> u64 {
-        let turns = if input.first() == Some(&b'x') { 400_000_000_u64 } else { 0 };
+        let turns = if input.first() == Some(&b'x') { 100_000_000_u64 } else { 0 };
         (0..turns).fold(0, |sum, turn| sum ^ turn.wrapping_mul(31))
     }
-    let check = |run: fn(&[u8]) -> u64, seeds: fn() -> Vec<Vec<u8>>, expect: &str| {
+    let check = |run: fn(&[u8]) -> u64, seeds: fn() -> Vec<Vec<u8>>, cpu_max: Duration, expect: &str| {
         let target = Target { name: "planted", run, seeds, words: &[b"!"] };
-        let until = Until { runs: 10_000, time: Duration::from_secs(20), is_traced: false };
+        let until = Until { cpu_max, ..inputs(10_000) };
         let failure = drive(&target, SEED, until).err().unwrap_or_else(|| panic!("{expect}: not noticed"));
         assert!(failure.problem.starts_with(expect), "{}", failure.problem);
         failure.input
     };
-    assert_eq!(check(panics, || vec![vec![b'a'; 50]], "panics: an exclamation mark"), b"!", "made small");
-    check(grows, || vec![vec![b'a'; 90]], "takes ");
-    check(burns, || vec![vec![b'x']], "takes ");
+    assert_eq!(
+        check(panics, || vec![vec![b'a'; 50]], CPU_MAX, "panics: an exclamation mark"),
+        b"!",
+        "made small"
+    );
+    check(grows, || vec![vec![b'a'; 90]], CPU_MAX, "takes ");
+    check(burns, || vec![vec![b'x']], Duration::from_millis(10), "takes ");
     let fine = Target { name: "fine", run: |_| 0, seeds: || vec![vec![1]], words: &[] };
-    let report = drive(&fine, SEED, Until { runs: 1000, time: Duration::from_secs(20), is_traced: false })
-        .ok()
-        .unwrap();
+    let report = drive(&fine, SEED, inputs(1000)).ok().unwrap();
     assert!(report.runs >= 1000 && report.ways == 1 && report.elapsed > Duration::ZERO);
 }

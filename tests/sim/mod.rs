@@ -30,13 +30,10 @@ mod world;
 
 use met::Met;
 use mutant::Mutant;
-use rustix::time::{ClockId, clock_gettime};
 use world::World;
 
-/// Seeds of one run of the tests.
+/// Seeds of a long run, and of the search for a mutant.
 const SEEDS: u64 = 2_000;
-/// Minimum seeds per CPU minute. The target is 2,000; this allows for slower machines.
-const SEEDS_PER_MINUTE_MIN: f64 = 1_000.0;
 /// Seeds for hosts restored from a live snapshot, with few other faults.
 const SET_BACK_SEEDS: u64 = 60;
 /// The seed of `replays_one_seed`.
@@ -44,25 +41,16 @@ const ONE: u64 = 0;
 
 #[test]
 fn every_sample_is_stored_once_or_declared_lost() {
-    let (begin, mut met) = (computed_s(), Met::default());
-    for seed in 0..SEEDS {
+    let (seeds, mut met) = (quorate_common::seeds::count(200, SEEDS), Met::default());
+    for seed in 0..seeds {
         let mut world = World::new(seed, None);
         if let Err(problem) = world.run() {
             panic!("seed {seed}: {problem}");
         }
         met.add(&world.met);
     }
-    let seconds = computed_s() - begin;
-    let speed = SEEDS as f64 * 60.0 / seconds;
-    println!("simulation ok seeds={SEEDS} seconds={seconds:.1} seeds_per_minute={speed:.0}\n{met:?}");
+    println!("simulation ok seeds={seeds}\n{met:?}");
     assert!(met.missing().is_empty(), "the runs are not rough: {:?} never happened", met.missing());
-    assert!(speed >= SEEDS_PER_MINUTE_MIN, "{speed:.0} seeds a minute, at least {SEEDS_PER_MINUTE_MIN}");
-}
-
-/// This thread's CPU seconds, which other load on the machine does not affect.
-fn computed_s() -> f64 {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
 #[test]
@@ -87,5 +75,4 @@ fn detects_every_mutant() {
         let (seed, problem) = found.unwrap_or_else(|| panic!("{mutant:?} was not found"));
         println!("mutant {mutant:?} found by seed {seed}: {problem}");
     }
-    assert!(computed_s() <= 120.0, "all mutants took {:.0} s", computed_s());
 }

@@ -159,7 +159,7 @@ impl Pair {
 #[test]
 fn every_sample_is_replicated_or_declared_lost() {
     let mut met = PairMet::default();
-    for seed in 0..SEEDS {
+    for seed in 0..quorate_common::seeds::count(SEEDS, 5 * SEEDS) {
         let mut pair = Pair::new(seed, None);
         pair.run().unwrap_or_else(|problem| panic!("seed {seed}: {problem}\n{:?}", pair.met));
         met.add(&pair.met);

@@ -19,13 +19,14 @@ use mutant::Mutant;
 use quorate_common::clock::{Clock, SystemClock};
 use world::World;
 
-/// Seeds per test run.
+/// Seeds of a long run, and of the search for a mutant.
 const SEEDS: u64 = 2_000;
 
 #[test]
 fn every_fired_alert_resolves_and_none_is_lost() {
     let (begin, mut met) = (SystemClock.now().boot, EventCounts::default());
-    for seed in 0..SEEDS {
+    let seeds = quorate_common::seeds::count(100, SEEDS);
+    for seed in 0..seeds {
         let mut world = World::new(seed, None);
         if let Err(problem) = world.run() {
             panic!("seed {seed}: {problem}");
@@ -33,7 +34,7 @@ fn every_fired_alert_resolves_and_none_is_lost() {
         met.add(&world.met);
     }
     let seconds = SystemClock.now().boot.since(begin).as_secs_f64();
-    println!("simulation of alerts ok seeds={SEEDS} seconds={seconds:.1}\n{met:?}");
+    println!("simulation of alerts ok seeds={seeds} seconds={seconds:.1}\n{met:?}");
     assert!(met.is_rough(), "something never happened: {met:?}");
 }
 

@@ -281,8 +281,9 @@ fn run(seed: u64, rules: &RuleSet, faults: &[Fault], mutant: Option<Mutant>) -> 
 fn one_leader_commits_in_each_term_and_every_outage_is_reported() {
     let rules = rules();
     let faults = [Fault::Kill, Fault::Handover, Fault::Pause, Fault::Partition, Fault::DatabaseRestart];
-    let oracles: Vec<PairOracle> =
-        (0..super::seeds() / 14).map(|seed| run(seed, &rules, &faults, None).unwrap()).collect();
+    let oracles: Vec<PairOracle> = (0..quorate_common::seeds::count(5, 15))
+        .map(|seed| run(seed, &rules, &faults, None).unwrap())
+        .collect();
     for event in ["takeover", "not durable", "resolved by a later leader"] {
         assert!(oracles.iter().any(|oracle| oracle.events.contains(event)), "no scenario led to: {event}");
     }

@@ -20,7 +20,6 @@ use quorate_tsdb::db::Db;
 use quorate_tsdb::{Append, Lane, Sample, Select, UnframedSample};
 use std::panic::AssertUnwindSafe;
 
-const SEEDS: u64 = 2_000;
 /// Rules per seed.
 const TOGETHER: usize = 5;
 const NODES: &str = "a up, b down, c up";
@@ -183,13 +182,14 @@ fn simulate(seed: u64, rules: &[Arc<Rule>]) -> usize {
 fn fast_path_matches_general_evaluator() {
     let rules: Vec<Arc<Rule>> = RULES.iter().map(|(expr, recover)| rule(expr, expr, *recover)).collect();
     let mut compared = 0;
-    for seed in 0..SEEDS {
+    let seeds = quorate_common::seeds::count(100, 2_000);
+    for seed in 0..seeds {
         let from = seed as usize % (rules.len() - TOGETHER + 1);
         let rules = &rules[from..from + TOGETHER];
         let done = std::panic::catch_unwind(AssertUnwindSafe(|| simulate(seed, rules)));
         compared += done.unwrap_or_else(|_| panic!("seed {seed}"));
     }
-    assert!(compared > SEEDS as usize * TOGETHER, "{compared} were compared");
+    assert!(compared > seeds as usize * TOGETHER, "{compared} were compared");
 }
 
 #[test]

@@ -10,16 +10,11 @@ mod oracle;
 mod world;
 
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::config::Environment;
 use quorate_common::words;
 use world::{SimulatedEvents, World};
 
-/// Seeds per test run.
+/// Seeds of a long run, and of the search for a mutant.
 const SEEDS: u64 = 2_000;
-/// Keeps the crate's own tests quick; `make test` asks for all [`SEEDS`].
-const QUICK_SEEDS: u64 = 100;
-/// Overrides the number of seeds, for a long manual run.
-const JUDGED: &str = "QUORATE_PAGE_SEEDS";
 
 words! {
     /// An injected bug.
@@ -61,7 +56,7 @@ words! {
 
 #[test]
 fn every_firing_notification_is_resolved_and_none_is_lost() {
-    let seeds = Environment::capture().get(JUDGED).map_or(QUICK_SEEDS, |seeds| seeds.parse().unwrap());
+    let seeds = quorate_common::seeds::count(100, SEEDS);
     let (begin, mut met, mut problems) = (SystemClock.now().boot, SimulatedEvents::default(), Vec::new());
     for seed in 0..seeds {
         let mut world = World::new(seed, None);

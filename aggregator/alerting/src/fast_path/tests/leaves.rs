@@ -18,8 +18,6 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// `QUORATE_RULE_SEEDS` sets another number.
-const SEEDS: u64 = 24;
 const RECORDER: NodeId = NodeId(-2);
 
 const QUANTILE: &str = r#"histogram_quantile(0.2, sum by (le) (
@@ -239,8 +237,7 @@ fn record((name, expr): (&str, &str)) -> Arc<Rule> {
 fn cached_rules_match_the_general_evaluator() {
     let alerts = ALERTS.map(|(expr, recover)| rule(expr, expr, recover));
     let (records, mut compared) = (RECORDS.map(record), 0);
-    #[allow(clippy::disallowed_methods, reason = "the environment sets the number of seeds")]
-    let seeds = std::env::var("QUORATE_RULE_SEEDS").map_or(SEEDS, |count| count.parse().unwrap());
+    let seeds = quorate_common::seeds::count(24, 240);
     for seed in 0..seeds {
         let some = alerts.iter().cycle().skip(seed as usize % alerts.len()).step_by(5).take(4);
         let rules = records.iter().chain(some).cloned().collect();
