@@ -7,15 +7,19 @@ BUILD := $(if $(BIN),,build)
 PREFIX ?= /usr/local
 PROGRAMS ?= quorate quorate-aggregator quorate-agent
 INSTALL_SH = PREFIX="$(PREFIX)" DESTDIR="$(DESTDIR)" BIN="$(BIN_DIR)" deploy/install.sh
-# Builds the agent with its own profile, and puts it beside the other programs under the given name.
-build_agent = cargo build --profile agent --locked -p quorate-agent && install $(TARGET)/agent/quorate-agent $(TARGET)/release/$(1)
+# The bitcode lets `make build` optimise the agent at link time, from the libraries that it has already compiled.
+CARGO_RELEASE = RUSTFLAGS="$(RUSTFLAGS) -Cembed-bitcode=yes" cargo
+RELEASE := --release --locked -p quorate-programs --all-features
+# The compiler and the features of `make test`, so that its build is reused. See deploy/programs/Cargo.toml.
+CARGO_TEST := RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo
+NEXTEST := $(CARGO_TEST) nextest run --locked -p quorate-programs
 
 WEB := aggregator/web
 WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(WEB)/vite.config.ts
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
-.PHONY: help web screenshots build package install uninstall demo demo-ha test test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help web screenshots build package install uninstall demo demo-ha test test-long unit semver test-upgrade test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
@@ -30,8 +34,8 @@ $(WEB)/node_modules/.package-lock.json: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --loglevel error
 
 build: $(EMBED) ## Builds the three programs, optimised, into target/release
-	cargo build --release --locked -p quorate-aggregator -p quorate --features quorate-aggregator/jemalloc
-	$(call build_agent,quorate-agent)
+	$(CARGO_RELEASE) build $(RELEASE) --bin quorate --bin quorate-aggregator
+	$(CARGO_RELEASE) rustc $(RELEASE) --bin quorate-agent -- -Clto=fat
 
 package: $(BUILD) ## Writes .deb and .rpm packages and tarballs to target/package; FORMATS selects some
 	deploy/package/build "$(BIN_DIR)" "$(TARGET)/package"
@@ -56,8 +60,18 @@ screenshots: web ## Captures both dashboards from the demo into target/screensho
 	cargo build $(if $(NODES),--release) --locked -p quorate-tests --bin agent --bin aggregator --bin client --bin swarm
 	cd $(WEB) && QUORATE_BIN="$(abspath $(TARGET))/$(if $(NODES),release,debug)" npx playwright test --project screenshots
 
-test: ## Installs the test dependencies and runs all tests
+test: ## Installs the test dependencies, and runs the lints and tests
 	@.ci/test
+
+test-long: ## Runs the simulations with all their seeds, and the tests that take minutes; a release must pass it
+	@.ci/test long
+
+unit: ## Runs the unit tests of one crate, such as CRATE=logql; nextest's flags or a filter in TESTS
+	@test -n "$(CRATE)" || { echo "name a crate, as in: make unit CRATE=logql" >&2; exit 2; }
+	$(NEXTEST) -p $(if $(filter quorate%,$(CRATE)),$(CRATE),quorate-$(CRATE)) --lib $(TESTS)
+
+semver: ## Fails if a public Rust item of a release has changed incompatibly
+	@.ci/semver
 
 test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
 	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)
@@ -66,33 +80,33 @@ test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd 
 promqltest: SHELL := bash
 promqltest: .SHELLFLAGS := -o pipefail -c
 promqltest: ## Runs Prometheus' PromQL test scripts and prints failures and totals
-	@cargo test --quiet --locked -p quorate-tests --test promql reports_totals_of_all_scripts -- --nocapture \
+	@$(CARGO_TEST) test --quiet --locked --workspace --test in_process reports_totals_of_all_scripts -- --nocapture \
 		| grep -E '^(promqltest:|SKIPPED|[a-z_]+\.test:[0-9]+: )'
 
 torture: ## Tests data integrity under kills, power cuts and disk faults (needs root)
 	@.ci/torture
 
-bench: web ## Runs the benchmarks and writes target/bench/results.json; flags in BENCH
-	cargo build --release --locked -p quorate-tests --bin bench --bin aggregator --bin client --features quorate-aggregator/jemalloc
-	$(call build_agent,agent)
+bench: build ## Runs the benchmarks and writes target/bench/results.json; flags in BENCH
+	$(CARGO_RELEASE) build $(RELEASE) -p quorate-tests --bin bench
 	$(TARGET)/release/bench $(BENCH)
 
 fuzz: ## Fuzzes every decoder for 10 minutes in total; flags in FUZZ, such as --seconds 3600
 	cargo run --locked -p quorate-tests --bin fuzz -- $(FUZZ)
 
 faults: ## Runs the process and network fault injection tests (needs root)
-	cargo nextest run --locked -p quorate-tests --test faults
+	$(NEXTEST) -p quorate-tests --test failures --test-threads 1 -E 'test(/^faults::/)'
 
 swarm: ## Runs virtual agents against a running aggregator; flags in SWARM, such as --help
-	cargo run --release --locked -p quorate-tests --bin swarm -- $(SWARM)
+	$(CARGO_RELEASE) build $(RELEASE) -p quorate-tests --bin swarm
+	$(TARGET)/release/swarm $(SWARM)
 
 tidy: ## Runs the repository checks (file size, dependencies, generated docs)
-	cargo nextest run --locked --workspace --profile tidy
+	$(NEXTEST) -p quorate-tests --test tidy
 
 documents: ## Generates docs/config.md, docs/metrics.md, deploy/config and the OpenAPI document from the code
-	QUORATE_WRITE_DOCUMENTS=1 cargo nextest run --locked -p quorate-tests --test tidy documents::generated_files_are_up_to_date
+	QUORATE_WRITE_DOCUMENTS=1 $(NEXTEST) -p quorate-tests --test tidy documents::generated_files_are_up_to_date
 
-lint: web ## Runs clippy, tsc and eslint as the tests do
+lint: web ## Runs only clippy, tsc and eslint
 	cd $(WEB) && npm run --silent check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 
