@@ -1,0 +1,53 @@
+"""A pair on PostgreSQL is upgraded in the order of docs/high-availability.md, while old agents run."""
+
+from deployment import eventually
+from state import acknowledge_and_silence, alert_state, await_new_samples, fire, pages
+
+# The observer's death changes no quorum, so it causes exactly one page.
+NODES = {"n1": "voter", "n2": "voter", "n3": "observer"}
+
+
+def await_roles(deployment, leader, standby):
+    def hold():
+        lease = deployment.quorate("aggregator")["lease"]
+        # Each name is followed by an address.
+        ready = [it["name"].split()[0] for it in lease["standbys"] if it["is_ready"]]
+        assert (lease["leader"].split()[0], ready) == (leader, [standby]), lease
+        return True
+
+    eventually(f"{leader} to lead and {standby} to stand by", hold)
+
+
+def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, old, new):
+    deployment.start_postgres()
+    deployment.initialise(old, "a", "b")
+    deployment.start_aggregator(old, "a")
+    eventually("a to lead", lambda: deployment.status("a", "/-/ready") == 200)
+    deployment.start_aggregator(old, "b")
+    for node, role in NODES.items():
+        deployment.enrol(old, node, deployment.quorate("token", "create", "--join", "--role", role)["token"])
+        deployment.start_agent(old, node)
+    await_roles(deployment, "a", "b")
+    await_new_samples(deployment, *NODES)
+    fire(deployment, "Firing")
+    acknowledge_and_silence(deployment, "Before")
+
+    deployment.stop("b")
+    deployment.start_aggregator(new, "b")
+    await_roles(deployment, "a", "b")
+    # The old leader must still be able to write while the new standby uses the same database.
+    acknowledge_and_silence(deployment, "Between")
+    before, paged = alert_state(deployment), pages(deployment)
+    assert [name for name, event, _ in paged if event == "firing"] == ["Firing", "Before", "Between"]
+
+    deployment.stop("a")
+    deployment.start_aggregator(new, "a")
+    await_roles(deployment, "b", "a")
+    await_new_samples(deployment, *NODES)
+    assert alert_state(deployment) == before
+
+    # This page follows the new leader's grace period, so a false or repeated page would precede it.
+    deployment.kill("n3")
+    dead = ("NodeDown", "firing", "n3")
+    eventually("the page for n3", lambda: dead in pages(deployment))
+    assert pages(deployment) == [*paged, dead]
