@@ -4,6 +4,7 @@
 
 FROM node:22-bookworm-slim AS node
 
+# deploy/docker/build replaces this stage with programs that are already built.
 FROM rust:1.95-bookworm AS build
 COPY --from=node /usr/local /opt/node
 ENV PATH=$PATH:/opt/node/bin

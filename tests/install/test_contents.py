@@ -81,7 +81,7 @@ def test_cargo_install_from_git_runs_the_demo(tmp_path):
     """Builds the last commit with the release profile, which takes several minutes."""
     run(
         *("cargo", "install", "--locked", "--git", REPOSITORY.as_uri(), "--root", tmp_path),
-        *("--target-dir", f"{os.environ['CACHE']}/cargo", "quorate", "quorate-agent", "quorate-aggregator"),
+        *("--target-dir", f"{os.environ['CACHE']}/cargo", "quorate-programs", "--all-features"),
         cwd=tmp_path,
         timeout=3600,
     )
