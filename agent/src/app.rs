@@ -46,7 +46,7 @@ const ROUNDS_MAX: usize = 4;
 const HANG_MIN: Duration = Duration::from_secs(15);
 
 /// Runs the subcommand given on the command line.
-pub fn main(mut cli: Cli) -> Result<(), Failure> {
+pub(crate) fn main(mut cli: Cli) -> Result<(), Failure> {
     locate_config(&mut cli);
     match cli.command {
         None => start(&cli.run),

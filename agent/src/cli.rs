@@ -7,7 +7,7 @@ use std::path::PathBuf;
 /// Samples this host once a second and streams it to the aggregator.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-agent", version, args_conflicts_with_subcommands = true)]
-pub struct Cli {
+pub(crate) struct Cli {
     /// Subcommand; defaults to `run`.
     #[command(subcommand)]
     pub command: Option<Command>,
@@ -18,7 +18,7 @@ pub struct Cli {
 
 /// The agent's subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Samples the host and streams to the aggregator until stopped.
     Run(Run),
     /// Exchanges a token for a certificate, and starts the service.
@@ -55,7 +55,7 @@ pub enum Command {
 
 /// Flags of `run`.
 #[derive(Args, Clone, Debug)]
-pub struct Run {
+pub(crate) struct Run {
     /// Prints one set of samples and exits; needs no aggregator.
     #[arg(long)]
     pub once: bool,
@@ -72,7 +72,7 @@ pub struct Run {
 
 /// Flags of `set-address`.
 #[derive(Args, Clone, Debug)]
-pub struct SetAddress {
+pub(crate) struct SetAddress {
     /// A host name or IP address from the aggregator's `hosts` file.
     pub host: String,
     /// The aggregator's gRPC port [default: unchanged].
@@ -88,7 +88,7 @@ pub struct SetAddress {
 
 /// Flags shared by all commands.
 #[derive(Args, Clone, Debug)]
-pub struct Common {
+pub(crate) struct Common {
     /// Configuration file, or a directory of `*.toml` files [default: /etc/quorate/agent.toml, if it exists].
     #[arg(long, value_name = "PATH")]
     pub config: Option<PathBuf>,
@@ -108,7 +108,7 @@ pub struct Common {
 
 /// Output format of `--once`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum OnceFormat {
+pub(crate) enum OnceFormat {
     /// Prometheus text exposition format.
     Text,
     /// One JSON document.

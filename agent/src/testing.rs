@@ -8,24 +8,24 @@ use quorate_common::model::time::{BootTime, Now, WallTime};
 use std::sync::Arc;
 
 /// A moment that many seconds after the boot.
-pub fn at(seconds: u64) -> Now {
+pub(crate) fn at(seconds: u64) -> Now {
     Now { boot: BootTime(seconds * 1_000_000_000), wall: WallTime(seconds.cast_signed() * 1_000_000_000) }
 }
 
 /// A group.
-pub fn group(group: u32, interval_ms: u32) -> GroupInfo {
+pub(crate) fn group(group: u32, interval_ms: u32) -> GroupInfo {
     GroupInfo { group, collector: format!("c{group}"), interval_ms, class: SeriesClass::System }
 }
 
 /// A counter of its own metric.
-pub fn series(group: u32, slot: u32) -> NewSeries {
+pub(crate) fn series(group: u32, slot: u32) -> NewSeries {
     let metric =
         Metric { name: format!("m{slot}_total").into(), kind: MetricKind::Counter, form: CellForm::COUNT };
     NewSeries { group, slot, spec: SeriesSpec { metric, labels: Labels::default() } }
 }
 
 /// A tick with one series in one group, both of which begin with tick 1; the cell is the tick's number.
-pub fn tick(seq: u64) -> Tick {
+pub(crate) fn tick(seq: u64) -> Tick {
     let changes = match seq {
         1 => Changes { groups: vec![group(0, 1000)], registered: vec![series(0, 0)], retired: Vec::new() },
         _ => Changes::default(),

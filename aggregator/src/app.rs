@@ -41,7 +41,7 @@ mod remote_read;
 mod removed_checks;
 mod reserve;
 mod restore;
-pub mod route_test;
+pub(crate) mod route_test;
 mod route_warnings;
 mod rule_test;
 mod scrape;
@@ -99,7 +99,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(10);
 const HANG_MIN: Duration = Duration::from_secs(10);
 
 /// Runs the command given on the command line.
-pub fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
+pub(crate) fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
     configuration::locate(&mut cli);
     match cli.command {
         None => start(&cli.run, wall),

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 /// Receives and stores metrics from agents, evaluates health and alerts, and serves the APIs.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-aggregator", version, args_conflicts_with_subcommands = true)]
-pub struct Cli {
+pub(crate) struct Cli {
     /// The command; defaults to `run`.
     #[command(subcommand)]
     pub command: Option<Command>,
@@ -22,7 +22,7 @@ pub struct Cli {
 
 /// A subcommand.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Runs the aggregator (the default).
     Run(Run),
     /// Creates the CA and the admin credential, starts the service, and prints the `enroll` command for nodes.
@@ -78,7 +78,7 @@ pub enum Command {
 
 /// A `ca` subcommand.
 #[derive(Debug, Subcommand)]
-pub enum CaCommand {
+pub(crate) enum CaCommand {
     /// A step of a rotation.
     #[command(flatten)]
     Rotate(Ca),
@@ -90,7 +90,7 @@ pub enum CaCommand {
 
 /// Flags of `ca export`.
 #[derive(Args, Clone, Debug)]
-pub struct CaExport {
+pub(crate) struct CaExport {
     /// The file to create, or `-` for standard output.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
@@ -101,7 +101,7 @@ pub struct CaExport {
 
 /// Flags of `ca import`.
 #[derive(Args, Clone, Debug)]
-pub struct CaImport {
+pub(crate) struct CaImport {
     /// A file created by `ca export`, or `-` for standard input.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
@@ -119,7 +119,7 @@ pub struct CaImport {
 
 /// CA rotation commands. A running aggregator applies the change on reload.
 #[derive(Debug, Subcommand)]
-pub enum Ca {
+pub(crate) enum Ca {
     /// Creates a new root CA that signs from then on; the old root stays trusted.
     Roll {
         /// Flags shared by all commands.
@@ -139,7 +139,7 @@ pub enum Ca {
 
 /// Flags of `run`.
 #[derive(Args, Clone, Debug)]
-pub struct Run {
+pub(crate) struct Run {
     /// Listen address for agents and clients (gRPC).
     #[arg(long, value_name = "ADDRESS")]
     pub listen_grpc: Option<SocketAddr>,
@@ -162,7 +162,7 @@ pub struct Run {
 
 /// Flags of `init`.
 #[derive(Args, Clone, Debug)]
-pub struct Init {
+pub(crate) struct Init {
     /// The name of this aggregator, in its certificate.
     #[arg(long, default_value = "aggregator")]
     pub name: String,
@@ -189,14 +189,14 @@ pub struct Init {
 
 /// What to import.
 #[derive(Debug, Subcommand)]
-pub enum Import {
+pub(crate) enum Import {
     /// Converts an Alertmanager configuration, and lists what it cannot convert; exits with 1 if that needs action.
     Alertmanager(ImportAlertmanager),
 }
 
 /// Flags of `import alertmanager`.
 #[derive(Args, Clone, Debug)]
-pub struct ImportAlertmanager {
+pub(crate) struct ImportAlertmanager {
     /// The file, such as /etc/alertmanager/alertmanager.yml.
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
@@ -211,7 +211,7 @@ pub struct ImportAlertmanager {
 
 /// Flags of `test-routes`.
 #[derive(Args, Clone, Debug)]
-pub struct TestRoutes {
+pub(crate) struct TestRoutes {
     /// The alert's labels, such as alertname=NodeDown severity=critical.
     #[arg(value_name = "LABEL=VALUE", value_parser = parse_labels)]
     pub labels: Vec<LabelSet>,
@@ -228,7 +228,7 @@ pub struct TestRoutes {
 
 /// Flags of `restore`.
 #[derive(Args, Clone, Debug)]
-pub struct Restore {
+pub(crate) struct Restore {
     /// A file created by `quorate backup`.
     #[arg(value_name = "FILE")]
     pub from: PathBuf,
@@ -249,7 +249,7 @@ pub struct Restore {
 
 /// Flags shared by all commands.
 #[derive(Args, Clone, Debug)]
-pub struct Common {
+pub(crate) struct Common {
     /// Configuration file, or a directory of `*.toml` files [default: /etc/quorate/aggregator.toml, if it exists].
     #[arg(long, value_name = "PATH")]
     pub config: Option<PathBuf>,

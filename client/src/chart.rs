@@ -21,7 +21,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 /// A chart's time range and size.
 #[derive(Clone, Copy, Debug)]
-pub struct Frame {
+pub(crate) struct Frame {
     /// Start of the time range.
     pub start: Stamp,
     /// End of the time range.
@@ -37,7 +37,7 @@ pub struct Frame {
 }
 
 /// Draws the finite values. Points must be in time order.
-pub fn draw(points: &[(Stamp, f64)], frame: Frame) -> Vec<Text> {
+pub(crate) fn draw(points: &[(Stamp, f64)], frame: Frame) -> Vec<Text> {
     let points: Vec<_> = points.iter().copied().filter(|(_, value)| value.is_finite()).collect();
     let low = points.iter().map(|(_, value)| *value).fold(f64::INFINITY, f64::min);
     let high = points.iter().map(|(_, value)| *value).fold(f64::NEG_INFINITY, f64::max);

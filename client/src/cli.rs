@@ -13,7 +13,7 @@ use std::time::Duration;
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, propagate_version = true, max_term_width = 110)]
 #[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 78 invalid configuration.")]
-pub struct Cli {
+pub(crate) struct Cli {
     /// Options shared by all commands.
     #[command(flatten)]
     pub global: Global,
@@ -25,7 +25,7 @@ pub struct Cli {
 /// Options shared by all commands.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
-pub struct Global {
+pub(crate) struct Global {
     /// Configuration file [default: ~/.config/quorate/client.toml]
     #[arg(long, global = true, value_name = "FILE", env = "QUORATE_CONFIG")]
     pub config: Option<PathBuf>,
@@ -54,7 +54,7 @@ pub struct Global {
 
 impl Global {
     /// The connection settings given by flags or environment variables.
-    pub fn target(&self) -> (Partial, Option<Addresses>) {
+    pub(crate) fn target(&self) -> (Partial, Option<Addresses>) {
         let Global { address, ca, cert, key, timeout, .. } = self.clone();
         (Partial { address: None, ca, cert, key, timeout }, address)
     }
@@ -68,7 +68,7 @@ fn colours() -> impl TypedValueParser<Value = Colour> {
 
 /// Output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+pub(crate) enum Format {
     /// Human-readable text.
     #[default]
     Table,
@@ -82,7 +82,7 @@ pub enum Format {
 
 /// A subcommand.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+pub(crate) enum Command {
     /// Show the health and quorum of all clusters, with the reasons for any problem
     Status(crate::command::status::Args),
     /// Show a live dashboard of nodes, metrics, processes, services and alerts
@@ -156,7 +156,7 @@ pub enum Command {
 impl Command {
     /// The exit code on failure. With `--exit-code` it is 3 (unknown), so that a script does not mistake a failed
     /// request for a degraded state.
-    pub fn failure_code(&self) -> u8 {
+    pub(crate) fn failure_code(&self) -> u8 {
         match self {
             Command::Status(args) if args.exit_code => 3,
             Command::Alerts(args) if args.list().exit_code => 3,

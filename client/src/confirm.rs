@@ -9,7 +9,7 @@ use std::io::{self, BufRead, IsTerminal};
 const ANSWER_BYTES_MAX: u64 = 256;
 
 /// The source of confirmation.
-pub enum Consent {
+pub(crate) enum Consent {
     /// `--yes` was given.
     Given,
     /// Prompt, and read the answer from this input.
@@ -20,7 +20,7 @@ pub enum Consent {
 
 /// Why the action was not confirmed.
 #[derive(Debug, thiserror::Error)]
-pub enum Unconfirmed {
+pub(crate) enum Unconfirmed {
     /// There is no terminal.
     #[error("{0}: pass --yes to confirm without a terminal")]
     Nobody(String),
@@ -34,7 +34,7 @@ pub enum Unconfirmed {
 
 impl Consent {
     /// Chooses the source from the `--yes` flag and whether a terminal is attached.
-    pub fn new(yes: bool) -> Consent {
+    pub(crate) fn new(yes: bool) -> Consent {
         match yes {
             true => Consent::Given,
             false if io::stdin().is_terminal() && io::stderr().is_terminal() => {
@@ -45,7 +45,7 @@ impl Consent {
     }
 
     /// Confirms the action `what`, prompting if needed. Only `y` or `yes` confirms.
-    pub fn confirm(self, what: &str, output: &mut Output) -> Result<(), Unconfirmed> {
+    pub(crate) fn confirm(self, what: &str, output: &mut Output) -> Result<(), Unconfirmed> {
         let mut input = match self {
             Consent::Given => return Ok(()),
             Consent::Nobody => return Err(Unconfirmed::Nobody(what.to_owned())),

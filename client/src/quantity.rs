@@ -5,7 +5,7 @@ use quorate_common::quantity::{Period, QuantityError};
 use std::time::Duration;
 
 /// A span of time with its one or two leading units: `850 ms`, `4 s`, `3 min 20 s`, `2 d 5 h`.
-pub fn span(duration: Duration) -> String {
+pub(crate) fn span(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let pair = |big: u64, big_unit, small: u64, small_unit| match small {
         0 => format!("{big} {big_unit}"),
@@ -21,13 +21,13 @@ pub fn span(duration: Duration) -> String {
 }
 
 /// Time elapsed from `then` to `now`; zero if `then` is later, which clock skew can cause.
-pub fn age(now: Stamp, then: Stamp) -> Duration {
+pub(crate) fn age(now: Stamp, then: Stamp) -> Duration {
     let nanoseconds = now.0.0.saturating_sub(then.0.0).max(0);
     Duration::from_nanos(nanoseconds.cast_unsigned())
 }
 
 /// A size in binary units with three or four digits: `512 B`, `1.5 KiB`, `15.6 GiB`.
-pub fn bytes(count: u64) -> String {
+pub(crate) fn bytes(count: u64) -> String {
     const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     if count < 1024 {
         return format!("{count} B");
@@ -45,7 +45,7 @@ pub fn bytes(count: u64) -> String {
 }
 
 /// A number with about four significant digits and an SI suffix: `0.25`, `12.5`, `1.024 k`.
-pub fn figure(value: f64) -> String {
+pub(crate) fn figure(value: f64) -> String {
     const LETTERS: [&str; 5] = ["", " k", " M", " G", " T"];
     let size = value.abs();
     if size != 0.0 && !(1e-3..1e15).contains(&size) {
@@ -66,12 +66,12 @@ pub fn figure(value: f64) -> String {
 }
 
 /// A count with its noun: `1 agent`, `3 agents`.
-pub fn count(number: u64, noun: &str) -> String {
+pub(crate) fn count(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// Parses a non-zero duration in configuration syntax: `15m`, `1h30m`, `20s`, `500ms`, `7d`.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let period: Period = text.parse().map_err(|error: QuantityError| error.to_string())?;
     if period.duration().is_zero() {
         return Err(format!("`{text}` is zero: the duration must be positive"));

@@ -6,7 +6,7 @@ use crate::text::{Style, Text};
 
 /// A column's header and alignment.
 #[derive(Clone, Copy, Debug)]
-pub struct Column {
+pub(crate) struct Column {
     name: &'static str,
     right: bool,
     extra: bool,
@@ -14,18 +14,18 @@ pub struct Column {
 
 impl Column {
     /// Marks the column as droppable on a narrow terminal.
-    pub const fn extra(self) -> Column {
+    pub(crate) const fn extra(self) -> Column {
         Column { extra: true, ..self }
     }
 }
 
 /// A left-aligned column, for text.
-pub const fn left(name: &'static str) -> Column {
+pub(crate) const fn left(name: &'static str) -> Column {
     Column { name, right: false, extra: false }
 }
 
 /// A right-aligned column, for numbers.
-pub const fn right(name: &'static str) -> Column {
+pub(crate) const fn right(name: &'static str) -> Column {
     Column { name, right: true, extra: false }
 }
 
@@ -34,25 +34,25 @@ const GAP: usize = 2;
 
 /// A table under construction.
 #[derive(Debug)]
-pub struct Table {
+pub(crate) struct Table {
     columns: Vec<Column>,
     rows: Vec<Vec<Text>>,
 }
 
 impl Table {
     /// A table without rows.
-    pub fn new(columns: &[Column]) -> Table {
+    pub(crate) fn new(columns: &[Column]) -> Table {
         let head = columns.iter().map(|column| Text::new().with(Style::Dim, column.name)).collect();
         Table { columns: columns.to_vec(), rows: vec![head] }
     }
 
     /// Adds a row. Missing cells stay empty and surplus cells are ignored.
-    pub fn row<const N: usize>(&mut self, cells: [Text; N]) {
+    pub(crate) fn row<const N: usize>(&mut self, cells: [Text; N]) {
         self.rows.push(cells.into());
     }
 
     /// Renders the header and rows, without trailing spaces.
-    pub fn lines(&self, marks: Marks) -> Vec<Text> {
+    pub(crate) fn lines(&self, marks: Marks) -> Vec<Text> {
         let widths: Vec<usize> = (0..self.columns.len()).map(|index| self.column_width(index)).collect();
         let shown = self.shown(&widths, marks.width);
         self.rows.iter().map(|row| self.line(row, &shown, &widths)).collect()

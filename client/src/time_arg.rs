@@ -17,7 +17,7 @@ const EXAMPLES: &str =
 
 /// An absolute or relative time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub(crate) enum Moment {
     /// This long before now.
     Ago(Duration),
     /// This long after now.
@@ -35,7 +35,7 @@ enum Day {
 
 impl Moment {
     /// The absolute time, given the current one.
-    pub fn stamp(self, now: Stamp) -> Stamp {
+    pub(crate) fn stamp(self, now: Stamp) -> Stamp {
         match self {
             Moment::Ago(span) => now.before(span),
             Moment::In(span) => now.after(span),
@@ -45,17 +45,17 @@ impl Moment {
 }
 
 /// Parses a time argument. A time of day means its latest occurrence.
-pub fn parse_moment(text: &str) -> Result<Moment, String> {
+pub(crate) fn parse_moment(text: &str) -> Result<Moment, String> {
     parse(text, &local_now(), Day::Latest)
 }
 
 /// As [`parse_moment`], and an age without a sign as in logcli and kubectl.
-pub fn parse_since(text: &str) -> Result<Moment, String> {
+pub(crate) fn parse_since(text: &str) -> Result<Moment, String> {
     parse_duration(text).map(Moment::Ago).or_else(|_| parse_moment(text))
 }
 
 /// Parses the start of something scheduled. A time of day must be later today.
-pub fn parse_start(text: &str) -> Result<Moment, String> {
+pub(crate) fn parse_start(text: &str) -> Result<Moment, String> {
     parse(text, &local_now(), Day::Today)
 }
 

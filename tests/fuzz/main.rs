@@ -6,6 +6,7 @@
 //! Each target runs in its own process. After a stack overflow it is rerun with the same seed, saving each input
 //! first, to identify the input that caused it.
 
+#![allow(unreachable_pub, reason = "an executable has no public interface")]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a target says by panicking what is wrong")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a table is what it is run for")]
 

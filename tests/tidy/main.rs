@@ -3,6 +3,8 @@
 //! Each rule maps a file tree to its violations, and is also tested on planted violations. If a rule gets in the way,
 //! change it here.
 
+#![allow(unreachable_pub, reason = "an executable has no public interface")]
+
 #[cfg(test)]
 mod crates;
 #[cfg(test)]

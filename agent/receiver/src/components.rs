@@ -16,11 +16,11 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 /// A series and its value.
-pub type Sample = (SeriesSpec, f64);
+pub(crate) type Sample = (SeriesSpec, f64);
 
 /// Why a valid report was not applied.
 #[derive(Debug, thiserror::Error)]
-pub enum ApplyError {
+pub(crate) enum ApplyError {
     #[error(transparent)]
     Report(#[from] ReportError),
     #[error(transparent)]
@@ -28,7 +28,7 @@ pub enum ApplyError {
 }
 
 /// The components and operations of this node.
-pub struct Components {
+pub(crate) struct Components {
     pub table: ComponentTable,
     /// When each operation record was last reported, by ID.
     operations: HashMap<String, BootTime>,
@@ -36,12 +36,12 @@ pub struct Components {
 }
 
 impl Components {
-    pub fn new(records: Records) -> Components {
+    pub(crate) fn new(records: Records) -> Components {
         Components { table: ComponentTable::default(), operations: HashMap::new(), records }
     }
 
     /// Applies one report. Call [`Components::publish`] after the last one.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         report: Report,
         store: &mut SeriesStore,
@@ -61,19 +61,19 @@ impl Components {
     }
 
     /// Drops the operation records that were not reported within `age`.
-    pub fn expire_operations(&mut self, age: Duration, now: BootTime) {
+    pub(crate) fn expire_operations(&mut self, age: Duration, now: BootTime) {
         for (id, _) in self.operations.extract_if(|_, at| now.since(*at) >= age) {
             self.records.remove::<OperationRecord>(&id);
         }
     }
 
     /// Updates the component records for the aggregator.
-    pub fn publish(&self) {
+    pub(crate) fn publish(&self) {
         self.records.replace("", self.table.iter().map(|(name, record, _)| (name, record)));
     }
 
     /// The series that describe the current health of all components.
-    pub fn health_samples(&self) -> Vec<Sample> {
+    pub(crate) fn health_samples(&self) -> Vec<Sample> {
         let mut samples = Vec::new();
         for (name, record, reason) in self.table.iter() {
             samples.extend(Health::ALL.iter().filter_map(|health| {
@@ -126,7 +126,7 @@ impl Components {
 }
 
 /// A sample of one of the agent's own metrics; `None` if a label is invalid.
-pub fn sample(def: &MetricDef, labels: &[(&str, &str)], value: f64) -> Option<Sample> {
+pub(crate) fn sample(def: &MetricDef, labels: &[(&str, &str)], value: f64) -> Option<Sample> {
     Some((series(def.name.into(), Labels::new(labels.iter().copied()).ok()?), value))
 }
 

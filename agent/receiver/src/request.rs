@@ -28,7 +28,7 @@ const METRICS: &str = "/v1/metrics";
 const COMPONENTS: &str = "/v1/components";
 
 /// Serves requests. All connections share it.
-pub struct Handler {
+pub(crate) struct Handler {
     state: Mutex<State>,
     clock: Arc<dyn Clock>,
     /// The bytes of all bodies that are being read.
@@ -45,19 +45,19 @@ impl Drop for Reservation<'_> {
 }
 
 impl Handler {
-    pub fn new(state: State, clock: Arc<dyn Clock>) -> Handler {
+    pub(crate) fn new(state: State, clock: Arc<dyn Clock>) -> Handler {
         Handler { state: Mutex::new(state), clock, buffered: AtomicUsize::new(0) }
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         self.clock.now()
     }
 
-    pub async fn handle(&self, request: http::Request<impl Body<Data = Bytes> + Unpin>) -> Response {
+    pub(crate) async fn handle(&self, request: http::Request<impl Body<Data = Bytes> + Unpin>) -> Response {
         let (head, mut body) = request.into_parts();
         let protocol = match &*media_type(&head) {
             PROTOBUF | "application/protobuf" => Protocol::Protobuf,

@@ -13,15 +13,15 @@ use std::convert::Infallible;
 
 /// The bytes that are escaped in `grpc-message`, besides those outside ASCII.
 const GRPC_ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
-pub const PROTOBUF: &str = "application/x-protobuf";
-pub const GRPC: &str = "application/grpc";
-pub const JSON: &str = "application/json";
+pub(crate) const PROTOBUF: &str = "application/x-protobuf";
+pub(crate) const GRPC: &str = "application/grpc";
+pub(crate) const JSON: &str = "application/json";
 
-pub type Response = http::Response<BoxBody<Bytes, Infallible>>;
+pub(crate) type Response = http::Response<BoxBody<Bytes, Infallible>>;
 
 /// The protocol of a request, by its content type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     Grpc,
     Protobuf,
     Json,
@@ -29,18 +29,18 @@ pub enum Protocol {
 
 /// Why a whole request was refused.
 #[derive(Debug)]
-pub struct Refusal {
+pub(crate) struct Refusal {
     pub status: StatusCode,
     pub message: String,
 }
 
 impl Refusal {
-    pub fn new(status: StatusCode, message: impl std::fmt::Display) -> Refusal {
+    pub(crate) fn new(status: StatusCode, message: impl std::fmt::Display) -> Refusal {
         Refusal { status, message: message.to_string() }
     }
 
     /// The response. OTLP senders retry after 503 and `UNAVAILABLE`.
-    pub fn encode(self, protocol: Protocol) -> Response {
+    pub(crate) fn encode(self, protocol: Protocol) -> Response {
         let Refusal { status, message } = self;
         let code = match status {
             StatusCode::REQUEST_TIMEOUT => 4,
@@ -70,7 +70,7 @@ impl Refusal {
 }
 
 /// The response to an OTLP export request that was stored completely or in part.
-pub fn exported(protocol: Protocol, partial_success: Option<PartialSuccess>) -> Response {
+pub(crate) fn exported(protocol: Protocol, partial_success: Option<PartialSuccess>) -> Response {
     if protocol == Protocol::Json {
         let body =
             partial_success.map_or(json!({}), |PartialSuccess { rejected_data_points, error_message }| {
@@ -91,7 +91,7 @@ pub fn exported(protocol: Protocol, partial_success: Option<PartialSuccess>) -> 
 }
 
 /// A JSON response that ends with a newline, for terminals.
-pub fn json(status: StatusCode, body: &Value) -> Response {
+pub(crate) fn json(status: StatusCode, body: &Value) -> Response {
     full(status, JSON, format!("{body}\n").into_bytes())
 }
 

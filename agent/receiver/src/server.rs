@@ -29,7 +29,7 @@ const BUFFER_BYTES: u32 = 64 * 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The listeners and their connections.
-pub struct Server {
+pub(crate) struct Server {
     handler: Arc<Handler>,
     /// `None` for an address that could not be bound.
     listeners: BTreeMap<SocketAddr, Option<TcpListener>>,
@@ -58,12 +58,12 @@ impl Connection {
 }
 
 impl Server {
-    pub fn new(handler: Arc<Handler>) -> Server {
+    pub(crate) fn new(handler: Arc<Handler>) -> Server {
         Server { handler, listeners: BTreeMap::new(), connections: Vec::new() }
     }
 
     /// Listens on exactly these addresses. One that cannot be bound is logged once, and tried again on the next call.
-    pub async fn listen(&mut self, addresses: &[SocketAddr]) {
+    pub(crate) async fn listen(&mut self, addresses: &[SocketAddr]) {
         self.listeners.retain(|address, _| addresses.contains(address));
         self.connections.retain(|connection| addresses.contains(&connection.address));
         for &address in addresses {
@@ -87,7 +87,7 @@ impl Server {
     }
 
     /// Accepts one connection and starts serving it. Cancel safe.
-    pub async fn accept(&mut self) {
+    pub(crate) async fn accept(&mut self) {
         let (address, accepted) = std::future::poll_fn(|context| {
             let ready = self.listeners.iter().find_map(|(address, listener)| {
                 let Poll::Ready(accepted) = listener.as_ref()?.poll_accept(context) else { return None };
@@ -106,7 +106,7 @@ impl Server {
     }
 
     /// Closes the connections that have been idle too long.
-    pub fn close_idle(&mut self, now: BootTime) {
+    pub(crate) fn close_idle(&mut self, now: BootTime) {
         self.connections.retain(|connection| {
             let is_unused = connection.last_request.load(Ordering::Relaxed) == 0;
             let timeout = if is_unused { FIRST_REQUEST_TIMEOUT } else { IDLE_TIMEOUT };
@@ -115,7 +115,7 @@ impl Server {
     }
 
     /// Whether each address is bound.
-    pub fn samples(&self) -> impl Iterator<Item = Sample> {
+    pub(crate) fn samples(&self) -> impl Iterator<Item = Sample> {
         self.listeners.iter().filter_map(|(address, listener)| {
             let is_up = u8::from(listener.is_some());
             sample(&catalog::AGENT_RECEIVER_UP, &[("address", &address.to_string())], is_up.into())

@@ -20,7 +20,7 @@ const ERRORS_MAX: usize = 100;
 
 /// What was refused.
 #[derive(Clone, Copy, Debug)]
-pub enum Refused {
+pub(crate) enum Refused {
     Connection,
     Request,
     DataPoint,
@@ -30,7 +30,7 @@ pub enum Refused {
 const REFUSED_NAMES: [&str; 4] = ["connection", "request", "data_point", "report"];
 
 /// Everything that requests read and change.
-pub struct State {
+pub(crate) struct State {
     pub config: Config,
     pub store: SeriesStore,
     pub components: Components,
@@ -42,12 +42,12 @@ pub struct State {
 
 impl State {
     /// The state of a disabled receiver.
-    pub fn new(store: SeriesStore, components: Components, hostname: String) -> State {
+    pub(crate) fn new(store: SeriesStore, components: Components, hostname: String) -> State {
         State { config: Config::default(), store, components, hostname, refused: Default::default() }
     }
 
     /// Stores an OTLP export request.
-    pub fn export(
+    pub(crate) fn export(
         &mut self,
         body: &[u8],
         encoding: Encoding,
@@ -63,7 +63,7 @@ impl State {
     }
 
     /// Applies component reports.
-    pub fn report(&mut self, body: &[u8], now: Now) -> Result<(StatusCode, Value), Refusal> {
+    pub(crate) fn report(&mut self, body: &[u8], now: Now) -> Result<(StatusCode, Value), Refusal> {
         let reports =
             parse_reports(body, now.wall).map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
         let (mut accepted, mut rejected, mut errors) = (0, 0, Vec::new());
@@ -92,7 +92,7 @@ impl State {
     }
 
     /// The components and their health.
-    pub fn list(&self) -> Value {
+    pub(crate) fn list(&self) -> Value {
         let all = self.components.table.iter().map(|(name, record, _)| {
             let last_check = record.last_check.to_string();
             json!({"component": name, "status": record.status, "details": record.details, "last_check": last_check})
@@ -101,7 +101,7 @@ impl State {
     }
 
     /// Removes a component.
-    pub fn remove(&mut self, name: &str) -> Result<Value, Refusal> {
+    pub(crate) fn remove(&mut self, name: &str) -> Result<Value, Refusal> {
         let removed =
             self.components.table.remove(name).map_err(|it| Refusal::new(StatusCode::CONFLICT, it))?;
         if !removed {
@@ -113,7 +113,7 @@ impl State {
     }
 
     /// Counts a refusal, and logs it unless one of its kind was logged recently.
-    pub fn refuse(&mut self, kind: Refused, count: u64, cause: &str, now: Now) {
+    pub(crate) fn refuse(&mut self, kind: Refused, count: u64, cause: &str, now: Now) {
         let (total, logged) = &mut self.refused[kind as usize];
         *total += count;
         if logged.is_none_or(|logged| now.boot.since(logged) >= LOG_EVERY) {
@@ -124,7 +124,7 @@ impl State {
     }
 
     /// Expires component reports, and marks series as stale that were not pushed within `age`.
-    pub fn expire(&mut self, age: Duration, now: Now) {
+    pub(crate) fn expire(&mut self, age: Duration, now: Now) {
         if self.components.table.expire(now) {
             self.components.publish();
         }
@@ -134,7 +134,7 @@ impl State {
     }
 
     /// The series that describe components and the receiver itself.
-    pub fn samples(&self) -> Vec<Sample> {
+    pub(crate) fn samples(&self) -> Vec<Sample> {
         let refused = REFUSED_NAMES.iter().zip(&self.refused).filter_map(|(kind, (total, _))| {
             sample(&catalog::AGENT_RECEIVER_REFUSED, &[("kind", kind)], *total as f64)
         });

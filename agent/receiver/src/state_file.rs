@@ -8,19 +8,19 @@ use std::path::PathBuf;
 use tokio::task::JoinHandle;
 
 /// The file, and the write in progress. Writes run on another thread, so a slow disk does not delay requests.
-pub struct StateFile {
+pub(crate) struct StateFile {
     path: PathBuf,
     writing: Option<JoinHandle<io::Result<()>>>,
     is_failing: bool,
 }
 
 impl StateFile {
-    pub fn new(path: PathBuf) -> StateFile {
+    pub(crate) fn new(path: PathBuf) -> StateFile {
         StateFile { path, writing: None, is_failing: false }
     }
 
     /// The saved components; none if the file is missing or damaged.
-    pub fn load(&self, now: Now) -> ComponentTable {
+    pub(crate) fn load(&self, now: Now) -> ComponentTable {
         let saved = std::fs::read(&self.path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
         if let Some(error) = saved.as_ref().err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
             let file = self.path.display();
@@ -30,12 +30,12 @@ impl StateFile {
     }
 
     /// Whether no write is in progress.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.writing.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
     /// Waits for the write in progress.
-    pub async fn finish(&mut self) {
+    pub(crate) async fn finish(&mut self) {
         let Some(writing) = self.writing.take() else { return };
         let result = writing.await.map_err(io::Error::other).flatten();
         if let Some(error) = result.as_ref().err().filter(|_| !self.is_failing) {
@@ -46,7 +46,7 @@ impl StateFile {
     }
 
     /// Starts a write if the table has changed or the last write failed. Call [`StateFile::finish`] first.
-    pub fn save(&mut self, table: &mut ComponentTable) {
+    pub(crate) fn save(&mut self, table: &mut ComponentTable) {
         if table.take_unsaved() || self.is_failing {
             let (path, saved) = (self.path.clone(), table.saved());
             let write =

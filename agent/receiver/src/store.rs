@@ -33,7 +33,7 @@ pub trait SampleSink: Send + Sync {
 
 /// How a point's values relate to earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Mode {
+pub(crate) enum Mode {
     /// They replace them.
     #[default]
     Absolute,
@@ -45,14 +45,14 @@ pub enum Mode {
 
 /// The period that a point covers, by the sender's clock. Zero if unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Span {
+pub(crate) struct Span {
     pub start_ns: u64,
     pub end_ns: u64,
 }
 
 /// Why a point was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum StoreError {
+pub(crate) enum StoreError {
     #[error("the limit of {0} series is reached: raise `receiver.series_max`, or send fewer attributes")]
     Series(usize),
     #[error(
@@ -68,7 +68,7 @@ pub enum StoreError {
 }
 
 /// The series that were pushed recently.
-pub struct SeriesStore {
+pub(crate) struct SeriesStore {
     sink: Arc<dyn SampleSink>,
     series: HashMap<SeriesSpec, Entry>,
     unsent: Samples,
@@ -88,18 +88,18 @@ struct Entry {
 }
 
 impl SeriesStore {
-    pub fn new(sink: Arc<dyn SampleSink>, series_max: usize) -> SeriesStore {
+    pub(crate) fn new(sink: Arc<dyn SampleSink>, series_max: usize) -> SeriesStore {
         let (series, unsent) = Default::default();
         SeriesStore { sink, series, unsent, series_max, bytes: 0, held: 0, oldest: BootTime(0) }
     }
 
     /// Changes the limit. It applies to new series.
-    pub fn set_limit(&mut self, series_max: usize) {
+    pub(crate) fn set_limit(&mut self, series_max: usize) {
         self.series_max = series_max;
     }
 
     /// Adds all samples of one point, or none, so that a histogram is never incomplete.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         samples: Vec<(SeriesSpec, f64)>,
         (mode, span): (Mode, Span),
@@ -141,7 +141,7 @@ impl SeriesStore {
     }
 
     /// Marks the series that were not pushed within `age` as stale.
-    pub fn expire(&mut self, age: Duration, now: BootTime) {
+    pub(crate) fn expire(&mut self, age: Duration, now: BootTime) {
         if now.since(self.oldest) < age {
             return;
         }
@@ -154,7 +154,7 @@ impl SeriesStore {
     }
 
     /// Passes the samples since the last call to the sink.
-    pub fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         if self.series.len() < self.held && self.sink.reserve(self.held, self.series.len()).is_ok() {
             self.held = self.series.len();
         }
@@ -200,11 +200,11 @@ fn text_bytes(spec: &SeriesSpec) -> usize {
 
 /// A sink that holds the samples until they are taken, for one-off translations and tests.
 #[derive(Default)]
-pub struct MemorySink(std::sync::Mutex<Samples>);
+pub(crate) struct MemorySink(std::sync::Mutex<Samples>);
 
 impl MemorySink {
     /// The samples since the last call, as sorted lines of `name{labels} value`.
-    pub fn take(&self) -> Vec<String> {
+    pub(crate) fn take(&self) -> Vec<String> {
         let samples = self.0.lock().map(|mut all| std::mem::take(&mut *all)).unwrap_or_default();
         let line = |(spec, value): (SeriesSpec, f64)| match value.to_bits() {
             STALE_BITS => format!("{}{} stale", spec.metric.name, spec.labels),

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Runs `set-address`.
-pub fn set(flags: &SetAddress) -> Result<(), Failure> {
+pub(crate) fn set(flags: &SetAddress) -> Result<(), Failure> {
     let config = configure(&flags.common)?;
     if !config.aggregators.is_empty() {
         let text = "`aggregators` in the configuration overrides the stored address: remove it and try again";

@@ -18,7 +18,7 @@ use tokio::signal::unix::Signal;
 use tokio::sync::watch;
 
 /// The configuration reload task.
-pub struct Reload {
+pub(crate) struct Reload {
     /// Flags that locate and override the configuration.
     pub common: Common,
     /// The active configuration.
@@ -33,7 +33,7 @@ pub struct Reload {
 
 impl Reload {
     /// Reloads on each signal until shutdown.
-    pub async fn run(mut self, mut signals: Signal, shutdown: Shutdown) {
+    pub(crate) async fn run(mut self, mut signals: Signal, shutdown: Shutdown) {
         loop {
             tokio::select! {
                 () = shutdown.asked() => return,
@@ -76,7 +76,7 @@ impl Reload {
 }
 
 /// Passes each new configuration to the collectors, which apply its selection of devices, cgroups and units.
-pub async fn follow_selection(
+pub(crate) async fn follow_selection(
     sampling: Sampling,
     mut current: watch::Receiver<Arc<Config>>,
     shutdown: Shutdown,

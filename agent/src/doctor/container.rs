@@ -14,7 +14,7 @@ const CHECK: &str = "vantage";
 
 /// Indicators of the environment that the agent runs in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ContainerInfo {
+pub(crate) struct ContainerInfo {
     /// Runtimes whose marker files exist.
     pub markers: Vec<&'static str>,
     /// Contents of `/run/systemd/container`, such as `lxc`.
@@ -41,7 +41,7 @@ const CGROUPS: &[(&str, &str)] = &[
 
 impl ContainerInfo {
     /// Reads the indicators. `root` is `/` except in tests.
-    pub fn read(root: &Path) -> ContainerInfo {
+    pub(crate) fn read(root: &Path) -> ContainerInfo {
         let text = |path: &str| std::fs::read_to_string(root.join(path)).unwrap_or_default();
         let is_there = |path: &str| matches!(root.join(&path[1..]).try_exists(), Ok(true));
         let declared = text("run/systemd/container").trim().to_owned();
@@ -74,7 +74,7 @@ impl ContainerInfo {
 }
 
 /// Reports the environment and which metrics do not describe the host.
-pub fn findings(vantage: &ContainerInfo) -> Vec<Finding> {
+pub(crate) fn findings(vantage: &ContainerInfo) -> Vec<Finding> {
     let lxcfs = vantage.lxcfs();
     let Some(runtime) = vantage.runtime() else {
         let nested = vantage.pids.split_whitespace().count() > 1;

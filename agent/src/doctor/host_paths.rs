@@ -7,7 +7,7 @@ use quorate_common::terminal::finding::Finding;
 const CHECK: &str = "host paths";
 
 /// The findings; `None` if all paths are at their defaults.
-pub fn findings(paths: &HostPaths) -> Option<Vec<Finding>> {
+pub(crate) fn findings(paths: &HostPaths) -> Option<Vec<Finding>> {
     if *paths == HostPaths::default() {
         return None;
     }

@@ -17,7 +17,7 @@ const RENEWED: &str =
 const ROLLED: &str = "run `quorate-aggregator ca roll` on the aggregator host";
 
 /// The identity files in the state directory.
-pub struct Identity {
+pub(crate) struct Identity {
     certificate: Result<Vec<Validity>, String>,
     roots: Result<Vec<Validity>, String>,
     /// The TLS configuration, or why it could not be built.
@@ -26,7 +26,7 @@ pub struct Identity {
 
 impl Identity {
     /// Reads the files written at enrolment.
-    pub fn load(state_dir: &Path) -> Identity {
+    pub(crate) fn load(state_dir: &Path) -> Identity {
         let paths = enrol::paths(state_dir);
         let credential = Credential::load(&paths.chain, &paths.key);
         let roots = tls::load_certificates(&paths.roots);
@@ -42,7 +42,7 @@ impl Identity {
     }
 
     /// One finding for the certificate and one for each root.
-    pub fn findings(&self, now: WallTime) -> Vec<Finding> {
+    pub(crate) fn findings(&self, now: WallTime) -> Vec<Finding> {
         let of = |(name, advice): (&str, &str), found: &Result<Vec<Validity>, String>, most| match found {
             Ok(all) => all.iter().take(most).map(|one| one.finding(name, advice, now)).collect(),
             Err(error) => vec![Finding::failed(name, error).advise(ENROL)],

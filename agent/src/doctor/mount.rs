@@ -16,7 +16,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 const ASKED_MAX: usize = 16;
 
 /// Counts the mounts and probes the network ones.
-pub fn check(root: &Path) -> Vec<Finding> {
+pub(crate) fn check(root: &Path) -> Vec<Finding> {
     let text = match std::fs::read_to_string(root.join("proc/self/mounts")) {
         Ok(text) => text,
         Err(error) => {

@@ -11,7 +11,7 @@ const CHECK: &str = "state directory";
 const TRIAL: &str = "doctor.trial";
 
 /// Writes a small file, fsyncs it and its directory, and removes it. Also looks for files that cannot be read.
-pub fn check(dir: &Path) -> Vec<Finding> {
+pub(crate) fn check(dir: &Path) -> Vec<Finding> {
     let access = dir.is_dir().then(|| check_access(dir));
     [finding(dir, try_out(dir))].into_iter().chain(access).collect()
 }

@@ -6,7 +6,7 @@ use quorate_common::terminal::finding::Finding;
 const CHECK: &str = "systemd";
 
 /// Checks that the agent can satisfy the configured watchdog.
-pub fn finding(environment: &Environment, interval_ms: u32) -> Finding {
+pub(crate) fn finding(environment: &Environment, interval_ms: u32) -> Finding {
     let (socket, watchdog) = (environment.get("NOTIFY_SOCKET"), environment.get("WATCHDOG_USEC"));
     match (socket, watchdog) {
         (None, None) => Finding::ok(CHECK, "not started by systemd: watchdog not checked"),

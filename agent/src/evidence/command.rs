@@ -35,7 +35,7 @@ const USER: [&str; 3] = ["-u", "-U", "--user"];
 const RANDOM_CHARS_MIN: usize = 20;
 
 /// The redacted command line; `None` if the process has exited, is a kernel thread or is not readable.
-pub fn of(root: &HostPaths, pid: u32) -> Option<String> {
+pub(crate) fn of(root: &HostPaths, pid: u32) -> Option<String> {
     let mut bytes = Vec::new();
     let file = File::open(root.join(format!("proc/{pid}/cmdline"))).ok()?;
     file.take(BYTES_MAX).read_to_end(&mut bytes).ok()?;

@@ -24,7 +24,7 @@ const STATES: [&str; 12] = [
 ];
 
 /// Counts sockets by state, omitting states without any.
-pub fn by_state(root: &HostPaths) -> BTreeMap<String, u32> {
+pub(crate) fn by_state(root: &HostPaths) -> BTreeMap<String, u32> {
     let mut counts = BTreeMap::new();
     for table in ["proc/net/tcp", "proc/net/tcp6"] {
         let Ok(file) = File::open(root.join(table)) else { continue };

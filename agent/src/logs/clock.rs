@@ -12,7 +12,7 @@ pub(super) struct Skew(Mutex<Option<(i64, Now)>>);
 
 impl Skew {
     /// Records the aggregator's time from a call between `before` and `after`. Returns the correction.
-    pub fn measure(&self, aggregator: WallTime, before: Now, after: Now) -> i64 {
+    pub(crate) fn measure(&self, aggregator: WallTime, before: Now, after: Now) -> i64 {
         let round_trip_ns = after.boot.0.saturating_sub(before.boot.0).cast_signed();
         let skew_ns = aggregator.0.saturating_sub(after.wall.0);
         let skew_ns = if skew_ns.saturating_abs() > TOLERANCE_NS + round_trip_ns { skew_ns } else { 0 };
@@ -24,7 +24,7 @@ impl Skew {
     }
 
     /// What to add to the host's time; `None` before the first measurement. A clock that was set since is trusted.
-    pub fn at(&self, now: Now) -> Option<i64> {
+    pub(crate) fn at(&self, now: Now) -> Option<i64> {
         let (skew_ns, then) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
         let booted = |at: Now| at.wall.0.saturating_sub_unsigned(at.boot.0);
         Some(if booted(now).abs_diff(booted(then)) > TOLERANCE_NS.cast_unsigned() / 2 { 0 } else { skew_ns })

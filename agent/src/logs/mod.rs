@@ -52,7 +52,7 @@ struct Shared {
 
 impl Logs {
     /// Starts collecting when the configuration first has a source, and passes reloads on. Runs until shutdown.
-    pub async fn run<C>(
+    pub(crate) async fn run<C>(
         self,
         mut config: watch::Receiver<C>,
         section: fn(&C) -> &quorate_tail::Config,

@@ -62,7 +62,7 @@ pub(super) struct Shipper {
 }
 
 impl Shipper {
-    pub fn new(logs: Logs, shared: Arc<Shared>) -> Shipper {
+    pub(crate) fn new(logs: Logs, shared: Arc<Shared>) -> Shipper {
         Shipper {
             logs,
             shared,
@@ -74,7 +74,7 @@ impl Shipper {
     }
 
     /// Sends until shutdown.
-    pub async fn run(mut self, shutdown: Shutdown) {
+    pub(crate) async fn run(mut self, shutdown: Shutdown) {
         let rounds = async { while self.round().await.is_some() {} };
         tokio::select! {
             () = rounds => {}

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Series per group. A frame holds whole groups, and this many always fit in one.
-pub const GROUP_SERIES_MAX: usize = 16_384;
+pub(crate) const GROUP_SERIES_MAX: usize = 16_384;
 /// Each source needs a group, and a session has 4,096 by default.
 const SOURCES_MAX: usize = 3_000;
 const QUOTA_SETTING: &str = "limits.agent.application_series_max";
@@ -32,7 +32,7 @@ const PUSHED_INTERVAL_MS: u32 = INTERVALS_MS[1];
 
 /// The agent's destination for application samples. Clones share it.
 #[derive(Clone, Debug)]
-pub struct Inbox(Arc<Shared>);
+pub(crate) struct Inbox(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -74,12 +74,12 @@ impl Default for Inbox {
 
 impl Inbox {
     /// Applies the aggregator's quota.
-    pub fn set_limit(&self, series_max: u32) {
+    pub(crate) fn set_limit(&self, series_max: u32) {
         self.0.quota.set_limit(series_max as usize);
     }
 
     /// The quota, and the aggregator's setting that raises it.
-    pub fn limit(&self) -> (usize, &'static str) {
+    pub(crate) fn limit(&self) -> (usize, &'static str) {
         (self.0.quota.limit(), QUOTA_SETTING)
     }
 
@@ -173,20 +173,20 @@ pub(super) struct Load {
 
 impl Load {
     /// Counts a run of the cgroup or systemd collector, so that many containers do not slow down host sampling.
-    pub fn add_collector_run(&mut self, series: u64) {
+    pub(crate) fn add_collector_run(&mut self, series: u64) {
         self.collector_samples += series;
         self.collector_series_peak = self.collector_series_peak.max(series);
     }
 
     /// A generous allowance of CPU time, with a TLS handshake for each run.
-    pub fn cpu(&self) -> Duration {
+    pub(crate) fn cpu(&self) -> Duration {
         Duration::from_micros(self.runs * 2_000 + self.samples * 3 + self.collector_samples * 15)
             + self.receiver_cpu
             + self.log_cpu
     }
 
     /// A generous allowance of memory.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         (self.series_peak + self.collector_series_peak) * 3_072
             + if self.log_cpu.is_zero() { 0 } else { 64 << 20 }
     }
@@ -217,7 +217,7 @@ struct Source {
 
 impl Sources {
     /// Moves the queued runs into the round that is about to close.
-    pub fn drain(&mut self, table: &mut SeriesTable, groups: &mut Arc<[GroupInfo]>) {
+    pub(crate) fn drain(&mut self, table: &mut SeriesTable, groups: &mut Arc<[GroupInfo]>) {
         self.stale.drain(..).for_each(|slot| table.end_unrecorded(slot));
         self.free.append(&mut self.closing);
         let mut added = Vec::new();

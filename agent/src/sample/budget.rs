@@ -63,7 +63,7 @@ pub(super) struct BudgetStep {
 
 impl BudgetStep {
     /// No reduction.
-    pub const NOTHING: BudgetStep = BudgetStep { process_ticks: 1, factor: 1, optional: true };
+    pub(crate) const NOTHING: BudgetStep = BudgetStep { process_ticks: 1, factor: 1, optional: true };
 }
 
 const LADDER: [BudgetStep; 5] = [
@@ -93,22 +93,22 @@ pub(super) struct Meter {
 }
 
 impl BudgetController {
-    pub fn new(config: BudgetConfig) -> BudgetController {
+    pub(crate) fn new(config: BudgetConfig) -> BudgetController {
         BudgetController { config, step: 0, over: 0, room: 0, room_needed: ROOM_MIN, on_trial: false }
     }
 
     /// The step, from 0.
-    pub fn step(&self) -> usize {
+    pub(crate) fn step(&self) -> usize {
         self.step
     }
 
     /// The reductions currently in force.
-    pub fn rung(&self) -> BudgetStep {
+    pub(crate) fn rung(&self) -> BudgetStep {
         LADDER[self.step]
     }
 
     /// Applies a measurement and returns whether the step changed.
-    pub fn judge(&mut self, spent: &ResourceSample) -> bool {
+    pub(crate) fn judge(&mut self, spent: &ResourceSample) -> bool {
         let before = self.step;
         self.over = if self.exceeds(spent, 100) { self.over + 1 } else { 0 };
         self.room = if self.exceeds(spent, ROOM_PERCENT) { 0 } else { self.room + 1 };
@@ -141,7 +141,7 @@ impl BudgetController {
 
 impl Meter {
     /// Records the agent's cumulative CPU time and its memory.
-    pub fn measure(&mut self, now: BootTime, cpu: Duration, bytes: Option<u64>) -> ResourceSample {
+    pub(crate) fn measure(&mut self, now: BootTime, cpu: Duration, bytes: Option<u64>) -> ResourceSample {
         let share = self.last.replace((now, cpu)).and_then(|(at, before)| {
             let (used, whole) = (cpu.saturating_sub(before).as_nanos(), now.since(at).as_nanos());
             u32::try_from((used * 10_000).checked_div(whole)?).ok()
@@ -150,7 +150,7 @@ impl Meter {
     }
 
     /// The time of the last measurement.
-    pub fn last(&self) -> Option<BootTime> {
+    pub(crate) fn last(&self) -> Option<BootTime> {
         self.last.map(|(at, _)| at)
     }
 }

@@ -70,7 +70,7 @@ pub(super) struct Selection {
 
 impl Selection {
     /// The anchored `include` and `exclude` patterns; `None` if empty.
-    pub fn patterns(&self) -> Result<[Option<Regex>; 2], PatternError> {
+    pub(crate) fn patterns(&self) -> Result<[Option<Regex>; 2], PatternError> {
         let compile = |key: &str, pattern: &str| {
             let anchored = || quorate_regexp::compile(pattern, quorate_regexp::Usage::Match);
             (!pattern.is_empty())

@@ -38,7 +38,7 @@ struct Core {
 
 impl Cpu {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Cpu {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Cpu {
         Cpu {
             file: File::new(root, "proc/stat"),
             interval_ms,

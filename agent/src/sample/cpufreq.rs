@@ -34,7 +34,7 @@ pub(super) struct Cpufreq {
 
 impl Cpufreq {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Cpufreq {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Cpufreq {
         Cpufreq { directory: root.join("sys/devices/system/cpu"), interval_ms, said: Labelled::default() }
     }
 }

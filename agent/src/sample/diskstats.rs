@@ -70,13 +70,13 @@ struct Disk {
 
 impl Diskstats {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Diskstats {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Diskstats {
         let (file, filter) = (File::new(root, "proc/diskstats"), Filter::new(Subject::Disks));
         Diskstats { root: root.clone(), file, interval_ms, filter, disks: Keyed::default() }
     }
 
     /// Selects disks as configured.
-    pub fn filtered(mut self, config: &watch::Receiver<Config>) -> Diskstats {
+    pub(crate) fn filtered(mut self, config: &watch::Receiver<Config>) -> Diskstats {
         self.filter.follow(config);
         self
     }

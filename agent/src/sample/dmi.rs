@@ -45,7 +45,7 @@ pub(super) struct Dmi {
 
 impl Dmi {
     /// Reads below `root`, and reports every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Dmi {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Dmi {
         Dmi { directory: root.join("sys/class/dmi/id"), interval_ms, labels: None, said: Labelled::default() }
     }
 

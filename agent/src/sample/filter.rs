@@ -95,24 +95,24 @@ struct Patterns {
 
 impl Filter {
     /// A filter with the default patterns.
-    pub fn new(subject: Subject) -> Filter {
+    pub(crate) fn new(subject: Subject) -> Filter {
         Filter { subject, config: None, patterns: Patterns::default() }
     }
 
     /// Takes the patterns from `config`, now and after each reload.
-    pub fn follow(&mut self, config: &watch::Receiver<Config>) {
+    pub(crate) fn follow(&mut self, config: &watch::Receiver<Config>) {
         self.config = Some(config.clone());
         self.load();
     }
 
     /// Applies a reload, if there was one.
-    pub fn refresh(&mut self) {
+    pub(crate) fn refresh(&mut self) {
         if self.config.as_ref().is_some_and(|config| config.has_changed().unwrap_or(false)) {
             self.load();
         }
     }
 
-    pub fn selects(&self, name: &[u8]) -> bool {
+    pub(crate) fn selects(&self, name: &[u8]) -> bool {
         let (name, Patterns { include, exclude, is_custom }) =
             (String::from_utf8_lossy(name), &self.patterns);
         if !is_custom {

@@ -19,23 +19,23 @@ pub(super) struct Tree {
 
 impl Tree {
     /// With an empty `proc`.
-    pub fn empty() -> Tree {
+    pub(crate) fn empty() -> Tree {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("proc")).unwrap();
         Tree { paths: super::HostPaths::below(dir.path()), dir }
     }
 
-    pub fn root(&self) -> &super::HostPaths {
+    pub(crate) fn root(&self) -> &super::HostPaths {
         &self.paths
     }
 
     /// The root as it appears in error messages.
-    pub fn display(&self) -> String {
+    pub(crate) fn display(&self) -> String {
         self.dir.path().display().to_string()
     }
 
     /// Writes in place, so that open descriptors see the change.
-    pub fn write(&self, path: &str, text: &str) {
+    pub(crate) fn write(&self, path: &str, text: &str) {
         let path = self.dir.path().join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();

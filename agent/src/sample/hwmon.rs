@@ -40,7 +40,7 @@ pub(super) struct Hwmon {
 
 impl Hwmon {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Hwmon {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Hwmon {
         Hwmon { directory: root.join("sys/class/hwmon"), interval_ms, said: Labelled::default() }
     }
 

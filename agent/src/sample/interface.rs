@@ -23,7 +23,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// Classifies an interface by its name and its directory in `/sys/class/net`.
-    pub fn of(name: &[u8], directory: &Path) -> Kind {
+    pub(crate) fn of(name: &[u8], directory: &Path) -> Kind {
         let has = |path: &str| directory.join(path).try_exists().unwrap_or(false);
         // The ports of an embedded switch have a device too, but are linked to the interface that carries their traffic.
         let is_linked = || {
@@ -42,7 +42,7 @@ impl Kind {
         }
     }
 
-    pub fn priority(self) -> Priority {
+    pub(crate) fn priority(self) -> Priority {
         match self {
             Kind::Physical => Priority::Primary,
             Kind::Virtual | Kind::Loopback => Priority::Stacked,

@@ -27,7 +27,7 @@ impl<V> Default for Keyed<V> {
 
 impl<V> Keyed<V> {
     /// The value for a key, created on first use.
-    pub fn entry<F>(&mut self, key: &[u8], make: F) -> Result<&mut V, SampleError>
+    pub(crate) fn entry<F>(&mut self, key: &[u8], make: F) -> Result<&mut V, SampleError>
     where
         F: FnOnce() -> Result<V, SampleError>,
     {
@@ -45,7 +45,7 @@ impl<V> Keyed<V> {
     }
 
     /// Ends a round, removing the entries not seen in it and passing them to `gone`.
-    pub fn finish(&mut self, mut gone: impl FnMut(V)) {
+    pub(crate) fn finish(&mut self, mut gone: impl FnMut(V)) {
         self.next = 0;
         if self.entries.iter().any(|entry| !entry.seen) {
             let (kept, lost) = std::mem::take(&mut self.entries).into_iter().partition(|entry| entry.seen);
@@ -57,7 +57,7 @@ impl<V> Keyed<V> {
     }
 
     /// All values.
-    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.entries.iter_mut().map(|entry| &mut entry.value)
     }
 

@@ -16,7 +16,7 @@ pub(super) struct Labelled {
 
 impl Labelled {
     /// Sets the value of the series with these labels.
-    pub fn set(
+    pub(crate) fn set(
         &mut self,
         (def, labels): (&'static MetricDef, &Labels),
         cell: i64,
@@ -29,7 +29,7 @@ impl Labelled {
     }
 
     /// Ends the round, retiring the series that were not set.
-    pub fn finish(&mut self, out: &mut Sink) {
+    pub(crate) fn finish(&mut self, out: &mut Sink) {
         self.slots.finish(|slot| out.retire(slot));
     }
 }

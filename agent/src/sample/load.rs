@@ -19,7 +19,7 @@ pub(super) struct Load {
 
 impl Load {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Load {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Load {
         Load { file: File::new(root, "proc/loadavg"), interval_ms, slots: [None; 3] }
     }
 }

@@ -21,7 +21,7 @@ pub(super) struct Memory {
 
 impl Memory {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Memory {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Memory {
         Memory {
             file: File::new(root, "proc/meminfo"),
             interval_ms,

@@ -47,13 +47,13 @@ pub(super) struct Netclass {
 
 impl Netclass {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Netclass {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Netclass {
         let filter = Filter::new(Subject::Interfaces);
         Netclass { directory: root.join("sys/class/net"), interval_ms, filter, said: Labelled::default() }
     }
 
     /// Selects interfaces as configured.
-    pub fn filtered(mut self, config: &watch::Receiver<Config>) -> Netclass {
+    pub(crate) fn filtered(mut self, config: &watch::Receiver<Config>) -> Netclass {
         self.filter.follow(config);
         self
     }

@@ -58,7 +58,7 @@ struct Device {
 
 impl Network {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Network {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Network {
         Network {
             file: File::new(root, "proc/net/dev"),
             class_directory: root.join("sys/class/net"),
@@ -70,7 +70,7 @@ impl Network {
     }
 
     /// Selects interfaces as configured.
-    pub fn filtered(mut self, config: &watch::Receiver<Config>) -> Network {
+    pub(crate) fn filtered(mut self, config: &watch::Receiver<Config>) -> Network {
         self.filter.follow(config);
         self
     }

@@ -38,7 +38,7 @@ pub(super) struct Os {
 
 impl Os {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Os {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Os {
         let files = FILES.map(|path| File::new(root, path));
         Os { files, interval_ms, said: Labelled::default() }
     }

@@ -66,7 +66,7 @@ impl Default for HostQuota {
 
 impl HostQuota {
     /// Takes effect at the next tick.
-    pub fn set(&self, series_max: u32) {
+    pub(crate) fn set(&self, series_max: u32) {
         self.0.store(series_max, Ordering::Relaxed);
     }
 }
@@ -74,14 +74,14 @@ impl HostQuota {
 impl Limiter {
     /// Picks up a new quota. Returns whether more series than it allows were registered. The aggregator has then
     /// refused arbitrary ones, and admits them only if they are registered again.
-    pub fn refresh(&mut self) -> bool {
+    pub(crate) fn refresh(&mut self) -> bool {
         let limit = self.quota.0.load(Ordering::Relaxed) as usize;
         std::mem::replace(&mut self.limit, limit) != limit && self.registered > limit
     }
 
     /// Registers the most important series of `maps`, each with its group, that fit beside `reserved` others. Returns
     /// how many are left out.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         table: &mut SeriesTable,
         maps: &mut [(u32, &mut SlotMap)],

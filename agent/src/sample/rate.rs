@@ -39,7 +39,7 @@ pub enum RateError {
 }
 
 /// Validates the ranges of a rate request.
-pub fn check(rate: &Rate) -> Result<(), RateError> {
+pub(crate) fn check(rate: &Rate) -> Result<(), RateError> {
     let ranges = [
         ("interval_ms", rate.interval_ms, *RATE_INTERVAL_MS.start(), *RATE_INTERVAL_MS.end()),
         ("for_ms", rate.for_ms, RATE_FOR_MS_MIN, RATE_FOR_MS_MAX),
@@ -52,29 +52,29 @@ pub fn check(rate: &Rate) -> Result<(), RateError> {
 
 /// The interval of one collector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pace {
+pub(crate) struct Pace {
     usual_ms: u32,
     faster: Option<(u32, BootTime)>,
 }
 
 impl Pace {
     /// Starts at the configured interval.
-    pub fn new(usual_ms: u32) -> Pace {
+    pub(crate) fn new(usual_ms: u32) -> Pace {
         Pace { usual_ms: usual_ms.max(1), faster: None }
     }
 
     /// The configured interval.
-    pub fn usual_ms(&self) -> u32 {
+    pub(crate) fn usual_ms(&self) -> u32 {
         self.usual_ms
     }
 
     /// The interval that is in force.
-    pub fn interval_ms(&self) -> u32 {
+    pub(crate) fn interval_ms(&self) -> u32 {
         self.faster.map_or(self.usual_ms, |(faster_ms, _)| faster_ms)
     }
 
     /// Requests a shorter interval. Has no effect unless it is shorter than the configured one.
-    pub fn ask(&mut self, interval_ms: u32, for_ms: u32, now: BootTime) {
+    pub(crate) fn ask(&mut self, interval_ms: u32, for_ms: u32, now: BootTime) {
         if interval_ms >= self.usual_ms {
             return;
         }
@@ -84,12 +84,12 @@ impl Pace {
     }
 
     /// Reverts to the configured interval if the request has expired.
-    pub fn expire(&mut self, now: BootTime) {
+    pub(crate) fn expire(&mut self, now: BootTime) {
         self.faster = self.faster.filter(|(_, until)| now < *until);
     }
 
     /// Ends the request, effective at the next expiry check.
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.faster = None;
     }
 }

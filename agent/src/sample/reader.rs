@@ -24,14 +24,14 @@ pub(super) struct File {
 
 impl File {
     /// Creates a handle that opens the file on first read.
-    pub fn new(root: &HostPaths, path: &str) -> File {
+    pub(crate) fn new(root: &HostPaths, path: &str) -> File {
         File { path: root.join(path), descriptor: None, buffer: Vec::new(), is_missing: false }
     }
 
     /// Reads the whole file.
     ///
     /// After a failure the next read reopens it, to pick up anything mounted or created since.
-    pub fn read(&mut self) -> Result<(&Path, &[u8]), SampleError> {
+    pub(crate) fn read(&mut self) -> Result<(&Path, &[u8]), SampleError> {
         let descriptor = match self.descriptor.take() {
             Some(descriptor) => descriptor,
             None => open(&self.path).map_err(|error| SampleError::read(&self.path, error))?,
@@ -45,7 +45,7 @@ impl File {
     }
 
     /// Reads the whole file; `None` if the system lacks it, which is logged once.
-    pub fn read_if_any(&mut self) -> Result<Option<(&Path, &[u8])>, SampleError> {
+    pub(crate) fn read_if_any(&mut self) -> Result<Option<(&Path, &[u8])>, SampleError> {
         let was_missing = self.is_missing;
         match self.read().map(|(_, bytes)| bytes.len()) {
             Ok(length) => {

@@ -119,32 +119,32 @@ pub(super) struct SlotMap {
 impl SlotMap {
     /// A map for a collector of this class. Only host series are recorded, so that containers and units cannot
     /// displace them from the flight recorder.
-    pub fn of_class(class: SeriesClass) -> SlotMap {
+    pub(crate) fn of_class(class: SeriesClass) -> SlotMap {
         let is_host = class != SeriesClass::Other;
         SlotMap { is_unrecorded: !is_host, is_limited: is_host, ..SlotMap::default() }
     }
 
-    pub fn is_limited(&self) -> bool {
+    pub(crate) fn is_limited(&self) -> bool {
         self.is_limited
     }
 
     /// Whether series were added or removed since the last call.
-    pub fn take_changed(&mut self) -> bool {
+    pub(crate) fn take_changed(&mut self) -> bool {
         std::mem::take(&mut self.is_changed)
     }
 
     /// All series, held or not, with their slots in the sink.
-    pub fn series(&self) -> impl Iterator<Item = (u32, &SeriesSpec, Priority)> {
+    pub(crate) fn series(&self) -> impl Iterator<Item = (u32, &SeriesSpec, Priority)> {
         let all = (0..).zip(&self.specs).zip(&self.priorities);
         all.filter_map(|((local, spec), priority)| Some((local, spec.as_ref()?, *priority)))
     }
 
-    pub fn is_held(&self, local: u32) -> bool {
+    pub(crate) fn is_held(&self, local: u32) -> bool {
         self.slots[local as usize] == NONE
     }
 
     /// The most series that it has had at once, if they are unrecorded; otherwise 0.
-    pub fn unrecorded_series(&self) -> u64 {
+    pub(crate) fn unrecorded_series(&self) -> u64 {
         if self.is_unrecorded { self.slots.len() as u64 } else { 0 }
     }
 }
@@ -153,7 +153,7 @@ const NONE: u32 = u32::MAX;
 
 impl SeriesTable {
     /// Copies a collector's samples after a successful run.
-    pub fn absorb(&mut self, group: u32, sink: &mut Sink, map: &mut SlotMap) {
+    pub(crate) fn absorb(&mut self, group: u32, sink: &mut Sink, map: &mut SlotMap) {
         // Retire first, since the sink may reuse those slots from here on.
         for local in sink.take_gone() {
             self.hold(map, local);
@@ -185,21 +185,21 @@ impl SeriesTable {
     }
 
     /// Registers a series if it is held.
-    pub fn release(&mut self, group: u32, map: &mut SlotMap, local: u32) {
+    pub(crate) fn release(&mut self, group: u32, map: &mut SlotMap, local: u32) {
         if let (Some(cell), Some(spec)) = (map.held.remove(&local), &map.specs[local as usize]) {
             map.slots[local as usize] = self.begin(group, (spec.clone(), cell), map.is_unrecorded);
         }
     }
 
     /// Registers all held series of a map.
-    pub fn release_all(&mut self, group: u32, map: &mut SlotMap) {
+    pub(crate) fn release_all(&mut self, group: u32, map: &mut SlotMap) {
         while let Some(local) = map.held.keys().next().copied() {
             self.release(group, map, local);
         }
     }
 
     /// Retires a series that its collector still has, until it is released.
-    pub fn hold(&mut self, map: &mut SlotMap, local: u32) {
+    pub(crate) fn hold(&mut self, map: &mut SlotMap, local: u32) {
         let slot = std::mem::replace(&mut map.slots[local as usize], NONE);
         if slot != NONE {
             map.held.insert(local, self.cells[slot as usize]);
@@ -208,7 +208,7 @@ impl SeriesTable {
     }
 
     /// Holds all series of a map that count against the quota.
-    pub fn hold_all(&mut self, map: &mut SlotMap) {
+    pub(crate) fn hold_all(&mut self, map: &mut SlotMap) {
         if map.is_limited {
             (0..map.slots.len() as u32).for_each(|local| self.hold(map, local));
             map.is_changed = true;
@@ -216,7 +216,7 @@ impl SeriesTable {
     }
 
     /// The changes since the last moment. Call it before closing the round of the same tick.
-    pub fn moment(&mut self, at: Now, groups: u32) -> Moment<'_> {
+    pub(crate) fn moment(&mut self, at: Now, groups: u32) -> Moment<'_> {
         self.free.append(&mut self.passed);
         let PendingChanges { registered, retired, sampled } = std::mem::take(&mut self.untold).sorted();
         Moment { at, groups, retired, registered, sampled, cells: &self.cells }
@@ -224,7 +224,7 @@ impl SeriesTable {
 
     /// Moves all series of a map, with their newest cells, to another group. Call it before sampling a tick, never
     /// between its moment and its round.
-    pub fn regroup(&mut self, (from, to): (u32, u32), map: &mut SlotMap) {
+    pub(crate) fn regroup(&mut self, (from, to): (u32, u32), map: &mut SlotMap) {
         // Drop samples taken between rounds: the new series are sampled again before the next one.
         self.unsent.sampled.retain(|group| *group != from);
         let live = map.slots.iter_mut().zip(&map.specs).filter(|(slot, _)| **slot != NONE);
@@ -263,29 +263,35 @@ impl SeriesTable {
     }
 
     /// Sets the newest cell of a slot.
-    pub fn set(&mut self, slot: u32, cell: i64) {
+    pub(crate) fn set(&mut self, slot: u32, cell: i64) {
         self.cells[slot as usize] = cell;
     }
 
     /// Adds a series that the tap does not see.
-    pub fn begin_unrecorded(&mut self, group: u32, spec: SeriesSpec) -> u32 {
+    pub(crate) fn begin_unrecorded(&mut self, group: u32, spec: SeriesSpec) -> u32 {
         let slot = self.allocate();
         self.unsent.registered.push(NewSeries { group, slot, spec });
         slot
     }
 
     /// Retires such a series, which must have been in a round.
-    pub fn end_unrecorded(&mut self, slot: u32) {
+    pub(crate) fn end_unrecorded(&mut self, slot: u32) {
         self.unsent.retired.push(slot);
     }
 
     /// Puts a group of such series into the next round.
-    pub fn mark_sampled(&mut self, group: u32) {
+    pub(crate) fn mark_sampled(&mut self, group: u32) {
         self.unsent.sampled.push(group);
     }
 
     /// Builds a round from the changes since the last. Samples of the `held` groups wait for a later round.
-    pub fn close(&mut self, at: Now, next_due_ms: u32, groups: Arc<[GroupInfo]>, held: &[u32]) -> Round {
+    pub(crate) fn close(
+        &mut self,
+        at: Now,
+        next_due_ms: u32,
+        groups: Arc<[GroupInfo]>,
+        held: &[u32],
+    ) -> Round {
         let PendingChanges { registered, retired, sampled } = std::mem::take(&mut self.unsent).sorted();
         let (held, sampled) = sampled.into_iter().partition(|group| held.contains(group));
         self.unsent.sampled = held;

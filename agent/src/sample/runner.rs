@@ -44,7 +44,7 @@ struct Returned {
 
 impl Runner {
     /// Creates a runner, with a thread if the collector may block.
-    pub fn start(sampler: Box<dyn Sampler>, clock: &Arc<dyn Clock>) -> std::io::Result<Runner> {
+    pub(crate) fn start(sampler: Box<dyn Sampler>, clock: &Arc<dyn Clock>) -> std::io::Result<Runner> {
         if sampler.may_block() {
             Ok(Runner::Thread(Worker::start(sampler, Arc::clone(clock))?))
         } else {
@@ -53,14 +53,14 @@ impl Runner {
     }
 
     /// Starts a threaded collector's call. Inline collectors run in [`Runner::finish`].
-    pub fn call(&mut self, at: Now) {
+    pub(crate) fn call(&mut self, at: Now) {
         if let Runner::Thread(worker) = self {
             worker.call(at);
         }
     }
 
     /// Returns the result and duration. Waits for a threaded collector until `deadline` after `start`.
-    pub fn finish(
+    pub(crate) fn finish(
         &mut self,
         at: Now,
         clock: &dyn Clock,
@@ -83,7 +83,7 @@ impl Runner {
     }
 
     /// The processes of the last round, if this collector knows them.
-    pub fn process_table(&self) -> Option<Vec<ProcessRow>> {
+    pub(crate) fn process_table(&self) -> Option<Vec<ProcessRow>> {
         match self {
             Runner::Inline { sampler, .. } => sampler.process_table(),
             Runner::Thread(_) => None,
@@ -91,12 +91,12 @@ impl Runner {
     }
 
     /// Whether it runs on its own thread.
-    pub fn is_thread(&self) -> bool {
+    pub(crate) fn is_thread(&self) -> bool {
         matches!(self, Runner::Thread(_))
     }
 
     /// Its sink, unless a call is under way.
-    pub fn sink(&self) -> Option<&Sink> {
+    pub(crate) fn sink(&self) -> Option<&Sink> {
         match self {
             Runner::Inline { sink, .. } => Some(sink),
             Runner::Thread(worker) => worker.sink.as_ref(),
@@ -104,7 +104,7 @@ impl Runner {
     }
 
     /// Its sink, unless a call is under way.
-    pub fn sink_mut(&mut self) -> Option<&mut Sink> {
+    pub(crate) fn sink_mut(&mut self) -> Option<&mut Sink> {
         match self {
             Runner::Inline { sink, .. } => Some(sink),
             Runner::Thread(worker) => worker.sink.as_mut(),

@@ -41,7 +41,12 @@ pub(super) struct Fields<'a> {
 
 impl Scalars {
     /// Reads `files` below `root`, every `interval_ms`.
-    pub fn new(name: &'static str, root: &HostPaths, interval_ms: u32, files: &[(&str, Parse)]) -> Scalars {
+    pub(crate) fn new(
+        name: &'static str,
+        root: &HostPaths,
+        interval_ms: u32,
+        files: &[(&str, Parse)],
+    ) -> Scalars {
         let source = |(path, parse): &(&str, Parse)| Source {
             file: File::new(root, path),
             parse: *parse,
@@ -98,13 +103,13 @@ impl Fields<'_> {
     }
 
     /// Records a value that is left out.
-    pub fn skip(&mut self, error: SampleError) {
+    pub(crate) fn skip(&mut self, error: SampleError) {
         self.out.skip(&error);
         self.first_error.get_or_insert(error);
     }
 
     /// Buffers the next word of `line` as the field `name`, if that is collected. See [`Fields::slot`] for the rest.
-    pub fn read<F>(
+    pub(crate) fn read<F>(
         &mut self,
         line: &mut Line<'_>,
         (key, name): (&[u8], &[u8]),
@@ -125,7 +130,7 @@ impl Fields<'_> {
     }
 
     /// The slot for a field, or `None` if it is not collected. `find` is called only the first time `key` is seen.
-    pub fn slot<F>(&mut self, key: &[u8], find: F) -> Result<Option<Slot>, SampleError>
+    pub(crate) fn slot<F>(&mut self, key: &[u8], find: F) -> Result<Option<Slot>, SampleError>
     where
         F: FnOnce() -> Option<&'static MetricDef>,
     {
@@ -135,12 +140,12 @@ impl Fields<'_> {
     }
 
     /// Buffers a value, which is set once all files have parsed.
-    pub fn push(&mut self, slot: Slot, cell: i64) {
+    pub(crate) fn push(&mut self, slot: Slot, cell: i64) {
         self.parsed.push((slot, cell));
     }
 
     /// Buffers a field that is always collected.
-    pub fn set(&mut self, def: &'static MetricDef, cell: i64) -> Result<(), SampleError> {
+    pub(crate) fn set(&mut self, def: &'static MetricDef, cell: i64) -> Result<(), SampleError> {
         if let Some(slot) = self.slot(def.name.as_bytes(), || Some(def))? {
             self.push(slot, cell);
         }

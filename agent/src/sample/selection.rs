@@ -37,14 +37,14 @@ pub(super) struct Selector<T> {
 
 impl<T> Selector<T> {
     /// Follows one section of the configuration.
-    pub fn new(config: watch::Receiver<Config>, section: fn(&Config) -> Selection) -> Selector<T> {
+    pub(crate) fn new(config: watch::Receiver<Config>, section: fn(&Config) -> Selection) -> Selector<T> {
         let (waiting, admitted, selection) = Default::default();
         Selector { config, section, selection, include: None, exclude: None, waiting, period: None, admitted }
     }
 
     /// Updates [`Selector::admitted`] from the names that exist, the most important first, each with whether it is
     /// selected by default. Returns how many a limit kept out.
-    pub fn update<'a>(
+    pub(crate) fn update<'a>(
         &mut self,
         now: BootTime,
         listed: impl Iterator<Item = (&'a str, bool)>,

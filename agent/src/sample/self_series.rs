@@ -21,7 +21,7 @@ pub(super) struct SelfSeries {
 }
 
 impl SelfSeries {
-    pub fn new(group: u32) -> SelfSeries {
+    pub(crate) fn new(group: u32) -> SelfSeries {
         let mut sink = Sink::default();
         let skipped = ["queue_full", "late"]
             .map(|reason| sink.slot(&catalog::SAMPLES_SKIPPED, one_label("reason", reason)));
@@ -38,7 +38,7 @@ impl SelfSeries {
     }
 
     /// Records what the collectors left out, and the series `omitted` because of the quota.
-    pub fn report<'a>(&mut self, runners: impl Iterator<Item = &'a Runner> + Clone, omitted: usize) {
+    pub(crate) fn report<'a>(&mut self, runners: impl Iterator<Item = &'a Runner> + Clone, omitted: usize) {
         let sinks = runners.filter_map(Runner::sink);
         let sums: [u64; 2] = [sinks.clone().map(Sink::refused).sum(), sinks.map(Sink::skipped).sum()];
         for ((slot, total), sum) in [&mut self.refused, &mut self.parse_errors].into_iter().zip(sums) {
@@ -50,7 +50,7 @@ impl SelfSeries {
     }
 
     /// Records the agent's own usage and budget step.
-    pub fn set_budget(&mut self, step: usize, spent: &ResourceSample) {
+    pub(crate) fn set_budget(&mut self, step: usize, spent: &ResourceSample) {
         let cpu = catalog::AGENT_CPU_SECONDS.form.cell(spent.cpu.as_secs_f64());
         let kib = spent.bytes.map(|bytes| (bytes / 1024).cast_signed());
         let all = [

@@ -10,7 +10,7 @@ use quorate_common::error::chain;
 use quorate_common::model::label::Labels;
 
 /// Maximum live series per collector.
-pub const SERIES_MAX: usize = 50_000;
+pub(crate) const SERIES_MAX: usize = 50_000;
 /// Series of a low priority leave this much of the limit to the others.
 const RESERVED: usize = 5_000;
 

@@ -30,7 +30,7 @@ pub(super) struct Softnet {
 
 impl Softnet {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Softnet {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Softnet {
         let file = File::new(root, "proc/net/softnet_stat");
         Softnet { file, interval_ms, parsed: Vec::new(), cores: Keyed::default() }
     }

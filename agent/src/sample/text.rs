@@ -27,12 +27,12 @@ pub(super) struct Line<'a> {
 
 impl<'a> Lines<'a> {
     /// The lines of `bytes`, which came from `path`.
-    pub fn new(path: &'a Path, bytes: &'a [u8]) -> Lines<'a> {
+    pub(crate) fn new(path: &'a Path, bytes: &'a [u8]) -> Lines<'a> {
         Lines { path, rest: bytes, number: 0 }
     }
 
     /// Parses each line. A line that fails is skipped, unless all do: that fails with the first error.
-    pub fn each(
+    pub(crate) fn each(
         &mut self,
         out: &mut Sink,
         mut parse: impl FnMut(Line<'a>, &mut Sink) -> Result<(), SampleError>,
@@ -51,13 +51,13 @@ impl<'a> Lines<'a> {
     }
 
     /// The lines after the one with this number; `None` if there are none.
-    pub fn after(mut self, number: usize) -> Option<Lines<'a>> {
+    pub(crate) fn after(mut self, number: usize) -> Option<Lines<'a>> {
         self.find(|line| line.number >= number)?;
         (!self.rest.trim_ascii().is_empty()).then_some(self)
     }
 
     /// An error for the whole file, such as a missing line.
-    pub fn error(&self, what: impl Into<String>) -> SampleError {
+    pub(crate) fn error(&self, what: impl Into<String>) -> SampleError {
         SampleError::Parse { path: self.path.to_owned(), line: self.number.max(1), what: what.into() }
     }
 }
@@ -81,12 +81,12 @@ impl<'a> Iterator for Lines<'a> {
 
 impl<'a> Line<'a> {
     /// The whole of `bytes` as one line.
-    pub fn whole(path: &'a Path, bytes: &'a [u8]) -> Line<'a> {
+    pub(crate) fn whole(path: &'a Path, bytes: &'a [u8]) -> Line<'a> {
         Line { path, rest: bytes, number: 1 }
     }
 
     /// The next word, up to white space.
-    pub fn word(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn word(&mut self) -> Option<&'a [u8]> {
         let rest = self.rest.trim_ascii_start();
         let end = rest.iter().position(u8::is_ascii_whitespace).unwrap_or(rest.len());
         let (word, rest) = rest.split_at(end);
@@ -95,7 +95,7 @@ impl<'a> Line<'a> {
     }
 
     /// The trimmed text before the next `mark`. Parsing continues after the mark.
-    pub fn until(&mut self, mark: u8) -> Option<&'a [u8]> {
+    pub(crate) fn until(&mut self, mark: u8) -> Option<&'a [u8]> {
         let end = self.rest.iter().position(|b| *b == mark)?;
         let found = self.rest[..end].trim_ascii();
         self.rest = &self.rest[end + 1..];
@@ -103,36 +103,36 @@ impl<'a> Line<'a> {
     }
 
     /// As [`Line::until`], with the last `mark`.
-    pub fn until_last(&mut self, mark: u8) -> Option<&'a [u8]> {
+    pub(crate) fn until_last(&mut self, mark: u8) -> Option<&'a [u8]> {
         let (found, rest) = self.rest.split_at(self.rest.iter().rposition(|b| *b == mark)?);
         self.rest = &rest[1..];
         Some(found.trim_ascii())
     }
 
     /// The remaining fields, separated by single spaces. They may be empty, or contain other white space.
-    pub fn fields(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    pub(crate) fn fields(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         self.rest.split(|b| *b == b' ')
     }
 
     /// Whether this many words are left.
-    pub fn has_words(mut self, count: usize) -> bool {
+    pub(crate) fn has_words(mut self, count: usize) -> bool {
         (0..count).all(|_| self.word().is_some())
     }
 
     /// Skips words.
-    pub fn skip(&mut self, words: usize) {
+    pub(crate) fn skip(&mut self, words: usize) {
         for _ in 0..words {
             self.word();
         }
     }
 
     /// The next word, which must be there and be a whole number.
-    pub fn number(&mut self, field: &str) -> Result<u64, SampleError> {
+    pub(crate) fn number(&mut self, field: &str) -> Result<u64, SampleError> {
         self.number_if_any(field)?.ok_or_else(|| self.error(format!("`{field}` is missing")))
     }
 
     /// The next word as a whole number; `None` at the end of the line.
-    pub fn number_if_any(&mut self, field: &str) -> Result<Option<u64>, SampleError> {
+    pub(crate) fn number_if_any(&mut self, field: &str) -> Result<Option<u64>, SampleError> {
         let Some(word) = self.word() else { return Ok(None) };
         match digits(word) {
             Some(number) => Ok(Some(number)),
@@ -141,12 +141,12 @@ impl<'a> Line<'a> {
     }
 
     /// The next word, which must be there and be a hexadecimal number.
-    pub fn hexadecimal(&mut self, field: &str) -> Result<u64, SampleError> {
+    pub(crate) fn hexadecimal(&mut self, field: &str) -> Result<u64, SampleError> {
         self.hexadecimal_if_any(field)?.ok_or_else(|| self.error(format!("`{field}` is missing")))
     }
 
     /// The next word as a hexadecimal number; `None` at the end of the line.
-    pub fn hexadecimal_if_any(&mut self, field: &str) -> Result<Option<u64>, SampleError> {
+    pub(crate) fn hexadecimal_if_any(&mut self, field: &str) -> Result<Option<u64>, SampleError> {
         let Some(word) = self.word() else { return Ok(None) };
         let unsigned = Some(word).filter(|word| word[0].is_ascii_hexdigit());
         let number = unsigned.and_then(|word| u64::from_str_radix(std::str::from_utf8(word).ok()?, 16).ok());
@@ -154,13 +154,13 @@ impl<'a> Line<'a> {
     }
 
     /// The next word, which must be a decimal number, as hundredths; further digits are cut off.
-    pub fn hundredths(&mut self, field: &str) -> Result<i64, SampleError> {
+    pub(crate) fn hundredths(&mut self, field: &str) -> Result<i64, SampleError> {
         let word = self.word().ok_or_else(|| self.error(format!("`{field}` is missing")))?;
         hundredths(word).ok_or_else(|| self.unlike(field, "a decimal number", word))
     }
 
     /// A failure at this line.
-    pub fn error(&self, what: impl Into<String>) -> SampleError {
+    pub(crate) fn error(&self, what: impl Into<String>) -> SampleError {
         SampleError::Parse { path: self.path.to_owned(), line: self.number, what: what.into() }
     }
 

@@ -17,17 +17,17 @@ pub(super) struct Ticker {
 
 impl Ticker {
     /// The first tick is immediate, so that a node reports without waiting for an interval.
-    pub fn new(interval_ms: u32, now: BootTime) -> Ticker {
+    pub(crate) fn new(interval_ms: u32, now: BootTime) -> Ticker {
         Ticker { interval: Duration::from_millis(u64::from(interval_ms.max(1))), next: now, late: 0 }
     }
 
     /// Changes the interval, starting from the next tick.
-    pub fn set_interval(&mut self, interval_ms: u32) {
+    pub(crate) fn set_interval(&mut self, interval_ms: u32) {
         self.interval = Duration::from_millis(u64::from(interval_ms.max(1)));
     }
 
     /// Changes the interval immediately. The next tick may come earlier than announced, but never later.
-    pub fn hasten(&mut self, interval_ms: u32, now: BootTime) {
+    pub(crate) fn hasten(&mut self, interval_ms: u32, now: BootTime) {
         self.set_interval(interval_ms);
         let interval_ns = self.interval_ns();
         let sooner = BootTime((now.0 / interval_ns + 1).saturating_mul(interval_ns));
@@ -39,13 +39,13 @@ impl Ticker {
     }
 
     /// The first tick that is not before `time`.
-    pub fn first_from(&self, time: BootTime) -> BootTime {
+    pub(crate) fn first_from(&self, time: BootTime) -> BootTime {
         let interval_ns = self.interval_ns();
         BootTime(time.0.div_ceil(interval_ns).saturating_mul(interval_ns))
     }
 
     /// Uses the tick that is due and moves on to the first one after `now`.
-    pub fn advance(&mut self, now: BootTime) {
+    pub(crate) fn advance(&mut self, now: BootTime) {
         let interval_ns = self.interval_ns();
         let (due, current) = (self.next.0 / interval_ns, now.0 / interval_ns);
         self.late += current.saturating_sub(due);

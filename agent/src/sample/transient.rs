@@ -33,12 +33,12 @@ pub(super) struct Object<'a> {
 
 impl TransientSeries {
     /// The object with these labels.
-    pub fn object<'a>(&'a mut self, labels: &'a Labels, out: &'a mut Sink) -> Object<'a> {
+    pub(crate) fn object<'a>(&'a mut self, labels: &'a Labels, out: &'a mut Sink) -> Object<'a> {
         Object { labels, entries: self.objects.entry(labels.clone()).or_default(), len: &mut self.len, out }
     }
 
     /// Ends a run.
-    pub fn finish(&mut self, out: &mut Sink) {
+    pub(crate) fn finish(&mut self, out: &mut Sink) {
         self.objects.retain(|_, entries| {
             entries.retain_mut(|entry| {
                 entry.age += 1;
@@ -57,12 +57,12 @@ impl TransientSeries {
 
 impl Object<'_> {
     /// Sets the series that has only the object's labels.
-    pub fn set(&mut self, def: &'static MetricDef, value: f64) {
+    pub(crate) fn set(&mut self, def: &'static MetricDef, value: f64) {
         self.set_with(def, ("", ""), value);
     }
 
     /// Sets the series that has one more label. A new series waits while the group is as large as a frame allows.
-    pub fn set_with(&mut self, def: &'static MetricDef, (name, variant): (&str, &str), value: f64) {
+    pub(crate) fn set_with(&mut self, def: &'static MetricDef, (name, variant): (&str, &str), value: f64) {
         let is_it = |entry: &&mut Entry| entry.metric == def.name && *entry.variant == *variant;
         if let Some(entry) = self.entries.iter_mut().find(is_it) {
             entry.age = 0;

@@ -17,7 +17,7 @@ pub(super) struct Time {
 
 impl Time {
     /// Reports every `interval_ms`.
-    pub fn new(interval_ms: u32) -> Time {
+    pub(crate) fn new(interval_ms: u32) -> Time {
         Time { interval_ms, slot: None }
     }
 }
@@ -51,7 +51,7 @@ pub(super) struct Uname {
 
 impl Uname {
     /// Reports every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32) -> Uname {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Uname {
         Uname { root: root.clone(), interval_ms, said: Labelled::default() }
     }
 }

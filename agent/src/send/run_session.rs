@@ -108,12 +108,7 @@ impl Sender {
                 Effect::Answer(request) => self.answerer.answer(request, stream.address.clone()),
             }
             for message in session.due(&self.spool, self.clock.now())? {
-                let is_registration = matches!(message, AgentMessage::Register(_));
                 stream.send(message).await?;
-                // The connection shares this thread. Each part of a large registration is a sign of life once it is sent.
-                if is_registration {
-                    tokio::task::yield_now().await;
-                }
             }
             if !session.is_live() {
                 continue;

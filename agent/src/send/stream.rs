@@ -80,8 +80,14 @@ impl Stream {
 
     /// Hands a message to the stream.
     pub(super) async fn send(&mut self, message: AgentMessage) -> Result<(), Ended> {
+        let is_registration = matches!(message, AgentMessage::Register(_));
         let message = self.writer.write(message);
-        self.queue(message).await
+        self.queue(message).await?;
+        // The connection shares this thread. Each part of a large registration is a sign of life once it is sent.
+        if is_registration {
+            tokio::task::yield_now().await;
+        }
+        Ok(())
     }
 
     /// Hands a batch of records to the stream.

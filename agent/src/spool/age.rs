@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A tick that the live session has not delivered within this time is left to backfill.
-pub const LIVE_FOR: Duration = Duration::from_secs(10);
+pub(crate) const LIVE_FOR: Duration = Duration::from_secs(10);
 /// Maximum expected latency of an acknowledgement.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// After this long a frame should be durable.
@@ -17,7 +17,7 @@ const LATE_FOR: Duration = ACK_EVERY.saturating_add(ANSWER_MAX);
 
 /// The ticks of the last seconds.
 #[derive(Debug, Default)]
-pub struct Age {
+pub(crate) struct Age {
     /// Their numbers and times.
     recent: VecDeque<(u64, BootTime)>,
     /// Sequence number of the newest tick that should be durable on the aggregator.
@@ -28,7 +28,7 @@ pub struct Age {
 
 impl Age {
     /// Records a new tick and ages the earlier ones.
-    pub fn pass(&mut self, seq: u64, now: BootTime) {
+    pub(crate) fn pass(&mut self, seq: u64, now: BootTime) {
         self.recent.push_back((seq, now));
         let answered = self.recent.iter().rev().map(|(_, at)| *at).find(|at| now.since(*at) >= ANSWER_MAX);
         let has_waited = |at: BootTime, least: Duration| {

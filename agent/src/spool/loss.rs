@@ -14,7 +14,7 @@ const LOSSES_MAX: usize = 4_096;
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The losses of one agent.
-pub struct Losses {
+pub(crate) struct Losses {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     list: Vec<Loss>,
@@ -22,7 +22,7 @@ pub struct Losses {
 
 impl Losses {
     /// Loads the losses of earlier runs, skipping unreadable lines.
-    pub fn open(disk: Arc<dyn Disk>, directory: &Path) -> io::Result<Losses> {
+    pub(crate) fn open(disk: Arc<dyn Disk>, directory: &Path) -> io::Result<Losses> {
         let path = directory.join(FILE);
         let content = match disk.read(&path, FILE_BYTES_MAX) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -33,12 +33,12 @@ impl Losses {
     }
 
     /// All unreported losses.
-    pub fn all(&self) -> &[Loss] {
+    pub(crate) fn all(&self) -> &[Loss] {
         &self.list
     }
 
     /// Records a loss durably. If the write fails, the loss stays in memory until the process exits.
-    pub fn add(&mut self, loss: Loss) -> io::Result<()> {
+    pub(crate) fn add(&mut self, loss: Loss) -> io::Result<()> {
         let has = |one: &Loss| one.epoch == loss.epoch && one.first <= loss.first && loss.last <= one.last;
         if self.list.iter().any(has) {
             return Ok(());
@@ -58,7 +58,7 @@ impl Losses {
     }
 
     /// Removes the losses that the aggregator has acknowledged.
-    pub fn settle(&mut self, known: &Known) -> io::Result<()> {
+    pub(crate) fn settle(&mut self, known: &Known) -> io::Result<()> {
         let before = self.list.len();
         self.list.retain(|loss| loss.epoch != known.epoch || !known.covers(loss.first, loss.last));
         if self.list.len() == before { Ok(()) } else { self.write() }

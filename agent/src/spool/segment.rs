@@ -40,7 +40,7 @@ const FRAME: u8 = 3;
 
 /// Why a tick could not be spooled.
 #[derive(Debug, thiserror::Error)]
-pub enum PieceError {
+pub(crate) enum PieceError {
     /// It cannot be encoded.
     #[error("failed to encode frame {0}")]
     Encode(u64, #[source] CellError),
@@ -51,7 +51,7 @@ pub enum PieceError {
 
 /// A segment's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The file's path.
     pub path: PathBuf,
     /// The epoch of its frames.
@@ -69,7 +69,7 @@ pub struct Entry {
 }
 
 /// The segment being written.
-pub struct Open {
+pub(crate) struct Open {
     journal: Journal,
     stretch: TickSequence,
     writer: SessionWriter,
@@ -83,7 +83,7 @@ pub struct Open {
 
 impl Open {
     /// Starts a segment with the series registered before frame `first`. The file is created with the first tick.
-    pub fn begin(
+    pub(crate) fn begin(
         (disk, directory): (Arc<dyn Disk>, &Path),
         (epoch, boot_id): (Epoch, [u8; 16]),
         (base, first): (&Catalogue, u64),
@@ -112,7 +112,7 @@ impl Open {
     }
 
     /// Appends a tick and writes it to the kernel, so that it survives a process crash.
-    pub fn tick(&mut self, tick: &Tick) -> Result<(), PieceError> {
+    pub(crate) fn tick(&mut self, tick: &Tick) -> Result<(), PieceError> {
         let mut messages = Vec::new();
         let encoded = self.stretch.tick(tick, 0, &mut messages);
         encoded.map_err(|source| PieceError::Encode(tick.seq, source))?;
@@ -144,22 +144,22 @@ impl Open {
     }
 
     /// Makes the segment durable.
-    pub fn sync(&mut self) -> Result<(), PieceError> {
+    pub(crate) fn sync(&mut self) -> Result<(), PieceError> {
         Ok(self.journal.sync()?)
     }
 
     /// The file's path. The file exists only after the first write.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         self.journal.path()
     }
 
     /// Whether the next tick needs a new segment.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.last + 1 >= self.first + self.frames_max || self.journal.bytes() >= self.bytes_max
     }
 
     /// The segment's metadata; `None` before its first tick.
-    pub fn entry(&self) -> Option<Entry> {
+    pub(crate) fn entry(&self) -> Option<Entry> {
         let (path, bytes) = (self.journal.path().to_owned(), self.journal.bytes());
         let (epoch, first, last, collected_total) = (self.epoch, self.first, self.last, self.collected_total);
         let entry = Entry { path, epoch, first, last, collected_total, bytes, is_synced: false };
@@ -175,7 +175,7 @@ fn frames_max(base: &Catalogue) -> u64 {
 
 /// A segment read from disk.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Read {
+pub(crate) struct Read {
     boot_id: [u8; 16],
     messages: Vec<u8>,
     /// The last frame that can be sent; `None` if none can.
@@ -188,14 +188,14 @@ pub struct Read {
 
 impl Read {
     /// Compresses the segment for backfill.
-    pub fn pack(&self, epoch: Epoch) -> io::Result<backfill::Piece> {
+    pub(crate) fn pack(&self, epoch: Epoch) -> io::Result<backfill::Piece> {
         let packed = Bytes::from(pack(&self.messages)?);
         Ok(backfill::Piece { epoch, boot_id: self.boot_id, packed })
     }
 }
 
 /// Parses the epoch and first frame from a file name; `None` if it is not a segment.
-pub fn named(name: &OsStr) -> Option<(Epoch, u64)> {
+pub(crate) fn named(name: &OsStr) -> Option<(Epoch, u64)> {
     let (stem, _) = parse_name(name)?;
     let mut numbers = stem.split('-').map(|digits| u64::from_str_radix(digits, 16).ok());
     let (order, nonce, first) = (numbers.next()??, numbers.next()??, numbers.next()??);
@@ -203,7 +203,7 @@ pub fn named(name: &OsStr) -> Option<(Epoch, u64)> {
 }
 
 /// Reads a segment up to the first corruption.
-pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<(Read, u64)> {
+pub(crate) fn read(disk: &dyn Disk, path: &Path) -> io::Result<(Read, u64)> {
     let salt = path.file_name().and_then(parse_name).map(|(_, salt)| salt);
     let salt = salt.ok_or_else(|| io::Error::other("not a spool segment file name"))?;
     let content = disk.read(path, FILE_BYTES_MAX)?;

@@ -61,7 +61,7 @@ pub(crate) struct Container {
 
 impl Container {
     /// The container of a log file. Without a configuration, its name is its short ID.
-    pub fn of(log: &Path) -> Container {
+    pub(crate) fn of(log: &Path) -> Container {
         let content =
             SystemDisk.read(&log.with_file_name("config.v2.json"), CONFIG_BYTES_MAX).unwrap_or_default();
         let config: Value = serde_json::from_slice(&content).unwrap_or_default();

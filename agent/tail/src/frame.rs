@@ -33,7 +33,7 @@ pub(crate) struct Framing<'a> {
 
 impl Framing<'_> {
     /// Passes records to `emit` until it returns `false`, and returns the number of bytes that they used.
-    pub fn frame(&self, chunk: &[u8], mut emit: impl FnMut(&Piece<'_>) -> bool) -> usize {
+    pub(crate) fn frame(&self, chunk: &[u8], mut emit: impl FnMut(&Piece<'_>) -> bool) -> usize {
         let (mut at, mut used) = (0, 0);
         let (mut pending, mut next) = (Vec::<Piece<'_>>::new(), Vec::new());
         let mut flush =

@@ -28,7 +28,7 @@ impl Misses {
         }
     }
 
-    pub fn never_matches(&self) -> bool {
+    pub(crate) fn never_matches(&self) -> bool {
         self.0.load(Relaxed) == MISSES_MAX
     }
 }
@@ -45,7 +45,7 @@ pub(crate) struct Parser {
 }
 
 impl Parser {
-    pub fn new(config: &FileConfig, regex: Option<Regex>, time: TimeParser) -> Result<Parser, String> {
+    pub(crate) fn new(config: &FileConfig, regex: Option<Regex>, time: TimeParser) -> Result<Parser, String> {
         let (time_field, level_field) = (config.time_field.clone(), config.level_field.clone());
         let (regex_misses, time_format_misses) = Default::default();
         let parser = Parser {
@@ -73,7 +73,7 @@ impl Parser {
     }
 
     /// The record's own time, if it has one, and its level.
-    pub fn parse(&self, text: &str, now_ns: i64) -> (Option<i64>, Level) {
+    pub(crate) fn parse(&self, text: &str, now_ns: i64) -> (Option<i64>, Level) {
         let first_line = || &text[..memchr::memchr(b'\n', text.as_bytes()).unwrap_or(text.len())];
         let is_json = || text.trim_ascii_start().starts_with('{');
         let (at_ns, level) = match (&self.regex, self.format) {

@@ -23,7 +23,7 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    pub fn unreadable(path: &Path, error: &io::Error) -> Problem {
+    pub(crate) fn unreadable(path: &Path, error: &io::Error) -> Problem {
         let advice = match error.kind() {
             io::ErrorKind::PermissionDenied => access_advice(path),
             io::ErrorKind::InvalidInput | io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
@@ -37,11 +37,11 @@ impl Problem {
         Problem { text: format!("cannot read `{}`: {error}", path.display()), advice }
     }
 
-    pub fn is_denied(&self) -> bool {
+    pub(crate) fn is_denied(&self) -> bool {
         self.advice.ends_with(DROP_IN)
     }
 
-    pub fn no_journalctl(error: &io::Error) -> Problem {
+    pub(crate) fn no_journalctl(error: &io::Error) -> Problem {
         let advice = "install systemd's journalctl, or disable [logs.journal]".to_owned();
         Problem { text: format!("cannot run `journalctl`: {error}"), advice }
     }
@@ -67,7 +67,12 @@ pub(crate) struct Problems(BTreeMap<Problem, Option<BootTime>>);
 
 impl Problems {
     /// Replaces the current problems. `labels` are those of the source.
-    pub fn update(&mut self, current: impl IntoIterator<Item = Problem>, labels: &Labels, sink: &mut Sink) {
+    pub(crate) fn update(
+        &mut self,
+        current: impl IntoIterator<Item = Problem>,
+        labels: &Labels,
+        sink: &mut Sink,
+    ) {
         let (was_failing, source) = (self.is_failing(), labels.get("job"));
         let mut before = std::mem::take(&mut self.0);
         for problem in current.into_iter().take(PROBLEMS_MAX) {
@@ -86,7 +91,7 @@ impl Problems {
         }
     }
 
-    pub fn is_failing(&self) -> bool {
+    pub(crate) fn is_failing(&self) -> bool {
         self.0.values().any(Option::is_none)
     }
 }

@@ -45,17 +45,17 @@ pub(crate) struct Sink {
 }
 
 impl Sink {
-    pub fn new(now: Now) -> Sink {
+    pub(crate) fn new(now: Now) -> Sink {
         let (redactor, batch, positions) = Default::default();
         Sink { now, skew_ns: 0, redactor, batch, label_bytes: 0, positions, read_ns: 0 }
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.batch.bytes() + self.label_bytes >= BATCH_BYTES
     }
 
     /// The number of a stream, valid until the batch is sealed.
-    pub fn stream(&mut self, labels: &Labels) -> usize {
+    pub(crate) fn stream(&mut self, labels: &Labels) -> usize {
         let known = self.batch.streams().len();
         let number = self.batch.stream(labels);
         if number == known {
@@ -65,7 +65,13 @@ impl Sink {
     }
 
     /// Redacts a record and adds it, as several entries if it is too long for one.
-    pub fn push(&mut self, stream: usize, line: &Line<'_>, in_private_key: &mut bool, counts: &mut Counts) {
+    pub(crate) fn push(
+        &mut self,
+        stream: usize,
+        line: &Line<'_>,
+        in_private_key: &mut bool,
+        counts: &mut Counts,
+    ) {
         let limit = self.now.wall.0.saturating_add(FUTURE_NS_MAX);
         let at_ns = line.at_ns.filter(|at_ns| *at_ns <= limit).unwrap_or_else(|| {
             let has_clock_stepped_back = self.read_ns > limit;
@@ -87,7 +93,13 @@ impl Sink {
     }
 
     /// Declares that lines of the streams with these labels may be lost.
-    pub fn gap(&mut self, cause: &str, detail: String, labels: &Labels, range_ns: RangeInclusive<i64>) {
+    pub(crate) fn gap(
+        &mut self,
+        cause: &str,
+        detail: String,
+        labels: &Labels,
+        range_ns: RangeInclusive<i64>,
+    ) {
         let stream = labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         // `self.now` was read at the start of the step, and the loss may have happened since.
         let now_ns = self.now.wall.0.max(SystemClock.now().wall.0);
@@ -98,16 +110,16 @@ impl Sink {
     }
 
     /// Sets a position, which becomes durable together with the batch.
-    pub fn save(&mut self, key: String, position: &impl serde::Serialize) {
+    pub(crate) fn save(&mut self, key: String, position: &impl serde::Serialize) {
         self.positions.insert(key, serde_json::to_value(position).unwrap_or_default());
     }
 
-    pub fn forget(&mut self, key: String) {
+    pub(crate) fn forget(&mut self, key: String) {
         self.positions.insert(key, Value::Null);
     }
 
     /// Takes what was added since the last call, if anything.
-    pub fn seal(&mut self) -> io::Result<Option<Record>> {
+    pub(crate) fn seal(&mut self) -> io::Result<Option<Record>> {
         if self.batch.is_empty() && self.positions.is_empty() {
             return Ok(None);
         }

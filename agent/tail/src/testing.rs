@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 #[derive(Debug)]
-pub struct Stored {
+pub(crate) struct Stored {
     pub labels: Labels,
     pub at_ns: i64,
     pub level: Level,
@@ -22,7 +22,7 @@ pub struct Stored {
     pub metadata: String,
 }
 
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub disk: MemoryDisk,
     pub stored: Vec<Stored>,
     pub gaps: Vec<Gap>,
@@ -39,7 +39,7 @@ pub struct Fixture {
 
 impl Fixture {
     /// `DIR` in the configuration stands for the directory. The collector starts with the first step.
-    pub fn new(config: &str) -> Fixture {
+    pub(crate) fn new(config: &str) -> Fixture {
         Fixture {
             disk: MemoryDisk::default(),
             stored: Vec::new(),
@@ -54,11 +54,11 @@ impl Fixture {
         }
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    pub fn append(&self, name: &str, content: impl AsRef<[u8]>) {
+    pub(crate) fn append(&self, name: &str, content: impl AsRef<[u8]>) {
         std::fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
         let mut file = OpenOptions::new().append(true).create(true).open(self.path(name)).unwrap();
         file.write_all(content.as_ref()).unwrap();
@@ -69,18 +69,18 @@ impl Fixture {
         Settings::new(&toml::from_str(&text).unwrap()).unwrap()
     }
 
-    pub fn reload(&mut self, config: &str) {
+    pub(crate) fn reload(&mut self, config: &str) {
         config.clone_into(&mut self.config);
         let settings = self.settings();
         self.running.as_mut().unwrap().0.configure(settings);
     }
 
-    pub fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.running = None;
     }
 
     /// Advances the clock, takes one step and delivers the batches. Returns whether more is waiting.
-    pub fn step(&mut self, advance: Duration) -> bool {
+    pub(crate) fn step(&mut self, advance: Duration) -> bool {
         self.skipped += advance;
         let now = SystemClock.now();
         let now = Now { boot: now.boot + self.skipped, wall: WallTime(now.wall.0 - self.lag_ns) };
@@ -119,26 +119,26 @@ impl Fixture {
     }
 
     /// Runs until all timeouts for incomplete lines and lost files have passed.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         for _ in 0..4 {
             self.step(Duration::from_secs(5));
             while self.step(Duration::ZERO) {}
         }
     }
 
-    pub fn lines(&self) -> Vec<&str> {
+    pub(crate) fn lines(&self) -> Vec<&str> {
         self.stored.iter().map(|stored| stored.line.as_str()).collect()
     }
 
-    pub fn causes(&self) -> Vec<&str> {
+    pub(crate) fn causes(&self) -> Vec<&str> {
         self.gaps.iter().map(|gap| gap.cause.as_str()).collect()
     }
 
-    pub fn warnings(&self) -> Vec<&'static str> {
+    pub(crate) fn warnings(&self) -> Vec<&'static str> {
         self.running.as_ref().unwrap().0.warnings()
     }
 
-    pub fn metric(&mut self, series: &str) -> f64 {
+    pub(crate) fn metric(&mut self, series: &str) -> f64 {
         let samples = LatestSamples::default();
         let mut appender = samples.appender(Duration::from_secs(1));
         self.running.as_mut().unwrap().0.report(&mut *appender);

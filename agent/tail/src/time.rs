@@ -31,7 +31,7 @@ pub(crate) struct TimeParser {
 type Written = (DateTime, Zone);
 
 impl TimeParser {
-    pub fn new(format: &str, zone: &str) -> Result<TimeParser, String> {
+    pub(crate) fn new(format: &str, zone: &str) -> Result<TimeParser, String> {
         let zone = match zone {
             "" => TimeZone::try_system().unwrap_or(TimeZone::UTC),
             "UTC" => TimeZone::UTC,
@@ -59,18 +59,18 @@ impl TimeParser {
         Ok(TimeParser { format, zone, ambiguous_zone: OnceLock::new() })
     }
 
-    pub fn has_custom_format(&self) -> bool {
+    pub(crate) fn has_custom_format(&self) -> bool {
         matches!(self.format, Format::Strftime(_))
     }
 
     /// The time in a field's value.
-    pub fn of_field(&self, value: &str, now_ns: i64) -> Option<i64> {
+    pub(crate) fn of_field(&self, value: &str, now_ns: i64) -> Option<i64> {
         let number = || matches!(self.format, Format::Auto).then(|| unix(value.as_bytes()))?;
         self.at_start(value, now_ns).or_else(number)
     }
 
     /// The time at the start of plain text, or where an access log, Redis or a coloured line has it.
-    pub fn in_text(&self, line: &str, now_ns: i64) -> Option<i64> {
+    pub(crate) fn in_text(&self, line: &str, now_ns: i64) -> Option<i64> {
         self.at_start(line, now_ns).or_else(|| {
             let prefix = &line.as_bytes()[..line.len().min(ACCESS_PREFIX_BYTES)];
             let bracket = memchr::memchr2(b'[', 0x1b, prefix).and_then(|at| match prefix[at] {

@@ -63,7 +63,7 @@ const ABBREVIATIONS: [(&str, Option<i32>); 46] = [
 
 impl Zone {
     /// The zone that the first word of the text abbreviates.
-    pub fn named(text: &[u8]) -> Zone {
+    pub(crate) fn named(text: &[u8]) -> Zone {
         let (word, after) =
             text.split_at(text.iter().take(4).take_while(|byte| byte.is_ascii_uppercase()).count());
         // The last letter rules out the common levels without a search.

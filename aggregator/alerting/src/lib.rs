@@ -131,11 +131,11 @@ mod number {
     use serde::{Deserialize, Deserializer, Serializer, de};
     use std::borrow::Cow;
 
-    pub fn serialize<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
         to.collect_str(value)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
         Cow::<str>::deserialize(from)?.parse().map_err(de::Error::custom)
     }
 }

@@ -26,7 +26,7 @@ use worker::Workers;
 
 /// How much a query reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Weight {
+pub(crate) enum Weight {
     /// A short time range.
     Light,
     /// A short range, but it scans all series or was slow last time, so it starts at low priority.
@@ -40,14 +40,14 @@ const LIGHT_MS_MAX: i64 = 6 * 3_600_000;
 
 impl Weight {
     /// Classifies a query by the time span it reads from each series.
-    pub fn of(span_ms: i64) -> Weight {
+    pub(crate) fn of(span_ms: i64) -> Weight {
         if span_ms > LIGHT_MS_MAX { Weight::Heavy } else { Weight::Light }
     }
 }
 
 /// Schedules waiting and running queries.
 #[derive(Clone)]
-pub struct Scheduler {
+pub(crate) struct Scheduler {
     limits: Current,
     refusals: Refusals,
     light: ResizableSemaphore,
@@ -58,7 +58,7 @@ pub struct Scheduler {
 
 impl Scheduler {
     /// Creates an idle scheduler.
-    pub fn new(limits: Current, refusals: Refusals) -> Scheduler {
+    pub(crate) fn new(limits: Current, refusals: Refusals) -> Scheduler {
         let (light, heavy, long, workers) = Default::default();
         Scheduler { limits, refusals, light, heavy, long, workers }
     }
@@ -67,7 +67,7 @@ impl Scheduler {
     ///
     /// # Errors
     /// The wait or the query timed out, or `work` failed.
-    pub async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         weight: Weight,
         limit: Option<Duration>,
@@ -116,7 +116,7 @@ impl Scheduler {
     }
 
     /// The rejection counters.
-    pub fn refusals(&self) -> Refusals {
+    pub(crate) fn refusals(&self) -> Refusals {
         self.refusals.clone()
     }
 }

@@ -89,7 +89,7 @@ impl Definition {
 
 impl Central {
     /// Places a valid check on the aggregator or on the members that it selects.
-    pub fn new(check: &Check, origin: Origin, members: &[Member], now: WallTime) -> Central {
+    pub(crate) fn new(check: &Check, origin: Origin, members: &[Member], now: WallTime) -> Central {
         let nodes = Some(&check.locations).filter(|text| !text.is_empty()).map(|text| {
             let selector = NodeSelector::parse(text).ok();
             let is_selected = |member: &&Member| selector.as_ref().is_some_and(|it| it.matches(member));
@@ -107,7 +107,7 @@ impl Central {
     }
 
     /// Whether only other shards run it. One that selects no node anywhere is reported by a single shard.
-    pub fn is_elsewhere(&self, roster: &AuthCache) -> bool {
+    pub(crate) fn is_elsewhere(&self, roster: &AuthCache) -> bool {
         let selects_foreign = || {
             let selector = NodeSelector::parse(&self.check().locations);
             selector.is_ok_and(|it| roster.foreign_members().iter().any(|member| it.matches(member)))
@@ -116,18 +116,18 @@ impl Central {
             && (other_shard(self.check(), roster).is_some() || self.nodes.is_some() && selects_foreign())
     }
 
-    pub fn check(&self) -> &Check {
+    pub(crate) fn check(&self) -> &Check {
         &self.assigned.check
     }
 
     /// Whether both run the same check at the same locations.
-    pub fn is_same(&self, other: &Central) -> bool {
+    pub(crate) fn is_same(&self, other: &Central) -> bool {
         let ids = |central: &Central| central.nodes.iter().flatten().map(|node| node.id).collect::<Vec<_>>();
         (&self.assigned, self.origin, ids(self)) == (&other.assigned, other.origin, ids(other))
     }
 
     /// The job for the aggregator's own runner. One from the API may contact only what `api` allows.
-    pub fn job(&self, api: &Dialer) -> Option<Job> {
+    pub(crate) fn job(&self, api: &Dialer) -> Option<Job> {
         self.nodes.is_none().then(|| match self.origin {
             Origin::Config => Job::local(self.check().clone()),
             _ => Job::assigned(&format!("{ASSIGNMENT_PREFIX}{}", self.check().name), &self.assigned, api),

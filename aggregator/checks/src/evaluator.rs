@@ -27,7 +27,7 @@ pub(crate) struct Evaluator {
 }
 
 impl Evaluator {
-    pub fn evaluate(&mut self, sources: Sources<'_>) {
+    pub(crate) fn evaluate(&mut self, sources: Sources<'_>) {
         let groups = collect(sources);
         let (mut services, mut instances) = (Vec::new(), BTreeMap::new());
         for (name, groups) in &groups {

@@ -96,7 +96,7 @@ pub(crate) fn add_instances<'a>(
 }
 
 impl<'a> Instance<'a> {
-    pub fn finding(&self, kind: Kind, now: WallTime) -> Finding {
+    pub(crate) fn finding(&self, kind: Kind, now: WallTime) -> Finding {
         let worst = self.locations.iter().filter_map(|location| location.state()).max();
         let is_pending = self.locations.iter().any(|location| location.is_pending());
         let holds = |status| Finding::Holds(reason(&self.locations, status));
@@ -119,7 +119,7 @@ impl<'a> Instance<'a> {
     }
 
     /// How long a problem must hold before it is raised.
-    pub fn delay(&self, kind: Kind) -> Duration {
+    pub(crate) fn delay(&self, kind: Kind) -> Duration {
         let own = self.settings.for_duration.map(|period| period.duration());
         match kind {
             Kind::Down if is_push(self.settings) => own.unwrap_or_default(),
@@ -132,32 +132,32 @@ impl<'a> Instance<'a> {
         }
     }
 
-    pub fn severity(&self, kind: Kind) -> Severity {
+    pub(crate) fn severity(&self, kind: Kind) -> Severity {
         let own = self.settings.severity;
         if kind == Kind::Down { own } else { own.min(Severity::Warning) }
     }
 
     /// The longest time between two results.
-    pub fn period(&self) -> Duration {
+    pub(crate) fn period(&self) -> Duration {
         self.settings.interval.duration().saturating_add(self.settings.timeout.duration())
     }
 
-    pub fn runs(&self) -> impl Iterator<Item = Run<'a>> + Clone {
+    pub(crate) fn runs(&self) -> impl Iterator<Item = Run<'a>> + Clone {
         self.locations.iter().flat_map(|location| location.runs())
     }
 
     /// Whether it fails, and only because nothing answers.
-    pub fn is_silent(&self) -> bool {
+    pub(crate) fn is_silent(&self) -> bool {
         self.failed().next().is_some() && self.failed().all(|run| run.is_silent())
     }
 
     /// The node that runs a host-local check.
-    pub fn own_node(&self) -> Option<&'a NodeVerdict> {
+    pub(crate) fn own_node(&self) -> Option<&'a NodeVerdict> {
         self.locations.first().filter(|location| location.is_host_local())?.node
     }
 
     /// The host and port of its failing endpoints, or of all if none fails. `None` if they are on several hosts.
-    pub fn target(&self) -> Option<(Host<'a>, Option<u16>)> {
+    pub(crate) fn target(&self) -> Option<(Host<'a>, Option<u16>)> {
         let addresses = self.relevant().map(|run| run.report.address);
         let port = single(addresses.clone().map(|address| Some(address?.port())));
         match self.own_node() {
@@ -167,7 +167,7 @@ impl<'a> Instance<'a> {
     }
 
     /// The node that those endpoints are on.
-    pub fn node(&self, hosts: &Hosts<'a>) -> Option<&'a NodeVerdict> {
+    pub(crate) fn node(&self, hosts: &Hosts<'a>) -> Option<&'a NodeVerdict> {
         let found = || {
             let nodes = self.relevant().map(|run| hosts.of(run.report));
             single(nodes.clone().map(|node| Some(node?.member.id))).and(nodes.flatten().next())

@@ -122,7 +122,7 @@ impl CheckError {
 
 impl Defined {
     /// The active checks, by name.
-    pub fn active(&self) -> impl Iterator<Item = (&Check, Origin)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (&Check, Origin)> {
         let api = self.api.values().map(|check| (check, Origin::Api));
         let all = api.chain(self.settings.checks.iter().map(|check| (check, Origin::Config)));
         all.map(|entry| (&entry.0.name, entry)).collect::<BTreeMap<_, _>>().into_values()

@@ -47,19 +47,19 @@ impl JobRun {
 
 impl Heartbeat {
     /// The state of a check that was just created.
-    pub fn awaited(now: WallTime) -> Heartbeat {
+    pub(crate) fn awaited(now: WallTime) -> Heartbeat {
         Heartbeat { period_start: now, ..Heartbeat::default() }
     }
 
     /// The state after a heartbeat.
-    pub fn received(run: &JobRun, now: WallTime) -> Heartbeat {
+    pub(crate) fn received(run: &JobRun, now: WallTime) -> Heartbeat {
         Heartbeat { last: Some(now), failure: run.failure.clone(), period_start: now, is_extended: false }
     }
 
     /// Restarts the period if the aggregator may have missed a heartbeat while it was not running, and returns whether
     /// it did. A second restart needs the deadline itself to fall in the downtime, or frequent restarts of the
     /// aggregator would hide a job that never runs.
-    pub fn excuse(&mut self, check: &Check, downtime: &Range<WallTime>) -> bool {
+    pub(crate) fn excuse(&mut self, check: &Check, downtime: &Range<WallTime>) -> bool {
         let deadline = self.deadline(check);
         let expected_from =
             if self.is_extended { deadline } else { after(self.period_start, check.interval.duration() / 2) };
@@ -71,7 +71,7 @@ impl Heartbeat {
     }
 
     /// The result of the check. It has no state while the first heartbeat is awaited.
-    pub fn report(&self, check: &Check, now: WallTime) -> CheckReport {
+    pub(crate) fn report(&self, check: &Check, now: WallTime) -> CheckReport {
         let (interval, deadline) = (check.interval, self.deadline(check));
         let expected = format!("expected every {interval}, with a grace of {}", grace(check));
         let (result, message) = match (self.last, &self.failure) {

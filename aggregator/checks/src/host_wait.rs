@@ -43,7 +43,7 @@ struct Neighbour {
 pub(crate) struct Neighbours<'a>(HashMap<Host<'a>, Vec<Neighbour>>);
 
 impl<'a> Neighbours<'a> {
-    pub fn new(
+    pub(crate) fn new(
         all: &BTreeMap<InstanceKey, Instance<'a>>,
         stage: impl Fn(&InstanceKey) -> Stage,
     ) -> Neighbours<'a> {
@@ -68,7 +68,7 @@ impl<'a> Neighbours<'a> {
     }
 
     /// Whether a service that has been silent since `since` should wait for others that may join it by `deadline`.
-    pub fn delays_alert(
+    pub(crate) fn delays_alert(
         &self,
         instance: &Instance<'a>,
         (since, deadline): (WallTime, WallTime),
@@ -90,7 +90,7 @@ impl<'a> Neighbours<'a> {
     }
 
     /// Whether a service that recovered at `since` should wait for others that have not been checked since.
-    pub fn delays_resolution(&self, instance: &Instance<'a>, since: WallTime) -> bool {
+    pub(crate) fn delays_resolution(&self, instance: &Instance<'a>, since: WallTime) -> bool {
         let others = instance.target().and_then(|(host, _)| self.0.get(&host)).map_or(&[][..], Vec::as_slice);
         // A run that began before the recovery fails up to its timeout later.
         let may_join = |other: &Neighbour| {

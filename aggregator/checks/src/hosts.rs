@@ -14,17 +14,17 @@ pub(crate) struct Hosts<'a> {
 }
 
 impl<'a> Hosts<'a> {
-    pub fn new(sources: Sources<'a>) -> Hosts<'a> {
+    pub(crate) fn new(sources: Sources<'a>) -> Hosts<'a> {
         Hosts { sources, index: OnceCell::new() }
     }
 
     /// The node that the check's `node` label names.
-    pub fn labelled(&self, settings: &CheckReport) -> Option<&'a NodeVerdict> {
+    pub(crate) fn labelled(&self, settings: &CheckReport) -> Option<&'a NodeVerdict> {
         self.sources.snapshot.node(settings.labels.get("node")?)
     }
 
     /// The node whose name or hostname is the report's host, or whose agent connects from the report's address.
-    pub fn of(&self, report: &CheckReport) -> Option<&'a NodeVerdict> {
+    pub(crate) fn of(&self, report: &CheckReport) -> Option<&'a NodeVerdict> {
         let index = self.index.get_or_init(|| self.build());
         let address = report.address.map(|address| address.ip().to_canonical().to_string());
         [Some(report.host.to_ascii_lowercase()), address].into_iter().find_map(|key| *index.get(&key?)?)

@@ -77,11 +77,11 @@ pub(crate) struct Scene<'a, 'b> {
 
 impl Problems {
     /// Continues with the open problems of the previous run.
-    pub fn restore(open: BTreeMap<Key, Problem>) -> Problems {
+    pub(crate) fn restore(open: BTreeMap<Key, Problem>) -> Problems {
         Problems { open, ..Problems::default() }
     }
 
-    pub fn update<'a>(&mut self, scene: &Scene<'a, '_>) {
+    pub(crate) fn update<'a>(&mut self, scene: &Scene<'a, '_>) {
         let (was_pending, mut due) = (std::mem::take(&mut self.pending), Vec::new());
         for (name, instance) in scene.instances {
             for kind in Kind::ALL {

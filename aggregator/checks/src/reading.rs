@@ -92,7 +92,7 @@ pub(crate) enum GapKind {
 
 impl Reports {
     /// Replaces the reports of one location. One that has not changed keeps its arrival time.
-    pub fn set<'a>(
+    pub(crate) fn set<'a>(
         &mut self,
         node: Option<NodeId>,
         reports: impl Iterator<Item = (&'a str, &'a CheckReport)>,
@@ -110,34 +110,34 @@ impl Reports {
     }
 
     /// Drops the reports of the nodes that fail `keep`.
-    pub fn retain(&mut self, keep: impl Fn(NodeId) -> bool) {
+    pub(crate) fn retain(&mut self, keep: impl Fn(NodeId) -> bool) {
         self.0.retain(|node, _| node.is_none_or(&keep));
     }
 }
 
 impl Run<'_> {
     /// Whether it failed without any answer from the endpoint.
-    pub fn is_silent(&self) -> bool {
+    pub(crate) fn is_silent(&self) -> bool {
         self.state == State::Down && SILENT.contains(&&*self.report.reason)
     }
 
-    pub fn message(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         bounded(&self.report.message, MESSAGE_BYTES_MAX)
     }
 }
 
 impl<'a> Location<'a> {
-    pub fn name(&self) -> &'a str {
+    pub(crate) fn name(&self) -> &'a str {
         self.node.map_or("aggregator", |node| node.member.name.as_str())
     }
 
     /// The current results.
-    pub fn runs(&self) -> impl Iterator<Item = Run<'a>> + Clone {
+    pub(crate) fn runs(&self) -> impl Iterator<Item = Run<'a>> + Clone {
         self.readings.iter().filter_map(|reading| reading.run.as_ref().ok().copied())
     }
 
     /// Whether a result is missing for this kind of reason. An agent reports an endpoint only after its first run.
-    pub fn has_gap(&self, kind: GapKind) -> bool {
+    pub(crate) fn has_gap(&self, kind: GapKind) -> bool {
         let is_unreported = self.readings.len() < self.settings.endpoint_count as usize;
         let mut gaps = self.readings.iter().filter_map(|reading| reading.run.as_ref().err());
         gaps.any(|gap| gap.kind == kind) || (kind == GapKind::Pending && is_unreported)

@@ -17,23 +17,23 @@ const REMOVALS_MAX: usize = 10_000;
 pub(crate) struct Removals(BTreeMap<(InstanceKey, Kind), (WallTime, bool)>);
 
 impl Removals {
-    pub fn record(&mut self, key: (InstanceKey, Kind), is_replaced: bool, now: WallTime) {
+    pub(crate) fn record(&mut self, key: (InstanceKey, Kind), is_replaced: bool, now: WallTime) {
         if self.0.len() < REMOVALS_MAX {
             self.0.insert(key, (now, is_replaced));
         }
     }
 
     /// Forgets the removal of a problem that has opened again.
-    pub fn forget(&mut self, key: &(InstanceKey, Kind)) {
+    pub(crate) fn forget(&mut self, key: &(InstanceKey, Kind)) {
         self.0.remove(key);
     }
 
-    pub fn expire(&mut self, now: WallTime) {
+    pub(crate) fn expire(&mut self, now: WallTime) {
         self.0.retain(|_, (at, _)| now < after(*at, RETENTION));
     }
 
     /// Describes the removal that ended the alert with these labels.
-    pub fn summary(&self, labels: &LabelSet) -> Option<String> {
+    pub(crate) fn summary(&self, labels: &LabelSet) -> Option<String> {
         let kind = Kind::ALL.iter().find(|kind| kind.as_str() == labels.get("problem"))?;
         let [service, instance, location] =
             ["service", "instance", "location"].map(|name| labels.get(name).to_owned());

@@ -13,7 +13,7 @@ pub(crate) struct NodeSelector(Selection);
 
 impl NodeSelector {
     /// Parses PromQL matchers, with or without braces.
-    pub fn parse(text: &str) -> Result<NodeSelector, String> {
+    pub(crate) fn parse(text: &str) -> Result<NodeSelector, String> {
         let text = text.trim();
         let inner = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(text);
         let query = Query::parse(&format!("{METRIC}{{{inner}}}")).ok();
@@ -24,7 +24,7 @@ impl NodeSelector {
         }
     }
 
-    pub fn matches(&self, member: &Member) -> bool {
+    pub(crate) fn matches(&self, member: &Member) -> bool {
         let zone = member.zone.as_deref().unwrap_or_default();
         let own =
             [(NAME, METRIC), ("node", member.name.as_str()), ("cluster", &*member.cluster), ("zone", zone)];

@@ -44,12 +44,12 @@ struct Written {
 }
 
 impl StateSeries {
-    pub fn new(destination: Arc<dyn Appendable>) -> StateSeries {
+    pub(crate) fn new(destination: Arc<dyn Appendable>) -> StateSeries {
         StateSeries { destination, services: BTreeMap::new(), is_refused: false }
     }
 
     /// Writes the services that changed or are due. `services` is sorted by name.
-    pub fn write(&mut self, services: &[Service], now: WallTime) {
+    pub(crate) fn write(&mut self, services: &[Service], now: WallTime) {
         self.services.retain(|name, _| services.binary_search_by(|service| service.name.cmp(name)).is_ok());
         for service in services {
             let shape = Some((service.status, service.response_seconds.is_some()));
@@ -79,7 +79,7 @@ impl StateSeries {
 }
 
 impl ProblemSeries {
-    pub fn new(destination: &dyn Appendable, every: Duration) -> ProblemSeries {
+    pub(crate) fn new(destination: &dyn Appendable, every: Duration) -> ProblemSeries {
         ProblemSeries {
             appender: destination.appender(every),
             list: SeriesList::default(),
@@ -88,18 +88,18 @@ impl ProblemSeries {
     }
 
     /// Sets the problems for the following writes.
-    pub fn set(&mut self, problems: &BTreeMap<(InstanceKey, Kind), Problem>) {
+    pub(crate) fn set(&mut self, problems: &BTreeMap<(InstanceKey, Kind), Problem>) {
         self.list = problems.iter().flat_map(|((key, kind), problem)| specs(key, *kind, problem)).collect();
     }
 
     /// Writes all problems in one batch, so that those that opened together reach the rules together. Call it at a
     /// fixed interval: rule evaluation infers staleness from the spacing of samples.
-    pub fn write(&mut self) {
+    pub(crate) fn write(&mut self) {
         log_once(self.appender.append(&self.list, &vec![1.0; self.list.len()]), &mut self.is_refused);
     }
 
     /// Ends without staleness markers, which would resolve the alerts.
-    pub fn leave_open(self) {
+    pub(crate) fn leave_open(self) {
         std::mem::forget(self.appender);
     }
 }

@@ -18,24 +18,24 @@ pub(crate) struct StateStore {
 }
 
 impl StateStore {
-    pub fn new(registry: Registry) -> StateStore {
+    pub(crate) fn new(registry: Registry) -> StateStore {
         StateStore { registry, unwritten: Arc::default(), is_failing: Arc::default() }
     }
 
     /// Queues a new value, or the removal of an entry.
-    pub fn set(&self, name: String, value: Option<&impl Serialize>) {
+    pub(crate) fn set(&self, name: String, value: Option<&impl Serialize>) {
         self.unwritten().insert(name, value.and_then(|value| serde_json::to_string(value).ok()));
     }
 
     /// Starts a write unless there is nothing to write or one is running.
-    pub fn poll(&self) {
+    pub(crate) fn poll(&self) {
         if !self.unwritten().is_empty() && self.is_failing.try_lock().is_ok() {
             drop(self.flush());
         }
     }
 
     /// Writes everything that is queued, also if the caller stops waiting.
-    pub fn flush(&self) -> JoinHandle<()> {
+    pub(crate) fn flush(&self) -> JoinHandle<()> {
         let store = self.clone();
         tokio::spawn(async move {
             let mut is_failing = store.is_failing.lock().await;

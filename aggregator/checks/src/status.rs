@@ -25,7 +25,7 @@ pub(crate) struct Tally {
 
 impl Location<'_> {
     /// The state of the service as seen from here; `None` if missing results could change it to DOWN or from DOWN.
-    pub fn state(&self) -> Option<State> {
+    pub(crate) fn state(&self) -> Option<State> {
         let (best, worst) =
             (self.runs().map(|run| run.state).min()?, self.runs().map(|run| run.state).max()?);
         let is_complete = self.runs().count() >= self.settings.endpoint_count as usize;
@@ -36,19 +36,19 @@ impl Location<'_> {
         }
     }
 
-    pub fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         self.state().is_none() && self.has_gap(GapKind::Pending)
     }
 
     /// Whether all endpoints are on the host that runs the check, so that each location sees another instance.
-    pub fn is_host_local(&self) -> bool {
+    pub(crate) fn is_host_local(&self) -> bool {
         self.readings.iter().all(|reading| is_host_local(reading.settings))
     }
 }
 
 impl Group<'_> {
     /// Pending locations count towards n. Otherwise the first location to report after a start would decide alone.
-    pub fn tally(&self) -> Tally {
+    pub(crate) fn tally(&self) -> Tally {
         let count = |state| self.locations.iter().filter(|location| location.state() == Some(state)).count();
         let (up, degraded, failing) = (count(State::Up), count(State::Degraded), count(State::Down));
         let pending = self.locations.iter().filter(|location| location.is_pending()).count();
@@ -69,7 +69,7 @@ impl Group<'_> {
 }
 
 impl Reading<'_> {
-    pub fn status(&self) -> Status {
+    pub(crate) fn status(&self) -> Status {
         match self.run.as_ref().map(|run| run.state) {
             Ok(State::Up) => Status::Up,
             Ok(State::Degraded) => Status::Degraded,
@@ -78,7 +78,7 @@ impl Reading<'_> {
         }
     }
 
-    pub fn result(&self, location: &Location<'_>) -> EndpointResult {
+    pub(crate) fn result(&self, location: &Location<'_>) -> EndpointResult {
         let run = self.run.as_ref().ok();
         let response = run.filter(|run| !run.is_silent() && !is_push(self.settings));
         let expiry = run.and_then(|run| run.report.cert_expiry);

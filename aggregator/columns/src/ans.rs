@@ -44,7 +44,7 @@ fn spread(bins: &[Bin], symbols: &mut Vec<u16>, mut each: impl FnMut(usize, usiz
 
 /// Encodes residuals. Reused between columns.
 #[derive(Default)]
-pub struct Encoder {
+pub(crate) struct Encoder {
     /// For each bin: where its states begin in `states`, less its weight; the most state bits that it emits; and the
     /// state below which it emits one less.
     symbols: Vec<(u32, u32, u32)>,
@@ -56,7 +56,7 @@ pub struct Encoder {
 
 impl Encoder {
     /// Appends the table and the stream. `symbols` has the bin of each residual.
-    pub fn write(&mut self, bins: &[Bin], symbols: &[u16], residuals: &[i64], out: &mut Vec<u8>) {
+    pub(crate) fn write(&mut self, bins: &[Bin], symbols: &[u16], residuals: &[i64], out: &mut Vec<u8>) {
         bins::write(bins, out);
         let size = table_size(bins);
         let log = size.ilog2();
@@ -117,7 +117,7 @@ struct Step {
 }
 
 /// Decodes residuals. Reused between columns.
-pub struct Decoder {
+pub(crate) struct Decoder {
     bins: Vec<Bin>,
     spread: Vec<u16>,
     steps: Box<[Step; STATES_MAX]>,
@@ -131,7 +131,7 @@ impl Default for Decoder {
 
 impl Decoder {
     /// Fills `residuals` from the output of [`Encoder::write`].
-    pub fn read(&mut self, mut bytes: &[u8], residuals: &mut [i64]) -> Result<(), BlockError> {
+    pub(crate) fn read(&mut self, mut bytes: &[u8], residuals: &mut [i64]) -> Result<(), BlockError> {
         bins::read(&mut bytes, &mut self.bins)?;
         let log = table_size(&self.bins).ilog2();
         spread(&self.bins, &mut self.spread, |state, symbol, number| {

@@ -14,7 +14,7 @@ use quorate_common::block::BlockError;
 use quorate_common::cell::varint;
 
 /// The weights of a column's bins add up to at most 2 to this power.
-pub const TABLE_LOG_MAX: u32 = 10;
+pub(crate) const TABLE_LOG_MAX: u32 = 10;
 /// What a bin adds to the table, apart from its lower bound.
 const BIN_BITS: f32 = 20.0;
 /// Buckets on each side of the typical residual, at the finest division.
@@ -22,7 +22,7 @@ const SIDE: usize = 512;
 
 /// A range of residuals.
 #[derive(Clone, Copy, Debug)]
-pub struct Bin {
+pub(crate) struct Bin {
     /// The least residual in it.
     pub lower: i64,
     /// The width of an offset from `lower`.
@@ -43,7 +43,7 @@ const EMPTY: Bucket = Bucket { count: 0, least: i64::MAX, most: i64::MIN };
 
 /// Chooses bins. Reused between columns.
 #[derive(Default)]
-pub struct Binner {
+pub(crate) struct Binner {
     /// All empty between columns.
     buckets: Vec<Bucket>,
     used: Vec<(usize, Bucket)>,
@@ -58,7 +58,7 @@ pub struct Binner {
 
 impl Binner {
     /// Fills `bins` and `symbols` for at least one residual.
-    pub fn divide(&mut self, residuals: &[i64], centre: i64) {
+    pub(crate) fn divide(&mut self, residuals: &[i64], centre: i64) {
         self.count(residuals, centre);
         self.merge(residuals.len() as f32);
         self.bins.clear();
@@ -147,7 +147,7 @@ fn normalize(bins: &mut [Bin], total: usize) {
 }
 
 /// Appends the table.
-pub fn write(bins: &[Bin], out: &mut Vec<u8>) {
+pub(crate) fn write(bins: &[Bin], out: &mut Vec<u8>) {
     varint::put(out, bins.len() as u64);
     let mut before = 0;
     for bin in bins {
@@ -159,7 +159,7 @@ pub fn write(bins: &[Bin], out: &mut Vec<u8>) {
 }
 
 /// Parses a table whose weights add up to a valid table size.
-pub fn read(bytes: &mut &[u8], bins: &mut Vec<Bin>) -> Result<(), BlockError> {
+pub(crate) fn read(bytes: &mut &[u8], bins: &mut Vec<Bin>) -> Result<(), BlockError> {
     bins.clear();
     let mut lower = 0_i64;
     for _ in 0..take_count(bytes, 1 << TABLE_LOG_MAX)? {

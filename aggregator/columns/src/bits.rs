@@ -1,10 +1,10 @@
 //! A stream of bits, least significant first.
 
 /// The most bits that one write or read can move: a word, less the offset within a byte.
-pub const STEP_MAX: u32 = 56;
+pub(crate) const STEP_MAX: u32 = 56;
 
 /// Appends bits to a buffer.
-pub struct BitWriter<'a> {
+pub(crate) struct BitWriter<'a> {
     out: &'a mut Vec<u8>,
     position: usize,
     held: u64,
@@ -13,7 +13,7 @@ pub struct BitWriter<'a> {
 
 impl<'a> BitWriter<'a> {
     /// Prepares to append at most `bits_max` bits.
-    pub fn new(out: &'a mut Vec<u8>, bits_max: usize) -> BitWriter<'a> {
+    pub(crate) fn new(out: &'a mut Vec<u8>, bits_max: usize) -> BitWriter<'a> {
         let position = out.len();
         out.resize(position + bits_max / 8 + 2 * size_of::<u64>(), 0);
         BitWriter { out, position, held: 0, count: 0 }
@@ -21,7 +21,7 @@ impl<'a> BitWriter<'a> {
 
     /// Appends a number below 2^`count`, for a count of at most [`STEP_MAX`].
     #[inline]
-    pub fn put(&mut self, number: u64, count: u32) {
+    pub(crate) fn put(&mut self, number: u64, count: u32) {
         self.held |= number << self.count;
         self.count += count;
         self.out[self.position..self.position + 8].copy_from_slice(&self.held.to_le_bytes());
@@ -31,14 +31,14 @@ impl<'a> BitWriter<'a> {
     }
 
     /// Fills the last byte with zeros.
-    pub fn finish(self) {
+    pub(crate) fn finish(self) {
         self.out.truncate(self.position + usize::from(self.count > 0));
     }
 }
 
 /// At least [`STEP_MAX`] bits from a bit position onwards, with zeros past the end.
 #[inline]
-pub fn peek(bytes: &[u8], position: usize) -> u64 {
+pub(crate) fn peek(bytes: &[u8], position: usize) -> u64 {
     let word = match bytes.get(position / 8..position / 8 + 8).and_then(<[u8]>::first_chunk) {
         Some(word) => u64::from_le_bytes(*word),
         None => tail(bytes, position / 8),
@@ -53,6 +53,6 @@ fn tail(bytes: &[u8], at: usize) -> u64 {
 
 /// The lowest `count` bits set, for a count below 64.
 #[inline]
-pub fn mask(count: u32) -> u64 {
+pub(crate) fn mask(count: u32) -> u64 {
     (1 << count) - 1
 }

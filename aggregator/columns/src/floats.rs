@@ -21,7 +21,7 @@ const MAGIC: f64 = 6_755_399_441_055_744.0;
 const MAGIC_BITS: i64 = MAGIC.to_bits().cast_signed();
 
 /// Appends a column of floats, given as their bits.
-pub fn write(cells: &[i64], encoder: &mut integers::Encoder, out: &mut Vec<u8>) {
+pub(crate) fn write(cells: &[i64], encoder: &mut integers::Encoder, out: &mut Vec<u8>) {
     let (mut numbers, mut exceptions, mut scale) = (Vec::with_capacity(cells.len()), Vec::new(), 0);
     // Most columns show their scale in the first value that needs it, so restarts are short.
     while let Some(cell) = cells.get(numbers.len()) {
@@ -62,7 +62,7 @@ fn decimal(cell: i64, scale: usize) -> Option<i64> {
 }
 
 /// Appends the values of a column. `numbers` is a buffer with a place for each row.
-pub fn read(
+pub(crate) fn read(
     mut bytes: &[u8],
     (decoder, numbers): (&mut ans::Decoder, &mut [i64]),
     out: &mut Vec<f64>,
@@ -85,7 +85,7 @@ pub fn read(
 }
 
 /// Appends [`CellForm::value`] of each number of a column of integers, converting several at a time where possible.
-pub fn read_cells(
+pub(crate) fn read_cells(
     bytes: &[u8],
     form: CellForm,
     (decoder, cells): (&mut ans::Decoder, &mut [i64]),

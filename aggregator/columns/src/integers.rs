@@ -19,7 +19,7 @@ const SPARSE_SHARE: usize = 64;
 
 /// Encodes columns, reusing its buffers.
 #[derive(Default)]
-pub struct Encoder {
+pub(crate) struct Encoder {
     deltas: Vec<i64>,
     residuals: Vec<i64>,
     binner: Binner,
@@ -28,7 +28,7 @@ pub struct Encoder {
 
 impl Encoder {
     /// Appends a column of at least one number.
-    pub fn write(&mut self, numbers: &[i64], out: &mut Vec<u8>) {
+    pub(crate) fn write(&mut self, numbers: &[i64], out: &mut Vec<u8>) {
         let Encoder { deltas, residuals, binner, coder } = self;
         let Some((first, rest)) = numbers.split_first() else { return };
         put_signed(out, *first);
@@ -88,7 +88,11 @@ fn gcd_step(stride: u64, rest: u64) -> (u64, u64) {
 }
 
 /// Decodes a column of at least one row. Returns whether it is constant, in which case only the first is set.
-pub fn read(mut bytes: &[u8], decoder: &mut ans::Decoder, numbers: &mut [i64]) -> Result<bool, BlockError> {
+pub(crate) fn read(
+    mut bytes: &[u8],
+    decoder: &mut ans::Decoder,
+    numbers: &mut [i64],
+) -> Result<bool, BlockError> {
     let Some((first, residuals)) = numbers.split_first_mut() else { return Ok(false) };
     *first = take_signed(&mut bytes)?;
     if bytes.is_empty() {

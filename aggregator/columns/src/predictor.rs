@@ -2,7 +2,7 @@
 
 /// How the next number is predicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Predictor {
+pub(crate) enum Predictor {
     /// Not at all: a gauge that is noise around a level.
     None,
     /// It equals the previous one: a gauge that wanders, or a counter with a steady rate.
@@ -13,7 +13,7 @@ pub enum Predictor {
 }
 
 /// By their code in a column, and in order of decoding cost.
-pub const ALL: [Predictor; 5] =
+pub(crate) const ALL: [Predictor; 5] =
     [Predictor::Previous, Predictor::None, Predictor::Trend(0), Predictor::Trend(2), Predictor::Trend(4)];
 
 /// The most residuals from which a predictor's cost is estimated.
@@ -21,7 +21,7 @@ const PROBES_MAX: usize = 520;
 
 impl Predictor {
     /// Appends the residual of each delta.
-    pub fn residuals(self, deltas: &[i64], out: &mut Vec<i64>) {
+    pub(crate) fn residuals(self, deltas: &[i64], out: &mut Vec<i64>) {
         let mut state = 0_i64;
         match self {
             Predictor::Previous => out.extend_from_slice(deltas),
@@ -43,7 +43,7 @@ impl Predictor {
     }
 
     /// Turns residuals back into the numbers after `first`, whose deltas were divided by `stride`.
-    pub fn restore(self, numbers: &mut [i64], first: i64, stride: i64) {
+    pub(crate) fn restore(self, numbers: &mut [i64], first: i64, stride: i64) {
         // The usual stride gets its own loops, without the multiplication.
         match stride {
             1 => self.restore_scaled(numbers, first, |delta| delta),
@@ -77,7 +77,7 @@ impl Predictor {
 }
 
 /// The code of the predictor whose residuals take the fewest bits, and its typical residual.
-pub fn choose(deltas: &[i64], scratch: &mut Vec<i64>) -> (usize, i64) {
+pub(crate) fn choose(deltas: &[i64], scratch: &mut Vec<i64>) -> (usize, i64) {
     // A step of seven does not fall in with the usual periods of a series.
     let step = if deltas.len() < 128 { 1 } else { deltas.len().div_ceil(PROBES_MAX).next_multiple_of(7) };
     let mut best = (f32::MAX, 0, 0);
@@ -115,7 +115,7 @@ fn entropy<'a>(residuals: impl Iterator<Item = &'a i64>, centre: i64) -> f32 {
 
 /// The rank of the bucket of numbers that share their sign and `precision` + 1 leading bits, and the bits that remain.
 #[inline]
-pub fn bucket(number: i64, precision: u32) -> (i64, u32) {
+pub(crate) fn bucket(number: i64, precision: u32) -> (i64, u32) {
     let sign = number >> 63;
     let size = (number ^ sign).cast_unsigned();
     let shift = (size | 1 << precision).ilog2() - precision;
@@ -133,7 +133,7 @@ fn median(numbers: &[i64]) -> i64 {
 
 /// The binary logarithm of a number of at least 1, to within 0.01.
 #[inline]
-pub fn log2(number: f32) -> f32 {
+pub(crate) fn log2(number: f32) -> f32 {
     let bits = number.to_bits().cast_signed();
     let fraction = (bits & 0x7f_ffff) as f32 / 8_388_608.0;
     ((bits >> 23) - 127) as f32 + fraction * (1.346 - 0.346 * fraction)

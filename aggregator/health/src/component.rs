@@ -14,12 +14,12 @@ pub(super) struct RequiredComponents {
 }
 
 impl RequiredComponents {
-    pub fn new(fleet: &FleetRecords, config: watch::Receiver<Config>) -> RequiredComponents {
+    pub(crate) fn new(fleet: &FleetRecords, config: watch::Receiver<Config>) -> RequiredComponents {
         RequiredComponents { records: fleet.view(), config }
     }
 
     /// Catches up with the records, unless no component is required.
-    pub fn refresh(&mut self) {
+    pub(crate) fn refresh(&mut self) {
         let is_needed = !self.config.borrow().required_components.is_empty();
         if is_needed {
             self.records.refresh();
@@ -27,7 +27,7 @@ impl RequiredComponents {
     }
 
     /// The required components that a node has. Most nodes run only some of them, so a missing one is no fault.
-    pub fn of(&self, node: NodeId, name: &NodeName) -> Vec<ComponentHealth> {
+    pub(crate) fn of(&self, node: NodeId, name: &NodeName) -> Vec<ComponentHealth> {
         let Some(records) = self.records.node(node) else { return Vec::new() };
         let config = self.config.borrow();
         components_of(records, name, |component| config.requires(component))

@@ -14,7 +14,7 @@ struct Field<'a> {
 }
 
 /// A mapping. A value of the wrong type is reported as an error, and then counts as absent.
-pub struct Fields<'a> {
+pub(crate) struct Fields<'a> {
     /// Names the mapping in findings, such as ``receiver `team` ``.
     what: String,
     place: Place,
@@ -23,7 +23,7 @@ pub struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    pub fn new(node: &'a Node, what: &str, report: &'a Report) -> Fields<'a> {
+    pub(crate) fn new(node: &'a Node, what: &str, report: &'a Report) -> Fields<'a> {
         let mut all = Fields { what: what.to_owned(), place: node.place, fields: Vec::new(), report };
         let pairs: &[(Node, Node)] = match &node.value {
             Value::Table(pairs) => pairs,
@@ -48,7 +48,7 @@ impl<'a> Fields<'a> {
     }
 
     /// The same mapping under another name.
-    pub fn named(self, what: String) -> Fields<'a> {
+    pub(crate) fn named(self, what: String) -> Fields<'a> {
         Fields { what, ..self }
     }
 
@@ -56,23 +56,23 @@ impl<'a> Fields<'a> {
         self.fields.iter().find(|field| field.key == key)
     }
 
-    pub fn keys(&self) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &'a str> {
         self.fields.iter().map(|field| field.key)
     }
 
     /// Reports something about a key, which it names first.
-    pub fn report(&self, key: &str, level: Level, text: impl Display) {
+    pub(crate) fn report(&self, key: &str, level: Level, text: impl Display) {
         let place = self.find(key).map_or(self.place, |field| field.place);
         self.report.add(place, level, &format!("`{key}` of {} {text}", self.what));
     }
 
     /// Reports something about the whole mapping.
-    pub fn report_whole(&self, level: Level, text: impl Display) {
+    pub(crate) fn report_whole(&self, level: Level, text: impl Display) {
         self.report.add(self.place, level, &format!("{} {text}", self.what));
     }
 
     /// The value of a key, unless it is absent or null.
-    pub fn get(&self, key: &str) -> Option<&'a Node> {
+    pub(crate) fn get(&self, key: &str) -> Option<&'a Node> {
         let field = self.find(key)?;
         field.is_read.set(true);
         Some(field.value).filter(|node| node.value != Value::Nothing)
@@ -93,12 +93,12 @@ impl<'a> Fields<'a> {
     }
 
     /// A string that is not empty.
-    pub fn text(&self, key: &str) -> Option<&'a str> {
+    pub(crate) fn text(&self, key: &str) -> Option<&'a str> {
         self.scalar(key, self.get(key)?).filter(|text| !text.is_empty())
     }
 
     /// As [`Fields::text`], and an error if there is none.
-    pub fn required(&self, key: &str) -> Option<&'a str> {
+    pub(crate) fn required(&self, key: &str) -> Option<&'a str> {
         self.text(key).or_else(|| {
             self.report(key, Level::Error, "is missing");
             None
@@ -106,7 +106,7 @@ impl<'a> Fields<'a> {
     }
 
     /// A boolean of YAML 1.1, which Alertmanager reads.
-    pub fn flag(&self, key: &str) -> Option<bool> {
+    pub(crate) fn flag(&self, key: &str) -> Option<bool> {
         match self.text(key)?.to_ascii_lowercase().as_str() {
             "true" | "yes" | "y" | "on" => Some(true),
             "false" | "no" | "n" | "off" => Some(false),
@@ -117,12 +117,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub fn period(&self, key: &str) -> Option<Period> {
+    pub(crate) fn period(&self, key: &str) -> Option<Period> {
         let text = self.text(key).map(|text| if text == "0" { "0s" } else { text })?;
         text.parse().map_err(|error| self.report(key, Level::Error, format_args!("is invalid: {error}"))).ok()
     }
 
-    pub fn list(&self, key: &str) -> &'a [Node] {
+    pub(crate) fn list(&self, key: &str) -> &'a [Node] {
         let Some(node) = self.get(key) else { return &[] };
         match &node.value {
             Value::List(items) => items,
@@ -133,12 +133,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub fn texts(&self, key: &str) -> Vec<&'a str> {
+    pub(crate) fn texts(&self, key: &str) -> Vec<&'a str> {
         self.list(key).iter().filter_map(|node| self.scalar(key, node)).collect()
     }
 
     /// A nested mapping; empty if the key is absent.
-    pub fn table(&self, key: &str) -> Fields<'a> {
+    pub(crate) fn table(&self, key: &str) -> Fields<'a> {
         let what = format!("`{key}`");
         match self.get(key) {
             Some(node) => Fields::new(node, &what, self.report),
@@ -147,12 +147,12 @@ impl<'a> Fields<'a> {
     }
 
     /// A list of mappings.
-    pub fn tables(&self, key: &str, what: &str) -> Vec<Fields<'a>> {
+    pub(crate) fn tables(&self, key: &str, what: &str) -> Vec<Fields<'a>> {
         self.list(key).iter().map(|node| Fields::new(node, what, self.report)).collect()
     }
 
     /// Reports the keys that were not read and pass the filter, in one finding.
-    pub fn report_unread(&self, is_meant: impl Fn(&str) -> bool, level: Level, text: &str) {
+    pub(crate) fn report_unread(&self, is_meant: impl Fn(&str) -> bool, level: Level, text: &str) {
         let unread = self.fields.iter().filter(|field| !field.is_read.get() && is_meant(field.key));
         let unread: Vec<&Field<'_>> = unread.filter(|field| self.get(field.key).is_some()).collect();
         let keys: Vec<String> = unread.iter().map(|field| format!("`{}`", field.key)).collect();
@@ -163,12 +163,12 @@ impl<'a> Fields<'a> {
     }
 
     /// Reports all keys that were not read. `text` starts with "is".
-    pub fn finish(&self, level: Level, text: &str) {
+    pub(crate) fn finish(&self, level: Level, text: &str) {
         self.report_unread(|_| true, level, text);
     }
 
     /// Rejects the keys that were not read, in a mapping where each key affects who is notified.
-    pub fn reject_unread(&self) {
+    pub(crate) fn reject_unread(&self) {
         self.finish(Level::Error, "is unknown: check the spelling and indentation");
     }
 }

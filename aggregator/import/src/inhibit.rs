@@ -9,7 +9,7 @@ use toml::Table;
 /// How a Quorate rule confirms that a side is meant to match any alert.
 const ANY_ALERT: &str = r#"alertname=~".+""#;
 
-pub fn convert(file: &Fields<'_>) -> Vec<Table> {
+pub(crate) fn convert(file: &Fields<'_>) -> Vec<Table> {
     file.tables("inhibit_rules", "an inhibit rule").iter().map(rule).collect()
 }
 

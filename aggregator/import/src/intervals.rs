@@ -10,12 +10,12 @@ use toml::Table;
 const RANGES: [&str; 4] = ["weekdays", "days_of_month", "months", "years"];
 
 #[derive(Default)]
-pub struct Intervals<'a> {
+pub(crate) struct Intervals<'a> {
     pub names: BTreeSet<&'a str>,
     pub tables: Vec<Table>,
 }
 
-pub fn convert<'a>(file: &Fields<'a>) -> Intervals<'a> {
+pub(crate) fn convert<'a>(file: &Fields<'a>) -> Intervals<'a> {
     let mut all = Intervals::default();
     let lists = ["mute_time_intervals", "time_intervals"].map(|key| file.tables(key, "a time interval"));
     for fields in lists.into_iter().flatten() {

@@ -5,7 +5,7 @@ use crate::report::Level;
 use quorate_notify::matcher::{Dialect, MatchOperator, Matcher, parse_list};
 
 /// All matchers of a route, or of the side of an inhibit rule whose keys start with `prefix`.
-pub fn convert(fields: &Fields<'_>, prefix: &str) -> Vec<Matcher> {
+pub(crate) fn convert(fields: &Fields<'_>, prefix: &str) -> Vec<Matcher> {
     let mut all = Vec::new();
     for (key, how) in [("match", MatchOperator::Is), ("match_re", MatchOperator::Like)] {
         let pairs = fields.table(&format!("{prefix}{key}"));
@@ -34,6 +34,6 @@ pub fn convert(fields: &Fields<'_>, prefix: &str) -> Vec<Matcher> {
 }
 
 /// The matchers as a config value.
-pub fn texts(matchers: &[Matcher]) -> Vec<String> {
+pub(crate) fn texts(matchers: &[Matcher]) -> Vec<String> {
     matchers.iter().map(ToString::to_string).collect()
 }

@@ -50,15 +50,15 @@ impl fmt::Display for Finding {
 
 /// Collects findings. One about a global setting is kept once, however many receivers use the setting.
 #[derive(Default)]
-pub struct Report(RefCell<BTreeSet<Finding>>);
+pub(crate) struct Report(RefCell<BTreeSet<Finding>>);
 
 impl Report {
-    pub fn add(&self, place: Place, level: Level, text: &str) {
+    pub(crate) fn add(&self, place: Place, level: Level, text: &str) {
         self.0.borrow_mut().insert(Finding::new(place, level, text));
     }
 
     /// All findings, or only the errors if there are any.
-    pub fn finish(&self) -> Result<Vec<Finding>, Vec<Finding>> {
+    pub(crate) fn finish(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let (errors, others): (Vec<_>, Vec<_>) =
             self.0.take().into_iter().partition(|finding| finding.level == Level::Error);
         if errors.is_empty() { Ok(others) } else { Err(errors) }

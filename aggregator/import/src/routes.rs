@@ -75,7 +75,7 @@ struct Tree<'a> {
     tables: Vec<Table>,
 }
 
-pub fn convert(file: &Fields<'_>, receivers: &Names<'_>, intervals: &BTreeSet<&str>) -> Vec<Table> {
+pub(crate) fn convert(file: &Fields<'_>, receivers: &Names<'_>, intervals: &BTreeSet<&str>) -> Vec<Table> {
     if file.get("route").is_none() {
         file.report("route", Level::Error, "is missing: expected an Alertmanager configuration");
         return Vec::new();

@@ -43,7 +43,7 @@ impl Selector {
 }
 
 impl Matcher {
-    pub fn matches(&self, value: &str) -> bool {
+    pub(crate) fn matches(&self, value: &str) -> bool {
         self.regex.as_ref().map_or_else(|| value == self.value, |regex| regex.is_match(value))
             != self.is_negated
     }

@@ -14,7 +14,7 @@ pub(crate) enum Unit {
 
 impl Unit {
     /// The error becomes `__error_details__`.
-    pub fn parse(self, text: &str) -> Result<f64, String> {
+    pub(crate) fn parse(self, text: &str) -> Result<f64, String> {
         let (value, expected) = match self {
             Unit::Number => (text.parse().ok(), "a number"),
             Unit::Duration => (duration_ns(text, go_unit_ns).map(seconds), "a duration such as 250ms"),

@@ -20,7 +20,7 @@ const SOURCE_LABELS: [&str; 4] = ["container", "filename", "node", "unit"];
 
 /// The limits at one moment.
 #[derive(Clone, Copy)]
-pub struct Limits {
+pub(crate) struct Limits {
     pub config: Config,
     pub now_ns: i64,
     /// The system time, if it is ahead of the aggregator's own clock.
@@ -30,7 +30,7 @@ pub struct Limits {
 }
 
 #[derive(Default)]
-pub struct Admitted {
+pub(crate) struct Admitted {
     pub parts: Vec<Part>,
     pub rejected: Vec<Rejection>,
     /// One for each rejection.
@@ -47,7 +47,7 @@ enum Cause<'a> {
 }
 
 /// Sets the `node` label. A different value from the sender is kept as `exported_node`.
-pub fn with_node(labels: &Labels, node: &str) -> Result<Labels, LabelError> {
+pub(crate) fn with_node(labels: &Labels, node: &str) -> Result<Labels, LabelError> {
     let Some(own) = labels.get("node") else {
         return Labels::new(labels.iter().chain([("node", node)]));
     };
@@ -60,11 +60,11 @@ pub fn with_node(labels: &Labels, node: &str) -> Result<Labels, LabelError> {
 }
 
 /// An agent's own gap stream is exempt from the stream limits, so that losses can always be declared.
-pub fn is_exempt(sender: &Sender, labels: &Labels) -> bool {
+pub(crate) fn is_exempt(sender: &Sender, labels: &Labels) -> bool {
     sender.is_some() && Gap::is_stream(labels) && labels.iter().len() == 2
 }
 
-pub fn admit(batch: &Batch, sender: &Sender, limits: &Limits, active: &mut ActiveStreams) -> Admitted {
+pub(crate) fn admit(batch: &Batch, sender: &Sender, limits: &Limits, active: &mut ActiveStreams) -> Admitted {
     let relabel =
         |labels: &Labels| sender.as_ref().map_or(Ok(labels.clone()), |node| with_node(labels, node));
     let relabelled: Vec<_> = batch.streams().iter().map(relabel).collect();

@@ -35,7 +35,7 @@ impl BackupFile {
     }
 }
 
-pub fn files(shared: &Shared) -> io::Result<Vec<BackupFile>> {
+pub(crate) fn files(shared: &Shared) -> io::Result<Vec<BackupFile>> {
     let _files = shared.lock_files();
     let (blocks, wal) = {
         let state = shared.state();

@@ -4,7 +4,7 @@ use crate::delivery::Deliveries;
 use crate::encoding::{append_checksum, put_signed, take_signed, verified};
 
 #[derive(Clone, Debug)]
-pub struct Checkpoint {
+pub(crate) struct Checkpoint {
     /// The newest line that was deleted for lack of space.
     pub evicted_ns: i64,
     /// Includes at least the batches of the sealed WAL files.
@@ -18,7 +18,7 @@ impl Default for Checkpoint {
 }
 
 impl Checkpoint {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         put_signed(&mut out, self.evicted_ns);
         self.deliveries.encode(&mut out);
@@ -26,7 +26,7 @@ impl Checkpoint {
         out
     }
 
-    pub fn decode(bytes: &[u8]) -> Option<Checkpoint> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Checkpoint> {
         let rest = &mut verified(bytes)?;
         Some(Checkpoint { evicted_ns: take_signed(rest)?, deliveries: Deliveries::decode(rest)? })
     }

@@ -13,14 +13,14 @@ const PUSHES_MAX: usize = 4_096;
 
 /// Identifies a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum BatchId {
+pub(crate) enum BatchId {
     Agent { node: Arc<str>, spool_id: u64, sequence: u64 },
     Push { digest: u64 },
 }
 
 /// The newest stored batch of a spool.
 #[derive(Clone, Copy, Debug)]
-pub struct Watermark {
+pub(crate) struct Watermark {
     spool_id: u64,
     pub sequence: u64,
     /// The time of its oldest line. Later batches are assumed to start no earlier.
@@ -28,18 +28,18 @@ pub struct Watermark {
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct Deliveries {
+pub(crate) struct Deliveries {
     /// Each node's spools, the most recently used last.
     nodes: BTreeMap<Arc<str>, Vec<Watermark>>,
     pushes: VecDeque<u64>,
 }
 
 impl Deliveries {
-    pub fn watermark(&self, node: &str, spool_id: u64) -> Option<Watermark> {
+    pub(crate) fn watermark(&self, node: &str, spool_id: u64) -> Option<Watermark> {
         self.nodes.get(node)?.iter().find(|mark| mark.spool_id == spool_id).copied()
     }
 
-    pub fn contains(&self, id: &BatchId) -> bool {
+    pub(crate) fn contains(&self, id: &BatchId) -> bool {
         match id {
             BatchId::Agent { node, spool_id, sequence } => {
                 self.watermark(node, *spool_id).is_some_and(|mark| *sequence <= mark.sequence)
@@ -49,7 +49,7 @@ impl Deliveries {
     }
 
     /// Records a durable batch whose oldest line is from `at_ns`.
-    pub fn insert(&mut self, id: &BatchId, at_ns: i64) {
+    pub(crate) fn insert(&mut self, id: &BatchId, at_ns: i64) {
         match id {
             _ if self.contains(id) => {}
             BatchId::Agent { node, spool_id, sequence } => {
@@ -70,7 +70,7 @@ impl Deliveries {
         }
     }
 
-    pub fn encode(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put(out, self.nodes.len() as u64);
         for (node, marks) in &self.nodes {
             put_bytes(out, node.as_bytes());
@@ -85,7 +85,7 @@ impl Deliveries {
         self.pushes.iter().for_each(|digest| put(out, *digest));
     }
 
-    pub fn decode(rest: &mut &[u8]) -> Option<Deliveries> {
+    pub(crate) fn decode(rest: &mut &[u8]) -> Option<Deliveries> {
         let mark = |rest: &mut &[u8]| {
             Some(Watermark { spool_id: take(rest)?, sequence: take(rest)?, at_ns: take_signed(rest)? })
         };

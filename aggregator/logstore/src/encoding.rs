@@ -3,44 +3,44 @@
 use quorate_common::cell::varint;
 use quorate_common::model::label::Labels;
 
-pub use varint::put;
+pub(crate) use varint::put;
 
-pub fn put_signed(out: &mut Vec<u8>, value: i64) {
+pub(crate) fn put_signed(out: &mut Vec<u8>, value: i64) {
     put(out, varint::zigzag(value));
 }
 
 /// Appends bytes after their length.
-pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
-pub fn take<T: TryFrom<u64>>(rest: &mut &[u8]) -> Option<T> {
+pub(crate) fn take<T: TryFrom<u64>>(rest: &mut &[u8]) -> Option<T> {
     T::try_from(varint::take(rest).ok()?).ok()
 }
 
-pub fn take_signed(rest: &mut &[u8]) -> Option<i64> {
+pub(crate) fn take_signed(rest: &mut &[u8]) -> Option<i64> {
     take(rest).map(varint::unzigzag)
 }
 
-pub fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = take(rest)?;
     rest.split_off(..length)
 }
 
-pub fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
+pub(crate) fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
     str::from_utf8(take_bytes(rest)?).ok()
 }
 
 /// Reads a count and that many items.
-pub fn take_list<'a, T>(
+pub(crate) fn take_list<'a, T>(
     rest: &mut &'a [u8],
     mut item: impl FnMut(&mut &'a [u8]) -> Option<T>,
 ) -> Option<Vec<T>> {
     (0..take::<usize>(rest)?).map(|_| item(rest)).collect()
 }
 
-pub fn encode_labels(labels: &Labels) -> Vec<u8> {
+pub(crate) fn encode_labels(labels: &Labels) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out, labels.iter().len() as u64);
     for (name, value) in labels.iter() {
@@ -50,21 +50,21 @@ pub fn encode_labels(labels: &Labels) -> Vec<u8> {
     out
 }
 
-pub fn decode_labels(mut encoded: &[u8]) -> Option<Labels> {
+pub(crate) fn decode_labels(mut encoded: &[u8]) -> Option<Labels> {
     Labels::new(take_list(&mut encoded, |rest| Some((take_text(rest)?, take_text(rest)?)))?).ok()
 }
 
 /// The size of the checksum that [`append_checksum`] adds.
-pub const CHECKSUM_BYTES: usize = 4;
+pub(crate) const CHECKSUM_BYTES: usize = 4;
 
 /// Appends the CRC-32C of the bytes from offset `start` on.
-pub fn append_checksum(out: &mut Vec<u8>, start: usize) {
+pub(crate) fn append_checksum(out: &mut Vec<u8>, start: usize) {
     let checksum = crc32c::crc32c(&out[start..]);
     out.extend_from_slice(&checksum.to_le_bytes());
 }
 
 /// The bytes before a trailing checksum, if it matches. Empty content is refused, because zeros would pass for it.
-pub fn verified(bytes: &[u8]) -> Option<&[u8]> {
+pub(crate) fn verified(bytes: &[u8]) -> Option<&[u8]> {
     let (content, checksum) = bytes.split_last_chunk::<CHECKSUM_BYTES>()?;
     (!content.is_empty() && crc32c::crc32c(content) == u32::from_le_bytes(*checksum)).then_some(content)
 }

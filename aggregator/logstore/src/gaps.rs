@@ -12,14 +12,14 @@ const INTERVAL_NS: i64 = 30_000_000_000;
 
 /// Lines that the aggregator rejected or lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Loss {
+pub(crate) struct Loss {
     /// Empty if the lines did not come from one agent.
     pub node: Arc<str>,
     pub gap: Gap,
 }
 
 /// Extends a gap by further lines. `label` looks up a label of their stream.
-pub fn merge_into<'a>(
+pub(crate) fn merge_into<'a>(
     gap: &mut Gap,
     (from_ns, to_ns): (i64, i64),
     lines: Option<u64>,
@@ -33,11 +33,11 @@ pub fn merge_into<'a>(
 
 /// For each node and cause, the time of the last declaration and the losses since then.
 #[derive(Default)]
-pub struct GapCoalescer(BTreeMap<(Arc<str>, String), (i64, Option<Gap>)>);
+pub(crate) struct GapCoalescer(BTreeMap<(Arc<str>, String), (i64, Option<Gap>)>);
 
 impl GapCoalescer {
     /// Declares a loss in `out`, or holds it back.
-    pub fn add(&mut self, Loss { node, gap }: Loss, now_ns: i64, out: &mut Batch) {
+    pub(crate) fn add(&mut self, Loss { node, gap }: Loss, now_ns: i64, out: &mut Batch) {
         match self.0.entry((node.clone(), gap.cause.clone())) {
             Entry::Vacant(vacant) => {
                 gap.push_to(out, &node);
@@ -54,7 +54,7 @@ impl GapCoalescer {
     }
 
     /// Declares the held losses that are due. At `i64::MAX`, all are.
-    pub fn flush(&mut self, now_ns: i64, out: &mut Batch) {
+    pub(crate) fn flush(&mut self, now_ns: i64, out: &mut Batch) {
         self.0.retain(|(node, _), (declared_ns, held)| {
             if now_ns.saturating_sub(*declared_ns) < INTERVAL_NS {
                 return true;

@@ -11,7 +11,7 @@ const LABEL_OVERHEAD_BYTES: usize = 64;
 
 /// A batch of limited size.
 #[derive(Clone, Default)]
-pub struct Part {
+pub(crate) struct Part {
     pub batch: Batch,
     label_bytes: usize,
 }
@@ -38,7 +38,7 @@ impl Part {
 }
 
 /// Appends the entries that `keep` accepts to `parts`, with `labels` in place of the batch's own.
-pub fn copy_entries(
+pub(crate) fn copy_entries(
     parts: &mut Vec<Part>,
     batch: &Batch,
     labels: &[Labels],
@@ -57,7 +57,7 @@ pub fn copy_entries(
 }
 
 /// Consecutive entries in arrival order.
-pub struct Segment {
+pub(crate) struct Segment {
     pub batch: Arc<Batch>,
     /// The order of the first entry; the others follow.
     pub first_order: u64,
@@ -80,7 +80,7 @@ impl Segment {
     }
 }
 
-pub struct Head {
+pub(crate) struct Head {
     pub segments: Vec<Arc<Segment>>,
     /// When the first record arrived, even if it had no lines.
     pub since_ns: Option<i64>,
@@ -89,16 +89,16 @@ pub struct Head {
 
 impl Head {
     /// The head after the block with this number. Deriving orders from it keeps them unique without storing a counter.
-    pub fn after(block: u64) -> Head {
+    pub(crate) fn after(block: u64) -> Head {
         Head { segments: Vec::new(), since_ns: None, next_order: block << 32 }
     }
 
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.segments.iter().map(|segment| segment.bytes()).sum()
     }
 
     /// Adds parts, and returns their entries in as few batches as fit.
-    pub fn add(&mut self, parts: Vec<Part>) -> Vec<Arc<Batch>> {
+    pub(crate) fn add(&mut self, parts: Vec<Part>) -> Vec<Arc<Batch>> {
         let mut joined: Vec<Part> = Vec::new();
         for part in parts {
             match joined.last_mut() {

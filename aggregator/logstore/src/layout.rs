@@ -11,11 +11,11 @@
 use quorate_common::journal;
 use std::ffi::OsStr;
 
-pub const CHECKPOINT: &str = "checkpoint.qlc1";
+pub(crate) const CHECKPOINT: &str = "checkpoint.qlc1";
 
 /// What a file in the directory is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileKind {
+pub(crate) enum FileKind {
     Wal {
         number: u64,
         salt: u64,
@@ -28,14 +28,14 @@ pub enum FileKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BlockName {
+pub(crate) struct BlockName {
     pub number: u64,
     pub min_ns: i64,
     pub max_ns: i64,
 }
 
 impl BlockName {
-    pub fn file_name(self) -> String {
+    pub(crate) fn file_name(self) -> String {
         let (min, max) = (self.min_ns.cast_unsigned(), self.max_ns.cast_unsigned());
         format!("block-{:010}-{min}-{max}.qlb1", self.number)
     }
@@ -50,11 +50,11 @@ impl BlockName {
     }
 }
 
-pub fn wal_stem(number: u64) -> String {
+pub(crate) fn wal_stem(number: u64) -> String {
     format!("wal-{number:010}")
 }
 
-pub fn classify(name: &OsStr) -> FileKind {
+pub(crate) fn classify(name: &OsStr) -> FileKind {
     let text = name.to_str().unwrap_or_default();
     let wal = journal::parse_name(name).and_then(|(stem, salt)| {
         Some(FileKind::Wal { number: stem.strip_prefix("wal-")?.parse().ok()?, salt })

@@ -13,13 +13,13 @@ struct Needle {
 }
 
 /// Wanted text contains a needle of each list.
-pub struct Needles {
+pub(crate) struct Needles {
     lists: Vec<Vec<Needle>>,
     lowered: Vec<u8>,
 }
 
 impl Needles {
-    pub fn new(lists: &[Vec<String>]) -> Needles {
+    pub(crate) fn new(lists: &[Vec<String>]) -> Needles {
         let needle = |text: &String| {
             let mut keys = keys::of(text.as_bytes());
             keys.truncate(KEYS_MAX);
@@ -31,11 +31,11 @@ impl Needles {
     }
 
     /// Whether a chunk may have wanted text, given a test for the keys in its filter.
-    pub fn may_match(&self, mut has_key: impl FnMut(u32) -> bool) -> bool {
+    pub(crate) fn may_match(&self, mut has_key: impl FnMut(u32) -> bool) -> bool {
         self.lists.iter().all(|list| list.iter().any(|needle| needle.keys.iter().all(|key| has_key(*key))))
     }
 
-    pub fn matches(&mut self, text: &[u8]) -> bool {
+    pub(crate) fn matches(&mut self, text: &[u8]) -> bool {
         if self.lists.is_empty() {
             return true;
         }

@@ -26,7 +26,7 @@ use std::sync::Arc;
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// Returns the writer and the sealer, or a message that names the file that cannot be used.
-pub fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> {
+pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> {
     let (mut blocks, mut journals, mut checkpoint) = (Vec::new(), BTreeMap::new(), Checkpoint::default());
     for name in list(shared).map_err(|error| failed("open", &shared.directory, &error))? {
         let path = shared.directory.join(&name);

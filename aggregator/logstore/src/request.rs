@@ -4,11 +4,11 @@ use quorate_common::quantity::Size;
 use quorate_logs::Batch;
 use std::sync::Arc;
 
-pub const TOO_MANY_STREAMS: &str = "too_many_streams";
-pub const TOO_OLD: &str = "too_old";
-pub const TOO_NEW: &str = "too_new";
-pub const LINE_TOO_LONG: &str = "line_too_long";
-pub const INVALID_LABELS: &str = "invalid_labels";
+pub(crate) const TOO_MANY_STREAMS: &str = "too_many_streams";
+pub(crate) const TOO_OLD: &str = "too_old";
+pub(crate) const TOO_NEW: &str = "too_new";
+pub(crate) const LINE_TOO_LONG: &str = "line_too_long";
+pub(crate) const INVALID_LABELS: &str = "invalid_labels";
 /// Every value of [`Rejection::reason`].
 pub const REJECTION_REASONS: [&str; 5] = [TOO_MANY_STREAMS, TOO_OLD, TOO_NEW, LINE_TOO_LONG, INVALID_LABELS];
 
@@ -71,12 +71,12 @@ pub enum AppendError {
 }
 
 /// A batch in either form. The WAL reuses an agent's encoding, which saves compressing it again.
-pub enum Payload {
+pub(crate) enum Payload {
     Decoded(Batch),
     Encoded(Vec<u8>),
 }
 
-pub struct Request {
+pub(crate) struct Request {
     pub payload: Payload,
     pub origin: Option<Origin>,
 }

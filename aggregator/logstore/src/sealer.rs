@@ -10,7 +10,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-pub struct Sealer {
+pub(crate) struct Sealer {
     shared: Arc<Shared>,
     checkpoint: Checkpoint,
     /// Whether the checkpoint on disk is older.
@@ -22,12 +22,12 @@ pub struct Sealer {
 }
 
 impl Sealer {
-    pub fn new(shared: Arc<Shared>, checkpoint: Checkpoint, sealed: u64) -> Sealer {
+    pub(crate) fn new(shared: Arc<Shared>, checkpoint: Checkpoint, sealed: u64) -> Sealer {
         Sealer { shared, checkpoint, is_stale: false, sealed, retired: Vec::new() }
     }
 
     /// Does all pending work, and returns whether it succeeded. What failed is tried again on the next call.
-    pub fn run_once(&mut self) -> bool {
+    pub(crate) fn run_once(&mut self) -> bool {
         let shared = self.shared.clone();
         let files = shared.lock_files();
         let sealed = self.seal();

@@ -36,7 +36,7 @@ pub struct Stats {
 
 /// The sizes at which data moves on. Tests use small ones.
 #[derive(Clone, Copy)]
-pub struct Sizes {
+pub(crate) struct Sizes {
     /// The head is sealed at this size. Memory holds at most two heads.
     pub head_bytes: usize,
     /// The uncompressed size of a chunk. Larger ones compress better, and smaller ones make searches read less.
@@ -44,18 +44,18 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    pub const DEFAULT: Sizes = Sizes { head_bytes: 32 << 20, chunk_bytes: 512 << 10 };
+    pub(crate) const DEFAULT: Sizes = Sizes { head_bytes: 32 << 20, chunk_bytes: 512 << 10 };
 }
 
 #[derive(Clone)]
-pub struct WalFile {
+pub(crate) struct WalFile {
     pub path: PathBuf,
     /// Its durable length.
     pub bytes: u64,
 }
 
 /// A head that is being sealed.
-pub struct FrozenHead {
+pub(crate) struct FrozenHead {
     /// The number of its block.
     pub number: u64,
     pub segments: Vec<Arc<Segment>>,
@@ -63,7 +63,7 @@ pub struct FrozenHead {
 }
 
 #[derive(Default)]
-pub struct State {
+pub(crate) struct State {
     pub config: Config,
     /// Why the directory could not be opened.
     pub open_failure: Option<String>,
@@ -84,13 +84,13 @@ pub struct State {
 }
 
 impl State {
-    pub fn disk_bytes(&self) -> u64 {
+    pub(crate) fn disk_bytes(&self) -> u64 {
         let blocks = self.blocks.iter().map(|block| block.bytes);
         blocks.chain(self.wal.values().map(|file| file.bytes)).sum()
     }
 }
 
-pub struct Shared {
+pub(crate) struct Shared {
     pub disk: Arc<dyn Disk>,
     pub directory: PathBuf,
     pub clock: Arc<dyn Clock>,
@@ -104,7 +104,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(
+    pub(crate) fn new(
         disk: Arc<dyn Disk>,
         directory: PathBuf,
         config: Config,
@@ -123,22 +123,22 @@ impl Shared {
         }
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes the state and wakes the threads that wait for it.
-    pub fn update(&self, change: impl FnOnce(&mut State)) {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut State)) {
         change(&mut self.state());
         self.changed.notify_all();
     }
 
     /// Held while a head is sealed, and while a backup opens the checkpoint and the WAL files.
-    pub fn lock_files(&self) -> MutexGuard<'_, ()> {
+    pub(crate) fn lock_files(&self) -> MutexGuard<'_, ()> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn limits(&self) -> Limits {
+    pub(crate) fn limits(&self) -> Limits {
         let config = self.state().config;
         let now_ns = self.clock.now().wall.0;
         let ahead_ns = self.clock.difference_ms().max(0).saturating_mul(1_000_000);

@@ -9,10 +9,10 @@ use std::sync::Arc;
 const ACTIVE_NS: i64 = 3_600 * 1_000_000_000;
 
 /// The node whose agent sends a stream; `None` for the push API.
-pub type Sender = Option<Arc<str>>;
+pub(crate) type Sender = Option<Arc<str>>;
 
 #[derive(Default)]
-pub struct ActiveStreams {
+pub(crate) struct ActiveStreams {
     /// When each stream last received a line, by sender.
     senders: HashMap<Sender, HashMap<Labels, i64>>,
     total: usize,
@@ -20,7 +20,7 @@ pub struct ActiveStreams {
 
 impl ActiveStreams {
     /// Marks a stream as active, or returns the key and value of the limit that it would exceed.
-    pub fn admit(
+    pub(crate) fn admit(
         &mut self,
         sender: &Sender,
         labels: &Labels,
@@ -47,7 +47,7 @@ impl ActiveStreams {
     }
 
     /// Forgets the streams that are no longer active.
-    pub fn expire(&mut self, now_ns: i64) {
+    pub(crate) fn expire(&mut self, now_ns: i64) {
         self.senders.retain(|_, streams| {
             streams.retain(|_, last_ns| now_ns.saturating_sub(*last_ns) < ACTIVE_NS);
             !streams.is_empty()
@@ -55,7 +55,7 @@ impl ActiveStreams {
         self.total = self.senders.values().map(HashMap::len).sum();
     }
 
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.total
     }
 }

@@ -21,7 +21,7 @@ use std::io;
 const AGENT_RECORD: u8 = 1;
 const PUSH_RECORD: u8 = 2;
 
-pub struct Record {
+pub(crate) struct Record {
     pub id: BatchId,
     pub arrival_ns: i64,
     pub losses: Vec<Loss>,
@@ -30,7 +30,7 @@ pub struct Record {
 
 impl Record {
     /// The record's kind and payload.
-    pub fn encode(&self) -> io::Result<(u8, Vec<u8>)> {
+    pub(crate) fn encode(&self) -> io::Result<(u8, Vec<u8>)> {
         let mut out = Vec::new();
         put_signed(&mut out, self.arrival_ns);
         let kind = match &self.id {
@@ -53,7 +53,7 @@ impl Record {
         Ok((kind, out))
     }
 
-    pub fn decode(kind: u8, mut payload: &[u8]) -> Option<Record> {
+    pub(crate) fn decode(kind: u8, mut payload: &[u8]) -> Option<Record> {
         let rest = &mut payload;
         let arrival_ns = take_signed(rest)?;
         let id = match kind {
@@ -82,7 +82,7 @@ impl Record {
 }
 
 /// The writing end of the WAL.
-pub struct Wal {
+pub(crate) struct Wal {
     /// The highest file number in use.
     number: u64,
     journal: Option<Journal>,
@@ -91,12 +91,12 @@ pub struct Wal {
 }
 
 impl Wal {
-    pub fn after(number: u64) -> Wal {
+    pub(crate) fn after(number: u64) -> Wal {
         Wal { number, journal: None, unsealed_bytes: 0 }
     }
 
     /// Makes encoded records durable. After a failure, the next call starts a new file.
-    pub fn write(&mut self, shared: &Shared, records: &[(u8, Vec<u8>)]) -> Result<(), AppendError> {
+    pub(crate) fn write(&mut self, shared: &Shared, records: &[(u8, Vec<u8>)]) -> Result<(), AppendError> {
         let mut journal = self.journal.take().unwrap_or_else(|| {
             self.number += 1;
             Journal::begin(shared.disk.clone(), &shared.directory, &wal_stem(self.number), &mut SystemRng)
@@ -119,7 +119,7 @@ impl Wal {
     }
 
     /// Ends the current file, and returns a new number above all files so far.
-    pub fn rotate(&mut self) -> u64 {
+    pub(crate) fn rotate(&mut self) -> u64 {
         *self = Wal::after(self.number + 1);
         self.number
     }

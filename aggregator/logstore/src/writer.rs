@@ -23,7 +23,7 @@ const EXPIRE_STREAMS_EVERY_NS: i64 = 60 * 1_000_000_000;
 const GAP_CAUSES_MAX: usize = 64;
 const GAP_CAUSE_BYTES_MAX: usize = 64;
 
-pub struct Writer {
+pub(crate) struct Writer {
     pub shared: Arc<Shared>,
     pub wal: Wal,
     pub head: Head,
@@ -35,7 +35,7 @@ pub struct Writer {
 
 /// Batches that share one fsync, and fail together.
 #[derive(Default)]
-pub struct Group {
+pub(crate) struct Group {
     records: Vec<(u8, Vec<u8>)>,
     /// Each batch, and the time of its oldest line.
     ids: Vec<(BatchId, i64)>,
@@ -48,7 +48,7 @@ pub struct Group {
 
 impl Writer {
     /// Adds a request to a group. The outcome holds only once the group is committed.
-    pub fn stage(&mut self, request: Request, group: &mut Group) -> Result<Appended, AppendError> {
+    pub(crate) fn stage(&mut self, request: Request, group: &mut Group) -> Result<Appended, AppendError> {
         let (Request { payload, origin }, limits) = (request, self.shared.limits());
         let is_known =
             |id: &BatchId| self.deliveries.contains(id) || group.ids.iter().any(|(other, _)| other == id);
@@ -145,7 +145,7 @@ impl Writer {
     }
 
     /// Makes a group durable, and then visible.
-    pub fn commit(&mut self, group: Group) -> Result<(), AppendError> {
+    pub(crate) fn commit(&mut self, group: Group) -> Result<(), AppendError> {
         if group.records.is_empty() {
             return Ok(());
         }
@@ -223,7 +223,7 @@ impl Writer {
     }
 
     /// Does the work that is due: declares held gaps, expires streams, and hands a full or old head to the sealer.
-    pub fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         let Limits { config, now_ns, .. } = self.shared.limits();
         if now_ns.saturating_sub(self.streams_expired_ns) >= EXPIRE_STREAMS_EVERY_NS {
             self.streams_expired_ns = now_ns;
@@ -245,7 +245,7 @@ impl Writer {
     }
 
     /// Hands the head to the sealer, which must be idle.
-    pub fn freeze(&mut self) {
+    pub(crate) fn freeze(&mut self) {
         // The WAL files that hold these losses are about to be deleted.
         self.flush_gaps(i64::MAX);
         let number = self.wal.rotate();
@@ -260,7 +260,7 @@ impl Writer {
 }
 
 /// The time of the oldest line, or `now_ns` if that is earlier.
-pub fn oldest_ns(parts: &[Part], now_ns: i64) -> i64 {
+pub(crate) fn oldest_ns(parts: &[Part], now_ns: i64) -> i64 {
     parts
         .iter()
         .flat_map(|part| part.batch.entries())

@@ -10,7 +10,7 @@ const INTERVAL_MS_MAX: u32 = 30_000;
 const LATE_NS: i64 = 15 * 1_000_000_000;
 
 /// Whether every rule was evaluated on time, regardless of the result.
-pub fn is_judged(rules: &RuleSet, shown: &AlertSnapshot, now: WallTime) -> bool {
+pub(crate) fn is_judged(rules: &RuleSet, shown: &AlertSnapshot, now: WallTime) -> bool {
     rules.groups.iter().all(|group| {
         let latest = now.0 - i64::from(group.interval_ms) * 1_000_000 - LATE_NS;
         let judged = group.rules.iter().map(|rule| shown.rules.get(&rule.id));

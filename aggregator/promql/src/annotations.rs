@@ -51,7 +51,7 @@ impl Notes {
 }
 
 /// Appends the metric name to a message.
-pub fn of_metric(text: &str, name: &str) -> String {
+pub(crate) fn of_metric(text: &str, name: &str) -> String {
     if name.is_empty() { text.to_owned() } else { format!("{text} for metric name {name:?}") }
 }
 

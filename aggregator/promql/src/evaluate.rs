@@ -64,7 +64,7 @@ pub enum Data {
 }
 
 /// The state of one evaluation.
-pub struct Evaluator<'a, 'b> {
+pub(crate) struct Evaluator<'a, 'b> {
     pub(super) source: &'a dyn Source,
     pub(super) budget: &'a mut Budget<'b>,
     pub(super) query: &'a Query,
@@ -253,10 +253,10 @@ fn unfit<T>(kind: &str) -> Result<T, Error> {
 }
 
 /// The value of a scalar that has no sample.
-pub const NO_SCALAR: f64 = f64::NAN;
+pub(crate) const NO_SCALAR: f64 = f64::NAN;
 
 /// A parameter's value at a step.
-pub fn on_step(values: &[f64], step: usize) -> f64 {
+pub(crate) fn on_step(values: &[f64], step: usize) -> f64 {
     values.get(step).copied().unwrap_or(ABSENT)
 }
 

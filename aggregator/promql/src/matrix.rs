@@ -34,11 +34,11 @@ impl Series {
 }
 
 /// Series that share the same steps.
-pub type Matrix = Vec<Series>;
+pub(crate) type Matrix = Vec<Series>;
 
 /// What an expression yields.
 #[derive(Debug)]
-pub enum Value {
+pub(crate) enum Value {
     /// A number per step.
     Scalar(Vec<f64>),
     /// A string.
@@ -48,10 +48,10 @@ pub enum Value {
 }
 
 /// The error for two results with the same labels.
-pub const SAME_LABELS: &str = "vector cannot contain metrics with the same labelset";
+pub(crate) const SAME_LABELS: &str = "vector cannot contain metrics with the same labelset";
 
 /// Merges series with the same labels, which must not have values at the same step.
-pub fn merge(matrix: Matrix) -> Result<Matrix, Error> {
+pub(crate) fn merge(matrix: Matrix) -> Result<Matrix, Error> {
     // Strictly sorted series have no duplicates.
     if matrix.is_sorted_by(|left, right| left.labels < right.labels) {
         return Ok(matrix);
@@ -80,7 +80,7 @@ fn join(first: &mut Series, other: &Series) -> Result<(), Error> {
 }
 
 /// Drops the names marked for removal, and the series without values.
-pub fn finish(mut matrix: Matrix) -> Result<Matrix, Error> {
+pub(crate) fn finish(mut matrix: Matrix) -> Result<Matrix, Error> {
     matrix.retain(Series::has_values);
     for series in matrix.iter_mut().filter(|series| series.drops_name) {
         series.labels.set(NAME, "");

@@ -4,7 +4,7 @@ use crate::cell;
 use crate::matrix::Matrix;
 
 /// A function of one number by its name in PromQL.
-pub fn function(name: &str) -> Option<fn(f64) -> f64> {
+pub(crate) fn function(name: &str) -> Option<fn(f64) -> f64> {
     Some(match name {
         "abs" => f64::abs,
         "ceil" => f64::ceil,
@@ -42,7 +42,7 @@ fn sign(value: f64) -> f64 {
 }
 
 /// A part of a date by its name in PromQL, of seconds since the epoch, in UTC.
-pub fn date(name: &str) -> Option<fn(f64) -> f64> {
+pub(crate) fn date(name: &str) -> Option<fn(f64) -> f64> {
     Some(match name {
         "minute" => |time| (seconds(time).rem_euclid(3_600) / 60) as f64,
         "hour" => |time| (seconds(time).rem_euclid(86_400) / 3_600) as f64,
@@ -94,7 +94,7 @@ fn day_number(year: i64, month: i64, day: i64) -> i64 {
 }
 
 /// Applies a function to all floats of a vector, and drops the metric names.
-pub fn map(mut matrix: Matrix, function: impl Fn(usize, f64) -> f64) -> Matrix {
+pub(crate) fn map(mut matrix: Matrix, function: impl Fn(usize, f64) -> f64) -> Matrix {
     for series in &mut matrix {
         series.drops_name = true;
         for (step, value) in series.values.iter_mut().enumerate() {
@@ -105,7 +105,7 @@ pub fn map(mut matrix: Matrix, function: impl Fn(usize, f64) -> f64) -> Matrix {
 }
 
 /// Rounds to the nearest multiple, with ties rounded up.
-pub fn round(value: f64, to_nearest: f64) -> f64 {
+pub(crate) fn round(value: f64, to_nearest: f64) -> f64 {
     // Use the inverse, which is exact for multiples such as 0.1 that have no exact float form.
     let inverse = 1.0 / to_nearest;
     (value * inverse + 0.5).floor() / inverse

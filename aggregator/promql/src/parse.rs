@@ -148,7 +148,7 @@ fn invalid_name(text: &str, at: usize, quoted: &str) -> Option<Error> {
 }
 
 /// Strips enclosing parentheses.
-pub fn bare(mut expr: &Expr) -> &Expr {
+pub(crate) fn bare(mut expr: &Expr) -> &Expr {
     while let Expr::Paren(paren) = expr {
         expr = &paren.expr;
     }
@@ -156,7 +156,7 @@ pub fn bare(mut expr: &Expr) -> &Expr {
 }
 
 /// The subexpressions, in source order.
-pub fn children(expr: &Expr) -> Vec<&Expr> {
+pub(crate) fn children(expr: &Expr) -> Vec<&Expr> {
     match expr {
         Expr::Aggregate(aggregate) => {
             aggregate.param.iter().map(|param| &**param).chain([&*aggregate.expr]).collect()

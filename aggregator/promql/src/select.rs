@@ -13,12 +13,12 @@ use promql_parser::parser::{AtModifier, MatrixSelector, Offset, VectorSelector};
 use std::time::{Duration, SystemTime};
 
 /// Milliseconds of a duration.
-pub fn ms_of(duration: Duration) -> i64 {
+pub(crate) fn ms_of(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Milliseconds by which an offset looks back.
-pub fn offset_ms(offset: Option<&Offset>) -> i64 {
+pub(crate) fn offset_ms(offset: Option<&Offset>) -> i64 {
     match offset {
         Some(Offset::Pos(duration)) => ms_of(*duration),
         Some(Offset::Neg(duration)) => -ms_of(*duration),
@@ -28,7 +28,7 @@ pub fn offset_ms(offset: Option<&Offset>) -> i64 {
 
 /// A selector's `@` and `offset` modifiers.
 #[derive(Debug, Clone, Copy)]
-pub struct View {
+pub(crate) struct View {
     /// The time of `@`.
     pub at_ms: Option<i64>,
     /// The offset into the past.
@@ -37,7 +37,7 @@ pub struct View {
 
 impl View {
     /// Resolves the modifiers. `whole` is the grid of the outermost query.
-    pub fn new(at: Option<&AtModifier>, offset: Option<&Offset>, whole: Grid) -> View {
+    pub(crate) fn new(at: Option<&AtModifier>, offset: Option<&Offset>, whole: Grid) -> View {
         let at_ms = at.map(|at| match at {
             AtModifier::Start => whole.start_ms,
             AtModifier::End => whole.end_ms(),
@@ -50,7 +50,7 @@ impl View {
     }
 
     /// The effective time for a step.
-    pub fn from(&self, step_ms: i64) -> i64 {
+    pub(crate) fn from(&self, step_ms: i64) -> i64 {
         self.at_ms.unwrap_or(step_ms).saturating_sub(self.offset_ms)
     }
 
@@ -66,7 +66,7 @@ impl View {
 
 impl Evaluator<'_, '_> {
     /// The last sample within the lookback of each step. `take` extracts its value or timestamp.
-    pub fn vector(
+    pub(crate) fn vector(
         &mut self,
         selector: &VectorSelector,
         grid: Grid,
@@ -96,7 +96,12 @@ impl Evaluator<'_, '_> {
     }
 
     /// All samples of the ranges that end at the steps, for a function.
-    pub fn ranges(&mut self, selector: &MatrixSelector, grid: Grid, function: &str) -> Result<Ranges, Error> {
+    pub(crate) fn ranges(
+        &mut self,
+        selector: &MatrixSelector,
+        grid: Grid,
+        function: &str,
+    ) -> Result<Ranges, Error> {
         let view = View::new(selector.vs.at.as_ref(), selector.vs.offset.as_ref(), self.whole());
         let range_ms = ms_of(selector.range);
         let need = Need { ends: view.ends(grid), back_ms: range_ms, function: Some(function) };
@@ -141,7 +146,7 @@ impl Evaluator<'_, '_> {
 }
 
 /// Sets the value of each step from the latest of `count` samples.
-pub fn fill(
+pub(crate) fn fill(
     values: &mut [f64],
     (count, sample): (usize, impl Fn(usize) -> Sample),
     view: View,
@@ -160,12 +165,12 @@ pub fn fill(
 }
 
 /// The value of a sample.
-pub fn value_of(sample: Sample) -> f64 {
+pub(crate) fn value_of(sample: Sample) -> f64 {
     clean(sample.value)
 }
 
 /// The time of a sample in seconds.
-pub fn time_of(sample: Sample) -> f64 {
+pub(crate) fn time_of(sample: Sample) -> f64 {
     debug_assert!(!is_absent(sample.value));
     sample.at_ms as f64 / 1000.0
 }

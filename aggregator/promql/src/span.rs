@@ -32,7 +32,7 @@ fn key(expr: &Expr) -> usize {
 }
 
 /// Finds all calls and aggregations.
-pub fn locate(text: &str, expr: &Expr) -> Spans {
+pub(crate) fn locate(text: &str, expr: &Expr) -> Spans {
     let (words, lines) = (words(text), Lines::of(text));
     let (mut spans, mut next, mut open) = (Spans::default(), HashMap::new(), vec![expr]);
     while let Some(expr) = open.pop() {
@@ -55,7 +55,7 @@ pub fn locate(text: &str, expr: &Expr) -> Spans {
 }
 
 /// Line and column of a byte, as `1:5`.
-pub fn position(text: &str, offset: usize) -> String {
+pub(crate) fn position(text: &str, offset: usize) -> String {
     Lines::of(text).position(offset)
 }
 
@@ -165,7 +165,7 @@ fn is_word(byte: u8) -> bool {
 }
 
 /// Whether the token at an offset is the n-th argument of a call of some name, maybe in parentheses.
-pub fn is_argument(text: &str, (name, nth): (&str, usize), at: usize) -> bool {
+pub(crate) fn is_argument(text: &str, (name, nth): (&str, usize), at: usize) -> bool {
     words(text).iter().filter(|word| word.text.eq_ignore_ascii_case(name)).any(|word| {
         let before = word.arguments.get(nth).and_then(|start| text.get(*start..at));
         before.is_some_and(|before| before.chars().all(|c| c == '(' || c.is_whitespace()))
@@ -173,13 +173,13 @@ pub fn is_argument(text: &str, (name, nth): (&str, usize), at: usize) -> bool {
 }
 
 /// The argument offsets of the first call of any of these names.
-pub fn arguments_of(text: &str, names: &[&str]) -> Vec<usize> {
+pub(crate) fn arguments_of(text: &str, names: &[&str]) -> Vec<usize> {
     let is_called = |word: &Word<'_>| names.iter().any(|name| word.text.eq_ignore_ascii_case(name));
     words(text).into_iter().find(is_called).map(|word| word.arguments).unwrap_or_default()
 }
 
 /// All tokens with their offsets, including whitespace and comments.
-pub fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
+pub(crate) fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut at = 0;
     std::iter::from_fn(move || {
         let byte = text.as_bytes().get(at).copied()?;

@@ -2,7 +2,7 @@
 
 /// A compensated sum.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Sum {
+pub(crate) struct Sum {
     /// The rounded sum.
     pub value: f64,
     /// The accumulated rounding error.
@@ -11,7 +11,7 @@ pub struct Sum {
 
 impl Sum {
     /// Adds a number. Uses two-sum, which needs no comparison of magnitudes.
-    pub fn plus(self, number: f64) -> Sum {
+    pub(crate) fn plus(self, number: f64) -> Sum {
         let value = self.value + number;
         if value.is_infinite() {
             return Sum { value, rest: 0.0 };
@@ -21,14 +21,14 @@ impl Sum {
     }
 
     /// The sum.
-    pub fn total(self) -> f64 {
+    pub(crate) fn total(self) -> f64 {
         if self.value.is_infinite() { self.value } else { self.value + self.rest }
     }
 }
 
 /// A mean that sums its values, and switches to an incremental mean on overflow.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Mean {
+pub(crate) struct Mean {
     sum: Sum,
     count: f64,
     is_incremental: bool,
@@ -36,7 +36,7 @@ pub struct Mean {
 
 impl Mean {
     /// Adds a number.
-    pub fn push(&mut self, number: f64) {
+    pub(crate) fn push(&mut self, number: f64) {
         self.count += 1.0;
         if !self.is_incremental {
             let sum = self.sum.plus(number);
@@ -54,7 +54,7 @@ impl Mean {
     }
 
     /// The mean of all numbers added.
-    pub fn value(&self) -> f64 {
+    pub(crate) fn value(&self) -> f64 {
         if self.is_incremental {
             return self.sum.total();
         }
@@ -63,7 +63,7 @@ impl Mean {
 }
 
 /// A quantile. Reorders `values`.
-pub fn quantile(quantile: f64, values: &mut [f64]) -> f64 {
+pub(crate) fn quantile(quantile: f64, values: &mut [f64]) -> f64 {
     let Some(rank) = Rank::of(quantile, values.len()) else { return outside(quantile, values.len()) };
     let (_, lower, above) = values.select_nth_unstable_by(rank.lower, compare);
     let upper = above.iter().copied().min_by(compare).unwrap_or(*lower);
@@ -71,7 +71,7 @@ pub fn quantile(quantile: f64, values: &mut [f64]) -> f64 {
 }
 
 /// A quantile of sorted values.
-pub fn of_sorted(quantile: f64, values: &[f64]) -> f64 {
+pub(crate) fn of_sorted(quantile: f64, values: &[f64]) -> f64 {
     let Some(rank) = Rank::of(quantile, values.len()) else { return outside(quantile, values.len()) };
     let at = |place: usize| values.get(place).copied();
     let lower = at(rank.lower).unwrap_or(f64::NAN);
@@ -109,7 +109,7 @@ impl Rank {
 }
 
 /// By value, NaN first.
-pub fn compare(left: &f64, right: &f64) -> std::cmp::Ordering {
+pub(crate) fn compare(left: &f64, right: &f64) -> std::cmp::Ordering {
     match (left.is_nan(), right.is_nan()) {
         (true, true) => std::cmp::Ordering::Equal,
         (true, false) => std::cmp::Ordering::Less,

@@ -35,7 +35,7 @@ const NOT_ZERO: [char; 9] = ['1', '2', '3', '4', '5', '6', '7', '8', '9'];
 const JOINING_WORDS: [&str; 4] = ["and", "or", "unless", "atan2"];
 
 /// Adds a position to the parser's message, and replaces a generic message with a specific one.
-pub fn told(text: &str, reason: &str) -> String {
+pub(crate) fn told(text: &str, reason: &str) -> String {
     let (at, reason) = match Walk::new(text).walk() {
         Err(Fault { at, what }) if reason == WORDLESS => (at, what),
         Err(Fault { at, .. }) => (at, reason.to_owned()),

@@ -8,7 +8,7 @@ use crate::source::{Run, Sample};
 
 /// One series of a range vector, as it was read.
 #[derive(Debug)]
-pub struct Range {
+pub(crate) struct Range {
     /// Its labels.
     pub labels: LabelSet,
     /// Whether its metric name is dropped at the end of the query.
@@ -19,7 +19,7 @@ pub struct Range {
 
 /// One series' samples in columns, without staleness markers. Reused across series.
 #[derive(Debug, Default)]
-pub struct Samples {
+pub(crate) struct Samples {
     /// Times in order, milliseconds.
     pub times: Vec<i64>,
     /// Values, native histograms among them.
@@ -30,7 +30,7 @@ pub struct Samples {
 
 impl Samples {
     /// Replaces the contents with `run`.
-    pub fn load(&mut self, run: &[Sample]) -> &Samples {
+    pub(crate) fn load(&mut self, run: &[Sample]) -> &Samples {
         self.clear();
         for sample in run.iter().filter(|sample| !is_stale(sample.value)) {
             self.push(sample.at_ms, clean(sample.value));
@@ -39,7 +39,7 @@ impl Samples {
     }
 
     /// Removes all samples.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.times.clear();
         self.values.clear();
         self.has_histograms = false;
@@ -47,7 +47,7 @@ impl Samples {
 
     /// Adds a sample.
     #[inline]
-    pub fn push(&mut self, at_ms: i64, value: f64) {
+    pub(crate) fn push(&mut self, at_ms: i64, value: f64) {
         self.has_histograms |= is_histogram(value);
         self.times.push(at_ms);
         self.values.push(value);
@@ -56,7 +56,7 @@ impl Samples {
 
 /// Borrowed [`Samples`].
 #[derive(Debug, Clone, Copy)]
-pub struct Columns<'a> {
+pub(crate) struct Columns<'a> {
     pub times: &'a [i64],
     pub values: &'a [f64],
     pub has_histograms: bool,
@@ -70,7 +70,7 @@ impl<'a> From<&'a Samples> for Columns<'a> {
 
 /// A position among sorted samples that only advances, usually by as much as the last time.
 #[derive(Debug, Default)]
-pub struct Cursor {
+pub(crate) struct Cursor {
     position: usize,
     stride: usize,
 }
@@ -78,7 +78,7 @@ pub struct Cursor {
 impl Cursor {
     /// Advances to the first of `count` positions that is not before some time, and returns it.
     #[inline]
-    pub fn pass(&mut self, count: usize, is_before: impl Fn(usize) -> bool) -> usize {
+    pub(crate) fn pass(&mut self, count: usize, is_before: impl Fn(usize) -> bool) -> usize {
         let mut position = (self.position + self.stride).min(count);
         while position > self.position && !is_before(position - 1) {
             position -= 1;
@@ -93,7 +93,7 @@ impl Cursor {
 
 /// A range vector.
 #[derive(Debug)]
-pub struct Ranges {
+pub(crate) struct Ranges {
     /// Its series.
     pub series: Vec<Range>,
     /// Where the ranges end.
@@ -135,7 +135,7 @@ impl<'a> Window<'a> {
 
 impl Ranges {
     /// Calls `each` with the window of every step that has samples. Stops at the first error.
-    pub fn sweep<'a, E>(
+    pub(crate) fn sweep<'a, E>(
         &self,
         series: impl Into<Columns<'a>>,
         grid: Grid,
@@ -167,14 +167,14 @@ impl Ranges {
 
 /// Scratch space for the floats of a window that also has histograms.
 #[derive(Debug, Default)]
-pub struct Floats {
+pub(crate) struct Floats {
     times: Vec<i64>,
     values: Vec<f64>,
 }
 
 impl Floats {
     /// The window without its histograms.
-    pub fn of<'a>(&'a mut self, window: Window<'a>) -> Window<'a> {
+    pub(crate) fn of<'a>(&'a mut self, window: Window<'a>) -> Window<'a> {
         if window.histograms == 0 {
             return window;
         }

@@ -17,7 +17,7 @@ use quorate_tsdb::latest::Live;
 const NEWER_MAX: usize = 8;
 
 /// The last sample in a time range of each matching series; `None` if history should serve the query instead.
-pub fn current(
+pub(crate) fn current(
     (stored, live): (&TsdbSource<'_>, &Live),
     selector: &Selector,
     (from_ms, to_ms): (i64, i64),

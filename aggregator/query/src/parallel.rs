@@ -37,7 +37,7 @@ impl Drop for Permit {
 
 /// Runs `work` for each of some tasks, and `collect` on this thread for each result, in any order. Each thread has its
 /// own state `S`. Stops at the first error.
-pub fn run<S: Default, T: Send>(
+pub(crate) fn run<S: Default, T: Send>(
     (tasks, is_shared): (usize, bool),
     budget: &mut Budget<'_>,
     work: impl Fn(usize, &mut S, &Budget<'_>) -> Result<T, Error> + Sync,

@@ -16,7 +16,7 @@ use quorate_tsdb::{ReadBuffers, ReadPlan, SeriesId};
 use std::ops::{ControlFlow, Range};
 
 /// Streamed samples are not kept, so this many count as one towards the sample limit.
-pub const STREAMED_PER_SAMPLE: usize = 128;
+pub(crate) const STREAMED_PER_SAMPLE: usize = 128;
 /// The time span that a thread decodes at once, unless the range needs more.
 const SLICE_MS: i64 = 25 * 3_600_000;
 /// Windows this far apart are read one by one. It is the span of a compacted block.
@@ -26,7 +26,7 @@ const SHARED_SAMPLES_MIN: u64 = 200_000;
 const SHARED_BATCHES_MIN: usize = 16;
 
 /// A selector's series, and the plan for reading them.
-pub struct Stream<'a> {
+pub(crate) struct Stream<'a> {
     source: &'a TsdbSource<'a>,
     found: Vec<(Owner<'a>, Found)>,
     plan: ReadPlan<'a>,
@@ -62,12 +62,12 @@ impl TsdbSource<'_> {
 
 impl Stream<'_> {
     /// An estimate of the samples to be read.
-    pub fn samples(&self) -> usize {
+    pub(crate) fn samples(&self) -> usize {
         usize::try_from(self.plan.samples()).unwrap_or(usize::MAX)
     }
 
     /// Returns the series that have samples, sorted by labels, and the number of samples read.
-    pub fn reduce(
+    pub(crate) fn reduce(
         &self,
         need: &Need<'_>,
         reduction: &Reduction<'_>,

@@ -14,7 +14,7 @@ const WILDCARDS: [char; 3] = ['*', '?', '['];
 
 /// Whether a file that other users can change is refused.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Mode {
+pub(crate) enum Mode {
     /// Write access to active rules controls who gets paged.
     Checked,
     /// For files that are only tested.
@@ -22,7 +22,7 @@ pub enum Mode {
 }
 
 /// The files that match a pattern, in order. A path without wildcards is returned even if it does not exist.
-pub fn find(pattern: &str) -> Result<Vec<PathBuf>, Problem> {
+pub(crate) fn find(pattern: &str) -> Result<Vec<PathBuf>, Problem> {
     let path = Path::new(pattern);
     if !pattern.contains(WILDCARDS) || path.is_file() {
         return Ok(vec![path.to_owned()]);
@@ -94,7 +94,7 @@ fn translate(pattern: &str) -> Option<Regex> {
 }
 
 /// Reads a file in UTF-8 or, with a byte order mark, in UTF-16.
-pub fn text(file: &Path, check: Mode) -> Result<String, Problem> {
+pub(crate) fn text(file: &Path, check: Mode) -> Result<String, Problem> {
     let mut bytes = Vec::new();
     let read = File::open(file).and_then(|opened| {
         let mode = opened.metadata()?.permissions().mode() & 0o7777;

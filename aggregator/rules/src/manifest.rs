@@ -9,13 +9,13 @@ use std::collections::HashSet;
 const KIND: &str = "PrometheusRule";
 
 /// Whether a file holds Kubernetes objects.
-pub fn is_manifest(documents: &Documents) -> bool {
+pub(crate) fn is_manifest(documents: &Documents) -> bool {
     let first = documents.roots.iter().find(|root| root.value != Value::Nothing);
     first.is_some_and(|root| Table::again(root).has("kind") && Table::again(root).has("apiVersion"))
 }
 
 /// Parses the groups of every `PrometheusRule`, also of those in a list, as `kubectl get -o yaml` prints it.
-pub fn groups(documents: &Documents, context: Context<'_>, findings: &mut Findings<'_>) -> Vec<Group> {
+pub(crate) fn groups(documents: &Documents, context: Context<'_>, findings: &mut Findings<'_>) -> Vec<Group> {
     documents.errors.iter().for_each(|error| findings.add(error.place, error));
     let mut objects = Vec::new();
     for root in documents.roots.iter().filter(|root| root.value != Value::Nothing) {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 const INTERVAL_MS_MAX: u64 = 86_400_000;
 
 /// Parses rules and groups them. A rule without a group goes into the file's default, `group`.
-pub fn groups(
+pub(crate) fn groups(
     nodes: &[Node],
     (origin, group, interval_ms): (&Origin, &str, u32),
     language: Option<Language>,

@@ -47,11 +47,11 @@ const OF_ALERTS: &[&str] = &[
 
 const NO_THRESHOLD: &str = "a number requires `expr` to end in a numeric comparison, such as `x > 85`";
 
-pub type Templates = Vec<(Arc<str>, Template)>;
+pub(crate) type Templates = Vec<(Arc<str>, Template)>;
 
 /// The format that a rule is written in.
 #[derive(Clone, Copy)]
-pub enum Format<'a> {
+pub(crate) enum Format<'a> {
     /// Quorate's own.
     Native,
     /// Prometheus', with the labels of the rule's group.
@@ -70,7 +70,7 @@ impl Format<'_> {
 }
 
 /// Parses a rule. `language` applies unless it declares one.
-pub fn rule(
+pub(crate) fn rule(
     node: &Node,
     format: Format<'_>,
     language: Option<Language>,
@@ -130,7 +130,7 @@ fn refuse_alert_keys(table: &Table<'_>, findings: &mut Findings<'_>) {
 }
 
 /// The language that a rule or group declares.
-pub fn language(table: &Table<'_>, findings: &mut Findings<'_>) -> Option<Language> {
+pub(crate) fn language(table: &Table<'_>, findings: &mut Findings<'_>) -> Option<Language> {
     table.parsed(("language", "promql or logql"), |text| text.to_ascii_lowercase().parse().ok(), findings)
 }
 
@@ -158,13 +158,13 @@ fn expression(
 }
 
 /// Parses a query and checks that it returns an instant vector or a scalar.
-pub fn query(text: &str) -> Result<Query, String> {
+pub(crate) fn query(text: &str) -> Result<Query, String> {
     let query = Query::parse(text).map_err(|error| error.to_string())?;
     wrong_type(&query).map_or(Ok(query), |message| Err(message.to_owned()))
 }
 
 /// Why a query cannot be evaluated as a rule, if its type is the reason.
-pub fn wrong_type(query: &Query) -> Option<&'static str> {
+pub(crate) fn wrong_type(query: &Query) -> Option<&'static str> {
     match query.expr().value_type() {
         ValueType::Matrix => Some("expected an instant vector, got a range vector"),
         ValueType::String => Some("expected an instant vector, got a string"),
@@ -220,7 +220,7 @@ fn severity(
 }
 
 /// The error message for an unknown severity.
-pub fn no_severity(word: &str) -> String {
+pub(crate) fn no_severity(word: &str) -> String {
     let known: Vec<&str> = Severity::ALL.iter().map(|severity| severity.as_str()).collect();
     match nearest(word, &known) {
         Some(near) => format!("unknown severity `{word}`, did you mean `{near}`?"),
@@ -293,7 +293,7 @@ fn opposite(operator: &str, is_same_threshold: bool) -> &'static str {
 }
 
 /// Whether a rule may set this label.
-pub fn is_label_name(name: &str) -> bool {
+pub(crate) fn is_label_name(name: &str) -> bool {
     name != "__name__" && is_name(name)
 }
 

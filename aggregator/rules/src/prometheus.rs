@@ -16,7 +16,7 @@ const GROUP_LABELS_MAX: usize = 256;
 
 /// What the groups of a file have in common.
 #[derive(Clone, Copy)]
-pub struct Context<'a> {
+pub(crate) struct Context<'a> {
     /// Where they are defined.
     pub origin: &'a Origin,
     /// The interval of groups that set none.
@@ -28,7 +28,7 @@ pub struct Context<'a> {
 }
 
 /// Parses the groups of a file, or of a manifest's `spec`.
-pub fn groups(root: &Node, context: Context<'_>, findings: &mut Findings<'_>) -> Vec<Group> {
+pub(crate) fn groups(root: &Node, context: Context<'_>, findings: &mut Findings<'_>) -> Vec<Group> {
     if root.value == Value::Nothing {
         return Vec::new();
     }

@@ -14,7 +14,7 @@ pub(super) struct Comparison {
 
 impl Comparison {
     /// Splits `x > 85` into its left side and the comparison. `x > bool 85` filters nothing and is not one.
-    pub fn of(expr: &Expr) -> Option<(&Expr, Comparison)> {
+    pub(crate) fn of(expr: &Expr) -> Option<(&Expr, Comparison)> {
         let Expr::Binary(binary) = bare(expr) else { return None };
         let Expr::NumberLiteral(number) = bare(&binary.rhs) else { return None };
         let comparison = Comparison { operator: operator(binary)?, number: number.val };
@@ -22,7 +22,7 @@ impl Comparison {
     }
 
     /// Whether a value satisfies it.
-    pub fn holds(self, value: f64) -> bool {
+    pub(crate) fn holds(self, value: f64) -> bool {
         match self.operator {
             ">" => value > self.number,
             ">=" => value >= self.number,
@@ -34,7 +34,7 @@ impl Comparison {
     }
 
     /// Whether any value in `range` resolves an alert: the condition is false and `recover` is true.
-    pub fn can_recover(self, recover: Comparison, range: RangeInclusive<f64>) -> bool {
+    pub(crate) fn can_recover(self, recover: Comparison, range: RangeInclusive<f64>) -> bool {
         // The outcome changes only at the two numbers.
         let near =
             [self.number, recover.number].into_iter().flat_map(|at| [at.next_down(), at, at.next_up()]);

@@ -43,13 +43,13 @@ const PROCESS_MINUTES: u64 = 1;
 const WINDOW_MINUTES_MAX: u64 = 1440;
 
 /// Whether a table is a simple rule.
-pub fn is_simple(node: &Node) -> bool {
+pub(crate) fn is_simple(node: &Node) -> bool {
     let is_type = |key: &Node| matches!(&key.value, Value::Scalar(name) if **name == *"rule_type");
     matches!(&node.value, Value::Table(pairs) if pairs.iter().any(|(key, _)| is_type(key)))
 }
 
 /// Parses a simple rule.
-pub fn rule(node: &Node, findings: &mut Findings<'_>) -> Option<Rule> {
+pub(crate) fn rule(node: &Node, findings: &mut Findings<'_>) -> Option<Rule> {
     let mut table = Table::read(node, ("a rule", RULE), findings)?;
     let (name, _) = table.required("name", findings)?;
     table.what = format!("rule `{name}`");

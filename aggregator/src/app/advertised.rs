@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The addresses advertised to agents and users, each `host:port`.
-pub struct Advertised {
+pub(crate) struct Advertised {
     /// The lines of the `hosts` file.
     pub hosts: Vec<String>,
     /// The gRPC and enrolment ports.
@@ -23,13 +23,13 @@ pub struct Advertised {
 
 impl Advertised {
     /// Advertises nothing until [`Advertised::set`].
-    pub fn new(hosts: Vec<String>, ports: (u16, u16)) -> Advertised {
+    pub(crate) fn new(hosts: Vec<String>, ports: (u16, u16)) -> Advertised {
         let nowhere = || watch::Sender::new(Arc::default());
         Advertised { hosts, ports, grpc: nowhere(), enrol: nowhere(), listed: watch::Sender::default() }
     }
 
     /// Applies `[advertise]`. An empty list falls back to the hosts given to `init`.
-    pub fn set(&self, config: &Advertise) {
+    pub(crate) fn set(&self, config: &Advertise) {
         let advertise = |given: &[String], port: u16| match given {
             [] => self.hosts.iter().map(|host| with_port(host, port)).collect(),
             given => given.into(),
@@ -40,7 +40,7 @@ impl Advertised {
     }
 
     /// Spawns a task that keeps this shard's agents and the CLI on this host informed of the standbys' addresses.
-    pub fn assign(&self, services: &Services, listen: SocketAddr, shutdown: &Shutdown) {
+    pub(crate) fn assign(&self, services: &Services, listen: SocketAddr, shutdown: &Shutdown) {
         let (mut listed, mut roster) = (self.listed.subscribe(), services.registry.roster());
         let (records, paths) =
             (services.ingest.agents.records().clone(), services.admin.backups.paths.clone());
@@ -67,12 +67,12 @@ impl Advertised {
     }
 
     /// Subscribes to the gRPC addresses, which agents are given at enrolment.
-    pub fn grpc(&self) -> watch::Receiver<Arc<[String]>> {
+    pub(crate) fn grpc(&self) -> watch::Receiver<Arc<[String]>> {
         self.grpc.subscribe()
     }
 
     /// Subscribes to the enrolment addresses, which are embedded in tokens.
-    pub fn enrol(&self) -> watch::Receiver<Arc<[String]>> {
+    pub(crate) fn enrol(&self) -> watch::Receiver<Arc<[String]>> {
         self.enrol.subscribe()
     }
 }

@@ -28,7 +28,7 @@ use tokio::sync::{mpsc, watch};
 const LINES_MAX: usize = 256;
 
 /// Writes the series that rules produce.
-pub struct RuleWriter(pub InternalWriter);
+pub(crate) struct RuleWriter(pub InternalWriter);
 
 impl Record for RuleWriter {
     /// Logs and skips series whose labels the store cannot represent.
@@ -45,7 +45,7 @@ impl Record for RuleWriter {
 }
 
 /// Inputs of rule evaluation.
-pub struct Sources {
+pub(crate) struct Sources {
     /// The active rules.
     pub rules: watch::Receiver<Arc<RuleSet>>,
     /// Health snapshots.
@@ -61,13 +61,13 @@ pub struct Sources {
 }
 
 /// The log store, as rules and evidence read it.
-pub fn logs(store: &Arc<LogStore>) -> Logs {
+pub(crate) fn logs(store: &Arc<LogStore>) -> Logs {
     let store = store.clone();
     Logs::new(move || store.snapshot())
 }
 
 /// The alert engine, not yet started.
-pub struct Alerting {
+pub(crate) struct Alerting {
     engine: Engine,
     /// Writes the state history.
     writer: Writer,
@@ -75,7 +75,7 @@ pub struct Alerting {
 }
 
 /// Opens the alerts database, the engine and the state history writer.
-pub async fn open(location: &Location, sources: Sources) -> Result<(Alerts, Alerting), Failure> {
+pub(crate) async fn open(location: &Location, sources: Sources) -> Result<(Alerts, Alerting), Failure> {
     let database = Database::open_at(location).await.map_err(|error| Failure::failed(&error))?;
     let (audit, lines) = mpsc::channel(LINES_MAX);
     let Sources { rules, snapshots, store, logs, clock, record } = sources;
@@ -90,12 +90,12 @@ pub async fn open(location: &Location, sources: Sources) -> Result<(Alerts, Aler
 
 impl Alerting {
     /// The node and cluster states that the previous run stored last.
-    pub fn stored(&self) -> Snapshot {
+    pub(crate) fn stored(&self) -> Snapshot {
         self.writer.stored()
     }
 
     /// Starts evaluating rules.
-    pub fn begin(self, registry: Registry, shutdown: &Shutdown) {
+    pub(crate) fn begin(self, registry: Registry, shutdown: &Shutdown) {
         let Alerting { engine, writer, lines } = self;
         let stop = shutdown.clone();
         shutdown.spawn("alerts", async move {

@@ -17,7 +17,7 @@ use quorate_identity::init::StatePaths;
 const NAMED_MAX: usize = 10;
 
 /// Runs a `ca` subcommand.
-pub fn change(change: &Ca) -> Result<(), Failure> {
+pub(crate) fn change(change: &Ca) -> Result<(), Failure> {
     let (Ca::Roll { common } | Ca::Retire { common, .. }) = change;
     let config = configure(&common.into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;

@@ -17,7 +17,7 @@ const SERVICE: Service = Service::AGGREGATOR;
 const BUNDLE_BYTES_MAX: u64 = 1 << 20;
 
 /// Runs `ca export`.
-pub fn export(flags: &CaExport) -> Result<(), Failure> {
+pub(crate) fn export(flags: &CaExport) -> Result<(), Failure> {
     let dir = configure(&(&flags.common).into())?.value.state_dir;
     let bundle = SERVICE.with_state(&dir, || Bundle::export(&StatePaths::below(&dir)).map_err(failed))?;
     let bytes = serde_json::to_vec(&bundle).map_err(failed)?;
@@ -34,7 +34,7 @@ pub fn export(flags: &CaExport) -> Result<(), Failure> {
 }
 
 /// Runs `ca import`.
-pub fn import(flags: &CaImport, now: WallTime) -> Result<(), Failure> {
+pub(crate) fn import(flags: &CaImport, now: WallTime) -> Result<(), Failure> {
     let (config, bundle) = (configure(&(&flags.common).into())?.value, read(&flags.file)?);
     let (dir, paths) = (&config.state_dir, StatePaths::below(&config.state_dir));
     if !paths.authority.try_exists().map_err(failed)? {

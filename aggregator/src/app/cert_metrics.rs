@@ -20,7 +20,7 @@ const EVERY: Duration = Duration::from_secs(15);
 const SOURCE: &str = "certificates";
 
 /// Writes the series until shutdown. `life` is the lifetime of a node certificate.
-pub async fn run(
+pub(crate) async fn run(
     registry: Registry,
     (keeper, life): (InternalWriter, Duration),
     clock: Arc<dyn Clock>,

@@ -28,7 +28,7 @@ const WARN_BEFORE: Duration = Duration::from_secs(7 * 24 * 3600);
 const LOOK_EVERY: Duration = Duration::from_secs(24 * 3600);
 
 /// The active CA and TLS configurations, and the paths they are loaded from. Lives as long as the process.
-pub struct Certificate {
+pub(crate) struct Certificate {
     /// The name in the server certificate.
     pub name: Arc<str>,
     paths: StatePaths,
@@ -73,7 +73,7 @@ impl Web {
 }
 
 /// A CA and TLS configurations that are loaded and validated but not yet installed.
-pub struct LoadedCertificates {
+pub(crate) struct LoadedCertificates {
     name: Arc<str>,
     authority: Arc<Authority>,
     grpc: Arc<ServerConfig>,
@@ -87,7 +87,7 @@ pub struct LoadedCertificates {
 
 impl Certificate {
     /// Loads the CA and the certificates at startup.
-    pub fn load(paths: &StatePaths, config: &Config, now: WallTime) -> Result<Certificate, DoorError> {
+    pub(crate) fn load(paths: &StatePaths, config: &Config, now: WallTime) -> Result<Certificate, DoorError> {
         let (lives, web) = (config.identity, Web::of(config)?);
         let LoadedCertificates { name, authority, grpc, enrol, http, validities, fingerprint } =
             read(paths, (lives, &web), now)?;
@@ -106,42 +106,42 @@ impl Certificate {
     }
 
     /// Subscribes to the active CA.
-    pub fn authority(&self) -> watch::Receiver<Arc<Authority>> {
+    pub(crate) fn authority(&self) -> watch::Receiver<Arc<Authority>> {
         self.authority.subscribe()
     }
 
     /// Subscribes to the gRPC listener's TLS configuration.
-    pub fn grpc(&self) -> watch::Receiver<Arc<ServerConfig>> {
+    pub(crate) fn grpc(&self) -> watch::Receiver<Arc<ServerConfig>> {
         self.grpc.subscribe()
     }
 
     /// Subscribes to the enrolment listener's TLS configuration.
-    pub fn enrol(&self) -> watch::Receiver<Arc<ServerConfig>> {
+    pub(crate) fn enrol(&self) -> watch::Receiver<Arc<ServerConfig>> {
         self.enrol.subscribe()
     }
 
     /// Subscribes to the HTTP listener's TLS configuration; `None` for plain HTTP.
-    pub fn http(&self) -> Option<watch::Receiver<Arc<ServerConfig>>> {
+    pub(crate) fn http(&self) -> Option<watch::Receiver<Arc<ServerConfig>>> {
         self.http.as_ref().map(watch::Sender::subscribe)
     }
 
     /// Subscribes to the validity periods of the server certificates and their issuers.
-    pub fn validities(&self) -> watch::Receiver<Vec<Validity>> {
+    pub(crate) fn validities(&self) -> watch::Receiver<Vec<Validity>> {
         self.validities.subscribe()
     }
 
     /// A digest that changes whenever a certificate or one of its issuers does.
-    pub fn fingerprint(&self) -> [u8; 32] {
+    pub(crate) fn fingerprint(&self) -> [u8; 32] {
         *self.fingerprint.borrow()
     }
 
     /// Makes the server certificate on disk match the `hosts` file, and returns the hosts.
-    pub fn follow_hosts(&self, now: WallTime) -> Result<Vec<String>, InitError> {
+    pub(crate) fn follow_hosts(&self, now: WallTime) -> Result<Vec<String>, InitError> {
         follow_hosts(&Authority::load(&self.paths.authority)?, &self.paths, now)
     }
 
     /// Renews the server and local admin certificates if they are close to expiry.
-    pub fn renew(&self, now: WallTime) {
+    pub(crate) fn renew(&self, now: WallTime) {
         let authority = self.authority.borrow().clone();
         renew_local_admin(&authority, &self.paths, now);
         match renew_server(&authority, &self.paths, now) {
@@ -158,12 +158,12 @@ impl Certificate {
     }
 
     /// Re-reads the files without installing the result.
-    pub fn read(&self, now: WallTime) -> Result<LoadedCertificates, DoorError> {
+    pub(crate) fn read(&self, now: WallTime) -> Result<LoadedCertificates, DoorError> {
         read(&self.paths, (self.lives, &self.web), now)
     }
 
     /// Installs the CA and all certificates for new connections.
-    pub fn show(&self, shown: LoadedCertificates) {
+    pub(crate) fn show(&self, shown: LoadedCertificates) {
         self.authority.send_replace(shown.authority);
         self.grpc.send_replace(shown.grpc);
         self.enrol.send_replace(shown.enrol);
@@ -177,7 +177,7 @@ impl Certificate {
 
 /// Updates the certificates on disk before they are loaded at startup. A failure, as on a full disk, leaves the
 /// existing ones in use.
-pub fn prepare(paths: &StatePaths, now: WallTime) {
+pub(crate) fn prepare(paths: &StatePaths, now: WallTime) {
     // Loading the certificates reports this error.
     let Ok(authority) = Authority::load(&paths.authority) else { return };
     if let Err(error) = follow_hosts(&authority, paths, now) {
@@ -213,7 +213,11 @@ fn failed(error: &str) {
 }
 
 /// Warns about certificates that expire soon: at startup, on every change, and daily until shutdown.
-pub async fn warn(mut validities: watch::Receiver<Vec<Validity>>, clock: Arc<dyn Clock>, shutdown: Shutdown) {
+pub(crate) async fn warn(
+    mut validities: watch::Receiver<Vec<Validity>>,
+    clock: Arc<dyn Clock>,
+    shutdown: Shutdown,
+) {
     let mut day = tokio::time::interval(LOOK_EVERY);
     loop {
         tokio::select! {

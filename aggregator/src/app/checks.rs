@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Adds the checks of `SERVICE_ENDPOINTS` to the configured ones, and returns the problems of all.
-pub fn complete(loaded: &mut Loaded<Config>, environment: &Environment) -> Vec<Problem> {
+pub(crate) fn complete(loaded: &mut Loaded<Config>, environment: &Environment) -> Vec<Problem> {
     let mut problems = Vec::new();
     match quorate_probe::checks_from_environment(environment) {
         Ok(checks) => loaded.value.check.extend(checks),
@@ -36,13 +36,13 @@ pub fn complete(loaded: &mut Loaded<Config>, environment: &Environment) -> Vec<P
 }
 
 /// The files of checks that cannot be read, for `check-config`. At run time they fail only their own check.
-pub fn file_problems(loaded: &Loaded<Config>) -> impl Iterator<Item = Problem> {
+pub(crate) fn file_problems(loaded: &Loaded<Config>) -> impl Iterator<Item = Problem> {
     let errors = loaded.value.check.iter().filter_map(|check| check.verify_files().err());
     errors.map(|error| loaded.problem("aggregator", &format!("check.{}", error.check), &error.to_string()))
 }
 
 /// The reloadable settings.
-pub fn settings(config: &Config) -> Settings {
+pub(crate) fn settings(config: &Config) -> Settings {
     Settings { checks: config.check.clone(), api: config.api_checks.clone() }
 }
 

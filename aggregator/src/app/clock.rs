@@ -23,7 +23,7 @@ use rewind::Rewind;
 use std::sync::Arc;
 
 /// The clock, continuing where the previous run ended, and when that was.
-pub async fn resume(
+pub(crate) async fn resume(
     registry: &Registry,
     wall: Arc<dyn Clock>,
 ) -> Result<(OwnClock, Option<WallTime>), Failure> {
@@ -36,7 +36,7 @@ pub async fn resume(
 }
 
 /// Runs `reset-clock`.
-pub fn reset(common: &Common, force: bool, wall: &dyn Clock) -> Result<(), Failure> {
+pub(crate) fn reset(common: &Common, force: bool, wall: &dyn Clock) -> Result<(), Failure> {
     let config = configure(&common.into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(failed)?;
     let now = wall.now().wall;

@@ -15,7 +15,11 @@ use tokio::sync::watch;
 const EVERY: Duration = Duration::from_secs(15);
 
 /// Spawns a task that writes the series regularly, and at once after a reload.
-pub fn start(services: &Services, config: watch::Receiver<quorate_health::Config>, shutdown: &Shutdown) {
+pub(crate) fn start(
+    services: &Services,
+    config: watch::Receiver<quorate_health::Config>,
+    shutdown: &Shutdown,
+) {
     let (writer, clock) = (services.keeper.clone(), services.clusters.clock.clone());
     shutdown.spawn("config series", run(config, writer, clock, shutdown.clone()));
 }

@@ -26,7 +26,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The configuration's location and the flags that override it. Used at startup and for each reload.
-pub struct ConfigSource {
+pub(crate) struct ConfigSource {
     /// The location, and other flags shared by all commands.
     pub common: Common,
     /// Listen addresses for gRPC, enrolment and HTTP.
@@ -40,7 +40,7 @@ impl From<&Common> for ConfigSource {
 }
 
 /// Fills in the default of `--config`, and makes fatal errors follow the log format.
-pub fn locate(cli: &mut Cli) {
+pub(crate) fn locate(cli: &mut Cli) {
     let is_daemon = matches!(cli.command, None | Some(Command::Run(_)));
     let is_check = matches!(cli.command, Some(Command::CheckConfig { .. } | Command::Doctor { .. }));
     let common = match &mut cli.command {
@@ -69,7 +69,7 @@ pub fn locate(cli: &mut Cli) {
 }
 
 /// Loads and validates the configuration, and applies the flags.
-pub fn configure(loading: &ConfigSource) -> Result<Loaded<Config>, Failure> {
+pub(crate) fn configure(loading: &ConfigSource) -> Result<Loaded<Config>, Failure> {
     let ConfigSource { common, listen } = loading;
     let (loaded, problems) = read(common);
     let Some(mut loaded) = loaded.filter(|_| problems.is_empty()) else {
@@ -112,7 +112,7 @@ fn read(common: &Common) -> (Option<Loaded<Config>>, Vec<Problem>) {
 }
 
 /// Builds the rules and notification settings of a configuration.
-pub fn made(
+pub(crate) fn made(
     loaded: &Loaded<Config>,
     dashboard: Option<&DashboardUrl>,
 ) -> Result<(Arc<RuleSet>, Settings), ConfigError> {
@@ -132,7 +132,7 @@ pub fn made(
 }
 
 /// One line for each file of a valid configuration.
-pub fn describe(loaded: &Loaded<Config>, rules: &RuleSet) -> Vec<String> {
+pub(crate) fn describe(loaded: &Loaded<Config>, rules: &RuleSet) -> Vec<String> {
     let mut counts = BTreeMap::new();
     for group in &rules.groups {
         if let Origin::File(file) = &group.origin {
@@ -147,7 +147,7 @@ pub fn describe(loaded: &Loaded<Config>, rules: &RuleSet) -> Vec<String> {
 }
 
 /// Runs `check-config`: reports all errors or, if there are none, prints the files and the upcoming maintenance windows.
-pub fn check(common: &Common) -> Result<(), Failure> {
+pub(crate) fn check(common: &Common) -> Result<(), Failure> {
     // The service's own files are read as its user, who may not have root's access to them.
     let is_installed = common.config.is_some() && common.config == Service::AGGREGATOR.default_config();
     let dir =

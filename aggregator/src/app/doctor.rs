@@ -21,7 +21,7 @@ use std::io::IsTerminal;
 use std::path::Path;
 
 /// Runs `doctor`.
-pub fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Failure> {
+pub(crate) fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Failure> {
     let configured = configure(&common.into()).map_or_else(|_| Config::default(), |loaded| loaded.value);
     let dir = common.dir.clone().unwrap_or_else(|| configured.state_dir.clone());
     let account = Service::AGGREGATOR.account(&dir);

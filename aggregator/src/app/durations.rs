@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Request counters, by the name of their API.
 #[derive(Default)]
-pub struct Durations(Vec<(&'static str, Arc<Totals>)>);
+pub(crate) struct Durations(Vec<(&'static str, Arc<Totals>)>);
 
 #[derive(Default)]
 struct Totals {
@@ -26,7 +26,7 @@ struct Totals {
 
 impl Durations {
     /// Counts a router's requests, and the time until their responses begin.
-    pub fn measure(&mut self, api: &'static str, router: Router) -> Router {
+    pub(crate) fn measure(&mut self, api: &'static str, router: Router) -> Router {
         let totals = Arc::<Totals>::default();
         self.0.push((api, totals.clone()));
         router.route_layer(from_fn(move |request: Request, next: Next| {
@@ -43,7 +43,7 @@ impl Durations {
     }
 
     /// Spawns a task that writes the series regularly.
-    pub fn export(self, services: &Services, shutdown: &Shutdown) {
+    pub(crate) fn export(self, services: &Services, shutdown: &Shutdown) {
         let alerts = services.alerts.board.alerts.shown();
         periodic_series::spawn("durations", services, shutdown, move || {
             let rules = alerts.borrow().rules.values().map(|rule| rule.took).sum();

@@ -15,14 +15,14 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Builds the collector of node snapshots.
-pub fn inquiry(services: &Services) -> Inquiry {
+pub(crate) fn inquiry(services: &Services) -> Inquiry {
     let (queries, error_lines) = (&services.queries, ErrorLines::new(services.rules.alerts.logs().clone()));
     let (agents, store, clock) = (queries.agents.clone(), queries.store.clone(), queries.clock.clone());
     Inquiry { agents, store, error_lines, clock }
 }
 
 /// Builds the inputs for collecting evidence for alerts.
-pub fn looking(
+pub(crate) fn looking(
     alerts: &Alerts,
     snapshots: watch::Receiver<Arc<Snapshot>>,
     (agents, store, clock): (Agents, Arc<Db>, Arc<dyn Clock>),
@@ -32,7 +32,7 @@ pub fn looking(
 }
 
 /// Builds the debug tracer of the named aggregator. `/metrics` exports the same queues.
-pub fn tracer(name: Arc<str>, services: &Services) -> Tracer {
+pub(crate) fn tracer(name: Arc<str>, services: &Services) -> Tracer {
     let (agents, alerts) = (services.queries.agents.clone(), services.alerts.board.alerts.clone());
     let shown = alerts.shown();
     let agents: Queue = Arc::new(move || agents.queue());

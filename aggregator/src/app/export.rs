@@ -20,14 +20,14 @@ use std::time::Duration;
 const DRAIN_DEADLINE: Duration = Duration::from_secs(3);
 
 /// A running export of samples.
-pub struct Export {
+pub(crate) struct Export {
     /// Waits for its progress.
     pub handle: SampleExport,
     stats: Arc<Stats>,
 }
 
 /// Starts the export if it is configured. Call it before anything writes to the store.
-pub async fn start(
+pub(crate) async fn start(
     config: &Config,
     (store, registry): (&Arc<Db>, &Registry),
     clock: &Arc<dyn Clock>,
@@ -59,13 +59,13 @@ pub async fn start(
 
 impl Export {
     /// Starts writing its series.
-    pub fn report(&self, services: &Services, shutdown: &Shutdown) {
+    pub(crate) fn report(&self, services: &Services, shutdown: &Shutdown) {
         write_series("sample export", self.stats.clone(), services, shutdown);
     }
 }
 
 /// Sends the last samples at a clean stop.
-pub async fn drain(export: Option<&Export>) {
+pub(crate) async fn drain(export: Option<&Export>) {
     if let Some(export) = export
         && tokio::time::timeout(DRAIN_DEADLINE, export.handle.drain()).await.is_err()
     {
@@ -74,7 +74,12 @@ pub async fn drain(export: Option<&Export>) {
 }
 
 /// Spawns a task that regularly writes one signal's counters as the series of `source`.
-pub fn write_series(source: &'static str, stats: Arc<Stats>, services: &Services, shutdown: &Shutdown) {
+pub(crate) fn write_series(
+    source: &'static str,
+    stats: Arc<Stats>,
+    services: &Services,
+    shutdown: &Shutdown,
+) {
     let clock = services.clusters.clock.clone();
     periodic_series::spawn(source, services, shutdown, move || {
         let values = stats.values(clock.now().wall).into_iter().filter_map(|(def, labels, value)| {

@@ -37,7 +37,11 @@ const KEPT: Duration = Duration::from_secs(2 * 365 * 86_400);
 const PER_NODE: u32 = 2000;
 
 /// Restores the timelines from the previous run.
-pub async fn open(registry: &Registry, store: Arc<dyn Select>, started: WallTime) -> Result<Gaps, Failure> {
+pub(crate) async fn open(
+    registry: &Registry,
+    store: Arc<dyn Select>,
+    started: WallTime,
+) -> Result<Gaps, Failure> {
     let memory = registry.load_gaps(before(started, FILLABLE)).await;
     let memory = memory.map_err(|error| Failure::failed(&error))?;
     let run = Run { started, before: memory.ran, next: memory.next };
@@ -65,7 +69,7 @@ fn newest(store: &dyn Select, node: NodeId, last: LastHeard, started: WallTime) 
 }
 
 /// The task that detects and persists gaps.
-pub struct GapTask {
+pub(crate) struct GapTask {
     /// The nodes' timelines.
     pub gaps: Gaps,
     /// Stores the gaps.
@@ -87,7 +91,7 @@ struct PendingGapWrites {
 
 impl GapTask {
     /// Sweeps until shutdown, and then once more.
-    pub async fn run(self, shutdown: Shutdown) {
+    pub(crate) async fn run(self, shutdown: Shutdown) {
         let mut every = tokio::time::interval(SWEEP_EVERY);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut waiting = PendingGapWrites::default();

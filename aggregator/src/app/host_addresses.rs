@@ -15,7 +15,7 @@ const FQDN_TIMEOUT: Duration = Duration::from_secs(3);
 const VIRTUAL: [&str; 7] = ["docker", "br-", "virbr", "lxcbr", "lxdbr", "cni", "podman"];
 
 /// The host's addresses on which `listen` accepts connections, then its names; at least one.
-pub async fn find(listen: IpAddr) -> Vec<String> {
+pub(crate) async fn find(listen: IpAddr) -> Vec<String> {
     let networks = sysinfo::Networks::new_with_refreshed_list().ok();
     let interfaces = networks.iter().flatten().flat_map(|(name, data)| {
         data.ip_networks().iter().map(|net| (name.to_str().unwrap_or_default(), net.addr))

@@ -31,7 +31,7 @@ struct Target {
 }
 
 /// Converts the file and lists the findings. Exits with 1 if one of them needs action.
-pub fn alertmanager(flags: &ImportAlertmanager) -> Result<(), Failure> {
+pub(crate) fn alertmanager(flags: &ImportAlertmanager) -> Result<(), Failure> {
     let config = flags.config.as_deref().unwrap_or(Path::new(DEFAULT_CONFIG));
     let config = std::path::absolute(config).map_err(failed("find", config))?;
     let file = if config.is_dir() { config.join(FILE_IN_DIRECTORY) } else { config.clone() };

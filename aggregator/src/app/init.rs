@@ -17,7 +17,7 @@ use quorate_identity::registry::JoinSpec;
 const SERVICE: Service = Service::AGGREGATOR;
 
 /// Runs `init`.
-pub fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
+pub(crate) fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
     let config = configuration::configure(&(&flags.common).into())?.value;
     telemetry::start_quietly(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
     let postgres = config.postgres()?;

@@ -64,7 +64,7 @@ use tower::Layer;
 
 /// Why a listener could not be started.
 #[derive(Debug, thiserror::Error)]
-pub enum DoorError {
+pub(crate) enum DoorError {
     /// A certificate or key cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -100,7 +100,7 @@ pub enum DoorError {
 }
 
 /// Listeners that are bound but not yet served.
-pub struct Listeners {
+pub(crate) struct Listeners {
     /// The addresses advertised to agents and users.
     pub advertised: Advertised,
     /// The URL of the web UI at startup.
@@ -114,7 +114,7 @@ pub struct Listeners {
 }
 
 /// The services behind the listeners, and their shared state.
-pub struct Services {
+pub(crate) struct Services {
     /// Agent sessions.
     pub ingest: Ingest,
     /// State of clusters and nodes.
@@ -159,7 +159,7 @@ pub struct Services {
 
 /// Contents of the ready file.
 #[derive(Debug, serde::Serialize)]
-pub struct Ready {
+pub(crate) struct Ready {
     /// Address of the gRPC port.
     pub grpc: SocketAddr,
     /// Address of the enrolment port.
@@ -172,7 +172,7 @@ pub struct Ready {
 
 impl Listeners {
     /// Loads certificates, and binds all ports or takes those of the `standby`.
-    pub async fn open(
+    pub(crate) async fn open(
         config: &Config,
         paths: &StatePaths,
         standby: Option<Listeners>,
@@ -196,23 +196,23 @@ impl Listeners {
     }
 
     /// Subscribes to the active CA.
-    pub fn authority(&self) -> watch::Receiver<Arc<Authority>> {
+    pub(crate) fn authority(&self) -> watch::Receiver<Arc<Authority>> {
         self.certificate.authority()
     }
 
     /// The name of this aggregator, from its certificate.
-    pub fn name(&self) -> Arc<str> {
+    pub(crate) fn name(&self) -> Arc<str> {
         self.certificate.name.clone()
     }
 
     /// The addresses that were bound.
-    pub fn ready(&self) -> Ready {
+    pub(crate) fn ready(&self) -> Ready {
         Ready { grpc: self.grpc.1, enrol: self.enrol.1, http: self.http.1, pid: std::process::id() }
     }
 
     /// Serves all listeners until shutdown. Returns the parts that a reload can change: the certificate and the
     /// advertised addresses.
-    pub fn serve(
+    pub(crate) fn serve(
         self,
         mut services: Services,
         shutdown: &Shutdown,

@@ -8,7 +8,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_limits::Slots;
 
 /// Creates the update feed and spawns the tasks that publish to it.
-pub fn updates(services: &Services, shutdown: &Shutdown) -> Updates {
+pub(crate) fn updates(services: &Services, shutdown: &Shutdown) -> Updates {
     let queries = &services.queries;
     let feed = Feed::new(queries.clock.now().wall);
     let reporter = Reporter {

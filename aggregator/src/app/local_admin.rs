@@ -7,17 +7,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 /// The path of the file.
-pub fn config_path(paths: &StatePaths) -> PathBuf {
+pub(crate) fn config_path(paths: &StatePaths) -> PathBuf {
     paths.admin_key.with_file_name("client.toml")
 }
 
 /// Points the file at `listen`, if there is an admin credential. A failure is only logged.
-pub fn write_config(paths: &StatePaths, listen: SocketAddr) {
+pub(crate) fn write_config(paths: &StatePaths, listen: SocketAddr) {
     write_config_with(paths, listen, &[]);
 }
 
 /// Like [`write_config`], with the addresses to try while this aggregator stands by.
-pub fn write_config_with(paths: &StatePaths, listen: SocketAddr, others: &[String]) {
+pub(crate) fn write_config_with(paths: &StatePaths, listen: SocketAddr, others: &[String]) {
     let own = address(listen, &read_hosts(paths).unwrap_or_default());
     let others = others.iter().filter(|other| **other != own);
     let address = others.fold(own.clone(), |all, other| format!("{all},{}", other.escape_default()));
@@ -34,7 +34,7 @@ pub fn write_config_with(paths: &StatePaths, listen: SocketAddr, others: &[Strin
 }
 
 /// `host:port`, with an IPv6 address in brackets.
-pub fn with_port(host: &str, port: u16) -> String {
+pub(crate) fn with_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 

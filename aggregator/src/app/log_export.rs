@@ -14,7 +14,7 @@ use std::time::Duration;
 const DRAIN_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Starts the export if it is configured. Call it before the listeners serve.
-pub async fn start(config: &Config, services: &Services, shutdown: &Shutdown) -> Result<(), Failure> {
+pub(crate) async fn start(config: &Config, services: &Services, shutdown: &Shutdown) -> Result<(), Failure> {
     let (config, destination) = (&config.export.logs, config.export.logs.destination());
     if !destination.is_enabled() {
         return Ok(());

@@ -16,19 +16,19 @@ use std::sync::Arc;
 use tonic::service::Routes;
 
 /// Opens the store. A broken directory does not fail this, so that monitoring goes on without logs.
-pub async fn open(config: &Config, clock: Arc<dyn Clock>) -> Result<Arc<LogStore>, Failure> {
+pub(crate) async fn open(config: &Config, clock: Arc<dyn Clock>) -> Result<Arc<LogStore>, Failure> {
     let (directory, config) = (config.state_dir.join(DIRECTORY), config.logs);
     let opened = blocking(move || LogStore::open(Arc::new(SystemDisk), &directory, config, clock)).await?;
     opened.map(Arc::new).map_err(|error| Failure::failed(&error))
 }
 
 /// Attaches the store to every request, where the backup handler finds it.
-pub fn include_in_backups(routes: Routes, store: &Arc<LogStore>) -> Routes {
+pub(crate) fn include_in_backups(routes: Routes, store: &Arc<LogStore>) -> Routes {
     routes.into_axum_router().layer(axum::Extension(store.clone())).into()
 }
 
 /// Spawns a task that writes the series regularly.
-pub fn export_metrics(services: &Services, shutdown: &Shutdown) {
+pub(crate) fn export_metrics(services: &Services, shutdown: &Shutdown) {
     let store = services.logs.clone();
     periodic_series::spawn("logs", services, shutdown, move || values(&store.stats()));
 }

@@ -13,7 +13,7 @@ const EVERY: Duration = Duration::from_secs(1);
 const TRIM_EVERY: Duration = Duration::from_secs(3600);
 
 /// Runs the tasks until shutdown.
-pub async fn run(registry: Registry, clock: Arc<dyn Clock>, shutdown: Shutdown) {
+pub(crate) async fn run(registry: Registry, clock: Arc<dyn Clock>, shutdown: Shutdown) {
     let mut second = tokio::time::interval(EVERY);
     let mut hour = tokio::time::interval(TRIM_EVERY);
     loop {

@@ -13,7 +13,7 @@ use quorate_identity::backup::Scratch;
 use quorate_identity::init::StatePaths;
 
 /// Runs `migrate-database`.
-pub fn run(common: &Common) -> Result<(), Failure> {
+pub(crate) fn run(common: &Common) -> Result<(), Failure> {
     let config = configure(&common.into())?.value;
     telemetry::start_quietly(config.log, &Environment::capture()).map_err(failed)?;
     let (postgres, dir) = (database::required(&config, "migrate-database")?, &config.state_dir);

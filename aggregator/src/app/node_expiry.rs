@@ -19,7 +19,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const TRIM_EVERY: Duration = Duration::from_secs(60);
 
 /// The task's inputs.
-pub struct NodeExpiry {
+pub(crate) struct NodeExpiry {
     /// The registry, health snapshots and per-node state.
     clusters: Clusters,
     /// The sample store.
@@ -30,13 +30,13 @@ pub struct NodeExpiry {
 
 impl NodeExpiry {
     /// History is kept as long as the raw host samples of other nodes.
-    pub fn new(services: &Services, history: &quorate_tsdb::db::Config) -> NodeExpiry {
+    pub(crate) fn new(services: &Services, history: &quorate_tsdb::db::Config) -> NodeExpiry {
         let (clusters, store) = (services.clusters.clone(), services.admin.store.clone());
         NodeExpiry { clusters, store, retention: history.system.duration() }
     }
 
     /// Runs until shutdown.
-    pub async fn run(self, shutdown: Shutdown) {
+    pub(crate) async fn run(self, shutdown: Shutdown) {
         let mut expiry = Expiry::default();
         let (mut check, mut trim) = (tokio::time::interval(CHECK_EVERY), tokio::time::interval(TRIM_EVERY));
         let mut roster = self.clusters.registry.roster();

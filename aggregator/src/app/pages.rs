@@ -31,7 +31,10 @@ const OPENINGS: usize = 5;
 type Nodes = Arc<BTreeSet<Arc<str>>>;
 
 /// Builds the routing and receivers of a configuration, or returns all errors in them.
-pub fn settings(loaded: &Loaded<Config>, dashboard: Option<&DashboardUrl>) -> Result<Settings, ConfigError> {
+pub(crate) fn settings(
+    loaded: &Loaded<Config>,
+    dashboard: Option<&DashboardUrl>,
+) -> Result<Settings, ConfigError> {
     let (config, mut problems) = (&loaded.value.notify, Vec::new());
     let mut say = |key: &str, text: &str| problems.push(loaded.problem("aggregator", key, text));
     let terms = RoutingConfig::new(config).unwrap_or_else(|errors| {
@@ -83,7 +86,7 @@ fn route_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) -> Vec<Probl
 }
 
 /// Prints the warnings for `check-config`, which has no log.
-pub fn show_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) {
+pub(crate) fn show_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) {
     for warning in warnings(loaded).into_iter().chain(route_warnings(loaded, routing)) {
         writeln!(io::stderr(), "warning: {warning}").ok();
     }
@@ -98,7 +101,7 @@ fn key(wrong: &RoutingError) -> String {
 }
 
 /// Prints the upcoming occurrences of each maintenance window.
-pub fn show_windows(settings: &Settings, now: WallTime) -> Result<(), Failure> {
+pub(crate) fn show_windows(settings: &Settings, now: WallTime) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     let mut show = || {
         for window in &settings.terms.windows {
@@ -113,7 +116,7 @@ pub fn show_windows(settings: &Settings, now: WallTime) -> Result<(), Failure> {
 }
 
 /// Applies new routing and receivers on reload.
-pub struct NotifyReloader {
+pub(crate) struct NotifyReloader {
     /// Handle for silences and notification status.
     pub handle: Notify,
     /// Marks the alerts of removed checks.
@@ -124,13 +127,13 @@ pub struct NotifyReloader {
 
 impl NotifyReloader {
     /// Replaces the active routing and receivers.
-    pub fn set(&self, settings: Settings) {
+    pub(crate) fn set(&self, settings: Settings) {
         self.handle.set(self.witness.before(self.removed.wrap(self.gate.wrap(settings))));
     }
 }
 
 /// The evidence and notification tasks, not yet started.
-pub struct NotifyTasks {
+pub(crate) struct NotifyTasks {
     evidence: evidence::Owner,
     owner: Owner,
     registry: Registry,
@@ -138,7 +141,7 @@ pub struct NotifyTasks {
 }
 
 /// Loads the stored evidence and notification state.
-pub async fn open(
+pub(crate) async fn open(
     (settings, gate): (Settings, NotifyGate),
     (alerts, rules): (&Alerts, watch::Receiver<Arc<RuleSet>>),
     looking: evidence::Inputs,
@@ -159,7 +162,7 @@ pub async fn open(
 
 impl NotifyTasks {
     /// Starts the tasks.
-    pub fn begin(self, shutdown: &Shutdown) {
+    pub(crate) fn begin(self, shutdown: &Shutdown) {
         let NotifyTasks { evidence, owner, registry, nodes } = self;
         shutdown.spawn("evidence", evidence.run(shutdown.clone()));
         shutdown.spawn("pages", owner.run(shutdown.clone()));

@@ -9,7 +9,7 @@ use std::time::Duration;
 const EVERY: Duration = Duration::from_secs(15);
 
 /// Spawns a task that writes `values` as the series of `source`, until shutdown.
-pub fn spawn(
+pub(crate) fn spawn(
     source: &'static str,
     services: &Services,
     shutdown: &Shutdown,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// Resolves the public URL from the configuration and the listener's address.
 #[derive(Clone)]
-pub struct PublicUrl {
+pub(crate) struct PublicUrl {
     /// The hosts and origins that the listener accepts.
     pub hosts: Hosts,
     /// The listener's own address, as a URL.
@@ -20,7 +20,7 @@ pub struct PublicUrl {
 }
 
 /// Applies a new `http.url` on reload.
-pub struct PublicUrlReloader {
+pub(crate) struct PublicUrlReloader {
     /// Resolves the URL.
     pub url: PublicUrl,
     sessions: Sessions,
@@ -29,18 +29,22 @@ pub struct PublicUrlReloader {
 
 impl PublicUrl {
     /// `names` are the aggregator's host names in order of preference.
-    pub fn new(config: &http::Config, listen: SocketAddr, (names, is_tls): (&[String], bool)) -> PublicUrl {
+    pub(crate) fn new(
+        config: &http::Config,
+        listen: SocketAddr,
+        (names, is_tls): (&[String], bool),
+    ) -> PublicUrl {
         let hosts = Hosts::new(names.iter().map(String::as_str)).with_url(&config.url);
         PublicUrl { hosts, listener: ui::address(&http::Config::default(), listen, (names, is_tls)) }
     }
 
     /// The base of login links and heartbeat URLs: `http.url`, or else the listener's address.
-    pub fn base(&self, config: &http::Config) -> Arc<str> {
+    pub(crate) fn base(&self, config: &http::Config) -> Arc<str> {
         if config.url.is_empty() { &self.listener } else { config.url.trim_end_matches('/') }.into()
     }
 
     /// Returns the URL that notifications link to, and makes it the default of `rules.external_url`.
-    pub fn complete(&self, config: &mut Config) -> Option<DashboardUrl> {
+    pub(crate) fn complete(&self, config: &mut Config) -> Option<DashboardUrl> {
         let candidates = [&config.http.url, &config.rules.external_url, &self.listener];
         let dashboard = candidates.into_iter().find_map(|url| DashboardUrl::parse(url))?;
         if config.rules.external_url.is_empty() {
@@ -50,7 +54,7 @@ impl PublicUrl {
     }
 
     /// The handle for reloads.
-    pub fn reloader(&self, services: &Services) -> PublicUrlReloader {
+    pub(crate) fn reloader(&self, services: &Services) -> PublicUrlReloader {
         PublicUrlReloader {
             url: self.clone(),
             sessions: services.sessions.clone(),
@@ -61,7 +65,7 @@ impl PublicUrl {
 
 impl PublicUrlReloader {
     /// Makes the listener accept the URL, and new links use it.
-    pub fn set(&self, config: &http::Config) {
+    pub(crate) fn set(&self, config: &http::Config) {
         self.url.hosts.set_url(&config.url);
         self.sessions.set_base_url(self.url.base(config));
         self.checks.set_url(self.url.base(config));

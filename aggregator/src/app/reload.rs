@@ -39,7 +39,7 @@ use tokio::sync::watch;
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(3600);
 
 /// Handles through which a reload updates the running components.
-pub struct ReloadTargets {
+pub(crate) struct ReloadTargets {
     /// The log level.
     pub telling: LogLevelHandle,
     /// The limits.
@@ -65,7 +65,7 @@ pub struct ReloadTargets {
 }
 
 /// The reload task.
-pub struct Reload {
+pub(crate) struct Reload {
     /// The configuration's location and the flags that override it.
     pub loading: ConfigSource,
     /// The active configuration.
@@ -89,7 +89,7 @@ type ReloadFailure = (&'static str, String);
 
 impl Reload {
     /// Reloads on each signal and renews the server certificate when due, until shutdown.
-    pub async fn run(mut self, mut signals: Signal, shutdown: Shutdown) {
+    pub(crate) async fn run(mut self, mut signals: Signal, shutdown: Shutdown) {
         let mut look = tokio::time::interval(LOOK_EVERY);
         loop {
             tokio::select! {

@@ -51,7 +51,12 @@ impl Start {
 }
 
 /// Attaches the coverage to the store. Call it before anything writes to the store.
-pub fn attach(config: &Config, store: &Db, leader: Option<&Leader>, now: WallTime) -> Result<(), Failure> {
+pub(crate) fn attach(
+    config: &Config,
+    store: &Db,
+    leader: Option<&Leader>,
+    now: WallTime,
+) -> Result<(), Failure> {
     let remote = connect(config)?;
     if remote.is_none() && leader.is_none() {
         return Ok(());
@@ -101,7 +106,7 @@ fn connect(config: &Config) -> Result<Option<RemoteStore>, Failure> {
 }
 
 /// Spawns a task that regularly writes the number of remote reads, if there is a remote store.
-pub fn report(services: &Services, shutdown: &Shutdown) {
+pub(crate) fn report(services: &Services, shutdown: &Shutdown) {
     let store = services.queries.store.clone();
     let requests = move || Some(Coverage::of(&*store)?.remote.as_ref()?.requests());
     if requests().is_none() {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Marks the alerts of removed checks in pages. Clones share state.
 #[derive(Clone, Default)]
-pub struct RemovedChecks(Arc<OnceLock<Checks>>);
+pub(crate) struct RemovedChecks(Arc<OnceLock<Checks>>);
 
 struct MarkingReceiver {
     receiver: Arc<dyn Receiver>,
@@ -23,12 +23,12 @@ struct MarkingReceiver {
 
 impl RemovedChecks {
     /// Connects the checks, which are opened after the receivers.
-    pub fn connect(&self, checks: &Checks) {
+    pub(crate) fn connect(&self, checks: &Checks) {
         self.0.get_or_init(|| checks.clone());
     }
 
     /// Returns `settings` with every receiver wrapped.
-    pub fn wrap(&self, mut settings: Settings) -> Settings {
+    pub(crate) fn wrap(&self, mut settings: Settings) -> Settings {
         for receiver in settings.receivers.values_mut() {
             *receiver = Arc::new(MarkingReceiver { receiver: receiver.clone(), removed: self.clone() });
         }

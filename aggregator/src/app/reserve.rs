@@ -13,7 +13,7 @@ use std::time::Duration;
 const REFILL_EVERY: Duration = Duration::from_secs(10);
 
 /// Prepares both databases before anything else opens them.
-pub async fn pin(paths: &StatePaths) -> Result<(), Failure> {
+pub(crate) async fn pin(paths: &StatePaths) -> Result<(), Failure> {
     for file in [&paths.registry, &paths.alerts] {
         let is_short = !sqlite::has_wal_reserve(file) && !sqlite::has_room(file);
         // Alerting matters more than history, which agents spool meanwhile.
@@ -30,11 +30,11 @@ pub async fn pin(paths: &StatePaths) -> Result<(), Failure> {
 }
 
 /// The writing connections of the pinned databases. With PostgreSQL there are none.
-pub struct Reserves(Vec<SqlitePool>);
+pub(crate) struct Reserves(Vec<SqlitePool>);
 
 impl Reserves {
     /// Fills the reserves now, and keeps them filled until shutdown.
-    pub async fn begin(pools: [&Pool; 2], shutdown: &Shutdown) -> Reserves {
+    pub(crate) async fn begin(pools: [&Pool; 2], shutdown: &Shutdown) -> Reserves {
         let files = pools.into_iter().filter(|pool| pool.postgres().is_none());
         let pools: Vec<SqlitePool> = files.map(|pool| pool.sqlite().clone()).collect();
         let (reserves, stop) = (Reserves(pools.clone()), shutdown.clone());
@@ -48,7 +48,7 @@ impl Reserves {
     }
 
     /// Completes the database files from their WALs, as closing them would.
-    pub async fn checkpoint(self) {
+    pub(crate) async fn checkpoint(self) {
         for pool in &self.0 {
             if let Err(error) = sqlx::query("PRAGMA wal_checkpoint").execute(pool).await {
                 tracing::warn!(error = chain(&error), "failed to checkpoint a database");

@@ -24,7 +24,7 @@ use std::time::Duration;
 const SHOW_EVERY: Duration = Duration::from_millis(200);
 
 /// Runs `restore`.
-pub fn run(flags: &Restore) -> Result<(), Failure> {
+pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
     let config = configure(&(&flags.common).into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
     // Opened first, because a backup that root took is not readable by the service user.

@@ -15,7 +15,7 @@ use quorate_promql::LabelSet;
 use std::collections::BTreeSet;
 
 /// Parses an argument such as `team=db`, or `{team="db", severity="high"}`.
-pub fn parse_labels(text: &str) -> Result<LabelSet, String> {
+pub(crate) fn parse_labels(text: &str) -> Result<LabelSet, String> {
     let list = parse_list(text, Dialect::Lenient).ok();
     let list = list.filter(|list| list.iter().all(|one| one.parts().1 == MatchOperator::Is));
     let list = list.ok_or("expected a label such as severity=critical or 'summary=\"a, b\"'")?;
@@ -23,13 +23,13 @@ pub fn parse_labels(text: &str) -> Result<LabelSet, String> {
 }
 
 /// Parses `--at`.
-pub fn parse_time(text: &str) -> Result<WallTime, &'static str> {
+pub(crate) fn parse_time(text: &str) -> Result<WallTime, &'static str> {
     let ns = parse_rfc3339(text).and_then(|ns| i64::try_from(ns).ok());
     ns.map(WallTime).ok_or("expected a time with its zone, such as 2030-01-05T22:00:00+01:00")
 }
 
 /// Prints the receivers on one line, as amtool does, and then each route.
-pub fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
+pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
     let loaded = configure(&(&flags.common).into())?;
     let terms = pages::settings(&loaded, None).map_err(|error| Failure::configuration(&error))?.terms;
     let now = flags.at.unwrap_or(now);

@@ -4,7 +4,7 @@ use quorate_notify::routing::{Route, RoutingConfig};
 use std::collections::BTreeMap;
 
 /// Returns each such route's name with a message.
-pub fn find<'a>(
+pub(crate) fn find<'a>(
     routing: &'a RoutingConfig,
     external_labels: &BTreeMap<String, String>,
 ) -> Vec<(&'a str, String)> {

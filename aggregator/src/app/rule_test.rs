@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 /// Runs all test files, continuing after failures.
-pub fn run(files: &[PathBuf]) -> Result<(), Failure> {
+pub(crate) fn run(files: &[PathBuf]) -> Result<(), Failure> {
     let (mut broken, mut failures) = (Vec::new(), Vec::new());
     let mut out = std::io::stdout().lock();
     for file in files {

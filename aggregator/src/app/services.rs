@@ -39,7 +39,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 
 /// The components that services are built from.
-pub struct Parts {
+pub(crate) struct Parts {
     /// Paths in the state directory.
     pub paths: StatePaths,
     /// The registry of nodes and users.
@@ -67,11 +67,11 @@ pub struct Parts {
 }
 
 /// The health evaluator's inputs and output.
-pub type Judge = (task::Inputs, watch::Sender<Arc<Snapshot>>);
+pub(crate) type Judge = (task::Inputs, watch::Sender<Arc<Snapshot>>);
 
 impl Parts {
     /// Builds the services, and the health evaluator's inputs and output.
-    pub fn wire(
+    pub(crate) fn wire(
         self,
         doors: &Listeners,
         settings: &Settings,

@@ -5,7 +5,7 @@ use quorate_common::model::node::Liveness;
 use quorate_limits::{Bound, Limits};
 
 /// `3/3 nodes up, quorum available, 1 alert`. With several clusters, counts them by quorum status.
-pub fn line(snapshot: &Snapshot, alerts: usize) -> String {
+pub(crate) fn line(snapshot: &Snapshot, alerts: usize) -> String {
     if snapshot.nodes.is_empty() {
         return "no nodes are declared".to_owned();
     }
@@ -28,7 +28,7 @@ pub fn line(snapshot: &Snapshot, alerts: usize) -> String {
 }
 
 /// All limits: `door.connections_max=20000 …`.
-pub fn limits(limits: &Limits) -> String {
+pub(crate) fn limits(limits: &Limits) -> String {
     let pair = |bound: Bound| format!("{}={}", bound.key.trim_start_matches("limits."), bound.value);
     limits.bounds().into_iter().map(pair).collect::<Vec<_>>().join(" ")
 }

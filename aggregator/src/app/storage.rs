@@ -14,13 +14,13 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The aggregator's own clock, used for all timestamps.
-pub type OwnClock = Arc<SlewedClock<Arc<dyn Clock>>>;
+pub(crate) type OwnClock = Arc<SlewedClock<Arc<dyn Clock>>>;
 
 /// How far history can be ahead of the last time that the registry recorded.
 const UNRECORDED_NS: i64 = 10_000_000_000;
 
 /// The stores and their threads.
-pub struct History {
+pub(crate) struct History {
     /// The sample store.
     pub store: Arc<Db>,
     /// The log store.
@@ -30,7 +30,7 @@ pub struct History {
 
 impl History {
     /// Opens the stores and starts their threads. Advances the clock to the newest stored time.
-    pub async fn open(
+    pub(crate) async fn open(
         directory: &Path,
         config: &Config,
         clock: OwnClock,
@@ -58,7 +58,7 @@ impl History {
     }
 
     /// The admission of samples that do not come from agents, and the writer of the aggregator's own series.
-    pub fn writers(
+    pub(crate) fn writers(
         &self,
         health: watch::Receiver<Arc<Snapshot>>,
     ) -> Result<(Arc<Intake>, InternalWriter), Failure> {
@@ -69,7 +69,7 @@ impl History {
     }
 
     /// Flushes pending samples and stops the threads.
-    pub async fn close(self) {
+    pub(crate) async fn close(self) {
         // A panic has already been logged by its thread.
         blocking(move || self.running.stop()).await.ok();
         blocking(move || self.logs.close()).await.ok();
@@ -77,7 +77,9 @@ impl History {
 }
 
 /// Runs disk I/O off the async runtime.
-pub async fn blocking<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+pub(crate) async fn blocking<T: Send + 'static>(
+    call: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
     tokio::task::spawn_blocking(call).await.map_err(|error| Failure::failed(&error))
 }
 

@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// Builds the router and spawns its background tasks.
 ///
 /// Also gives the gRPC query service the PromQL engine of the HTTP API, and returns the log API, which gRPC serves too.
-pub fn router(
+pub(crate) fn router(
     services: &mut Services,
     own: &Diagnostics,
     updates: Updates,

@@ -9,17 +9,17 @@ use quorate_notify::dispatcher::{self, StoredNotifyState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub const LEASE_MS: u64 = 5_000;
+pub(crate) const LEASE_MS: u64 = 5_000;
 
 /// One transaction of a leader.
-pub enum Write<'a> {
+pub(crate) enum Write<'a> {
     Health(&'a [Entry]),
     Alerts(&'a alerts::Batch),
     Pages(&'a dispatcher::Batch),
 }
 
 #[derive(Default)]
-pub struct Database {
+pub(crate) struct Database {
     lease: Option<Lease>,
     expires_ms: u64,
     pub health: Vec<Entry>,
@@ -30,18 +30,18 @@ pub struct Database {
 }
 
 impl Database {
-    pub fn term(&self) -> u64 {
+    pub(crate) fn term(&self) -> u64 {
         self.lease.as_ref().map_or(0, |lease| lease.term)
     }
 
-    pub fn read(&self, ms: u64) -> Option<Lease> {
+    pub(crate) fn read(&self, ms: u64) -> Option<Lease> {
         self.lease
             .clone()
             .map(|lease| Lease { is_expired: lease.is_released || ms >= self.expires_ms, ..lease })
     }
 
     /// Unlike the real statement it checks nothing, so that the election's own decisions are tested.
-    pub fn acquire(&mut self, previous_term: u64, ms: u64) {
+    pub(crate) fn acquire(&mut self, previous_term: u64, ms: u64) {
         let (term, holder) = (previous_term + 1, String::new());
         let lease =
             Lease { term, holder, renewals: 0, is_expired: false, is_stopping: false, is_released: false };
@@ -49,7 +49,7 @@ impl Database {
     }
 
     /// Returns false if the lease has another term.
-    pub fn renew(&mut self, term: u64, (is_stopping, is_released): (bool, bool), ms: u64) -> bool {
+    pub(crate) fn renew(&mut self, term: u64, (is_stopping, is_released): (bool, bool), ms: u64) -> bool {
         let Some(lease) = self.lease.as_mut().filter(|lease| lease.term == term) else { return false };
         (lease.renewals, lease.is_stopping, lease.is_released) =
             (lease.renewals + 1, is_stopping, is_released);
@@ -58,7 +58,7 @@ impl Database {
     }
 
     /// Returns false if the fence refuses the write.
-    pub fn commit(&mut self, term: u64, write: Write<'_>) -> bool {
+    pub(crate) fn commit(&mut self, term: u64, write: Write<'_>) -> bool {
         match write {
             _ if term != self.term() => return false,
             Write::Health(entries) => self.health.extend_from_slice(entries),

@@ -41,7 +41,7 @@ struct Agent {
     facts: NodeFacts,
 }
 
-pub struct Monitor {
+pub(crate) struct Monitor {
     members: Vec<Member>,
     agents: Vec<Agent>,
     /// `None` while the aggregator is down.
@@ -63,13 +63,13 @@ pub struct Monitor {
 }
 
 /// The database and the lease, for one tick.
-pub struct Store<'a> {
+pub(crate) struct Store<'a> {
     /// Returns whether the write succeeded.
     pub commit: &'a mut dyn FnMut(Write<'_>) -> bool,
     pub may_notify: bool,
 }
 
-pub fn clock(ms: u64) -> Now {
+pub(crate) fn clock(ms: u64) -> Now {
     let ns = (86_400_000 + ms) * 1_000_000;
     Now { boot: BootTime(ns), wall: WallTime(ns.cast_signed()) }
 }
@@ -113,7 +113,7 @@ impl Agent {
 }
 
 impl Monitor {
-    pub fn new(scenario: &Scenario, rules: &RuleSet) -> Monitor {
+    pub(crate) fn new(scenario: &Scenario, rules: &RuleSet) -> Monitor {
         let member = |at: usize| Member {
             id: NodeId(at as i64),
             name: format!("n{at}").parse().unwrap(),
@@ -143,7 +143,7 @@ impl Monitor {
     }
 
     /// A new leader. Its frequent reminders make sure that a paused one has something to send.
-    pub fn take_over(
+    pub(crate) fn take_over(
         nodes: usize,
         rules: &RuleSet,
         database: &Database,
@@ -164,12 +164,12 @@ impl Monitor {
     }
 
     /// Advances by one tick, and returns the notifications that the receiver gets.
-    pub fn tick(&mut self, state: &State, ms: u64) -> Vec<Page> {
+    pub(crate) fn tick(&mut self, state: &State, ms: u64) -> Vec<Page> {
         self.tick_with(state, &mut Store { commit: &mut |_| true, may_notify: true }, ms)
     }
 
     /// Like [`Monitor::tick`], for a leader.
-    pub fn tick_with(&mut self, state: &State, store: &mut Store<'_>, ms: u64) -> Vec<Page> {
+    pub(crate) fn tick_with(&mut self, state: &State, store: &mut Store<'_>, ms: u64) -> Vec<Page> {
         if !state.is_aggregator_up {
             (self.health, self.world) = (None, None);
             return Vec::new();

@@ -45,7 +45,7 @@ struct Outage {
     was_shared: bool,
 }
 
-pub struct Oracle {
+pub(crate) struct Oracle {
     observer: Option<usize>,
     nodes: Vec<Track>,
     uptime_ms: u64,
@@ -64,7 +64,7 @@ fn count(ms: &mut u64, holds: bool) {
 }
 
 impl Oracle {
-    pub fn new(scenario: &Scenario) -> Oracle {
+    pub(crate) fn new(scenario: &Scenario) -> Oracle {
         Oracle {
             observer: scenario.observer,
             nodes: vec![Track { back_ms: 60_000, ..Track::default() }; scenario.nodes],
@@ -77,12 +77,12 @@ impl Oracle {
         }
     }
 
-    pub fn has_seen(&self, name: &str) -> bool {
+    pub(crate) fn has_seen(&self, name: &str) -> bool {
         self.seen.contains(name)
     }
 
     /// Checks one tick's notifications against the true state.
-    pub fn check(&mut self, state: &State, pages: &[Page], ms: u64) -> Result<(), String> {
+    pub(crate) fn check(&mut self, state: &State, pages: &[Page], ms: u64) -> Result<(), String> {
         self.follow(state, ms);
         for alert in pages.iter().flat_map(|page| &page.alerts) {
             self.receive(alert, state, ms)?;
@@ -90,7 +90,7 @@ impl Oracle {
         if self.uptime_ms > START_GRACE_MS + DETECT_MS { self.check_reported() } else { Ok(()) }
     }
 
-    pub fn finish(self) -> Result<Oracle, String> {
+    pub(crate) fn finish(self) -> Result<Oracle, String> {
         if self.open.is_empty() { Ok(self) } else { Err(format!("never resolved: {:?}", self.open.keys())) }
     }
 

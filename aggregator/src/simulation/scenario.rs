@@ -3,11 +3,11 @@
 use quorate_common::rng::{Rng, SeededRng};
 use std::fmt;
 
-pub const TICK_MS: u64 = 250;
+pub(crate) const TICK_MS: u64 = 250;
 /// Faults begin in the first 18 minutes and are over after 25; the rest is for flap damping to end.
 const FAULTS_MS: u64 = 18 * 60_000;
-pub const REPAIRED_MS: u64 = 25 * 60_000;
-pub const END_MS: u64 = 31 * 60_000;
+pub(crate) const REPAIRED_MS: u64 = 25 * 60_000;
+pub(crate) const END_MS: u64 = 31 * 60_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -29,7 +29,7 @@ struct Fault {
 }
 
 /// A cluster of 1 to 7 voters, sometimes with an observer, and sometimes with a voter that is started very late.
-pub struct Scenario {
+pub(crate) struct Scenario {
     pub nodes: usize,
     pub observer: Option<usize>,
     pub late: Option<usize>,
@@ -38,7 +38,7 @@ pub struct Scenario {
 
 /// The true state of one node at one instant.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NodeState {
+pub(crate) struct NodeState {
     pub is_unstarted: bool,
     pub is_stopped: bool,
     pub is_killed: bool,
@@ -48,28 +48,28 @@ pub struct NodeState {
 }
 
 /// The true state of the cluster at one instant.
-pub struct State {
+pub(crate) struct State {
     pub nodes: Vec<NodeState>,
     pub is_cluster_silenced: bool,
     pub is_aggregator_up: bool,
 }
 
 impl NodeState {
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         !(self.is_unstarted || self.is_stopped || self.is_killed)
     }
 
-    pub fn is_out(&self) -> bool {
+    pub(crate) fn is_out(&self) -> bool {
         !self.is_unstarted && (self.is_stopped || self.is_killed || self.is_cut)
     }
 }
 
 impl Scenario {
-    pub fn without_faults(nodes: usize) -> Scenario {
+    pub(crate) fn without_faults(nodes: usize) -> Scenario {
         Scenario { nodes, observer: None, late: None, faults: Vec::new() }
     }
 
-    pub fn new(seed: u64) -> Scenario {
+    pub(crate) fn new(seed: u64) -> Scenario {
         let mut rng = SeededRng::new(seed);
         let mut below = |bound: u64| rng.below(bound);
         let voters = (seed % 7 + 1) as usize;
@@ -108,7 +108,7 @@ impl Scenario {
         Scenario { nodes, observer, late, faults }
     }
 
-    pub fn at(&self, ms: u64) -> State {
+    pub(crate) fn at(&self, ms: u64) -> State {
         let mut state = State {
             nodes: vec![NodeState::default(); self.nodes],
             is_cluster_silenced: false,

@@ -1,7 +1,7 @@
 //! Go's escaping for HTML, JavaScript, URLs and string literals.
 
 /// Escapes text for HTML.
-pub fn html(text: &str) -> String {
+pub(crate) fn html(text: &str) -> String {
     let escape = |c: char| match c {
         '\0' => char::REPLACEMENT_CHARACTER.to_string(),
         '"' => "&#34;".to_owned(),
@@ -15,7 +15,7 @@ pub fn html(text: &str) -> String {
 }
 
 /// Escapes text for a JavaScript string.
-pub fn js(text: &str) -> String {
+pub(crate) fn js(text: &str) -> String {
     let escape = |c: char| match c {
         '\\' | '\'' | '"' => format!("\\{c}"),
         _ if "<>&=".contains(c) || !is_printable(c) && c != '\x7f' => format!("\\u{:04X}", u32::from(c)),
@@ -35,7 +35,7 @@ pub fn url_query(text: &str) -> String {
 }
 
 /// Writes text as a Go literal between two `mark`s.
-pub fn quote(text: &str, mark: char) -> String {
+pub(crate) fn quote(text: &str, mark: char) -> String {
     let escape = |c: char| match c {
         _ if c == mark || c == '\\' => format!("\\{c}"),
         _ if is_printable(c) => c.to_string(),

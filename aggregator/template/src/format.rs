@@ -4,7 +4,7 @@
 const SHORTEST_DIGITS: usize = 6;
 
 /// The shortest text that parses back to the same number.
-pub fn shortest(value: f64) -> String {
+pub(crate) fn shortest(value: f64) -> String {
     special(value).unwrap_or_else(|| general(&format!("{value:e}"), None))
 }
 
@@ -15,7 +15,7 @@ pub fn significant(value: f64, digits: usize) -> String {
 }
 
 /// The text of NaN and the infinities.
-pub fn special(value: f64) -> Option<String> {
+pub(crate) fn special(value: f64) -> Option<String> {
     let text = match value {
         _ if value.is_nan() => "NaN",
         f64::INFINITY => "+Inf",
@@ -51,13 +51,13 @@ fn general(scientific: &str, digits: Option<usize>) -> String {
 }
 
 /// Joins a mantissa and an exponent of at least two digits.
-pub fn exponential(mantissa: &str, exponent: i32) -> String {
+pub(crate) fn exponential(mantissa: &str, exponent: i32) -> String {
     let sign = if exponent < 0 { '-' } else { '+' };
     format!("{mantissa}e{sign}{:02}", exponent.abs())
 }
 
 /// A duration as `1h2m0.5s` or `1.5ms`.
-pub fn duration(ns: i64) -> String {
+pub(crate) fn duration(ns: i64) -> String {
     let (sign, ns) = (if ns < 0 { "-" } else { "" }, ns.unsigned_abs());
     let decimal = |ns: u64, digits: u32| {
         let text = format!("{}.{:02$}", ns / 10_u64.pow(digits), ns % 10_u64.pow(digits), digits as usize);

@@ -8,7 +8,7 @@ const SPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
 /// The kind of a token.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Literal text outside an action.
     Text(String),
     /// `{{`.
@@ -31,7 +31,7 @@ pub enum Kind {
 
 /// A token and its position.
 #[derive(Clone, Debug)]
-pub struct Token {
+pub(crate) struct Token {
     /// The byte offset.
     pub at: usize,
     /// The kind.
@@ -41,7 +41,7 @@ pub struct Token {
 }
 
 /// Tokenizes a template.
-pub fn tokens(text: &str) -> Result<Vec<Token>, RawParseError> {
+pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, RawParseError> {
     let (mut tokens, mut at) = (Vec::new(), 0);
     let mut trims = false;
     while let Some(length) = text[at..].find("{{") {

@@ -4,7 +4,7 @@ use crate::value::Value;
 use std::str::Chars;
 
 /// An integer in any of Go's bases, or a float.
-pub fn number(text: &str) -> Option<Value> {
+pub(crate) fn number(text: &str) -> Option<Value> {
     let text = text.replace('_', "").to_ascii_lowercase();
     let digits = text.strip_prefix(['+', '-']).unwrap_or(&text);
     let (radix, digits) = match digits.split_at_checked(2) {
@@ -20,7 +20,7 @@ pub fn number(text: &str) -> Option<Value> {
 }
 
 /// The text between double or single quotes.
-pub fn unescape(text: &str) -> Result<String, String> {
+pub(crate) fn unescape(text: &str) -> Result<String, String> {
     let (mut bytes, mut chars) = (Vec::with_capacity(text.len()), text.chars());
     while let Some(c) = chars.next() {
         let c = match (c, chars.clone().next()) {

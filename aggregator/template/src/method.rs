@@ -7,7 +7,7 @@ use jiff::tz::Offset;
 use jiff::{Span, Timestamp};
 
 /// The methods that take arguments. The parser reports arguments after any other field.
-pub const WITH_ARGUMENTS: &[&str] =
+pub(crate) const WITH_ARGUMENTS: &[&str] =
     &["Add", "AddDate", "After", "Before", "Compare", "Equal", "Format", "Round", "Sub", "Truncate"];
 
 const SECOND_NS: i64 = 1_000_000_000;
@@ -30,7 +30,7 @@ const MONTHS: [&str; 12] = [
 ];
 
 /// Calls a method.
-pub fn call(receiver: &Value, name: &str, arguments: &[Value]) -> Result<Value, String> {
+pub(crate) fn call(receiver: &Value, name: &str, arguments: &[Value]) -> Result<Value, String> {
     let result = match (receiver, name, arguments) {
         (Value::Time(at_ns), "Format", [Value::Text(layout)]) => {
             Some(Value::text(time::format(layout, *at_ns)?))

@@ -12,7 +12,10 @@ use std::collections::BTreeMap;
 const DEPTH_MAX: usize = 32;
 
 /// Parses tokens into a syntax tree. Also returns the first invalid call.
-pub fn tree(tokens: &[Token], dialect: &Dialect) -> Result<(Tree, Option<RawParseError>), RawParseError> {
+pub(crate) fn tree(
+    tokens: &[Token],
+    dialect: &Dialect,
+) -> Result<(Tree, Option<RawParseError>), RawParseError> {
     let names = [""].iter().chain(dialect.variables).map(|name| (*name).to_owned()).collect();
     let defined = BTreeMap::new();
     let mut parser =

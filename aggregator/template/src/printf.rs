@@ -27,7 +27,7 @@ struct Cursor<'a> {
 }
 
 /// Formats `values` according to `format`.
-pub fn printf(format: &str, values: &[Value], bytes_max: usize) -> Result<String, String> {
+pub(crate) fn printf(format: &str, values: &[Value], bytes_max: usize) -> Result<String, String> {
     let (mut out, mut cursor) =
         (String::new(), Cursor { rest: format, values, next: 0, is_reordered: false });
     while let Some((before, after)) = cursor.rest.split_once('%') {

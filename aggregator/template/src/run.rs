@@ -10,7 +10,7 @@ use crate::{Context, Dialect, method};
 const DEPTH_MAX: usize = 100;
 
 /// Renders a syntax tree to text.
-pub fn run(
+pub(crate) fn run(
     tree: &Tree,
     dialect: &Dialect,
     context: &dyn Context,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// A template and those that it defines.
 #[derive(Debug, PartialEq)]
-pub struct Tree {
+pub(crate) struct Tree {
     /// The top level.
     pub nodes: Vec<Node>,
     /// The bodies of `define` and `block`, by name.
@@ -15,7 +15,7 @@ pub struct Tree {
 
 /// A node of the syntax tree.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Node {
+pub(crate) enum Node {
     /// Literal text.
     Text(String),
     /// Outputs a value, unless the pipeline assigns it to a variable.
@@ -32,7 +32,7 @@ pub enum Node {
 
 /// A control structure.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Block {
+pub(crate) struct Block {
     /// The keyword.
     pub kind: BlockKind,
     /// The controlling pipeline.
@@ -45,7 +45,7 @@ pub struct Block {
 
 /// The kind of a control structure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BlockKind {
+pub(crate) enum BlockKind {
     /// Runs once if the value is true.
     If,
     /// Like `If`, with `.` set to the value.
@@ -56,7 +56,7 @@ pub enum BlockKind {
 
 /// A pipeline: each command receives the previous result as its last argument.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Pipe {
+pub(crate) struct Pipe {
     /// Variables that receive the result. Only `range` uses two.
     pub names: Vec<String>,
     /// Assigns to an existing variable (`=`) instead of declaring one (`:=`).
@@ -67,7 +67,7 @@ pub struct Pipe {
 
 /// A call, or a value.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Command {
+pub(crate) enum Command {
     /// A function with its arguments.
     Call(Function, Vec<Operand>),
     /// A method of a value, with its arguments.
@@ -80,7 +80,7 @@ pub enum Command {
 
 /// A value and a chain of field accesses.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Operand {
+pub(crate) struct Operand {
     /// The base value.
     pub root: Root,
     /// `.Labels.job` has two.
@@ -89,7 +89,7 @@ pub struct Operand {
 
 /// The base of an operand.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Root {
+pub(crate) enum Root {
     /// `.`.
     Dot,
     /// A variable.

@@ -119,14 +119,14 @@ impl Contents {
 }
 
 /// Parses a block's file name into contents, order and salt.
-pub fn parse_chunks(name: &OsStr) -> Option<(Contents, u64, u64)> {
+pub(crate) fn parse_chunks(name: &OsStr) -> Option<(Contents, u64, u64)> {
     let (stem, salt) = parse_name(name)?;
     let (contents, order) = Contents::parse(stem, CHUNKS)?;
     Some((contents, order.parse().ok()?, salt))
 }
 
 /// Parses an index's file name into its block's contents, order and size.
-pub fn parse_index(name: &OsStr) -> Option<(Contents, u64, u64)> {
+pub(crate) fn parse_index(name: &OsStr) -> Option<(Contents, u64, u64)> {
     let (stem, _) = parse_name(name)?;
     let (contents, rest) = Contents::parse(stem, INDEX)?;
     let (order, bytes) = rest.split_once('-')?;
@@ -134,12 +134,12 @@ pub fn parse_index(name: &OsStr) -> Option<(Contents, u64, u64)> {
 }
 
 /// The file name of a path.
-pub fn name_of(path: &Path) -> Option<String> {
+pub(crate) fn name_of(path: &Path) -> Option<String> {
     Some(path.file_name()?.to_str()?.to_owned())
 }
 
 /// Uniquely identifies a block by contents and order.
-pub type Key = (Contents, u64);
+pub(crate) type Key = (Contents, u64);
 
 impl BlockMeta {
     /// The block's unique key.

@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// The store never writes a larger file.
-pub const FILE_BYTES_MAX: u64 = 16 << 30;
+pub(crate) const FILE_BYTES_MAX: u64 = 16 << 30;
 
 /// All sealed blocks.
 pub struct BlockStore {
@@ -371,4 +371,4 @@ impl BlockStore {
 }
 
 #[cfg(test)]
-pub mod tests;
+pub(crate) mod tests;

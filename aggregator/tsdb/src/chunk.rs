@@ -18,7 +18,7 @@ use quorate_common::model::series::CellForm;
 use quorate_common::model::time::WallTime;
 
 /// Chunk timestamps are in milliseconds.
-pub const TICK_NS: i64 = 1_000_000;
+pub(crate) const TICK_NS: i64 = 1_000_000;
 
 /// The encoded samples of up to 64 series of one node.
 #[derive(Clone, Debug, PartialEq)]
@@ -108,7 +108,7 @@ impl Chunk {
 }
 
 /// Appends a series ID as a delta from the previous one.
-pub fn put_id(out: &mut Vec<u8>, before: &mut i64, id: SeriesId) {
+pub(crate) fn put_id(out: &mut Vec<u8>, before: &mut i64, id: SeriesId) {
     put(out, zigzag(i64::from(id.0) - *before));
     *before = id.0.into();
 }
@@ -117,7 +117,7 @@ pub fn put_id(out: &mut Vec<u8>, before: &mut i64, id: SeriesId) {
 ///
 /// # Errors
 /// The ID is truncated or out of range.
-pub fn take_id(reader: &mut Reader<'_>, before: &mut i64) -> Result<SeriesId, RecordError> {
+pub(crate) fn take_id(reader: &mut Reader<'_>, before: &mut i64) -> Result<SeriesId, RecordError> {
     let id = before.checked_add(unzigzag(reader.number()?));
     let id = id.and_then(|id| u32::try_from(id).ok()).ok_or(RecordError::Range("a series"))?;
     *before = id.into();

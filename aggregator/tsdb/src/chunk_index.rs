@@ -157,7 +157,7 @@ fn has_any(ids: &[SeriesId], (least, greatest): (SeriesId, SeriesId)) -> bool {
 }
 
 /// Serializes an index.
-pub fn write_index(cover: &Cover, entries: &[Entry]) -> Vec<u8> {
+pub(crate) fn write_index(cover: &Cover, entries: &[Entry]) -> Vec<u8> {
     let mut out = write_cover(cover);
     put(&mut out, entries.len() as u64);
     for Entry { node, at, bytes, first, last, series, .. } in entries {
@@ -174,7 +174,7 @@ pub fn write_index(cover: &Cover, entries: &[Entry]) -> Vec<u8> {
 ///
 /// # Errors
 /// [`RecordError`].
-pub fn read_index(payload: &[u8]) -> Result<(Cover, Vec<Entry>), RecordError> {
+pub(crate) fn read_index(payload: &[u8]) -> Result<(Cover, Vec<Entry>), RecordError> {
     let mut reader = Reader(payload);
     let cover = take_cover(&mut reader)?;
     let count = reader.count()?;
@@ -194,7 +194,7 @@ pub fn read_index(payload: &[u8]) -> Result<(Cover, Vec<Entry>), RecordError> {
 }
 
 /// Serializes a cover.
-pub fn write_cover(cover: &Cover) -> Vec<u8> {
+pub(crate) fn write_cover(cover: &Cover) -> Vec<u8> {
     let mut out = Vec::new();
     for names in [&cover.logs, &cover.files] {
         put(&mut out, names.len() as u64);
@@ -207,7 +207,7 @@ pub fn write_cover(cover: &Cover) -> Vec<u8> {
 ///
 /// # Errors
 /// [`RecordError`].
-pub fn read_cover(payload: &[u8]) -> Result<Cover, RecordError> {
+pub(crate) fn read_cover(payload: &[u8]) -> Result<Cover, RecordError> {
     take_cover(&mut Reader(payload))
 }
 

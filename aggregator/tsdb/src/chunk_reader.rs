@@ -75,12 +75,12 @@ impl ChunkReader {
 }
 
 /// The rows that a series has. An empty `is_present` stands for all.
-pub fn present<'a>(rows: &'a [i64], is_present: &'a [bool]) -> impl Iterator<Item = i64> + 'a {
+pub(crate) fn present<'a>(rows: &'a [i64], is_present: &'a [bool]) -> impl Iterator<Item = i64> + 'a {
     rows.iter().enumerate().filter(|(row, _)| is_present.get(*row) != Some(&false)).map(|(_, own)| *own)
 }
 
 /// Sorts samples by time. Of those with the same time, the first stays.
-pub fn sort_samples<T: Copy>(times: &mut Vec<i64>, values: &mut Vec<T>) {
+pub(crate) fn sort_samples<T: Copy>(times: &mut Vec<i64>, values: &mut Vec<T>) {
     let mut samples: Vec<(i64, T)> = times.drain(..).zip(values.drain(..)).collect();
     samples.sort_by_key(|(time, _)| *time);
     samples.dedup_by_key(|(time, _)| *time);
@@ -89,7 +89,7 @@ pub fn sort_samples<T: Copy>(times: &mut Vec<i64>, values: &mut Vec<T>) {
 }
 
 /// Whether times rise strictly. Looks at all of them, which lets the compiler vectorise it.
-pub fn is_ascending(times: &[i64]) -> bool {
+pub(crate) fn is_ascending(times: &[i64]) -> bool {
     let later = times.get(1..).unwrap_or_default();
     times.iter().zip(later).fold(0, |signs, (time, next)| signs | next.wrapping_sub(*time).wrapping_sub(1))
         >= 0

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 /// Rows per chunk, chosen so that 64 columns always fit a record.
-pub const ROWS_MAX: usize = 16_384;
+pub(crate) const ROWS_MAX: usize = 16_384;
 /// Shorter columns are smaller when they are compressed together, in format 2.
-pub const LONG_ROWS_MIN: usize = 200;
+pub(crate) const LONG_ROWS_MIN: usize = 200;
 /// A chunk is read whole for its checksum, so it ends at this size, unless its times would take too large a share.
 const BYTES_TARGET: usize = 16 << 10;
 const BYTES_PER_TIME_BYTE: usize = 24;
@@ -20,7 +20,7 @@ const BYTES_PER_TIME_BYTE: usize = 24;
 const BUFFERED_MAX: usize = 2 << 20;
 
 /// Collects series and yields chunks.
-pub struct ChunkWriter {
+pub(crate) struct ChunkWriter {
     node: NodeId,
     /// By a digest of their times.
     open: BTreeMap<[i64; 3], Open>,
@@ -42,12 +42,12 @@ enum Columns {
 
 impl ChunkWriter {
     /// Starts without series.
-    pub fn new(node: NodeId) -> ChunkWriter {
+    pub(crate) fn new(node: NodeId) -> ChunkWriter {
         ChunkWriter { node, open: BTreeMap::new(), buffered: 0, done: Vec::new() }
     }
 
     /// Adds a series with one cell per time, in milliseconds.
-    pub fn push(
+    pub(crate) fn push(
         &mut self,
         series: (SeriesId, CellForm),
         times: &[i64],
@@ -77,7 +77,7 @@ impl ChunkWriter {
     }
 
     /// Returns all chunks.
-    pub fn finish(mut self) -> Result<Vec<Chunk>, BlockError> {
+    pub(crate) fn finish(mut self) -> Result<Vec<Chunk>, BlockError> {
         self.flush()?;
         Ok(self.done)
     }

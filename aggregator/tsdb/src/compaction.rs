@@ -44,7 +44,7 @@ type Output = (Contents, bool);
 
 /// When each hour may be compacted.
 #[derive(Default)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     /// By the block to be written: how many it would replace, and the earliest time to do so.
     waiting: BTreeMap<Output, (usize, BootTime)>,
     next_check: BootTime,
@@ -85,7 +85,7 @@ impl Engine {
     ///
     /// # Errors
     /// Disk I/O failed or a chunk is corrupt. The blocks stay as they are.
-    pub fn compact(&self, now: Now) -> Result<(), SealError> {
+    pub(crate) fn compact(&self, now: Now) -> Result<(), SealError> {
         let done = self.next_compaction(now).map_or(Ok(()), |(hour, blocks)| self.compact_hour(hour, blocks));
         self.shelf.delete_replaced();
         done

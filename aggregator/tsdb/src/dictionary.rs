@@ -20,7 +20,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use restore::{DecodedSeries, RestoredSeries};
+pub(crate) use restore::{DecodedSeries, RestoredSeries};
 
 use crate::wal::record::Record;
 use crate::{Exact, Search, SeriesId};
@@ -37,7 +37,7 @@ const SECOND: i64 = 1_000_000_000;
 
 /// One node's mapping between series and IDs.
 #[derive(Debug, Default)]
-pub struct Dictionary {
+pub(crate) struct Dictionary {
     table: Arc<Table>,
     /// Upper bound on each series' newest sample time, in seconds, in table order.
     seen: Vec<u32>,
@@ -51,14 +51,14 @@ pub struct Dictionary {
 
 /// A snapshot of a dictionary's series, for searching without the head's lock.
 #[derive(Clone, Debug)]
-pub struct View {
+pub(crate) struct View {
     table: Arc<Table>,
     archive: Arc<Archive>,
 }
 
 impl Dictionary {
     /// Returns a series' ID and whether it was newly assigned.
-    pub fn intern(&mut self, spec: &SeriesSpec, now: WallTime, pool: &Pool) -> (SeriesId, bool) {
+    pub(crate) fn intern(&mut self, spec: &SeriesSpec, now: WallTime, pool: &Pool) -> (SeriesId, bool) {
         let point = match self.table.search(spec) {
             Ok(id) => return (id, false),
             Err(point) => point,
@@ -76,7 +76,7 @@ impl Dictionary {
     }
 
     /// Interns the table, sharing it with identical nodes.
-    pub fn settle(&mut self, pool: &Pool) {
+    pub(crate) fn settle(&mut self, pool: &Pool) {
         if !self.is_shared {
             self.table = pool.tables.share(self.table.clone());
             self.seen.shrink_to_fit();
@@ -85,12 +85,17 @@ impl Dictionary {
     }
 
     /// The number of series that are not archived.
-    pub fn live(&self) -> usize {
+    pub(crate) fn live(&self) -> usize {
         self.seen.len()
     }
 
     /// Archives the series whose ID and last-seen time `has_ended` accepts, if there are at least `least`.
-    pub fn archive(&mut self, least: usize, has_ended: impl Fn(SeriesId, WallTime) -> bool, pool: &Pool) {
+    pub(crate) fn archive(
+        &mut self,
+        least: usize,
+        has_ended: impl Fn(SeriesId, WallTime) -> bool,
+        pool: &Pool,
+    ) {
         let keeps = self.keeps(|id, seen| !has_ended(id, time(seen)));
         let count = keeps.iter().filter(|keeps| !**keeps).count();
         if count >= least {
@@ -104,12 +109,12 @@ impl Dictionary {
     }
 
     /// Frees some of the memory of archived series that have returned or expired.
-    pub fn compact(&mut self) {
+    pub(crate) fn compact(&mut self) {
         Arc::make_mut(&mut self.archive).compact();
     }
 
     /// Drops all series below `floor` and never reassigns those IDs, since their samples may still be on disk.
-    pub fn forget(&mut self, floor: SeriesId) {
+    pub(crate) fn forget(&mut self, floor: SeriesId) {
         self.floor = self.floor.max(floor.0);
         self.next = self.next.max(floor.0);
         let floor = self.floor;
@@ -117,22 +122,22 @@ impl Dictionary {
     }
 
     /// The ID that the next new series gets.
-    pub fn next(&self) -> SeriesId {
+    pub(crate) fn next(&self) -> SeriesId {
         SeriesId(self.next)
     }
 
     /// The series, without last-seen times.
-    pub fn view(&self) -> View {
+    pub(crate) fn view(&self) -> View {
         View { table: self.table.clone(), archive: self.archive.clone() }
     }
 
     /// A series' ID, if it has one.
-    pub fn id_of(&self, spec: &SeriesSpec) -> Option<SeriesId> {
+    pub(crate) fn id_of(&self, spec: &SeriesSpec) -> Option<SeriesId> {
         self.table.search(spec).ok().or_else(|| Some(self.archive.find(spec)?.0))
     }
 
     /// Looks up a series by ID.
-    pub fn get(&self, id: SeriesId) -> Option<SeriesSpec> {
+    pub(crate) fn get(&self, id: SeriesId) -> Option<SeriesSpec> {
         match self.table.place(id) {
             Some(place) => self.table.series().get(place).map(|(_, spec)| (**spec).clone()),
             None => self.archive.spec(self.archive.place(id)?),
@@ -140,7 +145,7 @@ impl Dictionary {
     }
 
     /// The records that restore the dictionary as it is now. They are decoded lazily, a few at a time.
-    pub fn records(&self, node: NodeId) -> impl Iterator<Item = Vec<Record<'static>>> + use<> {
+    pub(crate) fn records(&self, node: NodeId) -> impl Iterator<Item = Vec<Record<'static>>> + use<> {
         let floor = (self.floor > 0).then(|| vec![Record::Forgotten { node, next: SeriesId(self.floor) }]);
         let (table, seen) = (self.table.clone(), self.seen.clone());
         let live = batch_ranges(seen.len()).map(move |places| {
@@ -153,7 +158,7 @@ impl Dictionary {
     }
 
     /// Advances the last-seen time of some series.
-    pub fn seen(&mut self, ids: impl Iterator<Item = SeriesId>, at: WallTime) {
+    pub(crate) fn seen(&mut self, ids: impl Iterator<Item = SeriesId>, at: WallTime) {
         let at = seconds(at);
         for id in ids {
             if let Some(seen) = self.table.place(id).and_then(|place| self.seen.get_mut(place)) {
@@ -165,7 +170,7 @@ impl Dictionary {
     }
 
     /// Drops series not seen since `before` and not in `kept`.
-    pub fn expire(&mut self, before: WallTime, kept: &HashSet<SeriesId>) {
+    pub(crate) fn expire(&mut self, before: WallTime, kept: &HashSet<SeriesId>) {
         self.retain(|id, seen| time(seen) >= before || kept.contains(&id));
     }
 
@@ -189,19 +194,19 @@ impl Dictionary {
 
 impl View {
     /// Equal for views that are known to have the same series. Unique only while the view exists.
-    pub fn identity(&self) -> (usize, usize) {
+    pub(crate) fn identity(&self) -> (usize, usize) {
         let archive = if self.archived() == 0 { 0 } else { Arc::as_ptr(&self.archive).addr() };
         (Arc::as_ptr(&self.table).addr(), archive)
     }
 
     /// The number of archived series.
-    pub fn archived(&self) -> usize {
+    pub(crate) fn archived(&self) -> usize {
         self.archive.count()
     }
 
     /// Visits the series that may match a search, until `visit` returns false. Skips
     /// archived series that `is_wanted` rejects.
-    pub fn each(
+    pub(crate) fn each(
         &self,
         search: Search<'_>,
         is_wanted: &mut dyn FnMut(SeriesId) -> bool,
@@ -211,7 +216,7 @@ impl View {
     }
 
     /// All matching series with this metric name, in ID order. `exact` narrows the search by label values.
-    pub fn find(
+    pub(crate) fn find(
         &self,
         name: Option<&str>,
         exact: &[Exact<'_>],
@@ -227,14 +232,14 @@ impl View {
     }
 
     /// Whether `find` would find any series. Stops at the first.
-    pub fn any(&self, name: &str, exact: &[Exact<'_>], matches: &dyn Fn(&SeriesSpec) -> bool) -> bool {
+    pub(crate) fn any(&self, name: &str, exact: &[Exact<'_>], matches: &dyn Fn(&SeriesSpec) -> bool) -> bool {
         let search = Search { name: Some(name), exact, ..Search::default() };
         self.table.any(name, exact, matches)
             || !self.archive.each(search, &mut |_| true, &mut |_, spec| !matches(spec))
     }
 
     /// Whether a label lookup can proceed without updating the postings.
-    pub fn is_indexed(&self) -> bool {
+    pub(crate) fn is_indexed(&self) -> bool {
         self.table.is_indexed()
     }
 }

@@ -67,7 +67,7 @@ pub enum SealError {
 }
 
 /// The on-disk part of the store: WAL, block store and ledgers.
-pub struct Engine {
+pub(crate) struct Engine {
     pub(super) log: Log,
     pub(super) shelf: BlockStore,
     pub(super) durable: Durable,
@@ -85,7 +85,7 @@ pub struct Engine {
 }
 
 /// The components of an engine.
-pub struct Parts {
+pub(crate) struct Parts {
     pub log: Log,
     pub shelf: BlockStore,
     pub durable: Durable,
@@ -97,7 +97,7 @@ pub struct Parts {
 
 impl Engine {
     /// Assembles an engine.
-    pub fn new(config: Config, parts: Parts) -> Engine {
+    pub(crate) fn new(config: Config, parts: Parts) -> Engine {
         let Parts { log, shelf, durable, writer, clock, rng, reserve } = parts;
         let upkeep = Mutex::new(Upkeep::new(rng));
         let commits = watch::Sender::new(Commits::default());
@@ -124,7 +124,7 @@ impl Engine {
     }
 
     /// Caps the size limit to fit the disk. If free space is unknown, the limit is unchanged.
-    pub fn fitted(self) -> Engine {
+    pub(crate) fn fitted(self) -> Engine {
         let free = self.shelf.disk.free(&self.shelf.directory);
         let room = free.map_or(u64::MAX, |free| free.saturating_add(self.bytes()));
         let config = self.config.within(room);
@@ -139,7 +139,7 @@ impl Engine {
     ///
     /// # Errors
     /// The listed files were abandoned. Subscribers are notified, and writing continues in new files.
-    pub fn commit(&self, nodes: &Nodes) -> Result<(), CommitError> {
+    pub(crate) fn commit(&self, nodes: &Nodes) -> Result<(), CommitError> {
         // On a full disk, the remaining space is reserved for operations that free space.
         self.commit_with(nodes, &mut self.writer(), self.reserve.lets_write())
     }
@@ -196,7 +196,7 @@ impl Engine {
     }
 
     /// Commits, then snapshots all files. Sealing, deletion and WAL writes are paused meanwhile.
-    pub fn snapshot(&self, nodes: &Nodes) -> Snapshot {
+    pub(crate) fn snapshot(&self, nodes: &Nodes) -> Snapshot {
         let _still = self.upkeep.lock().unwrap_or_else(PoisonError::into_inner);
         let mut writer = self.writer();
         // Data that fails to commit is not acknowledged, so the snapshot still has everything that is.
@@ -210,14 +210,14 @@ impl Engine {
     }
 
     /// Runs one step of background verification.
-    pub fn verify(&self, now: BootTime) {
+    pub(crate) fn verify(&self, now: BootTime) {
         let mut verify = self.verify.lock().unwrap_or_else(PoisonError::into_inner);
         verify.step(&self.shelf, now);
         verify.rest(now, self.clock.now().boot);
     }
 
     /// Number of blocks verified.
-    pub fn verified(&self) -> u64 {
+    pub(crate) fn verified(&self) -> u64 {
         self.verify.lock().unwrap_or_else(PoisonError::into_inner).verified
     }
 
@@ -298,7 +298,7 @@ impl Engine {
     }
 
     /// What retention has deleted.
-    pub fn deletions(&self) -> MutexGuard<'_, Deletions> {
+    pub(crate) fn deletions(&self) -> MutexGuard<'_, Deletions> {
         self.deletions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -309,7 +309,7 @@ impl Engine {
     }
 
     /// Total disk usage.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let beside = self.beside();
         self.shelf.all().iter().fold(beside, |bytes, volume| bytes + volume.size())
     }
@@ -320,7 +320,7 @@ impl Engine {
     }
 
     /// Locks the durable ledgers.
-    pub fn ledgers(&self) -> MutexGuard<'_, Ledgers> {
+    pub(crate) fn ledgers(&self) -> MutexGuard<'_, Ledgers> {
         self.durable.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -12,16 +12,16 @@ type Files = LinkedHashMap<Key, Arc<dyn Opened>>;
 
 /// An LRU cache of open files. Files are closed outside the lock, since closing a deleted file does disk I/O.
 #[derive(Default)]
-pub struct Recent(Mutex<Files>);
+pub(crate) struct Recent(Mutex<Files>);
 
 impl Recent {
     /// A block's file, if open.
-    pub fn get(&self, volume: &BlockMeta) -> Option<Arc<dyn Opened>> {
+    pub(crate) fn get(&self, volume: &BlockMeta) -> Option<Arc<dyn Opened>> {
         self.files().to_back(&volume.key()).cloned()
     }
 
     /// Caches an open file, evicting the least recently used.
-    pub fn put(&self, volume: &BlockMeta, file: Box<dyn Opened>) {
+    pub(crate) fn put(&self, volume: &BlockMeta, file: Box<dyn Opened>) {
         let mut files = self.files();
         let twin = files.insert(volume.key(), file.into());
         let oldest = if files.len() > FILES_MAX { files.pop_front() } else { None };
@@ -29,7 +29,7 @@ impl Recent {
     }
 
     /// Closes a deleted block, which frees its disk space.
-    pub fn forget(&self, volume: &BlockMeta) {
+    pub(crate) fn forget(&self, volume: &BlockMeta) {
         let mut files = self.files();
         let gone = files.remove(&volume.key());
         drop((files, gone));

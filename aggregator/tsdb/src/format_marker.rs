@@ -6,10 +6,10 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 /// The marker's name. Its extension is that of a journal format after the first.
-pub const NAME: &str = "block-format-3.qj2";
+pub(crate) const NAME: &str = "block-format-3.qj2";
 
 /// Creates the marker if it is missing. A failure, as on a full disk, is left to the next start.
-pub fn write(disk: &dyn Disk, directory: &Path) {
+pub(crate) fn write(disk: &dyn Disk, directory: &Path) {
     let path = directory.join(NAME);
     if disk.length(&path).is_err()
         && let Err(error) = disk.write_atomic(&path, b"This directory may hold blocks of format 3.\n")
@@ -19,6 +19,6 @@ pub fn write(disk: &dyn Disk, directory: &Path) {
 }
 
 /// The format of a file that only a later release can read.
-pub fn unknown_format(name: &OsStr) -> Option<u32> {
+pub(crate) fn unknown_format(name: &OsStr) -> Option<u32> {
     later_format(name).filter(|_| name != NAME)
 }

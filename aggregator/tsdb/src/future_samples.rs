@@ -29,7 +29,7 @@ pub fn set_aside_future(directory: &Path, now: WallTime) -> Result<usize, StoreE
 }
 
 /// Whether a boot offset dates from before a clock reset. It would override every later measurement.
-pub fn is_ahead(boot: &Boot, now: WallTime) -> bool {
+pub(crate) fn is_ahead(boot: &Boot, now: WallTime) -> bool {
     boot.at.0 > now.0.saturating_add(TOLERANCE_NS)
 }
 

@@ -28,7 +28,7 @@ const WINDOWS: [Window; 3] = [Window::Short, Window::Medium, Window::Long];
 
 /// The head: one node's unsealed data.
 #[derive(Debug)]
-pub struct Head {
+pub(crate) struct Head {
     node: NodeId,
     pool: Arc<Pool>,
     pub(super) dictionary: Dictionary,
@@ -57,29 +57,29 @@ struct Stream {
 
 impl Head {
     /// Creates an empty head. Data shared with other nodes is interned in `pool`.
-    pub fn new(node: NodeId, pool: Arc<Pool>) -> Head {
+    pub(crate) fn new(node: NodeId, pool: Arc<Pool>) -> Head {
         let (dictionary, piles, closed, live, late, edition) = Default::default();
         let (sessions, listeners) = Default::default();
         Head { node, pool, dictionary, piles, closed, live, late, edition, sessions, listeners }
     }
 
     /// Returns a series' ID and whether it was newly assigned.
-    pub fn intern(&mut self, spec: &SeriesSpec, now: WallTime) -> (SeriesId, bool) {
+    pub(crate) fn intern(&mut self, spec: &SeriesSpec, now: WallTime) -> (SeriesId, bool) {
         self.dictionary.intern(spec, now, &self.pool)
     }
 
     /// The current data version.
-    pub fn edition(&self) -> DataVersion {
+    pub(crate) fn edition(&self) -> DataVersion {
         self.edition
     }
 
     /// The node.
-    pub fn node(&self) -> NodeId {
+    pub(crate) fn node(&self) -> NodeId {
         self.node
     }
 
     /// Drops all data. Returns the ID below which series are dropped.
-    pub fn forget(&mut self) -> SeriesId {
+    pub(crate) fn forget(&mut self) -> SeriesId {
         self.revise();
         self.begin(Lane::Live);
         self.begin(Lane::Late);
@@ -91,7 +91,7 @@ impl Head {
     }
 
     /// Starts a session.
-    pub fn begin(&mut self, lane: Lane) {
+    pub(crate) fn begin(&mut self, lane: Lane) {
         for window in WINDOWS {
             self.close(lane, window);
         }
@@ -112,14 +112,14 @@ impl Head {
     }
 
     /// Registers columns.
-    pub fn register(&mut self, lane: Lane, new: &NewColumns, log: Option<&Log>) {
+    pub(crate) fn register(&mut self, lane: Lane, new: &NewColumns, log: Option<&Log>) {
         self.stream(lane).layout().register(new);
         let record = |node, place| Record::Register { node, lane, place, new: new.clone() };
         self.follow(lane, log, record, |open| open.register(new));
     }
 
     /// Retires columns.
-    pub fn retire(&mut self, lane: Lane, indices: &[Index], log: Option<&Log>) {
+    pub(crate) fn retire(&mut self, lane: Lane, indices: &[Index], log: Option<&Log>) {
         self.stream(lane).layout().retire(indices);
         let record = |node, place| Record::Retire { node, lane, place, indices: indices.to_vec() };
         self.follow(lane, log, record, |open| open.retire(indices));
@@ -145,7 +145,7 @@ impl Head {
     }
 
     /// Appends unframed samples and returns the outcome of each.
-    pub fn put(
+    pub(crate) fn put(
         &mut self,
         class: SeriesClass,
         samples: &[UnframedSample],
@@ -160,7 +160,7 @@ impl Head {
     }
 
     /// Appends a decoded frame; `decoder` is the state after it. Returns whether the WAL accepted it.
-    pub fn frame(
+    pub(crate) fn frame(
         &mut self,
         (lane, origin): (Lane, Option<Origin>),
         record: FrameRecord<'_>,
@@ -228,12 +228,12 @@ impl Head {
     }
 
     /// Adds a segment replayed from the WAL.
-    pub fn restore(&mut self, segment: Segment) {
+    pub(crate) fn restore(&mut self, segment: Segment) {
         self.closed.push_back(Arc::new(segment));
     }
 
     /// Drops segments that ended before `before` and are not in any WAL file.
-    pub fn let_go(&mut self, before: WallTime, is_unlogged: &dyn Fn(FileNumber) -> bool) {
+    pub(crate) fn let_go(&mut self, before: WallTime, is_unlogged: &dyn Fn(FileNumber) -> bool) {
         let count = |head: &Head| head.closed.len() + head.piles.touching(WallTime(i64::MIN), before).count();
         let held = count(self);
         self.closed.retain(|segment| segment.last >= before || !is_unlogged(segment.number));
@@ -244,7 +244,7 @@ impl Head {
     }
 
     /// Drops segments that ended before `before`, and series that no remaining data references.
-    pub fn expire(&mut self, before: WallTime) {
+    pub(crate) fn expire(&mut self, before: WallTime) {
         self.revise();
         self.closed.retain(|segment| segment.last >= before);
         self.piles.expire(before);
@@ -256,7 +256,7 @@ impl Head {
     }
 
     /// All series that the head references.
-    pub fn named(&self) -> HashSet<SeriesId> {
+    pub(crate) fn named(&self) -> HashSet<SeriesId> {
         let closed = self.closed.iter().flat_map(|segment| segment.columns());
         let open = self.open().flat_map(Segment::columns);
         let begun = self.live.layout.columns.iter().chain(&self.late.layout.columns).copied();
@@ -265,21 +265,21 @@ impl Head {
     }
 
     /// The segments that overlap a time range, oldest first.
-    pub fn segments(&self, from: WallTime, to: WallTime) -> Vec<Arc<Segment>> {
+    pub(crate) fn segments(&self, from: WallTime, to: WallTime) -> Vec<Arc<Segment>> {
         let touches = |segment: &Segment| segment.first <= to && segment.last >= from;
         let open = self.open().filter(|open| touches(open)).map(|open| Arc::new(open.clone()));
         self.closed.iter().filter(|segment| touches(segment)).cloned().chain(open).collect()
     }
 
     /// The windows of all data in the WAL, with frame or unframed sample counts.
-    pub fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
+    pub(crate) fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
         let all = self.closed.iter().map(|segment| &**segment).chain(self.open());
         let framed = all.filter(|segment| segment.number > 0).map(|segment| (segment.span, segment.frames));
         framed.chain(self.piles.spans())
     }
 
     /// Handles a failed commit. Data from `batch` onwards stays readable but is marked as not in the WAL.
-    pub fn fail(&mut self, files: &[FileNumber], batch: CommitId) {
+    pub(crate) fn fail(&mut self, files: &[FileNumber], batch: CommitId) {
         for (lane, window) in
             [Lane::Live, Lane::Late].into_iter().flat_map(|lane| WINDOWS.map(|it| (lane, it)))
         {
@@ -302,7 +302,7 @@ impl Head {
     }
 
     /// Closes a window's open segments and returns all its segments in WAL files numbered below `below`.
-    pub fn ripe(&mut self, span: Span, below: FileNumber) -> Vec<Arc<Segment>> {
+    pub(crate) fn ripe(&mut self, span: Span, below: FileNumber) -> Vec<Arc<Segment>> {
         let is_ripe = |segment: &Segment| segment.span == span && (1..below).contains(&segment.number);
         for lane in [Lane::Live, Lane::Late] {
             if self.stream(lane).open[place(span.window)].as_ref().is_some_and(&is_ripe) {
@@ -313,12 +313,12 @@ impl Head {
     }
 
     /// The closed segments that `is_wanted` accepts.
-    pub fn closed(&self, is_wanted: impl Fn(&Segment) -> bool) -> Vec<Arc<Segment>> {
+    pub(crate) fn closed(&self, is_wanted: impl Fn(&Segment) -> bool) -> Vec<Arc<Segment>> {
         self.closed.iter().filter(|segment| is_wanted(segment)).cloned().collect()
     }
 
     /// Replaces a closed segment with another form of it, or drops it.
-    pub fn replace(&mut self, old: &Arc<Segment>, new: Option<Segment>) {
+    pub(crate) fn replace(&mut self, old: &Arc<Segment>, new: Option<Segment>) {
         let Some(at) = self.closed.iter().position(|segment| Arc::ptr_eq(segment, old)) else { return };
         match new.zip(self.closed.get_mut(at)) {
             Some((new, place)) => *place = Arc::new(new),
@@ -327,7 +327,7 @@ impl Head {
     }
 
     /// Drops sealed segments.
-    pub fn release(&mut self, sealed: &[Arc<Segment>]) {
+    pub(crate) fn release(&mut self, sealed: &[Arc<Segment>]) {
         self.closed.retain(|segment| !sealed.iter().any(|other| Arc::ptr_eq(segment, other)));
     }
 }

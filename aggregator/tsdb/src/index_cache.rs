@@ -9,11 +9,11 @@ use hashlink::LinkedHashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Capacity of the cache.
-pub const CACHE_BYTES_MAX: usize = 32 << 20;
+pub(crate) const CACHE_BYTES_MAX: usize = 32 << 20;
 
 /// An LRU cache of block indexes.
 #[derive(Debug)]
-pub struct Cache {
+pub(crate) struct Cache {
     bytes_max: usize,
     kept: Mutex<CachedIndexes>,
 }
@@ -27,17 +27,17 @@ struct CachedIndexes {
 
 impl Cache {
     /// Creates an empty cache.
-    pub fn new(bytes_max: usize) -> Cache {
+    pub(crate) fn new(bytes_max: usize) -> Cache {
         Cache { bytes_max, kept: Mutex::default() }
     }
 
     /// A block's index, if cached.
-    pub fn get(&self, volume: &BlockMeta) -> Option<Arc<Chunks>> {
+    pub(crate) fn get(&self, volume: &BlockMeta) -> Option<Arc<Chunks>> {
         self.kept().lists.to_back(&volume.key()).cloned()
     }
 
     /// Caches a block's index, evicting the least recently used.
-    pub fn put(&self, volume: &BlockMeta, entries: Arc<Chunks>) {
+    pub(crate) fn put(&self, volume: &BlockMeta, entries: Arc<Chunks>) {
         let bytes = entries.bytes();
         if bytes > self.bytes_max {
             return;
@@ -54,7 +54,7 @@ impl Cache {
     }
 
     /// Evicts a deleted block.
-    pub fn forget(&self, volume: &BlockMeta) {
+    pub(crate) fn forget(&self, volume: &BlockMeta) {
         self.kept().drop_list(&volume.key());
     }
 

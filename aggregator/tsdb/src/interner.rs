@@ -17,7 +17,7 @@ const SWEEP_EVERY: usize = 1_024;
 
 /// A set of shared, deduplicated values.
 #[derive(Debug)]
-pub struct Alike<T>(Mutex<InternedSet<T>>);
+pub(crate) struct Alike<T>(Mutex<InternedSet<T>>);
 
 #[derive(Debug)]
 struct InternedSet<T> {
@@ -33,12 +33,12 @@ impl<T> Default for Alike<T> {
 
 impl<T: Eq + Hash> Alike<T> {
     /// The shared value equal to `like`, if any.
-    pub fn get(&self, like: &T) -> Option<Arc<T>> {
+    pub(crate) fn get(&self, like: &T) -> Option<Arc<T>> {
         self.held().all.get(like).cloned()
     }
 
     /// Returns the shared value equal to `one`, inserting `one` if there is none.
-    pub fn share(&self, one: Arc<T>) -> Arc<T> {
+    pub(crate) fn share(&self, one: Arc<T>) -> Arc<T> {
         let mut held = self.held();
         if let Some(known) = held.all.get(&one) {
             return known.clone();
@@ -51,7 +51,7 @@ impl<T: Eq + Hash> Alike<T> {
     }
 
     /// Drops unreferenced values.
-    pub fn sweep(&self) {
+    pub(crate) fn sweep(&self) {
         self.held().sweep();
     }
 

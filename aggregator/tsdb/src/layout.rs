@@ -11,7 +11,7 @@ use quorate_common::model::series::{SeriesClass, Window};
 
 /// Properties of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Group {
+pub(crate) struct Group {
     /// Its delta chain.
     pub window: Window,
     /// Its retention class.
@@ -20,7 +20,7 @@ pub struct Group {
 
 /// A session's groups and columns, in index order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Layout {
+pub(crate) struct Layout {
     /// Each group.
     pub groups: Vec<Group>,
     /// The column at each index.
@@ -33,7 +33,7 @@ pub struct Layout {
 
 impl Layout {
     /// Registers columns.
-    pub fn register(&mut self, new: &NewColumns) {
+    pub(crate) fn register(&mut self, new: &NewColumns) {
         if new.group as usize == self.groups.len() {
             self.groups.push(Group { window: new.window, class: new.class });
         }
@@ -42,7 +42,7 @@ impl Layout {
     }
 
     /// Retires columns.
-    pub fn retire(&mut self, indices: &[Index]) {
+    pub(crate) fn retire(&mut self, indices: &[Index]) {
         self.retired.extend_from_slice(indices);
     }
 
@@ -50,7 +50,7 @@ impl Layout {
     ///
     /// # Errors
     /// Groups that are out of order, and a row of another length.
-    pub fn key_frame(&self, window: Window, row: &[i64]) -> Result<Vec<u8>, CellError> {
+    pub(crate) fn key_frame(&self, window: Window, row: &[i64]) -> Result<Vec<u8>, CellError> {
         let mut encoder = Encoder::new();
         for (group, Group { window, .. }) in (0..).zip(&self.groups) {
             encoder.register(group, *window, &[])?;
@@ -66,7 +66,7 @@ impl Layout {
     ///
     /// # Errors
     /// The layout and cells are inconsistent.
-    pub fn decoder(&self, window: Window, seq: u64, cells: &[u8]) -> Result<Decoder, CellError> {
+    pub(crate) fn decoder(&self, window: Window, seq: u64, cells: &[u8]) -> Result<Decoder, CellError> {
         let mut decoder = Decoder::new(u32::MAX, u32::MAX);
         for (group, Group { window, .. }) in (0..).zip(&self.groups) {
             decoder.register(group, *window, 0, &[])?;
@@ -105,7 +105,7 @@ impl Layout {
     }
 
     /// Runs that a base record encodes as a unit: same group and form, and either all rejected or with consecutive IDs.
-    pub fn runs(&self) -> impl Iterator<Item = &[Column]> {
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &[Column]> {
         self.columns.chunk_by(|a, b| a.group == b.group && a.form == b.form && follows(a.id, b.id))
     }
 }

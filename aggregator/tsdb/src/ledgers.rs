@@ -20,7 +20,7 @@ const SPOILT_MAX: usize = 64;
 
 /// Ledgers by node and epoch, and the clock offsets of each node's boots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ledgers {
+pub(crate) struct Ledgers {
     ledgers: BTreeMap<(NodeId, Epoch), Ledger>,
     boots: BTreeMap<NodeId, Vec<Boot>>,
     /// Durable frames that became unreadable. If the agent cannot resend them, the loss is the aggregator's.
@@ -29,7 +29,7 @@ pub struct Ledgers {
 
 /// The replayed records of one epoch.
 #[derive(Debug, Default)]
-pub struct ReplayedEpoch {
+pub(crate) struct ReplayedEpoch {
     /// Pieces from the ledgers at the start of each file.
     arrived: Vec<Piece>,
     /// Individual frames. These are the bulk of the data, so entries are compact.
@@ -52,7 +52,7 @@ enum Step {
 
 impl ReplayedEpoch {
     /// Adds a piece of a ledger.
-    pub fn piece(&mut self, piece: Piece) {
+    pub(crate) fn piece(&mut self, piece: Piece) {
         match (piece.totals, piece.below.or(piece.above)) {
             (None, cause) => self.lost.push((piece.range, cause.unwrap_or(Cause::Node), 0)),
             (Some(_), _) => self.arrived.push(piece),
@@ -60,18 +60,18 @@ impl ReplayedEpoch {
     }
 
     /// Adds a frame.
-    pub fn frame(&mut self, seq: u64, origin: &Origin) {
+    pub(crate) fn frame(&mut self, seq: u64, origin: &Origin) {
         let Origin { totals, admitted, .. } = *origin;
         self.frames.push(StoredFrame { seq, totals, admitted });
     }
 
     /// Adds a range declared lost. Frames in it that did arrive are unaffected.
-    pub fn lost(&mut self, lost: &Lost) {
+    pub(crate) fn lost(&mut self, lost: &Lost) {
         self.lost.push((lost.range, lost.cause, lost.collected_total));
     }
 
     /// Merges records from other files.
-    pub fn join(&mut self, other: ReplayedEpoch) {
+    pub(crate) fn join(&mut self, other: ReplayedEpoch) {
         self.arrived.extend(other.arrived);
         self.frames.extend(other.frames);
         self.lost.extend(other.lost);
@@ -139,12 +139,12 @@ impl StoredFrame {
 
 impl Ledgers {
     /// One ledger.
-    pub fn get(&self, node: NodeId, epoch: Epoch) -> Option<&Ledger> {
+    pub(crate) fn get(&self, node: NodeId, epoch: Epoch) -> Option<&Ledger> {
         self.ledgers.get(&(node, epoch))
     }
 
     /// A copy of all ledgers and boots.
-    pub fn export(&self) -> Checkpoint {
+    pub(crate) fn export(&self) -> Checkpoint {
         let mut all = Checkpoint::new();
         for ((node, epoch), ledger) in &self.ledgers {
             all.entry(*node).or_default().ledgers.insert(*epoch, ledger.clone());
@@ -154,13 +154,13 @@ impl Ledgers {
     }
 
     /// A copy of one node's ledgers.
-    pub fn only(&self, node: NodeId) -> Ledgers {
+    pub(crate) fn only(&self, node: NodeId) -> Ledgers {
         let ledgers = self.of(node).map(|(epoch, ledger)| ((node, epoch), ledger.clone())).collect();
         Ledgers { ledgers, ..Ledgers::default() }
     }
 
     /// A node's unreadable frames that have been neither resent nor declared lost.
-    pub fn spoilt(&self, node: NodeId) -> Vec<(Epoch, SeqRange)> {
+    pub(crate) fn spoilt(&self, node: NodeId) -> Vec<(Epoch, SeqRange)> {
         let all = self
             .spoilt
             .range(epochs(node))
@@ -173,7 +173,7 @@ impl Ledgers {
     }
 
     /// Records that durable frames are unreadable.
-    pub fn spoil(&mut self, node: NodeId, epoch: Epoch, range: SeqRange) {
+    pub(crate) fn spoil(&mut self, node: NodeId, epoch: Epoch, range: SeqRange) {
         let list = self.spoilt.entry((node, epoch)).or_default();
         list.push(range);
         list.sort_by_key(|range| range.first);
@@ -186,7 +186,7 @@ impl Ledgers {
     }
 
     /// The boots of a node's host.
-    pub fn boots(&self, node: NodeId) -> &[Boot] {
+    pub(crate) fn boots(&self, node: NodeId) -> &[Boot] {
         self.boots.get(&node).map_or(&[], Vec::as_slice)
     }
 
@@ -204,12 +204,12 @@ impl Ledgers {
     }
 
     /// All epochs of a node.
-    pub fn of(&self, node: NodeId) -> impl Iterator<Item = (Epoch, &Ledger)> {
+    pub(crate) fn of(&self, node: NodeId) -> impl Iterator<Item = (Epoch, &Ledger)> {
         self.ledgers.range(epochs(node)).map(|((_, epoch), ledger)| (*epoch, ledger))
     }
 
     /// Applies a durable update. One that contradicts the ledger is ignored, and so is never acknowledged.
-    pub fn learn(&mut self, learned: LedgerUpdate) {
+    pub(crate) fn learn(&mut self, learned: LedgerUpdate) {
         match learned {
             LedgerUpdate::Frame(node, seq, origin) => {
                 let ledger = self.ledgers.entry((node, origin.epoch)).or_default();
@@ -230,7 +230,7 @@ impl Ledgers {
     }
 
     /// Sets one ledger.
-    pub fn replace(&mut self, node: NodeId, epoch: Epoch, ledger: Ledger) {
+    pub(crate) fn replace(&mut self, node: NodeId, epoch: Epoch, ledger: Ledger) {
         let is_closed = ledger.is_closed();
         self.ledgers.insert((node, epoch), ledger);
         if is_closed {
@@ -239,7 +239,7 @@ impl Ledgers {
     }
 
     /// Removes one ledger.
-    pub fn remove(&mut self, node: NodeId, epoch: Epoch) {
+    pub(crate) fn remove(&mut self, node: NodeId, epoch: Epoch) {
         self.ledgers.remove(&(node, epoch));
     }
 
@@ -254,7 +254,7 @@ impl Ledgers {
     }
 
     /// Rebuilds a ledger from replayed records, in any order and with duplicates.
-    pub fn restore(&mut self, node: NodeId, epoch: Epoch, found: ReplayedEpoch) {
+    pub(crate) fn restore(&mut self, node: NodeId, epoch: Epoch, found: ReplayedEpoch) {
         let ledger = self.ledgers.entry((node, epoch)).or_default();
         // In ascending order, the number of holes never exceeds the final number.
         for step in found.steps() {
@@ -266,7 +266,7 @@ impl Ledgers {
     }
 
     /// Calls `take` with each record of a checkpoint.
-    pub fn records<E>(&self, mut take: impl FnMut(&Record<'_>) -> Result<(), E>) -> Result<(), E> {
+    pub(crate) fn records<E>(&self, mut take: impl FnMut(&Record<'_>) -> Result<(), E>) -> Result<(), E> {
         self.ledgers.iter().try_for_each(|(&(node, epoch), ledger)| {
             take(&Record::Ledger { node, epoch, pieces: ledger.pieces().to_vec() })
         })?;

@@ -88,7 +88,7 @@ impl Waiting {
 
 impl Engine {
     /// Seals the windows that are due. Returns the failures, which are retried.
-    pub fn seal_due(&self, nodes: &Nodes, now: Now) -> Vec<SealError> {
+    pub(crate) fn seal_due(&self, nodes: &Nodes, now: Now) -> Vec<SealError> {
         let mut upkeep = self.upkeep();
         let mut errors = Vec::new();
         for span in self.due(&mut upkeep, nodes, now) {
@@ -103,7 +103,7 @@ impl Engine {
     }
 
     /// Applies retention, rewrites the dictionary and manages the reserve. Returns `errors` plus any new failures.
-    pub fn tidy(&self, nodes: &Nodes, now: Now, mut errors: Vec<SealError>) -> Vec<SealError> {
+    pub(crate) fn tidy(&self, nodes: &Nodes, now: Now, mut errors: Vec<SealError>) -> Vec<SealError> {
         let mut upkeep = self.upkeep();
         if is_due(upkeep.retained_at, now, RETAIN_EVERY) {
             self.retain(now);
@@ -186,7 +186,7 @@ impl Engine {
     ///
     /// # Errors
     /// Disk I/O failed. Partial output is removed and the rollup is retried.
-    pub fn roll_up(&self, nodes: &Nodes, now: Now) -> Result<(), SealError> {
+    pub(crate) fn roll_up(&self, nodes: &Nodes, now: Now) -> Result<(), SealError> {
         let Some((shelved, period, mut writing)) = self.begin_roll(now) else { return Ok(()) };
         let built = self.build(nodes, (&shelved, period), &mut writing);
         let done = match built {

@@ -15,7 +15,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Smaller tables are scanned instead.
-pub const SERIES_MIN: usize = 4_096;
+pub(crate) const SERIES_MIN: usize = 4_096;
 /// Up to this many new series are scanned before the index is extended, which copies it.
 const UNKNOWN_MAX: usize = 512;
 /// Entries that fill a page of memory.
@@ -23,7 +23,7 @@ const STRIDE: usize = 512;
 
 /// The latest postings of an append-only list of series.
 #[derive(Debug, Default)]
-pub struct LazyPostings {
+pub(crate) struct LazyPostings {
     known: Mutex<Arc<Lookup>>,
     /// One reader extends the index while other readers wait. Writers do not wait.
     learning: Mutex<()>,
@@ -31,7 +31,7 @@ pub struct LazyPostings {
 
 impl LazyPostings {
     /// Returns postings that cover nearly all of `specs`, extending them if necessary.
-    pub fn of<'a>(&self, specs: impl ExactSizeIterator<Item = &'a SeriesSpec>) -> Arc<Lookup> {
+    pub(crate) fn of<'a>(&self, specs: impl ExactSizeIterator<Item = &'a SeriesSpec>) -> Arc<Lookup> {
         let _alone = self.learning.lock().unwrap_or_else(PoisonError::into_inner);
         self.ready(specs.len()).unwrap_or_else(|| {
             let known = self.known().clone();
@@ -42,12 +42,12 @@ impl LazyPostings {
     }
 
     /// The postings, if they cover nearly all of `count` series. Never waits for an update.
-    pub fn ready(&self, count: usize) -> Option<Arc<Lookup>> {
+    pub(crate) fn ready(&self, count: usize) -> Option<Arc<Lookup>> {
         Some(self.known().clone()).filter(|known| count <= known.count + UNKNOWN_MAX)
     }
 
     /// A copy in which each position is replaced by its entry in `moved`, or dropped. Their order must not change.
-    pub fn moved(&self, moved: &[Option<u32>]) -> LazyPostings {
+    pub(crate) fn moved(&self, moved: &[Option<u32>]) -> LazyPostings {
         let known = self.known().clone();
         let entry = |entry: &u64| Some(entry >> 32 << 32 | u64::from((*moved.get(*entry as u32 as usize)?)?));
         let entries: Vec<u64> = known.entries.iter().filter_map(entry).collect();
@@ -70,7 +70,7 @@ impl Clone for LazyPostings {
 
 /// An immutable inverted index over label pairs.
 #[derive(Debug, Default)]
-pub struct Lookup {
+pub(crate) struct Lookup {
     /// Hash and series position for every label of every series.
     entries: Vec<u64>,
     /// Every [`STRIDE`]th entry. Unlike the millions of entries, these fit in the CPU cache.
@@ -97,7 +97,7 @@ impl Lookup {
 
     /// Positions of the series that may match all labels, found by intersecting from the rarest label. Ascending within
     /// each of that label's values.
-    pub fn find(&self, exact: &[Exact<'_>]) -> impl Iterator<Item = u32> {
+    pub(crate) fn find(&self, exact: &[Exact<'_>]) -> impl Iterator<Item = u32> {
         let of = |(name, values): &Exact<'_>| -> Vec<&[u64]> {
             let values: BTreeSet<&str> = values.iter().copied().collect();
             values.into_iter().map(|value| self.places((name, value))).collect()

@@ -8,24 +8,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Subdirectory of the history directory.
-pub const QUARANTINE: &str = "quarantine";
+pub(crate) const QUARANTINE: &str = "quarantine";
 /// Size limit. Applies only to files whose readable data is already stored elsewhere.
 const BYTES_MAX: u64 = if cfg!(test) { 1 << 20 } else { 256 << 20 };
 
 /// The quarantine directory.
-pub struct Quarantine {
+pub(crate) struct Quarantine {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
 }
 
 impl Quarantine {
     /// The quarantine of a history directory.
-    pub fn new(disk: Arc<dyn Disk>, history: &Path) -> Quarantine {
+    pub(crate) fn new(disk: Arc<dyn Disk>, history: &Path) -> Quarantine {
         Quarantine { disk, directory: history.join(QUARANTINE) }
     }
 
     /// Names and sizes of all quarantined files.
-    pub fn files(&self) -> Vec<(String, u64)> {
+    pub(crate) fn files(&self) -> Vec<(String, u64)> {
         let names = self.disk.list(&self.directory).unwrap_or_default();
         let entry = |name: OsString| {
             let bytes = self.disk.length(&self.directory.join(&name)).unwrap_or_default();
@@ -38,14 +38,14 @@ impl Quarantine {
     ///
     /// # Errors
     /// Disk I/O failed, so the original is the only copy.
-    pub fn put(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+    pub(crate) fn put(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
         self.disk.write_atomic(&self.directory.join(name), content)
     }
 
     /// Copies the readable part of an obsolete corrupt file. Returns whether the original may be deleted: false if the
     /// copy failed, true if it succeeded or the quarantine is full.
-    pub fn take(&self, path: &Path) -> bool {
+    pub(crate) fn take(&self, path: &Path) -> bool {
         let (file, salvaged) = (path.display(), salvage(&*self.disk, path));
         let held: u64 = self.files().iter().map(|(_, bytes)| bytes).sum();
         if salvaged.content.is_empty() {

@@ -33,7 +33,7 @@ use std::sync::Arc;
 
 /// The state accumulated during replay.
 #[derive(Debug)]
-pub struct Replay {
+pub(crate) struct Replay {
     /// What could not be read.
     pub report: Report,
     /// Files of which nothing could be read.
@@ -57,7 +57,7 @@ pub struct Replay {
 
 /// The replayed data of one node.
 #[derive(Debug, Default)]
-pub struct ReplayedNode {
+pub(crate) struct ReplayedNode {
     /// Its segments.
     pub segments: Vec<Segment>,
     /// Its unframed samples.
@@ -82,7 +82,7 @@ struct File {
 
 impl Replay {
     /// Creates the replay state for one shard. Shared data is interned in `pool`.
-    pub fn new(share: Share, pool: Arc<Pool>) -> Replay {
+    pub(crate) fn new(share: Share, pool: Arc<Pool>) -> Replay {
         let (report, unread, segments, piles, names, specs, layouts) = Default::default();
         let (floors, entries, ended, boots, spoilt) = Default::default();
         Replay {
@@ -104,7 +104,13 @@ impl Replay {
     }
 
     /// Replays a file. Without a `place` its frames are skipped, because they are sealed or it has none.
-    pub fn read(&mut self, name: &str, content: &Arc<Vec<u8>>, salt: u64, place: Option<(Span, FileNumber)>) {
+    pub(crate) fn read(
+        &mut self,
+        name: &str,
+        content: &Arc<Vec<u8>>,
+        salt: u64,
+        place: Option<(Span, FileNumber)>,
+    ) {
         let (open, broken, is_damaged) = Default::default();
         let mut file = File { place, content: content.clone(), open, broken, is_damaged };
         let (mut damaged, mut torn) = (0, 0);
@@ -287,7 +293,7 @@ impl Replay {
     }
 
     /// Merges another replay into this one.
-    pub fn join(&mut self, other: Replay) {
+    pub(crate) fn join(&mut self, other: Replay) {
         let Replay { report, segments, piles, names, floors, entries, ended, boots, .. } = other;
         self.spoilt.extend(other.spoilt);
         self.unread.extend(other.unread);
@@ -313,7 +319,7 @@ impl Replay {
     }
 
     /// Returns the report, the ledgers and each node's data.
-    pub fn finish(mut self) -> (Report, Ledgers, HashMap<NodeId, ReplayedNode>) {
+    pub(crate) fn finish(mut self) -> (Report, Ledgers, HashMap<NodeId, ReplayedNode>) {
         let mut ledgers = Ledgers::default();
         for ((node, epoch), entries) in self.entries {
             ledgers.restore(node, epoch, entries);

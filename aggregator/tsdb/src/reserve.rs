@@ -32,7 +32,7 @@ pub enum ReserveState {
 }
 
 /// The reserve file and its state.
-pub struct Reserve {
+pub(crate) struct Reserve {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     size: u64,
@@ -43,7 +43,7 @@ pub struct Reserve {
 
 impl Reserve {
     /// Adopts a directory's existing reserve, or creates one if there is space.
-    pub fn new(disk: Arc<dyn Disk>, directory: &Path, size: u64, rng: &mut dyn Rng) -> Reserve {
+    pub(crate) fn new(disk: Arc<dyn Disk>, directory: &Path, size: u64, rng: &mut dyn Rng) -> Reserve {
         let (path, turn) = (directory.join(NAME), Mutex::default());
         let reserve = Reserve { disk, path, size, state: AtomicU8::new(code(ReserveState::Missing)), turn };
         if reserve.disk.length(&reserve.path).is_ok_and(|bytes| bytes == size) {
@@ -57,7 +57,7 @@ impl Reserve {
     }
 
     /// The current state.
-    pub fn state(&self) -> ReserveState {
+    pub(crate) fn state(&self) -> ReserveState {
         match self.state.load(Ordering::Relaxed) {
             1 => ReserveState::Held,
             2 => ReserveState::Spent,
@@ -66,12 +66,12 @@ impl Reserve {
     }
 
     /// Its disk usage.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         if self.state() == ReserveState::Held { self.size } else { 0 }
     }
 
     /// Releases the reserve, if held.
-    pub fn give_back(&self) {
+    pub(crate) fn give_back(&self) {
         let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
         if self.state() != ReserveState::Held {
             return;
@@ -86,7 +86,7 @@ impl Reserve {
     }
 
     /// Creates the reserve if it is absent and twice its size is free.
-    pub fn take(&self, rng: &mut dyn Rng) {
+    pub(crate) fn take(&self, rng: &mut dyn Rng) {
         let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
         if self.state() == ReserveState::Held || !self.has_room(2) {
             return;
@@ -103,7 +103,7 @@ impl Reserve {
     }
 
     /// Whether writes that free no space are allowed.
-    pub fn lets_write(&self) -> bool {
+    pub(crate) fn lets_write(&self) -> bool {
         self.state() != ReserveState::Spent || self.has_room(1)
     }
 
@@ -139,7 +139,7 @@ const fn code(state: ReserveState) -> u8 {
 }
 
 /// Whether an error was caused by a full disk or an exceeded quota.
-pub fn is_full(error: &(dyn Error + 'static)) -> bool {
+pub(crate) fn is_full(error: &(dyn Error + 'static)) -> bool {
     let is_here = error.downcast_ref::<io::Error>().is_some_and(|error| {
         matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
     });

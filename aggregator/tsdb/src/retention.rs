@@ -102,7 +102,7 @@ impl Deletions {
 }
 
 /// The blocks to delete, in order. `beside` is the disk usage excluding blocks.
-pub fn doomed(
+pub(crate) fn doomed(
     config: &Config,
     shelved: &BlockSet,
     beside: u64,
@@ -140,7 +140,7 @@ fn kept(config: &Config, contents: Contents) -> Period {
 }
 
 /// Whether a block is past its retention period.
-pub fn is_old(config: &Config, contents: Contents, now: WallTime) -> bool {
+pub(crate) fn is_old(config: &Config, contents: Contents, now: WallTime) -> bool {
     let length = i64::try_from(kept(config, contents).duration().as_nanos()).unwrap_or(i64::MAX);
     contents.end() <= WallTime(now.0.saturating_sub(length))
 }

@@ -25,14 +25,14 @@ use std::time::Duration;
 const CLOSE: Duration = Duration::from_secs(120);
 
 /// All blocks, with the order of each period's newest rollup.
-pub struct BlockSet {
+pub(crate) struct BlockSet {
     pub volumes: Vec<Arc<BlockMeta>>,
     newest: HashMap<Period, u64>,
 }
 
 /// A block that is not rolled up, so that buckets must be computed from it.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Fresh {
+pub(crate) enum Fresh {
     /// Its period has no rollup, so its whole time range is affected.
     Whole(Arc<BlockMeta>),
     /// It was written after the rollup. Only the ranges in its index are affected.
@@ -41,7 +41,7 @@ pub enum Fresh {
 
 impl BlockSet {
     /// Indexes a list of blocks.
-    pub fn new(volumes: Vec<Arc<BlockMeta>>) -> BlockSet {
+    pub(crate) fn new(volumes: Vec<Arc<BlockMeta>>) -> BlockSet {
         let mut newest = HashMap::new();
         for volume in &volumes {
             if let Contents::Rolled(period) = volume.contents {
@@ -53,17 +53,17 @@ impl BlockSet {
     }
 
     /// The order of the newest roll-up of a period.
-    pub fn newest(&self, period: Period) -> Option<u64> {
+    pub(crate) fn newest(&self, period: Period) -> Option<u64> {
         self.newest.get(&period).copied()
     }
 
     /// Whether a block has data that the period's rollup lacks.
-    pub fn is_fresh(&self, volume: &BlockMeta, period: Period) -> bool {
+    pub(crate) fn is_fresh(&self, volume: &BlockMeta, period: Period) -> bool {
         self.newest(period).is_none_or(|order| volume.order > order)
     }
 
     /// Periods that need a rollup, minutes first, with the number of blocks not yet included.
-    pub fn pending(&self, config: &Config, now: WallTime) -> BTreeMap<Period, usize> {
+    pub(crate) fn pending(&self, config: &Config, now: WallTime) -> BTreeMap<Period, usize> {
         let mut pending = BTreeMap::new();
         for volume in &self.volumes {
             let Some(period) = rolled_into(volume.contents) else { continue };
@@ -76,12 +76,12 @@ impl BlockSet {
     }
 
     /// The source blocks of a period's rollup, oldest first.
-    pub fn sources(&self, period: Period) -> impl Iterator<Item = &Arc<BlockMeta>> {
+    pub(crate) fn sources(&self, period: Period) -> impl Iterator<Item = &Arc<BlockMeta>> {
         self.volumes.iter().filter(move |volume| rolled_into(volume.contents) == Some(period))
     }
 
     /// The rollup blocks of a resolution that overlap a time range. Within a period, the newest comes last.
-    pub fn rolled(
+    pub(crate) fn rolled(
         &self,
         resolution: Resolution,
         from: WallTime,
@@ -95,7 +95,7 @@ impl BlockSet {
     }
 
     /// The finer blocks in a time range that this resolution's rollups do not include.
-    pub fn fresh(&self, resolution: Resolution, from: WallTime, to: WallTime) -> Vec<Fresh> {
+    pub(crate) fn fresh(&self, resolution: Resolution, from: WallTime, to: WallTime) -> Vec<Fresh> {
         let finer = self.volumes.iter().filter(|volume| match volume.contents {
             Contents::Raw(..) => true,
             Contents::Rolled(period) => period.resolution < resolution,
@@ -114,12 +114,12 @@ impl BlockSet {
 }
 
 /// Whether a period ended long enough ago to be rolled up.
-pub fn is_closed(period: Period, now: WallTime) -> bool {
+pub(crate) fn is_closed(period: Period, now: WallTime) -> bool {
     period.end().0.saturating_add(CLOSE.as_nanos() as i64) <= now.0
 }
 
 /// The period that a block is rolled up into.
-pub fn rolled_into(contents: Contents) -> Option<Period> {
+pub(crate) fn rolled_into(contents: Contents) -> Option<Period> {
     match contents {
         Contents::Raw(span, _) => Some(Period::of(Resolution::Minute, span.start())),
         Contents::Rolled(period) if period.resolution == Resolution::Minute => {
@@ -130,7 +130,7 @@ pub fn rolled_into(contents: Contents) -> Option<Period> {
 }
 
 /// Widens ranges to whole buckets, clips them to `first` and `last`, and merges those that touch. Oldest first.
-pub fn merged(
+pub(crate) fn merged(
     resolution: Resolution,
     stretches: Vec<(WallTime, WallTime)>,
     (first, last): (WallTime, WallTime),

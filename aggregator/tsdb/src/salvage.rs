@@ -12,7 +12,7 @@ const FAILURES_MAX: u32 = 16;
 
 /// What could be read of a file.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Salvaged {
+pub(crate) struct Salvaged {
     /// Everything up to the last part that could be read, with zeros for those that could not.
     pub content: Vec<u8>,
     /// Bytes missing after `content`; at least one if the file's length is unknown.
@@ -22,7 +22,7 @@ pub struct Salvaged {
 }
 
 /// Reads a file, logging an error and salvaging what it can if the read fails.
-pub fn salvage(disk: &dyn Disk, path: &Path) -> Salvaged {
+pub(crate) fn salvage(disk: &dyn Disk, path: &Path) -> Salvaged {
     let error = match disk.read(path, FILE_BYTES_MAX) {
         Ok(content) => return Salvaged { content, missing: 0, is_whole: true },
         Err(error) => error,

@@ -13,7 +13,7 @@ use quorate_common::appender::STALE_BITS;
 use quorate_common::cell::varint::{put, take, unzigzag, zigzag};
 
 /// Milliseconds since the start of the window, and the value.
-pub type Point = (u32, f64);
+pub(crate) type Point = (u32, f64);
 
 const ESCAPE: u8 = 7;
 const INTERVAL_CHANGED: u8 = 8;
@@ -33,7 +33,7 @@ const SAMPLE_BYTES_MAX: usize = 24;
 
 /// The encoded samples of one series.
 #[derive(Clone, Debug, Default)]
-pub struct SampleBuffer {
+pub(crate) struct SampleBuffer {
     bytes: Vec<u8>,
     count: u32,
     /// Repeats that are not written yet.
@@ -55,52 +55,52 @@ struct Last {
 
 impl SampleBuffer {
     /// Encodes time-ordered points.
-    pub fn of(points: impl IntoIterator<Item = Point>) -> SampleBuffer {
+    pub(crate) fn of(points: impl IntoIterator<Item = Point>) -> SampleBuffer {
         let mut buffer = SampleBuffer::default();
         points.into_iter().for_each(|(time, value)| buffer.push(time, value));
         buffer
     }
 
     /// Whether it has no samples.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
     /// The number of samples.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.count as usize
     }
 
     /// The newest sample.
-    pub fn last(&self) -> Option<Point> {
+    pub(crate) fn last(&self) -> Option<Point> {
         (!self.is_empty()).then(|| (self.last.time, f64::from_bits(self.last.bits)))
     }
 
     /// The input of [`decode`].
-    pub fn encoded(&self) -> &[u8] {
+    pub(crate) fn encoded(&self) -> &[u8] {
         &self.bytes
     }
 
     /// Removes all samples and keeps the allocation.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.bytes.clear();
         (self.count, self.repeats, self.last) = Default::default();
     }
 
     /// Appends all samples, oldest first, with times in milliseconds since the epoch. `start_ms` is the window's start.
-    pub fn append_to(&self, start_ms: i64, times: &mut Vec<i64>, values: &mut Vec<f64>) {
+    pub(crate) fn append_to(&self, start_ms: i64, times: &mut Vec<i64>, values: &mut Vec<f64>) {
         let is_valid = decode((&self.bytes, self.len()), start_ms, times, values).is_some();
         debug_assert!(is_valid, "a buffer holds only what it encoded");
     }
 
     /// All samples, oldest first.
-    pub fn points(&self) -> impl Iterator<Item = Point> + use<> {
+    pub(crate) fn points(&self) -> impl Iterator<Item = Point> + use<> {
         points(&self.bytes, self.len())
     }
 
     /// Inserts time-ordered points, except at times that have a sample. Inserting before the newest sample re-encodes
     /// the buffer.
-    pub fn merge(&mut self, new: &[Point]) {
+    pub(crate) fn merge(&mut self, new: &[Point]) {
         if self.last().zip(new.first()).is_none_or(|((newest, _), (first, _))| newest < *first) {
             new.iter().for_each(|(time, value)| self.push(*time, *value));
             return;
@@ -113,7 +113,7 @@ impl SampleBuffer {
 
     /// Appends a sample that is newer than all others.
     #[inline]
-    pub fn push(&mut self, time: u32, value: f64) {
+    pub(crate) fn push(&mut self, time: u32, value: f64) {
         let (interval, bits) = (time.wrapping_sub(self.last.time), value.to_bits());
         self.count += 1;
         self.last.time = time;
@@ -201,14 +201,14 @@ fn shortest_decimal(value: f64) -> Option<(u8, i64)> {
 }
 
 /// The `count` points in what [`SampleBuffer::encoded`] returned.
-pub fn points(bytes: &[u8], count: usize) -> impl Iterator<Item = Point> + use<> {
+pub(crate) fn points(bytes: &[u8], count: usize) -> impl Iterator<Item = Point> + use<> {
     let (mut times, mut values) = (Vec::new(), Vec::new());
     let decoded = decode((bytes, count), 0, &mut times, &mut values).map_or(0, |()| count);
     times.into_iter().map(|time| time as u32).zip(values).take(decoded)
 }
 
 /// Appends `count` samples, with `start` added to their times. Returns `None` if the bytes are malformed.
-pub fn decode(
+pub(crate) fn decode(
     (mut bytes, count): (&[u8], usize),
     start: i64,
     times: &mut Vec<i64>,

@@ -6,24 +6,24 @@ use crate::chunk_index::{Cover, Entry, read_cover};
 use quorate_common::journal::{Piece, pieces, record_at};
 
 const CHUNK: u8 = 1;
-pub const END: u8 = 2;
+pub(crate) const END: u8 = 2;
 const ROLLED: u8 = 4;
 
 /// Parses the chunk that an index entry points to; `None` if it is corrupt.
-pub fn chunk_in(content: &[u8], volume: &BlockMeta, entry: &Entry) -> Option<Chunk> {
+pub(crate) fn chunk_in(content: &[u8], volume: &BlockMeta, entry: &Entry) -> Option<Chunk> {
     let (kind, payload) = record_at(content, volume.salt, entry.at)?;
     Chunk::read(payload).ok().filter(|chunk| kind == kind_of(volume.contents) && chunk.node == entry.node)
 }
 
 /// Builds a chunk's index entry.
-pub fn entry(chunk: &Chunk, at: u64, bytes: u64) -> Result<Entry, ChunkError> {
+pub(crate) fn entry(chunk: &Chunk, at: u64, bytes: u64) -> Result<Entry, ChunkError> {
     let series = chunk.series.iter().map(|(id, _)| *id).collect();
     let (first, last, rows) = chunk.bounds()?;
     Ok(Entry { node: chunk.node, at, bytes, first, last, rows, series })
 }
 
 /// The record kind of a block's chunks.
-pub fn kind_of(contents: Contents) -> u8 {
+pub(crate) fn kind_of(contents: Contents) -> u8 {
     match contents {
         Contents::Raw(..) => CHUNK,
         Contents::Rolled(_) => ROLLED,
@@ -32,7 +32,7 @@ pub fn kind_of(contents: Contents) -> u8 {
 
 /// The result of scanning a block.
 #[derive(Debug, Default)]
-pub struct Scan {
+pub(crate) struct Scan {
     /// What it covers; `None` if it is unfinished.
     pub cover: Option<Cover>,
     /// Its chunks.
@@ -42,7 +42,7 @@ pub struct Scan {
 }
 
 /// Scans a whole block.
-pub fn scan(content: &[u8], salt: u64) -> Scan {
+pub(crate) fn scan(content: &[u8], salt: u64) -> Scan {
     let mut scan = Scan::default();
     for piece in pieces(content, salt) {
         match piece {

@@ -25,7 +25,7 @@ const PAGE: u8 = 1;
 
 /// Whether a read may wait for the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wait {
+pub(crate) enum Wait {
     /// It may.
     Allowed,
     /// It fails with `WouldBlock` unless the data is in the page cache.
@@ -33,7 +33,7 @@ pub enum Wait {
 }
 
 /// Decides where packed segments are held, and owns the scratch files.
-pub struct Scratch {
+pub(crate) struct Scratch {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     /// The memory budget of packed segments.
@@ -62,7 +62,7 @@ struct Reader {
 
 /// A segment's pages in a scratch file.
 #[derive(Clone)]
-pub struct Extent {
+pub(crate) struct Extent {
     reader: Arc<Reader>,
     at: u64,
     /// The offset from `at` of each page's record, and of the end.
@@ -71,7 +71,7 @@ pub struct Extent {
 
 impl Scratch {
     /// Deletes the files of earlier processes. Failed reads are counted in `failed_reads`.
-    pub fn new(disk: Arc<dyn Disk>, directory: &Path, failed_reads: Arc<AtomicU64>) -> Scratch {
+    pub(crate) fn new(disk: Arc<dyn Disk>, directory: &Path, failed_reads: Arc<AtomicU64>) -> Scratch {
         for name in disk.list(directory).unwrap_or_default() {
             if parse_name(&name).is_some_and(|(stem, _)| Span::parse(stem, PREFIX).is_some()) {
                 // On failure, the next startup tries again.
@@ -83,7 +83,7 @@ impl Scratch {
     }
 
     /// Moves the pages to the window's file if they exceed the memory budget and `has_room` on the disk.
-    pub fn place(&mut self, span: Span, packed: &mut Packed, has_room: bool, rng: &mut dyn Rng) {
+    pub(crate) fn place(&mut self, span: Span, packed: &mut Packed, has_room: bool, rng: &mut dyn Rng) {
         let Pages::Memory(buffer) = &packed.pages else { return };
         let held: usize = self.windows.values().map(|window| window.memory_bytes).sum();
         let mut window = self.windows.remove(&span).unwrap_or_default();
@@ -131,20 +131,20 @@ impl Scratch {
     }
 
     /// Stops writing a window's file, because it cannot be read back.
-    pub fn abandon(&mut self, span: Span) {
+    pub(crate) fn abandon(&mut self, span: Span) {
         let window = self.windows.entry(span).or_default();
         (window.open, window.has_failed) = (None, true);
     }
 
     /// Deletes the file of a sealed window.
-    pub fn release(&mut self, span: Span) {
+    pub(crate) fn release(&mut self, span: Span) {
         let path = self.windows.remove(&span).and_then(|window| window.path);
         // On failure, the next startup deletes it.
         path.iter().for_each(|path| drop(self.disk.remove(path)));
     }
 
     /// Disk usage.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.windows.values().map(|window| window.file_bytes).sum()
     }
 }
@@ -159,12 +159,12 @@ impl Drop for Scratch {
 
 impl Extent {
     /// The number of pages.
-    pub fn pages(&self) -> usize {
+    pub(crate) fn pages(&self) -> usize {
         self.bounds.len().saturating_sub(1)
     }
 
     /// Reads and verifies some pages. A failure other than `WouldBlock` is counted.
-    pub fn read(&self, pages: Range<usize>, wait: Wait) -> io::Result<Buffer> {
+    pub(crate) fn read(&self, pages: Range<usize>, wait: Wait) -> io::Result<Buffer> {
         self.try_read(pages, wait).inspect_err(|error| {
             if error.kind() != io::ErrorKind::WouldBlock {
                 let count = self.reader.failed_reads.fetch_add(1, Ordering::Relaxed) + 1;

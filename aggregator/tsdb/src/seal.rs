@@ -19,7 +19,7 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// Encoding failed.
-pub fn chunks(
+pub(crate) fn chunks(
     node: NodeId,
     segments: &[Arc<Segment>],
     specs: &HashMap<SeriesId, SeriesSpec>,

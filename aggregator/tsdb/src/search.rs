@@ -11,7 +11,7 @@ use std::collections::HashSet;
 use std::sync::PoisonError;
 
 /// Decoding this many ended series costs about as much as finding out which of them have samples.
-pub const UNFILTERED_MAX: usize = 2_048;
+pub(crate) const UNFILTERED_MAX: usize = 2_048;
 
 /// What [`Select::search`] looks for.
 #[derive(Clone, Copy, Debug, Default)]

@@ -15,8 +15,8 @@ mod sparse;
 #[cfg(test)]
 mod tests;
 
-pub use column::{ROWS_MAX, first_rows, rows_of};
-pub use packed::{Buffer, Packed, Pages};
+pub(crate) use column::{ROWS_MAX, first_rows, rows_of};
+pub(crate) use packed::{Buffer, Packed, Pages};
 
 use crate::layout::Layout;
 use crate::scratch::Wait;
@@ -46,7 +46,7 @@ const FIRST_NS: i64 = 2_000_000_000;
 
 /// A run of frames that can be decoded on its own.
 #[derive(Clone, Debug)]
-pub struct Segment {
+pub(crate) struct Segment {
     /// The window of all its frames.
     pub span: Span,
     /// The WAL file that holds it; 0 if none.
@@ -100,7 +100,7 @@ enum Entry {
 
 /// Why a segment cannot be fully decoded.
 #[derive(Debug, thiserror::Error)]
-pub enum SegmentError {
+pub(crate) enum SegmentError {
     /// A record is inconsistent with earlier ones.
     #[error("a frame does not follow the one before it")]
     Cell(#[from] CellError),
@@ -111,7 +111,7 @@ pub enum SegmentError {
 
 impl Segment {
     /// Starts a segment in the given WAL file and batch.
-    pub fn begin(span: Span, (number, batch): (FileNumber, CommitId), base: &Base<'_>) -> Segment {
+    pub(crate) fn begin(span: Span, (number, batch): (FileNumber, CommitId), base: &Base<'_>) -> Segment {
         let Base { frame, layout } = base;
         Segment {
             span,
@@ -132,34 +132,34 @@ impl Segment {
     }
 
     /// Starts a segment that references a WAL file loaded in memory.
-    pub fn begin_read(span: Span, number: FileNumber, base: &Base<'_>, log: &Arc<Vec<u8>>) -> Segment {
+    pub(crate) fn begin_read(span: Span, number: FileNumber, base: &Base<'_>, log: &Arc<Vec<u8>>) -> Segment {
         let content = Content::Log(log.clone());
         Segment { content, ..Segment::begin(span, (number, CommitId::default()), base) }
     }
 
     /// The position of the next record.
-    pub fn place(&self) -> u64 {
+    pub(crate) fn place(&self) -> u64 {
         self.entries.len() as u64 + 1
     }
 
     /// Registers columns.
-    pub fn register(&mut self, new: &NewColumns) {
+    pub(crate) fn register(&mut self, new: &NewColumns) {
         self.entries.push(Entry::Register(Box::new(new.clone())));
     }
 
     /// Retires columns.
-    pub fn retire(&mut self, indices: &[Index]) {
+    pub(crate) fn retire(&mut self, indices: &[Index]) {
         self.entries.push(Entry::Retire(indices.to_vec()));
     }
 
     /// Whether a frame is the next of the chain.
-    pub fn is_next(&self, head: FrameHead) -> bool {
+    pub(crate) fn is_next(&self, head: FrameHead) -> bool {
         head.predecessor == 0 || head.predecessor == self.newest
     }
 
     /// Appends a frame, for which the decoder reported `changed`. Returns false if the segment is full, or references a
     /// WAL file that does not contain the frame.
-    pub fn push(&mut self, frame: &Frame<'_>, changed: &[(Index, i64)], batch: CommitId) -> bool {
+    pub(crate) fn push(&mut self, frame: &Frame<'_>, changed: &[(Index, i64)], batch: CommitId) -> bool {
         let from = match &mut self.content {
             _ if self.frames >= ROWS_MAX => None,
             Content::Own(frames) => {
@@ -181,7 +181,7 @@ impl Segment {
     }
 
     /// A copy that hides the samples from `batch` onwards; `None` if there are none.
-    pub fn before(&self, batch: CommitId) -> Option<Segment> {
+    pub(crate) fn before(&self, batch: CommitId) -> Option<Segment> {
         let (mut before, mut is_less) = (self.clone(), false);
         if !before.base_groups.is_empty() && before.base_batch >= batch {
             before.base_groups.clear();
@@ -201,7 +201,7 @@ impl Segment {
 
     /// Whether the next frame must start a new segment. All nodes start one with each window, so each node ends that
     /// one at a different length. Otherwise the open segments of a fleet would all reach their full size together.
-    pub fn is_full(&self, node: NodeId) -> bool {
+    pub(crate) fn is_full(&self, node: NodeId) -> bool {
         let Content::Own(frames) = &self.content else { return true };
         let is_first = self.base_at.0.saturating_sub(self.span.start().0) < FIRST_NS;
         let exceeds = |bytes| frames.iter().map(|frame| frame.len()).sum::<usize>() > bytes;
@@ -212,13 +212,13 @@ impl Segment {
     }
 
     /// Whether both start with the same base record.
-    pub fn has_base_of(&self, other: &Segment) -> bool {
+    pub(crate) fn has_base_of(&self, other: &Segment) -> bool {
         let base = |it: &Segment| (it.base_at, it.base_seq, it.base_groups.is_empty());
         base(self) == base(other)
     }
 
     /// Whether it still has frames, and no commit that may yet fail includes any of them.
-    pub fn is_packable(&self, commits: &Commits) -> bool {
+    pub(crate) fn is_packable(&self, commits: &Commits) -> bool {
         let batch = |entry: &Entry| if let Entry::Frame { batch, .. } = entry { Some(*batch) } else { None };
         !matches!(self.content, Content::Packed(_))
             && self.number > 0
@@ -226,7 +226,7 @@ impl Segment {
     }
 
     /// Its samples by column.
-    pub fn pack(&self) -> Cow<'_, Packed> {
+    pub(crate) fn pack(&self) -> Cow<'_, Packed> {
         match &self.content {
             Content::Packed(packed) => Cow::Borrowed(packed),
             _ => Cow::Owned(Packed::of(self)),
@@ -234,7 +234,7 @@ impl Segment {
     }
 
     /// A copy with `packed` in place of its content.
-    pub fn with_packed(&self, packed: Packed) -> Segment {
+    pub(crate) fn with_packed(&self, packed: Packed) -> Segment {
         let entries = self.entries.iter().filter(|entry| matches!(entry, Entry::Register(_)));
         Segment {
             base_groups: self.base_groups.clone(),
@@ -250,7 +250,7 @@ impl Segment {
     ///
     /// # Errors
     /// Its scratch file is unreadable or corrupt.
-    pub fn load(self: &Arc<Segment>) -> io::Result<Arc<Segment>> {
+    pub(crate) fn load(self: &Arc<Segment>) -> io::Result<Arc<Segment>> {
         let Content::Packed(Packed { times, pages: Pages::File(extent) }) = &self.content else {
             return Ok(self.clone());
         };
@@ -259,7 +259,7 @@ impl Segment {
     }
 
     /// All columns, in index order.
-    pub fn columns(&self) -> impl Iterator<Item = Column> {
+    pub(crate) fn columns(&self) -> impl Iterator<Item = Column> {
         let later = self.entries.iter().flat_map(|entry| match entry {
             Entry::Register(new) => new.columns.as_slice(),
             _ => &[],
@@ -268,7 +268,7 @@ impl Segment {
     }
 
     /// The retention class of each group, by group ID.
-    pub fn classes(&self) -> Vec<SeriesClass> {
+    pub(crate) fn classes(&self) -> Vec<SeriesClass> {
         let mut classes: Vec<SeriesClass> = self.layout.groups.iter().map(|group| group.class).collect();
         for entry in &self.entries {
             if let Entry::Register(new) = entry

@@ -16,7 +16,12 @@ use quorate_common::model::time::WallTime;
 use std::collections::BTreeSet;
 
 /// The markers for the `retired` columns, given the first frame after their retirement.
-pub fn markers(layout: &Layout, retired: &[Index], decoder: &Decoder, at: WallTime) -> Vec<UnframedSample> {
+pub(crate) fn markers(
+    layout: &Layout,
+    retired: &[Index],
+    decoder: &Decoder,
+    at: WallTime,
+) -> Vec<UnframedSample> {
     let unmarked = |index: &Index| {
         let column = layout.columns.get(*index as usize)?;
         // Agents send their own marker for scraped series and containers.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// All rows of some segments, as columns.
 #[derive(Debug, Default)]
-pub struct Columns {
+pub(crate) struct Columns {
     /// When each row was sampled, in milliseconds.
     pub times: Vec<i64>,
     /// In the order in which they were first seen.
@@ -19,7 +19,7 @@ pub struct Columns {
 
 /// One series' column. It ends at the last sample.
 #[derive(Debug)]
-pub struct Series {
+pub(crate) struct Series {
     /// The series ID.
     pub id: SeriesId,
     /// The value encoding.
@@ -36,7 +36,7 @@ pub struct Series {
 
 impl Columns {
     /// Joins one node's segments, in order. They must be in memory: see [`Segment::load`].
-    pub fn of(segments: &[Arc<Segment>]) -> Columns {
+    pub(crate) fn of(segments: &[Arc<Segment>]) -> Columns {
         let mut columns = Columns::default();
         let rows = segments.iter().map(|segment| segment.frames).sum();
         segments.iter().for_each(|segment| columns.add(segment, rows));

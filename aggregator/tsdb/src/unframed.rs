@@ -11,7 +11,7 @@ mod runs;
 mod seal;
 mod series_buffers;
 
-pub use runs::EncodedRuns;
+pub(crate) use runs::EncodedRuns;
 
 use crate::chunk::TICK_NS;
 use crate::sample_buffer::{Point, SampleBuffer};
@@ -35,7 +35,7 @@ const BACKFILL_NS: i64 = 30_000_000_000;
 
 /// One writer's unsealed unframed samples.
 #[derive(Debug, Default)]
-pub struct UnframedBuffers {
+pub(crate) struct UnframedBuffers {
     piles: Vec<Arc<UnframedBuffer>>,
     /// The time of the current write.
     pub now: WallTime,
@@ -45,7 +45,7 @@ pub struct UnframedBuffers {
 
 /// The unframed samples of one window and one WAL file.
 #[derive(Clone, Debug)]
-pub struct UnframedBuffer {
+pub(crate) struct UnframedBuffer {
     span: Span,
     /// 0 if not in the WAL.
     number: FileNumber,
@@ -61,7 +61,7 @@ pub struct UnframedBuffer {
 
 impl UnframedBuffers {
     /// Appends samples and returns the outcome of each.
-    pub fn put(
+    pub(crate) fn put(
         &mut self,
         owner: (NodeId, SeriesClass),
         samples: &[UnframedSample],
@@ -209,18 +209,18 @@ impl UnframedBuffers {
     }
 
     /// Adds samples replayed from the WAL.
-    pub fn restore(&mut self, place: (Span, FileNumber), class: SeriesClass, samples: &EncodedRuns) {
+    pub(crate) fn restore(&mut self, place: (Span, FileNumber), class: SeriesClass, samples: &EncodedRuns) {
         let pile = self.pile(place, class);
         samples.each(|id, points| pile.merge(id, points)).ok();
     }
 
     /// Merges samples replayed from other files.
-    pub fn join(&mut self, other: UnframedBuffers) {
+    pub(crate) fn join(&mut self, other: UnframedBuffers) {
         self.piles.extend(other.piles);
     }
 
     /// The samples of some series from `from` to `to`; one list for each.
-    pub fn read(&self, series: &[SeriesId], (from, to): (WallTime, WallTime)) -> Vec<Vec<Sample>> {
+    pub(crate) fn read(&self, series: &[SeriesId], (from, to): (WallTime, WallTime)) -> Vec<Vec<Sample>> {
         let mut lists = vec![Vec::new(); series.len()];
         for pile in self.piles.iter().filter(|pile| pile.span.start() <= to && pile.span.end() > from) {
             for (list, id) in lists.iter_mut().zip(series) {
@@ -234,7 +234,11 @@ impl UnframedBuffers {
 
     /// For each series, copies of the buffers that may overlap the range, each with its window's start in
     /// milliseconds. Of two values for one timestamp, the one in the earlier buffer wins.
-    pub fn copy(&self, series: &[SeriesId], range: (WallTime, WallTime)) -> Vec<Vec<(i64, SampleBuffer)>> {
+    pub(crate) fn copy(
+        &self,
+        series: &[SeriesId],
+        range: (WallTime, WallTime),
+    ) -> Vec<Vec<(i64, SampleBuffer)>> {
         let mut lists = vec![Vec::new(); series.len()];
         for pile in &self.piles {
             if !pile.bounds().is_some_and(|(first, last)| first <= range.1 && last >= range.0) {
@@ -249,17 +253,17 @@ impl UnframedBuffers {
     }
 
     /// Each buffer, with the times of its first and last samples.
-    pub fn buffers(&self) -> impl Iterator<Item = ((WallTime, WallTime), &UnframedBuffer)> {
+    pub(crate) fn buffers(&self) -> impl Iterator<Item = ((WallTime, WallTime), &UnframedBuffer)> {
         self.piles.iter().filter_map(|buffer| Some((buffer.bounds()?, &**buffer)))
     }
 
     /// All series that have samples here.
-    pub fn series(&self) -> impl Iterator<Item = SeriesId> {
+    pub(crate) fn series(&self) -> impl Iterator<Item = SeriesId> {
         self.piles.iter().flat_map(|pile| pile.series())
     }
 
     /// The series that may have samples between two moments.
-    pub fn present(&self, from: WallTime, to: WallTime) -> Vec<SeriesId> {
+    pub(crate) fn present(&self, from: WallTime, to: WallTime) -> Vec<SeriesId> {
         let touches = |pile: &&Arc<UnframedBuffer>| {
             pile.bounds().is_some_and(|(first, last)| first <= to && last >= from)
         };
@@ -267,23 +271,23 @@ impl UnframedBuffers {
     }
 
     /// The windows of the data in the WAL, with sample counts.
-    pub fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
+    pub(crate) fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
         self.piles.iter().filter(|pile| pile.is_logged()).map(|pile| (pile.span, pile.count))
     }
 
     /// The windows that have received backfill.
-    pub fn backfilled(&self) -> impl Iterator<Item = Span> {
+    pub(crate) fn backfilled(&self) -> impl Iterator<Item = Span> {
         self.piles.iter().filter(|pile| pile.has_backfill).map(|pile| pile.span)
     }
 
     /// Whether a series' newest sample is a staleness marker; `None` if it has no samples here.
-    pub fn has_ended(&self, id: SeriesId) -> Option<bool> {
+    pub(crate) fn has_ended(&self, id: SeriesId) -> Option<bool> {
         let newest = self.piles.iter().filter_map(|pile| Some((pile.span, pile.series.newest(id)?)));
         newest.max().map(|(_, (_, is_marker))| is_marker)
     }
 
     /// Calls `visit` with the series that may have samples in a range, unless a marker ended them by `live_at`.
-    pub fn each_live(
+    pub(crate) fn each_live(
         &self,
         (from, to): (WallTime, WallTime),
         live_at: WallTime,
@@ -299,14 +303,18 @@ impl UnframedBuffers {
     }
 
     /// The time ranges with samples that overlap `from` to `to`.
-    pub fn touching(&self, from: WallTime, to: WallTime) -> impl Iterator<Item = (WallTime, WallTime)> {
+    pub(crate) fn touching(
+        &self,
+        from: WallTime,
+        to: WallTime,
+    ) -> impl Iterator<Item = (WallTime, WallTime)> {
         let all = self.piles.iter().filter_map(|pile| pile.bounds());
         all.filter(move |(first, last)| *first <= to && *last >= from)
     }
 
     /// Handles a failed commit; the sender is notified and resends. Like frames, the samples stay readable, because
     /// rules must see the metric that reports the disk failure.
-    pub fn fail(&mut self, files: &[FileNumber], batch: CommitId) {
+    pub(crate) fn fail(&mut self, files: &[FileNumber], batch: CommitId) {
         let hit = self.piles.iter_mut().filter(|pile| files.contains(&pile.number));
         let failed: Vec<_> =
             hit.map(|pile| (pile.span, pile.class, Arc::make_mut(pile).fail(batch))).collect();
@@ -318,29 +326,29 @@ impl UnframedBuffers {
     }
 
     /// Drops data that is not in the WAL and ended before `before`.
-    pub fn let_go(&mut self, before: WallTime) {
+    pub(crate) fn let_go(&mut self, before: WallTime) {
         self.piles.retain(|pile| pile.is_logged() || pile.at(pile.last) >= before);
     }
 
     /// A window's data in WAL files numbered below `below`.
-    pub fn ripe(&self, span: Span, below: FileNumber) -> Vec<Arc<UnframedBuffer>> {
+    pub(crate) fn ripe(&self, span: Span, below: FileNumber) -> Vec<Arc<UnframedBuffer>> {
         self.piles.iter().filter(|pile| pile.is_ripe(span, below)).cloned().collect()
     }
 
     /// Drops the data that `ripe` returns.
-    pub fn release(&mut self, span: Span, below: FileNumber) {
+    pub(crate) fn release(&mut self, span: Span, below: FileNumber) {
         self.piles.retain(|pile| !pile.is_ripe(span, below));
     }
 
     /// Drops windows that ended before `before`.
-    pub fn expire(&mut self, before: WallTime) {
+    pub(crate) fn expire(&mut self, before: WallTime) {
         self.piles.retain(|pile| pile.span.end() >= before);
     }
 }
 
 impl UnframedBuffer {
     /// All series that have samples here.
-    pub fn series(&self) -> impl Iterator<Item = SeriesId> {
+    pub(crate) fn series(&self) -> impl Iterator<Item = SeriesId> {
         self.series.ids()
     }
 

@@ -32,7 +32,7 @@ const NAME_BYTES_MAX: u64 = 256;
 
 /// The state of background verification.
 #[derive(Default)]
-pub struct Verify {
+pub(crate) struct Verify {
     is_begun: bool,
     /// The last block started.
     after: Option<(Contents, u64)>,
@@ -55,7 +55,7 @@ struct Current {
 
 impl Verify {
     /// Verifies the next few chunks.
-    pub fn step(&mut self, shelf: &BlockStore, now: BootTime) {
+    pub(crate) fn step(&mut self, shelf: &BlockStore, now: BootTime) {
         if now < self.rest_until {
             return;
         }
@@ -79,7 +79,7 @@ impl Verify {
     }
 
     /// Delays the next step in proportion to the duration of the last.
-    pub fn rest(&mut self, begun: BootTime, ended: BootTime) {
+    pub(crate) fn rest(&mut self, begun: BootTime, ended: BootTime) {
         self.rest_until = self.rest_until.max(ended + ended.since(begun) * RESTS);
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The flags of `ack`.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Alert ID as listed by `quorate alerts`, or a unique prefix of it
     pub id: String,
     /// Comment to record
@@ -24,7 +24,7 @@ pub struct Args {
 
 /// The flags of `resolve`.
 #[derive(Debug, clap::Args)]
-pub struct ResolveArgs {
+pub(crate) struct ResolveArgs {
     /// Alert ID as listed by `quorate alerts`, or a unique prefix of it
     pub id: String,
     /// Comment to record
@@ -33,14 +33,18 @@ pub struct ResolveArgs {
 }
 
 /// Acknowledges the alert and shows it.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let alert = conn.acknowledge(&args.id, &args.message, args.lasts).await?;
     output.show(&alert, draw)?;
     Ok(0)
 }
 
 /// Resolves the alert and shows it.
-pub async fn resolve(args: &ResolveArgs, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn resolve(
+    args: &ResolveArgs,
+    conn: &Connection,
+    output: &mut Output,
+) -> anyhow::Result<u8> {
     let alert = conn.resolve(&args.id, &args.message).await?;
     output.show(&alert, draw)?;
     Ok(0)

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// A change to nodes.
 #[derive(Debug, clap::Subcommand)]
-pub enum Change {
+pub(crate) enum Change {
     /// Change the labels, cluster, zone, role or weight of nodes; everything else stays
     Edit(Edit),
     /// Reject a node and close its streams; it remains a cluster member and counts as lost
@@ -54,7 +54,7 @@ pub enum Change {
 /// The flags of `nodes edit`.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
-pub struct Edit {
+pub(crate) struct Edit {
     /// Node names
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
@@ -102,7 +102,7 @@ impl Edit {
 
 /// On or off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Switch {
+pub(crate) enum Switch {
     /// Start maintenance.
     On,
     /// End maintenance.
@@ -111,7 +111,7 @@ pub enum Switch {
 
 impl Change {
     /// Whether `--yes` was given.
-    pub fn is_confirmed(&self) -> bool {
+    pub(crate) fn is_confirmed(&self) -> bool {
         matches!(self, Change::Revoke { yes: true, .. } | Change::Forget { yes: true, .. })
     }
 
@@ -133,7 +133,7 @@ impl Change {
 }
 
 /// Asks for confirmation if needed, applies the change and reports it.
-pub async fn run(
+pub(crate) async fn run(
     change: &Change,
     consent: Consent,
     conn: &Connection,

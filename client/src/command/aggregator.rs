@@ -21,14 +21,14 @@ const CLOCK_APART_MAX: Duration = Duration::from_secs(2);
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Show all limits, including those never reached
     #[arg(long)]
     pub limits: bool,
 }
 
 /// Fetches and shows the aggregator's status.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let status = conn.aggregator().await?;
     output.show(&status, |status, marks| draw(status, args.limits, marks))?;
     Ok(0)

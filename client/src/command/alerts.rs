@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub struct Args {
+pub(crate) struct Args {
     /// The flags of `list`.
     #[command(flatten)]
     pub list: ListArgs,
@@ -28,7 +28,7 @@ pub struct Args {
 
 /// The flags of `alerts list`.
 #[derive(Debug, clap::Args)]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     /// Filter by state: pending, firing, acknowledged, resolved [default: all but resolved]
     #[arg(long, value_name = "STATE", value_delimiter = ',')]
     pub state: Vec<AlertState>,
@@ -54,7 +54,7 @@ pub struct ListArgs {
 
 impl Args {
     /// The flags of `list`, whether or not the subcommand is spelled out.
-    pub fn list(&self) -> &ListArgs {
+    pub(crate) fn list(&self) -> &ListArgs {
         match &self.action {
             Some(Action::List(list)) => list,
             _ => &self.list,
@@ -64,7 +64,7 @@ impl Args {
 
 /// An `alerts` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// List alerts (the default)
     List(ListArgs),
     /// Show an alert and its history
@@ -75,7 +75,7 @@ pub enum Action {
 }
 
 /// Reads alerts and shows them.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     // Ages use the aggregator's clock, which produced the timestamps.
     let now = conn.health("").await?.timestamp;
     if let Some(Action::Show { id }) = &args.action {
@@ -139,11 +139,11 @@ fn draw(list: &AlertList, silences: &ActiveSilences, now: Option<Stamp>, marks: 
 }
 
 /// The state with its mark.
-pub fn state(alert: &Alert, marks: Marks) -> Text {
+pub(crate) fn state(alert: &Alert, marks: Marks) -> Text {
     alert.state.map_or_else(|| Text::plain("-"), |state| marks.word(state))
 }
 
-pub fn severity(alert: &Alert, marks: Marks) -> Text {
+pub(crate) fn severity(alert: &Alert, marks: Marks) -> Text {
     alert.severity.map_or_else(|| Text::plain("-"), |severity| marks.word(severity))
 }
 
@@ -156,7 +156,7 @@ fn ago(then: Option<Stamp>, now: Option<Stamp>) -> String {
 }
 
 /// Who acknowledged the alert, its stale and flapping flags, and its summary.
-pub fn notes(alert: &Alert) -> String {
+pub(crate) fn notes(alert: &Alert) -> String {
     let by = alert.ack.as_ref().filter(|_| alert.state == Some(AlertState::Acknowledged));
     let by = by.map(|ack| format!("acked by {}", ack.acknowledged_by));
     let flags = [(alert.stale, "stale"), (alert.flapping, "flapping")];
@@ -197,7 +197,7 @@ fn draw_one(detail: &AlertDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text>
 }
 
 /// The evidence summary, recommendations and error lines; the JSON output has the full snapshot.
-pub fn evidence(snapshot: &Snapshot) -> Vec<Text> {
+pub(crate) fn evidence(snapshot: &Snapshot) -> Vec<Text> {
     let Snapshot { node, timestamp, summary, performance_analysis, .. } = snapshot;
     let heading = Text::new().with(Style::Dim, format!("  {}  ", shown(*timestamp)));
     let advice = performance_analysis.iter().flat_map(|analysis| &analysis.recommendations);
@@ -212,7 +212,7 @@ fn shown(at: Option<Stamp>) -> String {
 }
 
 /// For example `91.2, threshold: more than 85`.
-pub fn value(detail: &AlertDetail) -> String {
+pub(crate) fn value(detail: &AlertDetail) -> String {
     let value = figure(detail.alert.value.0);
     match &detail.threshold {
         None => value,

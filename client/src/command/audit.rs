@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Only entries newer than this duration
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub since: Option<Duration>,
@@ -33,7 +33,7 @@ pub struct Args {
 }
 
 /// Fetches and shows audit entries.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     // Durations are relative to the aggregator's clock, which produced the timestamps.
     let now = match (args.since, args.until) {
         (None, None) => None,

@@ -24,7 +24,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// File to create, or existing directory to create it in; an existing file is never overwritten
     #[arg(value_name = "PATH")]
     pub to: PathBuf,
@@ -37,7 +37,7 @@ pub struct Args {
 }
 
 /// Creates a backup and prints its path.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     if !args.to.is_dir() {
         refuse(&args.to)?;
         if names_directory(&args.to) {
@@ -57,7 +57,7 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
 }
 
 /// Verifies a backup by reading all of it.
-pub fn verify(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) fn verify(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
     let path = &args.to;
     let named = || format!("`{}`", path.display());
     let input = File::open(path).with_context(|| format!("failed to open {}", named()))?;

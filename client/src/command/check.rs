@@ -33,7 +33,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[group(id = "check_args")]
 #[command(after_help = EXAMPLES)]
-pub struct Args {
+pub(crate) struct Args {
     /// Endpoints: http(s)://, tcp://, tls://, dns://, grpc(s)://, postgres://, redis(s)://, process: or systemd:
     /// [default: those in SERVICE_ENDPOINTS]
     #[arg(value_name = "URL")]
@@ -153,7 +153,7 @@ struct Row {
 }
 
 /// Runs the checks once, or until interrupted.
-pub async fn run(args: &Args, timeout: Option<Duration>, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, timeout: Option<Duration>, output: &mut Output) -> anyhow::Result<u8> {
     let mut checks = match args.urls.as_slice() {
         [] => quorate_probe::checks_from_environment(&Environment::capture()).map_err(ConfigError::from)?,
         [url] => vec![Check::new("check", url)],

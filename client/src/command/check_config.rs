@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The files to check
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
 }
 
 /// Checks all files; returns 1 if any has a problem.
-pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
     let faults: Vec<String> = args.files.iter().flat_map(|file| check(file)).collect();
     for fault in &faults {
         output.message(fault);

@@ -6,7 +6,7 @@ use clap::CommandFactory;
 use clap_complete::{Shell, generate};
 
 /// Prints the script.
-pub fn run(shell: Shell, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) fn run(shell: Shell, output: &mut Output) -> anyhow::Result<u8> {
     let mut script = Vec::new();
     generate(shell, &mut Cli::command(), "quorate", &mut script);
     output.raw(&script)?;

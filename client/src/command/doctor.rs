@@ -25,7 +25,7 @@ const ENROL: &str =
 const ROLL: &str = "run `quorate-aggregator ca roll` on the aggregator's host";
 
 /// Runs the checks, stopping if the aggregator is unreachable.
-pub async fn run(target: anyhow::Result<Targets>, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(target: anyhow::Result<Targets>, output: &mut Output) -> anyhow::Result<u8> {
     let mut report = Report::default();
     match target {
         Ok(target) => examine(&target, &mut report.findings).await,

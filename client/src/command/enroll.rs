@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Token printed by `quorate token create --user`
     #[arg(long)]
     pub token: String,
@@ -34,7 +34,7 @@ pub struct Args {
 }
 
 /// Enrols, then prints the credential's location and expiry.
-pub async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
     let dir = args.dir.clone().or_else(config::directory).context("no home directory: pass --dir DIR")?;
     let token = Token::parse(&args.token)?;
     let issued = enrol(&token, &dir, args.force, SystemClock.now().wall).await?;

@@ -17,7 +17,7 @@ const ID_DIGITS: usize = 16;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Rule name, rule ID, alert ID, or a unique prefix of an alert ID
     #[arg(value_name = "RULE|ALERT")]
     pub what: String,
@@ -34,7 +34,7 @@ pub struct Args {
 }
 
 /// Fetches and shows the explanation.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let at = match args.at {
         Some(Moment::At(stamp)) => Some(stamp),
         // Relative times use the aggregator's clock.

@@ -11,8 +11,8 @@ mod query;
 mod silence;
 mod user;
 
-pub use cluster::health;
-pub use log::log_line;
+pub(crate) use cluster::health;
+pub(crate) use log::log_line;
 
 use crate::conn::Connection;
 use prost_types::Timestamp;
@@ -44,7 +44,7 @@ const NOW: i64 = 1_795_201_565;
 
 /// The fake aggregator.
 #[derive(Clone)]
-pub struct Fake {
+pub(crate) struct Fake {
     /// Page size; 0 yields empty pages forever.
     pub page: usize,
     /// Whether watching is forbidden.
@@ -68,7 +68,7 @@ impl Default for Fake {
 
 impl Fake {
     /// Serves for as long as the test runs.
-    pub async fn serve(&self) -> Connection {
+    pub(crate) async fn serve(&self) -> Connection {
         let url = format!("http://{}", self.listen().await);
         let channel = Endpoint::from_shared(url).unwrap().connect().await.unwrap();
         Connection::over(channel, Duration::from_secs(10))
@@ -76,7 +76,7 @@ impl Fake {
 
     /// Serves with mutual TLS: roots, a client's certificate and its key are written as `ca.crt`,
     /// `admin.crt` and `admin.key`.
-    pub async fn serve_tls(&self, dir: &Path) -> SocketAddr {
+    pub(crate) async fn serve_tls(&self, dir: &Path) -> SocketAddr {
         in_front(self.listen().await, server_config(dir)).await
     }
 
@@ -99,7 +99,7 @@ impl Fake {
     }
 
     /// The recorded requests, in order.
-    pub fn calls(&self) -> Vec<String> {
+    pub(crate) fn calls(&self) -> Vec<String> {
         self.calls.lock().unwrap().clone()
     }
 
@@ -109,7 +109,7 @@ impl Fake {
 }
 
 /// Runs a TLS-terminating proxy in front of a plain server.
-pub async fn in_front(plain: SocketAddr, config: rustls::ServerConfig) -> SocketAddr {
+pub(crate) async fn in_front(plain: SocketAddr, config: rustls::ServerConfig) -> SocketAddr {
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -127,7 +127,7 @@ pub async fn in_front(plain: SocketAddr, config: rustls::ServerConfig) -> Socket
 }
 
 /// Creates a CA and returns its issuer and PEM certificate.
-pub fn authority() -> (Issuer<'static, KeyPair>, String) {
+pub(crate) fn authority() -> (Issuer<'static, KeyPair>, String) {
     let key = KeyPair::generate().unwrap();
     let mut ca = CertificateParams::new(Vec::new()).unwrap();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -143,7 +143,7 @@ fn leaf(ca: &Issuer<'_, KeyPair>, names: &[&str]) -> (String, String) {
 }
 
 /// The credential of a server on loopback.
-pub fn server_credential(ca: &Issuer<'_, KeyPair>) -> Credential {
+pub(crate) fn server_credential(ca: &Issuer<'_, KeyPair>) -> Credential {
     let (chain, key) = leaf(ca, &["127.0.0.1"]);
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
     Credential { chain: certificates_from_pem(chain.as_bytes(), "fake").unwrap(), key }

@@ -11,7 +11,7 @@ use crate::view::{Gap, GapList, Stamp};
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Node name [default: all]
     pub node: Option<String>,
     /// Only gaps that end after this time: 2026-11-20T19:06:00Z, Unix seconds, or relative such as -1h
@@ -26,7 +26,7 @@ pub struct Args {
 }
 
 /// Reads the gaps and shows them.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let now = conn.health("").await?.timestamp;
     let question = GapFilter {
         node: args.node.clone().unwrap_or_default(),

@@ -2,44 +2,44 @@
 //!
 //! A command returns the process exit code or an error, and writes only through [`Output`].
 
-pub mod ack;
-pub mod admin;
-pub mod aggregator;
-pub mod alerts;
-pub mod audit;
-pub mod backup;
-pub mod check;
-pub mod check_config;
-pub mod completions;
-pub mod demo;
-pub mod doctor;
-pub mod enroll;
-pub mod explain;
-pub mod gaps;
-pub mod logs;
-pub mod node;
-pub mod nodes;
-pub mod notify;
-pub mod plan;
-pub mod presets;
-pub mod processes;
-pub mod query;
-pub mod range;
-pub mod rules;
-pub mod services;
-pub mod silence;
-pub mod snapshot;
-pub mod status;
+pub(crate) mod ack;
+pub(crate) mod admin;
+pub(crate) mod aggregator;
+pub(crate) mod alerts;
+pub(crate) mod audit;
+pub(crate) mod backup;
+pub(crate) mod check;
+pub(crate) mod check_config;
+pub(crate) mod completions;
+pub(crate) mod demo;
+pub(crate) mod doctor;
+pub(crate) mod enroll;
+pub(crate) mod explain;
+pub(crate) mod gaps;
+pub(crate) mod logs;
+pub(crate) mod node;
+pub(crate) mod nodes;
+pub(crate) mod notify;
+pub(crate) mod plan;
+pub(crate) mod presets;
+pub(crate) mod processes;
+pub(crate) mod query;
+pub(crate) mod range;
+pub(crate) mod rules;
+pub(crate) mod services;
+pub(crate) mod silence;
+pub(crate) mod snapshot;
+pub(crate) mod status;
 mod status_votes;
-pub mod token;
-pub mod top;
-pub mod users;
-pub mod version;
-pub mod watch;
-pub mod web;
+pub(crate) mod token;
+pub(crate) mod top;
+pub(crate) mod users;
+pub(crate) mod version;
+pub(crate) mod watch;
+pub(crate) mod web;
 
 #[cfg(test)]
-pub mod fake;
+pub(crate) mod fake;
 
 use crate::cli::{Cli, Command, Global};
 use crate::config::{self, Targets};
@@ -48,7 +48,7 @@ use crate::output::Output;
 use std::sync::OnceLock;
 
 /// Runs the parsed command.
-pub async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
     let opened = OnceLock::new();
     let result = dispatch(cli, &opened, output).await;
     opened.get().iter().flat_map(|conn| conn.warnings()).for_each(|warning| output.message(&warning));

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Node name
     pub name: String,
     /// Refresh every second until interrupted, with the node sampling every second
@@ -32,7 +32,7 @@ const PICTURE: Duration = Duration::from_secs(1);
 const PICTURES_PER_WISH: u64 = 30;
 
 /// Reads the node and shows it.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     if args.live {
         return live(args, conn, output).await;
     }

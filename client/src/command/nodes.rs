@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// Command-line arguments.
 #[derive(Debug, Default, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
-pub struct Args {
+pub(crate) struct Args {
     /// Which nodes to list.
     #[command(flatten)]
     pub filter: Filter,
@@ -26,7 +26,7 @@ pub struct Args {
 
 /// A `nodes` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// List the nodes (the default)
     List(Filter),
     /// Changes nodes instead of listing them.
@@ -36,7 +36,7 @@ pub enum Action {
 
 /// Selects the nodes to list.
 #[derive(Debug, Default, clap::Args)]
-pub struct Filter {
+pub(crate) struct Filter {
     /// Filter by cluster
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
@@ -46,7 +46,7 @@ pub struct Filter {
 }
 
 /// Lists or changes nodes.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let filter = match &args.action {
         Some(Action::Change(change)) => {
             return admin::run(change, Consent::new(change.is_confirmed()), conn, output).await;
@@ -70,7 +70,7 @@ pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
 }
 
 /// Parses `NAME=VALUE`. The aggregator validates both.
-pub fn parse_label(text: &str) -> Result<(String, String), &'static str> {
+pub(crate) fn parse_label(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE, such as env=prod")?;
     if value.split(',').skip(1).any(|part| part.contains('=')) {
         return Err("give one label per flag, as in --label env=prod --label team=db");
@@ -79,7 +79,7 @@ pub fn parse_label(text: &str) -> Result<(String, String), &'static str> {
 }
 
 /// `env=prod,team=db`. A value that contains a separator is quoted.
-pub fn label_list(labels: &BTreeMap<String, String>) -> String {
+pub(crate) fn label_list(labels: &BTreeMap<String, String>) -> String {
     let pair = |(name, value): (&String, &String)| match value.contains([',', '=', ' ', '"']) {
         true => format!("{name}={value:?}"),
         false => format!("{name}={value}"),
@@ -123,7 +123,7 @@ fn draw(list: &NodeList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
 }
 
 /// `voter`, `voter x3`, `observer`, `observer (ephemeral)`.
-pub fn role(node: &Node) -> String {
+pub(crate) fn role(node: &Node) -> String {
     match node.role {
         Some(MemberRole::Voter) if node.weight > 1 => format!("voter x{}", node.weight),
         Some(role) if node.ephemeral => format!("{role} (ephemeral)"),
@@ -133,7 +133,7 @@ pub fn role(node: &Node) -> String {
 }
 
 /// Time since the last frame; `now` if under two seconds.
-pub fn heard(node: &Node, now: Option<Stamp>) -> String {
+pub(crate) fn heard(node: &Node, now: Option<Stamp>) -> String {
     match (now, node.last_heard) {
         // Only the node's own shard knows.
         (_, None) if node.reasons.iter().any(|reason| reason.starts_with("shard ")) => "unknown".to_owned(),
@@ -147,14 +147,14 @@ pub fn heard(node: &Node, now: Option<Stamp>) -> String {
 }
 
 /// The maintenance end and reason, where set: ` until 2026-11-20T19:06:05Z: new disk`.
-pub fn until_and_why(node: &Node) -> String {
+pub(crate) fn until_and_why(node: &Node) -> String {
     let until = node.maintenance_until.map(|until| format!(" until {until}"));
     let why = node.maintenance_reason.as_ref().map(|why| format!(": {why}"));
     [until, why].into_iter().flatten().collect()
 }
 
 /// A node's maintenance and flapping flags and its reasons, except those already shown in `told`.
-pub fn notes(node: &Node, told: &[&str]) -> String {
+pub(crate) fn notes(node: &Node, told: &[&str]) -> String {
     let maintenance = node.maintenance.then(|| format!("maintenance{}", until_and_why(node)));
     let flags = maintenance.into_iter().chain(node.flapping.then(|| "flapping".to_owned()));
     let reasons = node.reasons.iter().filter(|reason| !told.contains(&reason.as_str())).cloned();

@@ -12,7 +12,7 @@ const DEAD_SHOWN_MAX: usize = 10;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The subcommand [default: list].
     #[command(subcommand)]
     pub action: Option<Action>,
@@ -20,7 +20,7 @@ pub struct Args {
 
 /// A `notify` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// List receivers, their status and undelivered pages
     List,
     /// Send a test page to a receiver
@@ -31,7 +31,7 @@ pub enum Action {
 }
 
 /// Runs the subcommand.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match &args.action {
         None | Some(Action::List) => output.show(&conn.receivers().await?, draw)?,
         Some(Action::Test { receiver }) => {

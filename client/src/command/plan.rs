@@ -20,7 +20,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Proposed rule files; each replaces the loaded file of the same name, if any
     #[arg(required = true, value_name = "RULES")]
     pub files: Vec<PathBuf>,
@@ -33,7 +33,7 @@ pub struct Args {
 }
 
 /// Runs a plan and shows it.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let files = args.files.iter().map(read).collect::<anyhow::Result<Vec<_>>>()?;
     let now = conn.health("").await?.timestamp;
     let start = now.map(|now| args.since.stamp(now));

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 /// All presets, those with enabled rules first.
 #[derive(Debug, Serialize)]
-pub struct PresetList {
+pub(crate) struct PresetList {
     presets: Vec<Preset>,
 }
 
@@ -21,7 +21,7 @@ struct Preset {
 
 impl PresetList {
     /// Groups the built-in rules by preset.
-    pub fn new(rules: Vec<Rule>) -> PresetList {
+    pub(crate) fn new(rules: Vec<Rule>) -> PresetList {
         let mut presets: Vec<Preset> = Vec::new();
         for rule in rules {
             let Some(name) = rule.preset else { continue };
@@ -36,7 +36,7 @@ impl PresetList {
     }
 
     /// One row per rule, so that no name is cut off.
-    pub fn draw(&self, marks: Marks) -> Vec<Text> {
+    pub(crate) fn draw(&self, marks: Marks) -> Vec<Text> {
         if self.presets.is_empty() {
             return vec![Text::plain("This aggregator has no presets: upgrade it.")];
         }

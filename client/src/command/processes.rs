@@ -10,7 +10,7 @@ use crate::view::ProcessList;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Node name
     pub node: String,
     /// Maximum number of processes, highest CPU usage first; 0 for all
@@ -19,7 +19,7 @@ pub struct Args {
 }
 
 /// Reads the table and shows it.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let list = conn.processes(&args.node, args.limit).await?;
     output.show(&list, draw)?;
     if list.left_out > 0 {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The kind of query.
     #[command(subcommand)]
     pub what: What,
@@ -22,7 +22,7 @@ pub struct Args {
 
 /// A `query` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum What {
+pub(crate) enum What {
     /// Evaluate a PromQL expression: a table for an instant, a chart for a range
     Promql(promql::Args),
     /// Show the latest value of each matching series
@@ -67,7 +67,7 @@ fn recorder_span(text: &str) -> Result<Duration, String> {
 }
 
 /// Reads the samples and shows them.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let (left_out, warnings) = match &args.what {
         What::Latest { selector, limit } => {
             let list = conn.latest(selector, *limit).await?;

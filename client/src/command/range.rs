@@ -20,7 +20,7 @@ const HEIGHTS: (usize, usize) = (10, 4);
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Prometheus series selector, such as node_load1{node="n1"}
     pub selector: String,
     /// Start time: 2026-11-20T19:06:00Z, Unix seconds, or relative such as -1h
@@ -44,7 +44,7 @@ pub struct Args {
 }
 
 /// Reads the values and shows them.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let now = aggregator_time(conn).await?;
     let question = RangeQuery {
         selector: args.selector.clone(),

@@ -22,7 +22,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The subcommand [default: list].
     #[command(subcommand)]
     pub action: Option<Action>,
@@ -30,7 +30,7 @@ pub struct Args {
 
 /// A `rules` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// List the active rules (the default)
     List {
         /// Also list the disabled built-in rules
@@ -59,7 +59,7 @@ pub enum Action {
 }
 
 /// Runs the subcommand.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match &args.action {
         None | Some(Action::List { all: false }) => {
             let (disabled, rules): (Vec<_>, _) =

@@ -2,7 +2,7 @@
 
 pub(super) mod draw;
 
-pub use draw::summary;
+pub(crate) use draw::summary;
 
 use crate::conn::Connection;
 use crate::output::Output;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The subcommand [default: list].
     #[command(subcommand)]
     pub action: Option<Action>,
@@ -24,7 +24,7 @@ pub struct Args {
 
 /// A `services` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// List services with their status, response time and uptime
     List,
     /// Show a service's endpoints, locations and response-time history
@@ -67,7 +67,7 @@ pub enum Action {
 
 /// The flags of `services add`.
 #[derive(Debug, clap::Args)]
-pub struct Add {
+pub(crate) struct Add {
     /// Service name
     pub name: String,
     /// Endpoints, such as https://example.org/health or tcp://db-3:5432; `push:` waits for heartbeats
@@ -99,7 +99,7 @@ pub struct Add {
 const HISTORY_DEFAULT: Duration = Duration::from_secs(3_600);
 
 /// Runs the subcommand.
-pub async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let action = match (args.action, args.name) {
         (Some(_), Some(name)) => bail!("`{name}` belongs after the subcommand"),
         (None, Some(name)) => Action::Show { name, last: None },

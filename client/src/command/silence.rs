@@ -18,7 +18,7 @@ const NAMED_MAX: usize = 5;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The subcommand [default: list].
     #[command(subcommand)]
     pub action: Option<Action>,
@@ -26,7 +26,7 @@ pub struct Args {
 
 /// A `silence` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// List active and pending silences
     List {
         /// Include recently ended silences
@@ -44,7 +44,7 @@ pub enum Action {
 
 /// The flags of `silence add`.
 #[derive(Debug, clap::Args)]
-pub struct Add {
+pub(crate) struct Add {
     /// Label matchers, such as 'node="db-3"' or 'team=~"db|web"'; an alert must match all of them
     #[arg(value_name = "MATCHER", required_unless_present = "everything")]
     pub matchers: Vec<String>,
@@ -63,7 +63,7 @@ pub struct Add {
 }
 
 /// Runs the subcommand.
-pub async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match args.action.unwrap_or(Action::List { all: false }) {
         Action::List { all } => output.show(&conn.silences(all).await?, draw)?,
         Action::Add(add) => {

@@ -20,7 +20,7 @@ const COLUMNS: usize = 40;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Node name
     pub node: String,
     /// Also save the full snapshot as JSON to this file; an existing file is never overwritten
@@ -29,7 +29,7 @@ pub struct Args {
 }
 
 /// Fetches and shows a snapshot.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let snapshot = conn.snapshot(&args.node).await?;
     if let Some(path) = &args.save {
         let text = serde_json::to_vec_pretty(&snapshot)?;

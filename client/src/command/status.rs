@@ -11,7 +11,7 @@ use quorate_common::model::node::Health;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Filter by cluster
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
@@ -21,7 +21,7 @@ pub struct Args {
 }
 
 /// Reads the health and shows it.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let mut report = conn.health(args.cluster.as_deref().unwrap_or_default()).await?;
     if args.cluster.is_some() {
         // The cluster is unknown if its own shard is unreachable, and the other shards do not matter.
@@ -54,7 +54,7 @@ fn exit_code(report: &HealthReport) -> u8 {
 }
 
 /// Renders one paragraph per cluster.
-pub fn draw(report: &HealthReport, marks: Marks) -> Vec<Text> {
+pub(crate) fn draw(report: &HealthReport, marks: Marks) -> Vec<Text> {
     if report.clusters.is_empty() {
         return vec![Text::plain("No node has enrolled yet. To add nodes: quorate token create --join")];
     }
@@ -129,7 +129,7 @@ fn quorum(cluster: &ClusterHealth, marks: Marks) -> Text {
 }
 
 /// `3 of 3 votes, 2 needed, margin 1`.
-pub fn votes(quorum: &Quorum) -> String {
+pub(crate) fn votes(quorum: &Quorum) -> String {
     let mut text = format!("{} of {} votes, {} needed", quorum.alive, quorum.total, quorum.need);
     if quorum.unknown > 0 {
         text.push_str(&format!(", {} unknown", quorum.unknown));
@@ -141,7 +141,7 @@ pub fn votes(quorum: &Quorum) -> String {
 }
 
 /// The label at the start of a line.
-pub fn field(name: &str) -> Text {
+pub(crate) fn field(name: &str) -> Text {
     Text::new().with(Style::Dim, format!("  {name:<10}"))
 }
 

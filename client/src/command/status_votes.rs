@@ -7,7 +7,7 @@ use crate::view::{ClusterHealth, Link, Side, Vote};
 use std::collections::BTreeSet;
 
 /// Renders whichever of the three a cluster has.
-pub fn draw(cluster: &ClusterHealth, marks: Marks) -> Vec<Text> {
+pub(crate) fn draw(cluster: &ClusterHealth, marks: Marks) -> Vec<Text> {
     let sides = cluster.sides.iter().map(|one| side(one, marks)).collect();
     let blocks =
         [("votes", votes(&cluster.votes, marks)), ("sides", sides), ("links", links(&cluster.links, marks))];
@@ -42,7 +42,7 @@ fn votes(votes: &[Vote], marks: Marks) -> Vec<Text> {
 }
 
 /// One side of a partition, with its votes.
-pub fn side(side: &Side, marks: Marks) -> Text {
+pub(crate) fn side(side: &Side, marks: Marks) -> Text {
     let note = if side.reachable { "" } else { " (down or cut off)" };
     let votes = format!("{} vote{}", side.votes, if side.votes == 1 { "" } else { "s" });
     Text::plain(format!("{}{note}: {votes}, quorum ", side.members.join(", ")))

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The subcommand.
     #[command(subcommand)]
     pub action: Action,
@@ -23,7 +23,7 @@ pub struct Args {
 
 /// A `token` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// Create a token and print the enrolment command, or with --http the API token itself
     Create(Box<Create>),
     /// List the tokens, without their secrets
@@ -103,7 +103,7 @@ pub enum TokenRole {
 
 /// A validated token request.
 #[derive(Debug)]
-pub enum Request {
+pub(crate) enum Request {
     /// Create a token.
     Create(NewToken),
     /// List the tokens.
@@ -125,7 +125,7 @@ impl TryFrom<Args> for Request {
 }
 
 /// Executes the request.
-pub async fn run(request: Request, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(request: Request, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match request {
         Request::Create(new) => {
             let is_http = matches!(new.subject, Subject::Http { .. });

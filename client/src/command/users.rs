@@ -11,7 +11,7 @@ use crate::view::{Revocation, Stamp, Token, UserList};
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The subcommand [default: list].
     #[command(subcommand)]
     pub action: Option<Action>,
@@ -19,7 +19,7 @@ pub struct Args {
 
 /// A `users` subcommand.
 #[derive(Debug, clap::Subcommand)]
-pub enum Action {
+pub(crate) enum Action {
     /// List the users, including revoked ones
     List,
     /// Remove a user's access: certificate, streams, web sessions, API tokens and unused enrolment tokens
@@ -28,7 +28,7 @@ pub enum Action {
 
 /// A user to revoke.
 #[derive(Debug, clap::Args)]
-pub struct Revoke {
+pub(crate) struct Revoke {
     /// User name
     pub name: String,
     /// Reason, shown in the user list and the audit log
@@ -46,7 +46,7 @@ pub struct Revoke {
 }
 
 /// Lists the users or revokes one.
-pub async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match &args.action {
         None | Some(Action::List) => output.show(&conn.users().await?, draw)?,
         Some(Action::Revoke(args)) => revoke(args, Consent::new(args.yes), conn, output).await?,

@@ -15,7 +15,7 @@ struct Versions {
 }
 
 /// Prints the versions. Succeeds without an aggregator, so that it also works as a check of the installation.
-pub async fn run(conn: anyhow::Result<Connection>, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(conn: anyhow::Result<Connection>, output: &mut Output) -> anyhow::Result<u8> {
     let fetched = async { anyhow::Ok(conn?.aggregator().await?.version) }.await;
     let aggregator = fetched.as_ref().ok().cloned();
     output.show(&Versions { client: env!("CARGO_PKG_VERSION"), aggregator }, draw)?;

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Filter by cluster
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
@@ -33,7 +33,7 @@ pub struct Args {
 }
 
 /// Streams changes until interrupted or a permanent error occurs.
-pub async fn run(
+pub(crate) async fn run(
     args: &Args,
     connect: &impl AsyncFn() -> anyhow::Result<Connection>,
     output: &mut Output,
@@ -81,7 +81,7 @@ async fn reopen(
 }
 
 /// At first up to 250 ms, then between 250 ms and a limit that doubles up to 5 s.
-pub fn pause(attempt: u32, random: u64) -> Duration {
+pub(crate) fn pause(attempt: u32, random: u64) -> Duration {
     let (low, high) = match attempt {
         0 => (0, 250),
         attempt => (250, 500u64.saturating_mul(1 << attempt.min(4)).min(5000)),
@@ -89,7 +89,7 @@ pub fn pause(attempt: u32, random: u64) -> Duration {
     Duration::from_millis(low + random % (high - low + 1))
 }
 
-pub fn is_passing(error: &anyhow::Error) -> bool {
+pub(crate) fn is_passing(error: &anyhow::Error) -> bool {
     let call = error.downcast_ref::<CallError>().map(CallError::is_passing);
     let open = error.downcast_ref::<OpenError>().map(|error| matches!(error, OpenError::Connect(..)));
     call.or(open).unwrap_or(false)
@@ -246,7 +246,7 @@ fn start(time: &str, kind: &str, subject: &str) -> Text {
 }
 
 /// The style of any status word.
-pub fn style_of(word: &str) -> Style {
+pub(crate) fn style_of(word: &str) -> Style {
     let health = word.parse::<Health>().map(Verdict::style).ok();
     let liveness = || word.parse::<Liveness>().map(Verdict::style).ok();
     let quorum = || word.parse::<QuorumStatus>().map(Verdict::style).ok();

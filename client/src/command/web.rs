@@ -18,7 +18,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 
 /// Command-line arguments.
 #[derive(Clone, Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// The page to show after login, such as `alerts/ID` or `nodes/NAME`, or a dashboard URL from a notification
     pub page: Option<String>,
     /// Also open the link in a browser; other users of this host can briefly see it in the process list
@@ -27,7 +27,7 @@ pub struct Args {
 }
 
 /// Creates a link and prints it.
-pub async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let mut link = conn.web_link().await?;
     if let Some(route) = args.page.as_deref().and_then(route) {
         link.url = format!("{}&next={}", link.url, utf8_percent_encode(&route, ESCAPED));

@@ -9,21 +9,21 @@ use std::str::FromStr;
 
 /// One or more addresses, in the order in which they are tried.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Addresses {
+pub(crate) struct Addresses {
     pub first: Address,
     pub others: Vec<Address>,
 }
 
 /// A [`Target`], and the addresses to try after its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Targets {
+pub(crate) struct Targets {
     pub first: Target,
     pub others: Vec<Address>,
 }
 
 impl Addresses {
     /// The `address` of a configuration file. Loading the whole file reports its errors.
-    pub fn in_file(path: &Path) -> Option<Addresses> {
+    pub(crate) fn in_file(path: &Path) -> Option<Addresses> {
         #[derive(Default, Deserialize)]
         #[serde(default)]
         struct File {
@@ -34,7 +34,7 @@ impl Addresses {
 }
 
 impl Targets {
-    pub fn addresses(&self) -> Vec<String> {
+    pub(crate) fn addresses(&self) -> Vec<String> {
         std::iter::once(&self.first.address).chain(&self.others).map(Address::to_string).collect()
     }
 }

@@ -13,10 +13,10 @@ const ENROLL: &str = "ask an admin to run `quorate token create --user NAME --ro
 /// The CLI has no credential; the text says how to get one.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct NoCredential(String);
+pub(crate) struct NoCredential(String);
 
 /// As [`Target::resolve`], but falls back to the local admin credential if nothing names a credential.
-pub fn resolve(
+pub(crate) fn resolve(
     (given, addresses): (Partial, Option<Addresses>),
     file: Option<&Path>,
     default_dir: Option<&Path>,

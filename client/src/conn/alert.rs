@@ -15,7 +15,7 @@ const PAGE: u32 = 1000;
 
 /// An alert filter; empty fields match everything.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct AlertFilter {
+pub(crate) struct AlertFilter {
     /// In one of these states; empty for all unresolved alerts.
     pub states: Vec<AlertState>,
     /// Of one of these severities.
@@ -49,7 +49,7 @@ impl AlertFilter {
 
 impl Connection {
     /// Lists matching alerts, most recently started first.
-    pub async fn alerts(&self, question: &AlertFilter) -> Result<view::AlertList, CallError> {
+    pub(crate) async fn alerts(&self, question: &AlertFilter) -> Result<view::AlertList, CallError> {
         let action = "list alerts";
         let (mut alerts, mut page_token) = (Vec::new(), String::new());
         for _ in 0..PAGES_MAX {
@@ -67,7 +67,7 @@ impl Connection {
     }
 
     /// One alert with its history.
-    pub async fn alert_detail(&self, id: &str) -> Result<view::AlertDetail, CallError> {
+    pub(crate) async fn alert_detail(&self, id: &str) -> Result<view::AlertDetail, CallError> {
         let action = "read the alert";
         let request = self.request(v1::GetAlertRequest { alert_id: id.to_owned() });
         let found = self.call(action, self.alert().get_alert(request)).await?;
@@ -85,7 +85,7 @@ impl Connection {
     }
 
     /// Acknowledges an alert for `lasts`, or until it resolves.
-    pub async fn acknowledge(
+    pub(crate) async fn acknowledge(
         &self,
         id: &str,
         message: &str,
@@ -99,7 +99,7 @@ impl Connection {
     }
 
     /// Resolves an alert manually.
-    pub async fn resolve(&self, id: &str, message: &str) -> Result<view::Alert, CallError> {
+    pub(crate) async fn resolve(&self, id: &str, message: &str) -> Result<view::Alert, CallError> {
         let request = v1::ResolveAlertRequest { alert_id: id.to_owned(), message: message.to_owned() };
         let action = "resolve the alert";
         whole(action, self.call(action, self.alert().resolve_alert(self.request(request))).await?.alert)

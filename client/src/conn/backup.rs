@@ -12,13 +12,13 @@ const ACTION: &str = "create the backup";
 
 /// A stream of parts.
 #[derive(Debug)]
-pub struct Backup {
+pub(crate) struct Backup {
     stream: Streaming<v1::BackupResponse>,
 }
 
 impl Connection {
     /// Begins a backup.
-    pub async fn backup(&self, without_keys: bool) -> Result<Backup, CallError> {
+    pub(crate) async fn backup(&self, without_keys: bool) -> Result<Backup, CallError> {
         // The stream has no deadline; only opening it can time out.
         let stream = self.call(ACTION, self.admin().backup(v1::BackupRequest { without_keys })).await?;
         Ok(Backup { stream })
@@ -27,7 +27,7 @@ impl Connection {
 
 impl Backup {
     /// Returns the next part. A stream that closes before its `End` part is an error.
-    pub async fn next(&mut self) -> Result<BackupPart, CallError> {
+    pub(crate) async fn next(&mut self) -> Result<BackupPart, CallError> {
         loop {
             let message =
                 self.stream.message().await.map_err(|status| CallError::refused(ACTION, &status))?;

@@ -5,7 +5,7 @@ use tonic::{Code, Status};
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CallError {
+pub(crate) enum CallError {
     /// The aggregator refused, or the connection broke.
     #[error("failed to {action}: {code}: {message}")]
     Refused {
@@ -38,18 +38,18 @@ pub enum CallError {
 
 impl CallError {
     /// From the status of a call that tried to `action`.
-    pub fn refused(action: &'static str, status: &Status) -> CallError {
+    pub(crate) fn refused(action: &'static str, status: &Status) -> CallError {
         let (code, passing) = words(status.code());
         CallError::Refused { action, code, message: message(status), passing }
     }
 
     /// Whether the aggregator is too old for the call.
-    pub fn is_unimplemented(&self) -> bool {
+    pub(crate) fn is_unimplemented(&self) -> bool {
         self.has_code(Code::Unimplemented)
     }
 
     /// Whether the aggregator rejected the request as invalid.
-    pub fn is_invalid_argument(&self) -> bool {
+    pub(crate) fn is_invalid_argument(&self) -> bool {
         self.has_code(Code::InvalidArgument)
     }
 
@@ -58,7 +58,7 @@ impl CallError {
     }
 
     /// Whether the error is transient, so that a retry may succeed.
-    pub fn is_passing(&self) -> bool {
+    pub(crate) fn is_passing(&self) -> bool {
         match self {
             CallError::Refused { passing, .. } => *passing,
             CallError::Late { .. } => true,

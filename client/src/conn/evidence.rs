@@ -8,7 +8,7 @@ use quorate_proto::v1::{self, diagnostic_service_client::DiagnosticServiceClient
 
 impl Connection {
     /// Fetches a node's current and recent activity, or its last known state if the agent does not respond.
-    pub async fn snapshot(&self, node: &str) -> Result<view::Snapshot, CallError> {
+    pub(crate) async fn snapshot(&self, node: &str) -> Result<view::Snapshot, CallError> {
         let action = "take the snapshot";
         let request = self.request(v1::GetSnapshotRequest { node: node.to_owned() });
         let mut service = DiagnosticServiceClient::new(self.channel.clone());

@@ -17,7 +17,7 @@ const FOLLOW: &str = "follow logs";
 
 /// A LogQL query over a time range.
 #[derive(Clone, Debug, PartialEq)]
-pub struct LogQuery {
+pub(crate) struct LogQuery {
     /// LogQL.
     pub query: String,
     /// The times of the wanted lines.
@@ -30,17 +30,17 @@ pub struct LogQuery {
 
 /// The messages of a query or a live tail.
 #[derive(Debug)]
-pub struct LogPages<T> {
+pub(crate) struct LogPages<T> {
     action: &'static str,
     messages: Streaming<T>,
 }
 
 /// The lines that are stored from now on.
-pub type LogTail = LogPages<v1::TailLogsResponse>;
+pub(crate) type LogTail = LogPages<v1::TailLogsResponse>;
 
 impl<T: Into<LogPage>> LogPages<T> {
     /// The next message; `None` at the end.
-    pub async fn next(&mut self) -> Result<Option<LogPage>, CallError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<LogPage>, CallError> {
         let message = self.messages.message().await;
         Ok(message.map_err(|status| CallError::refused(self.action, &status))?.map(Into::into))
     }
@@ -48,7 +48,10 @@ impl<T: Into<LogPage>> LogPages<T> {
 
 impl Connection {
     /// Starts a query. Only starting can time out, because the reader decides how long a large result takes.
-    pub async fn log_pages(&self, query: LogQuery) -> Result<LogPages<v1::QueryLogsResponse>, CallError> {
+    pub(crate) async fn log_pages(
+        &self,
+        query: LogQuery,
+    ) -> Result<LogPages<v1::QueryLogsResponse>, CallError> {
         let request = v1::QueryLogsRequest {
             query: query.query,
             start: Some(timestamp(query.range.start.0)),
@@ -61,7 +64,7 @@ impl Connection {
     }
 
     /// The whole result of a query with a limit. The lines are oldest first.
-    pub async fn logs(&self, query: LogQuery) -> Result<LogPage, CallError> {
+    pub(crate) async fn logs(&self, query: LogQuery) -> Result<LogPage, CallError> {
         let (mut pages, mut whole) = (self.log_pages(query).await?, LogPage::default());
         while let Some(page) = pages.next().await? {
             whole.extend(page);
@@ -71,7 +74,7 @@ impl Connection {
     }
 
     /// Subscribes to new lines. A line that the tail does not deliver was stored before this returned.
-    pub async fn tail_logs(&self, query: &str, start: Stamp) -> Result<LogTail, CallError> {
+    pub(crate) async fn tail_logs(&self, query: &str, start: Stamp) -> Result<LogTail, CallError> {
         let request =
             v1::TailLogsRequest { query: query.to_owned(), start: Some(timestamp(start.0)), limit: Some(0) };
         let messages = self.call(FOLLOW, self.log().tail_logs(request)).await?;
@@ -82,7 +85,7 @@ impl Connection {
     }
 
     /// The streams that match a selector and have lines in a range.
-    pub async fn log_streams(
+    pub(crate) async fn log_streams(
         &self,
         selector: &str,
         range: Range<Stamp>,

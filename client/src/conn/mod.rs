@@ -23,19 +23,19 @@ mod silence;
 mod user;
 mod watch;
 
-pub use alert::AlertFilter;
-pub use backup::Backup;
-pub use error::CallError;
-pub use gap::GapFilter;
-pub use log::{LogQuery, LogTail};
-pub use open::OpenError;
-pub use plan::{ExplainQuery, PlanEvent, Planning};
+pub(crate) use alert::AlertFilter;
+pub(crate) use backup::Backup;
+pub(crate) use error::CallError;
+pub(crate) use gap::GapFilter;
+pub(crate) use log::{LogQuery, LogTail};
+pub(crate) use open::OpenError;
+pub(crate) use plan::{ExplainQuery, PlanEvent, Planning};
 pub(crate) use promql::PromqlQuery;
-pub use range::{Aggregate, RangeQuery, Resolution};
-pub use request::{AuditFilter, NewToken, NodeSettings, Subject};
-pub use silence::NewSilence;
-pub use user::RevokeUser;
-pub use watch::Watch;
+pub(crate) use range::{Aggregate, RangeQuery, Resolution};
+pub(crate) use request::{AuditFilter, NewToken, NodeSettings, Subject};
+pub(crate) use silence::NewSilence;
+pub(crate) use user::RevokeUser;
+pub(crate) use watch::Watch;
 
 use crate::config::{Target, Targets};
 use crate::view;
@@ -59,7 +59,7 @@ const PAGES_MAX: usize = 1000;
 
 /// An open connection. Cheap to clone; clones share it.
 #[derive(Clone, Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     channel: Channel,
     limit: Duration,
     /// The effect and the reason, by shard.
@@ -68,22 +68,22 @@ pub struct Connection {
 
 impl Connection {
     /// Connects with mutual TLS.
-    pub async fn open(target: &Target) -> Result<Connection, OpenError> {
+    pub(crate) async fn open(target: &Target) -> Result<Connection, OpenError> {
         Connection::open_any(&target.clone().into()).await
     }
 
     /// Connects to whichever of the aggregators leads.
-    pub async fn open_any(targets: &Targets) -> Result<Connection, OpenError> {
+    pub(crate) async fn open_any(targets: &Targets) -> Result<Connection, OpenError> {
         Ok(Connection::over(open::open(targets).await?, targets.first.timeout))
     }
 
     /// Wraps an existing channel; `limit` is the timeout for each call.
-    pub fn over(channel: Channel, limit: Duration) -> Connection {
+    pub(crate) fn over(channel: Channel, limit: Duration) -> Connection {
         Connection { channel, limit, unreachable: Arc::default() }
     }
 
     /// The health of one cluster, or of all if the name is empty.
-    pub async fn health(&self, cluster: &str) -> Result<view::HealthReport, CallError> {
+    pub(crate) async fn health(&self, cluster: &str) -> Result<view::HealthReport, CallError> {
         let request = v1::GetHealthRequest { cluster: cluster.to_owned() };
         let answer = self.call("read the health", self.cluster().get_health(self.request(request))).await?;
         self.note_unreachable(&answer.unreachable_shards, shard::Effect::Status);
@@ -91,7 +91,7 @@ impl Connection {
     }
 
     /// All nodes of one cluster, or of all if the name is empty.
-    pub async fn nodes(&self, cluster: &str) -> Result<view::NodeList, CallError> {
+    pub(crate) async fn nodes(&self, cluster: &str) -> Result<view::NodeList, CallError> {
         let mut nodes = Vec::new();
         let mut page_token = String::new();
         for _ in 0..PAGES_MAX {
@@ -108,7 +108,7 @@ impl Connection {
     }
 
     /// One node.
-    pub async fn node(&self, name: &str) -> Result<view::NodeDetail, CallError> {
+    pub(crate) async fn node(&self, name: &str) -> Result<view::NodeDetail, CallError> {
         let request = v1::GetNodeRequest { name: name.to_owned() };
         let answer = self.call("read the node", self.cluster().get_node(self.request(request))).await?;
         let node =
@@ -124,7 +124,7 @@ impl Connection {
     }
 
     /// The state of one cluster or of all, all alerts, and every change from now on.
-    pub async fn watch(&self, cluster: &str) -> Result<Watch, CallError> {
+    pub(crate) async fn watch(&self, cluster: &str) -> Result<Watch, CallError> {
         let request = v1::WatchRequest { cluster: cluster.to_owned() };
         // The streams have no deadline; only opening them can time out.
         let clusters = self.call("watch", self.cluster().watch(request)).await?;
@@ -133,13 +133,13 @@ impl Connection {
     }
 
     /// The newest value of every series that a selector matches, `limit` at most.
-    pub async fn latest(&self, selector: &str, limit: u32) -> Result<view::LatestList, CallError> {
+    pub(crate) async fn latest(&self, selector: &str, limit: u32) -> Result<view::LatestList, CallError> {
         let request = v1::QueryLatestRequest { selector: selector.to_owned(), limit };
         Ok(self.call("query", self.query().query_latest(self.request(request))).await?.into())
     }
 
     /// The samples of the last seconds of every series that a selector matches, `limit` series at most.
-    pub async fn recent(
+    pub(crate) async fn recent(
         &self,
         selector: &str,
         seconds: u32,
@@ -150,7 +150,7 @@ impl Connection {
     }
 
     /// A value for each step of every series that a selector matches.
-    pub async fn range(&self, question: RangeQuery) -> Result<view::RangeResult, CallError> {
+    pub(crate) async fn range(&self, question: RangeQuery) -> Result<view::RangeResult, CallError> {
         let request = self.request(v1::QueryRangeRequest::from(question));
         let read = async {
             let parts = self.query().query_range(request).await?.into_inner();
@@ -160,19 +160,19 @@ impl Connection {
     }
 
     /// Lists gaps in sample collection.
-    pub async fn gaps(&self, question: &GapFilter) -> Result<view::GapList, CallError> {
+    pub(crate) async fn gaps(&self, question: &GapFilter) -> Result<view::GapList, CallError> {
         let request = self.request(v1::ListGapsRequest::from(question));
         Ok(self.call("list gaps", self.query().list_gaps(request)).await?.into())
     }
 
     /// The process table of a node; 0 means all rows.
-    pub async fn processes(&self, node: &str, limit: u32) -> Result<view::ProcessList, CallError> {
+    pub(crate) async fn processes(&self, node: &str, limit: u32) -> Result<view::ProcessList, CallError> {
         let request = v1::ListProcessesRequest { node: node.to_owned(), limit };
         Ok(self.call("list processes", self.query().list_processes(self.request(request))).await?.into())
     }
 
     /// Fetches a metric's recent full-rate samples from the flight recorder of a node's agent.
-    pub async fn recorder(
+    pub(crate) async fn recorder(
         &self,
         node: &str,
         metric: &str,
@@ -185,45 +185,45 @@ impl Connection {
     }
 
     /// The aggregator's own status.
-    pub async fn aggregator(&self) -> Result<view::Aggregator, CallError> {
+    pub(crate) async fn aggregator(&self) -> Result<view::Aggregator, CallError> {
         let mut service = DiagnosticServiceClient::new(self.channel.clone());
         let request = self.request(v1::GetStatusRequest {});
         Ok(self.call("read the aggregator's status", service.get_status(request)).await?.into())
     }
 
     /// Creates a token.
-    pub async fn create_token(&self, new: NewToken) -> Result<view::CreatedToken, CallError> {
+    pub(crate) async fn create_token(&self, new: NewToken) -> Result<view::CreatedToken, CallError> {
         let request = self.request(v1::CreateTokenRequest::from(new));
         Ok(self.call("create the token", self.admin().create_token(request)).await?.into())
     }
 
     /// Creates a one-time login link for the web UI.
-    pub async fn web_link(&self) -> Result<view::WebLink, CallError> {
+    pub(crate) async fn web_link(&self) -> Result<view::WebLink, CallError> {
         let request = self.request(v1::CreateWebLinkRequest {});
         Ok(self.call("create the link", self.admin().create_web_link(request)).await?.into())
     }
 
     /// All tokens.
-    pub async fn tokens(&self) -> Result<view::TokenList, CallError> {
+    pub(crate) async fn tokens(&self) -> Result<view::TokenList, CallError> {
         let request = self.request(v1::ListTokensRequest {});
         let answer = self.call("list tokens", self.admin().list_tokens(request)).await?;
         Ok(view::TokenList { tokens: convert::all(answer.tokens) })
     }
 
     /// Revokes a token, and returns warnings about access that remains.
-    pub async fn revoke_token(&self, id: &str) -> Result<Vec<String>, CallError> {
+    pub(crate) async fn revoke_token(&self, id: &str) -> Result<Vec<String>, CallError> {
         let request = self.request(v1::RevokeTokenRequest { token_id: id.to_owned() });
         Ok(self.call("revoke the token", self.admin().revoke_token(request)).await?.warnings)
     }
 
     /// Revokes a node's access.
-    pub async fn revoke_node(&self, name: &str, reason: &str) -> Result<(), CallError> {
+    pub(crate) async fn revoke_node(&self, name: &str, reason: &str) -> Result<(), CallError> {
         let request = v1::RevokeNodeRequest { name: name.to_owned(), reason: reason.to_owned() };
         self.call("revoke the node", self.admin().revoke_node(self.request(request))).await.map(drop)
     }
 
     /// Edits a node, and returns one line per change.
-    pub async fn update_node(
+    pub(crate) async fn update_node(
         &self,
         name: &str,
         settings: NodeSettings,
@@ -234,13 +234,13 @@ impl Connection {
     }
 
     /// Removes a node from its cluster.
-    pub async fn forget_node(&self, name: &str) -> Result<(), CallError> {
+    pub(crate) async fn forget_node(&self, name: &str) -> Result<(), CallError> {
         let request = self.request(v1::ForgetNodeRequest { name: name.to_owned() });
         self.call("forget the node", self.admin().forget_node(request)).await.map(drop)
     }
 
     /// Mutes a node's pages for `lasts`, or until maintenance is ended.
-    pub async fn begin_maintenance(
+    pub(crate) async fn begin_maintenance(
         &self,
         name: &str,
         reason: &str,
@@ -253,14 +253,18 @@ impl Connection {
     }
 
     /// Unmutes the pages of a node.
-    pub async fn end_maintenance(&self, name: &str, reason: &str) -> Result<(), CallError> {
+    pub(crate) async fn end_maintenance(&self, name: &str, reason: &str) -> Result<(), CallError> {
         let (name, reason) = (name.to_owned(), reason.to_owned());
         let request = v1::SetMaintenanceRequest { name, maintenance: false, reason, lasts: None };
         self.call("end maintenance", self.admin().set_maintenance(self.request(request))).await.map(drop)
     }
 
     /// The newest lines of the audit log, `limit` at most.
-    pub async fn audit(&self, question: &AuditFilter, limit: u32) -> Result<view::AuditList, CallError> {
+    pub(crate) async fn audit(
+        &self,
+        question: &AuditFilter,
+        limit: u32,
+    ) -> Result<view::AuditList, CallError> {
         let mut lines: Vec<view::AuditLine> = Vec::new();
         let mut page_token = String::new();
         for _ in 0..PAGES_MAX {
@@ -277,7 +281,7 @@ impl Connection {
     }
 
     /// Temporarily shortens the sampling interval of all of a node's collectors.
-    pub async fn set_rate(&self, node: &str, interval_ms: u32, seconds: u32) -> Result<(), CallError> {
+    pub(crate) async fn set_rate(&self, node: &str, interval_ms: u32, seconds: u32) -> Result<(), CallError> {
         let (node, collector) = (node.to_owned(), String::new());
         let request = self.request(v1::SetRateRequest { node, collector, interval_ms, seconds });
         self.call("set the rate", self.admin().set_rate(request)).await.map(drop)

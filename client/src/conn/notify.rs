@@ -8,7 +8,7 @@ use tonic::transport::Channel;
 
 impl Connection {
     /// Lists all receivers and the undelivered pages.
-    pub async fn receivers(&self) -> Result<view::ReceiverList, CallError> {
+    pub(crate) async fn receivers(&self) -> Result<view::ReceiverList, CallError> {
         let request = self.request(v1::ListReceiversRequest {});
         let answer = self.call("list receivers", self.notify().list_receivers(request)).await?;
         let (receivers, dead_pages) = (all(answer.receivers), all(answer.dead_pages));
@@ -16,7 +16,7 @@ impl Connection {
     }
 
     /// Sends a test page to a receiver.
-    pub async fn send_test(&self, receiver: &str) -> Result<(), CallError> {
+    pub(crate) async fn send_test(&self, receiver: &str) -> Result<(), CallError> {
         let request = self.request(v1::SendTestRequest { receiver: receiver.to_owned() });
         self.call("send the test page", self.notify().send_test(request)).await.map(drop)
     }

@@ -14,7 +14,7 @@ const OPTIONS: Options = Options { keepalive: Some(Duration::from_secs(5)), ..Op
 
 /// Why the connection could not be opened.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub(crate) enum OpenError {
     /// A certificate or key file is unusable.
     #[error(transparent)]
     Credential(#[from] TlsError),
@@ -27,7 +27,7 @@ pub enum OpenError {
 }
 
 /// Connects to the first address that accepts the connection, presenting the client credential.
-pub async fn open(targets: &Targets) -> Result<Channel, OpenError> {
+pub(crate) async fn open(targets: &Targets) -> Result<Channel, OpenError> {
     let target = &targets.first;
     let own = Credential::load(&target.cert, &target.key)?;
     let tls = client_config(&load_certificates(&target.ca)?, Some(own))?;
@@ -59,7 +59,7 @@ fn is_closed(error: &(dyn Error + 'static)) -> bool {
 }
 
 /// The root cause of an error; the outer layers only repeat "transport error".
-pub fn innermost(error: &(dyn Error + 'static)) -> String {
+pub(crate) fn innermost(error: &(dyn Error + 'static)) -> String {
     let mut last = error;
     while let Some(cause) = last.source() {
         last = cause;

@@ -14,7 +14,7 @@ const ACTION: &str = "plan the rules";
 
 /// The alert or rule to explain.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ExplainQuery {
+pub(crate) struct ExplainQuery {
     /// The id of an alert; empty if a rule is given.
     pub alert: String,
     /// The id or the name of a rule.
@@ -27,13 +27,13 @@ pub struct ExplainQuery {
 
 /// A plan in progress.
 #[derive(Debug)]
-pub struct Planning {
+pub(crate) struct Planning {
     stream: Streaming<v1::PlanRulesResponse>,
 }
 
 /// An event from a plan in progress.
 #[derive(Clone, Debug, PartialEq)]
-pub enum PlanEvent {
+pub(crate) enum PlanEvent {
     /// All problems found in the rule files.
     Mistakes(Vec<Problem>),
     /// The fraction completed, from 0 to 1.
@@ -44,7 +44,7 @@ pub enum PlanEvent {
 
 impl Connection {
     /// Explains why a notification was or was not sent at a given time.
-    pub async fn explain(&self, why: &ExplainQuery) -> Result<view::Explanation, CallError> {
+    pub(crate) async fn explain(&self, why: &ExplainQuery) -> Result<view::Explanation, CallError> {
         let ExplainQuery { alert, rule, node, at } = why.clone();
         let labels = present(node).map(|node| ("node".to_owned(), node)).into_iter().collect();
         let at = at.map(|at| timestamp(at.0));
@@ -53,7 +53,7 @@ impl Connection {
     }
 
     /// Replays history from `start` to `end` against rule files, given as names and contents.
-    pub async fn plan(
+    pub(crate) async fn plan(
         &self,
         files: Vec<(String, String)>,
         (start, end): (Option<Stamp>, Option<Stamp>),
@@ -70,7 +70,7 @@ impl Connection {
 
 impl Planning {
     /// Returns the next event. A stream that closes before its result is an error.
-    pub async fn next(&mut self) -> Result<PlanEvent, CallError> {
+    pub(crate) async fn next(&mut self) -> Result<PlanEvent, CallError> {
         loop {
             let message = self.stream.message().await;
             let message = message.map_err(|status| CallError::refused(ACTION, &status))?;

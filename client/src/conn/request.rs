@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// An audit log filter; empty fields match everything.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct AuditFilter {
+pub(crate) struct AuditFilter {
     /// At or after this time.
     pub since: Option<Stamp>,
     /// Before this time.

@@ -11,7 +11,7 @@ use tonic::transport::Channel;
 
 impl Connection {
     /// Lists all rules, including disabled built-in ones; only API-created ones if `is_made`.
-    pub async fn rules(&self, is_made: bool) -> Result<view::RuleList, CallError> {
+    pub(crate) async fn rules(&self, is_made: bool) -> Result<view::RuleList, CallError> {
         let origin = if is_made { v1::RuleOrigin::Call } else { v1::RuleOrigin::Unspecified };
         let request = self.request(v1::ListRulesRequest { origin: origin.into(), include_disabled: true });
         let answer = self.call("list rules", self.rule().list_rules(request)).await?;
@@ -19,7 +19,7 @@ impl Connection {
     }
 
     /// Fetches a rule by its ID or unique name.
-    pub async fn rule_detail(&self, id: &str) -> Result<view::RuleDetail, CallError> {
+    pub(crate) async fn rule_detail(&self, id: &str) -> Result<view::RuleDetail, CallError> {
         let action = "read the rule";
         let request = self.request(v1::GetRuleRequest { rule_id: id.to_owned() });
         let answer = self.call(action, self.rule().get_rule(request)).await?;
@@ -27,7 +27,7 @@ impl Connection {
     }
 
     /// Creates a rule in addition to those loaded from files.
-    pub async fn create_rule(&self, definition: &Map<String, Value>) -> Result<view::Rule, CallError> {
+    pub(crate) async fn create_rule(&self, definition: &Map<String, Value>) -> Result<view::Rule, CallError> {
         let action = "create the rule";
         let definition = Some(json::structure(definition));
         let request = self.request(v1::CreateRuleRequest { definition });
@@ -35,7 +35,7 @@ impl Connection {
     }
 
     /// Deletes an API-created rule.
-    pub async fn delete_rule(&self, id: &str) -> Result<(), CallError> {
+    pub(crate) async fn delete_rule(&self, id: &str) -> Result<(), CallError> {
         let request = self.request(v1::DeleteRuleRequest { rule_id: id.to_owned() });
         self.call("remove the rule", self.rule().delete_rule(request)).await.map(drop)
     }

@@ -11,14 +11,18 @@ use tonic::transport::Channel;
 
 impl Connection {
     /// Lists all services.
-    pub async fn services(&self, with_uptime: bool) -> Result<view::ServiceList, CallError> {
+    pub(crate) async fn services(&self, with_uptime: bool) -> Result<view::ServiceList, CallError> {
         let request = self.request(v1::ListServicesRequest { without_uptime: !with_uptime });
         let answer = self.call("list services", self.check_service().list_services(request)).await?;
         Ok(view::ServiceList { services: all(answer.services), timestamp: stamp(answer.timestamp) })
     }
 
     /// Fetches a service with the response times of the last `history`.
-    pub async fn service(&self, name: &str, history: Duration) -> Result<view::ServiceDetail, CallError> {
+    pub(crate) async fn service(
+        &self,
+        name: &str,
+        history: Duration,
+    ) -> Result<view::ServiceDetail, CallError> {
         let action = "read the service";
         let request = v1::GetServiceRequest { name: name.to_owned(), history: history.try_into().ok() };
         let answer = self.call(action, self.check_service().get_service(self.request(request))).await?;
@@ -36,14 +40,14 @@ impl Connection {
     }
 
     /// Lists the checks that are defined on the aggregator.
-    pub async fn checks(&self) -> Result<view::CheckList, CallError> {
+    pub(crate) async fn checks(&self) -> Result<view::CheckList, CallError> {
         let request = self.request(v1::ListChecksRequest {});
         let answer = self.call("list checks", self.check_service().list_checks(request)).await?;
         Ok(view::CheckList { checks: all(answer.checks) })
     }
 
     /// Creates a check or, with `may_replace`, replaces it.
-    pub async fn put_check(
+    pub(crate) async fn put_check(
         &self,
         keys: &Map<String, Value>,
         may_replace: bool,
@@ -56,13 +60,13 @@ impl Connection {
     }
 
     /// Deletes an API-created check.
-    pub async fn delete_check(&self, name: &str) -> Result<(), CallError> {
+    pub(crate) async fn delete_check(&self, name: &str) -> Result<(), CallError> {
         let request = self.request(v1::DeleteCheckRequest { name: name.to_owned() });
         self.call("remove the check", self.check_service().delete_check(request)).await.map(drop)
     }
 
     /// Records a run of a job.
-    pub async fn heartbeat(
+    pub(crate) async fn heartbeat(
         &self,
         name: String,
         (failed, exit_code): (bool, Option<i32>),
@@ -73,7 +77,7 @@ impl Connection {
     }
 
     /// Creates a check's heartbeat token.
-    pub async fn heartbeat_token(&self, name: &str) -> Result<view::HeartbeatToken, CallError> {
+    pub(crate) async fn heartbeat_token(&self, name: &str) -> Result<view::HeartbeatToken, CallError> {
         let request = self.request(v1::CreateHeartbeatTokenRequest { name: name.to_owned() });
         let answer =
             self.call("create the token", self.check_service().create_heartbeat_token(request)).await?;

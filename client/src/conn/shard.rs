@@ -24,7 +24,7 @@ impl Connection {
     }
 
     /// One warning for each shard that a response lacked.
-    pub fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<String> {
         let warning = |(name, (effect, reason)): (&String, &(Effect, String))| {
             let effect = match effect {
                 Effect::Silences => "its silences may differ",

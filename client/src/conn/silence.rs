@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 
 /// A silence to create.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct NewSilence {
+pub(crate) struct NewSilence {
     /// Label matchers; an alert must match all of them.
     pub matchers: Vec<String>,
     /// The start time; `None` for now.
@@ -25,7 +25,7 @@ pub struct NewSilence {
 
 impl Connection {
     /// Lists silences, latest start first. `with_ended` includes recently ended ones.
-    pub async fn silences(&self, with_ended: bool) -> Result<view::SilenceList, CallError> {
+    pub(crate) async fn silences(&self, with_ended: bool) -> Result<view::SilenceList, CallError> {
         let action = "list silences";
         let (mut silences, mut page_token) = (Vec::new(), String::new());
         for _ in 0..PAGES_MAX {
@@ -42,7 +42,7 @@ impl Connection {
     }
 
     /// Creates a silence.
-    pub async fn create_silence(&self, new: NewSilence) -> Result<view::Silence, CallError> {
+    pub(crate) async fn create_silence(&self, new: NewSilence) -> Result<view::Silence, CallError> {
         let action = "create the silence";
         let request = self.request(v1::CreateSilenceRequest {
             matchers: new.matchers,
@@ -58,7 +58,7 @@ impl Connection {
     }
 
     /// Ends a silence now.
-    pub async fn end_silence(&self, id: &str) -> Result<(), CallError> {
+    pub(crate) async fn end_silence(&self, id: &str) -> Result<(), CallError> {
         let request = self.request(v1::EndSilenceRequest { silence_id: id.to_owned() });
         let ended = self.call("end the silence", self.silence().end_silence(request)).await?;
         self.note_unreachable(&ended.unreachable_shards, shard::Effect::SilenceChange);

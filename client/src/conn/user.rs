@@ -7,7 +7,7 @@ use quorate_proto::v1;
 
 /// A user to revoke.
 #[derive(Clone, Copy, Debug)]
-pub struct RevokeUser<'a> {
+pub(crate) struct RevokeUser<'a> {
     /// The user.
     pub name: &'a str,
     /// For the audit log.
@@ -20,14 +20,14 @@ pub struct RevokeUser<'a> {
 
 impl Connection {
     /// All users.
-    pub async fn users(&self) -> Result<UserList, CallError> {
+    pub(crate) async fn users(&self) -> Result<UserList, CallError> {
         let request = self.request(v1::ListUsersRequest {});
         let answer = self.call("list users", self.admin().list_users(request)).await?;
         Ok(UserList { users: all(answer.users) })
     }
 
     /// Revokes a user and the user's tokens.
-    pub async fn revoke_user(&self, wanted: RevokeUser<'_>) -> Result<Revocation, CallError> {
+    pub(crate) async fn revoke_user(&self, wanted: RevokeUser<'_>) -> Result<Revocation, CallError> {
         let RevokeUser { name, reason, force, dry_run } = wanted;
         let request = v1::RevokeUserRequest { name: name.into(), reason: reason.into(), force, dry_run };
         let answer = self.call("revoke the user", self.admin().revoke_user(self.request(request))).await?;

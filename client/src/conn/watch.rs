@@ -7,7 +7,7 @@ use tonic::{Status, Streaming};
 
 /// The merged stream. Each source starts with its full state, clusters first.
 #[derive(Debug)]
-pub struct Watch {
+pub(crate) struct Watch {
     pub(super) clusters: Streaming<v1::WatchResponse>,
     pub(super) alerts: Streaming<v1::WatchAlertsResponse>,
     /// Number of messages received.
@@ -16,7 +16,7 @@ pub struct Watch {
 
 impl Watch {
     /// The next message; `None` when the aggregator ended a stream.
-    pub async fn next(&mut self) -> Result<Option<WatchEvent>, CallError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<WatchEvent>, CallError> {
         loop {
             let message = match self.told {
                 0 => self.clusters.message().await.map(of_cluster),

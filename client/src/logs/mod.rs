@@ -3,8 +3,8 @@
 mod search;
 mod seen;
 
-pub use search::{Kind, LogSearch, highlighter, required_labels};
-pub use seen::Seen;
+pub(crate) use search::{Kind, LogSearch, highlighter, required_labels};
+pub(crate) use seen::Seen;
 
 use crate::quantity::count;
 use crate::text::{Style, Text};
@@ -14,10 +14,10 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 /// The stored lines before a live tail are read this far into the future, because a node's clock may be ahead.
-pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(15 * 60);
+pub(crate) const CLOCK_SKEW_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// The level in capitals, and its colour. An unknown level is a dash.
-pub fn level_label(level: Level) -> (Style, &'static str) {
+pub(crate) fn level_label(level: Level) -> (Style, &'static str) {
     match level {
         Level::Unknown => (Style::Dim, "-"),
         Level::Trace => (Style::Dim, "TRACE"),
@@ -31,7 +31,7 @@ pub fn level_label(level: Level) -> (Style, &'static str) {
 }
 
 /// A line's text, or a sentence if it declares a gap.
-pub fn readable(line: &LogLine) -> Cow<'_, str> {
+pub(crate) fn readable(line: &LogLine) -> Cow<'_, str> {
     let Some(gap) = line.gap() else { return Cow::Borrowed(&line.line) };
     let lost = gap.lines.map_or_else(|| "lines may be".to_owned(), |lines| count(lines, "line"));
     let stream = series_name(&gap.stream);
@@ -42,14 +42,14 @@ pub fn readable(line: &LogLine) -> Cow<'_, str> {
 }
 
 /// The rows of an entry's text, with tabs expanded. An empty text has one row.
-pub fn rows(text: &str) -> impl Iterator<Item = String> {
+pub(crate) fn rows(text: &str) -> impl Iterator<Item = String> {
     text.trim_end_matches(['\r', '\n'])
         .split('\n')
         .map(|row| row.trim_end_matches('\r').replace('\t', "    "))
 }
 
 /// The error lines of a node's evidence under a heading, or nothing.
-pub fn error_lines(lines: &[LogLine], indent: &str) -> Vec<Text> {
+pub(crate) fn error_lines(lines: &[LogLine], indent: &str) -> Vec<Text> {
     let mut texts = Vec::new();
     for line in lines {
         let (style, level) = level_label(line.level);

@@ -20,7 +20,7 @@ static METRIC: LazyLock<Option<Regex>> = LazyLock::new(|| {
 
 /// What a user's input is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Text to search for.
     Text,
     /// A LogQL query that returns lines.
@@ -31,7 +31,7 @@ pub enum Kind {
 
 /// A query and the filters that narrow it.
 #[derive(Clone, Debug, Default)]
-pub struct LogSearch {
+pub(crate) struct LogSearch {
     /// LogQL or text; empty for all lines.
     pub input: String,
     /// Stream labels, each with its allowed values. A label without values is not filtered.
@@ -44,7 +44,7 @@ pub struct LogSearch {
 
 impl Kind {
     /// Decides by the beginning alone, so that broken LogQL gets the parser's error instead of no results.
-    pub fn of(input: &str) -> Kind {
+    pub(crate) fn of(input: &str) -> Kind {
         let input = input.trim_start();
         let is_selector = input.trim_start_matches(['(', ' ']).starts_with('{');
         if is_selector || ["|=", "|~", "| "].iter().any(|stage| input.starts_with(stage)) {
@@ -58,19 +58,19 @@ impl Kind {
 
     /// How far back a search reaches by default. Indexes answer a text search, so it covers the default retention.
     /// LogQL may have to parse every line, so it has Loki's default.
-    pub fn default_range(self) -> Duration {
+    pub(crate) fn default_range(self) -> Duration {
         Duration::from_secs(if self == Kind::Text { 7 * 86_400 } else { 3600 })
     }
 }
 
 impl LogSearch {
     /// The kind of the input.
-    pub fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> Kind {
         Kind::of(&self.input)
     }
 
     /// The query, with the filters added to each of its selectors.
-    pub fn logql(&self) -> String {
+    pub(crate) fn logql(&self) -> String {
         let (query, text) = match self.kind() {
             Kind::Text => ("{}".to_owned(), Some(&self.input)),
             _ if self.input.trim_start().starts_with('|') => (format!("{{}} {}", self.input), None),
@@ -95,7 +95,7 @@ impl LogSearch {
 }
 
 /// Matches what the positive line filters of a query match; `None` if it has none.
-pub fn highlighter(query: &str) -> Option<Regex> {
+pub(crate) fn highlighter(query: &str) -> Option<Regex> {
     let (mut patterns, mut operator) = (Vec::new(), None);
     for (token, _) in tokens(query).filter(|(token, _)| !token.trim().is_empty() && *token != "or") {
         match (operator, unquote(token)) {
@@ -111,7 +111,7 @@ pub fn highlighter(query: &str) -> Option<Regex> {
 }
 
 /// The matchers in a query's selectors that need a label: the name, and the value unless it is a regex.
-pub fn required_labels(query: &str) -> Vec<(&str, Option<String>)> {
+pub(crate) fn required_labels(query: &str) -> Vec<(&str, Option<String>)> {
     let tokens: Vec<&str> =
         tokens(query).map(|(token, _)| token).filter(|it| !it.trim().is_empty()).collect();
     let selectors = tokens.split(|token| *token == "{").skip(1);

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// The lines that were shown, from a start time on.
 #[derive(Debug)]
-pub struct Seen {
+pub(crate) struct Seen {
     lines: BTreeMap<(Stamp, u64), Counts>,
     lines_max: usize,
     start: Stamp,
@@ -33,18 +33,18 @@ struct Counts {
 
 impl Seen {
     /// Remembers the newest `lines_max` lines.
-    pub fn new(start: Stamp, lines_max: usize) -> Seen {
+    pub(crate) fn new(start: Stamp, lines_max: usize) -> Seen {
         Seen { lines: BTreeMap::new(), lines_max, start, hasher: RandomState::new() }
     }
 
     /// Begins a new query and tail. Returns the earliest time from which repeated lines are recognised.
-    pub fn resume(&mut self) -> Stamp {
+    pub(crate) fn resume(&mut self) -> Stamp {
         self.lines.values_mut().for_each(|counts| (counts.queried, counts.overlap) = (0, 0));
         self.start
     }
 
     /// Records a line from the query, and returns whether it is new.
-    pub fn queried(&mut self, line: &LogLine) -> bool {
+    pub(crate) fn queried(&mut self, line: &LogLine) -> bool {
         let counts = self.counts(line);
         counts.queried += 1;
         let is_new = counts.queried > counts.shown;
@@ -55,7 +55,7 @@ impl Seen {
     }
 
     /// Records a line from the tail, and returns whether it is new.
-    pub fn tailed(&mut self, line: &LogLine) -> bool {
+    pub(crate) fn tailed(&mut self, line: &LogLine) -> bool {
         let counts = self.counts(line);
         let is_new = counts.overlap == 0;
         counts.overlap = counts.overlap.saturating_sub(1);

@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 type Row = Vec<(String, String)>;
 
 /// The text, every line with its end.
-pub fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     let things = value.as_array().map(Vec::as_slice);
     let rows = match things.or_else(|| Some(only_list(value.as_object()?)?.1)) {
         Some(things) => things.iter().flat_map(rows).collect(),

@@ -15,7 +15,7 @@ use serde::Serialize;
 use std::io::{self, IsTerminal, Write};
 
 /// The result and message streams, with their format and style.
-pub struct Output {
+pub(crate) struct Output {
     results: Box<dyn Write + Send>,
     messages: Box<dyn Write + Send>,
     format: Format,
@@ -26,7 +26,7 @@ pub struct Output {
 
 impl Output {
     /// Writes to stdout and stderr.
-    pub fn new(format: Format, choice: Colour, environment: &Environment) -> Output {
+    pub(crate) fn new(format: Format, choice: Colour, environment: &Environment) -> Output {
         let color = colour_choice(choice, environment, io::stdout().is_terminal());
         let marks = Marks { width: terminal_width(), ..Marks::of_locale(environment) };
         let output = Output::to(Box::new(io::stdout()), Box::new(io::stderr()), format);
@@ -36,33 +36,37 @@ impl Output {
     }
 
     /// Writes to the given streams, with Unicode and without colour.
-    pub fn to(results: Box<dyn Write + Send>, messages: Box<dyn Write + Send>, format: Format) -> Output {
+    pub(crate) fn to(
+        results: Box<dyn Write + Send>,
+        messages: Box<dyn Write + Send>,
+        format: Format,
+    ) -> Output {
         let marks = Marks { unicode: true, width: None };
         Output { results, messages, format, color: false, marks, progress: ProgressBar::hidden() }
     }
 
     /// Overrides the colour and character settings.
-    pub fn with_look(self, color: bool, marks: Marks) -> Output {
+    pub(crate) fn with_look(self, color: bool, marks: Marks) -> Output {
         Output { color, marks, ..self }
     }
 
     /// The format chosen with `--output`.
-    pub fn format(&self) -> Format {
+    pub(crate) fn format(&self) -> Format {
         self.format
     }
 
     /// Whether colour may be used.
-    pub fn has_color(&self) -> bool {
+    pub(crate) fn has_color(&self) -> bool {
         self.color
     }
 
     /// The characters that may be used.
-    pub fn marks(&self) -> Marks {
+    pub(crate) fn marks(&self) -> Marks {
         self.marks
     }
 
     /// Writes a result in the chosen format; `draw` renders the table format.
-    pub fn show<T: Serialize>(
+    pub(crate) fn show<T: Serialize>(
         &mut self,
         value: &T,
         draw: impl FnOnce(&T, Marks) -> Vec<Text>,
@@ -76,19 +80,19 @@ impl Output {
     }
 
     /// Writes a result as one line of JSON, regardless of the format.
-    pub fn json_line<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
+    pub(crate) fn json_line<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
         self.document(&serde_json::to_string(value)?)
     }
 
     /// Writes part of a list as CSV. All parts must have the same columns.
-    pub fn csv_rows(&mut self, rows: &serde_json::Value, with_header: bool) -> io::Result<()> {
+    pub(crate) fn csv_rows(&mut self, rows: &serde_json::Value, with_header: bool) -> io::Result<()> {
         let text = csv::text(rows);
         let rows = text.split_once('\n').filter(|_| !with_header).map_or(&*text, |(_, rows)| rows);
         self.raw(rows.as_bytes())
     }
 
     /// Writes human-readable lines.
-    pub fn lines(&mut self, lines: &[Text]) -> io::Result<()> {
+    pub(crate) fn lines(&mut self, lines: &[Text]) -> io::Result<()> {
         for line in lines {
             writeln!(self.results, "{}", line.paint(self.color))?;
         }
@@ -96,30 +100,30 @@ impl Output {
     }
 
     /// Starts the next frame of a live view: clears the screen if colour is on, else writes an empty line.
-    pub fn next_picture(&mut self) -> io::Result<()> {
+    pub(crate) fn next_picture(&mut self) -> io::Result<()> {
         self.raw(if self.color { b"\x1b[H\x1b[2J" } else { b"\n" })
     }
 
     /// Writes bytes unchanged, such as a completion script.
-    pub fn raw(&mut self, text: &[u8]) -> io::Result<()> {
+    pub(crate) fn raw(&mut self, text: &[u8]) -> io::Result<()> {
         self.results.write_all(text)?;
         self.results.flush()
     }
 
     /// Writes a message to stderr, ignoring write errors.
-    pub fn message(&mut self, text: &str) {
+    pub(crate) fn message(&mut self, text: &str) {
         writeln!(self.messages, "quorate: {}", clean(text)).ok();
     }
 
     /// Continues a message with indented lines that can be copied.
-    pub fn message_lines(&mut self, lines: &[&str]) {
+    pub(crate) fn message_lines(&mut self, lines: &[&str]) {
         for line in lines {
             writeln!(self.messages, "  {}", clean(line)).ok();
         }
     }
 
     /// Replaces the progress line; empty text clears it. Does nothing unless stderr is a terminal.
-    pub fn progress(&mut self, text: &str) {
+    pub(crate) fn progress(&mut self, text: &str) {
         if text.is_empty() {
             self.progress.finish_and_clear()
         } else {
@@ -134,7 +138,7 @@ impl Output {
 }
 
 /// Whether the error is a broken pipe, meaning that the reader of the output exited.
-pub fn is_closed_pipe(error: &anyhow::Error) -> bool {
+pub(crate) fn is_closed_pipe(error: &anyhow::Error) -> bool {
     error
         .chain()
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
@@ -163,17 +167,17 @@ fn escape_json(json: &str) -> String {
 }
 
 #[cfg(test)]
-pub mod tests {
+pub(crate) mod tests {
     use super::*;
     use std::sync::{Arc, Mutex};
 
     /// A stream that a test can read.
     #[derive(Clone, Default)]
-    pub struct Captured(Arc<Mutex<Vec<u8>>>);
+    pub(crate) struct Captured(Arc<Mutex<Vec<u8>>>);
 
     impl Captured {
         /// What was written so far.
-        pub fn text(&self) -> String {
+        pub(crate) fn text(&self) -> String {
             String::from_utf8(self.0.lock().unwrap().clone()).unwrap()
         }
     }
@@ -190,7 +194,7 @@ pub mod tests {
     }
 
     /// Returns an output and its captured result and message streams.
-    pub fn captured(format: Format) -> (Output, Captured, Captured) {
+    pub(crate) fn captured(format: Format) -> (Output, Captured, Captured) {
         let (results, messages) = (Captured::default(), Captured::default());
         (Output::to(Box::new(results.clone()), Box::new(messages.clone()), format), results, messages)
     }

@@ -10,7 +10,7 @@ use serde_json::Value;
 const TAKEN: &[&str] = &["true", "false", "yes", "no", "on", "off", "null", "y", "n"];
 
 /// Renders a value as newline-terminated YAML.
-pub fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     let mut text = String::new();
     block(value, 0, &mut text);
     text

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The aggregator.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Aggregator {
+pub(crate) struct Aggregator {
     pub name: String,
     pub version: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,7 @@ pub struct Aggregator {
 
 /// The leader's lease.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Lease {
+pub(crate) struct Lease {
     pub leader: String,
     pub term: u64,
     pub is_held: bool,
@@ -44,14 +44,14 @@ pub struct Lease {
 
 /// Another aggregator of the leader's shard.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Standby {
+pub(crate) struct Standby {
     pub name: String,
     pub is_ready: bool,
 }
 
 /// A shard, as the leader sees it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ShardStatus {
+pub(crate) struct ShardStatus {
     pub name: String,
     pub is_local: bool,
     pub addresses: Vec<String>,
@@ -63,7 +63,7 @@ pub struct ShardStatus {
 
 /// The history on disk.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct StoredHistory {
+pub(crate) struct StoredHistory {
     pub files: u64,
     pub bytes: u64,
     pub verified: u64,
@@ -74,14 +74,14 @@ pub struct StoredHistory {
 
 /// A corrupt file.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct SpoiltFile {
+pub(crate) struct SpoiltFile {
     pub name: String,
     pub bytes: u64,
 }
 
 /// The active configuration.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Configuration {
+pub(crate) struct Configuration {
     pub revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Stamp>,
@@ -93,7 +93,7 @@ pub struct Configuration {
 
 /// The result of a reload.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Reload {
+pub(crate) struct Reload {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Stamp>,
     pub ok: bool,
@@ -102,7 +102,7 @@ pub struct Reload {
 
 /// The aggregator's certificate, or a CA certificate that verifies it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Certificate {
+pub(crate) struct Certificate {
     pub subject: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Stamp>,
@@ -112,7 +112,7 @@ pub struct Certificate {
 
 /// A listener.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Door {
+pub(crate) struct Door {
     pub name: String,
     pub address: String,
     pub open: u64,
@@ -123,7 +123,7 @@ pub struct Door {
 
 /// A limit and how often it was reached.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Limit {
+pub(crate) struct Limit {
     pub key: String,
     pub value: u64,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// Alerts that match.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AlertList {
+pub(crate) struct AlertList {
     pub alerts: Vec<Alert>,
     /// Whether more alerts match than were returned.
     pub more: bool,
@@ -17,7 +17,7 @@ pub struct AlertList {
 
 /// One alert.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Alert {
+pub(crate) struct Alert {
     pub id: String,
     pub rule: String,
     pub name: String,
@@ -44,7 +44,7 @@ pub struct Alert {
 
 /// An acknowledgement.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AlertAck {
+pub(crate) struct AlertAck {
     pub acknowledged_by: String,
     pub ack_message: String,
     pub auto_ack: bool,
@@ -56,7 +56,7 @@ pub struct AlertAck {
 
 /// One alert and its history.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AlertDetail {
+pub(crate) struct AlertDetail {
     #[serde(flatten)]
     pub alert: Alert,
     pub history: Vec<AlertChange>,
@@ -71,7 +71,7 @@ pub struct AlertDetail {
 
 /// The threshold that an alert's value is compared with.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Threshold {
+pub(crate) struct Threshold {
     pub metric_name: String,
     pub threshold_value: Number,
     pub threshold_type: &'static str,
@@ -79,7 +79,7 @@ pub struct Threshold {
 
 /// One change of one alert.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AlertChange {
+pub(crate) struct AlertChange {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Stamp>,
     pub change: String,
@@ -92,27 +92,27 @@ pub struct AlertChange {
 
 /// All unresolved alerts, sent at the start of a watch.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AlertsState {
+pub(crate) struct AlertsState {
     pub alerts: Vec<Alert>,
     pub missed: u64,
 }
 
 /// Alert changes since the previous message.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AlertsChanges {
+pub(crate) struct AlertsChanges {
     pub alerts: Vec<Alert>,
     pub removed_alerts: Vec<String>,
 }
 
 impl Alert {
     /// The `summary` annotation, or else the `description`.
-    pub fn summary(&self) -> &str {
+    pub(crate) fn summary(&self) -> &str {
         let texts = ["summary", "description"].into_iter().filter_map(|name| self.annotations.get(name));
         texts.map(String::as_str).find(|text| !text.is_empty()).unwrap_or_default()
     }
 
     /// The alert's node, or else its service, cluster or instance.
-    pub fn subject(&self) -> &str {
+    pub(crate) fn subject(&self) -> &str {
         let labels = ["node", "service", "cluster", "instance"].into_iter();
         labels.filter_map(|name| self.labels.get(name)).map(String::as_str).next().unwrap_or("-")
     }

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 /// Audit entries, newest first.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AuditList {
+pub(crate) struct AuditList {
     pub lines: Vec<AuditLine>,
     /// Whether older entries exist beyond the limit.
     pub more: bool,
@@ -15,7 +15,7 @@ pub struct AuditList {
 
 /// An action that was performed or denied.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct AuditLine {
+pub(crate) struct AuditLine {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Stamp>,
     pub actor: String,

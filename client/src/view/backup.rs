@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 /// One part of a backup stream.
 #[derive(Clone, Debug, PartialEq)]
-pub enum BackupPart {
+pub(crate) enum BackupPart {
     Begin(BackupBegin),
     File { name: String, bytes: u64 },
     Data(Vec<u8>),
@@ -17,7 +17,7 @@ pub enum BackupPart {
 
 /// The header of a backup stream.
 #[derive(Clone, Debug, PartialEq)]
-pub struct BackupBegin {
+pub(crate) struct BackupBegin {
     pub aggregator: String,
     pub version: String,
     pub created: Option<Stamp>,
@@ -28,7 +28,7 @@ pub struct BackupBegin {
 
 /// A backup file. It is complete except for the files in `unread`, which the aggregator could not read fully.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct BackupFile {
+pub(crate) struct BackupFile {
     pub file: PathBuf,
     pub aggregator: String,
     pub version: String,

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 /// The health of one or all clusters at one moment.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct HealthReport {
+pub(crate) struct HealthReport {
     pub clusters: Vec<ClusterHealth>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Stamp>,
@@ -19,7 +19,7 @@ pub struct HealthReport {
 
 /// The evaluated state of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ClusterHealth {
+pub(crate) struct ClusterHealth {
     pub cluster: String,
     pub status: Health,
     pub reasons: Vec<String>,
@@ -47,7 +47,7 @@ pub struct ClusterHealth {
 
 /// Quorum counts, in weighted votes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Quorum {
+pub(crate) struct Quorum {
     pub total: u32,
     pub need: u32,
     pub alive: u32,
@@ -59,7 +59,7 @@ pub struct Quorum {
 
 /// A vote that follows a check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Vote {
+pub(crate) struct Vote {
     pub node: String,
     pub check: String,
     pub state: String,
@@ -69,7 +69,7 @@ pub struct Vote {
 
 /// One voter's probe of another voter's host.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Link {
+pub(crate) struct Link {
     pub node: String,
     pub peer: String,
     pub state: String,
@@ -77,7 +77,7 @@ pub struct Link {
 
 /// One side of a partition.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Side {
+pub(crate) struct Side {
     pub members: Vec<String>,
     pub votes: u32,
     pub quorum_status: QuorumStatus,
@@ -86,7 +86,7 @@ pub struct Side {
 
 /// The effect on quorum of losing one zone.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ZoneRisk {
+pub(crate) struct ZoneRisk {
     pub zone: String,
     pub weight: u32,
     pub alive: u32,
@@ -96,7 +96,7 @@ pub struct ZoneRisk {
 /// One message of a watch; in JSON the field `event` names it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-pub enum WatchEvent {
+pub(crate) enum WatchEvent {
     /// The full state, sent first and after the reader falls behind.
     Full(FullState),
     /// Cluster and node changes.
@@ -109,7 +109,7 @@ pub enum WatchEvent {
 
 /// The state of all watched clusters and nodes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct FullState {
+pub(crate) struct FullState {
     pub revision: u64,
     pub clusters: Vec<ClusterHealth>,
     pub nodes: Vec<Node>,
@@ -120,7 +120,7 @@ pub struct FullState {
 
 /// Changes since the previous message.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Changes {
+pub(crate) struct Changes {
     pub revision: u64,
     pub clusters: Vec<ClusterHealth>,
     pub nodes: Vec<Node>,
@@ -130,7 +130,7 @@ pub struct Changes {
 
 /// A state transition.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Transition {
+pub(crate) struct Transition {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Stamp>,
     pub kind: String,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// What a node was doing at one moment, and in the minutes before it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     pub node: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Stamp>,
@@ -41,7 +41,7 @@ pub struct Snapshot {
 
 /// A node's performance score, bottlenecks and recommendations.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct PerformanceAnalysis {
+pub(crate) struct PerformanceAnalysis {
     pub duration_ms: u64,
     pub bottlenecks: Vec<Bottleneck>,
     pub recommendations: Vec<String>,
@@ -51,7 +51,7 @@ pub struct PerformanceAnalysis {
 
 /// A resource that limits a node's performance.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Bottleneck {
+pub(crate) struct Bottleneck {
     pub resource: String,
     pub kind: String,
     pub measure: String,

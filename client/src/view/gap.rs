@@ -7,14 +7,14 @@ use serde::Serialize;
 
 /// Gaps, the newest first.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct GapList {
+pub(crate) struct GapList {
     pub gaps: Vec<Gap>,
     pub left_out: u64,
 }
 
 /// A stretch of time without samples.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Gap {
+pub(crate) struct Gap {
     pub node: String,
     /// Absent for the whole node.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -32,14 +32,14 @@ pub struct Gap {
 
 impl Gap {
     /// Whether the whole node has no samples at `at`. The gap's endpoints have samples.
-    pub fn is_blank(&self, at: Stamp) -> bool {
+    pub(crate) fn is_blank(&self, at: Stamp) -> bool {
         let begun = self.from.is_some_and(|from| at > from);
         let over = self.to.is_some_and(|to| at >= to);
         begun && !over && self.filled.is_none() && self.collector.is_none()
     }
 
     /// The cause, as readable text.
-    pub fn why(&self) -> String {
+    pub(crate) fn why(&self) -> String {
         let mut why = self.cause.replace('_', " ");
         if self.samples > 0 {
             why += &format!(", {} samples", self.samples);

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// One log entry. Its text may have several lines.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LogLine {
+pub(crate) struct LogLine {
     pub timestamp: Stamp,
     #[serde(serialize_with = "level_name")]
     pub level: Level,
@@ -21,7 +21,7 @@ pub struct LogLine {
 
 /// One message of a query or a live tail, or several combined.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct LogPage {
+pub(crate) struct LogPage {
     pub lines: Vec<LogLine>,
     /// `Some` for a metric query.
     pub series: Option<Vec<PromqlSeries>>,
@@ -32,14 +32,14 @@ pub struct LogPage {
 
 /// Streams, largest first.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LogStreamList {
+pub(crate) struct LogStreamList {
     pub streams: Vec<LogStream>,
     pub omitted: u64,
 }
 
 /// A stream and its size in a time range.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LogStream {
+pub(crate) struct LogStream {
     pub labels: BTreeMap<String, String>,
     pub lines: u64,
     pub bytes: u64,
@@ -47,7 +47,7 @@ pub struct LogStream {
 
 /// Lines that were, or may have been, lost.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LogGap {
+pub(crate) struct LogGap {
     pub node: String,
     pub start: Stamp,
     pub end: Stamp,
@@ -60,17 +60,17 @@ pub struct LogGap {
 
 impl LogLine {
     /// The node; empty for a pushed line without one.
-    pub fn node(&self) -> &str {
+    pub(crate) fn node(&self) -> &str {
         self.labels.get("node").map_or("", String::as_str)
     }
 
     /// The service, or else the job.
-    pub fn service(&self) -> &str {
+    pub(crate) fn service(&self) -> &str {
         ["service_name", "job"].iter().find_map(|name| self.labels.get(*name)).map_or("", String::as_str)
     }
 
     /// The gap that this line declares, if it is from a gap stream.
-    pub fn gap(&self) -> Option<LogGap> {
+    pub(crate) fn gap(&self) -> Option<LogGap> {
         self.labels.get("job").filter(|job| *job == GAP_JOB)?;
         let Gap { cause, detail, mut stream, from_ns, to_ns, lines } = Gap::parse(&self.line)?;
         stream.retain(|_, value| !value.is_empty());
@@ -81,7 +81,7 @@ impl LogLine {
 
 impl LogPage {
     /// Appends the next message.
-    pub fn extend(&mut self, next: LogPage) {
+    pub(crate) fn extend(&mut self, next: LogPage) {
         self.lines.extend(next.lines);
         if let Some(series) = next.series {
             self.series.get_or_insert_default().extend(series);

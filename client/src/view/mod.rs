@@ -21,37 +21,37 @@ mod service;
 mod token;
 mod user;
 
-pub use aggregator::{
+pub(crate) use aggregator::{
     Aggregator, Certificate, Configuration, Door, Lease, Limit, Reload, ShardStatus, SpoiltFile, Standby,
     StoredHistory,
 };
-pub use alert::{
+pub(crate) use alert::{
     Alert, AlertAck, AlertChange, AlertDetail, AlertList, AlertsChanges, AlertsState, Threshold,
 };
-pub use audit::{AuditLine, AuditList};
-pub use backup::{BackupBegin, BackupFile, BackupPart};
-pub use cluster::{
+pub(crate) use audit::{AuditLine, AuditList};
+pub(crate) use backup::{BackupBegin, BackupFile, BackupPart};
+pub(crate) use cluster::{
     Changes, ClusterHealth, FullState, HealthReport, Link, Quorum, Side, Transition, Vote, WatchEvent,
     ZoneRisk,
 };
-pub use evidence::{Bottleneck, PerformanceAnalysis, Snapshot};
-pub use gap::{Gap, GapList};
-pub use log::{LogGap, LogLine, LogPage, LogStream, LogStreamList};
-pub use node::{
+pub(crate) use evidence::{Bottleneck, PerformanceAnalysis, Snapshot};
+pub(crate) use gap::{Gap, GapList};
+pub(crate) use log::{LogGap, LogLine, LogPage, LogStream, LogStreamList};
+pub(crate) use node::{
     ComponentHealth, Delivery, Node, NodeDetail, NodeIdentity, NodeList, Process, ProcessList, ResourceUsage,
 };
-pub use page::{DeadPage, Receiver, ReceiverList, Silence, SilenceList};
-pub use plan::{AlertSpan, Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, PlannedPage, Reason};
+pub(crate) use page::{DeadPage, Receiver, ReceiverList, Silence, SilenceList};
+pub(crate) use plan::{AlertSpan, Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, PlannedPage, Reason};
 pub(crate) use promql::{PromqlRange, PromqlResult, PromqlSeries};
-pub use range::{RangeResult, RangeSeries};
-pub use rule::{Rule, RuleDetail, RuleList};
-pub use series::{LatestList, LatestSeries, Number, RecentList, RecentSeries, Sample, series_name};
-pub use service::{
+pub(crate) use range::{RangeResult, RangeSeries};
+pub(crate) use rule::{Rule, RuleDetail, RuleList};
+pub(crate) use series::{LatestList, LatestSeries, Number, RecentList, RecentSeries, Sample, series_name};
+pub(crate) use service::{
     CheckDefinition, CheckList, EndpointResult, HeartbeatToken, ResponseTime, Service, ServiceDetail,
     ServiceList,
 };
-pub use token::{CreatedToken, Join, Token, TokenList, WebLink};
-pub use user::{Revocation, User, UserList};
+pub(crate) use token::{CreatedToken, Join, Token, TokenList, WebLink};
+pub(crate) use user::{Revocation, User, UserList};
 
 use quorate_common::model::time::WallTime;
 use serde::{Serialize, Serializer};

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 
 /// All declared nodes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct NodeList {
+pub(crate) struct NodeList {
     pub nodes: Vec<Node>,
 }
 
 /// The evaluated state of a node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Node {
+pub(crate) struct Node {
     pub name: String,
     pub cluster: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -49,7 +49,7 @@ pub struct Node {
 
 /// A node with its components, resources, delivery counts and identity.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct NodeDetail {
+pub(crate) struct NodeDetail {
     pub node: Node,
     pub components: Vec<ComponentHealth>,
     pub resources: Vec<ResourceUsage>,
@@ -64,7 +64,7 @@ pub struct NodeDetail {
 
 /// The keys and certificates of a node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct NodeIdentity {
+pub(crate) struct NodeIdentity {
     pub generation: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enrolled: Option<Stamp>,
@@ -78,7 +78,7 @@ pub struct NodeIdentity {
 
 /// The health of one component of a node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ComponentHealth {
+pub(crate) struct ComponentHealth {
     pub component: String,
     pub node: String,
     pub status: Health,
@@ -91,7 +91,7 @@ pub struct ComponentHealth {
 
 /// How much of a resource is used.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ResourceUsage {
+pub(crate) struct ResourceUsage {
     /// `cpu`, `memory`, `disk`, `network`, or `unknown` to this client.
     pub resource_type: &'static str,
     pub node: String,
@@ -107,7 +107,7 @@ pub struct ResourceUsage {
 
 /// Counts of a node's collected, stored and dropped samples.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Delivery {
+pub(crate) struct Delivery {
     pub collected: u64,
     pub stored: u64,
     pub dropped_by_cause: BTreeMap<String, u64>,
@@ -116,7 +116,7 @@ pub struct Delivery {
 
 /// The process table of a node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ProcessList {
+pub(crate) struct ProcessList {
     pub node: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Stamp>,
@@ -126,7 +126,7 @@ pub struct ProcessList {
 
 /// One process.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Process {
+pub(crate) struct Process {
     pub pid: u32,
     pub parent_pid: u32,
     pub name: String,

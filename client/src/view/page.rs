@@ -7,13 +7,13 @@ use serde::Serialize;
 
 /// Silences, latest start first.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct SilenceList {
+pub(crate) struct SilenceList {
     pub silences: Vec<Silence>,
 }
 
 /// One silence.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Silence {
+pub(crate) struct Silence {
     pub id: String,
     /// pending, active, ended or unknown.
     pub state: &'static str,
@@ -28,7 +28,7 @@ pub struct Silence {
 
 /// All receivers and the undelivered pages.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ReceiverList {
+pub(crate) struct ReceiverList {
     pub receivers: Vec<Receiver>,
     pub dead_pages: Vec<DeadPage>,
     pub incidents: u64,
@@ -36,7 +36,7 @@ pub struct ReceiverList {
 
 /// One receiver.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Receiver {
+pub(crate) struct Receiver {
     pub name: String,
     /// working, failing or unknown.
     pub state: &'static str,
@@ -50,7 +50,7 @@ pub struct Receiver {
 
 /// A page that could not be delivered.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct DeadPage {
+pub(crate) struct DeadPage {
     pub key: String,
     pub receiver: String,
     pub kind: String,

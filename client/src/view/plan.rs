@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// Why a notification was or was not sent.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Explanation {
+pub(crate) struct Explanation {
     pub rule: String,
     pub labels: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -23,7 +23,7 @@ pub struct Explanation {
 
 /// One reason.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Reason {
+pub(crate) struct Reason {
     pub stage: String,
     pub mark: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,7 @@ pub struct Reason {
 
 /// What the proposed rules would have changed.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Plan {
+pub(crate) struct Plan {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start: Option<Stamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -52,7 +52,7 @@ pub struct Plan {
 
 /// Alert and page counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub struct PlanTotals {
+pub(crate) struct PlanTotals {
     pub alerts: u64,
     pub pages: u64,
     pub endings: u64,
@@ -61,7 +61,7 @@ pub struct PlanTotals {
 
 /// The totals of one rule or receiver.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct PlanRow {
+pub(crate) struct PlanRow {
     pub name: String,
     pub before: PlanTotals,
     pub after: PlanTotals,
@@ -69,7 +69,7 @@ pub struct PlanRow {
 
 /// An alert that differs under the proposed rules.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct PlannedAlert {
+pub(crate) struct PlannedAlert {
     pub change: String,
     pub labels: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -82,7 +82,7 @@ pub struct PlannedAlert {
 
 /// When an alert fired and ended.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct AlertSpan {
+pub(crate) struct AlertSpan {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start: Option<Stamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -91,7 +91,7 @@ pub struct AlertSpan {
 
 /// A page that differs under the proposed rules.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct PlannedPage {
+pub(crate) struct PlannedPage {
     pub change: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Stamp>,

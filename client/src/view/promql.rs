@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The result of an instant or range query.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct PromqlResult {
+pub(crate) struct PromqlResult {
     /// `vector`, `matrix`, `scalar` or `string`, or `unknown` to this client.
     pub result_type: &'static str,
     #[serde(flatten)]
@@ -22,7 +22,7 @@ pub struct PromqlResult {
 
 /// The effective range of a range query.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct PromqlRange {
+pub(crate) struct PromqlRange {
     pub start: Stamp,
     pub end: Stamp,
     pub step_ms: u64,
@@ -30,7 +30,7 @@ pub struct PromqlRange {
 
 /// One series: a single sample in a vector or scalar, a list in a matrix.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct PromqlSeries {
+pub(crate) struct PromqlSeries {
     pub labels: BTreeMap<String, String>,
     #[serde(flatten)]
     pub sample: Option<Sample>,

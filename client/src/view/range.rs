@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The result of a range query.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct RangeResult {
+pub(crate) struct RangeResult {
     pub start: Stamp,
     pub end: Stamp,
     pub step_ms: u64,
@@ -23,7 +23,7 @@ pub struct RangeResult {
 
 /// One series; a step without a value has no sample.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct RangeSeries {
+pub(crate) struct RangeSeries {
     pub labels: BTreeMap<String, String>,
     pub samples: Vec<Sample>,
 }

@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 
 /// All rules.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct RuleList {
+pub(crate) struct RuleList {
     pub rules: Vec<Rule>,
 }
 
 /// One rule.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Rule {
+pub(crate) struct Rule {
     pub id: String,
     pub name: String,
     pub group: String,
@@ -66,7 +66,7 @@ pub struct Rule {
 
 /// One rule with its alerts.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct RuleDetail {
+pub(crate) struct RuleDetail {
     pub rule: Rule,
     pub active: Vec<Alert>,
 }

@@ -10,7 +10,7 @@ use std::fmt;
 
 /// The newest sample of each series.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LatestList {
+pub(crate) struct LatestList {
     pub series: Vec<LatestSeries>,
     pub left_out: u64,
     pub warnings: Vec<String>,
@@ -18,7 +18,7 @@ pub struct LatestList {
 
 /// One series and its newest sample.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LatestSeries {
+pub(crate) struct LatestSeries {
     pub labels: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sample: Option<Sample>,
@@ -26,7 +26,7 @@ pub struct LatestSeries {
 
 /// The last samples of each series.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct RecentList {
+pub(crate) struct RecentList {
     pub series: Vec<RecentSeries>,
     pub left_out: u64,
     pub warnings: Vec<String>,
@@ -34,14 +34,14 @@ pub struct RecentList {
 
 /// One series and its samples, oldest first.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct RecentSeries {
+pub(crate) struct RecentSeries {
     pub labels: BTreeMap<String, String>,
     pub samples: Vec<Sample>,
 }
 
 /// A timestamped value.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Sample {
+pub(crate) struct Sample {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Stamp>,
     pub value: Number,
@@ -49,7 +49,7 @@ pub struct Sample {
 
 /// A float that JSON can hold: non-finite values are strings, spelled as in Prometheus.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Number(pub f64);
+pub(crate) struct Number(pub f64);
 
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -68,7 +68,7 @@ impl Serialize for Number {
 }
 
 /// Formats a series as a selector: `node_load1{node="n1"}`, or `{"cart.items","service.name"="cart"}`.
-pub fn series_name(labels: &BTreeMap<String, String>) -> String {
+pub(crate) fn series_name(labels: &BTreeMap<String, String>) -> String {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
     let (mut name, mut parts) = (labels.get("__name__").map_or("", String::as_str), Vec::new());
     if !name.is_empty() && !is_legacy_metric_name(name) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// All services.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct ServiceList {
+pub(crate) struct ServiceList {
     /// By name.
     pub services: Vec<Service>,
     /// The aggregator's time.
@@ -18,7 +18,7 @@ pub struct ServiceList {
 
 /// The state of a service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Service {
+pub(crate) struct Service {
     /// The name of its check.
     pub name: String,
     /// `UP`, `DEGRADED`, `DOWN`, `PARTIAL` or `UNKNOWN`.
@@ -50,7 +50,7 @@ pub struct Service {
 
 /// A service with its results and history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct ServiceDetail {
+pub(crate) struct ServiceDetail {
     /// Its state.
     #[serde(flatten)]
     pub service: Service,
@@ -68,7 +68,7 @@ pub struct ServiceDetail {
 
 /// The last run against one endpoint from one location.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct EndpointResult {
+pub(crate) struct EndpointResult {
     /// A node name, or `aggregator`.
     pub location: String,
     /// The URL, without secrets.
@@ -93,7 +93,7 @@ pub struct EndpointResult {
 
 /// The mean response time of one step.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct ResponseTime {
+pub(crate) struct ResponseTime {
     /// The start of the step.
     pub timestamp: Stamp,
     /// The mean.
@@ -102,14 +102,14 @@ pub struct ResponseTime {
 
 /// The checks that are defined on the aggregator.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct CheckList {
+pub(crate) struct CheckList {
     /// By name.
     pub checks: Vec<CheckDefinition>,
 }
 
 /// A check.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct CheckDefinition {
+pub(crate) struct CheckDefinition {
     /// Its name.
     pub name: String,
     /// `config` or `api`.
@@ -120,7 +120,7 @@ pub struct CheckDefinition {
 
 /// A new heartbeat token.
 #[derive(Clone, PartialEq, Serialize)]
-pub struct HeartbeatToken {
+pub(crate) struct HeartbeatToken {
     /// The secret.
     pub token: String,
     /// The URL to POST heartbeats to.

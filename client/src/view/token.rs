@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// A newly created token; its secret is shown only this once.
 #[derive(Clone, PartialEq, Serialize)]
-pub struct CreatedToken {
+pub(crate) struct CreatedToken {
     pub token_id: String,
     pub token: String,
     pub command: String,
@@ -22,7 +22,7 @@ pub struct CreatedToken {
 
 /// A login link for the web UI; it is shown only this once.
 #[derive(Clone, PartialEq, Serialize)]
-pub struct WebLink {
+pub(crate) struct WebLink {
     pub url: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires: Option<Stamp>,
@@ -30,13 +30,13 @@ pub struct WebLink {
 
 /// All stored tokens, without their secrets.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct TokenList {
+pub(crate) struct TokenList {
     pub tokens: Vec<Token>,
 }
 
 /// One token without its secret.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Token {
+pub(crate) struct Token {
     pub token_id: String,
     pub subject: String,
     pub role: String,
@@ -56,7 +56,7 @@ pub struct Token {
 
 /// The settings of a join token.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Join {
+pub(crate) struct Join {
     pub cluster: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<MemberRole>,

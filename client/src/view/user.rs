@@ -7,13 +7,13 @@ use serde::Serialize;
 
 /// All users, revoked ones included.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct UserList {
+pub(crate) struct UserList {
     pub users: Vec<User>,
 }
 
 /// A person or tool with a client certificate.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct User {
+pub(crate) struct User {
     pub name: String,
     pub role: String,
     pub state: String,
@@ -29,7 +29,7 @@ pub struct User {
 
 /// What a revocation affected, or would affect.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Revocation {
+pub(crate) struct Revocation {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<User>,
     pub already_revoked: bool,

@@ -22,7 +22,7 @@ pub(crate) struct Connection {
 struct Driver(Option<Pin<Box<dyn Future<Output = hyper::Result<()>> + Send>>>);
 
 impl Connection {
-    pub async fn new(stream: Box<dyn Stream>) -> Result<Connection, FetchError> {
+    pub(crate) async fn new(stream: Box<dyn Stream>) -> Result<Connection, FetchError> {
         let mut builder = Builder::new();
         builder.max_buf_size(BUFFER_BYTES_MAX).title_case_headers(true);
         // Go's client, and so Prometheus, accepts these.
@@ -33,12 +33,12 @@ impl Connection {
     }
 
     /// Waits until a used connection can take another request.
-    pub async fn ready(&mut self) -> hyper::Result<()> {
+    pub(crate) async fn ready(&mut self) -> hyper::Result<()> {
         self.driver.run(self.sender.ready()).await
     }
 
     /// Sends a request and waits for the response's headers.
-    pub async fn send(
+    pub(crate) async fn send(
         &mut self,
         request: http::Request<Full<Bytes>>,
     ) -> hyper::Result<http::Response<Incoming>> {
@@ -46,7 +46,7 @@ impl Connection {
     }
 
     /// Moves bytes until `future` is ready.
-    pub async fn drive<T>(&mut self, future: impl Future<Output = T>) -> T {
+    pub(crate) async fn drive<T>(&mut self, future: impl Future<Output = T>) -> T {
         self.driver.run(future).await
     }
 }

@@ -23,16 +23,16 @@ pub(crate) struct Verifier {
 }
 
 impl Verifier {
-    pub fn insecure() -> Arc<Verifier> {
+    pub(crate) fn insecure() -> Arc<Verifier> {
         Verifier::new(None, Vec::new())
     }
 
-    pub fn with_roots(listed: Vec<CertificateDer<'static>>) -> Arc<Verifier> {
+    pub(crate) fn with_roots(listed: Vec<CertificateDer<'static>>) -> Arc<Verifier> {
         Verifier::new(Some(store(listed.clone())), listed)
     }
 
     /// Trusts the system's CAs, which are loaded on first use.
-    pub fn system() -> Arc<Verifier> {
+    pub(crate) fn system() -> Arc<Verifier> {
         static SYSTEM: LazyLock<Arc<Verifier>> = LazyLock::new(|| {
             let roots = store(rustls_native_certs::load_native_certs().certs);
             if roots.is_empty() {
@@ -44,7 +44,7 @@ impl Verifier {
     }
 
     /// Loads the system's CAs on another thread: reading hundreds of files here would slow down concurrent checks.
-    pub async fn load_system() {
+    pub(crate) async fn load_system() {
         static LOADED: OnceCell<()> = OnceCell::const_new();
         LOADED.get_or_init(|| async { drop(tokio::task::spawn_blocking(Verifier::system).await) }).await;
     }

@@ -30,7 +30,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Scheme {
-    pub fn of(url: &str) -> Option<Scheme> {
+    pub(crate) fn of(url: &str) -> Option<Scheme> {
         Some(match url.split_once(':')?.0.to_ascii_lowercase().as_str() {
             "http" | "https" => Scheme::Http,
             "tcp" | "tls" => Scheme::Tcp,
@@ -46,14 +46,14 @@ impl Scheme {
     }
 
     /// Whether the rest of the URL is a name on this host instead of a network address.
-    pub fn is_local(self) -> bool {
+    pub(crate) fn is_local(self) -> bool {
         matches!(self, Scheme::Process | Scheme::Systemd | Scheme::Push)
     }
 }
 
 impl Endpoint {
     /// Errors never quote the URL: a password cannot be found reliably in one that does not parse.
-    pub fn parse(text: &str, default_port: Option<u16>) -> Result<Endpoint, String> {
+    pub(crate) fn parse(text: &str, default_port: Option<u16>) -> Result<Endpoint, String> {
         let url = Url::parse(text)
             .map_err(|error| format!("{error} (percent-encode a password's `/`, `?` and `#`)"))?;
         let host = host_of(&url).to_owned();
@@ -74,23 +74,23 @@ impl Endpoint {
     }
 
     /// The decoded path, without its leading slash.
-    pub fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         decode(self.url.path().trim_start_matches('/'))
     }
 
     /// The user, from the check or else the URL.
-    pub fn username(&self, check: &Check) -> Option<String> {
+    pub(crate) fn username(&self, check: &Check) -> Option<String> {
         check.username.clone().or_else(|| Some(decode(self.url.username()))).filter(|name| !name.is_empty())
     }
 
     /// The password, from the check or else the URL.
-    pub fn password(&self, check: &Check) -> Option<Credential> {
+    pub(crate) fn password(&self, check: &Check) -> Option<Credential> {
         Credential::from_options(check.password.as_ref(), check.password_file.as_deref())
             .or_else(|| self.url.password().map(|text| Credential::Text(decode(text).into())))
     }
 
     /// Authentication for HTTP and gRPC.
-    pub fn auth(&self, check: &Check) -> Auth {
+    pub(crate) fn auth(&self, check: &Check) -> Auth {
         let token = Credential::from_options(check.bearer_token.as_ref(), check.bearer_token_file.as_deref());
         match (token, self.username(check), self.password(check)) {
             (Some(token), ..) => Auth::bearer(token),

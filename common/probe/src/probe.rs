@@ -61,7 +61,7 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    pub fn new(job: Arc<Job>, url: &str) -> Probe {
+    pub(crate) fn new(job: Arc<Job>, url: &str) -> Probe {
         let protocol = job.refusal.clone().map_or_else(|| Protocol::new(url, &job.check, &job.dialer), Err);
         Probe {
             protocol: protocol.map_err(|message| Failure::new(reason::UNSUPPORTED, message)),
@@ -71,7 +71,7 @@ impl Probe {
         }
     }
 
-    pub async fn run(&mut self, paths: &HostPaths, clock: &dyn Clock) {
+    pub(crate) async fn run(&mut self, paths: &HostPaths, clock: &dyn Clock) {
         self.gauges.clear();
         let mut run =
             Run { dialer: &self.job.dialer, paths, trace: Trace::default(), gauges: &mut self.gauges };

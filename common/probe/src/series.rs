@@ -17,23 +17,28 @@ pub(crate) struct Gauges {
 }
 
 impl Gauges {
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.keys.clear();
         self.values.clear();
     }
 
     /// Sets a gauge, replacing its earlier value in this run.
-    pub fn set(&mut self, name: &'static str, value: f64) {
+    pub(crate) fn set(&mut self, name: &'static str, value: f64) {
         self.put((name, None), value);
     }
 
     /// Sets a gauge that has one more label.
-    pub fn set_labelled(&mut self, name: &'static str, label: (&'static str, &'static str), value: f64) {
+    pub(crate) fn set_labelled(
+        &mut self,
+        name: &'static str,
+        label: (&'static str, &'static str),
+        value: f64,
+    ) {
         self.put((name, Some(label)), value);
     }
 
     /// The series and their values.
-    pub fn samples(&mut self, report: &CheckReport) -> (&SeriesList, &[f64]) {
+    pub(crate) fn samples(&mut self, report: &CheckReport) -> (&SeriesList, &[f64]) {
         if self.keys != self.listed {
             let plain = labels(report, None);
             let spec = |(name, extra): &Key| {

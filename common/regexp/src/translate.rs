@@ -77,7 +77,7 @@ pub(crate) struct Translator<'a> {
 }
 
 impl<'a> Translator<'a> {
-    pub fn new(source: &'a str, usage: Usage, is_outline: bool) -> Translator<'a> {
+    pub(crate) fn new(source: &'a str, usage: Usage, is_outline: bool) -> Translator<'a> {
         let group = Group {
             remaining: source.len(),
             flags: Flags { dot_matches_newline: usage != Usage::Search, ..Flags::default() },
@@ -99,7 +99,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    pub fn run(mut self) -> Result<Translation, String> {
+    pub(crate) fn run(mut self) -> Result<Translation, String> {
         let mut previous_operator = None;
         while !self.rest.is_empty() {
             let start = self.rest;

@@ -52,7 +52,7 @@ pub(crate) fn matching_files(dir: &Path, pattern: &str) -> Result<Vec<PathBuf>, 
 }
 
 impl TargetGroup {
-    pub fn read(node: &Node) -> Result<TargetGroup, Invalid> {
+    pub(crate) fn read(node: &Node) -> Result<TargetGroup, Invalid> {
         let mut fields = Fields::of(node, "a target group")?;
         let addresses = fields.texts("targets")?.into_iter().map(String::from).collect();
         let label = |(name, value): &(String, Node)| Ok((name.clone(), text(value, name)?.to_owned()));
@@ -63,7 +63,7 @@ impl TargetGroup {
 }
 
 impl FileDiscovery {
-    pub fn read(node: &Node, dir: &Path) -> Result<FileDiscovery, Invalid> {
+    pub(crate) fn read(node: &Node, dir: &Path) -> Result<FileDiscovery, Invalid> {
         let mut fields = Fields::of(node, "an entry of `file_sd_configs`")?;
         let patterns: Vec<String> = fields.texts("files")?.into_iter().map(String::from).collect();
         let refresh_interval = fields.duration("refresh_interval")?.unwrap_or(Duration::MAX);
@@ -81,7 +81,7 @@ impl FileDiscovery {
 
 impl TargetFiles {
     /// Reads the files that changed, and returns whether the targets or errors did. Blocks.
-    pub fn refresh(&mut self, sources: &[FileDiscovery]) -> bool {
+    pub(crate) fn refresh(&mut self, sources: &[FileDiscovery]) -> bool {
         let (mut old, mut is_changed) = (std::mem::take(&mut self.0), false);
         let mut is_complete = true;
         for (dir, pattern) in
@@ -107,11 +107,11 @@ impl TargetFiles {
         is_changed || !old.is_empty()
     }
 
-    pub fn groups(&self) -> impl Iterator<Item = &TargetGroup> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &TargetGroup> {
         self.0.values().flat_map(|file| &file.groups)
     }
 
-    pub fn errors(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn errors(&self) -> impl Iterator<Item = &str> {
         self.0.values().filter_map(|file| file.error.as_deref())
     }
 }

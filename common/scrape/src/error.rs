@@ -29,12 +29,12 @@ pub(crate) enum ScrapeError {
 }
 
 impl ScrapeError {
-    pub fn syntax(line: usize, cause: &'static str, text: &[u8]) -> ScrapeError {
+    pub(crate) fn syntax(line: usize, cause: &'static str, text: &[u8]) -> ScrapeError {
         let text = String::from_utf8_lossy(&text[..text.len().min(QUOTED_MAX)]).into_owned();
         ScrapeError::Syntax { line, cause, text }
     }
 
-    pub fn series(text: &str, cause: String) -> ScrapeError {
+    pub(crate) fn series(text: &str, cause: String) -> ScrapeError {
         let short = |text: &str, chars| text.chars().take(chars).collect();
         ScrapeError::Series { text: short(text, QUOTED_MAX), cause: short(&cause, 3 * QUOTED_MAX) }
     }

@@ -93,7 +93,7 @@ pub(crate) fn render(
 }
 
 impl JsonMetric {
-    pub fn read(node: &Node) -> Result<JsonMetric, Invalid> {
+    pub(crate) fn read(node: &Node) -> Result<JsonMetric, Invalid> {
         let mut fields = Fields::of(node, "an entry of `json_metrics`")?;
         let name = fields.required("name")?.to_owned();
         check_metric_name(&name).map_err(|error| node.invalid(error.to_string()))?;

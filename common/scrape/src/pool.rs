@@ -62,7 +62,7 @@ struct TargetSet {
 }
 
 impl Pool {
-    pub fn new(id: u64, destination: Destination, errors: watch::Sender<Errors>) -> Pool {
+    pub(crate) fn new(id: u64, destination: Destination, errors: watch::Sender<Errors>) -> Pool {
         let (prefix, reported) = (format!("{id}/"), destination.reported.clone());
         let metadata =
             Arc::new(PoolMetadata { prefix: prefix.clone(), reported, families: Mutex::default() });
@@ -71,7 +71,7 @@ impl Pool {
     }
 
     /// Runs until `jobs` is closed.
-    pub async fn run(mut self, mut jobs: watch::Receiver<Arc<Job>>) {
+    pub(crate) async fn run(mut self, mut jobs: watch::Receiver<Arc<Job>>) {
         let (found, mut files) = watch::channel(Default::default());
         let mut polling = Box::pin(poll_files(jobs.clone(), &found));
         loop {
@@ -189,7 +189,7 @@ pub(crate) fn static_errors(job: &Arc<Job>) -> impl Iterator<Item = String> {
 
 impl PoolMetadata {
     /// Adds a target's families. If targets disagree, the latest to change wins.
-    pub fn add(&self, new: Families) {
+    pub(crate) fn add(&self, new: Families) {
         let mut families = self.families.lock().unwrap_or_else(PoisonError::into_inner);
         let mut is_changed = false;
         for (name, metadata) in new {

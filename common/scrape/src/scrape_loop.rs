@@ -54,7 +54,7 @@ struct Scraped {
 }
 
 impl ScrapeLoop {
-    pub fn new(
+    pub(crate) fn new(
         id: String,
         target: Arc<Target>,
         destination: Destination,
@@ -80,7 +80,7 @@ impl ScrapeLoop {
     }
 
     /// Scrapes after `offset` and then at the interval, until `updates` is closed.
-    pub async fn run(mut self, mut updates: watch::Receiver<Arc<Target>>, offset: Duration) {
+    pub(crate) async fn run(mut self, mut updates: watch::Receiver<Arc<Target>>, offset: Duration) {
         loop {
             tokio::select! {
                 () = self.repeat(offset) => {}

@@ -141,7 +141,7 @@ impl Destination {
 }
 
 impl SourceAppender {
-    pub fn append(&mut self, series: &SeriesList, values: &[f64]) -> Result<(), AppendError> {
+    pub(crate) fn append(&mut self, series: &SeriesList, values: &[f64]) -> Result<(), AppendError> {
         let open = self.0.as_mut().filter(|_| !self.1.is_asked());
         open.map_or(Ok(()), |appender| appender.append(series, values))
     }

@@ -69,7 +69,7 @@ fn period(duration: Duration) -> Period {
 
 impl Target {
     /// Relabels a target; `None` if that drops it.
-    pub fn new(job: &Arc<Job>, discovered: &LabelMap) -> Result<Option<Target>, String> {
+    pub(crate) fn new(job: &Arc<Job>, discovered: &LabelMap) -> Result<Option<Target>, String> {
         let mut labels = discovered.clone();
         if !relabel::apply(&job.relabel, &mut labels) {
             return Ok(None);
@@ -102,7 +102,7 @@ impl Target {
     }
 
     /// Its state before the first scrape.
-    pub fn report(&self) -> TargetReport {
+    pub(crate) fn report(&self) -> TargetReport {
         let mut url = self.url.clone();
         if url.query().is_some() {
             let pairs =

@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 /// Accepts a server whose chain ends in the root with this hash.
 #[derive(Debug)]
-pub struct PinnedRoot {
+pub(crate) struct PinnedRoot {
     spki_sha256: [u8; 32],
     provider: Arc<CryptoProvider>,
 }
 
 impl PinnedRoot {
     /// `spki_sha256` is the SHA-256 of the root's SubjectPublicKeyInfo in DER.
-    pub fn new(spki_sha256: [u8; 32], provider: Arc<CryptoProvider>) -> PinnedRoot {
+    pub(crate) fn new(spki_sha256: [u8; 32], provider: Arc<CryptoProvider>) -> PinnedRoot {
         PinnedRoot { spki_sha256, provider }
     }
 

@@ -10,32 +10,32 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::str::FromStr;
 
-pub const RESOURCE_METRICS: Field = (1, "resource_metrics");
-pub const RESOURCE: Field = (1, "resource");
-pub const SCOPE_METRICS: Field = (2, "scope_metrics");
-pub const METRICS: Field = (2, "metrics");
-pub const GAUGE: Field = (5, "gauge");
-pub const SUM: Field = (7, "sum");
-pub const HISTOGRAM: Field = (9, "histogram");
-pub const EXPONENTIAL_HISTOGRAM: Field = (10, "exponential_histogram");
-pub const SUMMARY: Field = (11, "summary");
-pub const DATA_POINTS: Field = (1, "data_points");
+pub(crate) const RESOURCE_METRICS: Field = (1, "resource_metrics");
+pub(crate) const RESOURCE: Field = (1, "resource");
+pub(crate) const SCOPE_METRICS: Field = (2, "scope_metrics");
+pub(crate) const METRICS: Field = (2, "metrics");
+pub(crate) const GAUGE: Field = (5, "gauge");
+pub(crate) const SUM: Field = (7, "sum");
+pub(crate) const HISTOGRAM: Field = (9, "histogram");
+pub(crate) const EXPONENTIAL_HISTOGRAM: Field = (10, "exponential_histogram");
+pub(crate) const SUMMARY: Field = (11, "summary");
+pub(crate) const DATA_POINTS: Field = (1, "data_points");
 
-pub const DELTA: i32 = 1;
-pub const CUMULATIVE: i32 = 2;
+pub(crate) const DELTA: i32 = 1;
+pub(crate) const CUMULATIVE: i32 = 2;
 /// The flag of a data point that marks the end of its series.
-pub const NO_RECORDED_VALUE: u32 = 1;
+pub(crate) const NO_RECORDED_VALUE: u32 = 1;
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default)]
-pub struct Resource {
+pub(crate) struct Resource {
     #[prost(message, repeated, tag = "1")]
     pub attributes: Vec<KeyValue>,
 }
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default)]
-pub struct Metric {
+pub(crate) struct Metric {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(string, optional, tag = "3")]
@@ -45,7 +45,7 @@ pub struct Metric {
 /// The scalar fields of `Sum` and `Histogram`.
 #[derive(prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Aggregation {
+pub(crate) struct Aggregation {
     #[prost(int32, tag = "2")]
     #[serde(alias = "aggregation_temporality", deserialize_with = "temporality")]
     pub aggregation_temporality: i32,
@@ -56,7 +56,7 @@ pub struct Aggregation {
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct NumberPoint {
+pub(crate) struct NumberPoint {
     #[prost(message, repeated, tag = "7")]
     pub attributes: Vec<KeyValue>,
     #[prost(fixed64, tag = "2")]
@@ -77,7 +77,7 @@ pub struct NumberPoint {
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct HistogramPoint {
+pub(crate) struct HistogramPoint {
     #[prost(message, repeated, tag = "9")]
     pub attributes: Vec<KeyValue>,
     #[prost(fixed64, tag = "2")]
@@ -104,7 +104,7 @@ pub struct HistogramPoint {
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct SummaryPoint {
+pub(crate) struct SummaryPoint {
     #[prost(message, repeated, tag = "7")]
     pub attributes: Vec<KeyValue>,
     #[prost(fixed64, tag = "3")]
@@ -125,7 +125,7 @@ pub struct SummaryPoint {
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default)]
-pub struct Quantile {
+pub(crate) struct Quantile {
     #[prost(double, tag = "1")]
     #[serde(deserialize_with = "number")]
     pub quantile: f64,
@@ -136,7 +136,7 @@ pub struct Quantile {
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default)]
-pub struct KeyValue {
+pub(crate) struct KeyValue {
     #[prost(string, tag = "1")]
     pub key: String,
     #[prost(message, optional, boxed, tag = "2")]
@@ -145,7 +145,7 @@ pub struct KeyValue {
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct AnyValue {
+pub(crate) struct AnyValue {
     #[prost(string, optional, tag = "1")]
     #[serde(alias = "string_value")]
     pub string_value: Option<String>,
@@ -171,27 +171,27 @@ pub struct AnyValue {
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default)]
-pub struct ArrayValue {
+pub(crate) struct ArrayValue {
     #[prost(message, repeated, tag = "1")]
     pub values: Vec<AnyValue>,
 }
 
 #[derive(prost::Message, Deserialize)]
 #[serde(default)]
-pub struct KeyValueList {
+pub(crate) struct KeyValueList {
     #[prost(message, repeated, tag = "1")]
     pub values: Vec<KeyValue>,
 }
 
 /// `ExportMetricsServiceResponse`.
 #[derive(prost::Message)]
-pub struct ExportResponse {
+pub(crate) struct ExportResponse {
     #[prost(message, optional, tag = "1")]
     pub partial_success: Option<PartialSuccess>,
 }
 
 #[derive(prost::Message)]
-pub struct PartialSuccess {
+pub(crate) struct PartialSuccess {
     #[prost(int64, tag = "1")]
     pub rejected_data_points: i64,
     #[prost(string, tag = "2")]
@@ -200,7 +200,7 @@ pub struct PartialSuccess {
 
 /// `google.rpc.Status`, the body of an error response.
 #[derive(prost::Message)]
-pub struct Status {
+pub(crate) struct Status {
     #[prost(int32, tag = "1")]
     pub code: i32,
     #[prost(string, tag = "2")]
@@ -209,7 +209,7 @@ pub struct Status {
 
 impl KeyValue {
     /// The key, and the value as a label value. Arrays and maps become JSON.
-    pub fn into_text(self) -> (String, String) {
+    pub(crate) fn into_text(self) -> (String, String) {
         let text = match self.value.map(|value| value.into_json()) {
             None | Some(Value::Null) => String::new(),
             Some(Value::String(text)) => text,

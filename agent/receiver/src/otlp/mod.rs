@@ -1,7 +1,7 @@
 //! OTLP metrics: translates an export request into samples. A data point that cannot be stored is rejected alone, and
 //! reported as a partial success.
 
-pub mod message;
+pub(crate) mod message;
 mod name;
 mod point;
 mod wire;
@@ -56,12 +56,16 @@ pub(crate) struct Export<'a> {
 }
 
 impl<'a> Export<'a> {
-    pub fn new(store: &'a mut SeriesStore, hostname: &'a str, now: BootTime) -> Export<'a> {
+    pub(crate) fn new(store: &'a mut SeriesStore, hostname: &'a str, now: BootTime) -> Export<'a> {
         Export { store, hostname, now, accepted: 0, rejected: 0, causes: Vec::new() }
     }
 
     /// Adds the request's samples to the store, and returns what was rejected.
-    pub fn run(mut self, body: &[u8], encoding: Encoding) -> Result<Option<PartialSuccess>, WireError> {
+    pub(crate) fn run(
+        mut self,
+        body: &[u8],
+        encoding: Encoding,
+    ) -> Result<Option<PartialSuccess>, WireError> {
         let request = match encoding {
             Encoding::Protobuf => Encoded::Protobuf(body),
             Encoding::Json => {

@@ -2,7 +2,7 @@
 
 /// The suffix that a metric's type calls for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Suffix {
+pub(crate) enum Suffix {
     /// A monotonic sum ends in `_total`.
     Counter,
     /// A gauge with the unit `1` ends in `_ratio`.
@@ -11,7 +11,7 @@ pub enum Suffix {
 }
 
 /// The Prometheus name of a metric; empty if `name` has no valid character.
-pub fn metric_name(name: &str, unit: &str, suffix: Suffix) -> String {
+pub(crate) fn metric_name(name: &str, unit: &str, suffix: Suffix) -> String {
     let mut parts: Vec<&str> = words(name).collect();
     if parts.is_empty() {
         return String::new();
@@ -39,7 +39,7 @@ pub fn metric_name(name: &str, unit: &str, suffix: Suffix) -> String {
 }
 
 /// The label name of an attribute.
-pub fn label_name(key: &str) -> String {
+pub(crate) fn label_name(key: &str) -> String {
     let name: String = key.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
     match name.as_bytes().first() {
         Some(b'0'..=b'9') => format!("key_{name}"),

@@ -19,7 +19,7 @@ const SECRET: [&str; 2] = ["process.command_args", "process.command_line"];
 
 /// Why data points were rejected.
 #[derive(Debug, thiserror::Error)]
-pub enum PointError {
+pub(crate) enum PointError {
     #[error(transparent)]
     Wire(#[from] WireError),
     #[error(transparent)]
@@ -45,21 +45,21 @@ pub enum PointError {
 }
 
 /// The samples of one data point.
-pub struct Point {
+pub(crate) struct Point {
     pub samples: Vec<(SeriesSpec, f64)>,
     pub mode: Mode,
     pub span: Span,
 }
 
 /// The identity of a resource, and its other attributes.
-pub struct Target {
+pub(crate) struct Target {
     job: Arc<str>,
     instance: Arc<str>,
     attributes: Vec<(String, String)>,
 }
 
 /// What the points of one metric share.
-pub struct Family<'a> {
+pub(crate) struct Family<'a> {
     pub target: &'a Target,
     pub name: Arc<str>,
     pub mode: Mode,
@@ -69,7 +69,7 @@ type Pairs = Vec<(Arc<str>, Arc<str>)>;
 
 impl Target {
     /// Derives `job` and `instance`. A resource without an instance ID is identified by host and process.
-    pub fn new(resource: Resource, hostname: &str) -> Result<Target, PointError> {
+    pub(crate) fn new(resource: Resource, hostname: &str) -> Result<Target, PointError> {
         let all = resource.attributes.into_iter().map(KeyValue::into_text);
         let mut all: BTreeMap<String, String> = all.filter(|(_, value)| !value.is_empty()).collect();
         let name = all.remove("service.name").unwrap_or_else(|| "unknown_service".to_owned());
@@ -86,7 +86,7 @@ impl Target {
     }
 
     /// The `target_info` sample; `None` if the resource has only identifying attributes.
-    pub fn into_info(mut self) -> Result<Option<Point>, PointError> {
+    pub(crate) fn into_info(mut self) -> Result<Option<Point>, PointError> {
         let attributes = std::mem::take(&mut self.attributes);
         if attributes.is_empty() {
             return Ok(None);
@@ -112,7 +112,7 @@ impl Target {
 }
 
 impl Family<'_> {
-    pub fn number(&self, point: NumberPoint) -> Result<Point, PointError> {
+    pub(crate) fn number(&self, point: NumberPoint) -> Result<Point, PointError> {
         let mode = self.mode(point.flags);
         let value = point.as_double.or(point.as_int.map(|value| value as f64));
         let value = value.or((mode == Mode::Stale).then_some(0.0)).ok_or(PointError::Value)?;
@@ -121,7 +121,7 @@ impl Family<'_> {
         Ok(Point { samples: vec![(series(self.name.clone(), labels), value)], mode, span })
     }
 
-    pub fn histogram(&self, point: HistogramPoint) -> Result<Point, PointError> {
+    pub(crate) fn histogram(&self, point: HistogramPoint) -> Result<Point, PointError> {
         let HistogramPoint { explicit_bounds: bounds, bucket_counts: mut counts, count, .. } = point;
         let mode = self.mode(point.flags);
         if mode == Mode::Stale {
@@ -143,7 +143,7 @@ impl Family<'_> {
         Ok(Point { samples, mode, span })
     }
 
-    pub fn summary(&self, point: SummaryPoint) -> Result<Point, PointError> {
+    pub(crate) fn summary(&self, point: SummaryPoint) -> Result<Point, PointError> {
         let quantiles = point.quantile_values.iter().map(|it| (it.quantile, it.value)).collect();
         let totals = (point.count, Some(point.sum));
         let samples = self.distribution(point.attributes, totals, ("", "quantile"), quantiles)?;

@@ -12,11 +12,11 @@ use std::fmt;
 const LEAF_BYTES_MAX: usize = 256 * 1024;
 
 /// A field that holds messages: its number and its name in the `.proto` file.
-pub type Field = (u32, &'static str);
+pub(crate) type Field = (u32, &'static str);
 
 /// Why a message could not be decoded.
 #[derive(Debug, thiserror::Error)]
-pub enum WireError {
+pub(crate) enum WireError {
     #[error("invalid protobuf: {0}")]
     Protobuf(#[from] prost::DecodeError),
     #[error("invalid protobuf: a field is truncated or has the wrong type")]
@@ -29,7 +29,7 @@ pub enum WireError {
 
 /// An encoded message.
 #[derive(Clone, Copy, Debug)]
-pub enum Encoded<'a> {
+pub(crate) enum Encoded<'a> {
     Protobuf(&'a [u8]),
     Json(&'a RawValue),
 }
@@ -38,7 +38,7 @@ type Visit<'v, 'a> = &'v mut dyn FnMut(u32, Encoded<'a>);
 
 impl<'a> Encoded<'a> {
     /// Visits each message in the given fields, with the field's number.
-    pub fn each(self, fields: &[Field], visit: Visit<'_, 'a>) -> Result<(), WireError> {
+    pub(crate) fn each(self, fields: &[Field], visit: Visit<'_, 'a>) -> Result<(), WireError> {
         let mut rest = match self {
             Encoded::Protobuf(bytes) => bytes,
             Encoded::Json(json) => return Ok(json.deserialize_map(Object { fields, visit })?),
@@ -59,7 +59,7 @@ impl<'a> Encoded<'a> {
     }
 
     /// Decodes the scalar fields of a message of any size.
-    pub fn header<T: Message + Default + DeserializeOwned>(self) -> Result<T, WireError> {
+    pub(crate) fn header<T: Message + Default + DeserializeOwned>(self) -> Result<T, WireError> {
         match self {
             Encoded::Protobuf(bytes) => Ok(T::decode(bytes)?),
             Encoded::Json(json) => Ok(serde_json::from_str(json.get())?),
@@ -67,7 +67,7 @@ impl<'a> Encoded<'a> {
     }
 
     /// Decodes a message with repeated fields, unless it is too large.
-    pub fn leaf<T: Message + Default + DeserializeOwned>(self) -> Result<T, WireError> {
+    pub(crate) fn leaf<T: Message + Default + DeserializeOwned>(self) -> Result<T, WireError> {
         let bytes = match self {
             Encoded::Protobuf(bytes) => bytes.len(),
             Encoded::Json(json) => json.get().len(),

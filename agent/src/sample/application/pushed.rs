@@ -45,12 +45,12 @@ pub(super) struct PushedSeries {
 }
 
 impl PushedSeries {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.places.len() + self.waiting.len()
     }
 
     /// Puts samples into the round that is about to close, and returns the groups that are empty after it.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         samples: Samples,
         (table, stale): (&mut SeriesTable, &mut Vec<u32>),

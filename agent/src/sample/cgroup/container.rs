@@ -46,12 +46,12 @@ struct PodmanContainer {
 }
 
 impl<'a> Runtimes<'a> {
-    pub fn new(root: &'a HostPaths) -> Runtimes<'a> {
+    pub(crate) fn new(root: &'a HostPaths) -> Runtimes<'a> {
         Runtimes { root, kubelet_logs: OnceCell::new(), podman: OnceCell::new() }
     }
 
     /// The labels of a cgroup; `None` if its path is too long for a label.
-    pub fn labels(&self, path: &str) -> Option<Labels> {
+    pub(crate) fn labels(&self, path: &str) -> Option<Labels> {
         let with_path = |pairs: Pairs| Labels::new(pairs.into_iter().chain([("id", path.to_owned())])).ok();
         let Some(id) = container_id(path) else { return with_path(Vec::new()) };
         let known = self.kubernetes(id).or_else(|| self.docker(id)).or_else(|| self.podman(id));

@@ -44,7 +44,7 @@ pub(super) struct Cgroups {
 
 impl Cgroups {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32, config: watch::Receiver<Config>) -> Cgroups {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32, config: watch::Receiver<Config>) -> Cgroups {
         Cgroups {
             root: root.clone(),
             interval_ms,

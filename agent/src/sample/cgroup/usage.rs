@@ -56,13 +56,13 @@ pub(super) struct DeviceIo {
 
 impl Hierarchy {
     /// Detects the version at `root`. In systemd's hybrid layout the controllers are in version 1.
-    pub fn at(root: &Path) -> Hierarchy {
+    pub(crate) fn at(root: &Path) -> Hierarchy {
         let is_unified = root.join("cgroup.controllers").try_exists().unwrap_or(false);
         Hierarchy { root: root.to_owned(), is_unified }
     }
 
     /// The directories to list. In version 1, systemd creates a unit's cgroup only for the controllers that it uses.
-    pub fn roots(&self) -> Vec<PathBuf> {
+    pub(crate) fn roots(&self) -> Vec<PathBuf> {
         match self.is_unified {
             true => vec![self.root.clone()],
             false => ["cpuacct", "memory", "pids"].map(|name| self.root.join(name)).into(),
@@ -70,7 +70,7 @@ impl Hierarchy {
     }
 
     /// Reads the cgroup `id`.
-    pub fn usage(&self, id: &str, buffer: &mut Vec<u8>) -> Usage {
+    pub(crate) fn usage(&self, id: &str, buffer: &mut Vec<u8>) -> Usage {
         let mut files = Files { root: &self.root, id: id.trim_start_matches('/'), directory: None, buffer };
         let mut usage = if self.is_unified { version_2(&mut files) } else { version_1(&mut files) };
         usage.threads = files.number("pids.current");

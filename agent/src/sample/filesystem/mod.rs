@@ -73,12 +73,12 @@ struct Kernel;
 
 impl Filesystem {
     /// Reads below `root`, every `interval_ms`. All network mounts share the timeout `patience`.
-    pub fn new(root: &HostPaths, interval_ms: u32, patience: Duration) -> Filesystem {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32, patience: Duration) -> Filesystem {
         Filesystem::with(Arc::new(Kernel), root, (interval_ms, patience))
     }
 
     /// Selects mounts as configured.
-    pub fn filtered(mut self, config: &watch::Receiver<Config>) -> Filesystem {
+    pub(crate) fn filtered(mut self, config: &watch::Receiver<Config>) -> Filesystem {
         self.points.follow(config);
         self.types.follow(config);
         self

@@ -56,22 +56,22 @@ pub(super) struct Mount {
 
 impl Mount {
     /// A key that identifies the mount.
-    pub fn key(&self) -> Vec<u8> {
+    pub(crate) fn key(&self) -> Vec<u8> {
         [&self.device[..], &self.point, &self.kind].join(&b'\n')
     }
 
     /// Whether `statvfs` on it can block indefinitely.
-    pub fn is_remote(&self) -> bool {
+    pub(crate) fn is_remote(&self) -> bool {
         is_remote(std::str::from_utf8(&self.kind).unwrap_or_default())
     }
 
     /// The host in `host:/export` or `//host/share`; otherwise the whole device.
-    pub fn server(&self) -> &[u8] {
+    pub(crate) fn server(&self) -> &[u8] {
         let device = self.device.strip_prefix(b"//").unwrap_or(&self.device);
         device.split(|b| *b == b'/').next().filter(|host| !host.is_empty()).unwrap_or(device)
     }
 
-    pub fn priority(&self) -> Priority {
+    pub(crate) fn priority(&self) -> Priority {
         let point = String::from_utf8_lossy(&self.point);
         let is_guest = GUEST_DIRECTORIES.iter().any(|directory| point.contains(directory));
         let is_block = self.device.starts_with(b"/dev/") && !self.device.starts_with(b"/dev/loop");

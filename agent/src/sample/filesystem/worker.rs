@@ -69,12 +69,12 @@ struct State {
 
 impl Workers {
     /// Creates a pool without threads.
-    pub fn new(kernel: Arc<dyn Statvfs>) -> Workers {
+    pub(crate) fn new(kernel: Arc<dyn Statvfs>) -> Workers {
         Workers { kernel, shared: Arc::default() }
     }
 
     /// Starts a round of calls, except on mounts whose previous call is still running.
-    pub fn start(&self, calls: impl Iterator<Item = Call>) {
+    pub(crate) fn start(&self, calls: impl Iterator<Item = Call>) {
         let mut state = self.state();
         let queue = calls.filter(|call| !state.running.contains(&call.key)).collect();
         state.queue = queue;
@@ -93,7 +93,7 @@ impl Workers {
     }
 
     /// Ends the round, and returns the results by mount that arrive within `patience`.
-    pub fn finish(&self, patience: Duration) -> HashMap<Vec<u8>, Answer> {
+    pub(crate) fn finish(&self, patience: Duration) -> HashMap<Vec<u8>, Answer> {
         let waited =
             self.shared.1.wait_timeout_while(self.state(), patience, |state| !state.awaited.is_empty());
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
@@ -104,7 +104,7 @@ impl Workers {
 
     /// How many calls are running.
     #[cfg(test)]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.state().running.len()
     }
 

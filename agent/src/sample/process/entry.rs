@@ -48,7 +48,7 @@ pub(super) struct Units {
 
 impl Units {
     /// The units of the running kernel.
-    pub fn of_kernel() -> Units {
+    pub(crate) fn of_kernel() -> Units {
         Units {
             ticks_per_second: rustix::param::clock_ticks_per_second().max(1),
             page_bytes: rustix::param::page_size() as u64,
@@ -56,19 +56,19 @@ impl Units {
     }
 
     /// Converts ticks to centiseconds.
-    pub fn centis(self, ticks: u64) -> u64 {
+    pub(crate) fn centis(self, ticks: u64) -> u64 {
         ticks.saturating_mul(100) / self.ticks_per_second
     }
 
     /// Ticks since boot at a moment.
-    pub fn ticks(self, at: BootTime) -> u64 {
+    pub(crate) fn ticks(self, at: BootTime) -> u64 {
         (at.0 / 1_000_000).saturating_mul(self.ticks_per_second) / 1000
     }
 }
 
 impl Process {
     /// Creates an entry without a reading.
-    pub fn new(pid: u32) -> Process {
+    pub(crate) fn new(pid: u32) -> Process {
         Process {
             pid,
             name: "".into(),
@@ -86,7 +86,7 @@ impl Process {
     }
 
     /// Applies a reading. Returns whether it is the first, or the process used CPU time since the last.
-    pub fn update(&mut self, name: &[u8], stat: Stat, (last, watch): (Option<u64>, &Watch)) -> bool {
+    pub(crate) fn update(&mut self, name: &[u8], stat: Stat, (last, watch): (Option<u64>, &Watch)) -> bool {
         let is_new = self.round == 0 || self.stat.start_ticks != stat.start_ticks;
         if is_new {
             self.io = Traffic::Unread;
@@ -108,7 +108,7 @@ impl Process {
     }
 
     /// The reading to pass to the groups.
-    pub fn reading(&self, units: Units) -> Reading<'_> {
+    pub(crate) fn reading(&self, units: Units) -> Reading<'_> {
         let (stat, start_centis) = (&self.stat, units.centis(self.stat.start_ticks));
         let (io, with_io) = match self.io {
             Traffic::Known(io) => (io, 1),

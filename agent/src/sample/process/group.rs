@@ -99,7 +99,7 @@ struct Known {
 
 impl Groups {
     /// Starts with only the watched groups, since a watched program that is not running is worth reporting.
-    pub fn new(config: ProcessConfig) -> Groups {
+    pub(crate) fn new(config: ProcessConfig) -> Groups {
         let watch = Watch::parse(&config.watch).unwrap_or_default();
         let watched = || Group { is_series: true, is_watched: true, ..Group::default() };
         Groups {
@@ -115,12 +115,12 @@ impl Groups {
     }
 
     /// Total CPU time attributed to processes so far, in centiseconds.
-    pub fn attributed_centis(&self) -> u64 {
+    pub(crate) fn attributed_centis(&self) -> u64 {
         self.attributed_centis
     }
 
     /// Applies one round: all processes that exist at `now_ms` since boot.
-    pub fn round<'a>(&mut self, now_ms: u64, readings: impl Iterator<Item = Reading<'a>>) {
+    pub(crate) fn round<'a>(&mut self, now_ms: u64, readings: impl Iterator<Item = Reading<'a>>) {
         self.round += 1;
         self.groups.values_mut().chain([&mut self.other]).for_each(Group::begin);
         for reading in readings {
@@ -135,7 +135,7 @@ impl Groups {
     }
 
     /// The groups with their own series, by name, and `other`.
-    pub fn series(&self) -> impl Iterator<Item = (&str, &Group)> {
+    pub(crate) fn series(&self) -> impl Iterator<Item = (&str, &Group)> {
         let own =
             self.groups.iter().filter(|(_, group)| group.is_series).map(|(name, group)| (&**name, group));
         own.chain([(OTHER, &self.other)])

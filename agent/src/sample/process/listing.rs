@@ -75,7 +75,7 @@ impl Scope {
 
 impl Listing {
     /// Creates an empty listing of `root`/proc.
-    pub fn new(root: &HostPaths) -> Listing {
+    pub(crate) fn new(root: &HostPaths) -> Listing {
         Listing {
             root: root.procfs.clone(),
             directory: None,
@@ -89,17 +89,17 @@ impl Listing {
     }
 
     /// The directory, after a successful refresh.
-    pub fn directory(&self) -> Option<&OwnedFd> {
+    pub(crate) fn directory(&self) -> Option<&OwnedFd> {
         self.directory.as_ref()
     }
 
     /// The listed PIDs.
-    pub fn pids(&self) -> impl Iterator<Item = u32> {
+    pub(crate) fn pids(&self) -> impl Iterator<Item = u32> {
         self.entries.iter().map(|entry| entry.pid)
     }
 
     /// Updates the PIDs. `forks` is the current `processes` counter of `/proc/stat`, if known.
-    pub fn refresh(&mut self, forks: Option<u64>) -> Result<(), Errno> {
+    pub(crate) fn refresh(&mut self, forks: Option<u64>) -> Result<(), Errno> {
         // Both are restored only on success, so a failure leads to a full listing of a reopened directory.
         let before = self.counters.take();
         let directory = match self.directory.take() {

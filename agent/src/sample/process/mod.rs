@@ -89,7 +89,7 @@ const KIB: u64 = 1024;
 
 impl Process {
     /// Reads below `root`, every `interval_ms`.
-    pub fn new(root: &HostPaths, interval_ms: u32, config: &ProcessConfig) -> Process {
+    pub(crate) fn new(root: &HostPaths, interval_ms: u32, config: &ProcessConfig) -> Process {
         Process {
             root: root.clone(),
             interval_ms,

@@ -49,7 +49,7 @@ struct Budget {
 
 impl Table {
     /// Creates an empty table for `root`/proc.
-    pub fn new(root: &HostPaths, config: &ProcessConfig) -> Table {
+    pub(crate) fn new(root: &HostPaths, config: &ProcessConfig) -> Table {
         // Leave half of the agent's descriptor limit for other uses.
         let allowed = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
         let half = allowed.map_or(usize::MAX, |most| usize::try_from(most / 2).unwrap_or(usize::MAX));
@@ -73,7 +73,7 @@ impl Table {
     /// # Errors
     /// `/proc` cannot be listed, or no process could be parsed. A process that exits meanwhile or is not readable is
     /// skipped. One that cannot be parsed is skipped and counted.
-    pub fn refresh(&mut self, now: BootTime, forks: Option<u64>) -> Result<(), SampleError> {
+    pub(crate) fn refresh(&mut self, now: BootTime, forks: Option<u64>) -> Result<(), SampleError> {
         self.round += 1;
         self.listing.refresh(forks).map_err(|error| SampleError::read(&self.root, error))?;
         self.follow_listing();
@@ -102,22 +102,22 @@ impl Table {
     }
 
     /// The processes of the last round, by PID.
-    pub fn processes(&self) -> impl Iterator<Item = &Process> {
+    pub(crate) fn processes(&self) -> impl Iterator<Item = &Process> {
         self.processes.iter()
     }
 
     /// Total readings skipped because they could not be parsed.
-    pub fn unread(&self) -> u64 {
+    pub(crate) fn unread(&self) -> u64 {
         self.unread
     }
 
     /// The kernel's units.
-    pub fn units(&self) -> Units {
+    pub(crate) fn units(&self) -> Units {
         self.units
     }
 
     /// The `/proc` directory.
-    pub fn root(&self) -> &Path {
+    pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 

@@ -27,7 +27,7 @@ struct Balance {
 
 impl Unattributed {
     /// Reads below `root`. With `whole_life`, usage counts from boot instead of from the first round.
-    pub fn new(root: &HostPaths, whole_life: bool) -> Unattributed {
+    pub(crate) fn new(root: &HostPaths, whole_life: bool) -> Unattributed {
         let balance = Balance { busy: whole_life.then_some(0), ..Balance::default() };
         Unattributed { file: File::new(root, "proc/stat"), balance, forks: None }
     }
@@ -36,7 +36,7 @@ impl Unattributed {
     ///
     /// # Errors
     /// The file cannot be read or has no aggregate `cpu` line.
-    pub fn busy_centis(&mut self, ticks_per_second: u64) -> Result<u64, SampleError> {
+    pub(crate) fn busy_centis(&mut self, ticks_per_second: u64) -> Result<u64, SampleError> {
         self.forks = None;
         let (path, bytes) = self.file.read()?;
         // From the end, which avoids the long `intr` line.
@@ -65,12 +65,12 @@ impl Unattributed {
     }
 
     /// Forks since boot, from the same read as the last [`Unattributed::busy_centis`].
-    pub fn forks(&self) -> Option<u64> {
+    pub(crate) fn forks(&self) -> Option<u64> {
         self.forks
     }
 
     /// Applies a round's totals for the host and for all processes, and returns the counter.
-    pub fn advance(&mut self, busy_centis: u64, attributed_centis: u64) -> u64 {
+    pub(crate) fn advance(&mut self, busy_centis: u64, attributed_centis: u64) -> u64 {
         self.balance.advance(busy_centis, attributed_centis)
     }
 }

@@ -13,7 +13,7 @@ pub(super) struct Users(HashMap<u32, String>);
 
 impl Users {
     /// Those known below `root`; none if the file cannot be read.
-    pub fn load(root: &HostPaths) -> Users {
+    pub(crate) fn load(root: &HostPaths) -> Users {
         let mut text = Vec::new();
         let read = std::fs::File::open(root.join("etc/passwd"))
             .and_then(|file| file.take(PASSWD_BYTES_MAX).read_to_end(&mut text));
@@ -22,7 +22,7 @@ impl Users {
 
     /// A process's owner by name or UID; empty if it has exited. Uses the owner of its directory in `proc`, which is
     /// the effective user even when the files inside have another owner.
-    pub fn of_process(&self, proc: &Path, pid: u32) -> String {
+    pub(crate) fn of_process(&self, proc: &Path, pid: u32) -> String {
         match statat(CWD, proc.join(pid.to_string()), AtFlags::empty()) {
             Ok(entry) => self.0.get(&entry.st_uid).cloned().unwrap_or_else(|| entry.st_uid.to_string()),
             Err(_) => String::new(),

@@ -27,7 +27,7 @@ impl Watch {
     ///
     /// # Errors
     /// The first invalid entry, and the reason.
-    pub fn parse(entries: &[String]) -> Result<Watch, (String, String)> {
+    pub(crate) fn parse(entries: &[String]) -> Result<Watch, (String, String)> {
         if entries.len() > ENTRIES_MAX {
             return Err((
                 entries[ENTRIES_MAX].clone(),
@@ -41,12 +41,12 @@ impl Watch {
     }
 
     /// The groups, in the order of the configuration.
-    pub fn groups(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|entry| &*entry.group)
     }
 
     /// The group of the first entry that matches a program's name.
-    pub fn group_of(&self, name: &str) -> Option<&str> {
+    pub(crate) fn group_of(&self, name: &str) -> Option<&str> {
         let fits = |entry: &&Entry| match &entry.pattern {
             Some(pattern) => pattern.is_match(name),
             None => *entry.group == *name,

@@ -25,19 +25,24 @@ pub(super) struct Output<'a> {
 }
 
 impl<'a> Output<'a> {
-    pub fn new(slots: &'a mut Slots, sink: &'a mut Sink) -> Output<'a> {
+    pub(crate) fn new(slots: &'a mut Slots, sink: &'a mut Sink) -> Output<'a> {
         Output { slots, sink }
     }
 
     /// Sets a value in the metric's unit. Does nothing for `None`.
-    pub fn set(&mut self, def: &'static MetricDef, labels: &Pairs<'_>, value: impl Into<Option<f64>>) {
+    pub(crate) fn set(&mut self, def: &'static MetricDef, labels: &Pairs<'_>, value: impl Into<Option<f64>>) {
         if let Some(value) = value.into().filter(|value| value.is_finite()) {
             self.set_cell(def, labels, def.form.cell(value));
         }
     }
 
     /// Sets a value in the kernel's unit, which is the unit of the metric's cells. Does nothing for `None`.
-    pub fn set_cell(&mut self, def: &'static MetricDef, labels: &Pairs<'_>, cell: impl Into<Option<i64>>) {
+    pub(crate) fn set_cell(
+        &mut self,
+        def: &'static MetricDef,
+        labels: &Pairs<'_>,
+        cell: impl Into<Option<i64>>,
+    ) {
         let Some(cell) = cell.into() else { return };
         let Slots { by_key, key, .. } = &mut *self.slots;
         key.clear();
@@ -54,14 +59,25 @@ impl<'a> Output<'a> {
     }
 
     /// Sets one metric from each of a directory's files that holds a number.
-    pub fn files(&mut self, directory: &Path, files: &[(&str, &'static MetricDef)], labels: &Pairs<'_>) {
+    pub(crate) fn files(
+        &mut self,
+        directory: &Path,
+        files: &[(&str, &'static MetricDef)],
+        labels: &Pairs<'_>,
+    ) {
         for (file, def) in files {
             self.set_cell(def, labels, number(directory, file));
         }
     }
 
     /// Sets an info metric, adding a label for each of `files`, given as label and file name.
-    pub fn info(&mut self, def: &'static MetricDef, labels: &Pairs<'_>, directory: &Path, files: &Pairs<'_>) {
+    pub(crate) fn info(
+        &mut self,
+        def: &'static MetricDef,
+        labels: &Pairs<'_>,
+        directory: &Path,
+        files: &Pairs<'_>,
+    ) {
         let values: Vec<String> = files.iter().map(|(_, file)| text(directory, file)).collect();
         let added = files.iter().zip(&values).map(|((label, _), value)| (*label, value.as_str()));
         let all: Vec<(&str, &str)> = labels.iter().copied().chain(added).collect();
@@ -69,26 +85,32 @@ impl<'a> Output<'a> {
     }
 
     /// Sets one series for each of `states`: 1 for `current`, 0 for the others.
-    pub fn states(&mut self, def: &'static MetricDef, object: (&str, &str), states: &[&str], current: &str) {
+    pub(crate) fn states(
+        &mut self,
+        def: &'static MetricDef,
+        object: (&str, &str),
+        states: &[&str],
+        current: &str,
+    ) {
         for state in states {
             self.set_cell(def, &[object, ("state", state)], i64::from(state.eq_ignore_ascii_case(current)));
         }
     }
 
     /// Counts series that a limit excludes.
-    pub fn refuse(&mut self, series: usize) {
+    pub(crate) fn refuse(&mut self, series: usize) {
         self.sink.refuse(series as u64);
     }
 
     /// Logs a warning, unless this collector has logged one before.
-    pub fn warn_once(&mut self, message: std::fmt::Arguments<'_>) {
+    pub(crate) fn warn_once(&mut self, message: std::fmt::Arguments<'_>) {
         if !std::mem::replace(&mut self.slots.has_warned, true) {
             tracing::warn!("{message}");
         }
     }
 
     /// Ends the run, retiring the series that were not set.
-    pub fn finish(self) {
+    pub(crate) fn finish(self) {
         self.slots.by_key.finish(|slot| self.sink.retire(slot));
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Systemd {
 
 impl Systemd {
     /// Uses the system bus below `root`, every `interval_ms`.
-    pub fn new(
+    pub(crate) fn new(
         root: &HostPaths,
         interval_ms: u32,
         patience: Duration,

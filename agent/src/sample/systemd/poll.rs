@@ -45,7 +45,7 @@ pub(super) struct Poller {
 }
 
 impl Poller {
-    pub fn start(socket: PathBuf, config: watch::Receiver<Config>) -> std::io::Result<Poller> {
+    pub(crate) fn start(socket: PathBuf, config: watch::Receiver<Config>) -> std::io::Result<Poller> {
         let ((requests, requested), (answers, results)) = (sync_channel(1), sync_channel(1));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let run = move || {

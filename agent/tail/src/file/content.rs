@@ -23,7 +23,7 @@ pub(super) enum Compression {
 }
 
 impl Compression {
-    pub fn of(path: &Path) -> Compression {
+    pub(crate) fn of(path: &Path) -> Compression {
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("gz") => Compression::Gzip,
             Some("zst") => Compression::Zstd,
@@ -52,7 +52,7 @@ pub(super) struct Stat {
 }
 
 impl Stat {
-    pub fn of(metadata: &Metadata) -> Stat {
+    pub(crate) fn of(metadata: &Metadata) -> Stat {
         let nanoseconds = |time: io::Result<SystemTime>| {
             let since_epoch = time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             since_epoch.and_then(|span| i64::try_from(span.as_nanos()).ok()).unwrap_or(0)
@@ -76,11 +76,11 @@ impl Stat {
 pub(super) struct Checksum(pub usize, u32);
 
 impl Checksum {
-    pub fn of(bytes: &[u8]) -> Checksum {
+    pub(crate) fn of(bytes: &[u8]) -> Checksum {
         Checksum(bytes.len(), crc32c::crc32c(bytes))
     }
 
-    pub fn is_prefix_of(self, bytes: &[u8]) -> bool {
+    pub(crate) fn is_prefix_of(self, bytes: &[u8]) -> bool {
         bytes.get(..self.0).is_some_and(|prefix| Checksum::of(prefix) == self)
     }
 }
@@ -100,26 +100,26 @@ pub(super) struct Fingerprint {
 }
 
 impl Fingerprint {
-    pub fn of(Head { start, bytes }: &Head) -> Fingerprint {
+    pub(crate) fn of(Head { start, bytes }: &Head) -> Fingerprint {
         let first_line = bytes.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
         Fingerprint { start: *start, head: Checksum::of(bytes), first_line: Checksum::of(first_line) }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.head.0 == 0
     }
 
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.head.0 == HEAD_BYTES
     }
 
     /// Whether a file still starts as it did.
-    pub fn is_kept_in(&self, head: &Head) -> bool {
+    pub(crate) fn is_kept_in(&self, head: &Head) -> bool {
         self.is_empty() || self.start == head.start && self.head.is_prefix_of(&head.bytes)
     }
 
     /// Whether a file starts like a copy, which may have been made when the original was shorter.
-    pub fn is_copied_in(&self, head: &Head) -> bool {
+    pub(crate) fn is_copied_in(&self, head: &Head) -> bool {
         let checksum = if head.bytes.len() < self.head.0 { self.first_line } else { self.head };
         !self.is_empty() && self.start == head.start && checksum.is_prefix_of(&head.bytes)
     }
@@ -150,22 +150,22 @@ impl Read for ReadAt {
 
 impl Content {
     /// Opens a file. If the path no longer leads to `id`, it counts as missing.
-    pub fn open(path: &Path, id: FileId) -> io::Result<Content> {
+    pub(crate) fn open(path: &Path, id: FileId) -> io::Result<Content> {
         let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
         let file = Arc::new(File::from(rustix::fs::open(path, flags, Mode::empty())?));
         let content = Content { file, compression: Compression::of(path), decoder: None };
         if content.stat()?.id == id { Ok(content) } else { Err(io::ErrorKind::NotFound.into()) }
     }
 
-    pub fn is_compressed(&self) -> bool {
+    pub(crate) fn is_compressed(&self) -> bool {
         self.compression != Compression::None
     }
 
-    pub fn stat(&self) -> io::Result<Stat> {
+    pub(crate) fn stat(&self) -> io::Result<Stat> {
         Ok(Stat::of(&self.file.metadata()?))
     }
 
-    pub fn head(&self) -> io::Result<Head> {
+    pub(crate) fn head(&self) -> io::Result<Head> {
         let mut start = match self.is_compressed() {
             true => 0,
             false => match rustix::fs::seek(&*self.file, rustix::fs::SeekFrom::Data(0)) {
@@ -190,7 +190,7 @@ impl Content {
     }
 
     /// Replaces `buffer` with up to `bytes` from `offset`. `false` means that the call has to be repeated.
-    pub fn read(&mut self, offset: u64, bytes: usize, buffer: &mut Vec<u8>) -> io::Result<bool> {
+    pub(crate) fn read(&mut self, offset: u64, bytes: usize, buffer: &mut Vec<u8>) -> io::Result<bool> {
         buffer.clear();
         if !self.is_compressed() {
             return self.reader(offset)?.take(bytes as u64).read_to_end(buffer).map(|_| true);

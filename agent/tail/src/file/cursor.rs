@@ -88,7 +88,7 @@ pub(super) struct Cursor {
 
 impl Cursor {
     /// Notes where a scan found the file.
-    pub fn locate(&mut self, found: &Found, now: Now) {
+    pub(crate) fn locate(&mut self, found: &Found, now: Now) {
         (self.path, self.lost) = (Some(found.path.clone()), None);
         (self.is_current, self.is_compressed) = (found.is_current, found.is_compressed);
         (self.position.file, self.position.is_declared_lost) = (Some(found.stat.id), false);
@@ -103,18 +103,18 @@ impl Cursor {
         }
     }
 
-    pub fn unread_bytes(&self) -> u64 {
+    pub(crate) fn unread_bytes(&self) -> u64 {
         let is_readable =
             self.lost.is_none() && !self.position.is_finished && !self.position.fingerprint.is_empty();
         if is_readable { self.stat.size.saturating_sub(self.position.offset) } else { 0 }
     }
 
-    pub fn is_at_end(&self) -> bool {
+    pub(crate) fn is_at_end(&self) -> bool {
         self.position.is_finished || !self.is_compressed && self.unread_bytes() == 0
     }
 
     /// Opens the file if it has changed, and returns whether it still holds this generation.
-    pub fn verify(&mut self, now: Now) -> io::Result<bool> {
+    pub(crate) fn verify(&mut self, now: Now) -> io::Result<bool> {
         if let Some(content) = &self.content {
             self.observe(content.stat()?, now);
         }
@@ -136,7 +136,7 @@ impl Cursor {
     }
 
     /// Whether another file holds this generation, or an earlier state of it.
-    pub fn is_copied_in(&self, content: &mut Content, head: &Head) -> io::Result<bool> {
+    pub(crate) fn is_copied_in(&self, content: &mut Content, head: &Head) -> io::Result<bool> {
         // The tail of a compressed file is compared when it is reached.
         Ok(self.position.fingerprint.is_copied_in(head)
             && (content.is_compressed()
@@ -145,7 +145,7 @@ impl Cursor {
     }
 
     /// Continues in another file.
-    pub fn move_to(&mut self, found: &Found, content: Content, head: &Head, now: Now) {
+    pub(crate) fn move_to(&mut self, found: &Found, content: Content, head: &Head, now: Now) {
         self.locate(found, now);
         let position = &mut self.position;
         (position.fingerprint, position.was_truncated) = (Fingerprint::of(head), false);
@@ -158,7 +158,7 @@ impl Cursor {
     }
 
     /// Reads the next chunk. The caller has just verified the file.
-    pub fn read(
+    pub(crate) fn read(
         &mut self,
         settings: &FileSettings,
         buffer: &mut Vec<u8>,

@@ -23,7 +23,7 @@ pub(crate) struct Glob {
 }
 
 impl Glob {
-    pub fn new(text: &str) -> Result<Glob, String> {
+    pub(crate) fn new(text: &str) -> Result<Glob, String> {
         let invalid = |cause: &str| format!("{text:?} {cause}");
         if !text.starts_with('/') {
             return Err(invalid("is not an absolute path"));
@@ -46,16 +46,16 @@ impl Glob {
         Ok(Glob { whole: pattern(&format!("/{}", names.join("/")))?, parts })
     }
 
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         self.whole.as_str()
     }
 
-    pub fn matches(&self, path: &str) -> bool {
+    pub(crate) fn matches(&self, path: &str) -> bool {
         self.whole.matches_with(path, OPTIONS)
     }
 
     /// The regular files that match. Pipes and devices are skipped, because opening one can block.
-    pub fn expand(&self, problems: &mut Vec<Problem>) -> Vec<PathBuf> {
+    pub(crate) fn expand(&self, problems: &mut Vec<Problem>) -> Vec<PathBuf> {
         let (mut files, mut stack) = (Vec::new(), vec![(PathBuf::from("/"), self.parts.as_slice())]);
         while let Some((path, parts)) = stack.pop() {
             let entries = || path.read_dir()?.collect::<io::Result<Vec<_>>>();

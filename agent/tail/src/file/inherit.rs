@@ -30,7 +30,7 @@ pub(super) struct LastTime {
 
 impl LastTime {
     /// A line's own time, or the one that it inherits. `None` stands for the time of reading.
-    pub fn time_of(&mut self, text: &str, own_ns: Option<i64>, reading: Reading) -> Option<i64> {
+    pub(crate) fn time_of(&mut self, text: &str, own_ns: Option<i64>, reading: Reading) -> Option<i64> {
         if own_ns.is_some() {
             *self = LastTime {
                 at_ns: own_ns,

@@ -57,7 +57,7 @@ pub(crate) struct FileSource {
 }
 
 impl FileSource {
-    pub fn new(settings: FileSettings, positions: &Positions) -> FileSource {
+    pub(crate) fn new(settings: FileSettings, positions: &Positions) -> FileSource {
         let prefix = key(&settings, "");
         let restore = |(key, value): (&String, &serde_json::Value)| {
             let id = key.strip_prefix(&prefix)?.parse().ok()?;
@@ -84,21 +84,21 @@ impl FileSource {
         source
     }
 
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.settings.name
     }
 
-    pub fn is_enabled(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         !self.settings.globs.is_empty()
     }
 
-    pub fn disable(&mut self) {
+    pub(crate) fn disable(&mut self) {
         self.settings.globs.clear();
         self.select_cursors();
     }
 
     /// Applies new settings. Logs that are still configured keep their open files.
-    pub fn configure(&mut self, settings: FileSettings) {
+    pub(crate) fn configure(&mut self, settings: FileSettings) {
         self.settings = settings;
         self.warned.clear();
         self.select_cursors();
@@ -121,12 +121,12 @@ impl FileSource {
         self.scan_at = BootTime(0);
     }
 
-    pub fn unread_bytes(&self) -> u64 {
+    pub(crate) fn unread_bytes(&self) -> u64 {
         self.cursors.iter().map(Cursor::unread_bytes).sum()
     }
 
     /// Gives the logs their turns, until about one chunk is read. Returns whether more may be waiting.
-    pub fn read(&mut self, buffer: &mut Vec<u8>, sink: &mut Sink) -> bool {
+    pub(crate) fn read(&mut self, buffer: &mut Vec<u8>, sink: &mut Sink) -> bool {
         let logs = self.cursors.chunk_by(|one, other| one.position.log == other.position.log);
         let logs: Vec<_> =
             logs.scan(0, |end, log| Some(std::mem::replace(end, *end + log.len())..*end)).collect();

@@ -23,7 +23,7 @@ pub(super) struct RewriteDetector {
 
 impl RewriteDetector {
     /// Takes the state of a file that still holds what was read. Returns the start of a gap, if there is one.
-    pub fn observe(&mut self, stat: Stat, caught_up_ns: i64, now: BootTime) -> Option<i64> {
+    pub(crate) fn observe(&mut self, stat: Stat, caught_up_ns: i64, now: BootTime) -> Option<i64> {
         let from_ns = self.suspected.map_or(caught_up_ns.min(stat.changed_ns), |(_, from_ns)| from_ns);
         let seen =
             RewriteDetector { size: stat.size, modified_ns: stat.modified_ns, ..RewriteDetector::default() };

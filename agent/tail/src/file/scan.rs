@@ -24,7 +24,7 @@ const ABSENT_MAX: Duration = Duration::from_secs(3600);
 const PAUSE_NS_MAX: i64 = 60_000_000_000;
 
 impl FileSource {
-    pub fn scan(&mut self, sink: &mut Sink) {
+    pub(crate) fn scan(&mut self, sink: &mut Sink) {
         let (now, mut problems) = (sink.now, Vec::new());
         let known = self.since_ns.len();
         for glob in &self.settings.globs {

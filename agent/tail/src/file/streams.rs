@@ -21,7 +21,7 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    pub fn new(settings: &FileSettings, log: &str) -> Streams {
+    pub(crate) fn new(settings: &FileSettings, log: &str) -> Streams {
         let Some(excluded) = &settings.excluded_containers else {
             let shared = stream_labels(&settings.labels, &settings.name, &[("filename", log)]);
             return Streams { outputs: [Some(shared.clone()), None], shared, is_utf16: false };
@@ -42,12 +42,12 @@ impl Streams {
         }
     }
 
-    pub fn is_excluded(&self) -> bool {
+    pub(crate) fn is_excluded(&self) -> bool {
         self.outputs[0].is_none()
     }
 
     /// A function that adds a record to the sink and returns whether there is room for more.
-    pub fn emitter(
+    pub(crate) fn emitter(
         &mut self,
         settings: &FileSettings,
         sink: &mut Sink,

@@ -33,15 +33,15 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub fn at_ns(&self) -> Option<i64> {
+    pub(crate) fn at_ns(&self) -> Option<i64> {
         self.realtime_us.parse::<i64>().ok()?.checked_mul(1000)
     }
 
-    pub fn message(&self) -> Cow<'_, str> {
+    pub(crate) fn message(&self) -> Cow<'_, str> {
         text(&self.message)
     }
 
-    pub fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         text(&self.pid).parse() == Ok(std::process::id()) && self.syslog_identifier == "quorate-agent"
     }
 
@@ -52,7 +52,7 @@ impl Entry {
     }
 
     /// Everything on a service's standard output has the priority `info`, so there the text decides.
-    pub fn level(&self, message: &str) -> Level {
+    pub(crate) fn level(&self, message: &str) -> Level {
         let priority = text(&self.priority);
         let detected = Some(detect_level(message)).filter(|level| *level != Level::Unknown);
         let assigned = level_of_field(&priority);
@@ -60,7 +60,7 @@ impl Entry {
     }
 
     /// The stream, unless the unit is not collected.
-    pub fn labels(&self, settings: &JournalSettings) -> Option<Labels> {
+    pub(crate) fn labels(&self, settings: &JournalSettings) -> Option<Labels> {
         let (unit, identifier) = (self.unit(), text(&self.syslog_identifier));
         let name = if unit.is_empty() { &identifier } else { &unit };
         let is_named =
@@ -75,7 +75,7 @@ impl Entry {
         Some(stream_labels(&settings.labels, service.unwrap_or(JOURNAL), &[("unit", &label)]))
     }
 
-    pub fn metadata(&self) -> String {
+    pub(crate) fn metadata(&self) -> String {
         let unit = Some(self.unit()).filter(|unit| unit_label(unit) != *unit).unwrap_or_default();
         let mut encoded = String::new();
         for (name, value) in [

@@ -61,16 +61,16 @@ pub(crate) struct JournalSource {
 }
 
 impl JournalSource {
-    pub fn new(positions: &Positions) -> JournalSource {
+    pub(crate) fn new(positions: &Positions) -> JournalSource {
         let position = positions.get(JOURNAL).and_then(|value| serde::Deserialize::deserialize(value).ok());
         JournalSource { position: position.unwrap_or_default(), ..JournalSource::default() }
     }
 
-    pub fn is_enabled(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.settings.is_some()
     }
 
-    pub fn configure(&mut self, settings: Option<JournalSettings>) {
+    pub(crate) fn configure(&mut self, settings: Option<JournalSettings>) {
         let directory =
             |settings: &Option<JournalSettings>| settings.as_ref().map(|one| one.config.directory.clone());
         if directory(&self.settings) != directory(&settings) {
@@ -80,12 +80,12 @@ impl JournalSource {
     }
 
     /// Stops the child while reading is paused. It would skip deleted entries silently, which its successor detects.
-    pub fn pause(&mut self) {
+    pub(crate) fn pause(&mut self) {
         self.child = None;
     }
 
     /// Reads the entries that have arrived. Returns whether more may be waiting.
-    pub fn read(&mut self, sink: &mut Sink) -> bool {
+    pub(crate) fn read(&mut self, sink: &mut Sink) -> bool {
         let Some(settings) = self.settings.take() else { return false };
         let (now, lines) = (sink.now.boot, self.counts.lines);
         let is_new_window = now >= self.window_end;

@@ -32,7 +32,7 @@ pub(super) struct Journalctl {
 
 impl Journalctl {
     /// Starts the child. `from` is the option that selects the first entry.
-    pub fn start(directory: &Path, from: &str) -> Result<Journalctl, Problem> {
+    pub(crate) fn start(directory: &Path, from: &str) -> Result<Journalctl, Problem> {
         let start = || {
             let ((output, stdout), (errors, stderr)) = (UnixStream::pair()?, UnixStream::pair()?);
             output.set_read_timeout(Some(BACKLOG_WAIT))?;
@@ -69,7 +69,7 @@ impl Journalctl {
 
     /// Passes the lines that have arrived to `emit` until it returns `false`; `None` stands for one that is too long.
     /// Returns whether more may be waiting.
-    pub fn read(&mut self, mut emit: impl FnMut(Option<&[u8]>) -> bool) -> Result<bool, Problem> {
+    pub(crate) fn read(&mut self, mut emit: impl FnMut(Option<&[u8]>) -> bool) -> Result<bool, Problem> {
         let has_ended = memchr::memchr(b'\n', &self.buffer).is_none() && self.fill();
         let mut errors = Vec::new();
         (&self.errors).take(READ_BYTES).read_to_end(&mut errors).ok();

@@ -22,12 +22,12 @@ pub(crate) struct Redactor {
 }
 
 impl Redactor {
-    pub fn new(builtin: bool, patterns: Vec<Regex>) -> Redactor {
+    pub(crate) fn new(builtin: bool, patterns: Vec<Regex>) -> Redactor {
         Redactor { builtin: builtin.then(Finder::new).flatten(), patterns, ..Redactor::default() }
     }
 
     /// The text without secrets. `in_private_key` carries a PEM block over to the stream's next record.
-    pub fn redact<'a>(&'a mut self, text: &'a str, in_private_key: &mut bool) -> &'a str {
+    pub(crate) fn redact<'a>(&'a mut self, text: &'a str, in_private_key: &mut bool) -> &'a str {
         self.spans.clear();
         let is_json = text
             .trim_ascii_start()

@@ -20,11 +20,17 @@ pub(super) struct Finder {
 }
 
 impl Finder {
-    pub fn new() -> Option<Finder> {
+    pub(crate) fn new() -> Option<Finder> {
         Some(Finder { candidates: Regex::new(&format!("{NAMES}|{SHAPES}")).ok()?, lowercase: Vec::new() })
     }
 
-    pub fn find(&mut self, original: &[u8], is_json: bool, in_private_key: &mut bool, spans: &mut Vec<Span>) {
+    pub(crate) fn find(
+        &mut self,
+        original: &[u8],
+        is_json: bool,
+        in_private_key: &mut bool,
+        spans: &mut Vec<Span>,
+    ) {
         if *in_private_key {
             // The body may follow a prefix that the logger adds to each line.
             let line = original.trim_ascii_end();

@@ -37,13 +37,13 @@ pub struct BackfilledAlert {
 }
 
 /// A resolved alert that was detected late.
-pub fn past(past: &BackfilledAlert) -> Alert {
+pub(crate) fn past(past: &BackfilledAlert) -> Alert {
     let resolved = Some((past.ended, Ending::DetectedLate));
     Alert { state: AlertState::Resolved, resolved, ..new(&past.rule, &past.labels, past.began, &past.draft) }
 }
 
 /// A new pending alert.
-pub fn new(rule: &Arc<str>, labels: &LabelSet, began: WallTime, draft: &AlertContent) -> Alert {
+pub(crate) fn new(rule: &Arc<str>, labels: &LabelSet, began: WallTime, draft: &AlertContent) -> Alert {
     Alert {
         id: id(rule, labels, began),
         rule: rule.clone(),
@@ -62,13 +62,13 @@ pub fn new(rule: &Arc<str>, labels: &LabelSet, began: WallTime, draft: &AlertCon
 }
 
 /// The same alert with updated content.
-pub fn say(before: &Alert, draft: &AlertContent) -> Alert {
+pub(crate) fn say(before: &Alert, draft: &AlertContent) -> Alert {
     let AlertContent { labels, annotations, severity, value } = draft.clone();
     Alert { labels, annotations, severity, value, ..before.clone() }
 }
 
 /// Copies the lifecycle state into the alert.
-pub fn show(alert: &mut Alert, life: &Lifecycle, change: Option<Change>, now: WallTime) {
+pub(crate) fn show(alert: &mut Alert, life: &Lifecycle, change: Option<Change>, now: WallTime) {
     alert.state = life.state.unwrap_or(alert.state);
     alert.resolved = life.end_of_last();
     alert.is_stale = life.is_stale();

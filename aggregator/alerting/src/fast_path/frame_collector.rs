@@ -12,11 +12,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// are re-read from the store.
 const BUFFER_BYTES_MIN: usize = 64 << 10;
 /// See [`BUFFER_BYTES_MIN`].
-pub const BUFFER_FACTOR: usize = 4;
+pub(crate) const BUFFER_FACTOR: usize = 4;
 
 /// The values of several series at some timestamps.
 #[derive(Debug, Default)]
-pub struct Rows {
+pub(crate) struct Rows {
     /// The timestamps.
     pub times: Vec<i64>,
     /// Row by row, one per series; [`ABSENT`] if it has no sample.
@@ -25,11 +25,11 @@ pub struct Rows {
 
 /// Collects samples from one node's incoming frames.
 #[derive(Debug, Default)]
-pub struct FrameCollector(Mutex<State>);
+pub(crate) struct FrameCollector(Mutex<State>);
 
 /// The samples collected since the last evaluation.
 #[derive(Debug, Default)]
-pub struct CollectedRows {
+pub(crate) struct CollectedRows {
     /// New rows for each part of the plan.
     pub rows: Vec<Rows>,
     /// Their size in memory.
@@ -50,24 +50,24 @@ struct State {
 
 impl FrameCollector {
     /// Starts collecting the series in `plan` from frames with this layout.
-    pub fn begin(&self, plan: Arc<Plan>, shape: LayoutVersion) {
+    pub(crate) fn begin(&self, plan: Arc<Plan>, shape: LayoutVersion) {
         let rows = plan.parts.iter().map(|_| Rows::default()).collect();
         let collected = CollectedRows { rows, ..CollectedRows::default() };
         *self.state() = State { collected, plan, shape, held_bytes: 0 };
     }
 
     /// Accepts a new frame layout in which no needed column has moved.
-    pub fn accept(&self, shape: LayoutVersion) {
+    pub(crate) fn accept(&self, shape: LayoutVersion) {
         self.state().shape = shape;
     }
 
     /// Sets the buffer's limit for windows of this size.
-    pub fn set_limit(&self, held_bytes: usize) {
+    pub(crate) fn set_limit(&self, held_bytes: usize) {
         self.state().held_bytes = held_bytes;
     }
 
     /// Takes the samples collected since the last call.
-    pub fn take(&self) -> CollectedRows {
+    pub(crate) fn take(&self) -> CollectedRows {
         let collected = &mut self.state().collected;
         CollectedRows {
             rows: collected.rows.iter_mut().map(std::mem::take).collect(),

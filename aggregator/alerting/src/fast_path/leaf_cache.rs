@@ -26,7 +26,7 @@ const SEARCHED_LEAVES_MAX: usize = 8;
 
 /// What a leaf needs of each series.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Shape {
+pub(crate) struct Shape {
     retention: Retention,
     offset_ms: i64,
     /// `None` if the evaluator gets the samples.
@@ -35,19 +35,19 @@ pub struct Shape {
 
 impl Shape {
     /// The exclusive start and the inclusive end of its samples.
-    pub fn range(self, at_ms: i64) -> (i64, i64) {
+    pub(crate) fn range(self, at_ms: i64) -> (i64, i64) {
         (at_ms.saturating_sub(self.retention.back_ms), at_ms.saturating_sub(self.offset_ms))
     }
 }
 
 /// Identifies a selector in a parsed query, as long as that query exists.
-pub fn key(selection: &Selection) -> usize {
+pub(crate) fn key(selection: &Selection) -> usize {
     Arc::as_ptr(&selection.matchers).addr()
 }
 
 /// The leaves of a group's rules.
 #[derive(Debug, Default)]
-pub struct LeafCache {
+pub(crate) struct LeafCache {
     leaves: Vec<Leaf>,
     /// One for each leaf.
     terms: Vec<Term>,
@@ -81,7 +81,7 @@ struct Node {
 
 impl LeafCache {
     /// Finds the leaves of `rules`. `is_stored` says whether all samples of a metric come from the store.
-    pub fn new(rules: &[Arc<Rule>], is_stored: &dyn Fn(&str) -> bool, pool: &MemoryPool) -> LeafCache {
+    pub(crate) fn new(rules: &[Arc<Rule>], is_stored: &dyn Fn(&str) -> bool, pool: &MemoryPool) -> LeafCache {
         let mut cache = LeafCache { pool: pool.clone(), ..LeafCache::default() };
         let (mut places, mut by_name) = (HashMap::new(), HashMap::<_, Vec<usize>>::new());
         for (index, rule) in rules.iter().enumerate().filter(|(_, rule)| rule.logql.is_none()) {
@@ -119,7 +119,7 @@ impl LeafCache {
     }
 
     /// Collects the leaves of the rules that need them from now on. A threshold rule usually never does.
-    pub fn activate(&mut self, is_needed: impl Fn(usize) -> bool) {
+    pub(crate) fn activate(&mut self, is_needed: impl Fn(usize) -> bool) {
         let mut is_changed = false;
         for (term, leaf) in self.terms.iter_mut().zip(&self.leaves) {
             let is_active =
@@ -133,7 +133,7 @@ impl LeafCache {
     }
 
     /// Gathers the series of the active leaves; `None` after the deadline, or if the store does not support observers.
-    pub fn read(&mut self, scene: EvalContext<'_>, is_late: &dyn Fn() -> bool) -> Option<Prefetched> {
+    pub(crate) fn read(&mut self, scene: EvalContext<'_>, is_late: &dyn Fn() -> bool) -> Option<Prefetched> {
         let EvalContext { world, store, at_ms, .. } = scene;
         self.terms.iter().find(|term| term.is_active)?;
         // A window must not return samples that retention has deleted from the store.

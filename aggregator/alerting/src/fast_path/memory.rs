@@ -38,14 +38,14 @@ impl MemoryPool {
 
 /// A part of a pool, returned on drop.
 #[derive(Debug)]
-pub struct Reservation {
+pub(crate) struct Reservation {
     pool: MemoryPool,
     bytes: usize,
 }
 
 impl Reservation {
     /// Changes the size. Returns false, and changes nothing, if the pool has no room.
-    pub fn resize(&mut self, bytes: usize) -> bool {
+    pub(crate) fn resize(&mut self, bytes: usize) -> bool {
         let resized =
             |used: usize| Some(used - self.bytes + bytes).filter(|used| *used <= self.pool.bytes_max);
         let has_room = self.pool.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_ok();
@@ -56,7 +56,7 @@ impl Reservation {
     }
 
     /// Like `resize`, but never shrinks.
-    pub fn grow_to(&mut self, bytes: usize) -> bool {
+    pub(crate) fn grow_to(&mut self, bytes: usize) -> bool {
         bytes <= self.bytes || self.resize(bytes)
     }
 }

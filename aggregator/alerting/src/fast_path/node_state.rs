@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// One node's frame collector and sample windows.
 #[derive(Debug)]
-pub struct NodeState {
+pub(crate) struct NodeState {
     member: Member,
     collector: Arc<FrameCollector>,
     plan: Arc<Plan>,
@@ -29,7 +29,7 @@ pub struct NodeState {
 
 /// How a node's windows were brought up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Update {
+pub(crate) enum Update {
     /// The collected samples were appended.
     Appended,
     /// They were planned again and read from the store.
@@ -38,14 +38,14 @@ pub enum Update {
 
 impl NodeState {
     /// Creates empty state for a node.
-    pub fn new(member: Member) -> NodeState {
+    pub(crate) fn new(member: Member) -> NodeState {
         let (collector, plan, windows) = Default::default();
         NodeState { member, collector, plan, columns: 0, windows, revisions: None, at_ms: i64::MIN, bytes: 0 }
     }
 
     /// Appends the collected samples, or re-reads the store if they are incomplete. Returns `None` if the store does
     /// not support observers.
-    pub fn update(
+    pub(crate) fn update(
         &mut self,
         terms: &[Term],
         (member, store): (&Member, &dyn Select),
@@ -120,18 +120,18 @@ impl NodeState {
     }
 
     /// Its size in memory after the last update.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// The parts of its plan, with their windows.
-    pub fn parts(&self) -> impl Iterator<Item = (&Part, &SampleWindow)> {
+    pub(crate) fn parts(&self) -> impl Iterator<Item = (&Part, &SampleWindow)> {
         self.plan.parts.iter().zip(&self.windows)
     }
 }
 
 /// Drops the state of nodes that are no longer members.
-pub fn retain_members<T>(nodes: &mut HashMap<NodeId, T>, members: &[Member]) {
+pub(crate) fn retain_members<T>(nodes: &mut HashMap<NodeId, T>, members: &[Member]) {
     if members.iter().filter(|member| nodes.contains_key(&member.id)).count() < nodes.len() {
         let members: HashSet<NodeId> = members.iter().map(|member| member.id).collect();
         nodes.retain(|node, _| members.contains(node));

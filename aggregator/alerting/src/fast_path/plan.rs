@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 
 /// Which samples of a series are retained. Each variant also serves those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Keep {
+pub(crate) enum Keep {
     /// The newest samples.
     #[default]
     Newest,
@@ -22,7 +22,7 @@ pub enum Keep {
 
 /// The samples that are retained of a series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Retention {
+pub(crate) struct Retention {
     /// The range.
     pub back_ms: i64,
     /// Which samples of the range.
@@ -31,7 +31,7 @@ pub struct Retention {
 
 impl Retention {
     /// What a reduction needs.
-    pub fn of(reduction: SeriesReduction) -> Retention {
+    pub(crate) fn of(reduction: SeriesReduction) -> Retention {
         let keep = match reduction {
             SeriesReduction::Newest => Keep::Newest,
             SeriesReduction::Growth { is_counter: true, .. } => Keep::Counter,
@@ -41,14 +41,14 @@ impl Retention {
     }
 
     /// The retention that serves both.
-    pub fn union(self, other: Retention) -> Retention {
+    pub(crate) fn union(self, other: Retention) -> Retention {
         Retention { back_ms: self.back_ms.max(other.back_ms), keep: self.keep.max(other.keep) }
     }
 }
 
 /// A selector and the samples that are needed of its series.
 #[derive(Debug)]
-pub struct Term {
+pub(crate) struct Term {
     /// The selector.
     pub selector: Selector,
     /// The samples.
@@ -59,7 +59,7 @@ pub struct Term {
 
 /// A series in a sample window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Column {
+pub(crate) struct Column {
     /// The series.
     pub id: SeriesId,
     /// Its index and encoding in frames; `None` if the node no longer sends it.
@@ -68,7 +68,7 @@ pub struct Column {
 
 /// A column that a term selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pick {
+pub(crate) struct Pick {
     /// The term's index.
     pub term: usize,
     /// The column's index.
@@ -77,7 +77,7 @@ pub struct Pick {
 
 /// The series that share a sampling group and a retention, and so a sample window.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Part {
+pub(crate) struct Part {
     /// Their sampling group; `None` if the node no longer sends them.
     pub group: Option<GroupId>,
     /// Their retention.
@@ -90,14 +90,18 @@ pub struct Part {
 
 /// All series needed from a node.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// By retention.
     pub parts: Vec<Part>,
 }
 
 impl Plan {
     /// Plans for a node with the given frame layout.
-    pub fn new(terms: &[Term], (member, store): (&Member, &dyn Select), layout: &SessionLayout) -> Plan {
+    pub(crate) fn new(
+        terms: &[Term],
+        (member, store): (&Member, &dyn Select),
+        layout: &SessionLayout,
+    ) -> Plan {
         let mut selected = Vec::new();
         let mut retentions: HashMap<SeriesId, Retention> = HashMap::new();
         let is_needed = |(_, term): &(usize, &Term)| term.is_active && term.selector.may_match(member);
@@ -138,7 +142,7 @@ impl Plan {
     }
 
     /// Its size in memory.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let bytes = |part: &Part| size_of::<Part>() + size_of_val(&*part.columns) + size_of_val(&*part.picks);
         self.parts.iter().map(bytes).sum()
     }

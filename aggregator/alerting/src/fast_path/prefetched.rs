@@ -16,7 +16,7 @@ const BYTES_MAX: usize = 256 << 20;
 const LABELS_OVERHEAD: usize = 32;
 
 /// The approximate memory of a label set.
-pub fn label_bytes(labels: &LabelSet) -> usize {
+pub(crate) fn label_bytes(labels: &LabelSet) -> usize {
     labels.bytes() + LABELS_OVERHEAD
 }
 
@@ -45,7 +45,7 @@ struct LeafSeries {
 }
 
 /// Gathers the series of all leaves.
-pub struct Prefetcher<'a> {
+pub(crate) struct Prefetcher<'a> {
     leaves: Vec<LeafSeries>,
     at_ms: i64,
     bytes: usize,
@@ -54,7 +54,7 @@ pub struct Prefetcher<'a> {
 
 /// The series of a group's leaves at one evaluation. By default there are none, and rules read the store.
 #[derive(Debug, Default)]
-pub struct Prefetched {
+pub(crate) struct Prefetched {
     /// The leaf of each selector, by its [`key`].
     places: Arc<HashMap<usize, usize>>,
     leaves: Vec<LeafSeries>,
@@ -63,7 +63,7 @@ pub struct Prefetched {
 
 impl<'a> Prefetcher<'a> {
     /// Starts an evaluation of leaves, each with whether its series are gathered.
-    pub fn new(
+    pub(crate) fn new(
         leaves: impl Iterator<Item = (Shape, bool)>,
         at_ms: i64,
         is_late: &'a dyn Fn() -> bool,
@@ -76,17 +76,23 @@ impl<'a> Prefetcher<'a> {
     }
 
     /// Whether the deadline has passed.
-    pub fn is_late(&self) -> bool {
+    pub(crate) fn is_late(&self) -> bool {
         (self.is_late)()
     }
 
     /// The rows of a window that a leaf needs.
-    pub fn view<'w>(&self, leaf: usize, window: &'w SampleWindow) -> View<'w> {
+    pub(crate) fn view<'w>(&self, leaf: usize, window: &'w SampleWindow) -> View<'w> {
         window.view(self.leaves.get(leaf).map_or((0, 0), |leaf| leaf.shape.range(self.at_ms)))
     }
 
     /// Adds a column to a leaf. `is_kept` says whether its window stays in memory.
-    pub fn add(&mut self, leaf: usize, labels: &LabelSet, (view, column): (&View<'_>, usize), is_kept: bool) {
+    pub(crate) fn add(
+        &mut self,
+        leaf: usize,
+        labels: &LabelSet,
+        (view, column): (&View<'_>, usize),
+        is_kept: bool,
+    ) {
         let Some(leaf) = self.leaves.get_mut(leaf).filter(|_| view.has_samples(column)) else { return };
         leaf.uncached += if is_kept { 0 } else { view.rows() };
         let Some(found) = &mut leaf.found else { return };
@@ -108,18 +114,22 @@ impl<'a> Prefetcher<'a> {
     }
 
     /// Whether any series did not fit in memory.
-    pub fn has_uncached(&self) -> bool {
+    pub(crate) fn has_uncached(&self) -> bool {
         self.leaves.iter().any(|leaf| leaf.uncached > 0)
     }
 
     /// The leaves that have re-read more samples than a rule may. They are left to the evaluator, which enforces that.
-    pub fn oversized(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn oversized(&self) -> impl Iterator<Item = usize> {
         let all = self.leaves.iter().enumerate();
         all.filter(|(_, leaf)| leaf.uncached > LIMITS.samples_max).map(|(place, _)| place)
     }
 
     /// Sorts each leaf's series. `orders` has the result of the previous evaluation, which is usually still right.
-    pub fn finish(mut self, places: Arc<HashMap<usize, usize>>, orders: &mut [Arc<[usize]>]) -> Prefetched {
+    pub(crate) fn finish(
+        mut self,
+        places: Arc<HashMap<usize, usize>>,
+        orders: &mut [Arc<[usize]>],
+    ) -> Prefetched {
         for (leaf, order) in self.leaves.iter_mut().zip(orders) {
             let found = leaf.found.as_deref().unwrap_or_default();
             let labels = |place: &usize| found.get(*place).map(|one| &one.labels);
@@ -148,7 +158,7 @@ impl Prefetched {
     }
 
     /// The values of a selector's series, if it has a reduction.
-    pub fn values(&self, selection: &Selection) -> Option<Vec<(LabelSet, f64)>> {
+    pub(crate) fn values(&self, selection: &Selection) -> Option<Vec<(LabelSet, f64)>> {
         let (_, series) = self.series(selection).filter(|(shape, _)| shape.reduction.is_some())?;
         Some(series.filter(|one| !is_absent(one.value)).map(|one| (one.labels.clone(), one.value)).collect())
     }
@@ -157,7 +167,7 @@ impl Prefetched {
     ///
     /// # Errors
     /// They exceed the budget.
-    pub fn samples(
+    pub(crate) fn samples(
         &self,
         selection: &Selection,
         (from_ms, to_ms): (i64, i64),
@@ -182,7 +192,7 @@ impl Prefetched {
     }
 
     /// Adds the reduced series that may be inputs of a rule's results, or of its alerts with the `known` labels.
-    pub fn add_inputs(&self, (rule, known): (&Rule, &[LabelSet]), result: &mut EvalResult) {
+    pub(crate) fn add_inputs(&self, (rule, known): (&Rule, &[LabelSet]), result: &mut EvalResult) {
         let alerts = result.rows.iter().map(|(labels, _)| labels).chain(known);
         let nodes: HashSet<&str> = alerts.map(|labels| labels.get("node")).collect();
         if nodes.is_empty() {

@@ -15,7 +15,7 @@ type Page = [u8; PAGE_SERIES / BYTE_SERIES];
 
 /// What happens to the samples of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Interest {
+pub(crate) enum Interest {
     /// The next one reports the series as new, and makes it ignored.
     Unknown = 0,
     /// They are ignored.
@@ -26,11 +26,11 @@ pub enum Interest {
 
 /// Collects samples as a writer appends them.
 #[derive(Debug, Default)]
-pub struct SampleCollector(Mutex<State>);
+pub(crate) struct SampleCollector(Mutex<State>);
 
 /// What was collected since the last evaluation.
 #[derive(Debug, Default)]
-pub struct CollectedSamples {
+pub(crate) struct CollectedSamples {
     /// The samples of wanted series, in order of arrival.
     pub samples: Vec<UnframedSample>,
     /// The unknown series that got a sample.
@@ -49,28 +49,28 @@ struct State {
 
 impl SampleCollector {
     /// Starts again, with all series unknown.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         *self.state() = State::default();
     }
 
     /// Sets the interest in some series.
-    pub fn set(&self, series: impl Iterator<Item = SeriesId>, interest: Interest) {
+    pub(crate) fn set(&self, series: impl Iterator<Item = SeriesId>, interest: Interest) {
         let mut state = self.state();
         series.for_each(|id| state.set(id, interest));
     }
 
     /// Sets the buffer's limit for windows of this size.
-    pub fn set_limit(&self, held_bytes: usize) {
+    pub(crate) fn set_limit(&self, held_bytes: usize) {
         self.state().held_bytes = held_bytes;
     }
 
     /// Takes what was collected since the last call. After a loss, call [`SampleCollector::reset`].
-    pub fn take(&self) -> CollectedSamples {
+    pub(crate) fn take(&self) -> CollectedSamples {
         std::mem::take(&mut self.state().collected)
     }
 
     /// The memory of its interest table.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let pages = &self.state().pages;
         size_of_val(&**pages) + pages.iter().flatten().count() * size_of::<Page>()
     }

@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 
 /// A window of samples for series that are sampled together.
 #[derive(Debug)]
-pub struct SampleWindow {
+pub(crate) struct SampleWindow {
     retention: Retention,
     times: VecDeque<i64>,
     /// Row by row.
@@ -32,7 +32,7 @@ pub struct SampleWindow {
 
 /// The rows of a window in a time range.
 #[derive(Clone, Copy)]
-pub struct View<'a> {
+pub(crate) struct View<'a> {
     window: &'a SampleWindow,
     from: usize,
     to: usize,
@@ -42,7 +42,11 @@ pub struct View<'a> {
 
 impl SampleWindow {
     /// Builds a window for evaluations from `at_ms` on, from the stored samples of each column.
-    pub fn read(retention: Retention, lists: &[Vec<quorate_tsdb::Sample>], at_ms: i64) -> SampleWindow {
+    pub(crate) fn read(
+        retention: Retention,
+        lists: &[Vec<quorate_tsdb::Sample>],
+        at_ms: i64,
+    ) -> SampleWindow {
         let (times, values, odd) = (VecDeque::new(), VecDeque::new(), vec![0; lists.len()].into());
         let mut window = SampleWindow { retention, times, values, odd, odd_total: 0 };
         if retention.keep != Keep::Newest {
@@ -69,7 +73,7 @@ impl SampleWindow {
     }
 
     /// Appends a row for evaluations from `at_ms` on. Returns false, and ignores it, if it is no newer than the last.
-    pub fn push(&mut self, (row_ms, row): (i64, &[f64]), at_ms: i64) -> bool {
+    pub(crate) fn push(&mut self, (row_ms, row): (i64, &[f64]), at_ms: i64) -> bool {
         if self.times.back().is_some_and(|last| *last >= row_ms) {
             return false;
         }
@@ -97,7 +101,7 @@ impl SampleWindow {
     }
 
     /// Drops the rows that evaluations from `at_ms` on do not need.
-    pub fn expire(&mut self, at_ms: i64) {
+    pub(crate) fn expire(&mut self, at_ms: i64) {
         let start_ms = at_ms.saturating_sub(self.retention.back_ms);
         // An instant selector needs two rows: the newest for the value, and both for the interval.
         let is_behind = |window: &SampleWindow| {
@@ -130,18 +134,18 @@ impl SampleWindow {
     }
 
     /// Whether it has no rows.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.times.is_empty()
     }
 
     /// The memory that it points to.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let cells = self.times.capacity() + self.values.capacity();
         cells * size_of::<f64>() + size_of_val(&*self.odd)
     }
 
     /// The rows after `start_ms`, up to and including `end_ms`.
-    pub fn view(&self, (start_ms, end_ms): (i64, i64)) -> View<'_> {
+    pub(crate) fn view(&self, (start_ms, end_ms): (i64, i64)) -> View<'_> {
         let from = self.times.partition_point(|at_ms| *at_ms <= start_ms);
         let to = self.times.partition_point(|at_ms| *at_ms <= end_ms).max(from);
         let ends = self.times.get(from).zip(self.times.get(to.wrapping_sub(1)));
@@ -153,18 +157,18 @@ impl SampleWindow {
 
 impl View<'_> {
     /// The number of rows.
-    pub fn rows(&self) -> usize {
+    pub(crate) fn rows(&self) -> usize {
         self.to - self.from
     }
 
     /// Whether a column has a sample or a staleness marker.
-    pub fn has_samples(&self, column: usize) -> bool {
+    pub(crate) fn has_samples(&self, column: usize) -> bool {
         self.rows() > 0 && (self.is_regular(column) || self.samples(column).next_back().is_some())
     }
 
     /// A column's value under a reduction whose range is this view's.
     #[inline]
-    pub fn reduce(&self, column: usize, reduction: SeriesReduction) -> f64 {
+    pub(crate) fn reduce(&self, column: usize, reduction: SeriesReduction) -> f64 {
         match reduction {
             _ if self.rows() == 0 => ABSENT,
             SeriesReduction::Newest if self.is_regular(column) => self.value(self.to - 1, column),
@@ -177,7 +181,7 @@ impl View<'_> {
     }
 
     /// The age of a column's newest sample; see [`age`].
-    pub fn age(&self, column: usize) -> Option<f64> {
+    pub(crate) fn age(&self, column: usize) -> Option<f64> {
         let mut newest = self.samples(column).rev();
         match (newest.next()?, newest.next()) {
             (last, Some(before)) => age(&[before, last], self.end_ms),
@@ -186,7 +190,7 @@ impl View<'_> {
     }
 
     /// A column's samples.
-    pub fn to_vec(self, column: usize) -> Vec<Sample> {
+    pub(crate) fn to_vec(self, column: usize) -> Vec<Sample> {
         let mut samples = Vec::with_capacity(self.rows());
         samples.extend(self.samples(column));
         samples

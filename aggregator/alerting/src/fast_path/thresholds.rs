@@ -19,7 +19,7 @@ const BYTES_MAX: usize = 512 << 20;
 
 /// The threshold rules of a group.
 #[derive(Debug, Default)]
-pub struct Thresholds {
+pub(crate) struct Thresholds {
     /// In the order of their rules.
     thresholds: Vec<Threshold>,
     /// One for each threshold.
@@ -47,7 +47,7 @@ struct Node {
 
 impl Thresholds {
     /// Finds the rules that qualify. `is_stored` says whether all samples of a metric come from the store.
-    pub fn new(rules: &[Arc<Rule>], is_stored: &dyn Fn(&str) -> bool) -> Thresholds {
+    pub(crate) fn new(rules: &[Arc<Rule>], is_stored: &dyn Fn(&str) -> bool) -> Thresholds {
         let mut all = Thresholds::default();
         for (place, rule) in rules.iter().enumerate() {
             let queries = [(false, &rule.expr)].into_iter().chain(rule.recovery().map(|query| (true, query)));
@@ -75,12 +75,12 @@ impl Thresholds {
     }
 
     /// Whether any rule qualifies.
-    pub fn has_any(&self) -> bool {
+    pub(crate) fn has_any(&self) -> bool {
         self.is_plain.contains(&true)
     }
 
     /// For each rule, whether it qualifies and only nodes have the series that it selects.
-    pub fn is_prompt(&self, store: &dyn Select) -> Vec<bool> {
+    pub(crate) fn is_prompt(&self, store: &dyn Select) -> Vec<bool> {
         let mut is_prompt = self.is_plain.clone();
         for writer in owners(&[], store) {
             for (threshold, term) in self.thresholds.iter().zip(&self.terms) {
@@ -93,7 +93,11 @@ impl Thresholds {
     }
 
     /// Evaluates each rule; `None` for those that need the evaluator. `known` has the labels of each rule's alerts.
-    pub fn evaluate(&mut self, scene: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
+    pub(crate) fn evaluate(
+        &mut self,
+        scene: EvalContext<'_>,
+        known: &[Vec<LabelSet>],
+    ) -> Vec<Option<EvalResult>> {
         let mut results = self.empty_results(scene.store, known);
         if results.iter().all(Option::is_none) {
             self.nodes.clear();

@@ -24,7 +24,7 @@ const BATCH: usize = 256;
 
 /// One writer's collector and series.
 #[derive(Debug)]
-pub struct WriterState {
+pub(crate) struct WriterState {
     id: NodeId,
     collector: Arc<SampleCollector>,
     /// Sorted by ID.
@@ -50,13 +50,13 @@ struct Series {
 
 impl WriterState {
     /// Creates empty state for a writer.
-    pub fn new(id: NodeId, pool: &MemoryPool) -> WriterState {
+    pub(crate) fn new(id: NodeId, pool: &MemoryPool) -> WriterState {
         let (collector, series, at_ms, buffer_bytes) = Default::default();
         WriterState { id, collector, series, at_ms, buffer_bytes, memory: pool.reservation() }
     }
 
     /// Appends the collected samples and selects new series. Returns `None` if the store does not support observers.
-    pub fn update(&mut self, terms: &[Term], store: &dyn Select, at_ms: i64) -> Option<()> {
+    pub(crate) fn update(&mut self, terms: &[Term], store: &dyn Select, at_ms: i64) -> Option<()> {
         let collected = self.collector.take();
         self.buffer_bytes = size_of_val(&*collected.samples);
         if self.at_ms.replace(at_ms).is_none_or(|before| at_ms < before) || collected.is_lost {
@@ -119,7 +119,12 @@ impl WriterState {
     }
 
     /// Passes every series to `prefetcher`, and keeps those that fit in memory. Returns whether this state fits.
-    pub fn prefetch(&mut self, store: &dyn Select, at_ms: i64, prefetcher: &mut Prefetcher<'_>) -> bool {
+    pub(crate) fn prefetch(
+        &mut self,
+        store: &dyn Select,
+        at_ms: i64,
+        prefetcher: &mut Prefetcher<'_>,
+    ) -> bool {
         let (unread, mut ended) = (store.unread(), false);
         let mut bytes = self.collector.bytes() + self.buffer_bytes + size_of_val(&*self.series);
         for batch in self.series.chunks_mut(BATCH) {

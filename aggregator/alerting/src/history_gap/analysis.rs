@@ -7,7 +7,7 @@ use quorate_rules::{Kind, Rule};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The data that one selector reads.
-pub struct Read {
+pub(crate) struct Read {
     pub selection: Selection,
     /// The earliest time.
     pub from_ms: i64,
@@ -17,7 +17,7 @@ pub struct Read {
 
 /// What more data does to an expression. Up to `Growing`, it is monotonic: a result stays a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Shape {
+pub(crate) enum Shape {
     /// Nothing.
     Constant,
     /// It adds results, and changes none.
@@ -29,7 +29,7 @@ pub enum Shape {
 }
 
 /// The selectors of a rule's condition and recovery condition, at an evaluation time.
-pub fn reads(rule: &Rule, at_ms: i64) -> Vec<Read> {
+pub(crate) fn reads(rule: &Rule, at_ms: i64) -> Vec<Read> {
     let mut reads = Vec::new();
     for query in [&rule.expr].into_iter().chain(rule.recovery()) {
         // Each expression with the earliest time at which it is evaluated.
@@ -71,7 +71,7 @@ pub fn reads(rule: &Rule, at_ms: i64) -> Vec<Read> {
 }
 
 /// Whether a log rule is an alert on too many lines, which missing lines cannot fire.
-pub fn is_monotonic_log_alert(rule: &Rule) -> bool {
+pub(crate) fn is_monotonic_log_alert(rule: &Rule) -> bool {
     // In the outline, a selector stands for a range aggregation. Without `unwrap`, that counts lines or bytes.
     let counts = !["unwrap", "absent_over_time"].iter().any(|word| rule.text.contains(word));
     let shape = Shape::with_selectors(rule.expr.expr(), &|_| Shape::Growing);
@@ -80,7 +80,7 @@ pub fn is_monotonic_log_alert(rule: &Rule) -> bool {
 
 impl Shape {
     /// The shape of an expression. `is_current` says whether the latest values of a selection need no history.
-    pub fn of(expr: &Expr, is_current: &dyn Fn(&Selection) -> bool) -> Shape {
+    pub(crate) fn of(expr: &Expr, is_current: &dyn Fn(&Selection) -> bool) -> Shape {
         Shape::with_selectors(expr, &|expr| match expr {
             Expr::VectorSelector(selector)
                 if selector.offset.is_none()

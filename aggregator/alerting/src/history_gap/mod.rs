@@ -76,7 +76,7 @@ enum Strategy {
 }
 
 impl Incomplete {
-    pub fn of(error: &Error) -> Option<&Incomplete> {
+    pub(crate) fn of(error: &Error) -> Option<&Incomplete> {
         let Error::Source(cause) = error else { return None };
         cause.downcast_ref()
     }
@@ -102,7 +102,7 @@ impl PartialData {
 
 impl HistoryGap {
     /// Evaluates a rule, whose alerts have the `known` labels. `evaluate` gets the extent of remote reads, if any.
-    pub fn evaluate(
+    pub(crate) fn evaluate(
         &self,
         (rule, known): (&Rule, &[LabelSet]),
         scene: EvalContext<'_>,

@@ -4,7 +4,7 @@ use crate::state::Finding;
 
 /// A condition's actual and observed state.
 #[derive(Clone, Copy, Debug)]
-pub struct Condition {
+pub(crate) struct Condition {
     pub finding: Finding,
     pub until_ms: u64,
     /// Run time since which it was seen to hold, and since which it is unknown.
@@ -18,7 +18,7 @@ pub struct Condition {
 
 impl Condition {
     /// Records an evaluation.
-    pub fn see(&mut self, run_ms: u64) {
+    pub(crate) fn see(&mut self, run_ms: u64) {
         if self.finding == Finding::Unknown {
             self.doubt_from.get_or_insert(run_ms);
             return;
@@ -34,7 +34,7 @@ impl Condition {
         }
     }
 
-    pub fn held_ms(&self, run_ms: u64) -> u64 {
+    pub(crate) fn held_ms(&self, run_ms: u64) -> u64 {
         self.holds_from.map_or(0, |from| run_ms.saturating_sub(from))
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// The durable state.
 #[derive(Debug, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     pub alerts: BTreeMap<Arc<str>, StoredAlert>,
     pub transitions: Vec<Transition>,
     pub mark: Checkpoint,
@@ -18,7 +18,7 @@ pub struct Disk {
 
 impl Disk {
     /// Writes idempotently by sequence number, as the database does.
-    pub fn write(&mut self, batch: &Batch) {
+    pub(crate) fn write(&mut self, batch: &Batch) {
         let is = |mutant| self.mutant == Some(mutant);
         let (keeps_alerts, keeps_gone) = (!is(Mutant::AlertsNotWritten), is(Mutant::GoneStays));
         let (keeps_transitions, keeps_acks) =
@@ -43,7 +43,7 @@ impl Disk {
     }
 
     /// The state that a new process loads.
-    pub fn load(&self, down_ms: u64) -> (Checkpoint, Vec<StoredAlert>) {
+    pub(crate) fn load(&self, down_ms: u64) -> (Checkpoint, Vec<StoredAlert>) {
         let mut mark = self.mark;
         match self.mutant {
             Some(Mutant::OwnTimeForgotten) => mark.own_ms = 0,
@@ -55,7 +55,7 @@ impl Disk {
     }
 
     /// Checks that sequence numbers are gapless and match the checkpoint.
-    pub fn check(&self) -> Result<(), String> {
+    pub(crate) fn check(&self) -> Result<(), String> {
         let is_whole = self.transitions.iter().zip(1..).all(|(one, seq)| one.seq == seq);
         let last = self.transitions.len() as u64;
         if is_whole && last == self.mark.seq {

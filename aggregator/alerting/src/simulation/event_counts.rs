@@ -5,7 +5,7 @@ use quorate_common::rng::{Rng, SeededRng};
 
 /// Counts the events in a run.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct EventCounts {
+pub(crate) struct EventCounts {
     pub told: u64,
     pub from_memory: u64,
     pub kills: u64,
@@ -38,18 +38,18 @@ impl EventCounts {
     }
 
     /// Adds another run's counts.
-    pub fn add(&mut self, other: &EventCounts) {
+    pub(crate) fn add(&mut self, other: &EventCounts) {
         let mut other = *other;
         self.all().into_iter().zip(other.all()).for_each(|(own, more)| *own += *more);
     }
 
     /// Whether every kind of event occurred.
-    pub fn is_rough(mut self) -> bool {
+    pub(crate) fn is_rough(mut self) -> bool {
         self.all().into_iter().all(|count| *count > 0)
     }
 
     /// Picks a write's result and duration.
-    pub fn fate(&mut self, rng: &mut SeededRng) -> (SimWriteResult, u64) {
+    pub(crate) fn fate(&mut self, rng: &mut SeededRng) -> (SimWriteResult, u64) {
         match rng.below(20) {
             0 => {
                 self.refused += 1;

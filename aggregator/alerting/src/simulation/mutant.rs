@@ -4,13 +4,13 @@ macro_rules! mutants {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         /// An injected fault.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Mutant {
+        pub(crate) enum Mutant {
             $($(#[$doc])* $name,)*
         }
 
         impl Mutant {
             /// All of them.
-            pub const ALL: &[Mutant] = &[$(Mutant::$name),*];
+            pub(crate) const ALL: &[Mutant] = &[$(Mutant::$name),*];
         }
     };
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// The result of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SimWriteResult {
+pub(crate) enum SimWriteResult {
     /// It succeeds.
     Written,
     /// It fails.
@@ -22,7 +22,7 @@ pub enum SimWriteResult {
 }
 
 /// One run of the process.
-pub struct Process {
+pub(crate) struct Process {
     pub book: ActiveAlerts,
     own: EvalClock,
     flight: Option<(Arc<Batch>, SimWriteResult, u64)>,
@@ -30,7 +30,7 @@ pub struct Process {
 
 impl Process {
     /// Starts from the durable state.
-    pub fn start(disk: &Disk, down_ms: u64, now: Now) -> Process {
+    pub(crate) fn start(disk: &Disk, down_ms: u64, now: Now) -> Process {
         let (mark, kept) = disk.load(down_ms);
         Process {
             book: ActiveAlerts::restore(mark, kept),
@@ -40,12 +40,12 @@ impl Process {
     }
 
     /// The current time.
-    pub fn now(&mut self, now: Now) -> Moment {
+    pub(crate) fn now(&mut self, now: Now) -> Moment {
         self.own.advance(now)
     }
 
     /// Completes a due write and starts the next, with result and duration from `fate`. Returns what is published.
-    pub fn publish(
+    pub(crate) fn publish(
         &mut self,
         disk: &mut Disk,
         (now, run_ms): (Now, u64),
@@ -76,7 +76,7 @@ impl Process {
     }
 
     /// Kills the process; the batch in flight may have been written. Returns whether changes may be lost.
-    pub fn kill(self, disk: &mut Disk, has_arrived: bool) -> bool {
+    pub(crate) fn kill(self, disk: &mut Disk, has_arrived: bool) -> bool {
         if let Some((batch, ..)) = self.flight.filter(|_| has_arrived) {
             disk.write(&batch);
         }

@@ -10,7 +10,7 @@ type Key = (Arc<str>, Change, i64);
 
 /// The transitions notified so far.
 #[derive(Debug, Default)]
-pub struct Reader {
+pub(crate) struct Reader {
     /// The last handled sequence number. Survives restarts.
     seq: u64,
     /// Notified from memory. Lost on restart.
@@ -23,7 +23,11 @@ pub struct Reader {
 
 impl Reader {
     /// Returns the transitions to notify now, each with whether it comes from memory.
-    pub fn read(&mut self, disk: &Disk, news: &TransitionUpdate) -> Result<Vec<(Transition, bool)>, String> {
+    pub(crate) fn read(
+        &mut self,
+        disk: &Disk,
+        news: &TransitionUpdate,
+    ) -> Result<Vec<(Transition, bool)>, String> {
         let mut new = Vec::new();
         let behind = self.seq;
         for one in disk.transitions.iter().filter(|one| one.seq > behind && one.seq <= news.seq) {
@@ -42,12 +46,12 @@ impl Reader {
     }
 
     /// Drops the state that a kill loses.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.unkept.clear();
     }
 
     /// Alerts notified as firing and not yet as resolved.
-    pub fn open(&self) -> Vec<&Arc<str>> {
+    pub(crate) fn open(&self) -> Vec<&Arc<str>> {
         self.open.iter().filter(|(_, is_open)| **is_open).map(|(id, _)| id).collect()
     }
 

@@ -32,7 +32,7 @@ struct Rule {
 }
 
 /// The whole simulation.
-pub struct World {
+pub(crate) struct World {
     rng: SeededRng,
     mutant: Option<Mutant>,
     now_ms: u64,
@@ -48,7 +48,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(seed: u64, mutant: Option<Mutant>) -> World {
+    pub(crate) fn new(seed: u64, mutant: Option<Mutant>) -> World {
         let mut rng = SeededRng::new(seed);
         let condition = Condition {
             finding: Finding::Clear,
@@ -87,7 +87,7 @@ impl World {
     }
 
     /// Runs the fault phase, then clears all conditions, then makes all of them hold.
-    pub fn run(&mut self) -> Result<(), String> {
+    pub(crate) fn run(&mut self) -> Result<(), String> {
         self.start(0)?;
         for step in 0..STEPS {
             self.turn_conditions();

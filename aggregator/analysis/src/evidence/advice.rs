@@ -10,7 +10,7 @@ const CPU_PERCENT_MIN: f64 = 10.0;
 const MEMORY_SHARE_MIN: f64 = 0.02;
 
 /// Recommendations in the order of `bottlenecks`, without duplicates.
-pub fn recommendations(evidence: &Evidence, bottlenecks: &[Bottleneck]) -> Vec<String> {
+pub(crate) fn recommendations(evidence: &Evidence, bottlenecks: &[Bottleneck]) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for text in bottlenecks.iter().flat_map(|bottleneck| advice(evidence, bottleneck)) {
         if !all.contains(&text) {

@@ -7,15 +7,15 @@ use quorate_notify::silence::Silence;
 use quorate_promql::LabelSet;
 
 /// Silences, for their author and comment.
-pub type Silences<'a> = &'a [Silence];
+pub(crate) type Silences<'a> = &'a [Silence];
 
 /// One reason per event.
-pub fn reasons(steps: &[DeliveryLogEntry], silences: Silences<'_>) -> Vec<Reason> {
+pub(crate) fn reasons(steps: &[DeliveryLogEntry], silences: Silences<'_>) -> Vec<Reason> {
     steps.iter().map(|step| reason(step, silences).at(step.at)).collect()
 }
 
 /// The overall result of the events; `None` if there are none.
-pub fn outcome(steps: &[DeliveryLogEntry]) -> Option<Outcome> {
+pub(crate) fn outcome(steps: &[DeliveryLogEntry]) -> Option<Outcome> {
     let has = |deed: DeliveryEvent| steps.iter().any(|step| step.deed == deed);
     let last = |deeds: &[DeliveryEvent]| {
         steps.iter().rev().find(|step| deeds.contains(&step.deed)).map(|step| step.deed)
@@ -38,7 +38,7 @@ pub fn outcome(steps: &[DeliveryLogEntry]) -> Option<Outcome> {
 }
 
 /// Names an inhibiting alert, such as `NodeDown (node=db-3)`.
-pub fn inhibitor(labels: &LabelSet) -> String {
+pub(crate) fn inhibitor(labels: &LabelSet) -> String {
     let name = labels.get("alertname");
     match ["node", "service", "instance", "job", "cluster"]
         .into_iter()

@@ -31,7 +31,7 @@ pub(super) struct PastEvaluation<'a> {
 
 impl PastEvaluation<'_> {
     /// Returns the result, its labels and the cluster state.
-    pub fn seen(
+    pub(crate) fn seen(
         &self,
         rule: Option<(Rule, RuleVersion)>,
         about: LabelSet,

@@ -9,7 +9,7 @@ use quorate_promql::LabelSet;
 const AGE_MAX: f64 = 2.5;
 
 /// The reason, in one line.
-pub fn doubt(sight: &EvalResult, world: &ClusterContext, labels: &LabelSet) -> String {
+pub(crate) fn doubt(sight: &EvalResult, world: &ClusterContext, labels: &LabelSet) -> String {
     let node = world.snapshot.node(labels.get("node"));
     match node {
         Some(node) if node.is_departed() => {

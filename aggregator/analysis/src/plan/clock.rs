@@ -6,16 +6,16 @@ use quorate_common::model::time::WallTime;
 
 /// The downtime periods, in milliseconds, in order.
 #[derive(Clone, Debug, Default)]
-pub struct Clock(Vec<(i64, i64)>);
+pub(crate) struct Clock(Vec<(i64, i64)>);
 
 impl Clock {
     /// Creates a clock that skips `pauses`.
-    pub fn new(pauses: &[Pause]) -> Clock {
+    pub(crate) fn new(pauses: &[Pause]) -> Clock {
         Clock(pauses.iter().map(|pause| (pause.from.as_millis(), pause.to.as_millis())).collect())
     }
 
     /// Wall time and engine time at `at_ms`; `None` during downtime.
-    pub fn moment(&self, at_ms: i64) -> Option<Moment> {
+    pub(crate) fn moment(&self, at_ms: i64) -> Option<Moment> {
         let is_in = |(from, to): &(i64, i64)| (*from..*to).contains(&at_ms);
         if self.0.iter().any(is_in) {
             return None;

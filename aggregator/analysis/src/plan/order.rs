@@ -6,13 +6,13 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Whether a rule is a recording rule.
-pub fn is_record(rule: &Rule) -> bool {
+pub(crate) fn is_record(rule: &Rule) -> bool {
     matches!(rule.kind, Kind::Record)
 }
 
 /// The recording rules with their group indexes, each after the rules whose output it reads. Cycles keep their original
 /// order.
-pub fn in_order(rules: &Rules) -> Vec<(usize, Arc<Rule>)> {
+pub(crate) fn in_order(rules: &Rules) -> Vec<(usize, Arc<Rule>)> {
     let of_group = |(at, group): (usize, &Group)| {
         let own: Vec<_> =
             group.rules.iter().filter(|rule| is_record(rule)).map(|rule| (at, rule.clone())).collect();

@@ -34,7 +34,7 @@ pub struct RecordedData<'a> {
 
 /// The data sources of one simulation.
 #[derive(Clone, Copy)]
-pub struct PlanSource<'a> {
+pub(crate) struct PlanSource<'a> {
     /// The recorded data.
     pub past: RecordedData<'a>,
     /// Stored logs.
@@ -61,15 +61,15 @@ struct Read {
 }
 
 /// Results shared between simulations, by expressions, start, step, and whether the rule has alerts.
-pub type Courses = HashMap<(String, i64, i64, bool), Arc<Outcome>>;
+pub(crate) type Courses = HashMap<(String, i64, i64, bool), Arc<Outcome>>;
 /// Results for consecutive sub-ranges, or the evaluation error.
-pub type Outcome = Result<Vec<RangeEval>, Error>;
+pub(crate) type Outcome = Result<Vec<RangeEval>, Error>;
 
 /// Evaluates a rule over `grid`. Inputs are retained only if the rule has results or existing alerts.
 ///
 /// # Errors
 /// The plan is stopped. Rule errors are returned in the outcome.
-pub fn courses(
+pub(crate) fn courses(
     ledge: PlanSource<'_>,
     (rule, grid, is_open): (&Rule, Grid, bool),
     (known, stop): (&mut Courses, &dyn Fn() -> Option<Stop>),

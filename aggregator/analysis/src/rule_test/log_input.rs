@@ -13,7 +13,7 @@ const BYTES_MAX: usize = 64 << 20;
 const STEPS_MAX: usize = 1_000_000;
 
 /// Parses the items and generates their lines. `steps` are the time of the first step and their distance.
-pub fn read(nodes: &[Node], steps: (i64, i64), findings: &mut Findings<'_>) -> MemorySource {
+pub(crate) fn read(nodes: &[Node], steps: (i64, i64), findings: &mut Findings<'_>) -> MemorySource {
     let mut batch = Batch::default();
     for node in nodes {
         add(node, steps, &mut batch, findings);

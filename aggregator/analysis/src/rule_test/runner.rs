@@ -23,7 +23,7 @@ const SAMPLES_MAX: usize = 20_000_000;
 type Samples<'a> = Peekable<Box<dyn Iterator<Item = (i64, f64)> + 'a>>;
 
 /// The rules, series and alert state of one running test.
-pub struct Runner<'a> {
+pub(crate) struct Runner<'a> {
     test: &'a Test,
     interval_ms: i64,
     memory: MemorySource,
@@ -45,7 +45,7 @@ struct RuleState<'a> {
 
 impl<'a> Runner<'a> {
     /// Starts a test whose rules are evaluated every `interval_ms`.
-    pub fn new(test: &'a Test, groups: &'a [Group], interval_ms: i64) -> Runner<'a> {
+    pub(crate) fn new(test: &'a Test, groups: &'a [Group], interval_ms: i64) -> Runner<'a> {
         let input = test.series.iter().map(|(labels, values)| {
             let samples = values.samples(test.start_ms, test.step_ms);
             (labels, (Box::new(samples) as Box<dyn Iterator<Item = _>>).peekable())
@@ -67,7 +67,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Evaluates all rules once, `elapsed_ms` after the start.
-    pub fn round(&mut self, elapsed_ms: i64) -> Result<(), String> {
+    pub(crate) fn round(&mut self, elapsed_ms: i64) -> Result<(), String> {
         let at_ms = self.test.start_ms.saturating_add(elapsed_ms);
         self.load(at_ms)?;
         let now = Moment { own_ms: elapsed_ms.unsigned_abs(), at: WallTime(at_ms.saturating_mul(1_000_000)) };
@@ -87,7 +87,7 @@ impl<'a> Runner<'a> {
     }
 
     /// The firing alerts of this name.
-    pub fn firing(&self, name: &str) -> Vec<RenderedAlert> {
+    pub(crate) fn firing(&self, name: &str) -> Vec<RenderedAlert> {
         let alerts =
             self.rules.iter().filter(|state| *state.rule.name == *name).flat_map(|state| &state.active);
         let firing = alerts.filter(|alert| alert.state == AlertState::Firing);
@@ -95,7 +95,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Runs an instant query.
-    pub fn query(&self, text: &str, at_ms: i64) -> Result<Rows, String> {
+    pub(crate) fn query(&self, text: &str, at_ms: i64) -> Result<Rows, String> {
         let query = Query::parse(text).map_err(|error| error.to_string())?;
         self.instant(&query, at_ms).map_err(|error| error.to_string())
     }

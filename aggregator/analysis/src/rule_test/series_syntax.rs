@@ -7,7 +7,7 @@ use quorate_promql::labels::NAME;
 use quorate_promql::{LabelSet, Query};
 
 /// The values of a series. They are expanded as they are read, so `1x1000000` costs nothing.
-pub struct Values(Vec<Run>);
+pub(crate) struct Values(Vec<Run>);
 
 /// One token: `count` steps from `first`, or without samples if that is `None`.
 #[derive(Clone, Copy)]
@@ -19,7 +19,7 @@ struct Run {
 
 impl Values {
     /// The samples, if steps are `step_ms` apart.
-    pub fn samples(&self, start_ms: i64, step_ms: i64) -> impl Iterator<Item = (i64, f64)> + '_ {
+    pub(crate) fn samples(&self, start_ms: i64, step_ms: i64) -> impl Iterator<Item = (i64, f64)> + '_ {
         let mut next: i64 = 0;
         self.0.iter().flat_map(move |&Run { first, increment, count }| {
             let steps = next..next.saturating_add(count);
@@ -34,7 +34,7 @@ impl Values {
 }
 
 /// Parses the labels of a series, including its name.
-pub fn labels(text: &str) -> Result<LabelSet, String> {
+pub(crate) fn labels(text: &str) -> Result<LabelSet, String> {
     if matches!(text.trim(), "" | "{}") {
         return Ok(LabelSet::default());
     }
@@ -50,7 +50,7 @@ pub fn labels(text: &str) -> Result<LabelSet, String> {
 }
 
 /// Parses the values of a series.
-pub fn values(text: &str) -> Result<Values, String> {
+pub(crate) fn values(text: &str) -> Result<Values, String> {
     if text.contains("{{") {
         return Err("native histograms are not supported".to_owned());
     }

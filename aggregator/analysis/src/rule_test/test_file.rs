@@ -23,10 +23,10 @@ const TEST: &[&str] = &[
 ];
 
 /// An alert's labels and annotations. Empty values are omitted.
-pub type RenderedAlert = (LabelSet, LabelSet);
+pub(crate) type RenderedAlert = (LabelSet, LabelSet);
 
 /// A test file.
-pub struct Script {
+pub(crate) struct Script {
     /// The rule files under test.
     pub files: Vec<String>,
     /// The files under test whose rules are LogQL.
@@ -40,7 +40,7 @@ pub struct Script {
 }
 
 /// Input series and expected results.
-pub struct Test {
+pub(crate) struct Test {
     /// Its position in the file.
     pub place: Place,
     /// The time of the first sample and the first evaluation. Each `eval_time` is relative to it.
@@ -60,7 +60,7 @@ pub struct Test {
 }
 
 /// The alerts of one name that must be firing at a given time.
-pub struct AlertCase {
+pub(crate) struct AlertCase {
     /// Its position in the file.
     pub place: Place,
     /// The evaluation time.
@@ -72,7 +72,7 @@ pub struct AlertCase {
 }
 
 /// The expected result of an instant query.
-pub struct QueryCase {
+pub(crate) struct QueryCase {
     /// Its position in the file.
     pub place: Place,
     /// The evaluation time.
@@ -85,7 +85,7 @@ pub struct QueryCase {
 
 impl Script {
     /// Parses a test file.
-    pub fn read(root: &Node, findings: &mut Findings<'_>) -> Option<Script> {
+    pub(crate) fn read(root: &Node, findings: &mut Findings<'_>) -> Option<Script> {
         let table = Table::read(root, ("the file", FILE), findings)?;
         let interval_ms =
             period(&table, "evaluation_interval", findings).filter(|ms| *ms > 0).unwrap_or(60_000);

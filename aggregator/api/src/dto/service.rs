@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// The state of a service.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ServiceRecord {
+pub(crate) struct ServiceRecord {
     /// The name of its check.
     pub name: String,
     /// `UP`, `DEGRADED`, `DOWN`, `PARTIAL` or `UNKNOWN`.
@@ -38,7 +38,7 @@ pub struct ServiceRecord {
 
 /// The last run against one endpoint from one location.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct EndpointRecord {
+pub(crate) struct EndpointRecord {
     /// A node name, or `aggregator`.
     pub location: String,
     /// The URL, without secrets.
@@ -63,7 +63,7 @@ pub struct EndpointRecord {
 
 /// Service counts by status.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ServiceCounts {
+pub(crate) struct ServiceCounts {
     /// All services.
     pub total: usize,
     /// `UP`, `DEGRADED`, `DOWN`, `PARTIAL` and `UNKNOWN`.

@@ -12,7 +12,7 @@ const PAGE_DEFAULT: u32 = 100;
 const PAGE_MAX: u32 = 1000;
 
 /// Validates a request and returns its filter and page size.
-pub fn question(request: v1::ListAuditRequest) -> Result<(AuditFilter, u32), Status> {
+pub(crate) fn question(request: v1::ListAuditRequest) -> Result<(AuditFilter, u32), Status> {
     let v1::ListAuditRequest { since, until, actor, subject, action, page_size, page_token } = request;
     let page_size = match page_size {
         0 => PAGE_DEFAULT,
@@ -47,7 +47,7 @@ pub fn question(request: v1::ListAuditRequest) -> Result<(AuditFilter, u32), Sta
 }
 
 /// Builds the response. An extra entry in `lines` signals that there is a next page.
-pub fn page(mut lines: Vec<AuditLine>, page_size: u32) -> v1::ListAuditResponse {
+pub(crate) fn page(mut lines: Vec<AuditLine>, page_size: u32) -> v1::ListAuditResponse {
     let is_last = lines.len() <= page_size as usize;
     lines.truncate(page_size as usize);
     let next = lines.last().filter(|_| !is_last).map(|line| line.id.to_string());

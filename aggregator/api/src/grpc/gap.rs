@@ -23,16 +23,16 @@ const BESIDE_MAX: u32 = 1000;
 const SENTENCES_MAX: usize = 20;
 
 /// The names of nodes.
-pub type Names = HashMap<NodeId, String>;
+pub(crate) type Names = HashMap<NodeId, String>;
 
 /// The names of all declared nodes.
-pub fn names(snapshot: &Snapshot) -> Names {
+pub(crate) fn names(snapshot: &Snapshot) -> Names {
     let nodes = snapshot.nodes.iter().map(|node| &node.member);
     nodes.map(|member| (member.id, member.name.to_string())).collect()
 }
 
 /// Handles `ListGaps`.
-pub async fn list(
+pub(crate) async fn list(
     registry: &Registry,
     snapshot: &Snapshot,
     request: v1::ListGapsRequest,
@@ -56,7 +56,11 @@ pub async fn list(
 }
 
 /// The gaps of the given nodes; only the latest if there are very many.
-pub async fn of(registry: &Registry, nodes: &Names, filter: GapFilter) -> Result<Vec<(NodeId, Gap)>, Status> {
+pub(crate) async fn of(
+    registry: &Registry,
+    nodes: &Names,
+    filter: GapFilter,
+) -> Result<Vec<(NodeId, Gap)>, Status> {
     let mut found = Vec::new();
     if nodes.len() > NODES_MAX {
         found = registry.list_gaps(filter, BESIDE_MAX).await.map_err(|error| failed(&error))?.0;
@@ -73,7 +77,7 @@ pub async fn of(registry: &Registry, nodes: &Names, filter: GapFilter) -> Result
 }
 
 /// Adds gaps to a range result. Unfilled gaps of whole nodes become warnings; the others become infos.
-pub fn tell(end: &mut v1::RangeEnd, names: &Names, gaps: &[(NodeId, Gap)]) {
+pub(crate) fn tell(end: &mut v1::RangeEnd, names: &Names, gaps: &[(NodeId, Gap)]) {
     let named = || gaps.iter().filter_map(|(node, gap)| Some((names.get(node)?, gap)));
     let is_missing = |gap: &Gap| gap.filled.is_none() && gap.collector.is_none();
     let sentences = |is_wanted: bool| {

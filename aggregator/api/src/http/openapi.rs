@@ -15,7 +15,7 @@ const WISH: [(&str, &str); 4] = [
 ];
 
 /// Returns the path entries.
-pub fn paths() -> Map<String, Value> {
+pub(crate) fn paths() -> Map<String, Value> {
     let link = object(&json!({"link": {"type": "string"}}));
     let bytes = json!({"type": "string", "format": "binary"});
     let (text, seconds) = (json!({"type": "string"}), json!({"type": "integer", "minimum": 0}));

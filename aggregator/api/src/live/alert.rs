@@ -42,7 +42,7 @@ impl AlertReporter {
 }
 
 /// Publishes the changes between two snapshots. Skips pending alerts, which may never fire.
-pub fn tell(feed: &Feed, (last, next): (&AlertSnapshot, &AlertSnapshot), at: WallTime) {
+pub(crate) fn tell(feed: &Feed, (last, next): (&AlertSnapshot, &AlertSnapshot), at: WallTime) {
     for alert in changed(last, next).filter(|alert| alert.state != AlertState::Pending) {
         say(feed, alert, at);
     }

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
 /// Number of messages retained per topic.
-pub const RING_MAX: usize = 1024;
+pub(crate) const RING_MAX: usize = 1024;
 
 /// One message.
 #[derive(Clone, Debug, PartialEq)]

@@ -129,7 +129,7 @@ fn has_changed(before: &ClusterVerdict, now: &ClusterVerdict) -> bool {
 }
 
 /// Publishes a message when commits start failing or recover.
-pub fn committed(feed: &Feed, was_failing: bool, now: Commits, at: WallTime) {
+pub(crate) fn committed(feed: &Feed, was_failing: bool, now: Commits, at: WallTime) {
     if was_failing != now.is_failing {
         let subject = Subject { part: "history".into(), ..Subject::default() };
         let record = record::persistence_failure(now.is_failing, now.failed, at);

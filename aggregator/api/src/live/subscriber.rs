@@ -17,7 +17,7 @@ use tokio::sync::watch;
 /// Subscription parameters from the query string.
 #[derive(Clone, Debug, Default, serde::Deserialize)]
 #[serde(default)]
-pub struct Subscription {
+pub(crate) struct Subscription {
     /// Comma-separated topics; empty means all.
     pub topics: String,
     /// Filter by cluster.
@@ -29,7 +29,7 @@ pub struct Subscription {
 }
 
 /// A subscriber's cursor into the feed.
-pub struct Subscriber {
+pub(crate) struct Subscriber {
     feed: Feed,
     newest: watch::Receiver<u64>,
     topics: Vec<Topic>,
@@ -44,7 +44,7 @@ impl Subscriber {
     ///
     /// # Errors
     /// A topic is unknown.
-    pub fn new(feed: &Feed, wish: Subscription) -> Result<Subscriber, Failure> {
+    pub(crate) fn new(feed: &Feed, wish: Subscription) -> Result<Subscriber, Failure> {
         let names = wish.topics.split(',').map(str::trim).filter(|name| !name.is_empty());
         let parse = |name: &str| {
             name.parse::<Topic>().map_err(|error| Failure::bad(format!("parameter `topics`: {error}")))
@@ -61,7 +61,7 @@ impl Subscriber {
     }
 
     /// Waits for the next updates. `now` supplies the timestamp of a full state.
-    pub async fn next(&mut self, now: impl Fn() -> WallTime) -> Vec<Update> {
+    pub(crate) async fn next(&mut self, now: impl Fn() -> WallTime) -> Vec<Update> {
         loop {
             // Mark before reading, so that a concurrent publish causes another pass.
             self.newest.mark_unchanged();

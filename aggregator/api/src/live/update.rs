@@ -7,7 +7,7 @@ use serde_json::json;
 use std::sync::Arc;
 
 /// One update sent to a subscriber.
-pub struct Update {
+pub(crate) struct Update {
     /// Sequence number from which the subscriber can resume.
     pub number: u64,
     pub topic: Topic,
@@ -16,7 +16,7 @@ pub struct Update {
 }
 
 /// The payload of an update.
-pub enum Content {
+pub(crate) enum Content {
     /// The full state, and the number of missed changes if known.
     State { holds: Vec<Arc<Message>>, missed: Option<u64> },
     /// A single change.
@@ -25,13 +25,13 @@ pub enum Content {
 
 impl Update {
     /// Creates a change update from a message.
-    pub fn change(message: &Arc<Message>) -> Update {
+    pub(crate) fn change(message: &Arc<Message>) -> Update {
         let Message { number, topic, at, .. } = **message;
         Update { number, topic, at, content: Content::Change(message.clone()) }
     }
 
     /// Serializes the update as JSON.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let mut all = match &self.content {
             Content::Change(message) => json!({"kind": "change", "record": message.record}),
             Content::State { holds, missed } => {

@@ -35,7 +35,7 @@ pub(crate) struct Pager {
 }
 
 impl Pager {
-    pub fn new(
+    pub(crate) fn new(
         logs: &Logs,
         (query, snapshot): (Arc<LogQuery>, Snapshot),
         (range, direction): (Range<i64>, Direction),
@@ -57,7 +57,7 @@ impl Pager {
     }
 
     /// Reads the next page, which may be empty. Returns `None` after the last one.
-    pub async fn next(&mut self) -> Result<Option<Vec<Line>>, Failure> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<Line>>, Failure> {
         if self.is_done {
             return Ok(None);
         }

@@ -26,7 +26,7 @@ const BEHIND: i32 = 10;
 const LAST: i32 = 19;
 
 /// Tracks one query's CPU time on its thread.
-pub struct CpuBudget<'a> {
+pub(crate) struct CpuBudget<'a> {
     long: &'a SlowLane,
     /// Set when the client has stopped waiting.
     is_left: &'a AtomicBool,
@@ -41,7 +41,7 @@ pub struct CpuBudget<'a> {
 
 impl<'a> CpuBudget<'a> {
     /// Starts tracking.
-    pub fn begin(
+    pub(crate) fn begin(
         (weight, turn): (Weight, OwnedSemaphorePermit),
         long: &'a SlowLane,
         is_left: &'a AtomicBool,
@@ -57,7 +57,7 @@ impl<'a> CpuBudget<'a> {
     }
 
     /// Returns a reason to stop, if any. Called repeatedly; may block to enter the slow lane.
-    pub fn look(&self) -> Option<Stop> {
+    pub(crate) fn look(&self) -> Option<Stop> {
         if self.is_left.load(Ordering::Relaxed) {
             return Some(Stop::Cancelled);
         }
@@ -78,7 +78,7 @@ impl<'a> CpuBudget<'a> {
     }
 
     /// Whether the thread still has its initial priority.
-    pub fn is_untouched(&self) -> bool {
+    pub(crate) fn is_untouched(&self) -> bool {
         self.nice.get() == 0
     }
 

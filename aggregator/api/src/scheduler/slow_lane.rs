@@ -12,7 +12,7 @@ const WAITING_MAX: usize = 16;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The slow lane.
-pub struct SlowLane {
+pub(crate) struct SlowLane {
     /// Maximum number of concurrent slow queries. Half the CPUs stay free, because even the lowest priority takes time
     /// slices, and all queries share memory.
     seats: usize,
@@ -34,11 +34,11 @@ struct Counts {
 }
 
 /// A place in the slow lane, released on drop.
-pub struct SlowLanePermit<'a>(&'a SlowLane);
+pub(crate) struct SlowLanePermit<'a>(&'a SlowLane);
 
 impl SlowLane {
     /// Waits for a place in the lane. Releases the permit `turn` before waiting if the queue has room.
-    pub fn enter<T>(&self, turn: T, is_wanted: impl Fn() -> bool) -> Result<SlowLanePermit<'_>, Stop> {
+    pub(crate) fn enter<T>(&self, turn: T, is_wanted: impl Fn() -> bool) -> Result<SlowLanePermit<'_>, Stop> {
         let mut turn = Some(turn);
         let mut counts = self.counts();
         let is_waiting = counts.working >= self.seats && counts.waiting < WAITING_MAX;

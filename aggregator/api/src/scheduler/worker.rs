@@ -10,11 +10,11 @@ use std::time::Duration;
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// A job. Returns whether its thread can be reused.
-pub type Job = Box<dyn FnOnce() -> bool + Send>;
+pub(crate) type Job = Box<dyn FnOnce() -> bool + Send>;
 
 /// An unbounded thread pool; callers limit concurrency. Clones share state.
 #[derive(Clone, Default)]
-pub struct Workers(Arc<Shared>);
+pub(crate) struct Workers(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
@@ -34,7 +34,7 @@ impl Workers {
     ///
     /// # Errors
     /// A thread could not be spawned.
-    pub fn run(&self, job: Job) -> io::Result<()> {
+    pub(crate) fn run(&self, job: Job) -> io::Result<()> {
         let mut state = self.0.state();
         if state.idle > 0 {
             state.idle -= 1;

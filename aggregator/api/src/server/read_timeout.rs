@@ -19,7 +19,7 @@ use tonic::body::Body;
 const HEAD_BYTES: usize = 5;
 
 /// A request body with a timeout for each message.
-pub struct TimedBody {
+pub(crate) struct TimedBody {
     body: Body,
     deadline: Duration,
     timer: Option<Pin<Box<Sleep>>>,
@@ -37,7 +37,7 @@ struct Reader {
 
 impl TimedBody {
     /// Allows each message of `body` at most `deadline` from its first byte to its last.
-    pub fn new(body: Body, deadline: Duration) -> TimedBody {
+    pub(crate) fn new(body: Body, deadline: Duration) -> TimedBody {
         TimedBody { body, deadline, timer: None, reader: Reader::default() }
     }
 

@@ -152,12 +152,12 @@ impl Call {
         Ok(Response::new(futures_util::stream::iter([Ok(message)]).boxed()))
     }
 
-    pub async fn open_local(&self, request: Bytes) -> Result<Streaming<Bytes>, Status> {
+    pub(crate) async fn open_local(&self, request: Bytes) -> Result<Streaming<Bytes>, Status> {
         let request = Request::from_parts(MetadataMap::new(), self.extensions.clone(), request);
         raw::open(self.local.clone(), self.path.clone(), request).await
     }
 
-    pub async fn open_remote(&self, link: &Link, request: Bytes) -> Result<Streaming<Bytes>, Status> {
+    pub(crate) async fn open_remote(&self, link: &Link, request: Bytes) -> Result<Streaming<Bytes>, Status> {
         raw::open(link.channel()?, self.path.clone(), caller::request(&self.user, request)).await
     }
 

@@ -60,7 +60,7 @@ pub(super) enum List {
 }
 
 impl Route {
-    pub fn of(method: &Method, path: &str) -> Option<Route> {
+    pub(crate) fn of(method: &Method, path: &str) -> Option<Route> {
         let path = path.strip_prefix("/prometheus").or(path.strip_prefix("/alertmanager")).unwrap_or(path);
         let (language, api) =
             path.strip_prefix("/loki").map_or((Language::PromQl, path), |api| (Language::LogQl, api));

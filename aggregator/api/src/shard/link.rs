@@ -42,26 +42,26 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub fn new(shard: Shard, clock: Arc<dyn Clock>) -> Link {
+    pub(crate) fn new(shard: Shard, clock: Arc<dyn Clock>) -> Link {
         let state = State::Down { reason: "not connected yet".to_owned(), since: clock.now().wall };
         Link { shard, state: watch::Sender::new(state), copied: Mutex::default(), clock }
     }
 
-    pub fn agrees(&self) -> Option<bool> {
+    pub(crate) fn agrees(&self) -> Option<bool> {
         match *self.state.borrow() {
             State::Up { agrees, .. } => Some(agrees),
             State::Down { .. } => None,
         }
     }
 
-    pub fn outage(&self) -> Option<UnreachableShard> {
+    pub(crate) fn outage(&self) -> Option<UnreachableShard> {
         let State::Down { reason, since } = &*self.state.borrow() else { return None };
         let (name, reason) = (self.shard.name.clone(), reason.clone());
         Some(UnreachableShard { name, reason, since: Some(timestamp(*since)) })
     }
 
     /// Describes a failed call.
-    pub fn failure(&self, status: &Status) -> UnreachableShard {
+    pub(crate) fn failure(&self, status: &Status) -> UnreachableShard {
         self.outage().unwrap_or_else(|| UnreachableShard {
             name: self.shard.name.clone(),
             reason: reason(status),
@@ -69,7 +69,7 @@ impl Link {
         })
     }
 
-    pub fn channel(&self) -> Result<Channel, Status> {
+    pub(crate) fn channel(&self) -> Result<Channel, Status> {
         match &*self.state.borrow() {
             State::Up { channel, .. } => Ok(channel.clone()),
             State::Down { reason, .. } => Err(Status::unavailable(reason)),
@@ -77,13 +77,13 @@ impl Link {
     }
 
     /// Resolves once the link is down.
-    pub async fn lost(&self) -> Status {
+    pub(crate) async fn lost(&self) -> Status {
         drop(self.state.subscribe().wait_for(|state| matches!(state, State::Down { .. })).await);
         Status::unavailable("the connection was lost")
     }
 
     /// Applies a long deadline to a call, which also fails as soon as a ping does.
-    pub async fn unless_lost<T>(
+    pub(crate) async fn unless_lost<T>(
         &self,
         deadline: Duration,
         call: impl Future<Output = Result<T, Status>>,
@@ -95,7 +95,7 @@ impl Link {
     }
 
     /// Keeps the link connected. Never returns.
-    pub async fn maintain(&self, shards: &Shards, tls: &TlsSource) {
+    pub(crate) async fn maintain(&self, shards: &Shards, tls: &TlsSource) {
         loop {
             let Err(reason) = self.session(shards, tls).await;
             let (since, is_news) = match &*self.state.borrow() {
@@ -133,7 +133,7 @@ impl Link {
     }
 
     /// Copies what the shard missed, such as silences from while it was down. Never returns.
-    pub async fn replicate(&self, notify: &Notify) {
+    pub(crate) async fn replicate(&self, notify: &Notify) {
         let mut was_failing = false;
         loop {
             sleep(PAUSE).await;
@@ -147,7 +147,7 @@ impl Link {
     }
 
     /// Sends the silences that the shard may lack.
-    pub async fn push_silences(&self, notify: &Notify) -> Result<(), Status> {
+    pub(crate) async fn push_silences(&self, notify: &Notify) -> Result<(), Status> {
         let mut client = ShardServiceClient::new(self.channel()?);
         let push = async move {
             let mut copied = self.copied.lock().await;

@@ -74,7 +74,7 @@ pub(super) mod tests {
     use std::sync::Arc;
 
     /// As shard `a` sees it. Each node is in the cluster that its last letter names, and so is each shard.
-    pub fn roster(names: &[&str]) -> Arc<AuthCache> {
+    pub(crate) fn roster(names: &[&str]) -> Arc<AuthCache> {
         let member = |(name, id): (&&str, i64)| Member {
             id: NodeId(id),
             name: name.parse().unwrap(),
@@ -96,7 +96,7 @@ pub(super) mod tests {
         Arc::new(roster.with_placement(Some(Arc::new(placement))))
     }
 
-    pub fn down(name: &str) -> [v1::UnreachableShard; 1] {
+    pub(crate) fn down(name: &str) -> [v1::UnreachableShard; 1] {
         [v1::UnreachableShard { name: name.into(), reason: "refused".into(), since: None }]
     }
 

@@ -25,7 +25,7 @@ pub(super) enum Method {
 }
 
 impl Method {
-    pub fn of(path: &str) -> Option<Method> {
+    pub(crate) fn of(path: &str) -> Option<Method> {
         Some(match path.strip_prefix("/quorate.v1.")?.split_once("Service/")? {
             ("Cluster", "GetHealth") => Method::Health,
             ("Cluster", "ListNodes") => Method::Nodes,

@@ -26,7 +26,7 @@ pub(super) struct NodePage<'a> {
 
 impl Unknown<'_> {
     /// The nodes that may belong on a page besides those reported, and one more to show that a page follows.
-    pub fn nodes(&self, page: NodePage<'_>, reported: &HashSet<&str>) -> Vec<NodeVerdict> {
+    pub(crate) fn nodes(&self, page: NodePage<'_>, reported: &HashSet<&str>) -> Vec<NodeVerdict> {
         let members = self.members(page.cluster).filter(|member| member.name.as_str() > page.after);
         let members = members.take(page.size.saturating_add(1));
         let node = |member: &Member| {
@@ -47,7 +47,7 @@ impl Unknown<'_> {
     }
 
     /// The clusters besides those reported. `only` is a cluster's name, or empty for all.
-    pub fn clusters(&self, only: &str, reported: &HashSet<&str>) -> Vec<ClusterVerdict> {
+    pub(crate) fn clusters(&self, only: &str, reported: &HashSet<&str>) -> Vec<ClusterVerdict> {
         let mut clusters: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
         for member in self.members(only).filter(|member| !reported.contains(&*member.cluster)) {
             clusters.entry(&member.cluster).or_default().push(member);

@@ -50,7 +50,7 @@ struct Pair {
 }
 
 /// Builds request bodies.
-pub struct Encoder {
+pub(crate) struct Encoder {
     pub external_labels: BTreeMap<String, String>,
     /// Whether entries carry their level and structured metadata.
     pub has_metadata: bool,
@@ -58,7 +58,7 @@ pub struct Encoder {
 
 impl Encoder {
     /// Encodes entries that are sorted by their index into `streams`.
-    pub fn encode(&self, streams: &[Labels], entries: &[(usize, Entry<'_>)]) -> Bytes {
+    pub(crate) fn encode(&self, streams: &[Labels], entries: &[(usize, Entry<'_>)]) -> Bytes {
         let stream = |run: &[(usize, Entry<'_>)]| {
             let labels = self.labels(streams.get(run.first()?.0)?);
             Some(Stream { labels, entries: run.iter().map(|(_, entry)| self.entry(entry)).collect() })

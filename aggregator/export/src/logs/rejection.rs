@@ -19,7 +19,7 @@ const LINE_ERRORS: [&str; 10] = [
 
 /// What a store did with a request that it rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rejection {
+pub(crate) enum Rejection {
     /// It stored all but some lines. Loki may report only the first stream, so this is a lower bound.
     Lines(u64),
     /// It does not allow structured metadata.
@@ -29,7 +29,7 @@ pub enum Rejection {
 }
 
 impl Rejection {
-    pub fn of(body: &str) -> Rejection {
+    pub(crate) fn of(body: &str) -> Rejection {
         let body = body.to_ascii_lowercase();
         if body.contains("structured metadata, but this feature is disallowed") {
             return Rejection::Metadata;

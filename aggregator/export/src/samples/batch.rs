@@ -32,7 +32,7 @@ pub(super) struct Batch {
 
 impl Batch {
     /// Adds a series, whose samples are in time order. Of two labels with one name the first wins, as in queries.
-    pub fn push(&mut self, labels: &mut Vec<Label<'_>>, samples: impl Iterator<Item = Sample>) {
+    pub(crate) fn push(&mut self, labels: &mut Vec<Label<'_>>, samples: impl Iterator<Item = Sample>) {
         labels.retain(|(_, value)| !value.is_empty());
         labels.sort_by(|left, right| left.0.cmp(&right.0));
         labels.dedup_by(|left, right| left.0 == right.0);
@@ -49,22 +49,22 @@ impl Batch {
     }
 
     /// The number of samples.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.samples.len()
     }
 
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.samples.len() >= SAMPLES_MAX || self.labels.len() >= LABEL_BYTES_MAX
     }
 
     /// Where to halve some samples: between two series if they belong to several, otherwise `None`.
-    pub fn series_boundary(&self, part: &Range<usize>) -> Option<usize> {
+    pub(crate) fn series_boundary(&self, part: &Range<usize>) -> Option<usize> {
         let series = self.series_of(part);
         series.get(series.len() / 2).filter(|_| series.len() > 1).map(|(_, samples)| samples.start)
     }
 
     /// The request body for some of the samples.
-    pub fn encode(&self, part: &Range<usize>) -> Bytes {
+    pub(crate) fn encode(&self, part: &Range<usize>) -> Bytes {
         let (mut message, mut encoded) = (Vec::new(), Vec::new());
         for (labels, own) in self.series_of(part) {
             encoded.clear();

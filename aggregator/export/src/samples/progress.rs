@@ -42,23 +42,23 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub fn begin(&mut self, round: Round) {
+    pub(crate) fn begin(&mut self, round: Round) {
         self.current = round;
     }
 
     /// Adds ranges of the current round. Returns whether the owner has nothing else to send.
-    pub fn add(&mut self, owner: NodeId, ranges: &TimeRanges) -> bool {
+    pub(crate) fn add(&mut self, owner: NodeId, ranges: &TimeRanges) -> bool {
         let is_only = !self.unsent.contains_key(&owner);
         self.queue(owner, ranges, self.current);
         is_only
     }
 
-    pub fn unsent(&self) -> impl Iterator<Item = (NodeId, &TimeRanges)> {
+    pub(crate) fn unsent(&self) -> impl Iterator<Item = (NodeId, &TimeRanges)> {
         self.unsent.iter().map(|(owner, (ranges, _))| (*owner, ranges))
     }
 
     /// Records that the remote store accepted each owner's unsent ranges up to a time.
-    pub fn accept(&mut self, sent: &[(NodeId, WallTime)], at: BootTime) {
+    pub(crate) fn accept(&mut self, sent: &[(NodeId, WallTime)], at: BootTime) {
         let (mut ranges, mut oldest) = (OwnerRanges::default(), self.current);
         for (owner, last) in sent {
             let Some((unsent, round)) = self.unsent.get_mut(owner) else { continue };
@@ -72,7 +72,7 @@ impl Progress {
     }
 
     /// Records that the remote store was up without interruption until `at`.
-    pub fn confirm(&mut self, at: BootTime, flush_delay: Duration) {
+    pub(crate) fn confirm(&mut self, at: BootTime, flush_delay: Duration) {
         while let Some(accepted) = self.unconfirmed.front().filter(|it| at.since(it.at) >= flush_delay) {
             self.replicated = self.replicated.max(accepted.watermark);
             self.unconfirmed.pop_front();
@@ -80,21 +80,21 @@ impl Progress {
     }
 
     /// Queues again what the remote store may have lost.
-    pub fn rewind(&mut self) {
+    pub(crate) fn rewind(&mut self) {
         for Accepted { ranges, oldest, .. } in std::mem::take(&mut self.unconfirmed) {
             ranges.iter().for_each(|(owner, ranges)| self.queue(owner, ranges, oldest));
         }
     }
 
     /// Everything that a restart must send.
-    pub fn pending(&self) -> OwnerRanges {
+    pub(crate) fn pending(&self) -> OwnerRanges {
         let mut pending = OwnerRanges::default();
         let accepted = self.unconfirmed.iter().flat_map(|accepted| accepted.ranges.iter());
         accepted.chain(self.unsent()).for_each(|(owner, ranges)| pending.add(owner, ranges));
         pending
     }
 
-    pub fn watermarks(&self) -> Watermarks {
+    pub(crate) fn watermarks(&self) -> Watermarks {
         let oldest = self.unsent.values().map(|(_, round)| round.number).min();
         let accepted = oldest.map_or(self.current.number, |number| number.saturating_sub(1));
         Watermarks { accepted, replicated: self.replicated }
@@ -102,7 +102,7 @@ impl Progress {
 
     /// When the oldest unsent sample was stored: not before its round, which matters for back-fill, nor before its
     /// timestamp, which matters while catching up.
-    pub fn waiting_since(&self) -> Option<WallTime> {
+    pub(crate) fn waiting_since(&self) -> Option<WallTime> {
         self.unsent.values().filter_map(|(ranges, round)| Some(ranges.start()?.max(round.since))).min()
     }
 

@@ -63,7 +63,7 @@ struct Output<'a> {
 
 impl Reader {
     /// Runs the jobs in order. `None` if the senders gave up.
-    pub fn run(&self, jobs: Vec<(NodeId, Job)>, requests: mpsc::Sender<Request>) -> Option<Outcome> {
+    pub(crate) fn run(&self, jobs: Vec<(NodeId, Job)>, requests: mpsc::Sender<Request>) -> Option<Outcome> {
         let members = (self.members)(&jobs.iter().map(|(id, _)| *id).collect());
         let members: HashMap<_, _> = members.into_iter().map(|member| (member.id, member)).collect();
         let mut output = Output { external_labels: &self.external_labels, batch: Batch::default(), requests };

@@ -29,17 +29,17 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    pub fn new(destination: &Destination, stats: Arc<Stats>) -> Result<Sender, String> {
+    pub(crate) fn new(destination: &Destination, stats: Arc<Stats>) -> Result<Sender, String> {
         Ok(Sender { client: Client::new(destination, &HEADERS)?, stats, rejections: 0, saw_outage: false })
     }
 
     /// Sends an empty request.
-    pub async fn probe(&mut self) -> Result<(), SendError> {
+    pub(crate) async fn probe(&mut self) -> Result<(), SendError> {
         self.client.post(EMPTY).await
     }
 
     /// Succeeds once every sample is accepted or counted as dropped.
-    pub async fn deliver(&mut self, batch: &Batch, body: Bytes) -> Result<(), SendError> {
+    pub(crate) async fn deliver(&mut self, batch: &Batch, body: Bytes) -> Result<(), SendError> {
         if self.send(body, batch.len()).await? {
             return Ok(());
         }

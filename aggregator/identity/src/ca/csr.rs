@@ -91,7 +91,7 @@ pub(super) mod tests {
         SanType,
     };
 
-    pub fn request(change: impl FnOnce(&mut CertificateParams)) -> Vec<u8> {
+    pub(crate) fn request(change: impl FnOnce(&mut CertificateParams)) -> Vec<u8> {
         let mut params = CertificateParams::default();
         change(&mut params);
         params.serialize_request(&KeyPair::generate().unwrap()).unwrap().der().to_vec()

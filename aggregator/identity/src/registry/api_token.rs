@@ -20,9 +20,9 @@ use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Default lifetime of an API token.
-pub const ACCESS_LIFETIME_DEFAULT: Duration = DAY.saturating_mul(90);
+pub(crate) const ACCESS_LIFETIME_DEFAULT: Duration = DAY.saturating_mul(90);
 /// Maximum lifetime of an API token.
-pub const ACCESS_LIFETIME_MAX: Duration = DAY.saturating_mul(366);
+pub(crate) const ACCESS_LIFETIME_MAX: Duration = DAY.saturating_mul(366);
 /// How long an expired or revoked token stays listed.
 const LISTED: Duration = DAY.saturating_mul(30);
 /// Random bytes in a token.

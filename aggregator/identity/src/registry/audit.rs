@@ -60,7 +60,7 @@ impl Default for AuditRetention {
 /// The action recorded for a denied call.
 pub const REFUSED: &str = "refused";
 /// The actor of the aggregator's automatic actions.
-pub const AGGREGATOR: &str = "aggregator";
+pub(crate) const AGGREGATOR: &str = "aggregator";
 /// The action recorded for creating a web login link.
 pub(super) const WEB_LINK: &str = "create_web_link";
 /// Actions with a quota each, so that repeating one evicts only entries of the same action.

@@ -20,9 +20,9 @@ use quorate_db::{self as db, Row};
 use std::time::Duration;
 
 /// Default token lifetime.
-pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(15 * 60);
+pub(crate) const LIFETIME_DEFAULT: Duration = Duration::from_secs(15 * 60);
 /// Maximum token lifetime.
-pub const LIFETIME_MAX: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const LIFETIME_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Revokes the token `$2` at `$1`, unless it is revoked already.
 pub(super) const REVOKE: &str = "UPDATE tokens SET revoked_ms = COALESCE(revoked_ms, $1) WHERE id = $2";
 

@@ -22,9 +22,9 @@ use std::sync::Arc;
 use toml::Table;
 
 /// The Quorate receivers that stand for each Alertmanager receiver.
-pub type Names<'a> = BTreeMap<&'a str, Vec<String>>;
+pub(crate) type Names<'a> = BTreeMap<&'a str, Vec<String>>;
 
-pub struct Receivers<'a> {
+pub(crate) struct Receivers<'a> {
     pub names: Names<'a>,
     pub tables: Table,
     pub secrets: Vec<(PathBuf, Secret)>,
@@ -58,7 +58,7 @@ struct Converter<'a> {
     egress: Option<Arc<Egress>>,
 }
 
-pub fn convert<'a>(file: &Fields<'a>, directories: Directories<'a>) -> Receivers<'a> {
+pub(crate) fn convert<'a>(file: &Fields<'a>, directories: Directories<'a>) -> Receivers<'a> {
     let egress = Egress::new(&Default::default()).ok().map(Arc::new);
     let all = file.tables("receivers", "a receiver");
     let mut converter = Converter {

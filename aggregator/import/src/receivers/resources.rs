@@ -13,7 +13,7 @@ use std::path::PathBuf;
 const INTERNAL: [&str; 6] = [".local", ".internal", ".svc", ".lan", ".home.arpa", ".consul"];
 const FILE_NAME_CHARS_MAX: usize = 50;
 
-pub struct Resources<'a> {
+pub(crate) struct Resources<'a> {
     directories: Directories<'a>,
     file_names: BTreeSet<String>,
     pub secrets: Vec<(PathBuf, Secret)>,
@@ -21,12 +21,12 @@ pub struct Resources<'a> {
 }
 
 impl<'a> Resources<'a> {
-    pub fn new(directories: Directories<'a>) -> Resources<'a> {
+    pub(crate) fn new(directories: Directories<'a>) -> Resources<'a> {
         Resources { directories, file_names: BTreeSet::new(), secrets: Vec::new(), allow: BTreeSet::new() }
     }
 
     /// An unused path in the directory for secrets.
-    pub fn new_path(&mut self, receiver: &str, purpose: &str) -> PathBuf {
+    pub(crate) fn new_path(&mut self, receiver: &str, purpose: &str) -> PathBuf {
         let safe = |text: &str| -> String {
             text.chars()
                 .take(FILE_NAME_CHARS_MAX)
@@ -41,7 +41,7 @@ impl<'a> Resources<'a> {
 
     /// The file that will hold a secret. Receivers with the same secret share one, but equal placeholders can
     /// stand for different secrets.
-    pub fn store(&mut self, receiver: &str, purpose: &str, value: &str) -> String {
+    pub(crate) fn store(&mut self, receiver: &str, purpose: &str, value: &str) -> String {
         let known = self
             .secrets
             .iter()
@@ -56,7 +56,7 @@ impl<'a> Resources<'a> {
     }
 
     /// The absolute path of a file that a key names.
-    pub fn in_place(&self, (fields, key): Setting<'_, '_>, path: &str) -> String {
+    pub(crate) fn in_place(&self, (fields, key): Setting<'_, '_>, path: &str) -> String {
         let path = self.directories.source.join(path).to_string_lossy().into_owned();
         fields.report(
             key,
@@ -67,7 +67,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Allows a receiver's host if it is a private address. Names are not resolved.
-    pub fn reach(&mut self, (fields, key): (&Fields<'_>, &str), host: &str) {
+    pub(crate) fn reach(&mut self, (fields, key): (&Fields<'_>, &str), host: &str) {
         let is_private = |address: &IpAddr| match address {
             IpAddr::V4(address) => address.is_private() || address.is_loopback(),
             IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),
@@ -85,7 +85,7 @@ impl<'a> Resources<'a> {
 }
 
 /// Where a setting is: the mapping and the key.
-pub type Setting<'i, 'a> = (&'i Fields<'a>, &'i str);
+pub(crate) type Setting<'i, 'a> = (&'i Fields<'a>, &'i str);
 
 impl<'i, 'a> Integration<'i, 'a> {
     /// The integration's own key if it, or its `_file` variant, is set; otherwise the global one.
@@ -125,19 +125,19 @@ impl<'i, 'a> Integration<'i, 'a> {
 }
 
 /// Whether a value stands for a secret that a deployment script fills in, or that Alertmanager's status page hides.
-pub fn is_placeholder(value: &str) -> bool {
+pub(crate) fn is_placeholder(value: &str) -> bool {
     let is_name = |name: &str| name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
     value.contains("${")
         || value.strip_prefix('$').is_some_and(is_name)
         || (value.starts_with('<') && value.ends_with('>'))
 }
 
-pub fn missing(key: &str) -> Unconverted {
+pub(crate) fn missing(key: &str) -> Unconverted {
     format!("`{key}` is missing")
 }
 
 /// Refuses a template, whose result differs from alert to alert.
-pub fn literal<'t>(key: &str, value: &'t str) -> Result<&'t str, Unconverted> {
+pub(crate) fn literal<'t>(key: &str, value: &'t str) -> Result<&'t str, Unconverted> {
     match value.contains("{{") {
         true => Err(format!("`{key}` is a template; add a route and a receiver for each of its values")),
         false => Ok(value),

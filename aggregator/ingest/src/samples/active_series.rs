@@ -38,17 +38,17 @@ impl Entry {
 }
 
 impl ActiveSeries {
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.entries.len()
     }
 
     /// The time of an active series' newest sample, or [`NEVER`].
-    pub fn newest(&self, key: SeriesKey) -> Option<WallTime> {
+    pub(crate) fn newest(&self, key: SeriesKey) -> Option<WallTime> {
         self.entries.get(&key).map(|entry| entry.newest)
     }
 
     /// Finds or adds a series; `None` if the quota is used up.
-    pub fn admit(
+    pub(crate) fn admit(
         &mut self,
         key: SeriesKey,
         (series_max, now): (usize, WallTime),
@@ -68,24 +68,24 @@ impl ActiveSeries {
     }
 
     /// Records that a sample was stored.
-    pub fn advance(&mut self, key: SeriesKey, at: WallTime) {
+    pub(crate) fn advance(&mut self, key: SeriesKey, at: WallTime) {
         if let Some(entry) = self.entries.get_mut(&key) {
             entry.newest = entry.newest.max(at);
         }
     }
 
-    pub fn remove(&mut self, key: SeriesKey) {
+    pub(crate) fn remove(&mut self, key: SeriesKey) {
         self.entries.remove(&key);
         self.shrink();
     }
 
     /// Forgets the time of every series' newest sample.
-    pub fn forget_times(&mut self) {
+    pub(crate) fn forget_times(&mut self) {
         self.entries.values_mut().for_each(|entry| entry.newest = NEVER);
     }
 
     /// Removes idle series, at most once a minute.
-    pub fn evict_idle(&mut self, now: WallTime) {
+    pub(crate) fn evict_idle(&mut self, now: WallTime) {
         if now.0.saturating_sub(self.evicted_at.0) >= EVICT_EVERY_NS {
             self.evicted_at = now;
             self.entries.retain(|_, entry| !entry.is_idle(now));

@@ -16,7 +16,7 @@ const SERIES_BYTES: usize = 640;
 const SLICE_BYTES: usize = 96;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Operation {
+pub(crate) enum Operation {
     Count,
     Rate,
     Bytes,
@@ -36,21 +36,21 @@ pub enum Operation {
 
 /// The labels that identify a series. The names are sorted.
 #[derive(Clone, Debug)]
-pub enum Grouping {
+pub(crate) enum Grouping {
     By(Vec<String>),
     Without(Vec<String>),
 }
 
 /// `| unwrap` and the filters after it.
 #[derive(Clone, Debug)]
-pub struct Unwrap {
+pub(crate) struct Unwrap {
     pub label: String,
     pub unit: Unit,
     pub filters: Vec<LabelFilter>,
 }
 
 #[derive(Clone, Debug)]
-pub struct RangeAggregation {
+pub(crate) struct RangeAggregation {
     pub operation: Operation,
     pub pipeline: Pipeline,
     pub unwrap: Option<Unwrap>,
@@ -64,7 +64,7 @@ type Evaluated = (LabelSet, Vec<Option<f64>>);
 
 impl RangeAggregation {
     /// Adopts the grouping of the vector aggregation around it, if that gives the same result with fewer series.
-    pub fn push_down(&mut self, aggregator: &str, grouping: Grouping) {
+    pub(crate) fn push_down(&mut self, aggregator: &str, grouping: Grouping) {
         use Operation::{Bytes, BytesRate, Count, Max, Min, Rate, Sum};
         let is_same = matches!(
             (aggregator, self.operation),
@@ -75,7 +75,7 @@ impl RangeAggregation {
         }
     }
 
-    pub fn group(&mut self, grouping: Grouping) {
+    pub(crate) fn group(&mut self, grouping: Grouping) {
         // As in Loki, parsers do not run, and so cannot fail, if nothing reads a label.
         let stages = &mut self.pipeline.stages;
         let ignores_labels = |stage: &Stage| {
@@ -91,7 +91,7 @@ impl RangeAggregation {
     }
 
     /// The series, each computed when it is needed.
-    pub fn evaluate<'a>(
+    pub(crate) fn evaluate<'a>(
         &'a self,
         logs: &dyn LogSource,
         grid: Grid,

@@ -4,11 +4,11 @@ use super::aggregation::Operation;
 use super::windows::Slice;
 
 /// An entry's time and order.
-pub type Position = (i64, u64);
+pub(crate) type Position = (i64, u64);
 
 /// The summary of one or more values.
 #[derive(Clone, Copy, Debug)]
-pub enum Partial {
+pub(crate) enum Partial {
     Sum(f64),
     Min(f64),
     Max(f64),
@@ -33,7 +33,7 @@ pub enum Partial {
 }
 
 impl Partial {
-    pub fn of(operation: Operation, position: Position, value: f64) -> Partial {
+    pub(crate) fn of(operation: Operation, position: Position, value: f64) -> Partial {
         match operation {
             Operation::Min => Partial::Min(value),
             Operation::Max => Partial::Max(value),
@@ -50,7 +50,7 @@ impl Partial {
         }
     }
 
-    pub fn merge(self, later: Partial) -> Partial {
+    pub(crate) fn merge(self, later: Partial) -> Partial {
         use Partial::{Counter, First, Last, Max, Mean, Min, Sum, Variance};
         match (self, later) {
             (Sum(one), Sum(other)) => Sum(one + other),
@@ -75,7 +75,7 @@ impl Partial {
         }
     }
 
-    pub fn value(self) -> f64 {
+    pub(crate) fn value(self) -> f64 {
         match self {
             Partial::Sum(value) | Partial::Min(value) | Partial::Max(value) => value,
             Partial::First(_, value) | Partial::Last(_, value) => value,
@@ -89,7 +89,7 @@ impl Partial {
 /// The value of each window, from slices in time order.
 ///
 /// The window is a queue of two stacks, so each slice is merged a constant number of times and nothing is subtracted.
-pub fn slide(slices: &[(Slice, Partial)], windows: usize) -> Vec<Option<f64>> {
+pub(crate) fn slide(slices: &[(Slice, Partial)], windows: usize) -> Vec<Option<f64>> {
     let merge = |earlier: Option<Partial>, later: Option<Partial>| match (earlier, later) {
         (Some(earlier), Some(later)) => Some(earlier.merge(later)),
         _ => earlier.or(later),

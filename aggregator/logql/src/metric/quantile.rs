@@ -3,7 +3,7 @@
 use super::windows::Slice;
 
 /// The quantile of each window, from values in time order.
-pub fn slide(quantile: f64, values: &[(Slice, f64)], windows: usize) -> Vec<Option<f64>> {
+pub(crate) fn slide(quantile: f64, values: &[(Slice, f64)], windows: usize) -> Vec<Option<f64>> {
     let mut by_rank: Vec<usize> = (0..values.len()).collect();
     by_rank.sort_unstable_by(|left, right| values[*left].1.total_cmp(&values[*right].1));
     let mut ranks = vec![0; values.len()];

@@ -13,14 +13,14 @@ use std::ops::Range;
 
 /// A stretch of time that lies in the windows `first..=last`. Slices sort by time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Slice {
+pub(crate) struct Slice {
     pub first: usize,
     pub last: usize,
 }
 
 /// Times are wide, because a grid's milliseconds may not fit in 64 bits of nanoseconds.
 #[derive(Clone, Copy)]
-pub struct Windows {
+pub(crate) struct Windows {
     first_end_ns: i128,
     step_ns: i128,
     range_ns: i128,
@@ -28,21 +28,21 @@ pub struct Windows {
 }
 
 impl Windows {
-    pub fn new(grid: Grid, range_ns: i64, offset_ns: i64) -> Windows {
+    pub(crate) fn new(grid: Grid, range_ns: i64, offset_ns: i64) -> Windows {
         let first_end_ns = i128::from(grid.start_ms) * 1_000_000 - i128::from(offset_ns);
         let step_ns = i128::from(grid.step_ms.max(1)) * 1_000_000;
         Windows { first_end_ns, step_ns, range_ns: range_ns.into(), count: grid.count }
     }
 
     /// The times in any window.
-    pub fn span(&self) -> Range<i64> {
+    pub(crate) fn span(&self) -> Range<i64> {
         let narrow = |ns: i128| ns.clamp(i64::MIN.into(), i64::MAX.into()) as i64;
         let last_end_ns = self.first_end_ns + (self.count as i128 - 1) * self.step_ns;
         narrow(self.first_end_ns - self.range_ns + 1)..narrow(last_end_ns + 1)
     }
 
     /// The windows that overlap an inclusive range of time; `None` if there are none.
-    pub fn overlapping(&self, min_ns: i64, max_ns: i64) -> Option<Slice> {
+    pub(crate) fn overlapping(&self, min_ns: i64, max_ns: i64) -> Option<Slice> {
         let first = self.ends_before(min_ns.into());
         let last = self.ends_before(i128::from(max_ns) + self.range_ns).checked_sub(1)?;
         (first <= last).then_some(Slice { first, last })

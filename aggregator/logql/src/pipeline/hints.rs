@@ -17,7 +17,7 @@ const CLAUSES_MAX: usize = 16;
 type Clause = Vec<String>;
 
 /// The needles of the line filters that see the stored line.
-pub fn needles(stages: &[Stage]) -> Vec<Clause> {
+pub(crate) fn needles(stages: &[Stage]) -> Vec<Clause> {
     let keeps_line =
         |stage: &&Stage| !matches!(stage, Stage::LineFormat(_) | Stage::Unpack | Stage::Decolorize);
     let clauses = stages.iter().take_while(keeps_line).flat_map(|stage| match stage {
@@ -34,7 +34,7 @@ pub fn needles(stages: &[Stage]) -> Vec<Clause> {
 }
 
 /// The levels that can pass the label filters that see the stored level.
-pub fn levels(stages: &[Stage]) -> LevelSet {
+pub(crate) fn levels(stages: &[Stage]) -> LevelSet {
     let keeps_level = |stage: &&Stage| match stage {
         Stage::LabelFormat(assignments) => !assignments.iter().any(|(name, source)| {
             name == LEVEL_LABEL || matches!(source, LabelSource::Rename(old) if old == LEVEL_LABEL)

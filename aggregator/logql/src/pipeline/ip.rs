@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 #[derive(Clone, Debug)]
-pub struct IpRange(RangeInclusive<IpAddr>);
+pub(crate) struct IpRange(RangeInclusive<IpAddr>);
 
 impl IpRange {
-    pub fn parse(text: &str) -> Option<IpRange> {
+    pub(crate) fn parse(text: &str) -> Option<IpRange> {
         if let Ok(network) = text.parse::<IpNet>() {
             return Some(IpRange(network.network()..=network.broadcast()));
         }
@@ -18,7 +18,7 @@ impl IpRange {
     }
 
     /// Whether the text contains an address of the range.
-    pub fn occurs_in(&self, text: &str) -> bool {
+    pub(crate) fn occurs_in(&self, text: &str) -> bool {
         let is_ipv4 = self.0.start().is_ipv4();
         let is_part =
             |c: char| c.is_ascii_digit() || c == '.' || (!is_ipv4 && (c.is_ascii_hexdigit() || c == ':'));

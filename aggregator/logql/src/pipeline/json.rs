@@ -13,7 +13,7 @@ type Outcome<T = ()> = Result<T, &'static str>;
 
 /// A label and the path of its value, such as `servers[0]["host name"]`.
 #[derive(Clone, Debug)]
-pub struct Parameter {
+pub(crate) struct Parameter {
     name: String,
     path: Vec<Step>,
 }
@@ -26,7 +26,7 @@ enum Step {
 
 impl Parameter {
     /// `None` if the path is invalid.
-    pub fn new(name: String, mut rest: &str) -> Option<Parameter> {
+    pub(crate) fn new(name: String, mut rest: &str) -> Option<Parameter> {
         let mut path = Vec::new();
         while path.is_empty() || !rest.is_empty() {
             if let Some(inside) = rest.strip_prefix('[').map(str::trim_start) {
@@ -52,7 +52,7 @@ impl Parameter {
 }
 
 /// Extracts every string, number and boolean. Nested keys are joined with `_`, and arrays are skipped.
-pub fn extract_all(line: &str, labels: &mut EntryLabels<'_>) {
+pub(crate) fn extract_all(line: &str, labels: &mut EntryLabels<'_>) {
     if let Err(cause) = labels.with_name_buffer(|labels, name| flatten(line, name, 0, labels)) {
         labels.fail(ERROR_KIND, cause);
     }
@@ -79,7 +79,7 @@ fn flatten(object: &str, name: &mut String, depth: usize, labels: &mut EntryLabe
 }
 
 /// Extracts the parameters. An object or array is kept as JSON, and a missing value is empty.
-pub fn extract(parameters: &[Parameter], line: &str, labels: &mut EntryLabels<'_>) {
+pub(crate) fn extract(parameters: &[Parameter], line: &str, labels: &mut EntryLabels<'_>) {
     let document = line.trim_ascii_start();
     if !line.is_empty() && !document.starts_with(['{', '[', '"']) {
         return labels.fail(ERROR_KIND, "the line is not JSON");
@@ -104,7 +104,7 @@ fn child<'a>(parent: &'a str, step: &Step) -> Option<&'a str> {
 }
 
 /// Extracts the labels of a packed line and returns the original line. Other objects are left alone.
-pub fn unpack(line: &str, labels: &mut EntryLabels<'_>) -> Option<String> {
+pub(crate) fn unpack(line: &str, labels: &mut EntryLabels<'_>) -> Option<String> {
     let mut strings = Vec::new();
     let read = Items::open(line, '{').and_then(|mut members| {
         while let Some((key, value)) = members.next()? {
@@ -169,7 +169,7 @@ impl<'a> Items<'a> {
 }
 
 /// The length of the quoted string at the start of a text, with its quotes.
-pub fn string_length(text: &str) -> Option<usize> {
+pub(crate) fn string_length(text: &str) -> Option<usize> {
     let (bytes, mut at) = (text.as_bytes(), 1);
     loop {
         at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
@@ -211,7 +211,7 @@ fn text_of(value: &str) -> Cow<'_, str> {
 }
 
 /// The content of a quoted string; `None` if an escape is invalid.
-pub fn unescape(quoted: &str) -> Option<Cow<'_, str>> {
+pub(crate) fn unescape(quoted: &str) -> Option<Cow<'_, str>> {
     let inside = quoted.get(1..quoted.len().checked_sub(1)?)?;
     if !inside.contains('\\') {
         return Some(inside.into());

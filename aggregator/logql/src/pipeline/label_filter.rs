@@ -6,7 +6,7 @@ use crate::selector::Matcher;
 use crate::units::Unit;
 
 #[derive(Clone, Debug)]
-pub enum LabelFilter {
+pub(crate) enum LabelFilter {
     All(Vec<LabelFilter>),
     Any(Vec<LabelFilter>),
     Text(Matcher),
@@ -16,7 +16,7 @@ pub enum LabelFilter {
 
 impl LabelFilter {
     /// Whether the entry passes.
-    pub fn apply(&self, labels: &mut EntryLabels<'_>) -> bool {
+    pub(crate) fn apply(&self, labels: &mut EntryLabels<'_>) -> bool {
         match self {
             // As in Loki, every operand runs, because it may record an error.
             LabelFilter::All(filters) => filters.iter().filter(|filter| !filter.apply(labels)).count() == 0,
@@ -46,7 +46,7 @@ impl LabelFilter {
     }
 
     /// Whether an entry in which a label has this value can pass.
-    pub fn may_pass(&self, name: &str, value: &str) -> bool {
+    pub(crate) fn may_pass(&self, name: &str, value: &str) -> bool {
         match self {
             LabelFilter::All(filters) => filters.iter().all(|filter| filter.may_pass(name, value)),
             LabelFilter::Any(filters) => filters.iter().any(|filter| filter.may_pass(name, value)),

@@ -7,13 +7,13 @@ use regex::Regex;
 
 /// Passes a line that meets any condition, or if negated, none.
 #[derive(Clone, Debug)]
-pub struct LineFilter {
+pub(crate) struct LineFilter {
     pub alternatives: Vec<Condition>,
     pub is_negated: bool,
 }
 
 #[derive(Clone, Debug)]
-pub enum Condition {
+pub(crate) enum Condition {
     Contains(Box<Finder<'static>>),
     Regex(Regex),
     Pattern(Pattern),
@@ -21,7 +21,7 @@ pub enum Condition {
 }
 
 impl LineFilter {
-    pub fn matches(&self, line: &str) -> bool {
+    pub(crate) fn matches(&self, line: &str) -> bool {
         let is_met = |condition: &Condition| match condition {
             Condition::Contains(finder) => finder.find(line.as_bytes()).is_some(),
             Condition::Regex(regex) => regex.is_match(line),

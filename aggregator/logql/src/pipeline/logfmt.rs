@@ -5,7 +5,7 @@ use super::record::{EntryLabels, append_sanitized};
 use std::borrow::Cow;
 
 #[derive(Clone, Debug, Default)]
-pub struct Logfmt {
+pub(crate) struct Logfmt {
     /// Stops at a malformed pair and reports it, instead of skipping it.
     pub is_strict: bool,
     pub keeps_empty: bool,
@@ -14,7 +14,7 @@ pub struct Logfmt {
 }
 
 impl Logfmt {
-    pub fn extract(&self, line: &str, labels: &mut EntryLabels<'_>) {
+    pub(crate) fn extract(&self, line: &str, labels: &mut EntryLabels<'_>) {
         for (name, _) in &self.parameters {
             if labels.get(name).is_none() {
                 labels.set(name, "");

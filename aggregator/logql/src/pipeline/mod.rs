@@ -1,15 +1,15 @@
 //! The stages that filter and transform each entry.
 
 mod hints;
-pub mod ip;
-pub mod json;
-pub mod label_filter;
-pub mod line_filter;
-pub mod logfmt;
-pub mod pattern;
+pub(crate) mod ip;
+pub(crate) mod json;
+pub(crate) mod label_filter;
+pub(crate) mod line_filter;
+pub(crate) mod logfmt;
+pub(crate) mod pattern;
 mod record;
 
-pub use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch};
+pub(crate) use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch};
 
 use crate::selector::{Matcher, Selector};
 use crate::template;
@@ -32,13 +32,13 @@ static ESCAPE_SEQUENCE: LazyLock<Option<Regex>> = LazyLock::new(|| {
 
 /// A selector and its stages.
 #[derive(Clone, Debug)]
-pub struct Pipeline {
+pub(crate) struct Pipeline {
     pub selector: Selector,
     pub stages: Vec<Stage>,
 }
 
 #[derive(Clone, Debug)]
-pub enum Stage {
+pub(crate) enum Stage {
     LineFilter(LineFilter),
     LabelFilter(LabelFilter),
     /// Without parameters, every field is extracted.
@@ -56,21 +56,21 @@ pub enum Stage {
 
 /// The right side of an assignment in `label_format`.
 #[derive(Clone, Debug)]
-pub enum LabelSource {
+pub(crate) enum LabelSource {
     Rename(String),
     Template(Template),
 }
 
 /// An argument of `drop` or `keep`.
 #[derive(Clone, Debug)]
-pub enum LabelChoice {
+pub(crate) enum LabelChoice {
     Name(String),
     Matcher(Matcher),
 }
 
 impl Pipeline {
     /// Scans the selected streams, with the hints that the stages allow.
-    pub fn scan(
+    pub(crate) fn scan(
         &self,
         source: &dyn LogSource,
         range: Range<i64>,
@@ -87,7 +87,7 @@ impl Pipeline {
     }
 
     /// Runs the stages on an entry; `None` if a filter rejects it.
-    pub fn run<'a>(
+    pub(crate) fn run<'a>(
         &self,
         stream: &'a Labels,
         entry: Entry<'a>,
@@ -148,7 +148,7 @@ impl Stage {
     }
 
     /// Whether its only effect is to add labels.
-    pub fn only_extracts(&self) -> bool {
+    pub(crate) fn only_extracts(&self) -> bool {
         matches!(self, Stage::Json(_) | Stage::Logfmt(_) | Stage::Regexp(_) | Stage::Pattern(_))
     }
 }

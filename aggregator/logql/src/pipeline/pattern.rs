@@ -3,7 +3,7 @@
 use memchr::memmem::Finder;
 
 #[derive(Clone, Debug)]
-pub struct Pattern {
+pub(crate) struct Pattern {
     /// The text before the first capture.
     prefix: String,
     /// Each capture's name, empty for `<_>`, and the text that follows it. Only the last text may be empty.
@@ -11,7 +11,7 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    pub fn parse(text: &str) -> Result<Pattern, String> {
+    pub(crate) fn parse(text: &str) -> Result<Pattern, String> {
         let (mut names, mut literals, mut literal) = (Vec::new(), Vec::new(), String::new());
         let mut pieces = text.split('<');
         literal.extend(pieces.next());
@@ -36,18 +36,18 @@ impl Pattern {
         Ok(Pattern { prefix, captures: captures.collect() })
     }
 
-    pub fn has_names(&self) -> bool {
+    pub(crate) fn has_names(&self) -> bool {
         self.captures.iter().any(|(name, _)| !name.is_empty())
     }
 
     /// The texts that a line must contain to match.
-    pub fn literals(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn literals(&self) -> impl Iterator<Item = &str> {
         let after = self.captures.iter().filter_map(|(_, text)| str::from_utf8(text.needle()).ok());
         after.chain([self.prefix.as_str()])
     }
 
     /// Reports each capture. One whose following text is missing takes the rest of the line.
-    pub fn captures(&self, line: &str, mut found: impl FnMut(&str, &str)) {
+    pub(crate) fn captures(&self, line: &str, mut found: impl FnMut(&str, &str)) {
         let Some(mut rest) = line.strip_prefix(&self.prefix).filter(|_| !line.is_empty()) else { return };
         for (name, text) in &self.captures {
             let Some(end) = text.find(rest.as_bytes()).filter(|_| !text.needle().is_empty()) else {
@@ -59,7 +59,7 @@ impl Pattern {
     }
 
     /// Whether a line matches. As in Loki, captures cannot be empty, and the match must reach the end of the line.
-    pub fn matches(&self, line: &str) -> bool {
+    pub(crate) fn matches(&self, line: &str) -> bool {
         let Some((_, mut rest)) = line.split_once(&self.prefix) else { return false };
         for (_, text) in &self.captures {
             if text.needle().is_empty() {
@@ -73,7 +73,7 @@ impl Pattern {
 }
 
 /// Whether a text is a valid label name.
-pub fn is_name(text: &str) -> bool {
+pub(crate) fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| !c.is_ascii_digit())
         && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }

@@ -11,8 +11,8 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::ops::Range;
 
-pub const ERROR: &str = "__error__";
-pub const ERROR_DETAILS: &str = "__error_details__";
+pub(crate) const ERROR: &str = "__error__";
+pub(crate) const ERROR_DETAILS: &str = "__error_details__";
 
 /// Maximum size of one entry's parsed labels. Nested JSON repeats its prefixes, so they can be far larger than the line.
 const PARSED_BYTES_MAX: usize = 8 * LINE_BYTES_MAX;
@@ -21,7 +21,7 @@ const DETAILS_BYTES_MAX: usize = 300;
 const POLL_INTERVAL: u32 = 64;
 
 /// The memory that a scan reuses for each entry.
-pub struct Scratch {
+pub(crate) struct Scratch {
     buffers: Buffers,
     templates: quorate_template::Budget,
     entries: u32,
@@ -39,14 +39,14 @@ struct Buffers {
     name: String,
 }
 
-pub struct Record<'a> {
+pub(crate) struct Record<'a> {
     pub at_ns: i64,
     pub line: Cow<'a, str>,
     pub labels: EntryLabels<'a>,
     pub templates: &'a mut quorate_template::Budget,
 }
 
-pub struct EntryLabels<'a> {
+pub(crate) struct EntryLabels<'a> {
     stream: &'a Labels,
     level: Level,
     metadata: Metadata<'a>,
@@ -56,7 +56,7 @@ pub struct EntryLabels<'a> {
 }
 
 impl Scratch {
-    pub fn new(pipeline: &Pipeline) -> Scratch {
+    pub(crate) fn new(pipeline: &Pipeline) -> Scratch {
         // Leaves room to add to the longest line.
         let templates = quorate_template::Budget::new(2 * LINE_BYTES_MAX);
         let is_cheap = pipeline.stages.iter().all(|stage| matches!(stage, Stage::LineFilter(_)));
@@ -64,7 +64,7 @@ impl Scratch {
         Scratch { buffers: Buffers::default(), templates, entries: 0, poll_interval }
     }
 
-    pub fn start<'a>(&'a mut self, stream: &'a Labels, entry: Entry<'a>) -> Record<'a> {
+    pub(crate) fn start<'a>(&'a mut self, stream: &'a Labels, entry: Entry<'a>) -> Record<'a> {
         let Scratch { buffers, templates, .. } = self;
         buffers.text.clear();
         buffers.parsed.clear();
@@ -77,7 +77,7 @@ impl Scratch {
 
     /// Checks for cancellation and renews the template budget before an entry of a scan. Without this call, as in a
     /// live tail, which cannot be cancelled, the entries share one template budget.
-    pub fn prepare(&mut self, budget: &Budget<'_>) -> Result<(), Overrun> {
+    pub(crate) fn prepare(&mut self, budget: &Budget<'_>) -> Result<(), Overrun> {
         self.templates.renew();
         self.entries = self.entries.wrapping_add(1);
         if self.entries.is_multiple_of(self.poll_interval) { budget.check() } else { Ok(()) }
@@ -105,7 +105,7 @@ impl Buffers {
 }
 
 impl EntryLabels<'_> {
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let Buffers { text, parsed, .. } = &*self.buffers;
         match parsed.iter().find(|(own, _)| own.len() == name.len() && text[own.clone()] == *name) {
             Some((_, value)) => Some(&text[value.clone()]),
@@ -114,7 +114,7 @@ impl EntryLabels<'_> {
     }
 
     /// The kind of the entry's pipeline error.
-    pub fn error(&self) -> Option<&str> {
+    pub(crate) fn error(&self) -> Option<&str> {
         self.get(ERROR).filter(|kind| !kind.is_empty())
     }
 
@@ -136,12 +136,12 @@ impl EntryLabels<'_> {
     }
 
     /// Whether the labels are determined by the stream and the level.
-    pub fn is_plain(&self) -> bool {
+    pub(crate) fn is_plain(&self) -> bool {
         self.metadata.0.is_empty() && self.buffers.parsed.is_empty() && self.buffers.hidden.is_empty()
     }
 
     /// Every label, sorted by name.
-    pub fn sorted(&self) -> Vec<(Cow<'_, str>, &str)> {
+    pub(crate) fn sorted(&self) -> Vec<(Cow<'_, str>, &str)> {
         let stored = [(LEVEL_LABEL, self.level.name())].into_iter().chain(self.stream.iter());
         let stored = stored.map(|(name, value)| (Cow::from(name), value)).chain(self.metadata());
         let parsed = self.buffers.parsed().map(|(name, value)| (Cow::from(name), value));
@@ -149,7 +149,7 @@ impl EntryLabels<'_> {
     }
 
     /// Adds a label that a parser found, unless an earlier one has the same name.
-    pub fn extract(&mut self, name: &str, value: &str) {
+    pub(crate) fn extract(&mut self, name: &str, value: &str) {
         if !name.is_empty() {
             let name = self.unclashed(name);
             self.push(&name, value);
@@ -157,7 +157,7 @@ impl EntryLabels<'_> {
     }
 
     /// Like `extract`, for a key that may not be a valid label name.
-    pub fn extract_key(&mut self, key: &str, value: &str) {
+    pub(crate) fn extract_key(&mut self, key: &str, value: &str) {
         self.with_name_buffer(|labels, name| {
             append_sanitized(name, key);
             labels.extract(name, value);
@@ -165,12 +165,12 @@ impl EntryLabels<'_> {
     }
 
     /// Adds a label that a parser's parameter asked for, replacing an earlier parsed one.
-    pub fn extract_again(&mut self, name: &str, value: &str) {
+    pub(crate) fn extract_again(&mut self, name: &str, value: &str) {
         let name = self.unclashed(name);
         self.set(&name, value);
     }
 
-    pub fn with_name_buffer<T>(&mut self, work: impl FnOnce(&mut Self, &mut String) -> T) -> T {
+    pub(crate) fn with_name_buffer<T>(&mut self, work: impl FnOnce(&mut Self, &mut String) -> T) -> T {
         let mut name = std::mem::take(&mut self.buffers.name);
         name.clear();
         let result = work(self, &mut name);
@@ -200,12 +200,12 @@ impl EntryLabels<'_> {
         self.buffers.parsed.last().is_some_and(|(name, _)| self.buffers.text[name.clone()] == *ERROR)
     }
 
-    pub fn set(&mut self, name: &str, value: &str) {
+    pub(crate) fn set(&mut self, name: &str, value: &str) {
         self.remove(name);
         self.push(name, value);
     }
 
-    pub fn remove(&mut self, name: &str) {
+    pub(crate) fn remove(&mut self, name: &str) {
         let Buffers { text, parsed, .. } = &mut *self.buffers;
         parsed.retain(|(own, _)| text[own.clone()] != *name);
         if self.get(name).is_some() {
@@ -214,7 +214,7 @@ impl EntryLabels<'_> {
         }
     }
 
-    pub fn retain(&mut self, is_kept: impl Fn(&str, &str) -> bool) {
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(&str, &str) -> bool) {
         let all = self.sorted().into_iter().filter(|(name, value)| is_kept(name, value));
         let kept: HashSet<String> = all.map(|(name, _)| name.into_owned()).collect();
         let stream = self.stream.iter().map(|(name, _)| name).chain([LEVEL_LABEL]).map(Cow::from);
@@ -229,7 +229,7 @@ impl EntryLabels<'_> {
     }
 
     /// Records a pipeline error, replacing an earlier one.
-    pub fn fail(&mut self, kind: &str, details: &str) {
+    pub(crate) fn fail(&mut self, kind: &str, details: &str) {
         let details = &details[..details.floor_char_boundary(DETAILS_BYTES_MAX)];
         for (name, value) in [(ERROR_DETAILS, details), (ERROR, kind)] {
             self.remove(name);
@@ -240,7 +240,7 @@ impl EntryLabels<'_> {
 }
 
 impl Record<'_> {
-    pub fn into_line(self, order: u64) -> Line {
+    pub(crate) fn into_line(self, order: u64) -> Line {
         let labels = &self.labels;
         let is_visible = |name: &str| !labels.buffers.is_hidden(name);
         let is_in_stream = |(name, _): &(&str, &str)| is_visible(name) && *name != LEVEL_LABEL;
@@ -267,7 +267,7 @@ fn owned(pairs: Vec<(Cow<'_, str>, &str)>) -> Vec<(String, String)> {
 }
 
 /// Appends a key to a label name, with `_` for each character that names cannot have.
-pub fn append_sanitized(name: &mut String, key: &str) {
+pub(crate) fn append_sanitized(name: &mut String, key: &str) {
     let key = key.trim();
     if name.is_empty() && key.starts_with(|c: char| c.is_ascii_digit()) {
         name.push('_');

@@ -11,7 +11,7 @@ const SYMBOLS: &[&str] = &[
 ];
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A name or a keyword.
     Word,
     Symbol,
@@ -23,7 +23,7 @@ pub enum Kind {
 }
 
 #[derive(Clone, Debug)]
-pub struct Token<'a> {
+pub(crate) struct Token<'a> {
     pub kind: Kind,
     pub text: &'a str,
     /// The byte offset.
@@ -33,7 +33,7 @@ pub struct Token<'a> {
 }
 
 /// The tokens of a query. The last is `End`.
-pub fn tokens(query: &str) -> Result<Vec<Token<'_>>, SyntaxError> {
+pub(crate) fn tokens(query: &str) -> Result<Vec<Token<'_>>, SyntaxError> {
     let (mut tokens, mut rest) = (Vec::new(), query);
     loop {
         rest = rest.trim_start();

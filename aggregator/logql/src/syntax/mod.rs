@@ -31,7 +31,7 @@ struct SyntaxError {
 
 type Parsed<T> = Result<T, SyntaxError>;
 
-pub fn query(text: &str) -> Result<Query, Error> {
+pub(crate) fn query(text: &str) -> Result<Query, Error> {
     parse(text, |parser| {
         let is_logs =
             parser.tokens.iter().find(|token| token.text != "(").is_some_and(|token| token.text == "{");
@@ -49,12 +49,12 @@ pub fn query(text: &str) -> Result<Query, Error> {
     })
 }
 
-pub fn selector(text: &str) -> Result<Selector, Error> {
+pub(crate) fn selector(text: &str) -> Result<Selector, Error> {
     parse(text, Parser::selector)
 }
 
 /// Quotes a string for LogQL and PromQL, which both accept JSON's escapes.
-pub fn quote(text: &str) -> String {
+pub(crate) fn quote(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 

@@ -12,7 +12,7 @@ type Outcome<T = Value> = Result<T, String>;
 
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-pub const FUNCTIONS: &[Function] = &[
+pub(crate) const FUNCTIONS: &[Function] = &[
     plain("__line__", (0, 0), |(context, _), _| Ok(context.variable("line"))),
     plain("__timestamp__", (0, 0), |(context, _), _| Ok(context.variable("timestamp"))),
     plain("default", (1, 2), |_, values| {

@@ -6,16 +6,16 @@ use crate::pipeline::{EntryLabels, Record};
 use quorate_promql::LabelSet;
 use quorate_template::{Context, Dialect, Template, TemplateError, Value};
 
-pub const ERROR_KIND: &str = "TemplateFormatErr";
+pub(crate) const ERROR_KIND: &str = "TemplateFormatErr";
 
 static LOKI: Dialect = Dialect { functions: functions::FUNCTIONS, variables: &[] };
 
-pub fn parse(text: &str) -> Result<Template, TemplateError> {
+pub(crate) fn parse(text: &str) -> Result<Template, TemplateError> {
     Template::parse(text, &LOKI)
 }
 
 /// Renders a template. All templates of one entry share a budget.
-pub fn render(template: &Template, record: &mut Record<'_>) -> Result<String, String> {
+pub(crate) fn render(template: &Template, record: &mut Record<'_>) -> Result<String, String> {
     let context = EntryContext { at_ns: record.at_ns, line: &record.line, labels: &record.labels };
     let text = template.render(&context, record.templates)?;
     record.templates.end(text.len());

@@ -26,7 +26,11 @@ const ENTRY_BYTES: usize = 8;
 type Entries<'a> = Vec<(u64, Entry<'a>)>;
 
 /// The name and content of a block.
-pub fn build(number: u64, segments: &[Arc<Segment>], chunk_bytes: usize) -> io::Result<(BlockName, Vec<u8>)> {
+pub(crate) fn build(
+    number: u64,
+    segments: &[Arc<Segment>],
+    chunk_bytes: usize,
+) -> io::Result<(BlockName, Vec<u8>)> {
     let mut builder = Builder::new()?;
     let mut labels = Vec::new();
     for (stream, entries) in by_stream(segments) {

@@ -18,11 +18,11 @@ const LEVEL_BITS: u32 = 3;
 const COLUMN_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Default)]
-pub struct Columns([Vec<u8>; 4]);
+pub(crate) struct Columns([Vec<u8>; 4]);
 
 impl Columns {
     /// Appends the entries of one run, each with its order. `min_ns` is the time of the oldest.
-    pub fn push_run(&mut self, entries: &[(u64, Entry<'_>)], min_ns: i64) {
+    pub(crate) fn push_run(&mut self, entries: &[(u64, Entry<'_>)], min_ns: i64) {
         let [times, orders, shapes, metadata] = &mut self.0;
         // Timestamps that were parsed from text are often whole milliseconds or seconds.
         let divides =
@@ -41,7 +41,7 @@ impl Columns {
         }
     }
 
-    pub fn write(&self, compressor: &mut Compressor<'_>, out: &mut Vec<u8>) -> io::Result<()> {
+    pub(crate) fn write(&self, compressor: &mut Compressor<'_>, out: &mut Vec<u8>) -> io::Result<()> {
         for column in &self.0 {
             put(out, column.len() as u64);
             put_bytes(out, &compressor.compress(column)?);
@@ -49,7 +49,7 @@ impl Columns {
         Ok(())
     }
 
-    pub fn read(mut encoded: &[u8], decompressor: &mut Decompressor<'_>) -> Option<Columns> {
+    pub(crate) fn read(mut encoded: &[u8], decompressor: &mut Decompressor<'_>) -> Option<Columns> {
         let mut columns = Columns::default();
         for column in &mut columns.0 {
             let bytes = take(&mut encoded).filter(|bytes| *bytes <= COLUMN_BYTES_MAX)?;
@@ -59,7 +59,7 @@ impl Columns {
     }
 
     /// Passes each entry to `visit`, with the index of its run and its order. `None` if the parts do not fit together.
-    pub fn entries(
+    pub(crate) fn entries(
         &self,
         text: &str,
         runs: &[Run],

@@ -14,7 +14,7 @@ const HASHES_MAX: usize = 4;
 
 /// The dimensions of a filter, none of them 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shape {
+pub(crate) struct Shape {
     pub pages: usize,
     /// Without the checksum.
     pub page_bytes: usize,
@@ -22,7 +22,7 @@ pub struct Shape {
 }
 
 impl Shape {
-    pub fn new(keys: usize, compressed_bytes: usize) -> Shape {
+    pub(crate) fn new(keys: usize, compressed_bytes: usize) -> Shape {
         let keys = keys.max(1);
         let bits = (compressed_bytes * 8 * SIZE_PERCENT / 100)
             .clamp(keys * BITS_PER_KEY_MIN, keys * BITS_PER_KEY_MAX);
@@ -32,7 +32,7 @@ impl Shape {
         Shape { pages, page_bytes: bits.div_ceil(8 * pages), hashes }
     }
 
-    pub fn is_valid(self) -> bool {
+    pub(crate) fn is_valid(self) -> bool {
         (1..=PAGE_BYTES_MAX).contains(&self.page_bytes)
             && (1..=HASHES_MAX).contains(&self.hashes)
             && (1..=1 << 24).contains(&self.pages)
@@ -43,7 +43,7 @@ impl Shape {
     }
 
     /// Where a key's page and its checksum are in the filter.
-    pub fn page_range(self, key: u32) -> Range<usize> {
+    pub(crate) fn page_range(self, key: u32) -> Range<usize> {
         let (page, stride) = (self.page(key), self.page_bytes + CHECKSUM_BYTES);
         page * stride..(page + 1) * stride
     }
@@ -58,7 +58,7 @@ impl Shape {
     }
 
     /// Appends the filter of these keys.
-    pub fn write(self, keys: &[u32], out: &mut Vec<u8>) {
+    pub(crate) fn write(self, keys: &[u32], out: &mut Vec<u8>) {
         let mut pages = vec![0_u8; self.pages * self.page_bytes];
         for key in keys {
             let start = self.page(*key) * self.page_bytes;
@@ -72,7 +72,7 @@ impl Shape {
     }
 
     /// Whether a key may be in the filter, given its page.
-    pub fn may_contain(self, page: &[u8], key: u32) -> bool {
+    pub(crate) fn may_contain(self, page: &[u8], key: u32) -> bool {
         self.bits(key).all(|(byte, mask)| page.get(byte).is_none_or(|bits| bits & mask != 0))
     }
 }

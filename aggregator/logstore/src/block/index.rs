@@ -7,7 +7,7 @@ use std::ops::Range;
 
 /// The entries of one stream in one chunk.
 #[derive(Clone, Copy, Debug)]
-pub struct Run {
+pub(crate) struct Run {
     /// The stream's position in the index.
     pub stream: usize,
     pub lines: u64,
@@ -19,12 +19,12 @@ pub struct Run {
 }
 
 impl Run {
-    pub fn overlaps(&self, range: &Range<i64>) -> bool {
+    pub(crate) fn overlaps(&self, range: &Range<i64>) -> bool {
         self.min_ns < range.end && self.max_ns >= range.start
     }
 }
 
-pub struct Chunk {
+pub(crate) struct Chunk {
     /// The offset and length of the text frame.
     pub text: (u64, usize),
     pub text_checksum: u32,
@@ -36,7 +36,7 @@ pub struct Chunk {
 
 impl Chunk {
     /// The size of the text after decompression.
-    pub fn text_bytes(&self) -> u64 {
+    pub(crate) fn text_bytes(&self) -> u64 {
         self.runs.iter().fold(0, |sum, run| sum.saturating_add(run.bytes).saturating_add(run.lines))
     }
 
@@ -77,7 +77,7 @@ impl Chunk {
     }
 }
 
-pub struct Index<'a> {
+pub(crate) struct Index<'a> {
     /// The offset of the skippable frame's content.
     pub trailer_at: u64,
     /// Encoded labels. A query decodes each stream once, however many blocks have it.
@@ -86,7 +86,7 @@ pub struct Index<'a> {
 }
 
 impl<'a> Index<'a> {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         put(&mut out, self.trailer_at);
         put(&mut out, self.streams.len() as u64);
@@ -96,7 +96,7 @@ impl<'a> Index<'a> {
         out
     }
 
-    pub fn decode(mut encoded: &'a [u8]) -> Option<Index<'a>> {
+    pub(crate) fn decode(mut encoded: &'a [u8]) -> Option<Index<'a>> {
         let rest = &mut encoded;
         let (trailer_at, streams) = (take(rest)?, take_list(rest, take_bytes)?);
         let chunks = take_list(rest, |rest| Chunk::decode(rest, streams.len()))?;

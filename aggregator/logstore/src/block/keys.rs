@@ -34,7 +34,7 @@ const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 const RECENT_WORDS_BITS: u32 = 12;
 
 /// Spreads a value over all bits.
-pub fn mix(value: u64) -> u64 {
+pub(crate) fn mix(value: u64) -> u64 {
     let value = (value ^ (value >> 32)).wrapping_mul(MULTIPLIER);
     (value ^ (value >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9)
 }
@@ -44,7 +44,7 @@ fn key(value: u64) -> u32 {
 }
 
 /// The distinct keys of a text.
-pub fn of(text: &[u8]) -> Vec<u32> {
+pub(crate) fn of(text: &[u8]) -> Vec<u32> {
     let (mut keys, mut hashes) = (Vec::new(), Vec::new());
     let mut recent: Vec<&[u8]> = vec![&[]; 1 << RECENT_WORDS_BITS];
     for word in text.split(|byte| CLASSES[usize::from(*byte)] == SEPARATOR) {

@@ -12,18 +12,18 @@ mod build;
 mod columns;
 mod filter;
 mod index;
-pub mod keys;
+pub(crate) mod keys;
 mod reader;
 
-pub use build::build;
-pub use index::{Chunk, Index, Run};
-pub use reader::{BlockFile, ChunkReader};
+pub(crate) use build::build;
+pub(crate) use index::{Chunk, Index, Run};
+pub(crate) use reader::{BlockFile, ChunkReader};
 
 use crate::layout::BlockName;
 use std::sync::atomic::AtomicBool;
 
 /// All that memory holds of a block.
-pub struct Block {
+pub(crate) struct Block {
     pub name: BlockName,
     pub bytes: u64,
     /// Whether damage has been logged, so that repeated queries log it once.
@@ -31,7 +31,7 @@ pub struct Block {
 }
 
 impl Block {
-    pub fn new(name: BlockName, bytes: u64) -> Block {
+    pub(crate) fn new(name: BlockName, bytes: u64) -> Block {
         Block { name, bytes, is_damage_logged: AtomicBool::new(false) }
     }
 }

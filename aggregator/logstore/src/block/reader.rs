@@ -19,7 +19,7 @@ fn corrupt(part: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{part} is corrupt"))
 }
 
-pub struct BlockFile {
+pub(crate) struct BlockFile {
     file: Box<dyn Opened>,
     bytes: u64,
     index: Vec<u8>,
@@ -27,7 +27,7 @@ pub struct BlockFile {
 
 impl BlockFile {
     /// Opens a block and reads its index.
-    pub fn open(disk: &dyn Disk, path: &Path) -> io::Result<BlockFile> {
+    pub(crate) fn open(disk: &dyn Disk, path: &Path) -> io::Result<BlockFile> {
         let file = disk.open(path)?;
         let mut block = BlockFile { bytes: file.bytes()?, file, index: Vec::new() };
         let tail = |bytes: usize| block.read(block.bytes.saturating_sub(bytes as u64), bytes);
@@ -40,7 +40,7 @@ impl BlockFile {
         Ok(block)
     }
 
-    pub fn index(&self) -> io::Result<Index<'_>> {
+    pub(crate) fn index(&self) -> io::Result<Index<'_>> {
         Index::decode(&self.index).ok_or_else(|| corrupt("the index"))
     }
 
@@ -50,7 +50,7 @@ impl BlockFile {
     }
 
     /// Whether a chunk's filter may have a key. A damaged filter rules nothing out.
-    pub fn may_contain(&self, index: &Index<'_>, chunk: &Chunk, key: u32) -> bool {
+    pub(crate) fn may_contain(&self, index: &Index<'_>, chunk: &Chunk, key: u32) -> bool {
         let range = chunk.filter.page_range(key);
         let offsets = [chunk.columns.0, chunk.columns.1 as u64, range.start as u64];
         let stored = self.read(offsets.into_iter().fold(index.trailer_at, u64::saturating_add), range.len());
@@ -59,18 +59,18 @@ impl BlockFile {
 }
 
 /// Decompresses chunks into one buffer.
-pub struct ChunkReader {
+pub(crate) struct ChunkReader {
     decompressor: Decompressor<'static>,
     text: Vec<u8>,
 }
 
 impl ChunkReader {
-    pub fn new() -> io::Result<ChunkReader> {
+    pub(crate) fn new() -> io::Result<ChunkReader> {
         Ok(ChunkReader { decompressor: Decompressor::new()?, text: Vec::new() })
     }
 
     /// Passes each entry to `visit` with the index of its run and its order, unless the text lacks the needles.
-    pub fn read(
+    pub(crate) fn read(
         &mut self,
         (block, index, chunk): (&BlockFile, &Index<'_>, &Chunk),
         needles: &mut Needles,

@@ -34,7 +34,7 @@ struct Scanner<'a> {
     stats: ScanStats,
 }
 
-pub fn run(snapshot: &Snapshot, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> io::Result<ScanStats> {
+pub(crate) fn run(snapshot: &Snapshot, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> io::Result<ScanStats> {
     if scan.range.is_empty() {
         return Ok(ScanStats::default());
     }

@@ -9,19 +9,19 @@ use std::collections::HashMap;
 /// The cache is cleared at this size of encoded labels.
 const CACHE_BYTES_MAX: usize = 4 << 20;
 
-pub struct Selection<'a> {
+pub(crate) struct Selection<'a> {
     filter: StreamFilter<'a>,
     cache: HashMap<Box<[u8]>, Option<Labels>>,
     cache_bytes: usize,
 }
 
 impl<'a> Selection<'a> {
-    pub fn new(filter: StreamFilter<'a>) -> Selection<'a> {
+    pub(crate) fn new(filter: StreamFilter<'a>) -> Selection<'a> {
         Selection { filter, cache: HashMap::new(), cache_bytes: 0 }
     }
 
     /// For each stream of a block, its labels if it is selected.
-    pub fn of(&mut self, index: &Index<'_>) -> Vec<Option<Labels>> {
+    pub(crate) fn of(&mut self, index: &Index<'_>) -> Vec<Option<Labels>> {
         if self.cache_bytes > CACHE_BYTES_MAX {
             *self = Selection::new(self.filter);
         }

@@ -99,12 +99,12 @@ const SPECIAL: &[(Network, &str)] = &[
 ];
 
 /// The kind of a non-public address; `None` if it is public. Normalize the address with [`meant`] first.
-pub fn special(address: IpAddr) -> Option<&'static str> {
+pub(crate) fn special(address: IpAddr) -> Option<&'static str> {
     SPECIAL.iter().find(|(network, _)| network.contains(address)).map(|(_, name)| *name)
 }
 
 /// Unwraps an IPv4 address that is embedded in an IPv6 address.
-pub fn meant(address: IpAddr) -> IpAddr {
+pub(crate) fn meant(address: IpAddr) -> IpAddr {
     let IpAddr::V6(v6) = address else { return address };
     let [a, b, c, d, e, f, high, low] = v6.segments();
     let v4 = |high: u16, low: u16| IpAddr::V4(Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)));

@@ -9,7 +9,7 @@ use std::path::Path;
 /// Loads the system's CA certificates, and those in `file` unless the path is empty.
 ///
 /// A system without any is not an error here. A connection that needs one fails with an unknown issuer.
-pub fn roots(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn roots(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found = rustls_native_certs::load_native_certs();
     for error in found.errors {
         tracing::warn!(%error, "failed to load system CA certificates");
@@ -25,7 +25,7 @@ pub fn roots(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 
 /// TLS 1.2 and 1.3 without a client certificate. A server may also present one of the roots itself, as a self-signed
 /// server does.
-pub fn client_config(roots: &[CertificateDer<'static>]) -> Result<ClientConfig, TlsError> {
+pub(crate) fn client_config(roots: &[CertificateDer<'static>]) -> Result<ClientConfig, TlsError> {
     for root in roots {
         RootCertStore::empty().add(root.clone()).map_err(TlsError::Unusable)?;
     }

@@ -4,25 +4,25 @@ use crate::egress::Url;
 use quorate_common::terminal::text::steers;
 
 /// Appended to truncated text.
-pub const CUT: &str = "…(truncated)";
+pub(crate) const CUT: &str = "…(truncated)";
 
 /// Makes one line without control characters, for subjects, headers and short fields.
-pub fn line(text: &str) -> String {
+pub(crate) fn line(text: &str) -> String {
     text.chars().map(|c| if steers(c) { ' ' } else { c }).collect::<String>().trim().to_owned()
 }
 
 /// Like [`line`], but keeps line breaks.
-pub fn lines(text: &str) -> String {
+pub(crate) fn lines(text: &str) -> String {
     text.chars().map(|c| if steers(c) && c != '\n' { ' ' } else { c }).collect()
 }
 
 /// Escapes for Slack, where `<!channel>` notifies everyone and `<url|text>` hides a link's target.
-pub fn slack(text: &str) -> String {
+pub(crate) fn slack(text: &str) -> String {
     lines(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 /// [`slack`], in at most so many characters after escaping. An entity is never cut in half.
-pub fn slack_within(text: &str, chars_max: usize) -> String {
+pub(crate) fn slack_within(text: &str, chars_max: usize) -> String {
     let text = cut(&slack(text), chars_max);
     match text.strip_suffix(CUT).and_then(|kept| kept.rsplit_once('&')) {
         Some((whole, entity)) if !entity.contains(';') => format!("{whole}{CUT}"),
@@ -31,7 +31,7 @@ pub fn slack_within(text: &str, chars_max: usize) -> String {
 }
 
 /// Whether a text is an absolute HTTP or HTTPS address, which receivers can show as a link.
-pub fn is_link(text: &str) -> bool {
+pub(crate) fn is_link(text: &str) -> bool {
     let Some((scheme, rest)) = text.split_once("://") else { return false };
     let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     // Alertmanager refuses a path with a broken escape.
@@ -42,7 +42,7 @@ pub fn is_link(text: &str) -> bool {
 }
 
 /// Checks the `link` of a receiver.
-pub fn check_link(receiver: &str, link: &str) -> Result<(), String> {
+pub(crate) fn check_link(receiver: &str, link: &str) -> Result<(), String> {
     if link.is_empty() || is_link(link) {
         return Ok(());
     }
@@ -53,7 +53,7 @@ pub fn check_link(receiver: &str, link: &str) -> Result<(), String> {
 }
 
 /// Truncates to `chars_max` characters, including the truncation marker.
-pub fn cut(text: &str, chars_max: usize) -> String {
+pub(crate) fn cut(text: &str, chars_max: usize) -> String {
     if text.chars().count() <= chars_max {
         return text.to_owned();
     }

@@ -27,7 +27,7 @@ const TOLD_CHARS_MAX: usize = 200;
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
 /// A response of any status.
-pub struct Reply {
+pub(crate) struct Reply {
     /// As it was received.
     pub response: EgressResponse,
     /// Who answered, for error messages.
@@ -60,7 +60,7 @@ impl From<EgressError> for DeliveryError {
 /// # Errors
 ///
 /// There was no response, or it was not 2xx.
-pub async fn post(
+pub(crate) async fn post(
     egress: &Egress,
     url: &Url,
     headers: (&str, Option<HeaderValue>),
@@ -75,7 +75,7 @@ pub async fn post(
 /// # Errors
 ///
 /// There was no response.
-pub async fn try_post(
+pub(crate) async fn try_post(
     egress: &Egress,
     url: &Url,
     (key, authorization): (&str, Option<HeaderValue>),
@@ -95,7 +95,7 @@ pub async fn try_post(
 /// # Errors
 ///
 /// There was no response, or it was not 2xx.
-pub async fn get(egress: &Egress, url: &Url) -> Result<(), DeliveryError> {
+pub(crate) async fn get(egress: &Egress, url: &Url) -> Result<(), DeliveryError> {
     let request = EgressRequest { method: Method::GET, headers: HeaderMap::new(), body: Vec::new() };
     ask(egress, url, request).await?.check(None)
 }
@@ -135,7 +135,7 @@ async fn header(source: &HeaderSource) -> Result<HeaderValue, DeliveryError> {
 ///
 /// # Errors
 /// As [`secret_text`], or the URL is invalid.
-pub async fn address(url: Option<&Url>, file: &Path) -> Result<Url, DeliveryError> {
+pub(crate) async fn address(url: Option<&Url>, file: &Path) -> Result<Url, DeliveryError> {
     if let Some(url) = url {
         return Ok(url.clone());
     }
@@ -145,7 +145,7 @@ pub async fn address(url: Option<&Url>, file: &Path) -> Result<Url, DeliveryErro
 
 impl Reply {
     /// The body as JSON; `null` if it is something else.
-    pub fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.response.body).unwrap_or_default()
     }
 
@@ -154,7 +154,7 @@ impl Reply {
     /// # Errors
     ///
     /// The status is not 2xx.
-    pub fn check(&self, retry_after_s: Option<f64>) -> Result<(), DeliveryError> {
+    pub(crate) fn check(&self, retry_after_s: Option<f64>) -> Result<(), DeliveryError> {
         let EgressResponse { status, retry_after, body } = &self.response;
         if status.is_success() {
             return Ok(());
@@ -181,7 +181,7 @@ impl Reply {
 }
 
 /// Sends with a timeout. After a timeout the page may have arrived.
-pub async fn within<T>(
+pub(crate) async fn within<T>(
     limit: Duration,
     sending: impl Future<Output = Result<T, DeliveryError>>,
 ) -> Result<T, DeliveryError> {
@@ -197,7 +197,7 @@ pub async fn within<T>(
 ///
 /// # Errors
 /// The file is unreadable or empty. This is retryable, since an operator can fix it.
-pub async fn secret(file: &Path) -> Result<Secret, DeliveryError> {
+pub(crate) async fn secret(file: &Path) -> Result<Secret, DeliveryError> {
     let fail = |why: String| DeliveryError::retry(format!("failed to read `{}`: {why}", file.display()));
     let read = tokio::time::timeout(FILE_TIMEOUT, tokio::fs::read(file)).await;
     let read = read.map_err(|_| fail(format!("timed out after {} s", FILE_TIMEOUT.as_secs())))?;
@@ -214,7 +214,7 @@ pub async fn secret(file: &Path) -> Result<Secret, DeliveryError> {
 /// # Errors
 ///
 /// As [`secret`], or the secret is not UTF-8.
-pub async fn secret_text(file: &Path) -> Result<zeroize::Zeroizing<String>, DeliveryError> {
+pub(crate) async fn secret_text(file: &Path) -> Result<zeroize::Zeroizing<String>, DeliveryError> {
     let secret = secret(file).await?;
     let text = std::str::from_utf8(secret.expose());
     let text = text.map_err(|_| DeliveryError::retry(format!("`{}` is not valid UTF-8", file.display())))?;
@@ -226,7 +226,7 @@ pub async fn secret_text(file: &Path) -> Result<zeroize::Zeroizing<String>, Deli
 /// # Errors
 ///
 /// As [`secret_text`].
-pub async fn bearer(file: &Path) -> Result<Option<HeaderValue>, DeliveryError> {
+pub(crate) async fn bearer(file: &Path) -> Result<Option<HeaderValue>, DeliveryError> {
     if file.as_os_str().is_empty() {
         return Ok(None);
     }

@@ -9,7 +9,7 @@ use quorate_promql::LabelSet;
 use serde_json::{Value, json};
 
 /// One record per alert, or a single record for a page without alerts.
-pub fn records(page: &Page, links: &Links) -> Vec<Value> {
+pub(crate) fn records(page: &Page, links: &Links) -> Vec<Value> {
     if page.alerts.is_empty() {
         return vec![linked(base(page, &Gist::of(page)), links.page(page))];
     }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// The main fields of an alert, usually the first of a page's most severe.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Gist<'a> {
+pub(crate) struct Gist<'a> {
     /// The alert's severity.
     pub severity: Severity,
     /// The alert's name.
@@ -33,18 +33,18 @@ pub struct Gist<'a> {
 }
 
 /// The rule id of the alert in a test page.
-pub const TEST_RULE: &str = "quorate/test";
+pub(crate) const TEST_RULE: &str = "quorate/test";
 /// The message of a test page.
 const TEST: &str = "This is a test notification from Quorate.";
 
 impl<'a> Gist<'a> {
     /// Summarizes a page by its leading alert.
-    pub fn of(page: &'a Page) -> Gist<'a> {
+    pub(crate) fn of(page: &'a Page) -> Gist<'a> {
         ranked(page).first().map_or(Gist::nothing(page), |alert| Gist::of_alert(alert))
     }
 
     /// Summarizes one alert.
-    pub fn of_alert(alert: &'a Alert) -> Gist<'a> {
+    pub(crate) fn of_alert(alert: &'a Alert) -> Gist<'a> {
         let label = |names: &[&str]| first(names.iter().map(|name| alert.labels.get(name)));
         let name = label(&["alertname"]);
         let told = ["message", "summary", "description"].map(|name| annotation(alert, name));
@@ -79,7 +79,7 @@ impl<'a> Gist<'a> {
 }
 
 /// A made-up alert for a test page, for receivers that would not examine an empty list.
-pub fn test_alert(page: &Page) -> Option<Alert> {
+pub(crate) fn test_alert(page: &Page) -> Option<Alert> {
     (page.kind == Kind::Test && page.alerts.is_empty()).then(|| Alert {
         id: page.key.get(..16).unwrap_or(&page.key).into(),
         rule: TEST_RULE.into(),
@@ -98,7 +98,7 @@ pub fn test_alert(page: &Page) -> Option<Alert> {
 }
 
 /// The labels that all of these have in common.
-pub fn common<'a>(mut all: impl Iterator<Item = &'a LabelSet>) -> LabelSet {
+pub(crate) fn common<'a>(mut all: impl Iterator<Item = &'a LabelSet>) -> LabelSet {
     let first = all.next().cloned().unwrap_or_default();
     all.fold(first, |common, labels| {
         LabelSet::new(common.iter().filter(|(name, value)| labels.get(name) == *value))
@@ -106,18 +106,18 @@ pub fn common<'a>(mut all: impl Iterator<Item = &'a LabelSet>) -> LabelSet {
 }
 
 /// The labels that all alerts of a page have in common.
-pub fn common_labels(page: &Page) -> LabelSet {
+pub(crate) fn common_labels(page: &Page) -> LabelSet {
     common(page.alerts.iter().map(|alert| &alert.labels))
 }
 
 /// An alert's labels as `name=value, …`, without those that are `shown` elsewhere.
-pub fn labels_beyond(alert: &Alert, shown: &LabelSet) -> String {
+pub(crate) fn labels_beyond(alert: &Alert, shown: &LabelSet) -> String {
     let own = alert.labels.iter().filter(|(name, value)| shown.get(name) != *value);
     own.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
 }
 
 /// The alerts of a page, most severe first. Clusters take turns, so that one cluster's storm does not hide another's alert.
-pub fn ranked(page: &Page) -> Vec<&Alert> {
+pub(crate) fn ranked(page: &Page) -> Vec<&Alert> {
     let mut turns: BTreeMap<(Severity, &str), usize> = BTreeMap::new();
     let mut alerts = Vec::with_capacity(page.alerts.len());
     for alert in &page.alerts {
@@ -130,24 +130,24 @@ pub fn ranked(page: &Page) -> Vec<&Alert> {
 }
 
 /// The text of an annotation; empty if there is none.
-pub fn annotation<'a>(alert: &'a Alert, name: &str) -> &'a str {
+pub(crate) fn annotation<'a>(alert: &'a Alert, name: &str) -> &'a str {
     alert.annotations.iter().find(|(own, _)| **own == *name).map_or("", |(_, text)| text)
 }
 
 /// Number of alerts in a page besides the leading one.
-pub fn others(page: &Page) -> u32 {
+pub(crate) fn others(page: &Page) -> u32 {
     u32::try_from(page.alerts.len().saturating_sub(1)).unwrap_or(u32::MAX).saturating_add(page.folded)
 }
 
 /// Up to `most` alerts after the leading one, and the number left unlisted.
-pub fn rest(page: &Page, most: usize) -> (Vec<&Alert>, u32) {
+pub(crate) fn rest(page: &Page, most: usize) -> (Vec<&Alert>, u32) {
     let named: Vec<&Alert> = ranked(page).into_iter().skip(1).take(most).collect();
     let left = others(page).saturating_sub(u32::try_from(named.len()).unwrap_or(u32::MAX));
     (named, left)
 }
 
 /// The symbol for a severity in chat messages.
-pub fn emoji(severity: Severity) -> &'static str {
+pub(crate) fn emoji(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "🚨",
         Severity::High => "❗",
@@ -157,19 +157,19 @@ pub fn emoji(severity: Severity) -> &'static str {
 }
 
 /// Whether this page resolves the whole incident.
-pub fn is_over(page: &Page) -> bool {
+pub(crate) fn is_over(page: &Page) -> bool {
     page.kind == Kind::Resolved && page.remaining == 0
 }
 
 /// The duration of a resolved alert: `4m12s`.
-pub fn lasted(alert: &Alert) -> Option<String> {
+pub(crate) fn lasted(alert: &Alert) -> Option<String> {
     let (end, _) = alert.resolved?;
     let ns = end.0.saturating_sub(alert.since.0).max(0).unsigned_abs();
     Some(Period::from_secs(ns / 1_000_000_000).to_string())
 }
 
 /// Describes the acknowledgement: `acknowledged by USER: MESSAGE`.
-pub fn acknowledged(page: &Page) -> String {
+pub(crate) fn acknowledged(page: &Page) -> String {
     match page.alerts.iter().find_map(|alert| alert.ack.as_ref()) {
         Some(ack) if ack.message.is_empty() => format!("acknowledged by {}", ack.by),
         Some(ack) => format!("acknowledged by {}: {}", ack.by, ack.message),
@@ -178,7 +178,7 @@ pub fn acknowledged(page: &Page) -> String {
 }
 
 /// Notes about the delivery itself: fallback, possible duplicate, not durable.
-pub fn caveats(page: &Page) -> Vec<String> {
+pub(crate) fn caveats(page: &Page) -> Vec<String> {
     let instead = page.instead_of.as_ref().map(|name| format!("sent here because `{name}` is failing"));
     let duplicate =
         page.is_possible_duplicate.then_some("possible duplicate: an earlier attempt may have arrived");

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The most silences that are held, expired ones included.
-pub const SILENCES_MAX: usize = 10_000;
+pub(crate) const SILENCES_MAX: usize = 10_000;
 
 /// Silences by end and by id.
 #[derive(Default)]
-pub struct Index {
+pub(crate) struct Index {
     by_end: BTreeMap<(WallTime, Arc<str>), Silence>,
     ends: HashMap<Arc<str>, WallTime>,
     list: watch::Sender<Arc<[Silence]>>,
@@ -20,19 +20,19 @@ pub struct Index {
 
 impl Index {
     /// The silence with this id.
-    pub fn get(&self, id: &str) -> Option<&Silence> {
+    pub(crate) fn get(&self, id: &str) -> Option<&Silence> {
         let (id, until) = self.ends.get_key_value(id)?;
         self.by_end.get(&(*until, id.clone()))
     }
 
     /// Whether another silence would evict one that has not expired.
-    pub fn is_full(&self, now: WallTime) -> bool {
+    pub(crate) fn is_full(&self, now: WallTime) -> bool {
         self.by_end.len() >= SILENCES_MAX
             && self.by_end.values().next().is_some_and(|first| first.until > now)
     }
 
     /// Adds or replaces a silence. Above the limit, the one that ends first is evicted.
-    pub fn insert(&mut self, silence: Silence) {
+    pub(crate) fn insert(&mut self, silence: Silence) {
         if let Some(until) = self.ends.insert(silence.id.clone(), silence.until) {
             self.by_end.remove(&(until, silence.id.clone()));
         }
@@ -46,7 +46,7 @@ impl Index {
     }
 
     /// Brings the list up to date, for earlier subscribers too.
-    pub fn subscribe(&mut self) -> watch::Receiver<Arc<[Silence]>> {
+    pub(crate) fn subscribe(&mut self) -> watch::Receiver<Arc<[Silence]>> {
         if std::mem::take(&mut self.is_changed) {
             self.list.send_replace(self.by_end.values().cloned().collect());
         }

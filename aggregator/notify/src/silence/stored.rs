@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// The `body` of a row in the table `silences`.
 #[derive(serde::Serialize, serde::Deserialize)]
-pub struct StoredSilence {
+pub(crate) struct StoredSilence {
     id: Arc<str>,
     matchers: Vec<String>,
     from: WallTime,
@@ -29,7 +29,7 @@ impl From<&Silence> for StoredSilence {
 
 impl StoredSilence {
     /// The silence, with the meaning that it had when it was stored.
-    pub fn decode(self) -> Result<Silence, serde_json::Error> {
+    pub(crate) fn decode(self) -> Result<Silence, serde_json::Error> {
         let StoredSilence { id, matchers, from, until, by, comment, literal_severity } = self;
         let matcher = |text: &String| match Matcher::from_stored(text) {
             Some(matcher) if literal_severity => Ok(matcher),

@@ -4,7 +4,7 @@ use crate::cell::ABSENT;
 use crate::statistic::{self, Sum};
 
 /// The running state of an aggregation.
-pub trait Fold: Clone {
+pub(crate) trait Fold: Clone {
     /// Whether native histograms count.
     const COUNTS_HISTOGRAMS: bool = false;
     /// The state after the first value.
@@ -17,7 +17,7 @@ pub trait Fold: Clone {
 
 /// A sum.
 #[derive(Clone)]
-pub struct Total(Sum);
+pub(crate) struct Total(Sum);
 
 impl Fold for Total {
     fn first(value: f64) -> Total {
@@ -33,7 +33,7 @@ impl Fold for Total {
 
 /// A mean.
 #[derive(Clone)]
-pub struct Mean(statistic::Mean);
+pub(crate) struct Mean(statistic::Mean);
 
 impl Fold for Mean {
     fn first(value: f64) -> Mean {
@@ -51,7 +51,7 @@ impl Fold for Mean {
 
 /// The minimum. NaN only if all values are NaN.
 #[derive(Clone)]
-pub struct Min(f64);
+pub(crate) struct Min(f64);
 
 impl Fold for Min {
     fn first(value: f64) -> Min {
@@ -67,7 +67,7 @@ impl Fold for Min {
 
 /// The maximum. NaN only if all values are NaN.
 #[derive(Clone)]
-pub struct Max(f64);
+pub(crate) struct Max(f64);
 
 impl Fold for Max {
     fn first(value: f64) -> Max {
@@ -83,7 +83,7 @@ impl Fold for Max {
 
 /// The number of values.
 #[derive(Clone)]
-pub struct Count(f64);
+pub(crate) struct Count(f64);
 
 impl Fold for Count {
     const COUNTS_HISTOGRAMS: bool = true;
@@ -100,7 +100,7 @@ impl Fold for Count {
 
 /// `group`: 1 if there is any value.
 #[derive(Clone)]
-pub struct Group;
+pub(crate) struct Group;
 
 impl Fold for Group {
     const COUNTS_HISTOGRAMS: bool = true;
@@ -115,7 +115,7 @@ impl Fold for Group {
 
 /// The population variance.
 #[derive(Clone)]
-pub struct Variance {
+pub(crate) struct Variance {
     count: f64,
     mean: f64,
     squares: f64,
@@ -138,7 +138,7 @@ impl Fold for Variance {
 
 /// The standard deviation.
 #[derive(Clone)]
-pub struct Deviation(Variance);
+pub(crate) struct Deviation(Variance);
 
 impl Fold for Deviation {
     fn first(value: f64) -> Deviation {

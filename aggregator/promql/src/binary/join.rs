@@ -15,7 +15,7 @@ use promql_parser::parser::{BinModifier, BinaryExpr, LabelModifier, VectorMatchC
 use std::collections::HashMap;
 
 /// The labels by which a series is matched.
-pub fn signature(labels: &LabelSet, binary: &BinaryExpr) -> LabelSet {
+pub(crate) fn signature(labels: &LabelSet, binary: &BinaryExpr) -> LabelSet {
     match binary.modifier.as_ref().and_then(|modifier| modifier.matching.as_ref()) {
         Some(LabelModifier::Include(names)) => labels.keep(&names.labels),
         Some(LabelModifier::Exclude(names)) => labels.ignore(&names.labels),

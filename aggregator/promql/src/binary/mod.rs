@@ -10,7 +10,7 @@ use crate::evaluate::{Evaluator, on_step};
 use crate::grid::Grid;
 use crate::matrix::{Matrix, Value};
 use crate::native::Joined;
-pub use operator::Operator;
+pub(crate) use operator::Operator;
 use operator::{Natives, Outcome};
 use promql_parser::parser::token::T_SUB;
 use promql_parser::parser::{BinaryExpr, Expr};

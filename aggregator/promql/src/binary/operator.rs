@@ -8,7 +8,7 @@ use promql_parser::parser::token::{
 
 /// A binary operator.
 #[derive(Clone, Copy, Debug)]
-pub enum Operator {
+pub(crate) enum Operator {
     /// Arithmetic. The token selects the operation for native histograms.
     Arithmetic(fn(f64, f64) -> f64, u16),
     /// A comparison that keeps or drops the left value.
@@ -19,7 +19,7 @@ pub enum Operator {
 
 /// A comparison of two numbers.
 #[derive(Clone, Copy, Debug)]
-pub struct Comparison {
+pub(crate) struct Comparison {
     holds: fn(&f64, &f64) -> bool,
     /// The result for two equal native histograms, if the operator supports histograms.
     of_equal: Option<bool>,
@@ -27,7 +27,7 @@ pub struct Comparison {
 
 /// The result of applying an operator.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// No result: an operand is absent, or the comparison is false.
     Nothing,
     /// No result: the operator does not support the sample types.
@@ -41,7 +41,7 @@ pub enum Outcome {
 }
 
 /// The histogram pool, and the conditions to annotate after an operation.
-pub struct Natives<'a, 'p> {
+pub(crate) struct Natives<'a, 'p> {
     pub pool: &'a mut Pool<'p>,
     pub joined: Joined,
     /// Exponential and custom buckets were mixed.
@@ -50,7 +50,7 @@ pub struct Natives<'a, 'p> {
 
 impl<'a, 'p> Natives<'a, 'p> {
     /// Starts with nothing to annotate.
-    pub fn new(pool: &'a mut Pool<'p>) -> Natives<'a, 'p> {
+    pub(crate) fn new(pool: &'a mut Pool<'p>) -> Natives<'a, 'p> {
         Natives { pool, joined: Joined::default(), is_incompatible: false }
     }
 
@@ -81,7 +81,7 @@ impl<'a, 'p> Natives<'a, 'p> {
 
 impl Outcome {
     /// Converts to a matrix cell. `kept` is the value that a filter passes through.
-    pub fn value(self, kept: f64) -> f64 {
+    pub(crate) fn value(self, kept: f64) -> f64 {
         match self {
             Outcome::Nothing | Outcome::Misfit => ABSENT,
             Outcome::Kept => kept,
@@ -93,7 +93,7 @@ impl Outcome {
 
 impl Operator {
     /// The operator for a parser token.
-    pub fn of(token: u16, is_bool: bool) -> Option<Operator> {
+    pub(crate) fn of(token: u16, is_bool: bool) -> Option<Operator> {
         let arithmetic: fn(f64, f64) -> f64 = match token {
             T_ADD => |left, right| left + right,
             T_SUB => |left, right| left - right,
@@ -114,23 +114,23 @@ impl Operator {
     }
 
     /// Whether the result loses the metric name.
-    pub fn drops_name(self) -> bool {
+    pub(crate) fn drops_name(self) -> bool {
         !matches!(self, Operator::Filter(_))
     }
 
     /// Applies it to two scalars.
-    pub fn scalar(self, left: f64, right: f64) -> f64 {
+    pub(crate) fn scalar(self, left: f64, right: f64) -> f64 {
         self.of_numbers(left, right).value(left)
     }
 
     /// Applies it to a value and a constant, which is on the left if `is_swapped`. A filter keeps the value.
-    pub fn beside(self, own: f64, constant: f64, is_swapped: bool) -> f64 {
+    pub(crate) fn beside(self, own: f64, constant: f64, is_swapped: bool) -> f64 {
         let (left, right) = if is_swapped { (constant, own) } else { (own, constant) };
         self.of_numbers(left, right).value(own)
     }
 
     /// Applies it to two matrix cells.
-    pub fn apply(self, left: f64, right: f64, natives: &mut Natives<'_, '_>) -> Outcome {
+    pub(crate) fn apply(self, left: f64, right: f64, natives: &mut Natives<'_, '_>) -> Outcome {
         match () {
             () if is_float(left) && is_float(right) => self.of_numbers(left, right),
             () if is_absent(left) || is_absent(right) => Outcome::Nothing,

@@ -5,7 +5,7 @@ const TOLERANCE: f64 = 1e-12;
 
 /// A cumulative bucket.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Bucket {
+pub(crate) struct Bucket {
     /// The upper bound.
     pub bound: f64,
     /// Observations up to the bound.
@@ -46,7 +46,7 @@ fn is_close(left: f64, right: f64) -> bool {
 }
 
 /// A quantile by linear interpolation, and whether monotonicity had to be forced.
-pub fn quantile(quantile: f64, buckets: &mut Vec<Bucket>) -> (f64, bool) {
+pub(crate) fn quantile(quantile: f64, buckets: &mut Vec<Bucket>) -> (f64, bool) {
     match quantile {
         _ if quantile.is_nan() => return (f64::NAN, false),
         _ if quantile < 0.0 => return (f64::NEG_INFINITY, false),
@@ -79,7 +79,7 @@ fn of_straight(quantile: f64, buckets: &[Bucket]) -> f64 {
 }
 
 /// The fraction of observations between two values.
-pub fn fraction(lower: f64, upper: f64, buckets: &mut Vec<Bucket>) -> f64 {
+pub(crate) fn fraction(lower: f64, upper: f64, buckets: &mut Vec<Bucket>) -> f64 {
     let Some(last) = buckets.last().copied() else { return f64::NAN };
     if last.bound != f64::INFINITY || lower.is_nan() || upper.is_nan() {
         return f64::NAN;

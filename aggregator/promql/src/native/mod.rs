@@ -107,12 +107,12 @@ mod tests {
     use super::*;
 
     /// A histogram with custom bounds and a zero sum.
-    pub fn own(bounds: &[f64], counts: &[f64]) -> NativeHistogram {
+    pub(crate) fn own(bounds: &[f64], counts: &[f64]) -> NativeHistogram {
         NativeHistogram { schema: OWN_BOUNDS, bounds: bounds.to_vec(), ..exponential(0, counts) }
     }
 
     /// A histogram with positive buckets from index 0 on.
-    pub fn exponential(schema: i32, counts: &[f64]) -> NativeHistogram {
+    pub(crate) fn exponential(schema: i32, counts: &[f64]) -> NativeHistogram {
         let positive = (0..).zip(counts).map(|(index, count)| Bucket { index, count: *count }).collect();
         NativeHistogram { schema, count: counts.iter().sum(), positive, ..NativeHistogram::default() }
     }

@@ -10,7 +10,7 @@ use std::convert::Infallible;
 const COMPARED_PER_STEP_MAX: usize = 64;
 
 /// Window bounds, cached for the timestamps of the previous series.
-pub struct Growth {
+pub(crate) struct Growth {
     scale: f64,
     times: Vec<i64>,
     /// For each step, the first and last sample index and their extent; `None` with fewer than two samples.
@@ -19,7 +19,7 @@ pub struct Growth {
 
 impl Growth {
     /// Returns `None` unless the function is `rate` or `increase`.
-    pub fn of(name: &str, range_ms: i64) -> Option<Growth> {
+    pub(crate) fn of(name: &str, range_ms: i64) -> Option<Growth> {
         let scale = match name {
             "rate" => per_second(range_ms),
             "increase" => 1.0,
@@ -29,7 +29,7 @@ impl Growth {
     }
 
     /// The values at all steps; `None` if the series has resets or histograms and needs the general path.
-    pub fn values(&mut self, ranges: &Ranges, samples: Columns<'_>, grid: Grid) -> Option<Vec<f64>> {
+    pub(crate) fn values(&mut self, ranges: &Ranges, samples: Columns<'_>, grid: Grid) -> Option<Vec<f64>> {
         if samples.has_histograms || has_reset(samples.values) {
             return None;
         }

@@ -21,7 +21,8 @@ use crate::window::{Columns, Floats, Range, Ranges, Samples, Window};
 use batch_rate::Growth;
 use native::HistogramContext;
 use promql_parser::parser::{Expr, MatrixSelector};
-pub use rate::{SampleExtent, per_second};
+pub use rate::SampleExtent;
+pub(crate) use rate::per_second;
 use sliding_window::Slide;
 
 /// How a function treats native histograms in a window.
@@ -89,7 +90,7 @@ fn kernel(name: &str) -> Option<Kernel> {
 }
 
 /// Applies a range function to a single window of floats.
-pub fn once(name: &str, window: &Window<'_>) -> f64 {
+pub(crate) fn once(name: &str, window: &Window<'_>) -> f64 {
     let Some(kernel) = kernel(name).filter(|_| !window.values.is_empty()) else { return ABSENT };
     let value = match Slide::of(name) {
         Some(mut slide) => slide.value(window, &[]),
@@ -245,7 +246,7 @@ impl RangeScratch {
 }
 
 /// A range function for series without native histograms, which needs no evaluator.
-pub struct FloatFunction {
+pub(crate) struct FloatFunction {
     kernel: Kernel,
     room: RangeScratch,
     parameters: Vec<Vec<f64>>,
@@ -253,12 +254,12 @@ pub struct FloatFunction {
 
 impl FloatFunction {
     /// The function with this name, and with these parameters at each step.
-    pub fn of(name: &str, range_ms: i64, parameters: Vec<Vec<f64>>) -> Option<FloatFunction> {
+    pub(crate) fn of(name: &str, range_ms: i64, parameters: Vec<Vec<f64>>) -> Option<FloatFunction> {
         Some(FloatFunction { kernel: kernel(name)?, room: RangeScratch::of(name, range_ms), parameters })
     }
 
     /// The values of a series at all steps.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         ranges: &Ranges,
         samples: Columns<'_>,

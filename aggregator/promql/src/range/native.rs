@@ -8,7 +8,7 @@ use crate::window::Window;
 use std::sync::Arc;
 
 /// The histogram pool and annotation context for one series.
-pub struct HistogramContext<'a, 'p> {
+pub(crate) struct HistogramContext<'a, 'p> {
     /// The histograms.
     pub pool: &'a mut Pool<'p>,
     /// The query's annotations.
@@ -63,18 +63,18 @@ fn is_reset(before: &Marked, after: &Marked) -> bool {
 }
 
 /// The per-second rate of a counter.
-pub fn rate(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn rate(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     let seconds = (window.end_ms - window.start_ms) as f64 / 1000.0;
     extrapolate(window, scene, true, 1.0 / seconds)
 }
 
 /// The increase of a counter.
-pub fn increase(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn increase(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     extrapolate(window, scene, true, 1.0)
 }
 
 /// The change of a gauge.
-pub fn delta(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn delta(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     extrapolate(window, scene, false, 1.0)
 }
 
@@ -118,12 +118,12 @@ fn growth(all: &[Marked], scene: &mut HistogramContext<'_, '_>, is_counter: bool
 }
 
 /// The per-second rate between the last two samples of a counter.
-pub fn irate(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn irate(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     between_last(window, scene, true)
 }
 
 /// The difference between the last two samples.
-pub fn idelta(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn idelta(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     between_last(window, scene, false)
 }
 
@@ -152,12 +152,12 @@ fn between_last(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>, is_ra
 }
 
 /// The sum.
-pub fn sum(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn sum(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     total(window, scene).map_or(ABSENT, |total| scene.pool.put(total))
 }
 
 /// The mean.
-pub fn mean(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn mean(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     let Some(mut total) = total(window, scene) else { return ABSENT };
     total.divide(window.values.len() as f64);
     scene.pool.put(total)
@@ -184,7 +184,7 @@ fn total(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> Option<Na
 }
 
 /// The number of value changes. A switch between float and histogram counts.
-pub fn changes(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn changes(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     rate::count_pairs(window.values, |before, after| match (is_histogram(before), is_histogram(after)) {
         (false, false) => rate::is_change(before, after),
         (true, true) => !scene.pool.is_same(before, after),
@@ -193,7 +193,7 @@ pub fn changes(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64
 }
 
 /// The number of counter resets. A switch between float and histogram counts.
-pub fn resets(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn resets(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
     rate::count_pairs(window.values, |before, after| match (is_histogram(before), is_histogram(after)) {
         (false, false) => after < before,
         (true, true) => match scene.all(&[before, after]).as_deref() {

@@ -5,12 +5,12 @@ use crate::statistic::{self, Mean, Sum};
 use crate::window::Window;
 
 /// The sum.
-pub fn sum(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn sum(window: &Window<'_>, _: &[f64]) -> f64 {
     window.values.iter().fold(Sum::default(), |sum, value| sum.plus(*value)).total()
 }
 
 /// The mean.
-pub fn mean(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn mean(window: &Window<'_>, _: &[f64]) -> f64 {
     // Divide the sum, unless it overflowed.
     let sum = window.values.iter().fold(Sum::default(), |sum, value| sum.plus(*value));
     if sum.value.is_finite() {
@@ -23,22 +23,22 @@ pub fn mean(window: &Window<'_>, _: &[f64]) -> f64 {
 }
 
 /// The minimum.
-pub fn min(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn min(window: &Window<'_>, _: &[f64]) -> f64 {
     extreme(window, |value, best| value < best).1
 }
 
 /// The maximum.
-pub fn max(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn max(window: &Window<'_>, _: &[f64]) -> f64 {
     extreme(window, |value, best| value > best).1
 }
 
 /// The time of the last minimum.
-pub fn time_of_min(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn time_of_min(window: &Window<'_>, _: &[f64]) -> f64 {
     extreme(window, |value, best| value <= best).0
 }
 
 /// The time of the last maximum.
-pub fn time_of_max(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn time_of_max(window: &Window<'_>, _: &[f64]) -> f64 {
     extreme(window, |value, best| value >= best).0
 }
 
@@ -54,12 +54,12 @@ fn extreme(window: &Window<'_>, is_better: impl Fn(f64, f64) -> bool) -> (f64, f
 }
 
 /// A time in seconds.
-pub fn seconds(at_ms: Option<&i64>) -> f64 {
+pub(crate) fn seconds(at_ms: Option<&i64>) -> f64 {
     at_ms.map_or(ABSENT, |at_ms| *at_ms as f64 / 1000.0)
 }
 
 /// The population variance.
-pub fn variance(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn variance(window: &Window<'_>, _: &[f64]) -> f64 {
     let (mut count, mut mean, mut squares) = (0.0, Sum::default(), Sum::default());
     for value in window.values {
         count += 1.0;
@@ -71,12 +71,12 @@ pub fn variance(window: &Window<'_>, _: &[f64]) -> f64 {
 }
 
 /// The standard deviation.
-pub fn deviation(window: &Window<'_>, parameters: &[f64]) -> f64 {
+pub(crate) fn deviation(window: &Window<'_>, parameters: &[f64]) -> f64 {
     variance(window, parameters).sqrt()
 }
 
 /// The median absolute deviation.
-pub fn absolute_deviation(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn absolute_deviation(window: &Window<'_>, _: &[f64]) -> f64 {
     let mut values = window.values.to_vec();
     // NaN sorts first, so the median alone would not propagate it.
     if values.iter().any(|value| value.is_nan()) {
@@ -88,7 +88,7 @@ pub fn absolute_deviation(window: &Window<'_>, _: &[f64]) -> f64 {
 }
 
 /// A quantile.
-pub fn quantile(window: &Window<'_>, parameters: &[f64]) -> f64 {
+pub(crate) fn quantile(window: &Window<'_>, parameters: &[f64]) -> f64 {
     let [quantile, ..] = parameters else { return ABSENT };
     statistic::quantile(*quantile, &mut window.values.to_vec())
 }

@@ -4,28 +4,28 @@ use crate::cell::ABSENT;
 use crate::window::Window;
 
 /// The per-second rate of a counter.
-pub fn rate(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn rate(window: &Window<'_>, _: &[f64]) -> f64 {
     let scale = per_second(window.end_ms - window.start_ms);
     extrapolate(window, true, scale, lost_to_resets(window.values))
 }
 
 /// The factor that converts an increase over a range to a per-second rate.
-pub fn per_second(range_ms: i64) -> f64 {
+pub(crate) fn per_second(range_ms: i64) -> f64 {
     1.0 / (range_ms as f64 / 1000.0)
 }
 
 /// The increase of a counter.
-pub fn increase(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn increase(window: &Window<'_>, _: &[f64]) -> f64 {
     extrapolate(window, true, 1.0, lost_to_resets(window.values))
 }
 
 /// The change of a gauge.
-pub fn delta(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn delta(window: &Window<'_>, _: &[f64]) -> f64 {
     extrapolate(window, false, 1.0, 0.0)
 }
 
 /// The extrapolated change over a window. `lost` is the counter reset correction.
-pub fn extrapolate(window: &Window<'_>, is_counter: bool, scale: f64, lost: f64) -> f64 {
+pub(crate) fn extrapolate(window: &Window<'_>, is_counter: bool, scale: f64, lost: f64) -> f64 {
     let (Some(first), Some(last)) = (window.values.first(), window.values.last()) else { return ABSENT };
     match SampleExtent::of(window) {
         Some(reach) => reach.extrapolate(is_counter, scale, (*first, *last, lost)),
@@ -34,7 +34,7 @@ pub fn extrapolate(window: &Window<'_>, is_counter: bool, scale: f64, lost: f64)
 }
 
 /// The factor that extrapolates the change between the first and last samples to the whole range.
-pub fn stretch(window: &Window<'_>, is_counter: bool, first: f64, growth: f64) -> f64 {
+pub(crate) fn stretch(window: &Window<'_>, is_counter: bool, first: f64, growth: f64) -> f64 {
     SampleExtent::of(window).map_or(1.0, |reach| reach.stretch(is_counter, first, growth))
 }
 
@@ -107,46 +107,46 @@ fn last_two(window: &Window<'_>) -> Option<(f64, f64, f64)> {
 }
 
 /// The per-second rate between the last two samples of a counter.
-pub fn irate(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn irate(window: &Window<'_>, _: &[f64]) -> f64 {
     let Some((before, after, seconds)) = last_two(window) else { return ABSENT };
     if after < before { after / seconds } else { (after - before) / seconds }
 }
 
 /// The difference between the last two samples.
-pub fn idelta(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn idelta(window: &Window<'_>, _: &[f64]) -> f64 {
     last_two(window).map_or(ABSENT, |(before, after, _)| after - before)
 }
 
 /// Counts the consecutive pairs that satisfy a predicate.
-pub fn count_pairs(values: &[f64], is_counted: impl Fn(f64, f64) -> bool) -> f64 {
+pub(crate) fn count_pairs(values: &[f64], is_counted: impl Fn(f64, f64) -> bool) -> f64 {
     let pairs = values.iter().zip(values.get(1..).unwrap_or_default());
     pairs.map(|(before, after)| u64::from(is_counted(*before, *after))).sum::<u64>() as f64
 }
 
 /// Whether a counter ever falls.
-pub fn has_reset(values: &[f64]) -> bool {
+pub(crate) fn has_reset(values: &[f64]) -> bool {
     count_pairs(values, is_reset) > 0.0
 }
 
 /// Whether a counter was reset between two values.
 #[inline]
-pub fn is_reset(before: f64, after: f64) -> bool {
+pub(crate) fn is_reset(before: f64, after: f64) -> bool {
     after < before
 }
 
 /// The number of value changes.
-pub fn changes(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn changes(window: &Window<'_>, _: &[f64]) -> f64 {
     count_pairs(window.values, is_change)
 }
 
 /// Whether two values differ. NaN equals NaN here.
 #[inline]
-pub fn is_change(before: f64, after: f64) -> bool {
+pub(crate) fn is_change(before: f64, after: f64) -> bool {
     before != after && !(before.is_nan() && after.is_nan())
 }
 
 /// The number of counter resets.
-pub fn resets(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn resets(window: &Window<'_>, _: &[f64]) -> f64 {
     count_pairs(window.values, is_reset)
 }
 

@@ -10,7 +10,7 @@ use crate::window::Window;
 use std::collections::VecDeque;
 
 /// State that is maintained as the window advances.
-pub enum Slide {
+pub(crate) enum Slide {
     /// A monotonic queue of minimum or maximum candidates, with the current one at the front.
     Extreme { is_better: fn(f64, f64) -> bool, has_time: bool, line: VecDeque<(i64, f64)>, seen: usize },
     /// The sorted values of the samples between two indexes.
@@ -23,7 +23,7 @@ pub enum Slide {
 
 impl Slide {
     /// The state for a function, if it has a sliding implementation.
-    pub fn of(name: &str) -> Option<Slide> {
+    pub(crate) fn of(name: &str) -> Option<Slide> {
         let extreme = |is_better: fn(f64, f64) -> bool, has_time| Slide::Extreme {
             is_better,
             has_time,
@@ -44,7 +44,7 @@ impl Slide {
     }
 
     /// Resets the state for the next series.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         match self {
             Slide::Extreme { line, seen, .. } => {
                 line.clear();
@@ -63,7 +63,7 @@ impl Slide {
     }
 
     /// The value of a window, which must not start or end before the one of the last call.
-    pub fn value(&mut self, window: &Window<'_>, parameters: &[f64]) -> f64 {
+    pub(crate) fn value(&mut self, window: &Window<'_>, parameters: &[f64]) -> f64 {
         match self {
             Slide::Extreme { is_better, has_time, line, seen } => {
                 extreme(window, line, seen, *is_better);

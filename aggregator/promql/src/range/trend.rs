@@ -5,7 +5,7 @@ use crate::statistic::Sum;
 use crate::window::Window;
 
 /// The slope of the regression line, per second.
-pub fn deriv(window: &Window<'_>, _: &[f64]) -> f64 {
+pub(crate) fn deriv(window: &Window<'_>, _: &[f64]) -> f64 {
     match window.times.first() {
         Some(first_ms) if window.values.len() >= 2 => line(window, *first_ms).0,
         _ => ABSENT,
@@ -13,7 +13,7 @@ pub fn deriv(window: &Window<'_>, _: &[f64]) -> f64 {
 }
 
 /// The value of the regression line a given number of seconds after the step.
-pub fn predict_linear(window: &Window<'_>, parameters: &[f64]) -> f64 {
+pub(crate) fn predict_linear(window: &Window<'_>, parameters: &[f64]) -> f64 {
     let [seconds, ..] = parameters else { return ABSENT };
     if window.values.len() < 2 {
         return ABSENT;
@@ -41,7 +41,7 @@ fn line(window: &Window<'_>, at_ms: i64) -> (f64, f64) {
 }
 
 /// Exponential smoothing with a trend.
-pub fn smooth(window: &Window<'_>, parameters: &[f64]) -> f64 {
+pub(crate) fn smooth(window: &Window<'_>, parameters: &[f64]) -> f64 {
     let ([smoothing, trend, ..], [first, second, ..]) = (parameters, window.values) else { return ABSENT };
     let (mut before, mut level, mut slope) = (0.0, *first, second - first);
     for (at, value) in window.values.iter().skip(1).enumerate() {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 const VALUE_BYTES_MAX: usize = 4 << 10;
 
 /// A selection as it is sent.
-pub struct RemoteSelection<'a> {
+pub(crate) struct RemoteSelection<'a> {
     selection: Option<&'a Selection>,
     /// The external labels that were added as matchers. As in Prometheus, a matcher of the query takes precedence.
     added: Vec<(&'a str, &'a str)>,
@@ -21,7 +21,7 @@ pub struct RemoteSelection<'a> {
 
 impl<'a> RemoteSelection<'a> {
     /// Without a selection, it matches all series that have the external labels.
-    pub fn new(
+    pub(crate) fn new(
         selection: Option<&'a Selection>,
         external: &'a BTreeMap<String, String>,
     ) -> RemoteSelection<'a> {
@@ -40,13 +40,13 @@ impl<'a> RemoteSelection<'a> {
     }
 
     /// Matches every value of this external label, and hides only this shard's own.
-    pub fn for_any(mut self, label: &str) -> RemoteSelection<'a> {
+    pub(crate) fn for_any(mut self, label: &str) -> RemoteSelection<'a> {
         self.own = self.added.extract_if(.., |(name, _)| *name == label).next();
         self
     }
 
     /// One selector for each `or` branch. None if all series match.
-    pub fn texts(&self) -> Vec<String> {
+    pub(crate) fn texts(&self) -> Vec<String> {
         let Some(selection) = self.selection else {
             return (!self.added.is_empty()).then(|| self.text(&[])).into_iter().collect();
         };
@@ -74,12 +74,12 @@ impl<'a> RemoteSelection<'a> {
     }
 
     /// Whether a label was added as a matcher, and so is hidden.
-    pub fn is_added(&self, name: &str) -> bool {
+    pub(crate) fn is_added(&self, name: &str) -> bool {
         self.added.iter().any(|(added, _)| *added == name)
     }
 
     /// The labels of a remote series as queries see them; `None` if it does not match.
-    pub fn accept(&self, labels: &BTreeMap<String, String>) -> Option<LabelSet> {
+    pub(crate) fn accept(&self, labels: &BTreeMap<String, String>) -> Option<LabelSet> {
         let is_hidden = |name: &str, value: &str| self.is_added(name) || self.own == Some((name, value));
         let labels = LabelSet::new(labels.iter().filter(|(name, value)| !is_hidden(name, value)));
         self.selection.is_none_or(|selection| selection.matches(&labels)).then_some(labels)

@@ -90,7 +90,7 @@ pub(crate) fn is_toml(file: &Path) -> bool {
 
 impl Documents {
     /// The first document. An empty file counts as an empty document.
-    pub fn first(&self) -> Result<Node, Vec<DocumentError>> {
+    pub(crate) fn first(&self) -> Result<Node, Vec<DocumentError>> {
         match self.roots.first() {
             Some(root) => Ok(root.clone()),
             None if self.errors.is_empty() => {

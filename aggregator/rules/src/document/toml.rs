@@ -14,7 +14,7 @@ const STACK_BYTES: usize = 1 << 20;
 const BROKEN_MAX: usize = 50;
 
 /// Parses a document into its root table.
-pub fn read(text: &str) -> Result<Node, Vec<DocumentError>> {
+pub(crate) fn read(text: &str) -> Result<Node, Vec<DocumentError>> {
     let lines = Lines::of(text);
     let start = lines.place(0);
     let braces = text.matches('{').count();

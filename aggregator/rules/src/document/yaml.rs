@@ -13,7 +13,7 @@ const REPEATED_BYTES_MAX: usize = FILE_BYTES_MAX as usize;
 const REPARSED_BYTES_MAX: usize = 16 << 20;
 
 /// Parses the documents of a text, up to the first error.
-pub fn read(text: &str) -> Documents {
+pub(crate) fn read(text: &str) -> Documents {
     let (mut text, mut reparsed_bytes) = (Cow::Borrowed(text), 0);
     loop {
         let (mut builder, mut repaired) = (Builder::default(), None);

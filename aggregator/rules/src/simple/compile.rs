@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 /// A metric that simple rules can use. `value` computes it over a window, and `witness` has a result only if there is
 /// data from before the window. `$w` stands for the window, `$p` for the process name pattern.
-pub struct Measure {
+pub(crate) struct Measure {
     /// Its name in rules.
     pub name: &'static str,
     scale: Scale,
@@ -65,13 +65,13 @@ impl Measure {
     }
 
     /// Whether every possible value meets the condition, as with `>= 0`.
-    pub fn always_holds(&self, threshold: &Threshold) -> bool {
+    pub(crate) fn always_holds(&self, threshold: &Threshold) -> bool {
         !self.can_recover(threshold, threshold.value)
     }
 }
 
 /// The metrics of `system_metric` rules.
-pub const SYSTEM_MEASURES: &[Measure] = &[
+pub(crate) const SYSTEM_MEASURES: &[Measure] = &[
     Measure {
         name: "cpu_usage_percent",
         scale: Scale::Percent,
@@ -114,7 +114,7 @@ const READ_ONLY: &str = "node_filesystem_readonly == 1";
 const PROCESS_WITNESS: &str = "namedprocess_namegroup_num_procs{groupname=~$p} offset $w";
 
 /// The metrics of `process_metric` rules.
-pub const PROCESS_MEASURES: &[Measure] = &[
+pub(crate) const PROCESS_MEASURES: &[Measure] = &[
     Measure {
         name: "cpu_percent",
         scale: Scale::CorePercent,
@@ -149,11 +149,11 @@ pub const PROCESS_MEASURES: &[Measure] = &[
 ];
 
 /// Each operator and its negation, which is used for recovery.
-pub const OPERATORS: &[(&str, &str)] =
+pub(crate) const OPERATORS: &[(&str, &str)] =
     &[(">", "<="), (">=", "<"), ("<", ">="), ("<=", ">"), ("==", "!="), ("!=", "==")];
 
 /// A comparison with a threshold.
-pub struct Threshold {
+pub(crate) struct Threshold {
     /// The operator that fires the alert.
     pub operator: &'static str,
     /// The operator that resolves it.
@@ -163,7 +163,7 @@ pub struct Threshold {
 }
 
 /// The condition of a node or process rule.
-pub struct MetricCondition<'a> {
+pub(crate) struct MetricCondition<'a> {
     /// The metric.
     pub measure: &'static Measure,
     /// The process name, without a version suffix. Empty for a node rule.
@@ -175,7 +175,7 @@ pub struct MetricCondition<'a> {
 }
 
 /// A compiled condition.
-pub struct CompiledCondition {
+pub(crate) struct CompiledCondition {
     /// The alert expression.
     pub expr: String,
     /// The recovery expression.
@@ -190,14 +190,14 @@ pub struct CompiledCondition {
 
 impl CompiledCondition {
     /// Parses the alert and recovery expressions.
-    pub fn queries(&self) -> Result<[Query; 2], String> {
+    pub(crate) fn queries(&self) -> Result<[Query; 2], String> {
         Ok([parser::query(&self.expr)?, parser::query(&self.recover)?])
     }
 }
 
 impl MetricCondition<'_> {
     /// The alert resolves once the value has been past the recovery threshold for a whole window.
-    pub fn plan(&self) -> CompiledCondition {
+    pub(crate) fn plan(&self) -> CompiledCondition {
         let MetricCondition { measure, program, minutes, threshold: Threshold { operator, over, value } } =
             self;
         let recovered = measure.recovery(&self.threshold);
@@ -226,7 +226,7 @@ impl MetricCondition<'_> {
 }
 
 /// Compiles a service rule, which fires when a probe fails or takes too long.
-pub fn service(name: &str, longest_ms: f64, minutes: u64) -> CompiledCondition {
+pub(crate) fn service(name: &str, longest_ms: f64, minutes: u64) -> CompiledCondition {
     let label = quoted(name);
     let time = format!("1000 * probe_duration_seconds{{service={label}}}");
     let recovered_ms = longest_ms * 0.95;

@@ -11,7 +11,7 @@ const QUERY_COST: usize = 16 << 10;
 /// How deep the results of `args` may nest.
 const ARGS_DEPTH_MAX: usize = 16;
 
-pub const FUNCTIONS: &[Function] = &[
+pub(crate) const FUNCTIONS: &[Function] = &[
     plain("humanize", (1, 1), |_, values| number(values, humanize::metric)),
     plain("humanize1024", (1, 1), |_, values| number(values, humanize::binary)),
     plain("humanizeDuration", (1, 1), |_, values| number(values, humanize::duration)),

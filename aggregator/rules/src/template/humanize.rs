@@ -7,7 +7,7 @@ const LARGE_1024: [&str; 8] = ["ki", "Mi", "Gi", "Ti", "Pi", "Ei", "Zi", "Yi"];
 const SMALL: [&str; 8] = ["m", "u", "n", "p", "f", "a", "z", "y"];
 
 /// `1.235M`.
-pub fn metric(value: f64) -> String {
+pub(crate) fn metric(value: f64) -> String {
     if value == 0.0 || !value.is_finite() {
         return significant(value, 4);
     }
@@ -15,7 +15,7 @@ pub fn metric(value: f64) -> String {
 }
 
 /// `1.235Mi`.
-pub fn binary(value: f64) -> String {
+pub(crate) fn binary(value: f64) -> String {
     if value.abs() <= 1.0 || !value.is_finite() {
         significant(value, 4)
     } else {
@@ -46,7 +46,7 @@ fn small(mut value: f64) -> String {
 }
 
 /// Formats seconds as `1d 2h 3m 4s`.
-pub fn duration(value: f64) -> String {
+pub(crate) fn duration(value: f64) -> String {
     if !value.is_finite() {
         return significant(value, 4);
     }
@@ -67,6 +67,6 @@ pub fn duration(value: f64) -> String {
 }
 
 /// Formats a ratio as `12.35%`.
-pub fn percentage(value: f64) -> String {
+pub(crate) fn percentage(value: f64) -> String {
     format!("{}%", significant(value * 100.0, 4))
 }

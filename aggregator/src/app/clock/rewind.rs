@@ -16,7 +16,7 @@ const LEAD_MS: i64 = 3_600_000;
 const HORIZON_MS: i64 = 10 * 366 * 86_400_000;
 
 /// A mapping of future timestamps to present ones.
-pub struct Rewind {
+pub(crate) struct Rewind {
     /// The timestamps that move. Deadlines within the skipped time were set before the jump, and stay.
     future_ms: Range<i64>,
     last_ms: i64,
@@ -27,21 +27,21 @@ pub struct Rewind {
 
 impl Rewind {
     /// Undoes `jump`, after which the clock ran until `last`.
-    pub fn new(jump: Range<WallTime>, last: WallTime, now: WallTime) -> Rewind {
+    pub(crate) fn new(jump: Range<WallTime>, last: WallTime, now: WallTime) -> Rewind {
         let (last_ms, now_ms) = (last.as_millis(), now.as_millis());
         let future_ms = (jump.end.as_millis() - LEAD_MS).max(now_ms + 1)..last_ms + HORIZON_MS;
         Rewind { future_ms, last_ms, by_ms: last_ms - now_ms, floor_ms: jump.start.as_millis() }
     }
 
     /// Converts `alerts.db`, in one transaction.
-    pub async fn alerts(&self, pool: &Pool) -> sqlx::Result<()> {
+    pub(crate) async fn alerts(&self, pool: &Pool) -> sqlx::Result<()> {
         let mut change = pool.begin().await?;
         self.tables(&mut change).await?;
         change.commit().await
     }
 
     /// Converts `registry.db`, or all of a shard's tables in PostgreSQL, in one transaction.
-    pub async fn registry(&self, pool: &Pool) -> sqlx::Result<()> {
+    pub(crate) async fn registry(&self, pool: &Pool) -> sqlx::Result<()> {
         let mut change = pool.begin_exclusive().await?;
         // Samples since the jump are set aside, so the next start reports that time as a gap.
         for sql in [

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Wraps receivers. Without a lease, it does nothing.
-pub struct NotifyGate(Option<watch::Receiver<LeaseState>>);
+pub(crate) struct NotifyGate(Option<watch::Receiver<LeaseState>>);
 
 struct GatedReceiver {
     receiver: Arc<dyn Receiver>,
@@ -25,7 +25,7 @@ impl NotifyGate {
     }
 
     /// Returns `settings` with every receiver wrapped. Apply it before wrappers that may wait.
-    pub fn wrap(&self, mut settings: Settings) -> Settings {
+    pub(crate) fn wrap(&self, mut settings: Settings) -> Settings {
         let Some(state) = &self.0 else { return settings };
         for receiver in settings.receivers.values_mut() {
             *receiver = Arc::new(GatedReceiver { receiver: receiver.clone(), state: state.clone() });

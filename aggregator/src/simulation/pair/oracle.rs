@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Default)]
-pub struct PairOracle {
+pub(crate) struct PairOracle {
     /// The aggregator that committed in each term.
     writers: BTreeMap<u64, usize>,
     /// The nodes whose outage the receiver has learnt of.

@@ -21,13 +21,13 @@ fn chunk(node: i64, id: u32) -> Chunk {
 }
 
 /// An empty block store and its disk.
-pub fn shelf() -> (MemoryDisk, BlockStore) {
+pub(crate) fn shelf() -> (MemoryDisk, BlockStore) {
     let disk = MemoryDisk::default();
     (disk.clone(), BlockStore::new(Arc::new(disk), Path::new("d")))
 }
 
 /// Seals one chunk per node into the given window.
-pub fn write_window(shelf: &BlockStore, window: i64, nodes: i64) {
+pub(crate) fn write_window(shelf: &BlockStore, window: i64, nodes: i64) {
     write_to(shelf, Span::of(Window::Short, WallTime(window * 300 * SECOND)), nodes).unwrap();
 }
 

@@ -13,13 +13,13 @@ use std::sync::Arc;
 const REMOVED: u32 = 0;
 
 /// A series with its ID and its last-seen time in seconds.
-pub type Archived = (SeriesId, SeriesSpec, u32);
+pub(crate) type Archived = (SeriesId, SeriesSpec, u32);
 /// A page and a row.
-pub type Place = (usize, usize);
+pub(crate) type Place = (usize, usize);
 
 /// The pages, oldest first. A clone shares them.
 #[derive(Clone, Debug, Default)]
-pub struct Archive(Vec<Part>);
+pub(crate) struct Archive(Vec<Part>);
 
 #[derive(Clone, Debug)]
 struct Part {
@@ -32,12 +32,12 @@ struct Part {
 
 impl Archive {
     /// The number of series.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.0.iter().map(|part| part.count).sum()
     }
 
     /// Adds series. Smaller pages at the end are merged with them, which keeps the number of pages low.
-    pub fn extend<'a>(
+    pub(crate) fn extend<'a>(
         &mut self,
         count: usize,
         series: impl Iterator<Item = (SeriesId, &'a SeriesSpec, u32)>,
@@ -54,7 +54,7 @@ impl Archive {
     }
 
     /// Adds a series to a page under construction, which joins the archive once it is full.
-    pub fn push(&mut self, builder: &mut PageBuilder, (id, spec, seen): (SeriesId, &SeriesSpec, u32)) {
+    pub(crate) fn push(&mut self, builder: &mut PageBuilder, (id, spec, seen): (SeriesId, &SeriesSpec, u32)) {
         builder.push(id, spec, seen.max(REMOVED + 1));
         if builder.is_full() {
             self.finish(std::mem::take(builder));
@@ -62,7 +62,7 @@ impl Archive {
     }
 
     /// Adds a page.
-    pub fn finish(&mut self, builder: PageBuilder) {
+    pub(crate) fn finish(&mut self, builder: PageBuilder) {
         if builder.count() > 0 {
             let (page, seen) = builder.finish();
             self.0.push(Part { page: Arc::new(page), count: seen.len(), seen: Arc::new(seen) });
@@ -70,14 +70,14 @@ impl Archive {
     }
 
     /// Finds a series.
-    pub fn find(&self, spec: &SeriesSpec) -> Option<(SeriesId, Place)> {
+    pub(crate) fn find(&self, spec: &SeriesSpec) -> Option<(SeriesId, Place)> {
         let hash = self.0.first().map(|_| hash(spec))?;
         let (at, row) = self.locate(|page| page.row_of(spec, hash))?;
         Some((self.0[at].page.ids()[row], (at, row)))
     }
 
     /// Finds a series by ID.
-    pub fn place(&self, id: SeriesId) -> Option<Place> {
+    pub(crate) fn place(&self, id: SeriesId) -> Option<Place> {
         self.locate(|page| page.row_of_id(id))
     }
 
@@ -87,18 +87,18 @@ impl Archive {
     }
 
     /// Decodes a series.
-    pub fn spec(&self, (at, row): Place) -> Option<SeriesSpec> {
+    pub(crate) fn spec(&self, (at, row): Place) -> Option<SeriesSpec> {
         self.0.get(at)?.page.decoder().spec(row)
     }
 
     /// Advances a series' last-seen time.
-    pub fn touch(&mut self, (at, row): Place, seen: u32) {
+    pub(crate) fn touch(&mut self, (at, row): Place, seen: u32) {
         let known = &mut Arc::make_mut(&mut self.0[at].seen)[row];
         *known = seen.max(*known);
     }
 
     /// Removes a series and returns its last-seen time.
-    pub fn remove(&mut self, (at, row): Place) -> u32 {
+    pub(crate) fn remove(&mut self, (at, row): Place) -> u32 {
         let part = &mut self.0[at];
         let seen = std::mem::replace(&mut Arc::make_mut(&mut part.seen)[row], REMOVED);
         part.count -= 1;
@@ -109,7 +109,7 @@ impl Archive {
     }
 
     /// Removes the series whose ID and last-seen time `keep` rejects.
-    pub fn retain(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
+    pub(crate) fn retain(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
         self.0.retain_mut(|Part { page, seen, count }| {
             for (row, id) in page.ids().iter().enumerate() {
                 if seen[row] != REMOVED && !keep(*id, seen[row]) {
@@ -122,14 +122,14 @@ impl Archive {
     }
 
     /// Rewrites one page that is mostly removed rows, if there is one.
-    pub fn compact(&mut self) {
+    pub(crate) fn compact(&mut self) {
         let Some(at) = self.0.iter().position(|part| part.count < part.seen.len() / 2) else { return };
         let left: Vec<Archived> = Archive(vec![self.0.remove(at)]).batches().flatten().collect();
         self.extend(left.len(), left.iter().map(|(id, spec, seen)| (*id, spec, *seen)));
     }
 
     /// Decodes all series, a few at a time.
-    pub fn batches(self) -> impl Iterator<Item = Vec<Archived>> {
+    pub(crate) fn batches(self) -> impl Iterator<Item = Vec<Archived>> {
         self.0.into_iter().flat_map(|part| {
             batch_ranges(part.seen.len()).map(move |rows| {
                 let mut decoder = part.page.decoder();
@@ -142,7 +142,7 @@ impl Archive {
 
     /// Visits the series of a search whose ID `is_wanted` accepts, until `visit` returns false. Returns whether it got
     /// to the end.
-    pub fn each(
+    pub(crate) fn each(
         &self,
         search: Search<'_>,
         is_wanted: &mut dyn FnMut(SeriesId) -> bool,
@@ -163,7 +163,7 @@ impl Archive {
 }
 
 /// Splits positions into batches that are small enough to hold decoded.
-pub fn batch_ranges(count: usize) -> impl Iterator<Item = Range<usize>> {
+pub(crate) fn batch_ranges(count: usize) -> impl Iterator<Item = Range<usize>> {
     const BATCH: usize = 512;
     (0..count).step_by(BATCH).map(move |first| first..count.min(first + BATCH))
 }

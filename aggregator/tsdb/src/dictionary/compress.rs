@@ -12,11 +12,11 @@ use quorate_common::model::label::{LABEL_BYTES_MAX, LABELS_MAX};
 use std::io;
 
 /// The record kind of a compressed piece.
-pub const PACKED: u8 = 12;
+pub(crate) const PACKED: u8 = 12;
 /// Smaller inputs are not compressed.
 const LEAST_BYTES: usize = 4 << 10;
 /// Target size of a piece before compression.
-pub const PIECE_BYTES: usize = 256 << 10;
+pub(crate) const PIECE_BYTES: usize = 256 << 10;
 /// Decompression limit. A piece exceeds its target size only if it is a single record, at most the largest series.
 const PIECE_BYTES_MAX: usize = 2 * (LABELS_MAX + 1) * LABEL_BYTES_MAX + PIECE_BYTES;
 /// Kind and length.
@@ -26,7 +26,7 @@ const HEAD_BYTES: usize = 5;
 ///
 /// # Errors
 /// Compression failed.
-pub fn packed(records: &[u8]) -> io::Result<Vec<(u8, Vec<u8>)>> {
+pub(crate) fn packed(records: &[u8]) -> io::Result<Vec<(u8, Vec<u8>)>> {
     if records.len() < LEAST_BYTES {
         return Ok(each(records).map(|(kind, payload)| (kind, payload.to_vec())).collect());
     }
@@ -37,7 +37,7 @@ pub fn packed(records: &[u8]) -> io::Result<Vec<(u8, Vec<u8>)>> {
 ///
 /// # Errors
 /// The piece is corrupt.
-pub fn unpacked(payload: &[u8]) -> Result<Vec<u8>, UnpackError> {
+pub(crate) fn unpacked(payload: &[u8]) -> Result<Vec<u8>, UnpackError> {
     unpack(payload, PIECE_BYTES_MAX)
 }
 

@@ -9,14 +9,14 @@ const GROUP: usize = 16;
 
 /// The list.
 #[derive(Debug)]
-pub struct FrontCoded {
+pub(crate) struct FrontCoded {
     bytes: Box<[u8]>,
     /// The offset of each group.
     groups: Box<[u32]>,
 }
 
 /// Reads strings, fastest in ascending order.
-pub struct Cursor<'a> {
+pub(crate) struct Cursor<'a> {
     list: &'a FrontCoded,
     rest: Reader<'a>,
     /// The position of the string at `rest`.
@@ -26,7 +26,7 @@ pub struct Cursor<'a> {
 
 impl FrontCoded {
     /// Encodes sorted strings of less than 4 GiB in total.
-    pub fn new<'a>(sorted: impl Iterator<Item = &'a [u8]>) -> FrontCoded {
+    pub(crate) fn new<'a>(sorted: impl Iterator<Item = &'a [u8]>) -> FrontCoded {
         let (mut bytes, mut groups, mut before) = (Vec::new(), Vec::new(), [].as_slice());
         for (at, string) in sorted.enumerate() {
             if at.is_multiple_of(GROUP) {
@@ -42,7 +42,7 @@ impl FrontCoded {
     }
 
     /// A cursor at the start.
-    pub fn cursor(&self) -> Cursor<'_> {
+    pub(crate) fn cursor(&self) -> Cursor<'_> {
         Cursor { list: self, rest: Reader(&self.bytes), next: 0, current: Vec::new() }
     }
 
@@ -53,7 +53,7 @@ impl FrontCoded {
 
 impl Cursor<'_> {
     /// The string at a position.
-    pub fn get(&mut self, at: usize) -> Option<&[u8]> {
+    pub(crate) fn get(&mut self, at: usize) -> Option<&[u8]> {
         let start = at / GROUP * GROUP;
         if !(start..=at + 1).contains(&self.next) {
             (self.rest, self.next) = (self.list.reader_at(*self.list.groups.get(at / GROUP)?), start);
@@ -67,7 +67,7 @@ impl Cursor<'_> {
     }
 
     /// The position of a string, or else the position at which it would be.
-    pub fn search(&mut self, key: &[u8]) -> Result<usize, usize> {
+    pub(crate) fn search(&mut self, key: &[u8]) -> Result<usize, usize> {
         let is_before = |offset: &u32| {
             let mut first = self.list.reader_at(*offset);
             first.number().is_ok() && first.bytes().is_ok_and(|first| first <= key)

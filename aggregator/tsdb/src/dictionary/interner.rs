@@ -14,7 +14,7 @@ const SWEEP_EVERY: usize = 4_096;
 
 /// The interners shared by all nodes.
 #[derive(Debug, Default)]
-pub struct Pool {
+pub(crate) struct Pool {
     series: Mutex<Series>,
     /// Series tables.
     pub(crate) tables: Alike<Table>,
@@ -35,7 +35,7 @@ struct Series {
 
 impl Pool {
     /// Interns a series.
-    pub fn share(&self, spec: &SeriesSpec) -> Arc<SeriesSpec> {
+    pub(crate) fn share(&self, spec: &SeriesSpec) -> Arc<SeriesSpec> {
         let mut series = self.series.lock().unwrap_or_else(PoisonError::into_inner);
         match series.all.get(spec) {
             Some(known) => known.clone(),
@@ -44,7 +44,7 @@ impl Pool {
     }
 
     /// Notes that a dictionary no longer holds `count` series. Frees them once that is worth a sweep.
-    pub fn release(&self, count: usize) {
+    pub(crate) fn release(&self, count: usize) {
         // Superseded tables hold series too.
         self.tables.sweep();
         let mut series = self.series.lock().unwrap_or_else(PoisonError::into_inner);

@@ -19,7 +19,7 @@ use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
 /// Maximum series per page.
-pub const ROWS_MAX: usize = 1 << 15;
+pub(crate) const ROWS_MAX: usize = 1 << 15;
 /// A page is full once the largest series might not fit.
 const SYMBOLS_MAX: usize = u16::MAX as usize - LABELS_MAX - 1;
 /// Series per word of the filter. About one lookup in 200 is a false positive.
@@ -29,7 +29,7 @@ static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::
 
 /// The series of a page, by row.
 #[derive(Debug)]
-pub struct Page {
+pub(crate) struct Page {
     symbols: FrontCoded,
     rows: FrontCoded,
     ids: Box<[SeriesId]>,
@@ -40,7 +40,7 @@ pub struct Page {
 
 /// Collects the series of a page.
 #[derive(Debug, Default)]
-pub struct PageBuilder {
+pub(crate) struct PageBuilder {
     /// Each symbol's number in the order of arrival.
     symbols: HashMap<Box<[u8]>, u16, DefaultHashBuilder>,
     references: Vec<[u8; 2]>,
@@ -57,17 +57,17 @@ struct Pending {
 
 impl PageBuilder {
     /// The number of series added.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.series.len()
     }
 
     /// Whether it must be finished before another series is added.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.series.len() >= ROWS_MAX || self.symbols.len() >= SYMBOLS_MAX
     }
 
     /// Adds a series with its last-seen time.
-    pub fn push(&mut self, id: SeriesId, spec: &SeriesSpec, seen: u32) {
+    pub(crate) fn push(&mut self, id: SeriesId, spec: &SeriesSpec, seen: u32) {
         let begin = self.references.len();
         each_symbol(spec, |symbol| {
             let next = self.symbols.len() as u16;
@@ -80,7 +80,7 @@ impl PageBuilder {
     }
 
     /// Returns the page and the last-seen time of each row. A series that was added twice keeps its newer ID.
-    pub fn finish(self) -> (Page, Vec<u32>) {
+    pub(crate) fn finish(self) -> (Page, Vec<u32>) {
         let PageBuilder { symbols, mut references, mut series } = self;
         let mut symbols: Vec<(Box<[u8]>, u16)> = symbols.into_iter().collect();
         symbols.sort_unstable();
@@ -118,12 +118,12 @@ impl PageBuilder {
 
 impl Page {
     /// The ID in each row.
-    pub fn ids(&self) -> &[SeriesId] {
+    pub(crate) fn ids(&self) -> &[SeriesId] {
         &self.ids
     }
 
     /// The row with this ID.
-    pub fn row_of_id(&self, id: SeriesId) -> Option<usize> {
+    pub(crate) fn row_of_id(&self, id: SeriesId) -> Option<usize> {
         let id_at = |row: &u16| self.ids[usize::from(*row)];
         if id < id_at(self.by_id.first()?) || id > id_at(self.by_id.last()?) {
             return None;
@@ -132,7 +132,7 @@ impl Page {
     }
 
     /// The row of a series with this [`hash`].
-    pub fn row_of(&self, spec: &SeriesSpec, hash: u64) -> Option<usize> {
+    pub(crate) fn row_of(&self, spec: &SeriesSpec, hash: u64) -> Option<usize> {
         let (word, bits) = filter_bits(hash, self.filter.len());
         self.filter.get(word).filter(|word| **word & bits == bits)?;
         let (mut symbols, mut row) = (self.symbols.cursor(), Vec::new());
@@ -141,7 +141,7 @@ impl Page {
     }
 
     /// The rows of the series with this metric name and the `exact` labels.
-    pub fn select(&self, name: Option<&str>, exact: &[Exact<'_>]) -> impl Iterator<Item = usize> {
+    pub(crate) fn select(&self, name: Option<&str>, exact: &[Exact<'_>]) -> impl Iterator<Item = usize> {
         let (mut symbols, mut rows) = (self.symbols.cursor(), self.rows.cursor());
         let mut bound = |name: &str, end: u8| {
             let (Ok(symbol) | Err(symbol)) = symbols.search(&[&[0], name.as_bytes(), &[end]].concat());
@@ -170,13 +170,13 @@ impl Page {
     }
 
     /// A filter that passes one row for each metric, set of label names and combination of values of `labels`.
-    pub fn distinct<'a>(&'a self, labels: &'a [&'a str]) -> DistinctRows<'a> {
+    pub(crate) fn distinct<'a>(&'a self, labels: &'a [&'a str]) -> DistinctRows<'a> {
         let (names, passed, key) = Default::default();
         DistinctRows { rows: self.rows.cursor(), symbols: self.symbols.cursor(), labels, names, passed, key }
     }
 
     /// A decoder for rows.
-    pub fn decoder(&self) -> RowDecoder<'_> {
+    pub(crate) fn decoder(&self) -> RowDecoder<'_> {
         RowDecoder {
             rows: self.rows.cursor(),
             symbols: self.symbols.cursor(),
@@ -187,7 +187,7 @@ impl Page {
 }
 
 /// See [`Page::distinct`].
-pub struct DistinctRows<'a> {
+pub(crate) struct DistinctRows<'a> {
     rows: Cursor<'a>,
     symbols: Cursor<'a>,
     labels: &'a [&'a str],
@@ -199,7 +199,7 @@ pub struct DistinctRows<'a> {
 
 impl DistinctRows<'_> {
     /// Whether a row is the first of its kind that `is_wanted` accepts.
-    pub fn passes(&mut self, row: usize, is_wanted: impl FnOnce() -> bool) -> bool {
+    pub(crate) fn passes(&mut self, row: usize, is_wanted: impl FnOnce() -> bool) -> bool {
         let DistinctRows { rows, symbols, labels, names, passed, key } = self;
         key.clear();
         key.extend(rows.get(row).unwrap_or_default().as_chunks().0.iter().map(|it| u16::from_be_bytes(*it)));
@@ -223,7 +223,7 @@ impl DistinctRows<'_> {
 type Label = (Arc<str>, Arc<str>);
 
 /// Decodes rows. Adjacent rows have mostly the same symbols, so their series share those strings.
-pub struct RowDecoder<'a> {
+pub(crate) struct RowDecoder<'a> {
     rows: Cursor<'a>,
     symbols: Cursor<'a>,
     /// The symbols of the previous row.
@@ -233,7 +233,7 @@ pub struct RowDecoder<'a> {
 
 impl RowDecoder<'_> {
     /// The series in a row.
-    pub fn spec(&mut self, row: usize) -> Option<SeriesSpec> {
+    pub(crate) fn spec(&mut self, row: usize) -> Option<SeriesSpec> {
         let references = self.rows.get(row)?.as_chunks().0;
         let mut references = references.iter().map(|reference| usize::from(u16::from_be_bytes(*reference)));
         let first = references.next()?;
@@ -263,7 +263,7 @@ impl RowDecoder<'_> {
 }
 
 /// The hash that the filters use.
-pub fn hash(spec: &SeriesSpec) -> u64 {
+pub(crate) fn hash(spec: &SeriesSpec) -> u64 {
     let hash = HASHER.hash_one(spec);
     // The hasher mixes too little for the filter to use every bit.
     (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15)

@@ -21,11 +21,11 @@ const DECODED_MAX: usize = 32_768;
 const FIRST_PAGE: usize = 256;
 
 /// Decoded series by their encoding, so that those shared by many nodes are parsed once.
-pub type DecodedSeries = HashMap<Vec<u8>, Arc<SeriesSpec>>;
+pub(crate) type DecodedSeries = HashMap<Vec<u8>, Arc<SeriesSpec>>;
 
 /// One node's series records.
 #[derive(Debug, Default)]
-pub struct RestoredSeries {
+pub(crate) struct RestoredSeries {
     decoded: Vec<(SeriesId, Arc<SeriesSpec>, u32)>,
     /// How many series this node added to the decoded ones.
     distinct: usize,
@@ -39,7 +39,7 @@ impl RestoredSeries {
     ///
     /// # Errors
     /// Its series is malformed.
-    pub fn add(
+    pub(crate) fn add(
         &mut self,
         record: RawSeriesRecord<'_>,
         decoded: &mut DecodedSeries,
@@ -61,7 +61,7 @@ impl RestoredSeries {
     }
 
     /// Adds the records of another replay.
-    pub fn extend(&mut self, mut other: RestoredSeries) {
+    pub(crate) fn extend(&mut self, mut other: RestoredSeries) {
         self.decoded.extend(other.decoded);
         self.next = self.next.max(other.next);
         other.archive.finish(other.builder);
@@ -81,7 +81,7 @@ impl RestoredSeries {
 
 impl Dictionary {
     /// Builds the dictionary without IDs below `floor`. A series with two IDs keeps the newer.
-    pub fn restore(floor: SeriesId, records: RestoredSeries, pool: &Pool) -> Dictionary {
+    pub(crate) fn restore(floor: SeriesId, records: RestoredSeries, pool: &Pool) -> Dictionary {
         let RestoredSeries { mut decoded, mut archive, builder, next, .. } = records;
         archive.finish(builder);
         archive.retain(|id, _| id >= floor);

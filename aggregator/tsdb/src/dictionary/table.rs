@@ -9,11 +9,11 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 /// A series and its ID.
-pub type Numbered = (SeriesId, Arc<SeriesSpec>);
+pub(crate) type Numbered = (SeriesId, Arc<SeriesSpec>);
 
 /// Distinct series with distinct IDs.
 #[derive(Clone, Debug, Default)]
-pub struct Table {
+pub(crate) struct Table {
     /// In the order of insertion.
     series: Vec<Numbered>,
     by_id: Order,
@@ -25,12 +25,12 @@ pub struct Table {
 
 impl Table {
     /// A table that can only be compared until it is [`Table::sorted`].
-    pub fn unsorted(series: Vec<Numbered>) -> Table {
+    pub(crate) fn unsorted(series: Vec<Numbered>) -> Table {
         Table { series, ..Table::default() }
     }
 
     /// Builds the orders.
-    pub fn sorted(self) -> Table {
+    pub(crate) fn sorted(self) -> Table {
         let order = |compare: fn(&Numbered, &Numbered) -> Ordering| {
             let mut all: Vec<(&Numbered, u32)> = self.series.iter().zip(0..).collect();
             all.sort_by(|(left, _), (right, _)| compare(left, right));
@@ -41,12 +41,12 @@ impl Table {
     }
 
     /// All series, by position.
-    pub fn series(&self) -> &[Numbered] {
+    pub(crate) fn series(&self) -> &[Numbered] {
         &self.series
     }
 
     /// A series' ID, or else the point at which to insert it.
-    pub fn search(&self, spec: &SeriesSpec) -> Result<SeriesId, Point> {
+    pub(crate) fn search(&self, spec: &SeriesSpec) -> Result<SeriesId, Point> {
         let is_before = |place: &u32| self.at(*place).is_some_and(|(_, other)| compare(other, spec).is_lt());
         let point = self.by_name.partition_point(is_before);
         let next = self.by_name.since(point).next().and_then(|place| self.at(place));
@@ -54,7 +54,7 @@ impl Table {
     }
 
     /// Appends a series. `point` is from [`Table::search`].
-    pub fn insert(&mut self, point: Point, series: Numbered) {
+    pub(crate) fn insert(&mut self, point: Point, series: Numbered) {
         let place = self.series.len() as u32;
         self.by_name.insert(point, place);
         self.by_id.insert(self.point_of(series.0), place);
@@ -62,7 +62,7 @@ impl Table {
     }
 
     /// A series' position.
-    pub fn place(&self, id: SeriesId) -> Option<usize> {
+    pub(crate) fn place(&self, id: SeriesId) -> Option<usize> {
         let is_at = |place: &u32| self.at(*place).is_some_and(|(other, _)| *other == id);
         // Until a series ends, its ID is its position.
         let place =
@@ -71,7 +71,7 @@ impl Table {
     }
 
     /// A copy with the series whose entry in `keeps` is true.
-    pub fn only(&self, keeps: &[bool]) -> Table {
+    pub(crate) fn only(&self, keeps: &[bool]) -> Table {
         let (mut series, mut moved) = (Vec::new(), Vec::with_capacity(keeps.len()));
         for (one, keeps) in self.series.iter().zip(keeps) {
             moved.push(keeps.then_some(series.len() as u32));
@@ -83,7 +83,7 @@ impl Table {
 
     /// Visits the series with this metric name that may have the `exact` labels, until `visit` returns false. Returns
     /// whether it got to the end.
-    pub fn each(
+    pub(crate) fn each(
         &self,
         name: Option<&str>,
         exact: &[Exact<'_>],
@@ -100,7 +100,7 @@ impl Table {
     }
 
     /// Whether any series with this metric name matches. Stops at the first.
-    pub fn any(&self, name: &str, exact: &[Exact<'_>], matches: &dyn Fn(&SeriesSpec) -> bool) -> bool {
+    pub(crate) fn any(&self, name: &str, exact: &[Exact<'_>], matches: &dyn Fn(&SeriesSpec) -> bool) -> bool {
         match self.lookup(exact) {
             Some(lookup) => {
                 let mut found = self.known(&lookup, lookup.find(exact));
@@ -111,7 +111,7 @@ impl Table {
     }
 
     /// Whether a label lookup can proceed without updating the postings.
-    pub fn is_indexed(&self) -> bool {
+    pub(crate) fn is_indexed(&self) -> bool {
         self.series.len() < SERIES_MIN || self.lookup.ready(self.series.len()).is_some()
     }
 

@@ -14,7 +14,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 /// The file's name in the history directory.
-pub const NAME: &str = "export-cursor";
+pub(crate) const NAME: &str = "export-cursor";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Cursor {
@@ -64,12 +64,12 @@ impl Cursor {
 }
 
 impl CursorFile {
-    pub fn new(directory: &Path) -> CursorFile {
+    pub(crate) fn new(directory: &Path) -> CursorFile {
         CursorFile { path: directory.join(NAME), is_failing: false }
     }
 
     /// `None` if there is no file. An unusable one covers everything, since duplicates are better than loss.
-    pub fn load(&self) -> Option<Cursor> {
+    pub(crate) fn load(&self) -> Option<Cursor> {
         let error = match std::fs::read_to_string(&self.path).map(|text| Cursor::parse(&text)) {
             Ok(Some(cursor)) => return Some(cursor),
             Err(error) if error.kind() == ErrorKind::NotFound => return None,
@@ -82,7 +82,7 @@ impl CursorFile {
     }
 
     /// Returns whether it succeeded. On a full disk, only the collapsed form may fit the file's reserve.
-    pub fn store(&mut self, cursor: &Cursor) -> bool {
+    pub(crate) fn store(&mut self, cursor: &Cursor) -> bool {
         let write = |cursor: &Cursor| {
             atomic_file::replace(&self.path, cursor.format().as_bytes(), atomic_file::PRIVATE)
         };

@@ -14,14 +14,14 @@ const IDLE_NS: i64 = 2 * 3_600_000_000_000;
 
 impl Head {
     /// Archives ended series as soon as markers have ended a batch of them, so that a burst never builds up in memory.
-    pub fn archive_marked(&mut self, now: WallTime) {
+    pub(crate) fn archive_marked(&mut self, now: WallTime) {
         if self.piles.ended >= self.batch_min() {
             self.archive_ended(now);
         }
     }
 
     /// The periodic pass, which also frees what earlier passes left behind.
-    pub fn tidy_series(&mut self, now: WallTime) {
+    pub(crate) fn tidy_series(&mut self, now: WallTime) {
         self.archive_ended(now);
         self.dictionary.compact();
     }

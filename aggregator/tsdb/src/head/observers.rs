@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 impl Head {
     /// Registers an observer and returns the live layout. Observers see a retirement only once its marker is stored.
-    pub fn listen(&mut self, listener: &Arc<dyn Observer>) -> SessionLayout {
+    pub(crate) fn listen(&mut self, listener: &Arc<dyn Observer>) -> SessionLayout {
         let listener = Arc::downgrade(listener);
         if !self.listeners.iter().any(|other| other.ptr_eq(&listener)) {
             self.listeners.retain(|other| other.strong_count() > 0);
@@ -26,7 +26,7 @@ impl Head {
     }
 
     /// Notifies observers of a frame that was just stored.
-    pub fn tell(&mut self, lane: Lane, record: FrameRecord<'_>, decoder: &Decoder) {
+    pub(crate) fn tell(&mut self, lane: Lane, record: FrameRecord<'_>, decoder: &Decoder) {
         if self.listeners.is_empty() || record.again {
             return;
         }

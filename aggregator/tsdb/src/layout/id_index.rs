@@ -9,11 +9,11 @@ use std::sync::OnceLock;
 
 /// Column indices in ID order, sorted on first use. It is derived data, so it does not affect a layout's identity.
 #[derive(Clone, Debug, Default)]
-pub struct IdIndex(OnceLock<Box<[Index]>>);
+pub(crate) struct IdIndex(OnceLock<Box<[Index]>>);
 
 impl IdIndex {
     /// The index and output list of each wanted column, in index order. `columns` must be the same in every call.
-    pub fn find(&self, columns: &[Column], wanted: &Projection) -> Vec<(usize, usize)> {
+    pub(crate) fn find(&self, columns: &[Column], wanted: &Projection) -> Vec<(usize, usize)> {
         let id_at = |index: &Index| columns[*index as usize].id;
         let sorted = self.0.get_or_init(|| {
             let mut sorted: Box<[Index]> = (0..columns.len() as Index).collect();

@@ -18,7 +18,7 @@ const PARTS_MAX: usize = 8;
 const ALONE_BYTES_MAX: usize = 1 << 20;
 
 /// A journal to replay.
-pub struct File {
+pub(crate) struct File {
     pub name: String,
     pub path: PathBuf,
     pub salt: u64,
@@ -27,7 +27,7 @@ pub struct File {
 }
 
 /// Replays the dictionary. The second copy is read only if the first is damaged or differs in length.
-pub fn read_names(
+pub(crate) fn read_names(
     disk: &dyn Disk,
     [first, second]: &[Vec<File>; 2],
     pool: &Arc<Pool>,
@@ -45,7 +45,11 @@ pub fn read_names(
 }
 
 /// Replays the other journals in shards.
-pub fn read_logs(disk: &dyn Disk, files: &[File], pool: &Arc<Pool>) -> Result<Vec<Replay>, StoreError> {
+pub(crate) fn read_logs(
+    disk: &dyn Disk,
+    files: &[File],
+    pool: &Arc<Pool>,
+) -> Result<Vec<Replay>, StoreError> {
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
     let mut parts: Vec<Replay> =
         Share::split(cores.min(PARTS_MAX)).map(|share| Replay::new(share, pool.clone())).collect();
@@ -77,7 +81,7 @@ fn length(disk: &dyn Disk, files: &[File]) -> u64 {
 
 /// Syncs a file, or rewrites it if that fails, because agents discard acknowledged frames. A partly unreadable file is
 /// not rewritten, since a later read may recover more.
-pub fn keep(disk: &dyn Disk, path: &Path, read: &Salvaged) -> Result<(), StoreError> {
+pub(crate) fn keep(disk: &dyn Disk, path: &Path, read: &Salvaged) -> Result<(), StoreError> {
     match disk.sync(path) {
         Err(_) if read.is_whole => disk.write_atomic(path, &read.content),
         _ => Ok(()),

@@ -21,16 +21,16 @@ use std::collections::BTreeSet;
 /// Columns per series.
 const WIDTH: usize = 7;
 /// Maximum series per chunk.
-pub const SERIES_MAX: usize = COLUMNS_MAX / WIDTH;
+pub(crate) const SERIES_MAX: usize = COLUMNS_MAX / WIDTH;
 
 /// A series' ID, value encoding and buckets.
-pub type Buckets = (SeriesId, CellForm, Vec<Bucket>);
+pub(crate) type Buckets = (SeriesId, CellForm, Vec<Bucket>);
 
 /// Encodes at most [`SERIES_MAX`] series as a chunk.
 ///
 /// # Errors
 /// There are too many series, or no buckets.
-pub fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockError> {
+pub(crate) fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockError> {
     let times: BTreeSet<WallTime> =
         series.iter().flat_map(|(_, _, buckets)| buckets).map(|bucket| bucket.at).collect();
     let mut columns = Vec::with_capacity(series.len() * WIDTH);
@@ -53,7 +53,7 @@ pub fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockError> {
 ///
 /// # Errors
 /// The chunk is corrupt. The lists may be partly filled.
-pub fn buckets(
+pub(crate) fn buckets(
     chunk: &Chunk,
     wanted: &Projection,
     (from, to): (WallTime, WallTime),

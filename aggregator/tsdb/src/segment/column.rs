@@ -8,7 +8,7 @@
 use quorate_common::cell::varint;
 
 /// Sets of rows are the bits of a `u64`.
-pub const ROWS_MAX: usize = 64;
+pub(crate) const ROWS_MAX: usize = 64;
 
 /// The parts of a tag. A column without samples is a single zero.
 const WIDTH: u8 = 0x0f;
@@ -20,12 +20,12 @@ const SPARSE: u8 = 0x40;
 type Padded = [u8; 8 * ROWS_MAX];
 
 /// The set of the first `count` rows.
-pub fn first_rows(count: usize) -> u64 {
+pub(crate) fn first_rows(count: usize) -> u64 {
     if count < ROWS_MAX { (1 << count) - 1 } else { u64::MAX }
 }
 
 /// The rows of a set, ascending.
-pub fn rows_of(mut set: u64) -> impl Iterator<Item = usize> {
+pub(crate) fn rows_of(mut set: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let row = (set != 0).then(|| set.trailing_zeros() as usize)?;
         set &= set - 1;
@@ -34,7 +34,7 @@ pub fn rows_of(mut set: u64) -> impl Iterator<Item = usize> {
 }
 
 /// Appends a column that has one of `cells` for each row in `present`, out of `all` rows.
-pub fn put(out: &mut Vec<u8>, (present, all): (u64, u64), cells: &[i64]) {
+pub(crate) fn put(out: &mut Vec<u8>, (present, all): (u64, u64), cells: &[i64]) {
     let Some((first, later)) = cells.split_first() else { return out.push(0) };
     let deltas = || later.iter().zip(cells).map(|(cell, before)| cell.wrapping_sub(*before));
     let (tag_at, bits) = (out.len(), deltas().fold(0, |bits, delta| bits | delta));
@@ -70,7 +70,7 @@ pub fn put(out: &mut Vec<u8>, (present, all): (u64, u64), cells: &[i64]) {
 
 /// An encoded column.
 #[derive(Debug, Default)]
-pub struct Encoded<'a> {
+pub(crate) struct Encoded<'a> {
     /// The rows that have a sample.
     pub present: u64,
     first: i64,
@@ -83,7 +83,7 @@ pub struct Encoded<'a> {
 
 impl<'a> Encoded<'a> {
     /// Takes a column off the front of `bytes`; `None` at their end.
-    pub fn take(bytes: &mut &'a [u8], all: u64) -> Option<Encoded<'a>> {
+    pub(crate) fn take(bytes: &mut &'a [u8], all: u64) -> Option<Encoded<'a>> {
         let tag = *bytes.split_off_first()?;
         if tag & SAMPLED == 0 {
             return Some(Encoded::default());
@@ -102,7 +102,7 @@ impl<'a> Encoded<'a> {
     }
 
     /// Decodes one cell for each row that has a sample.
-    pub fn cells<'b>(&self, buffer: &'b mut [i64; ROWS_MAX]) -> &'b [i64] {
+    pub(crate) fn cells<'b>(&self, buffer: &'b mut [i64; ROWS_MAX]) -> &'b [i64] {
         let cells = buffer.get_mut(..self.present.count_ones() as usize).unwrap_or_default();
         if self.width == 0 {
             cells.fill(self.first);

@@ -19,7 +19,7 @@ const PAGE_COLUMNS: usize = 32;
 
 /// A segment's samples, by column.
 #[derive(Clone, Debug)]
-pub struct Packed {
+pub(crate) struct Packed {
     /// When each row was sampled.
     pub times: Box<[WallTime]>,
     /// The columns, in index order.
@@ -28,7 +28,7 @@ pub struct Packed {
 
 /// Where the pages are.
 #[derive(Clone, Debug)]
-pub enum Pages {
+pub(crate) enum Pages {
     /// In memory.
     Memory(Buffer),
     /// In a scratch file.
@@ -37,7 +37,7 @@ pub enum Pages {
 
 /// Consecutive pages in memory.
 #[derive(Clone, Debug, Default)]
-pub struct Buffer {
+pub(crate) struct Buffer {
     /// The pages, possibly with other bytes between them.
     pub bytes: Vec<u8>,
     /// Where each page is.
@@ -46,7 +46,7 @@ pub struct Buffer {
 
 impl Buffer {
     /// All pages.
-    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &[u8]> {
         (0..self.pages.len()).map(|page| self.page(page))
     }
 
@@ -116,7 +116,7 @@ impl Packed {
     }
 
     /// The columns in index order; none if they are in a file.
-    pub fn columns(&self) -> impl Iterator<Item = Encoded<'_>> {
+    pub(crate) fn columns(&self) -> impl Iterator<Item = Encoded<'_>> {
         let buffer = match &self.pages {
             Pages::Memory(buffer) => Some(buffer),
             Pages::File(_) => None,

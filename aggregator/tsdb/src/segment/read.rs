@@ -18,13 +18,18 @@ pub(super) const INDEXED_COLUMNS_MIN: usize = 4_096;
 
 impl Segment {
     /// Appends the wanted series' samples from `from` to `to` to their lists.
-    pub fn read(&self, wanted: &Projection, (from, to): Range, samples: &mut [Vec<Sample>]) {
+    pub(crate) fn read(&self, wanted: &Projection, (from, to): Range, samples: &mut [Vec<Sample>]) {
         // An unreadable scratch file is counted, which marks the result as partial.
         self.try_read((wanted, Wait::Allowed), (from, to), samples).ok();
     }
 
     /// Like `read`, but returns `None` rather than wait for the disk. The lists are then incomplete.
-    pub fn read_cached(&self, wanted: &Projection, range: Range, samples: &mut [Vec<Sample>]) -> Option<()> {
+    pub(crate) fn read_cached(
+        &self,
+        wanted: &Projection,
+        range: Range,
+        samples: &mut [Vec<Sample>],
+    ) -> Option<()> {
         self.try_read((wanted, Wait::Never), range, samples).ok()
     }
 

@@ -11,7 +11,7 @@ const STRIDE: usize = 128;
 
 /// A wanted column during a read.
 #[derive(Debug)]
-pub struct Cursor {
+pub(crate) struct Cursor {
     /// Its index in the session.
     pub index: usize,
     /// Its group.
@@ -28,7 +28,7 @@ pub struct Cursor {
 
 /// Appends the checkpoints of `cells`, for which the decoder reported `changed`. Counting varints is then enough, which
 /// is much faster than parsing them. Appends nothing if `changed` also lists indices that the frame does not mention.
-pub fn put_checkpoints(out: &mut Vec<u8>, cells: &[u8], changed: &[(Index, i64)]) {
+pub(crate) fn put_checkpoints(out: &mut Vec<u8>, cells: &[u8], changed: &[(Index, i64)]) {
     let ends = |bytes: &[u8]| usize::from(bytes.iter().map(|byte| !byte >> 7).sum::<u8>());
     let (start, mut offset, mut varints) = (out.len(), 0, 0);
     while let Some(stride) = cells.get(offset..offset + STRIDE) {
@@ -51,7 +51,7 @@ pub fn put_checkpoints(out: &mut Vec<u8>, cells: &[u8], changed: &[(Index, i64)]
 }
 
 /// Applies a frame's changes to `cursors`, which ascend by index. Stops at an invalid varint.
-pub fn apply(cells: &[u8], checkpoints: &[u8], cursors: &mut [Cursor]) {
+pub(crate) fn apply(cells: &[u8], checkpoints: &[u8], cursors: &mut [Cursor]) {
     let checkpoints = checkpoints.as_chunks().0.iter().map(|bytes| u64::from_le_bytes(*bytes));
     let mut checkpoints = checkpoints.map(|both| (both >> 32, both as u32 as usize)).peekable();
     let (mut rest, mut next) = (cells, 0);

@@ -19,7 +19,7 @@ use quorate_common::compress::{pack, unpack};
 use std::ops::Range;
 
 /// Samples per record.
-pub const RECORD_MAX: usize = 16_384;
+pub(crate) const RECORD_MAX: usize = 16_384;
 /// Upper bound on a record's size: no sample takes 48 bytes, even with its own header.
 const RECORD_BYTES_MAX: usize = 48 * RECORD_MAX;
 /// Smaller records are not worth compressing.
@@ -28,7 +28,7 @@ const WINDOW_MS: i64 = 3_600_000;
 
 /// Consecutive samples of one series in one window, with ascending times.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub(crate) struct Run {
     /// The window.
     pub span: Span,
     /// The series.
@@ -39,7 +39,7 @@ pub struct Run {
 
 /// Samples split into runs.
 #[derive(Debug, Default)]
-pub struct Runs {
+pub(crate) struct Runs {
     /// The runs, by window and then in input order.
     pub runs: Vec<Run>,
     points: Vec<Point>,
@@ -47,7 +47,7 @@ pub struct Runs {
 
 impl Runs {
     /// Splits samples wherever the series or window changes or time does not advance.
-    pub fn of(samples: &[UnframedSample]) -> Runs {
+    pub(crate) fn of(samples: &[UnframedSample]) -> Runs {
         let (mut runs, mut points) = (Vec::new(), Vec::with_capacity(samples.len()));
         let mut rest = samples;
         while let Some(first) = rest.first() {
@@ -69,12 +69,12 @@ impl Runs {
     }
 
     /// The samples of a run.
-    pub fn points(&self, run: &Run) -> &[Point] {
+    pub(crate) fn points(&self, run: &Run) -> &[Point] {
         self.points.get(run.range.clone()).unwrap_or_default()
     }
 
     /// Groups the runs into records, each within one window.
-    pub fn records(&self) -> impl Iterator<Item = &[Run]> {
+    pub(crate) fn records(&self) -> impl Iterator<Item = &[Run]> {
         let mut rest = self.runs.as_slice();
         std::iter::from_fn(move || {
             let (span, mut samples) = (rest.first()?.span, 0);
@@ -88,7 +88,7 @@ impl Runs {
     }
 
     /// Encodes some of the runs.
-    pub fn encode(&self, runs: &[Run]) -> EncodedRuns {
+    pub(crate) fn encode(&self, runs: &[Run]) -> EncodedRuns {
         let (mut headers, mut samples, mut buffer) = (Vec::new(), Vec::new(), SampleBuffer::default());
         let (mut id_before, mut first_before) = (0, 0);
         for run in runs {
@@ -111,7 +111,7 @@ impl Runs {
 
 /// The samples of one WAL record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EncodedRuns {
+pub(crate) struct EncodedRuns {
     bytes: Vec<u8>,
     /// What is written in place of `bytes`.
     compressed: Option<Vec<u8>>,
@@ -119,20 +119,20 @@ pub struct EncodedRuns {
 
 impl EncodedRuns {
     /// Encodes samples of one window.
-    pub fn of(samples: &[UnframedSample]) -> EncodedRuns {
+    pub(crate) fn of(samples: &[UnframedSample]) -> EncodedRuns {
         let runs = Runs::of(samples);
         runs.encode(&runs.runs)
     }
 
     /// Compresses the record if that makes it smaller.
-    pub fn compress(&mut self) {
+    pub(crate) fn compress(&mut self) {
         if self.bytes.len() >= COMPRESSED_BYTES_MIN {
             self.compressed = pack(&self.bytes).ok().filter(|packed| packed.len() < self.bytes.len());
         }
     }
 
     /// Appends the record's payload.
-    pub fn write(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
         out.push(u8::from(self.compressed.is_some()));
         put_bytes(out, self.compressed.as_ref().unwrap_or(&self.bytes));
     }
@@ -141,7 +141,7 @@ impl EncodedRuns {
     ///
     /// # Errors
     /// [`RecordError`].
-    pub fn read(reader: &mut Reader<'_>) -> Result<EncodedRuns, RecordError> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<EncodedRuns, RecordError> {
         let runs = match (reader.number()?, reader.bytes()?) {
             (0, bytes) => EncodedRuns { bytes: bytes.to_vec(), compressed: None },
             (1, packed) => {
@@ -158,7 +158,7 @@ impl EncodedRuns {
     ///
     /// # Errors
     /// The record is malformed, which [`EncodedRuns::read`] has ruled out.
-    pub fn each(&self, mut visit: impl FnMut(SeriesId, &[Point])) -> Result<(), RecordError> {
+    pub(crate) fn each(&self, mut visit: impl FnMut(SeriesId, &[Point])) -> Result<(), RecordError> {
         let mut samples = Reader(&self.bytes);
         let mut headers = Reader(samples.bytes()?);
         let (mut id, mut first, mut left) = (0_i64, 0_i64, RECORD_MAX);

@@ -10,7 +10,7 @@ use quorate_common::model::series::{CellForm, SeriesClass};
 
 impl UnframedBuffer {
     /// The number of a series' samples, if it has any.
-    pub fn len_of(&self, id: SeriesId) -> Option<usize> {
+    pub(crate) fn len_of(&self, id: SeriesId) -> Option<usize> {
         self.series.get(id).map(|buffer| buffer.len())
     }
 
@@ -18,7 +18,7 @@ impl UnframedBuffer {
     ///
     /// # Errors
     /// Encoding failed.
-    pub fn chunks(&self, node: NodeId) -> Result<Vec<(SeriesClass, Chunk)>, BlockError> {
+    pub(crate) fn chunks(&self, node: NodeId) -> Result<Vec<(SeriesClass, Chunk)>, BlockError> {
         let mut writer = ChunkWriter::new(node);
         let (mut times, mut values, mut cells) = (Vec::new(), Vec::new(), Vec::new());
         for (id, buffer) in self.series.iter() {

@@ -23,7 +23,7 @@ const CLOSED: u32 = 1 << 31;
 
 /// A map from series to their samples.
 #[derive(Clone, Debug, Default)]
-pub struct SeriesBuffers {
+pub(crate) struct SeriesBuffers {
     pages: HashMap<u32, Box<[u32; PAGE as usize]>, DefaultHashBuilder>,
     open: Vec<Open>,
     /// For each closed buffer: its marker's time, its sample count and its samples.
@@ -39,11 +39,11 @@ struct Open {
 }
 
 /// The time of a series' newest sample, and whether that is a staleness marker.
-pub type Newest = (u32, bool);
+pub(crate) type Newest = (u32, bool);
 
 impl SeriesBuffers {
     /// A series' samples.
-    pub fn get(&self, id: SeriesId) -> Option<Cow<'_, SampleBuffer>> {
+    pub(crate) fn get(&self, id: SeriesId) -> Option<Cow<'_, SampleBuffer>> {
         let slot = self.slot(id);
         match self.open_at(slot) {
             Some(open) => Some(Cow::Borrowed(&open.buffer)),
@@ -54,29 +54,29 @@ impl SeriesBuffers {
     }
 
     /// A series' newest sample.
-    pub fn newest(&self, id: SeriesId) -> Option<Newest> {
+    pub(crate) fn newest(&self, id: SeriesId) -> Option<Newest> {
         self.newest_at(self.slot(id))
     }
 
     /// Every series with its newest sample, in no particular order.
-    pub fn all_newest(&self) -> impl Iterator<Item = (SeriesId, Newest)> {
+    pub(crate) fn all_newest(&self) -> impl Iterator<Item = (SeriesId, Newest)> {
         self.slots().filter_map(|(id, slot)| Some((id, self.newest_at(slot)?)))
     }
 
     /// All series, in no particular order.
-    pub fn ids(&self) -> impl Iterator<Item = SeriesId> {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = SeriesId> {
         self.slots().map(|(id, _)| id)
     }
 
     /// All buffers in ID order.
-    pub fn iter(&self) -> impl Iterator<Item = (SeriesId, Cow<'_, SampleBuffer>)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (SeriesId, Cow<'_, SampleBuffer>)> {
         let mut ids: Vec<SeriesId> = self.ids().collect();
         ids.sort_unstable();
         ids.into_iter().filter_map(|id| Some((id, self.get(id)?)))
     }
 
     /// Inserts time-ordered points, and returns how many were new.
-    pub fn merge(&mut self, id: SeriesId, new: &[Point]) -> usize {
+    pub(crate) fn merge(&mut self, id: SeriesId, new: &[Point]) -> usize {
         let Some(open) = self.open_mut(id) else { return 0 };
         let before = open.buffer.len();
         open.buffer.merge(new);
@@ -88,7 +88,7 @@ impl SeriesBuffers {
     }
 
     /// Removes the samples at the times of `unwanted`, which is time-ordered.
-    pub fn remove(&mut self, id: SeriesId, unwanted: &[Point]) -> usize {
+    pub(crate) fn remove(&mut self, id: SeriesId, unwanted: &[Point]) -> usize {
         let Some(Open { buffer, .. }) = self.open_mut(id) else { return 0 };
         let before = buffer.len();
         let stays = |(time, _): &Point| unwanted.binary_search_by_key(time, |(time, _)| *time).is_err();
@@ -168,7 +168,7 @@ impl SeriesBuffers {
 }
 
 /// Whether a sample is a staleness marker.
-pub fn is_marker((_, value): Point) -> bool {
+pub(crate) fn is_marker((_, value): Point) -> bool {
     value.to_bits() == STALE_BITS
 }
 

@@ -22,18 +22,18 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// The group-commit interval.
-pub const COMMIT_EVERY: Duration = Duration::from_millis(100);
+pub(crate) const COMMIT_EVERY: Duration = Duration::from_millis(100);
 /// A buffer of this size is committed immediately.
-pub const COMMIT_BYTES: usize = 1 << 20;
+pub(crate) const COMMIT_BYTES: usize = 1 << 20;
 /// Buffer limit while the disk is stalled. Further records are neither logged nor acknowledged.
 const GATHERED_BYTES_MAX: usize = 64 << 20;
 
 /// Number of a WAL file; 0 for none.
-pub type FileNumber = u64;
+pub(crate) type FileNumber = u64;
 
 /// A ledger update, applied once its record is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LedgerUpdate {
+pub(crate) enum LedgerUpdate {
     /// A frame is stored.
     Frame(NodeId, u64, Origin),
     /// Frames are lost.
@@ -48,7 +48,7 @@ pub enum LedgerUpdate {
 
 impl LedgerUpdate {
     /// The node it concerns.
-    pub fn node(&self) -> NodeId {
+    pub(crate) fn node(&self) -> NodeId {
         match *self {
             LedgerUpdate::Frame(node, ..)
             | LedgerUpdate::Closed(node, _)
@@ -61,7 +61,7 @@ impl LedgerUpdate {
 
 /// The outcome of pushing a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PushOutcome {
+pub(crate) enum PushOutcome {
     /// Accepted into this batch.
     Taken(CommitId),
     /// The file is closed.
@@ -72,7 +72,7 @@ pub enum PushOutcome {
 
 /// A batch's records for one file.
 #[derive(Debug)]
-pub struct Part {
+pub(crate) struct Part {
     /// The file's window.
     pub span: Span,
     /// Records, see [`each`].
@@ -81,11 +81,11 @@ pub struct Part {
 
 /// Ledger updates in arrival order, each with its file. Applied file by file instead, the interleaved frames of three
 /// window classes would create many holes.
-pub type LedgerUpdates = Vec<(FileNumber, LedgerUpdate)>;
+pub(crate) type LedgerUpdates = Vec<(FileNumber, LedgerUpdate)>;
 
 /// The records of one commit.
 #[derive(Debug, Default)]
-pub struct Batch {
+pub(crate) struct Batch {
     /// The batch's ID.
     pub ticket: CommitId,
     /// Dictionary records, made durable before the rest.
@@ -98,7 +98,7 @@ pub struct Batch {
 
 /// Buffers WAL records between commits.
 #[derive(Debug)]
-pub struct Log {
+pub(crate) struct Log {
     gathered: Mutex<BufferState>,
     changed: Condvar,
     /// The feed, if the store has one. A write enters it before its records are buffered.
@@ -124,18 +124,18 @@ struct BufferState {
 
 impl Log {
     /// Creates an empty buffer whose file numbers start at `next`.
-    pub fn new(next: FileNumber) -> Log {
+    pub(crate) fn new(next: FileNumber) -> Log {
         let gathered = BufferState { next: next.max(1), ..BufferState::default() };
         Log { gathered: Mutex::new(gathered), changed: Condvar::new(), feed: OnceLock::new() }
     }
 
     /// The number of a window's current file.
-    pub fn number(&self, span: Span) -> FileNumber {
+    pub(crate) fn number(&self, span: Span) -> FileNumber {
         self.lock().number(span)
     }
 
     /// Buffers a record of a segment that began in file `number`.
-    pub fn push(
+    pub(crate) fn push(
         &self,
         (span, number): (Span, FileNumber),
         record: &Record<'_>,
@@ -156,7 +156,7 @@ impl Log {
 
     /// Buffers a record that belongs to no segment, in the newest file of `span`'s class. Returns false if the buffer
     /// is full.
-    pub fn note(&self, span: Span, record: &Record<'_>, learned: LedgerUpdate) -> bool {
+    pub(crate) fn note(&self, span: Span, record: &Record<'_>, learned: LedgerUpdate) -> bool {
         let mut gathered = self.lock();
         let span = gathered.newest.filter(|newest| newest.window == span.window).unwrap_or(span).max(span);
         let number = gathered.number(span);
@@ -170,7 +170,7 @@ impl Log {
     }
 
     /// Buffers a dictionary record. Never rejected, because a series without one could not be found.
-    pub fn name(&self, record: &Record<'_>) {
+    pub(crate) fn name(&self, record: &Record<'_>) {
         let mut gathered = self.lock();
         let (before, names) = (gathered.bytes, gathered.names.len());
         frame(&mut gathered.names, record);
@@ -179,7 +179,7 @@ impl Log {
     }
 
     /// Takes all buffered records; `None` if empty. Must be followed by [`Log::land`] or [`Log::fail`].
-    pub fn take(&self) -> Option<Batch> {
+    pub(crate) fn take(&self) -> Option<Batch> {
         let mut gathered = self.lock();
         if gathered.is_empty() {
             return None;
@@ -192,31 +192,31 @@ impl Log {
     }
 
     /// The numbers of the open files, and the next file number.
-    pub fn numbers(&self) -> (Vec<FileNumber>, FileNumber) {
+    pub(crate) fn numbers(&self) -> (Vec<FileNumber>, FileNumber) {
         let gathered = self.lock();
         (gathered.files.values().copied().collect(), gathered.next)
     }
 
     /// Marks the batch in flight as durable and applied to the ledgers.
-    pub fn land(&self) {
+    pub(crate) fn land(&self) {
         self.lock().flying = Arc::default();
     }
 
     /// The batch that covers everything pushed so far.
-    pub fn ticket(&self) -> CommitId {
+    pub(crate) fn ticket(&self) -> CommitId {
         let gathered = self.lock();
         CommitId(gathered.taken + u64::from(!gathered.is_empty()))
     }
 
     /// Requests an immediate commit. Records pushed during that commit are batched as usual.
-    pub fn hurry(&self) {
+    pub(crate) fn hurry(&self) {
         let mut gathered = self.lock();
         gathered.is_awaited = !gathered.is_empty();
         self.changed.notify_all();
     }
 
     /// A node's uncommitted ledger updates, oldest first.
-    pub fn pending(&self, node: NodeId) -> Vec<LedgerUpdate> {
+    pub(crate) fn pending(&self, node: NodeId) -> Vec<LedgerUpdate> {
         let gathered = self.lock();
         let all = gathered.flying.iter().chain(&gathered.lesson);
         all.map(|(_, learned)| *learned).filter(|learned| learned.node() == node).collect()
@@ -224,14 +224,14 @@ impl Log {
 
     /// Closes a window's file; its remaining records are in the next [`Log::take`]. Returns the next file number. All
     /// lower numbers are closed for this window.
-    pub fn close(&self, span: Span) -> FileNumber {
+    pub(crate) fn close(&self, span: Span) -> FileNumber {
         let mut gathered = self.lock();
         gathered.files.remove(&span);
         gathered.next
     }
 
     /// Closes failed files and discards their buffered records.
-    pub fn fail(&self, numbers: &[FileNumber]) {
+    pub(crate) fn fail(&self, numbers: &[FileNumber]) {
         let mut gathered = self.lock();
         gathered.files.retain(|_, number| !numbers.contains(number));
         gathered.parts.retain(|number, _| !numbers.contains(number));
@@ -242,18 +242,18 @@ impl Log {
     }
 
     /// Signals shutdown.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         self.lock().is_over = true;
         self.changed.notify_all();
     }
 
     /// Whether the store is stopping.
-    pub fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.lock().is_over
     }
 
     /// Waits for records. Returns false if the store is stopping and the buffer is empty.
-    pub fn wait(&self) -> bool {
+    pub(crate) fn wait(&self) -> bool {
         let waits = |gathered: &mut BufferState| gathered.bytes == 0 && !gathered.is_over;
         let gathered = self.changed.wait_while(self.lock(), waits).unwrap_or_else(PoisonError::into_inner);
         gathered.bytes > 0
@@ -261,7 +261,7 @@ impl Log {
 
     /// Waits up to `least` for more records. Returns early once `bytes` are buffered, on a flush request or on
     /// shutdown.
-    pub fn linger(&self, least: Duration, bytes: usize) {
+    pub(crate) fn linger(&self, least: Duration, bytes: usize) {
         let waits =
             |gathered: &mut BufferState| gathered.bytes < bytes && !gathered.is_awaited && !gathered.is_over;
         // A timeout and a wake-up are handled alike.
@@ -305,7 +305,7 @@ impl BufferState {
 }
 
 /// Appends a record as kind, length and payload.
-pub fn frame(out: &mut Vec<u8>, record: &Record<'_>) {
+pub(crate) fn frame(out: &mut Vec<u8>, record: &Record<'_>) {
     let begin = out.len();
     out.extend_from_slice(&[record.kind(), 0, 0, 0, 0]);
     record.write(out);
@@ -316,7 +316,7 @@ pub fn frame(out: &mut Vec<u8>, record: &Record<'_>) {
 }
 
 /// Kind and payload of each record that [`frame`] wrote.
-pub fn each(mut records: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+pub(crate) fn each(mut records: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     std::iter::from_fn(move || {
         let (&[kind, a, b, c, d], rest) = records.split_first_chunk()?;
         let (payload, rest) = rest.split_at_checked(u32::from_le_bytes([a, b, c, d]) as usize)?;

@@ -29,7 +29,7 @@ pub(crate) use write::{BASE, SERIES};
 
 /// A WAL or dictionary record.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Record<'a> {
+pub(crate) enum Record<'a> {
     /// Starts a segment.
     Base(Base<'a>),
     /// Registers columns.
@@ -140,7 +140,7 @@ pub enum Record<'a> {
 
 /// A frame.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Frame<'a> {
+pub(crate) struct Frame<'a> {
     /// The node.
     pub node: NodeId,
     /// The lane.
@@ -161,7 +161,7 @@ pub struct Frame<'a> {
 
 /// The start of a segment: everything needed to decode the frames that follow.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Base<'a> {
+pub(crate) struct Base<'a> {
     /// The first frame, whose cells hold the whole row.
     pub frame: Frame<'a>,
     /// The column layout.

@@ -24,15 +24,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// File name prefixes.
-pub const LOG: &str = "log";
-pub const CHECKPOINT: &str = "ledgers";
-pub const NAMES: [&str; 2] = ["series-a", "series-b"];
+pub(crate) const LOG: &str = "log";
+pub(crate) const CHECKPOINT: &str = "ledgers";
+pub(crate) const NAMES: [&str; 2] = ["series-a", "series-b"];
 
 /// The durable ledgers, shared with readers.
-pub type Durable = Arc<Mutex<Ledgers>>;
+pub(crate) type Durable = Arc<Mutex<Ledgers>>;
 
 /// Writes the WAL, dictionary and checkpoint files.
-pub struct Writer {
+pub(crate) struct Writer {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     rng: Box<dyn Rng>,
@@ -57,7 +57,7 @@ pub struct Writer {
 
 /// The files found at startup.
 #[derive(Debug, Default)]
-pub struct ExistingFiles {
+pub(crate) struct ExistingFiles {
     /// WAL files, by number.
     pub logs: BTreeMap<FileNumber, (Span, PathBuf)>,
     /// Dictionary files.
@@ -70,7 +70,7 @@ pub struct ExistingFiles {
 
 impl ExistingFiles {
     /// Excludes some files, so that they are neither marked as sealed nor deleted, and remain for a later process.
-    pub fn without(mut self, files: &HashSet<PathBuf>) -> ExistingFiles {
+    pub(crate) fn without(mut self, files: &HashSet<PathBuf>) -> ExistingFiles {
         self.logs.retain(|_, (_, path)| !files.contains(path));
         self.names.retain(|path| !files.contains(path));
         self.checkpoints.retain(|path| !files.contains(path));
@@ -91,7 +91,7 @@ pub struct CommitError {
 
 impl Writer {
     /// Creates a writer that continues after the files in `left`.
-    pub fn new(
+    pub(crate) fn new(
         disk: Arc<dyn Disk>,
         directory: &Path,
         rng: Box<dyn Rng>,
@@ -118,7 +118,7 @@ impl Writer {
     }
 
     /// Makes a batch durable. On failure, all of the batch's files are abandoned.
-    pub fn commit(&mut self, mut batch: Batch) -> Result<(), CommitError> {
+    pub(crate) fn commit(&mut self, mut batch: Batch) -> Result<(), CommitError> {
         self.owe(std::mem::take(&mut batch.names));
         let written = self.mend().and_then(|()| self.write_names()).and_then(|()| self.write_parts(&batch));
         match written {
@@ -132,12 +132,12 @@ impl Writer {
     }
 
     /// The numbers of all WAL files.
-    pub fn numbers(&self) -> impl Iterator<Item = FileNumber> {
+    pub(crate) fn numbers(&self) -> impl Iterator<Item = FileNumber> {
         self.paths.keys().copied()
     }
 
     /// Fails a batch because the disk is full, and abandons its files.
-    pub fn refuse(&mut self, mut batch: Batch) -> CommitError {
+    pub(crate) fn refuse(&mut self, mut batch: Batch) -> CommitError {
         self.owe(std::mem::take(&mut batch.names));
         let (path, source) = (self.directory.clone(), io::ErrorKind::StorageFull.into());
         self.over(&batch, JournalError::Disk { what: "write in", path, source })
@@ -150,14 +150,14 @@ impl Writer {
     }
 
     /// All dictionary, checkpoint and WAL files, in the order in which to copy them.
-    pub fn files(&self) -> Vec<PathBuf> {
+    pub(crate) fn files(&self) -> Vec<PathBuf> {
         let logs: BTreeMap<FileNumber, &PathBuf> =
             self.paths.iter().map(|(number, (_, path))| (*number, path)).collect();
         self.old_names.iter().chain(&self.checkpoints).chain(logs.into_values()).cloned().collect()
     }
 
     /// The size of the WAL files of each window.
-    pub fn spans(&self) -> BTreeMap<Span, u64> {
+    pub(crate) fn spans(&self) -> BTreeMap<Span, u64> {
         let mut spans = BTreeMap::new();
         for (span, path) in self.paths.values() {
             *spans.entry(*span).or_default() += self.disk.length(path).unwrap_or_default();
@@ -166,12 +166,12 @@ impl Writer {
     }
 
     /// Names and sizes of all quarantined files.
-    pub fn quarantined(&self) -> Vec<(String, u64)> {
+    pub(crate) fn quarantined(&self) -> Vec<(String, u64)> {
         self.quarantine.files()
     }
 
     /// Disk usage of the writer's files.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let logs = self.paths.values().map(|(_, path)| path);
         let paths = logs.chain(&self.old_names).chain(&self.checkpoints);
         paths.map(|path| self.disk.length(path).unwrap_or_default()).sum()
@@ -181,7 +181,7 @@ impl Writer {
     ///
     /// # Errors
     /// A failed write is still on disk. The block would cover it without containing its data.
-    pub fn covered(
+    pub(crate) fn covered(
         &mut self,
         span: Span,
         below: FileNumber,
@@ -193,7 +193,7 @@ impl Writer {
     }
 
     /// Checkpoints the ledgers, then deletes sealed WAL files.
-    pub fn release(&mut self, numbers: &[FileNumber]) -> Result<(), JournalError> {
+    pub(crate) fn release(&mut self, numbers: &[FileNumber]) -> Result<(), JournalError> {
         let mut journal = self.begin(CHECKPOINT);
         journal.sync()?;
         let mut old = std::mem::replace(&mut self.checkpoints, begun(&journal).collect());
@@ -209,7 +209,7 @@ impl Writer {
 
     /// Rewrites the dictionary from `parts`, encoded by [`frame`]. Parts are compressed as they arrive, since holding
     /// them all would add a third to the series' memory use.
-    pub fn rewrite_names(&mut self, parts: impl Iterator<Item = Vec<u8>>) -> Result<(), JournalError> {
+    pub(crate) fn rewrite_names(&mut self, parts: impl Iterator<Item = Vec<u8>>) -> Result<(), JournalError> {
         let (mut journals, mut records) = (self.begin_names(), Vec::new());
         for mut part in parts {
             if records.len() + part.len() > PIECE_BYTES {
@@ -360,7 +360,7 @@ fn sync_names(journals: &mut [Journal; 2], records: &[u8]) -> Result<(), Journal
 }
 
 /// Encodes records for [`Writer::rewrite_names`].
-pub fn framed<'a>(records: impl Iterator<Item = Record<'a>>) -> Vec<u8> {
+pub(crate) fn framed<'a>(records: impl Iterator<Item = Record<'a>>) -> Vec<u8> {
     let mut out = Vec::new();
     records.for_each(|record| frame(&mut out, &record));
     out

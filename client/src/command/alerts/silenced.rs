@@ -6,7 +6,7 @@ use regex::Regex;
 
 /// The matchers of each active silence.
 #[derive(Debug, Default)]
-pub struct ActiveSilences(Vec<Vec<Matcher>>);
+pub(crate) struct ActiveSilences(Vec<Vec<Matcher>>);
 
 #[derive(Debug)]
 struct Matcher {
@@ -17,7 +17,7 @@ struct Matcher {
 
 impl ActiveSilences {
     /// Skips silences with a matcher that this version cannot parse.
-    pub fn new(silences: &[Silence]) -> ActiveSilences {
+    pub(crate) fn new(silences: &[Silence]) -> ActiveSilences {
         let parse = |silence: &Silence| silence.matchers.iter().map(|text| Matcher::parse(text)).collect();
         ActiveSilences(
             silences.iter().filter(|silence| silence.state == "active").filter_map(parse).collect(),
@@ -25,7 +25,7 @@ impl ActiveSilences {
     }
 
     /// Whether an unresolved alert is silenced.
-    pub fn contains(&self, alert: &Alert) -> bool {
+    pub(crate) fn contains(&self, alert: &Alert) -> bool {
         let matches = |matchers: &Vec<Matcher>| matchers.iter().all(|matcher| matcher.matches(alert));
         alert.state != Some(AlertState::Resolved) && self.0.iter().any(matches)
     }

@@ -11,7 +11,7 @@ const OWNER_ONLY: u32 = 0o700;
 
 /// A directory that is removed at the latest when this is dropped.
 #[derive(Debug)]
-pub struct Directory(Kind);
+pub(crate) struct Directory(Kind);
 
 #[derive(Debug)]
 enum Kind {
@@ -25,7 +25,7 @@ enum Kind {
 
 impl Directory {
     /// Creates `given`, or uses it if it is empty. Without `given`, creates a temporary directory.
-    pub fn create(given: Option<&Path>) -> anyhow::Result<Directory> {
+    pub(crate) fn create(given: Option<&Path>) -> anyhow::Result<Directory> {
         let Some(given) = given else {
             let mode = Permissions::from_mode(OWNER_ONLY);
             let temporary = tempfile::Builder::new().prefix("quorate-demo-").permissions(mode).tempdir();
@@ -49,7 +49,7 @@ impl Directory {
     }
 
     /// The absolute path.
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         match &self.0 {
             Kind::Temporary(temporary) => temporary.path(),
             Kind::Given { path, .. } => path,
@@ -57,7 +57,7 @@ impl Directory {
     }
 
     /// Removes the directory, reporting any failure.
-    pub fn remove(self) -> anyhow::Result<()> {
+    pub(crate) fn remove(self) -> anyhow::Result<()> {
         remove(&self.0).with_context(|| format!("failed to remove `{}`", self.path().display()))
     }
 }

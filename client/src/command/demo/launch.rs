@@ -29,7 +29,7 @@ const CALL_MAX: Duration = Duration::from_secs(10);
 
 /// What to start.
 #[derive(Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// Number of agents.
     pub agents: u32,
     /// The aggregator executable.
@@ -64,7 +64,7 @@ impl Plan {
 
 /// A demo that is up.
 #[derive(Debug)]
-pub struct Running {
+pub(crate) struct Running {
     conn: Connection,
     target: Target,
     enrol: String,
@@ -87,7 +87,7 @@ struct Listening {
 }
 
 /// Starts everything and returns when the cluster is healthy and data of each node was read back.
-pub async fn start(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Running> {
+pub(crate) async fn start(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Running> {
     let listening = start_aggregator(plan, programs).await?;
     let target = target(plan, &listening)?;
     let config = write_config(plan, &target)?;
@@ -270,7 +270,7 @@ async fn until_read_back(conn: &Connection, nodes: &[String]) -> anyhow::Result<
 
 impl Running {
     /// The report printed once the demo is up.
-    pub fn ready(&self, programs: &Programs) -> Ready {
+    pub(crate) fn ready(&self, programs: &Programs) -> Ready {
         let agents = self.nodes.iter().zip(&programs.agents);
         Ready {
             grpc: GrpcEndpoint {
@@ -293,7 +293,7 @@ impl Running {
     }
 
     /// The final report. Any state that cannot be fetched is reported as unknown.
-    pub async fn done(&self) -> Done {
+    pub(crate) async fn done(&self) -> Done {
         let clusters = self.conn.health(CLUSTER).await.map(|report| report.clusters).unwrap_or_default();
         let cluster = clusters.first();
         let mut done = Done {

@@ -21,14 +21,14 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The running writer, which stops when dropped.
 #[derive(Debug)]
-pub struct LogFiles {
+pub(crate) struct LogFiles {
     dir: PathBuf,
     _task: JoinSet<()>,
 }
 
 impl LogFiles {
     /// Writes the history of `nodes` nodes below `dir`, and then keeps writing.
-    pub fn start(dir: &Path, nodes: usize) -> anyhow::Result<LogFiles> {
+    pub(crate) fn start(dir: &Path, nodes: usize) -> anyhow::Result<LogFiles> {
         let (dir, mut traffic) = (dir.join("logs"), Traffic::new(nodes, SystemRng.u64()));
         let now = SystemClock.now().wall.0;
         let mut history =
@@ -53,7 +53,7 @@ impl LogFiles {
     }
 
     /// The configuration with which an agent collects the files of the node with this index.
-    pub fn agent_config(&self, node: usize) -> String {
+    pub(crate) fn agent_config(&self, node: usize) -> String {
         let source = |source: Source| {
             let (name, path) =
                 (source.name(), toml::Value::from(path(&self.dir, node, source).display().to_string()));

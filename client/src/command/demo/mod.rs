@@ -34,7 +34,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// How many agents to run
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub agents: u32,
@@ -57,7 +57,7 @@ pub struct Args {
 
 /// Runs the demo. Returns 0 if the cluster came up healthy and quorate, data was read back, and every process ran until
 /// asked to stop and then exited cleanly.
-pub async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
     let shutdown = Shutdown::new();
     shutdown.ask_on_signal()?;
     ask_on_hangup(&shutdown)?;

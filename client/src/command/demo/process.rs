@@ -26,7 +26,7 @@ const OWN_VARIABLES: [&str; 6] =
 
 /// A running child process.
 #[derive(Debug)]
-pub struct Program {
+pub(crate) struct Program {
     name: String,
     pid: u32,
     child: Child,
@@ -37,7 +37,7 @@ pub struct Program {
 
 impl Program {
     /// Starts a program with its output going to `log`.
-    pub fn start(name: &str, program: &Path, args: &[&OsStr], log: &Path) -> anyhow::Result<Program> {
+    pub(crate) fn start(name: &str, program: &Path, args: &[&OsStr], log: &Path) -> anyhow::Result<Program> {
         let out = File::create(log).with_context(|| format!("failed to create `{}`", log.display()))?;
         let mut command = Command::new(program);
         for variable in OWN_VARIABLES {
@@ -58,7 +58,7 @@ impl Program {
     }
 
     /// Runs a program to completion and fails unless it succeeds.
-    pub async fn once(name: &str, program: &Path, args: &[&OsStr], log: &Path) -> anyhow::Result<()> {
+    pub(crate) async fn once(name: &str, program: &Path, args: &[&OsStr], log: &Path) -> anyhow::Result<()> {
         let mut running = Program::start(name, program, args, log)?;
         let Ok(ended) = tokio::time::timeout(ONCE_MAX, running.child.wait()).await else {
             bail!("{name} did not exit within {} s{}", ONCE_MAX.as_secs(), running.last_words());
@@ -68,12 +68,12 @@ impl Program {
     }
 
     /// The process ID.
-    pub fn pid(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.pid
     }
 
     /// Waits for the process to exit. An unrequested exit is always an error.
-    pub async fn died(&mut self) -> anyhow::Error {
+    pub(crate) async fn died(&mut self) -> anyhow::Error {
         match self.child.wait().await {
             Ok(status) => self.ended(status),
             Err(error) => anyhow::Error::new(error).context(format!("failed to wait for {}", self.name)),
@@ -124,7 +124,7 @@ fn tail(path: &Path) -> std::io::Result<String> {
 
 /// All programs of a demo.
 #[derive(Debug, Default)]
-pub struct Programs {
+pub(crate) struct Programs {
     /// At most one; started first, stopped last.
     pub aggregator: Option<Program>,
     /// Stopped first, all at once.
@@ -133,7 +133,7 @@ pub struct Programs {
 
 impl Programs {
     /// Waits until any of them ends. Never returns while there are none.
-    pub async fn died(&mut self) -> anyhow::Error {
+    pub(crate) async fn died(&mut self) -> anyhow::Error {
         let all: Vec<_> =
             self.aggregator.iter_mut().chain(&mut self.agents).map(|it| Box::pin(it.died())).collect();
         if all.is_empty() {
@@ -143,7 +143,7 @@ impl Programs {
     }
 
     /// Stops all processes, agents first, and returns the first failure.
-    pub async fn stop(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn stop(&mut self) -> anyhow::Result<()> {
         let agents: anyhow::Result<()> =
             join_all(self.agents.iter_mut().map(Program::stop)).await.into_iter().collect();
         let aggregator = match &mut self.aggregator {

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-pub const ALERTMANAGER_FILE: &str = "alertmanager.yml";
+pub(crate) const ALERTMANAGER_FILE: &str = "alertmanager.yml";
 const RULES_FILE: &str = "node-rules.yml";
 
 const RULES: &str = r#"groups:
@@ -37,7 +37,7 @@ receivers:
 "#;
 
 /// Writes both files, and returns the start of an aggregator configuration that loads the rules.
-pub fn write(dir: &Path) -> anyhow::Result<String> {
+pub(crate) fn write(dir: &Path) -> anyhow::Result<String> {
     for (name, text) in [(RULES_FILE, RULES), (ALERTMANAGER_FILE, ALERTMANAGER)] {
         let path = dir.join(name);
         // The aggregator refuses a rule file that its group can write, whatever the umask is.

@@ -18,7 +18,7 @@ const EXPRESSION: &str = "avg by (node) (node_load1)";
 /// The report printed once the demo is up.
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename = "ready")]
-pub struct Ready {
+pub(crate) struct Ready {
     /// The gRPC address and an admin credential that is valid only for this demo.
     pub grpc: GrpcEndpoint,
     /// The HTTP URL and an admin token that is valid only for this demo.
@@ -51,7 +51,7 @@ pub struct Ready {
 /// An address with the files of a credential.
 #[derive(Debug, Serialize)]
 #[allow(missing_docs, reason = "as in the configuration")]
-pub struct GrpcEndpoint {
+pub(crate) struct GrpcEndpoint {
     pub address: String,
     pub ca: PathBuf,
     pub cert: PathBuf,
@@ -61,7 +61,7 @@ pub struct GrpcEndpoint {
 /// The HTTP listener's URL and a Bearer token.
 #[derive(Clone, Debug, Serialize)]
 #[allow(missing_docs, reason = "self-explanatory")]
-pub struct Http {
+pub(crate) struct Http {
     pub url: String,
     pub token: String,
 }
@@ -69,14 +69,14 @@ pub struct Http {
 /// The enrolment port.
 #[derive(Debug, Serialize)]
 #[allow(missing_docs, reason = "self-explanatory")]
-pub struct Enrol {
+pub(crate) struct Enrol {
     pub address: String,
 }
 
 /// A running agent.
 #[derive(Debug, Serialize)]
 #[allow(missing_docs, reason = "the name of the node and the process ID of its agent")]
-pub struct AgentProcess {
+pub(crate) struct AgentProcess {
     pub node: String,
     pub pid: u32,
 }
@@ -84,14 +84,14 @@ pub struct AgentProcess {
 /// The running aggregator.
 #[derive(Debug, Serialize)]
 #[allow(missing_docs, reason = "its process ID")]
-pub struct Process {
+pub(crate) struct Process {
     pub pid: u32,
 }
 
 /// The report printed on exit.
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename = "done")]
-pub struct Done {
+pub(crate) struct Done {
     /// The health of the cluster before it was stopped.
     pub status: Health,
     /// Its quorum.
@@ -105,13 +105,13 @@ pub struct Done {
 /// A node's final health.
 #[derive(Debug, Serialize)]
 #[allow(missing_docs, reason = "the name of the node and its health")]
-pub struct NodeStatus {
+pub(crate) struct NodeStatus {
     pub node: String,
     pub status: Health,
 }
 
 /// Writes a message as a JSON line or as text.
-pub fn show<T: Serialize>(
+pub(crate) fn show<T: Serialize>(
     message: &T,
     json: bool,
     output: &mut Output,
@@ -122,7 +122,7 @@ pub fn show<T: Serialize>(
 
 impl Ready {
     /// Renders the status and commands to try. Each command has its own line, so it can be copied.
-    pub fn draw(&self, marks: Marks) -> Vec<Text> {
+    pub(crate) fn draw(&self, marks: Marks) -> Vec<Text> {
         let votes = self.health.quorum.as_ref().map(votes).unwrap_or_default();
         let nodes: Vec<&str> = self.agents.iter().map(|agent| &*agent.node).collect();
         let count = count(nodes.len() as u64, "agent");
@@ -248,7 +248,7 @@ impl Ready {
 
 impl Done {
     /// Renders the final state.
-    pub fn draw(&self, marks: Marks) -> Vec<Text> {
+    pub(crate) fn draw(&self, marks: Marks) -> Vec<Text> {
         let nodes = count(self.nodes.len() as u64, "node");
         let text = format!(", {nodes}, {} stored", count(self.samples_stored, "sample"));
         let quorum = Text::plain(", quorum ").then(marks.word(self.quorum));

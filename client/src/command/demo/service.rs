@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
 /// The name of the service and of its scrape job.
-pub const NAME: &str = "shop";
+pub(crate) const NAME: &str = "shop";
 const REQUEST_BYTES_MAX: u64 = 16 * 1024;
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(5);
 /// The upper bounds of the latency histogram, in seconds.
@@ -20,7 +20,7 @@ const BUCKETS: [f64; 6] = [0.0001, 0.001, 0.01, 0.1, 1.0, f64::INFINITY];
 
 /// The running service, which stops when dropped.
 #[derive(Debug)]
-pub struct Service {
+pub(crate) struct Service {
     /// Its loopback address.
     pub address: SocketAddr,
     task: AbortHandle,
@@ -36,7 +36,7 @@ struct State {
 
 impl Service {
     /// Listens on a free port.
-    pub async fn start() -> anyhow::Result<Service> {
+    pub(crate) async fn start() -> anyhow::Result<Service> {
         let listener =
             TcpListener::bind("127.0.0.1:0").await.context("failed to start the sample service")?;
         let (address, state) = (listener.local_addr()?, Arc::<Mutex<State>>::default());
@@ -51,7 +51,7 @@ impl Service {
     }
 
     /// The aggregator's configuration: every agent checks the service, and a majority decides.
-    pub fn check(&self) -> String {
+    pub(crate) fn check(&self) -> String {
         format!(
             "[[check]]\nname = \"{NAME}\"\nurl = \"http://{}/health\"\ninterval = \"2s\"\nfor = \"4s\"\n\
              locations = '{{node=~\"n[0-9]+\"}}'\n",
@@ -60,7 +60,7 @@ impl Service {
     }
 
     /// An agent's configuration: it may check the service, and with `scrapes` it also scrapes it.
-    pub fn agent_config(&self, scrapes: bool) -> String {
+    pub(crate) fn agent_config(&self, scrapes: bool) -> String {
         let address = self.address;
         let scrape = format!(
             "\n[[scrape.scrape_configs]]\njob_name = \"{NAME}\"\nscrape_interval = \"2s\"\n\

@@ -14,7 +14,7 @@ const STACK: &str = "java.sql.SQLTimeoutException: statement timed out after 500
 
 /// A log file that every node has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub(crate) enum Source {
     /// JSON.
     App,
     /// The combined log format.
@@ -25,7 +25,7 @@ pub enum Source {
 
 /// One record of one node's file.
 #[derive(Debug)]
-pub struct Record {
+pub(crate) struct Record {
     /// The node's index.
     pub node: usize,
     /// The file.
@@ -36,7 +36,7 @@ pub struct Record {
 
 /// An endless sequence of requests.
 #[derive(Debug)]
-pub struct Traffic {
+pub(crate) struct Traffic {
     rng: SeededRng,
     nodes: usize,
     requests: u64,
@@ -52,22 +52,22 @@ struct Request {
 
 impl Source {
     /// Every source.
-    pub const ALL: [Source; 3] = [Source::App, Source::Access, Source::Worker];
+    pub(crate) const ALL: [Source; 3] = [Source::App, Source::Access, Source::Worker];
 
     /// The name of its job, its service and its file.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         ["chat-app", "access", "chat-worker"][self as usize]
     }
 }
 
 impl Traffic {
     /// Traffic across `nodes` nodes, of which there is at least one.
-    pub fn new(nodes: usize, seed: u64) -> Traffic {
+    pub(crate) fn new(nodes: usize, seed: u64) -> Traffic {
         Traffic { rng: SeededRng::new(seed), nodes, requests: 0 }
     }
 
     /// The records of the next request, which starts at `at`.
-    pub fn request(&mut self, at: WallTime) -> Vec<Record> {
+    pub(crate) fn request(&mut self, at: WallTime) -> Vec<Record> {
         let first = self.rng.below(self.nodes as u64) as usize;
         let trace_id = format!("{:016x}{:016x}", self.rng.u64(), self.rng.u64());
         let mut request =

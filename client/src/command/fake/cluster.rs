@@ -6,7 +6,7 @@ use quorate_proto::v1::{watch_response::Event, *};
 use tonic::{Request, Response, Status};
 
 /// One healthy cluster and one degraded cluster.
-pub fn health() -> GetHealthResponse {
+pub(crate) fn health() -> GetHealthResponse {
     let demo = ClusterHealth {
         cluster: "demo".into(),
         status: Health::Healthy.into(),

@@ -6,7 +6,7 @@ use quorate_proto::v1::*;
 use tonic::{Request, Response, Status};
 
 /// A snapshot with one busy program; `n3` is down.
-pub fn snapshot(node: &str) -> Snapshot {
+pub(crate) fn snapshot(node: &str) -> Snapshot {
     let program = |name: &str, pid, cpu_percent, memory_bytes| Program {
         name: name.into(),
         pid,

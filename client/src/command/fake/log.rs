@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 type Messages<T> = tokio_stream::Iter<std::vec::IntoIter<Result<T, Status>>>;
 
 /// A line of the service `chat`.
-pub fn log_line(seconds_ago: i64, node: &str, level: &str, line: &str) -> LogLine {
+pub(crate) fn log_line(seconds_ago: i64, node: &str, level: &str, line: &str) -> LogLine {
     let labels = [("node".into(), node.into()), ("service_name".into(), "chat".into())].into();
     LogLine {
         timestamp: at(seconds_ago),

@@ -3,7 +3,7 @@
 use super::at;
 use quorate_proto::v1::{ListUsersResponse, RevokeUserResponse, Token, User};
 
-pub fn list() -> ListUsersResponse {
+pub(crate) fn list() -> ListUsersResponse {
     let vera = User {
         name: "vera".into(),
         role: "viewer".into(),
@@ -16,7 +16,7 @@ pub fn list() -> ListUsersResponse {
     ListUsersResponse { users: vec![vera] }
 }
 
-pub fn revocation() -> RevokeUserResponse {
+pub(crate) fn revocation() -> RevokeUserResponse {
     let token = Token {
         token_id: "0123".into(),
         subject: "grafana".into(),

@@ -22,7 +22,7 @@ Lines are printed oldest first, with times in UTC. -o json prints one object per
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
-pub struct Args {
+pub(crate) struct Args {
     /// LogQL, or words that a line must all contain; quote a phrase; text without capitals ignores case [default: all lines]
     #[arg(value_name = "QUERY")]
     query: Vec<String>,
@@ -76,7 +76,7 @@ pub struct Args {
 /// Arguments that do not fit together.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct UsageError(String);
+pub(crate) struct UsageError(String);
 
 impl Args {
     /// Rejects the combinations that depend on the kind of query.

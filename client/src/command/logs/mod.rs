@@ -8,7 +8,7 @@ mod printer;
 #[cfg(test)]
 mod tests;
 
-pub use args::{Args, UsageError};
+pub(crate) use args::{Args, UsageError};
 
 use super::query::promql;
 use super::range::aggregator_time;
@@ -29,7 +29,7 @@ const NO_LOGS: &str = "no logs are stored. To collect some, add this to /etc/quo
 const EXAMPLE: [&str; 3] = ["[[logs.file]]", "name = \"app\"", "paths = [\"/var/log/app/*.log\"]"];
 
 /// Runs the command. With `--follow` it returns only on a permanent error.
-pub async fn run(
+pub(crate) async fn run(
     args: &Args,
     connect: &impl AsyncFn() -> anyhow::Result<Connection>,
     output: &mut Output,

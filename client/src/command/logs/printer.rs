@@ -30,7 +30,7 @@ pub(super) struct Printer {
 }
 
 impl Printer {
-    pub fn new(query: &str, is_raw: bool) -> Printer {
+    pub(crate) fn new(query: &str, is_raw: bool) -> Printer {
         Printer {
             highlighter: highlighter(query),
             is_raw,
@@ -43,12 +43,12 @@ impl Printer {
     }
 
     /// Whether no line has been printed.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.is_empty
     }
 
     /// Prints the lines to stdout and the warnings to stderr.
-    pub fn print(&mut self, page: &LogPage, output: &mut Output) -> io::Result<()> {
+    pub(crate) fn print(&mut self, page: &LogPage, output: &mut Output) -> io::Result<()> {
         if !page.lines.is_empty() {
             self.print_lines(&page.lines, output)?;
             self.is_empty = false;
@@ -74,7 +74,7 @@ impl Printer {
     }
 
     /// Says on stderr, at most once, that the pipeline failed on some of the printed lines.
-    pub fn report_errors(&mut self, output: &mut Output) {
+    pub(crate) fn report_errors(&mut self, output: &mut Output) {
         if let Some(first) = self.first_error.take() {
             let lines = count(self.errors, "line");
             output.message(&format!(

@@ -23,7 +23,7 @@ Examples:
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
-pub struct Args {
+pub(crate) struct Args {
     /// PromQL expression
     #[arg(value_name = "EXPR")]
     expression: String,

@@ -9,7 +9,7 @@ use crate::text::{Style, Text};
 use crate::view::{CheckList, HeartbeatToken, Service, ServiceDetail, ServiceList, Stamp};
 use std::time::Duration;
 
-pub const WORST_FIRST: [(&str, Style); 5] = [
+pub(crate) const WORST_FIRST: [(&str, Style); 5] = [
     ("DOWN", Style::Bad),
     ("PARTIAL", Style::Warn),
     ("DEGRADED", Style::Warn),
@@ -20,10 +20,10 @@ pub const WORST_FIRST: [(&str, Style); 5] = [
 const NAMED_MAX: usize = 5;
 const CHART_WIDTH: usize = 80;
 const CHART_HEIGHT: usize = 6;
-pub const NO_SERVICES: &str = "No services are checked. To add one: quorate services add NAME URL";
+pub(crate) const NO_SERVICES: &str = "No services are checked. To add one: quorate services add NAME URL";
 
 /// All services, worst first.
-pub fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
+pub(crate) fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
     if list.services.is_empty() {
         return vec![Text::plain(NO_SERVICES)];
     }
@@ -53,7 +53,7 @@ pub fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
 }
 
 /// `services  ✖ 1 DOWN (web), ✔ 4 UP`, after an empty line; nothing without services.
-pub fn summary(list: &ServiceList, marks: Marks) -> Vec<Text> {
+pub(crate) fn summary(list: &ServiceList, marks: Marks) -> Vec<Text> {
     let (mut line, mut separator) = (Text::new().with(Style::Bold, "services"), "    ");
     for (status, style) in WORST_FIRST {
         let names: Vec<&str> = with_status(list, status).map(|service| &*service.name).collect();
@@ -71,7 +71,7 @@ pub fn summary(list: &ServiceList, marks: Marks) -> Vec<Text> {
 }
 
 /// One service, with the response times of the last `history`.
-pub fn detail(detail: &ServiceDetail, history: Duration, marks: Marks) -> Vec<Text> {
+pub(crate) fn detail(detail: &ServiceDetail, history: Duration, marks: Marks) -> Vec<Text> {
     let ServiceDetail { service, timestamp: now, .. } = detail;
     let heading =
         Text::new().with(Style::Bold, format!("{}  ", service.name)).then(status(service.status, marks));
@@ -105,7 +105,7 @@ pub fn detail(detail: &ServiceDetail, history: Duration, marks: Marks) -> Vec<Te
 }
 
 /// The checks that are defined on the aggregator.
-pub fn checks(list: &CheckList, marks: Marks) -> Vec<Text> {
+pub(crate) fn checks(list: &CheckList, marks: Marks) -> Vec<Text> {
     if list.checks.is_empty() {
         return vec![Text::plain("No checks are defined on the aggregator.")];
     }
@@ -120,14 +120,14 @@ pub fn checks(list: &CheckList, marks: Marks) -> Vec<Text> {
 }
 
 /// A heartbeat token, as the command that uses it.
-pub fn token(HeartbeatToken { token, url }: &HeartbeatToken, _: Marks) -> Vec<Text> {
+pub(crate) fn token(HeartbeatToken { token, url }: &HeartbeatToken, _: Marks) -> Vec<Text> {
     vec![
         Text::new().with(Style::Dim, "Run this after the job. The token is shown only once."),
         Text::plain(format!("curl -fsS -X POST -H 'Authorization: Bearer {token}' \"{url}?exit_code=$?\"")),
     ]
 }
 
-pub fn results(detail: &ServiceDetail, marks: Marks) -> Vec<Text> {
+pub(crate) fn results(detail: &ServiceDetail, marks: Marks) -> Vec<Text> {
     let mut table = Table::new(&[
         left("LOCATION"),
         left("ENDPOINT"),
@@ -153,7 +153,7 @@ fn with_status<'a>(list: &'a ServiceList, status: &'a str) -> impl Iterator<Item
     list.services.iter().filter(move |service| service.status == status)
 }
 
-pub fn status(status: &str, marks: Marks) -> Text {
+pub(crate) fn status(status: &str, marks: Marks) -> Text {
     let style =
         WORST_FIRST.iter().find(|(word, _)| *word == status).map_or(Style::Unsure, |(_, style)| *style);
     Text::new().with(style, format!("{} {status}", marks.of(style)))
@@ -163,7 +163,7 @@ fn elapsed(now: Option<Stamp>, then: Option<Stamp>) -> String {
     now.zip(then).map_or_else(|| "-".to_owned(), |(now, then)| span(age(now, then)))
 }
 
-pub fn response(seconds: Option<f64>) -> String {
+pub(crate) fn response(seconds: Option<f64>) -> String {
     match seconds {
         None => "-".to_owned(),
         Some(seconds) if seconds < 0.01 => format!("{:.1} ms", seconds * 1000.0),
@@ -173,7 +173,7 @@ pub fn response(seconds: Option<f64>) -> String {
 }
 
 /// Rounded down, so that a service that was down never shows 100 %.
-pub fn percent(percent: Option<f64>) -> String {
+pub(crate) fn percent(percent: Option<f64>) -> String {
     percent.map_or_else(|| "-".to_owned(), |percent| format!("{:.2}%", (percent * 100.0).floor() / 100.0))
 }
 

@@ -15,14 +15,14 @@ const BACKOFF_STEPS_MAX: u32 = 2;
 
 /// A change of the connection, or a message on it.
 #[derive(Debug)]
-pub enum LinkEvent {
+pub(crate) enum LinkEvent {
     Opened(Connection),
     Message(WatchEvent),
     Closed(String),
 }
 
 /// Connects and reconnects until an error is permanent, and returns that error.
-pub async fn follow(target: &Targets, events: Sender<LinkEvent>) -> anyhow::Error {
+pub(crate) async fn follow(target: &Targets, events: Sender<LinkEvent>) -> anyhow::Error {
     let (mut was_open, mut attempt) = (false, 0);
     loop {
         let session = async {
@@ -52,7 +52,7 @@ pub async fn follow(target: &Targets, events: Sender<LinkEvent>) -> anyhow::Erro
 }
 
 /// Performs one call.
-pub async fn perform(conn: &Connection, call: Call) -> Result<Response, CallError> {
+pub(crate) async fn perform(conn: &Connection, call: Call) -> Result<Response, CallError> {
     let query = |expression| PromqlQuery {
         expression,
         time: None,

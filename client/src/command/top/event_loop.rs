@@ -38,7 +38,7 @@ struct Calls {
 }
 
 /// Runs until the user quits, a signal ends the program or an error is permanent.
-pub async fn run(mut state: State, target: &Targets, theme: &Theme) -> anyhow::Result<()> {
+pub(crate) async fn run(mut state: State, target: &Targets, theme: &Theme) -> anyhow::Result<()> {
     let [terminate, hangup, interrupt, quit, resume] =
         [Signal::TERM, Signal::HUP, Signal::INT, Signal::QUIT, Signal::CONT]
             .map(|it| signal(SignalKind::from_raw(it.as_raw())));

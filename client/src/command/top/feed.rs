@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(3);
 const SEEN_LINES_MAX: usize = 5000;
 
 /// A running feed, which stops when dropped.
-pub struct FeedTask {
+pub(crate) struct FeedTask {
     pub feed: Feed,
     pub events: Receiver<FeedEvent>,
     _task: JoinSet<()>,
@@ -32,7 +32,7 @@ pub struct FeedTask {
 
 impl FeedTask {
     /// `now` is the aggregator's time.
-    pub fn start(conn: Connection, feed: Feed, now: Stamp) -> FeedTask {
+    pub(crate) fn start(conn: Connection, feed: Feed, now: Stamp) -> FeedTask {
         let ((sender, events), mut task) = (mpsc::channel(1), JoinSet::new());
         task.spawn(run(conn, feed.clone(), now, sender));
         FeedTask { feed, events, _task: task }

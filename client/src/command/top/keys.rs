@@ -16,14 +16,14 @@ const PROMPT_BYTES_MAX: usize = 1000;
 
 /// A key press.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Key {
+pub(crate) enum Key {
     Plain(KeyCode),
     Ctrl(char),
 }
 
 impl State {
     /// Handles a key, and returns the action that it confirms, if any.
-    pub fn press(&mut self, key: Key) -> Option<Request> {
+    pub(crate) fn press(&mut self, key: Key) -> Option<Request> {
         self.ui.notice = None;
         match key {
             Key::Ctrl('c') => self.should_quit = true,
@@ -38,7 +38,7 @@ impl State {
     }
 
     /// Moves to a time that the user entered.
-    pub fn go_to(&mut self, moment: Moment) {
+    pub(crate) fn go_to(&mut self, moment: Moment) {
         let at = moment.stamp(self.clock());
         if at > self.clock() {
             self.notify(format!("{at} is in the future, so this is the present"), true);
@@ -47,7 +47,7 @@ impl State {
     }
 
     /// Why the selected alert cannot be changed; `None` if it can.
-    pub fn refusal(&self, action: Action) -> Option<&'static str> {
+    pub(crate) fn refusal(&self, action: Action) -> Option<&'static str> {
         match (self.selected_alert().and_then(|alert| alert.state), action) {
             _ if !self.options.may_act => Some("Changing an alert needs the operator role"),
             _ if self.at.is_some() => Some("The past cannot be changed: press L to return to live"),

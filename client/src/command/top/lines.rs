@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The lines that one request fetches.
-pub const PAGE_LINES: u64 = 300;
+pub(crate) const PAGE_LINES: u64 = 300;
 const LINES_MAX: usize = 5000;
 const TEXT_CHARS_MAX: usize = 4000;
 /// The number of the first line. Older lines count down from it, so that lines with equal times keep their order.
@@ -19,7 +19,7 @@ const FIRST_NUMBER: u64 = 1 << 60;
 
 /// The lines that are wanted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Feed {
+pub(crate) struct Feed {
     /// LogQL.
     pub query: String,
     /// How far back to search.
@@ -32,7 +32,7 @@ pub struct Feed {
 
 /// A message about the current feed.
 #[derive(Debug)]
-pub enum FeedEvent {
+pub(crate) enum FeedEvent {
     /// The newest stored lines, which replace those held.
     Stored(LogPage),
     New(LogPage),
@@ -41,7 +41,7 @@ pub enum FeedEvent {
 
 /// The lines of a feed.
 #[derive(Debug, Default)]
-pub struct Lines {
+pub(crate) struct Lines {
     pub feed: Feed,
     pub highlighter: Option<Regex>,
     pub entries: BTreeMap<Position, Entry>,
@@ -55,11 +55,11 @@ pub struct Lines {
 }
 
 impl Lines {
-    pub fn new(feed: Feed) -> Lines {
+    pub(crate) fn new(feed: Feed) -> Lines {
         Lines { highlighter: highlighter(&feed.query), feed, ..Lines::default() }
     }
 
-    pub fn apply(&mut self, event: FeedEvent) {
+    pub(crate) fn apply(&mut self, event: FeedEvent) {
         let mut page = match event {
             FeedEvent::Failed(error) => return self.error = Some(error),
             FeedEvent::New(page) => page,
@@ -83,12 +83,12 @@ impl Lines {
     }
 
     /// The time of the first entry.
-    pub fn oldest(&self) -> Option<Stamp> {
+    pub(crate) fn oldest(&self) -> Option<Stamp> {
         self.entries.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// The query for the page before the first entry. It includes that entry's time, which more lines may have.
-    pub fn older_query(&self, end: Stamp) -> Option<LogQuery> {
+    pub(crate) fn older_query(&self, end: Stamp) -> Option<LogQuery> {
         let oldest = self.oldest()?;
         Some(LogQuery {
             query: self.feed.query.clone(),
@@ -99,7 +99,7 @@ impl Lines {
     }
 
     /// Adds the result of [`Lines::older_query`]. The newest entries make room; they return when following resumes.
-    pub fn prepend(&mut self, page: &LogPage) {
+    pub(crate) fn prepend(&mut self, page: &LogPage) {
         let older = page.lines.iter().rev().skip(self.count_oldest());
         older.for_each(|line| self.insert(FIRST_NUMBER - 1 - self.added, line));
         self.has_older = page.is_incomplete;

@@ -12,11 +12,11 @@ const ENTRIES_MAX: usize = 2000;
 const TEXT_CHARS_MAX: usize = 1000;
 
 /// An entry's time, and a key that makes adding the same event twice harmless.
-pub type Position = (Stamp, String);
+pub(crate) type Position = (Stamp, String);
 
 /// An event or a log line.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub(crate) struct Entry {
     pub level: Level,
     /// The node and service; empty for an event.
     pub source: String,
@@ -25,18 +25,18 @@ pub struct Entry {
 
 /// The newest entries.
 #[derive(Debug, Default)]
-pub struct Log {
+pub(crate) struct Log {
     pub entries: BTreeMap<Position, Entry>,
 }
 
 impl Log {
     /// Adds a line from any source.
-    pub fn note(&mut self, at: Stamp, level: Level, text: String) {
+    pub(crate) fn note(&mut self, at: Stamp, level: Level, text: String) {
         self.add((at, text.clone()), level, &text);
     }
 
     /// Adds a transition: `node n3: up -> down: no heartbeat`. The old state may be empty.
-    pub fn change(
+    pub(crate) fn change(
         &mut self,
         at: Stamp,
         (kind, subject): (&str, &str),
@@ -58,7 +58,7 @@ impl Log {
     }
 
     /// Adds the times at which an alert fired, was acknowledged and resolved.
-    pub fn alert(&mut self, alert: &Alert) {
+    pub(crate) fn alert(&mut self, alert: &Alert) {
         let level = match alert.severity {
             Some(Severity::High | Severity::Critical) => Level::Error,
             Some(Severity::Warning) => Level::Warn,

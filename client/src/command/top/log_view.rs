@@ -15,7 +15,7 @@ const LABEL_WORDS: [(&str, &str); 4] =
 
 impl State {
     /// The search of the logs view. The dashboard's panel shows all lines.
-    pub fn log_search(&self) -> LogSearch {
+    pub(crate) fn log_search(&self) -> LogSearch {
         let (input, level) = (self.ui.log_search.trim(), self.ui.level_min);
         if self.view != View::Logs {
             return LogSearch::default();
@@ -35,7 +35,7 @@ impl State {
     }
 
     /// Applies a finished search, and drops the lines of another query or time.
-    pub fn update_feed(&mut self) {
+    pub(crate) fn update_feed(&mut self) {
         if self.ui.prompt.is_none() {
             self.ui.log_search.clone_from(&self.ui.lists[View::Logs as usize].filter);
         }
@@ -58,7 +58,7 @@ impl State {
     }
 
     /// The lines to receive. A paused view receives none, so that a flood cannot displace what is being read.
-    pub fn wanted_feed(&self) -> Option<&Feed> {
+    pub(crate) fn wanted_feed(&self) -> Option<&Feed> {
         let is_visible = matches!(self.view, View::Dashboard | View::Logs) && self.ui.log_end.is_none();
         let is_connected = self.link.is_open && self.link.clock_offset.is_some();
         let is_metric = Kind::of(&self.lines.feed.query) == Kind::Metric;
@@ -66,14 +66,14 @@ impl State {
     }
 
     /// The first line, if the view has scrolled close to it and there are older ones.
-    pub fn wants_lines_before(&self) -> Option<&Position> {
+    pub(crate) fn wants_lines_before(&self) -> Option<&Position> {
         let end = self.ui.log_end.as_ref().filter(|_| self.lines.has_older)?;
         let is_near = self.lines.entries.range(..=end).nth(SCROLL_MARGIN).is_none();
         self.lines.entries.keys().next().filter(|_| is_near)
     }
 
     /// The lines and the events that match the search, oldest first.
-    pub fn log_rows(&self) -> Vec<(&Position, &Entry)> {
+    pub(crate) fn log_rows(&self) -> Vec<(&Position, &Entry)> {
         let search = self.log_search();
         // Earlier events would look as if no lines were between them.
         let first = self.lines.oldest().filter(|_| self.lines.has_older);
@@ -85,7 +85,7 @@ impl State {
     }
 
     /// Moves the last visible entry. Moving beyond the newest one follows new entries again.
-    pub fn scroll_logs(&mut self, entries: isize) {
+    pub(crate) fn scroll_logs(&mut self, entries: isize) {
         let rows = self.log_rows();
         let last = rows.len().saturating_sub(1);
         let end = self.ui.log_end.as_ref().and_then(|end| rows.iter().position(|(at, _)| *at >= end));
@@ -96,13 +96,13 @@ impl State {
             rows.get(index).filter(|_| entries <= 0 || index < last).map(|(at, _)| (*at).clone());
     }
 
-    pub fn toggle_pause(&mut self) {
+    pub(crate) fn toggle_pause(&mut self) {
         let newest = self.log_rows().last().map(|(at, _)| (*at).clone());
         self.ui.log_end = newest.filter(|_| self.ui.log_end.is_none());
     }
 
     /// Sets the search to the selected node or alert. For a resolved alert, it also moves to the alert's end.
-    pub fn search_logs_of_selection(&mut self) {
+    pub(crate) fn search_logs_of_selection(&mut self) {
         let (search, resolved) = match self.view {
             View::Alerts => {
                 self.selected_alert().map(|it| (alert_search(it), it.resolved)).unwrap_or_default()

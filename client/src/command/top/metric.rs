@@ -8,19 +8,19 @@ use quorate_common::catalog;
 use std::time::Duration;
 
 /// The length of a history.
-pub const WINDOW: Duration = Duration::from_secs(300);
+pub(crate) const WINDOW: Duration = Duration::from_secs(300);
 /// The largest distance between two points of a history.
-pub const STEP: Duration = Duration::from_secs(2);
+pub(crate) const STEP: Duration = Duration::from_secs(2);
 /// The label that tells the rows of a combined query apart.
-pub const ROW_LABEL: &str = "top_row";
+pub(crate) const ROW_LABEL: &str = "top_row";
 
 // Indexes of the built-in rows that are also columns of the node lists.
-pub const CPU: usize = 0;
-pub const MEMORY: usize = 1;
-pub const DISK: usize = 2;
-pub const CONNECTIONS: usize = 8;
-pub const CHANNELS: usize = 9;
-pub const COLUMNS: [usize; 5] = [CPU, MEMORY, DISK, CONNECTIONS, CHANNELS];
+pub(crate) const CPU: usize = 0;
+pub(crate) const MEMORY: usize = 1;
+pub(crate) const DISK: usize = 2;
+pub(crate) const CONNECTIONS: usize = 8;
+pub(crate) const CHANNELS: usize = 9;
+pub(crate) const COLUMNS: [usize; 5] = [CPU, MEMORY, DISK, CONNECTIONS, CHANNELS];
 
 /// The matcher that selects the current node.
 const NODE: &str = r#"node="$node""#;
@@ -30,7 +30,7 @@ const NO_SAMPLES: &str = "no samples";
 
 /// One row.
 #[derive(Clone, Debug)]
-pub struct Metric {
+pub(crate) struct Metric {
     pub name: String,
     pub unit: Unit,
     pub threshold: Option<f64>,
@@ -43,7 +43,7 @@ pub struct Metric {
 /// How a value is written.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
 #[serde(from = "String")]
-pub enum Unit {
+pub(crate) enum Unit {
     Percent,
     Bytes,
     BytesPerSecond,
@@ -54,7 +54,7 @@ pub enum Unit {
 
 /// The direction of the last ten seconds, compared with the rest of the last minute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trend {
+pub(crate) enum Trend {
     Down,
     Flat,
     Rising,
@@ -63,7 +63,7 @@ pub enum Trend {
 
 /// The recent values of one row.
 #[derive(Clone, Debug, Default)]
-pub struct History {
+pub(crate) struct History {
     /// Finite values, oldest first.
     pub points: Vec<(Stamp, f64)>,
     /// The end of the last successful query.
@@ -73,7 +73,7 @@ pub struct History {
 }
 
 /// The built-in rows, then the user's.
-pub fn all(settings: &Settings) -> Vec<Metric> {
+pub(crate) fn all(settings: &Settings) -> Vec<Metric> {
     let mut metrics = [host(settings), application(settings)].concat();
     for row in &settings.metric {
         let mut own = metric(&row.name, &row.expr, Unit::from(""), None);
@@ -91,14 +91,14 @@ pub fn all(settings: &Settings) -> Vec<Metric> {
 }
 
 /// The rows that share a query: all built-in ones, and each of the user's alone, so that its errors stay its own.
-pub fn groups(metrics: &[Metric]) -> Vec<Vec<usize>> {
+pub(crate) fn groups(metrics: &[Metric]) -> Vec<Vec<usize>> {
     let (built_in, own): (Vec<_>, Vec<_>) = (0..metrics.len()).partition(|row| metrics[*row].is_built_in);
     let groups = std::iter::once(built_in).chain(own.into_iter().map(|row| vec![row]));
     groups.filter(|rows| !rows.is_empty()).collect()
 }
 
 /// One query for `rows`, about the given nodes or, if there are none, all nodes.
-pub fn query(metrics: &[Metric], rows: &[usize], nodes: &[&str]) -> String {
+pub(crate) fn query(metrics: &[Metric], rows: &[usize], nodes: &[&str]) -> String {
     let labelled = |row: &usize| match rows.len() {
         1 => metrics[*row].expr.clone(),
         _ => format!(r#"label_replace({}, "{ROW_LABEL}", "{row}", "", "")"#, metrics[*row].expr),
@@ -112,7 +112,7 @@ pub fn query(metrics: &[Metric], rows: &[usize], nodes: &[&str]) -> String {
 }
 
 /// Escapes text for a PromQL string in double quotes.
-pub fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }
 
@@ -206,7 +206,7 @@ fn application(settings: &Settings) -> Vec<Metric> {
 
 impl Metric {
     /// The threshold colour of a value.
-    pub fn style(&self, value: f64) -> Style {
+    pub(crate) fn style(&self, value: f64) -> Style {
         match self.threshold {
             None => Style::Plain,
             Some(high) if value >= high => Style::Bad,
@@ -235,7 +235,7 @@ impl From<String> for Unit {
 
 impl Unit {
     /// A value with its unit.
-    pub fn format(&self, value: f64) -> String {
+    pub(crate) fn format(&self, value: f64) -> String {
         let size = || format!("{}{}", if value < 0.0 { "-" } else { "" }, bytes(value.abs() as u64));
         let number = figure(if value.abs() >= 1.0 { (value * 10.0).round() / 10.0 } else { value });
         match self {
@@ -254,19 +254,19 @@ impl Unit {
 
 impl History {
     /// Replaces everything from `start` on with `points`, and forgets what has left the window.
-    pub fn merge(&mut self, (start, end): (Stamp, Stamp), points: impl Iterator<Item = (Stamp, f64)>) {
+    pub(crate) fn merge(&mut self, (start, end): (Stamp, Stamp), points: impl Iterator<Item = (Stamp, f64)>) {
         self.points.retain(|(at, _)| (end.before(WINDOW)..start).contains(at));
         self.points.extend(points.filter(|(_, value)| value.is_finite()));
         (self.until, self.is_complete) = (Some(end), true);
     }
 
     /// The value at the end of the last query. An older point is not a current value.
-    pub fn value(&self) -> Option<f64> {
+    pub(crate) fn value(&self) -> Option<f64> {
         self.points.last().filter(|(at, _)| Some(*at) == self.until).map(|(_, value)| *value)
     }
 
     /// `None` until there is enough to compare.
-    pub fn trend(&self, unit: &Unit) -> Option<Trend> {
+    pub(crate) fn trend(&self, unit: &Unit) -> Option<Trend> {
         let end = self.until?;
         let mean = |seconds: std::ops::Range<u64>| {
             let points = self.points.iter().filter(|(at, _)| seconds.contains(&age(end, *at).as_secs()));

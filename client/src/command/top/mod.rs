@@ -22,7 +22,7 @@ mod receive;
 mod request;
 mod rows;
 mod schedule;
-pub mod settings;
+pub(crate) mod settings;
 mod state;
 mod terminal;
 #[cfg(test)]
@@ -45,7 +45,7 @@ const HTTP_PORT: u16 = 7444;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
-pub struct Args {
+pub(crate) struct Args {
     /// Time between updates, in seconds or as a duration: 0.5, 2, 500ms
     #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = parse_refresh)]
     refresh: Duration,
@@ -67,7 +67,7 @@ pub struct Args {
 }
 
 /// Runs the dashboard until the user quits or a permanent error occurs.
-pub async fn run(args: Args, global: &Global, output: &mut Output) -> anyhow::Result<u8> {
+pub(crate) async fn run(args: Args, global: &Global, output: &mut Output) -> anyhow::Result<u8> {
     let global = Global { address: args.url.map(Into::into).or(global.address.clone()), ..global.clone() };
     let settings = match &args.settings {
         Some(file) => Settings::load(file)?,

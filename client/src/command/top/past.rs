@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How far back the log and a service's chart reach.
-pub const RECENT: Duration = Duration::from_secs(15 * 60);
+pub(crate) const RECENT: Duration = Duration::from_secs(15 * 60);
 /// The interval at which the aggregator stores health series.
 const STORED_EVERY: Duration = Duration::from_secs(15);
 
@@ -38,13 +38,13 @@ states! {
 }
 
 /// Asks for the state of all nodes, clusters and services, and when it was stored.
-pub fn snapshot_call(at: Stamp) -> Call {
+pub(crate) fn snapshot_call(at: Stamp) -> Call {
     let stored_at = r#"label_replace(max(timestamp(quorate_total_nodes)), "__name__", "stored_at", "", "")"#;
     Call::Instant { expr: format!(r#"{{__name__=~"{}"}} or {stored_at}"#, STATES.join("|")), at }
 }
 
 /// Fills a snapshot from the result of [`snapshot_call`].
-pub fn fill(snapshot: &mut Snapshot, result: &PromqlResult) {
+pub(crate) fn fill(snapshot: &mut Snapshot, result: &PromqlResult) {
     let (mut nodes, mut clusters, mut services) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for series in &result.series {
         let Some(value) = series.sample.map(|sample| sample.value.0) else { continue };
@@ -66,7 +66,7 @@ pub fn fill(snapshot: &mut Snapshot, result: &PromqlResult) {
 }
 
 /// Asks for the recent steps at which a node, cluster, quorum or service entered a state.
-pub fn events_call(end: Stamp) -> Call {
+pub(crate) fn events_call(end: Stamp) -> Call {
     let metrics = [NODE_HEALTH, CLUSTER_HEALTH, QUORUM_STATUS, SERVICE_STATUS];
     let entered = |name| format!("({name} == 1 and {name} offset {}s == 0)", STORED_EVERY.as_secs());
     // Aligned steps give an event the same time in every query.
@@ -80,7 +80,7 @@ pub fn events_call(end: Stamp) -> Call {
 }
 
 /// Logs the result of [`events_call`].
-pub fn log_events(log: &mut Log, result: &PromqlResult) {
+pub(crate) fn log_events(log: &mut Log, result: &PromqlResult) {
     for series in &result.series {
         let (kind, subject, state) = match label(series, "__name__") {
             NODE_HEALTH => ("node", "node", "health"),
@@ -95,7 +95,7 @@ pub fn log_events(log: &mut Log, result: &PromqlResult) {
 }
 
 /// Asks for a node's process groups; single processes are not stored.
-pub fn processes_call(node: &str, at: Stamp) -> Call {
+pub(crate) fn processes_call(node: &str, at: Stamp) -> Call {
     let node = format!(r#"node="{}""#, escaped(node));
     let memory = format!(r#"namedprocess_namegroup_memory_bytes{{{node},memtype="resident"}}"#);
     let fields = [
@@ -110,7 +110,7 @@ pub fn processes_call(node: &str, at: Stamp) -> Call {
 }
 
 /// The result of [`processes_call`], as one row per group, without a PID.
-pub fn processes(result: &PromqlResult) -> Vec<Process> {
+pub(crate) fn processes(result: &PromqlResult) -> Vec<Process> {
     let mut groups: BTreeMap<&str, Process> = BTreeMap::new();
     for series in &result.series {
         let (name, value) = (label(series, "groupname"), series.sample.map_or(0.0, |sample| sample.value.0));
@@ -127,13 +127,13 @@ pub fn processes(result: &PromqlResult) -> Vec<Process> {
 }
 
 /// Asks for a service's recent response times.
-pub fn service_call(name: &str, end: Stamp) -> Call {
+pub(crate) fn service_call(name: &str, end: Stamp) -> Call {
     let expr = format!(r#"avg(quorate_service_response_seconds{{service="{}"}})"#, escaped(name));
     Call::Range { expr, start: end.before(RECENT), end, step: STORED_EVERY }
 }
 
 /// The result of [`service_call`].
-pub fn service(name: String, result: &PromqlResult) -> ServiceDetail {
+pub(crate) fn service(name: String, result: &PromqlResult) -> ServiceDetail {
     let samples = result.series.iter().flat_map(|series| &series.samples);
     let history =
         samples.filter_map(|it| Some(ResponseTime { timestamp: it.timestamp?, seconds: it.value.0 }));
@@ -142,7 +142,7 @@ pub fn service(name: String, result: &PromqlResult) -> ServiceDetail {
 }
 
 /// An alert as it was at a time; `None` if it had not started.
-pub fn alert_at(mut alert: Alert, at: Stamp) -> Option<Alert> {
+pub(crate) fn alert_at(mut alert: Alert, at: Stamp) -> Option<Alert> {
     alert.since.or(alert.fired).filter(|since| *since <= at)?;
     alert.fired.take_if(|fired| *fired > at);
     alert.resolved.take_if(|resolved| *resolved > at);

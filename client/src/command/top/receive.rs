@@ -17,20 +17,20 @@ use std::collections::BTreeMap;
 const RESOLVED_MAX: usize = 500;
 
 impl State {
-    pub fn connected(&mut self) {
+    pub(crate) fn connected(&mut self) {
         self.link.is_open = true;
         self.sent.clear();
         self.reload();
     }
 
-    pub fn disconnected(&mut self, error: String) {
+    pub(crate) fn disconnected(&mut self, error: String) {
         if self.link.error.is_none() && self.live.is_loaded {
             self.live.log.note(self.clock(), Level::Error, format!("aggregator unreachable: {error}"));
         }
         (self.link.is_open, self.link.error) = (false, Some(error));
     }
 
-    pub fn watched(&mut self, event: WatchEvent) {
+    pub(crate) fn watched(&mut self, event: WatchEvent) {
         match event {
             WatchEvent::Full(full) => self.replace_nodes(full),
             WatchEvent::Changes(changes) => self.change_nodes(changes),
@@ -55,7 +55,7 @@ impl State {
         }
     }
 
-    pub fn responded(&mut self, request: Request, result: Result<Response, String>) {
+    pub(crate) fn responded(&mut self, request: Request, result: Result<Response, String>) {
         if result.is_ok() && self.link.error.is_none() {
             self.link.last_message = Some(self.now.boot);
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// One call. It replaces the call in flight for the same slot, unless it is an action.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Request {
+pub(crate) struct Request {
     pub slot: Slot,
     pub scope: Scope,
     pub call: Call,
@@ -17,7 +17,7 @@ pub struct Request {
 
 /// The part of the state that a request fills.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Slot {
+pub(crate) enum Slot {
     /// The aggregator's clock and uptime; also the heartbeat.
     Status,
     /// A group of metric rows for the current node.
@@ -45,7 +45,7 @@ pub enum Slot {
 
 /// What a request is about. A response is dropped if the user has moved on to another scope.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scope {
+pub(crate) struct Scope {
     /// The node, service or alert, if any.
     pub subject: String,
     /// The time shown; `None` when live.
@@ -56,7 +56,7 @@ pub struct Scope {
 
 /// An API call with its arguments.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Call {
+pub(crate) enum Call {
     Status,
     Instant {
         expr: String,
@@ -90,14 +90,14 @@ pub enum Call {
 
 /// A change to an alert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     Acknowledge,
     Resolve,
 }
 
 /// The result of a successful call.
 #[derive(Clone, Debug)]
-pub enum Response {
+pub(crate) enum Response {
     Status(Box<Aggregator>),
     Series(PromqlResult),
     Processes(ProcessList),

@@ -12,14 +12,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The words of a search. A row matches if each word occurs in one of its fields, ignoring case.
-pub struct Search(Vec<String>);
+pub(crate) struct Search(Vec<String>);
 
 impl Search {
-    pub fn new(filter: &str) -> Search {
+    pub(crate) fn new(filter: &str) -> Search {
         Search(filter.split_whitespace().map(str::to_lowercase).collect())
     }
 
-    pub fn words(&self) -> &[String] {
+    pub(crate) fn words(&self) -> &[String] {
         &self.0
     }
 
@@ -34,7 +34,7 @@ impl Search {
 }
 
 /// The orders that `s` cycles through.
-pub fn sort_orders(view: View) -> &'static [&'static str] {
+pub(crate) fn sort_orders(view: View) -> &'static [&'static str] {
     match view {
         View::Cluster => &["status", "name", "CPU", "memory", "disk", "connections", "channels"],
         View::Processes => &["CPU", "memory", "threads", "PID", "name"],
@@ -44,7 +44,7 @@ pub fn sort_orders(view: View) -> &'static [&'static str] {
 }
 
 /// Sorts the worst status first.
-pub fn rank(style: Style) -> u8 {
+pub(crate) fn rank(style: Style) -> u8 {
     match style {
         Style::Bad => 0,
         Style::Unsure => 1,
@@ -54,7 +54,7 @@ pub fn rank(style: Style) -> u8 {
 }
 
 /// A node's state in one word: its liveness or, while it is up, its health.
-pub fn node_status(node: &Node) -> (Style, &'static str) {
+pub(crate) fn node_status(node: &Node) -> (Style, &'static str) {
     match node.liveness {
         Liveness::Up => (node.health.style(), node.health.word()),
         _ => (node.liveness_detail.style(), node.liveness_detail.word()),
@@ -62,13 +62,13 @@ pub fn node_status(node: &Node) -> (Style, &'static str) {
 }
 
 /// Identifies a process, or a process group, across refreshes.
-pub fn process_key(process: &Process) -> String {
+pub(crate) fn process_key(process: &Process) -> String {
     format!("{} {}", process.pid, process.name)
 }
 
 impl ListState {
     /// The index of the selected row, or of the first if that row is gone.
-    pub fn index<T>(&self, rows: &[T], key: impl Fn(&T) -> String) -> usize {
+    pub(crate) fn index<T>(&self, rows: &[T], key: impl Fn(&T) -> String) -> usize {
         self.selected
             .as_ref()
             .and_then(|selected| rows.iter().position(|row| key(row) == *selected))
@@ -85,14 +85,14 @@ impl ListState {
 
 impl State {
     /// Worst first.
-    pub fn clusters(&self) -> Vec<&ClusterHealth> {
+    pub(crate) fn clusters(&self) -> Vec<&ClusterHealth> {
         let mut clusters: Vec<_> = self.shown().clusters.values().collect();
         clusters.sort_by_key(|cluster| (rank(cluster.status.style()), rank(cluster.quorum_status.style())));
         clusters
     }
 
     /// The dashboard's nodes, grouped by cluster and zone, with the worst of each first.
-    pub fn tree_nodes(&self) -> Vec<&Node> {
+    pub(crate) fn tree_nodes(&self) -> Vec<&Node> {
         let mut nodes = self.matching_nodes(View::Dashboard);
         let clusters: BTreeMap<&str, usize> =
             self.clusters().iter().map(|it| it.cluster.as_str()).zip(0..).collect();
@@ -108,7 +108,7 @@ impl State {
         nodes
     }
 
-    pub fn table_nodes(&self) -> Vec<&Node> {
+    pub(crate) fn table_nodes(&self) -> Vec<&Node> {
         let (list, mut nodes) = (&self.ui.lists[View::Cluster as usize], self.matching_nodes(View::Cluster));
         match list.sort {
             0 => nodes.sort_by_key(|node| rank(node_status(node).0)),
@@ -121,7 +121,7 @@ impl State {
         list.directed(nodes)
     }
 
-    pub fn process_rows(&self) -> Vec<&Process> {
+    pub(crate) fn process_rows(&self) -> Vec<&Process> {
         let (list, search) = self.list_of(View::Processes);
         let matches = |it: &&Process| {
             search.matches(&[&it.name, &it.user, &it.group, &it.pid.to_string()], &BTreeMap::new())
@@ -139,7 +139,7 @@ impl State {
         list.directed(rows)
     }
 
-    pub fn service_rows(&self) -> Vec<&Service> {
+    pub(crate) fn service_rows(&self) -> Vec<&Service> {
         let (list, search) = self.list_of(View::Services);
         let all = self.shown().services.iter().flat_map(BTreeMap::values);
         let mut rows: Vec<_> =
@@ -153,7 +153,7 @@ impl State {
     }
 
     /// Firing, acknowledged and pending alerts by severity, then resolved ones, newest first.
-    pub fn alert_rows(&self, search: &Search) -> Vec<&Alert> {
+    pub(crate) fn alert_rows(&self, search: &Search) -> Vec<&Alert> {
         let matches = |alert: &&Alert| {
             let (state, severity) =
                 (alert.state.map_or("", AlertState::as_str), alert.severity.map_or("", |it| it.as_str()));
@@ -172,23 +172,23 @@ impl State {
     }
 
     /// Only current silences are known.
-    pub fn is_silenced(&self, alert: &Alert) -> bool {
+    pub(crate) fn is_silenced(&self, alert: &Alert) -> bool {
         self.at.is_none() && self.silences.contains(alert)
     }
 
-    pub fn selected_service(&self) -> Option<&Service> {
+    pub(crate) fn selected_service(&self) -> Option<&Service> {
         let rows = self.service_rows();
         rows.get(self.ui.lists[View::Services as usize].index(&rows, |service| service.name.clone())).copied()
     }
 
-    pub fn selected_alert(&self) -> Option<&Alert> {
+    pub(crate) fn selected_alert(&self) -> Option<&Alert> {
         let (list, search) = self.list_of(View::Alerts);
         let rows = self.alert_rows(&search);
         rows.get(list.index(&rows, |alert| alert.id.clone())).copied()
     }
 
     /// The keys of the current view's selectable rows.
-    pub fn row_keys(&self) -> Vec<String> {
+    pub(crate) fn row_keys(&self) -> Vec<String> {
         let names = |nodes: Vec<&Node>| nodes.iter().map(|node| node.name.clone()).collect();
         match self.view {
             View::Dashboard => names(self.tree_nodes()),

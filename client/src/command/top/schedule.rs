@@ -22,7 +22,7 @@ const ALERTS_PAST: u32 = 2000;
 
 /// The last request of a slot.
 #[derive(Debug)]
-pub struct Sent {
+pub(crate) struct Sent {
     pub scope: Scope,
     pub is_pending: bool,
     pub error: Option<String>,
@@ -33,7 +33,7 @@ pub struct Sent {
 impl Sent {
     /// Records the response. A slow query over many nodes is followed by a pause, so that top does not keep an
     /// overloaded aggregator busy.
-    pub fn finish(&mut self, slot: Slot, error: Option<String>, now: BootTime) {
+    pub(crate) fn finish(&mut self, slot: Slot, error: Option<String>, now: BootTime) {
         (self.is_pending, self.error) = (false, error);
         let took = now.since(self.at);
         if matches!(slot, Slot::Columns(_)) && took >= SLOW {
@@ -44,7 +44,7 @@ impl Sent {
 
 impl State {
     /// Returns the requests to send, and records them as sent.
-    pub fn due_requests(&mut self) -> Vec<Request> {
+    pub(crate) fn due_requests(&mut self) -> Vec<Request> {
         let mut requests = Vec::new();
         for slot in self.wanted() {
             let Some(scope) = self.scope(slot).filter(|scope| self.is_due(slot, scope)) else { continue };
@@ -57,7 +57,7 @@ impl State {
     }
 
     /// What a slot is about at the moment; `None` if there is nothing to ask for.
-    pub fn scope(&self, slot: Slot) -> Option<Scope> {
+    pub(crate) fn scope(&self, slot: Slot) -> Option<Scope> {
         let subject = match slot {
             Slot::Status | Slot::Services | Slot::Uptime | Slot::Silences => {
                 return Some(self.timeless_scope());
@@ -73,7 +73,7 @@ impl State {
     }
 
     /// The rows of a group that are columns of the node lists.
-    pub fn column_rows(&self, group: usize) -> Vec<usize> {
+    pub(crate) fn column_rows(&self, group: usize) -> Vec<usize> {
         self.groups[group].iter().copied().filter(|row| COLUMNS.contains(row)).collect()
     }
 

@@ -7,12 +7,12 @@ use serde::Deserialize;
 use std::path::Path;
 
 /// The name of the file in the client's configuration directory.
-pub const FILE: &str = "top.toml";
+pub(crate) const FILE: &str = "top.toml";
 
 /// The contents of the file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Settings {
+pub(crate) struct Settings {
     pub(super) thresholds: Thresholds,
     pub(super) metric: Vec<Row>,
 }
@@ -52,7 +52,7 @@ impl Default for Thresholds {
 
 impl Settings {
     /// Reads a file and reports all its problems at once.
-    pub fn load(path: &Path) -> Result<Settings, ConfigError> {
+    pub(crate) fn load(path: &Path) -> Result<Settings, ConfigError> {
         Ok(config::load("top", Some(path), &Environment::default())?.value)
     }
 

@@ -18,14 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The aggregator counts as unreachable after this long without a message. It is polled every second.
-pub const SILENCE_MAX: Duration = Duration::from_secs(4);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// The longest that the first frame waits for its data.
 const FIRST_FRAME_WAIT: Duration = Duration::from_secs(2);
 const NOTICE_TIME: Duration = Duration::from_secs(6);
 
 /// What the command line and the settings decide.
 #[derive(Debug)]
-pub struct Options {
+pub(crate) struct Options {
     pub address: String,
     pub refresh: Duration,
     /// Whether the user's role may acknowledge and resolve alerts.
@@ -40,7 +40,7 @@ pub struct Options {
 
 /// A screen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum View {
+pub(crate) enum View {
     Dashboard,
     Cluster,
     Processes,
@@ -51,7 +51,7 @@ pub enum View {
 
 /// An event that changes the state.
 #[derive(Debug)]
-pub enum Input {
+pub(crate) enum Input {
     Tick,
     Key(Key),
     Connected,
@@ -63,7 +63,7 @@ pub enum Input {
 
 /// Everything that is known about one moment: the present, or the time that the user moved to.
 #[derive(Debug, Default)]
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     pub is_loaded: bool,
     /// For the past, when the node and cluster states were stored.
     pub stored_at: Option<Stamp>,
@@ -80,7 +80,7 @@ pub struct Snapshot {
 
 /// The search, order and selection of one view.
 #[derive(Clone, Debug, Default)]
-pub struct ListState {
+pub(crate) struct ListState {
     pub filter: String,
     /// An index into the view's sort orders.
     pub sort: usize,
@@ -91,14 +91,14 @@ pub struct ListState {
 
 /// A line of text that is being typed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Prompt {
+pub(crate) struct Prompt {
     pub purpose: Purpose,
     pub text: String,
 }
 
 /// What a prompt's text is for.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     Search,
     Time,
     Act { action: Action, id: String, title: String },
@@ -106,7 +106,7 @@ pub enum Purpose {
 
 /// A message in the footer.
 #[derive(Clone, Debug)]
-pub struct Notice {
+pub(crate) struct Notice {
     pub text: String,
     pub is_error: bool,
     at: BootTime,
@@ -114,7 +114,7 @@ pub struct Notice {
 
 /// A page that covers the view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Overlay {
+pub(crate) enum Overlay {
     Help,
     /// The details of the selected alert or service.
     Detail,
@@ -122,7 +122,7 @@ pub enum Overlay {
 
 /// What the user has chosen.
 #[derive(Debug, Default)]
-pub struct Ui {
+pub(crate) struct Ui {
     pub lists: [ListState; View::ALL.len()],
     /// The charted metric row.
     pub metric: usize,
@@ -145,7 +145,7 @@ pub struct Ui {
 
 /// The connection to the aggregator.
 #[derive(Debug, Default)]
-pub struct Link {
+pub(crate) struct Link {
     pub is_open: bool,
     /// Why it was closed or could not be opened.
     pub error: Option<String>,
@@ -161,7 +161,7 @@ pub struct Link {
 
 /// The whole state.
 #[derive(Debug)]
-pub struct State {
+pub(crate) struct State {
     pub options: Options,
     pub groups: Vec<Vec<usize>>,
     pub started: BootTime,
@@ -193,16 +193,16 @@ pub struct State {
 }
 
 impl View {
-    pub const ALL: [View; 6] =
+    pub(crate) const ALL: [View; 6] =
         [View::Dashboard, View::Cluster, View::Processes, View::Services, View::Alerts, View::Logs];
 
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         ["Dashboard", "Cluster", "Processes", "Services", "Alerts", "Logs"][self as usize]
     }
 }
 
 impl State {
-    pub fn new(options: Options, now: Now) -> State {
+    pub(crate) fn new(options: Options, now: Now) -> State {
         State {
             groups: metric::groups(&options.metrics),
             histories: vec![History::default(); options.metrics.len()],
@@ -230,7 +230,7 @@ impl State {
     }
 
     /// Applies one input and returns the requests that are due.
-    pub fn update(&mut self, input: Input, now: Now) -> Vec<Request> {
+    pub(crate) fn update(&mut self, input: Input, now: Now) -> Vec<Request> {
         self.now = now;
         self.ui.notice.take_if(|notice| now.boot.since(notice.at) > NOTICE_TIME);
         let mut action = None;
@@ -252,35 +252,35 @@ impl State {
     }
 
     /// The snapshot of the time shown.
-    pub fn shown(&self) -> &Snapshot {
+    pub(crate) fn shown(&self) -> &Snapshot {
         if self.at.is_some() { &self.past } else { &self.live }
     }
 
     /// The aggregator's current time, in whole milliseconds as in query results.
-    pub fn clock(&self) -> Stamp {
+    pub(crate) fn clock(&self) -> Stamp {
         let boot = self.now.boot.0.cast_signed();
         let wall = self.link.clock_offset.map_or(self.now.wall.0, |offset| boot.saturating_add(offset));
         Stamp(WallTime(wall - wall % 1_000_000))
     }
 
     /// The time that the data on screen belongs to. It stops while the aggregator is unreachable.
-    pub fn time(&self) -> Stamp {
+    pub(crate) fn time(&self) -> Stamp {
         let age = if self.outage().is_some() { self.silence() } else { Duration::ZERO };
         self.at.unwrap_or(self.clock().before(age))
     }
 
     /// The time since the aggregator's last message.
-    pub fn silence(&self) -> Duration {
+    pub(crate) fn silence(&self) -> Duration {
         self.now.boot.since(self.link.last_message.unwrap_or(self.started))
     }
 
     /// Why the aggregator is unreachable, if it is.
-    pub fn outage(&self) -> Option<&str> {
+    pub(crate) fn outage(&self) -> Option<&str> {
         self.link.error.as_deref().or((self.silence() > SILENCE_MAX).then_some("no response"))
     }
 
     /// Whether the first frame can be drawn: its data has arrived, or is late.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         let has_data = self.shown().is_loaded && self.link.clock_offset.is_some();
         let has_lines = self.lines.is_loaded || self.lines.error.is_some() || self.wanted_feed().is_none();
         has_data && has_lines && !self.sent.values().any(|sent| sent.is_pending)
@@ -288,29 +288,29 @@ impl State {
             || self.now.boot.since(self.started) >= FIRST_FRAME_WAIT
     }
 
-    pub fn list(&self) -> &ListState {
+    pub(crate) fn list(&self) -> &ListState {
         &self.ui.lists[self.view as usize]
     }
 
-    pub fn current_node(&self) -> Option<&Node> {
+    pub(crate) fn current_node(&self) -> Option<&Node> {
         self.shown().nodes.get(self.node.as_ref()?)
     }
 
     /// A node's value in the node lists. A node that is not running has none, even if a query still finds one.
-    pub fn column(&self, row: usize, node: &Node) -> Option<f64> {
+    pub(crate) fn column(&self, row: usize, node: &Node) -> Option<f64> {
         self.columns.get(&row)?.get(&node.name).copied().filter(|_| !is_stopped(node))
     }
 
     /// The error of a slot's last request.
-    pub fn error(&self, slot: Slot) -> Option<&str> {
+    pub(crate) fn error(&self, slot: Slot) -> Option<&str> {
         self.sent.get(&slot)?.error.as_deref()
     }
 
-    pub fn notify(&mut self, text: impl Into<String>, is_error: bool) {
+    pub(crate) fn notify(&mut self, text: impl Into<String>, is_error: bool) {
         self.ui.notice = Some(Notice { text: text.into(), is_error, at: self.now.boot });
     }
 
-    pub fn set_node(&mut self, name: &str) {
+    pub(crate) fn set_node(&mut self, name: &str) {
         if self.node.as_deref() != Some(name) {
             self.node = Some(name.to_owned());
             self.histories.fill(History::default());
@@ -319,7 +319,7 @@ impl State {
     }
 
     /// Moves every view to a time. The present and the future mean live.
-    pub fn set_time(&mut self, at: Option<Stamp>) {
+    pub(crate) fn set_time(&mut self, at: Option<Stamp>) {
         let whole_second = |at: Stamp| Stamp(WallTime(at.0.0.max(0) / 1_000_000_000 * 1_000_000_000));
         let at = at.filter(|at| *at < self.clock()).map(whole_second);
         if at == self.at {
@@ -333,7 +333,7 @@ impl State {
     }
 
     /// Fetches everything again, keeping the old data on screen meanwhile.
-    pub fn reload(&mut self) {
+    pub(crate) fn reload(&mut self) {
         self.reloads += 1;
         self.histories.iter_mut().for_each(|history| history.is_complete = false);
     }
@@ -361,6 +361,6 @@ impl State {
 }
 
 /// Whether a node's agent is not sending samples. Queries still return its last ones for a while.
-pub fn is_stopped(node: &Node) -> bool {
+pub(crate) fn is_stopped(node: &Node) -> bool {
     matches!(node.liveness, Liveness::Down | Liveness::Left | Liveness::Unknown)
 }

@@ -16,20 +16,20 @@ use tokio::sync::mpsc;
 const EVENTS_MAX: usize = 256;
 
 /// The terminal in full-screen mode.
-pub struct Screen {
+pub(crate) struct Screen {
     // ratatui's destructor prints to stderr if the terminal has hung up, and that panics.
     terminal: ManuallyDrop<ratatui::Terminal<CrosstermBackend<BufWriter<Stdout>>>>,
 }
 
 /// Input from the terminal.
 #[derive(Debug)]
-pub enum TerminalEvent {
+pub(crate) enum TerminalEvent {
     Key(Key),
     Resized,
 }
 
 /// Fails unless input and output are a terminal that can move its cursor.
-pub fn require() -> anyhow::Result<()> {
+pub(crate) fn require() -> anyhow::Result<()> {
     let is_dumb = Environment::capture().get("TERM") == Some("dumb");
     anyhow::ensure!(
         io::stdin().is_terminal() && io::stdout().is_terminal() && !is_dumb,
@@ -39,7 +39,7 @@ pub fn require() -> anyhow::Result<()> {
 }
 
 /// Reads the terminal on a thread. The channel closes when the terminal does.
-pub fn events() -> io::Result<mpsc::Receiver<TerminalEvent>> {
+pub(crate) fn events() -> io::Result<mpsc::Receiver<TerminalEvent>> {
     let (sender, receiver) = mpsc::channel(EVENTS_MAX);
     std::thread::Builder::new().name("keys".into()).spawn(move || {
         while let Ok(event) = event::read() {
@@ -52,7 +52,7 @@ pub fn events() -> io::Result<mpsc::Receiver<TerminalEvent>> {
 }
 
 impl Screen {
-    pub fn open() -> io::Result<Screen> {
+    pub(crate) fn open() -> io::Result<Screen> {
         let report = std::panic::take_hook();
         // Restore first, or the message would vanish with the alternate screen.
         std::panic::set_hook(Box::new(move |panic| {
@@ -67,12 +67,12 @@ impl Screen {
         Ok(screen)
     }
 
-    pub fn draw(&mut self, draw: impl FnOnce(&mut Frame)) -> io::Result<()> {
+    pub(crate) fn draw(&mut self, draw: impl FnOnce(&mut Frame)) -> io::Result<()> {
         self.terminal.draw(draw).map(drop)
     }
 
     /// Takes over the terminal, or takes it back, so that the next frame is drawn in full.
-    pub fn enter(&mut self) -> io::Result<()> {
+    pub(crate) fn enter(&mut self) -> io::Result<()> {
         // crossterm skips enabling if it believes that raw mode is on, but a shell may have reset it.
         terminal::disable_raw_mode()?;
         terminal::enable_raw_mode()?;
@@ -82,7 +82,7 @@ impl Screen {
     }
 
     /// Stops the job, as Ctrl+Z does outside raw mode, and returns when it is continued.
-    pub fn suspend(&mut self) -> io::Result<()> {
+    pub(crate) fn suspend(&mut self) -> io::Result<()> {
         leave();
         kill_current_process_group(Signal::TSTP)?;
         self.enter()

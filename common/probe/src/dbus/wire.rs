@@ -43,7 +43,7 @@ pub struct Reply<'a> {
 }
 
 impl Call<'_> {
-    pub fn encode(&self, serial: u32) -> Vec<u8> {
+    pub(crate) fn encode(&self, serial: u32) -> Vec<u8> {
         let mut body = Vec::new();
         self.arguments.iter().for_each(|argument| put_string(&mut body, argument));
         let mut fields = Vec::new();

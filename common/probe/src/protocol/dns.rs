@@ -45,7 +45,7 @@ pub(crate) struct DnsProbe {
 }
 
 impl DnsProbe {
-    pub fn new(text: &str, check: &Check) -> Result<DnsProbe, String> {
+    pub(crate) fn new(text: &str, check: &Check) -> Result<DnsProbe, String> {
         let url = Url::parse(text).map_err(|error| error.to_string())?;
         let (server, name) = match decode(url.path().trim_start_matches('/')) {
             path if path.is_empty() && url.port().is_none() => (None, host_of(&url).to_owned()),
@@ -71,7 +71,7 @@ impl DnsProbe {
         })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         run.gauges.set("probe_dns_query_succeeded", 0.0);
         SystemRng.fill(&mut self.query[..2]);
         let mut servers = self.servers(run).await?.into_iter().peekable();
@@ -88,7 +88,7 @@ impl DnsProbe {
     }
 
     /// Evaluates an answer.
-    pub fn verify(&self, packet: &Packet<'_>) -> Result<(), Failure> {
+    pub(crate) fn verify(&self, packet: &Packet<'_>) -> Result<(), Failure> {
         let (name, (type_name, wanted)) = (&self.name, self.record_type);
         let code = match packet.rcode() {
             RCODE::NoError => None,

@@ -39,7 +39,7 @@ pub(crate) struct GrpcProbe {
 }
 
 impl GrpcProbe {
-    pub fn new(url: &str, check: &Check) -> Result<GrpcProbe, String> {
+    pub(crate) fn new(url: &str, check: &Check) -> Result<GrpcProbe, String> {
         let is_secure = url.get(..6).is_some_and(|start| start.eq_ignore_ascii_case("grpcs:"));
         let endpoint = Endpoint::parse(url, is_secure.then_some(443))?;
         let (scheme, authority) = (
@@ -58,7 +58,7 @@ impl GrpcProbe {
         })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         run.gauges.set("probe_grpc_ssl", f64::from(self.tls.is_some()));
         let mut request =
             Request::post(&self.uri).header(CONTENT_TYPE, "application/grpc").header(TE, "trailers");

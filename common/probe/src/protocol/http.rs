@@ -48,7 +48,7 @@ struct BodyCondition {
 }
 
 impl HttpProbe {
-    pub fn new(url: &str, check: &Check, dialer: &Dialer) -> Result<HttpProbe, String> {
+    pub(crate) fn new(url: &str, check: &Check, dialer: &Dialer) -> Result<HttpProbe, String> {
         let (endpoint, options) = (Endpoint::parse(url, None)?, &check.http);
         let request = Request {
             method: method(options)?,
@@ -76,7 +76,7 @@ impl HttpProbe {
         Ok(HttpProbe { client: HttpClient::new(dialer.clone(), client), request, conditions })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         let Run { trace, gauges, .. } = run;
         for name in ["probe_http_status_code", "probe_http_version", "probe_http_content_length"] {
             gauges.set(name, 0.0);

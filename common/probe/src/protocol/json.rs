@@ -20,7 +20,7 @@ pub(super) struct JsonMatcher {
 }
 
 impl JsonMatcher {
-    pub fn new(condition: &JsonCondition) -> Result<JsonMatcher, String> {
+    pub(crate) fn new(condition: &JsonCondition) -> Result<JsonMatcher, String> {
         let text = &condition.path;
         let invalid = |cause: &str| format!("`http.json`: path `{}` {cause}", excerpt(text.as_bytes()));
         let limits = [("?", FILTERS_MAX), ("(", PARENTHESES_MAX), ("..", DESCENDANTS_MAX)];
@@ -38,7 +38,7 @@ impl JsonMatcher {
         Ok(JsonMatcher { condition: condition.clone(), path, pattern })
     }
 
-    pub fn verify(&self, document: &Value) -> Result<(), String> {
+    pub(crate) fn verify(&self, document: &Value) -> Result<(), String> {
         let (path, values) = (&self.condition.path, self.path.query(document).all());
         match (self.condition.exists.unwrap_or(true), values.is_empty()) {
             (true, true) => Err(format!("`{path}` is missing")),

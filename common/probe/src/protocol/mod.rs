@@ -49,7 +49,7 @@ pub(crate) enum Protocol {
 }
 
 impl Protocol {
-    pub fn new(url: &str, check: &Check, dialer: &Dialer) -> Result<Protocol, String> {
+    pub(crate) fn new(url: &str, check: &Check, dialer: &Dialer) -> Result<Protocol, String> {
         Ok(match Scheme::of(url) {
             Some(Scheme::Http) => Protocol::Http(http::HttpProbe::new(url, check, dialer)?.into()),
             Some(Scheme::Tcp) => Protocol::Tcp(tcp::TcpProbe::new(url, check)?.into()),
@@ -68,7 +68,7 @@ impl Protocol {
     }
 
     /// Boxed, so that a check that is waiting for its next run holds no protocol state.
-    pub fn run<'a>(
+    pub(crate) fn run<'a>(
         &'a mut self,
         run: &'a mut Run<'_>,
     ) -> Pin<Box<dyn Future<Output = Result<(), Failure>> + Send + 'a>> {
@@ -85,7 +85,7 @@ impl Protocol {
     }
 
     /// Sets the gauges that come from the trace, also after a timeout.
-    pub fn finish(&self, run: &mut Run<'_>) {
+    pub(crate) fn finish(&self, run: &mut Run<'_>) {
         if let Protocol::Http(_) = self {
             http::finish(run);
         }

@@ -55,7 +55,7 @@ struct Matcher {
 
 impl ProcessProbe {
     /// `name` is the URL after `process:` or `process://`; `*` matches any name.
-    pub fn new(name: &str, options: &ProcessOptions) -> Result<ProcessProbe, String> {
+    pub(crate) fn new(name: &str, options: &ProcessOptions) -> Result<ProcessProbe, String> {
         let is_narrowed = options.cmdline.is_some() || options.pid_file.is_some() || options.user.is_some();
         if name.is_empty() || name.starts_with('/') || name.contains('?') || name == "*" && !is_narrowed {
             return Err("expected a program name without a path, such as process:nginx, or process:* with \
@@ -76,7 +76,7 @@ impl ProcessProbe {
         Ok(ProcessProbe { matcher: Arc::new(matcher), scan: None })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         if let Some(earlier) = &mut self.scan {
             earlier.await.ok();
         }

@@ -17,7 +17,7 @@ pub(crate) struct RedisProbe {
 }
 
 impl RedisProbe {
-    pub fn new(url: &str, check: &Check) -> Result<RedisProbe, String> {
+    pub(crate) fn new(url: &str, check: &Check) -> Result<RedisProbe, String> {
         let endpoint = Endpoint::parse(url, Some(6379))?;
         Ok(RedisProbe {
             tls: (endpoint.url.scheme() == "rediss").then(|| check.tls.clone()),
@@ -27,7 +27,7 @@ impl RedisProbe {
         })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         let password = self.password.as_ref().map(Credential::read).transpose()?;
         let password = password.as_ref().map_or("", |password| password.expose());
         let login = match &self.username {

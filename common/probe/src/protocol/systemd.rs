@@ -39,7 +39,7 @@ pub(crate) struct SystemdProbe {
 
 impl SystemdProbe {
     /// `name` is the URL after `systemd:` or `systemd://`. As for `systemctl`, `.service` is the default suffix.
-    pub fn new(name: &str, options: &SystemdOptions) -> Result<SystemdProbe, String> {
+    pub(crate) fn new(name: &str, options: &SystemdOptions) -> Result<SystemdProbe, String> {
         let typed = TYPES.into_iter().find(|kind| name.ends_with(&format!(".{}", kind.to_lowercase())));
         let unit = if typed.is_some() { name.to_owned() } else { format!("{name}.service") };
         let stem = unit.rsplit_once('.').map_or("", |(stem, _)| stem);
@@ -60,7 +60,7 @@ impl SystemdProbe {
         Ok(SystemdProbe { unit, interface: typed.unwrap_or("Service"), states })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         let path = unit_path(&self.unit);
         let wanted = [
             ("Unit", "LoadState"),

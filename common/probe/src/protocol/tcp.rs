@@ -20,7 +20,7 @@ pub(crate) struct TcpProbe {
 }
 
 impl TcpProbe {
-    pub fn new(url: &str, check: &Check) -> Result<TcpProbe, String> {
+    pub(crate) fn new(url: &str, check: &Check) -> Result<TcpProbe, String> {
         let endpoint = Endpoint::parse(url, None)?;
         Ok(TcpProbe {
             tls: (endpoint.url.scheme() == "tls").then(|| check.tls.clone()),
@@ -30,7 +30,7 @@ impl TcpProbe {
         })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         run.gauges.set("probe_failed_due_to_regex", 0.0);
         let mut stream = run.connect(&self.endpoint, self.tls.as_ref(), None).await?;
         if let Some(text) = &self.send {

@@ -8,7 +8,7 @@ use tokio::net::{TcpSocket, TcpStream};
 
 const HEALTH: &str = r#"{"health":"true","lag":2.5,"disks":[{"ok":true},{"ok":false}]}"#;
 
-pub async fn site(mut stream: TcpStream) -> std::io::Result<()> {
+pub(crate) async fn site(mut stream: TcpStream) -> std::io::Result<()> {
     let request = read_request(&mut stream).await?;
     let path = request.split([' ', '?']).nth(1).unwrap_or_default();
     let (head, body) = match path {

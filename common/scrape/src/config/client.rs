@@ -37,7 +37,7 @@ pub(crate) struct ClientConfig {
 }
 
 impl ClientConfig {
-    pub fn read(fields: &mut Fields, dir: &Path) -> Result<ClientConfig, Invalid> {
+    pub(crate) fn read(fields: &mut Fields, dir: &Path) -> Result<ClientConfig, Invalid> {
         // Prometheus only offers HTTP/2, so every target also speaks HTTP/1.1.
         fields.flag("enable_http2")?;
         fields.parsed("proxy_from_environment", "false", |text| (text == "false").then_some(()))?;

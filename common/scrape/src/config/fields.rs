@@ -13,7 +13,7 @@ pub(crate) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    pub fn of(node: &'a Node, what: &str) -> Result<Fields<'a>, Invalid> {
+    pub(crate) fn of(node: &'a Node, what: &str) -> Result<Fields<'a>, Invalid> {
         let pairs = match &node.value {
             Value::Map(pairs) => &pairs[..],
             Value::Null => &[],
@@ -23,18 +23,18 @@ impl<'a> Fields<'a> {
     }
 
     /// The value of a key, unless it is absent or null.
-    pub fn get(&mut self, key: &'static str) -> Option<&'a Node> {
+    pub(crate) fn get(&mut self, key: &'static str) -> Option<&'a Node> {
         self.written(key).filter(|node| node.value != Value::Null)
     }
 
     /// The value of a key, even if it is null.
-    pub fn written(&mut self, key: &'static str) -> Option<&'a Node> {
+    pub(crate) fn written(&mut self, key: &'static str) -> Option<&'a Node> {
         self.known.push(key);
         self.pairs.iter().find(|(name, _)| name == key).map(|(_, node)| node)
     }
 
     /// A scalar, converted by `parse`. `expected` describes what it accepts.
-    pub fn parsed<T>(
+    pub(crate) fn parsed<T>(
         &mut self,
         key: &'static str,
         expected: &str,
@@ -45,20 +45,20 @@ impl<'a> Fields<'a> {
         value.map(Some).ok_or_else(|| node.invalid(format!("`{key}` must be {expected}")))
     }
 
-    pub fn text(&mut self, key: &'static str) -> Result<Option<&'a str>, Invalid> {
+    pub(crate) fn text(&mut self, key: &'static str) -> Result<Option<&'a str>, Invalid> {
         self.get(key).map(|node| text(node, key)).transpose()
     }
 
     /// Text, where an empty one counts as absent.
-    pub fn nonempty(&mut self, key: &'static str) -> Result<Option<&'a str>, Invalid> {
+    pub(crate) fn nonempty(&mut self, key: &'static str) -> Result<Option<&'a str>, Invalid> {
         Ok(self.text(key)?.filter(|text| !text.is_empty()))
     }
 
-    pub fn required(&mut self, key: &'static str) -> Result<&'a str, Invalid> {
+    pub(crate) fn required(&mut self, key: &'static str) -> Result<&'a str, Invalid> {
         self.nonempty(key)?.ok_or_else(|| self.node.invalid(format!("`{key}` is missing")))
     }
 
-    pub fn flag(&mut self, key: &'static str) -> Result<Option<bool>, Invalid> {
+    pub(crate) fn flag(&mut self, key: &'static str) -> Result<Option<bool>, Invalid> {
         self.parsed(key, "true or false", |text| match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "y" => Some(true),
             "false" | "no" | "off" | "n" => Some(false),
@@ -67,19 +67,19 @@ impl<'a> Fields<'a> {
     }
 
     /// A count. As in Prometheus, zero counts as absent.
-    pub fn count(&mut self, key: &'static str) -> Result<Option<usize>, Invalid> {
+    pub(crate) fn count(&mut self, key: &'static str) -> Result<Option<usize>, Invalid> {
         let count = self.parsed(key, "a whole number", |text| text.replace('_', "").parse().ok())?;
         Ok(count.filter(|count| *count > 0))
     }
 
     /// A duration. As in Prometheus, zero counts as absent.
-    pub fn duration(&mut self, key: &'static str) -> Result<Option<Duration>, Invalid> {
+    pub(crate) fn duration(&mut self, key: &'static str) -> Result<Option<Duration>, Invalid> {
         let duration = self.parsed(key, "a duration such as 15s or 1m30s", duration)?;
         Ok(duration.filter(|duration| !duration.is_zero()))
     }
 
     /// A size in Prometheus' units, where both `MB` and `MiB` are powers of 1024.
-    pub fn size(&mut self, key: &'static str) -> Result<Option<u64>, Invalid> {
+    pub(crate) fn size(&mut self, key: &'static str) -> Result<Option<u64>, Invalid> {
         let size = self.parsed(key, "a size such as 100MB", |text| {
             let digits = text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len());
             let (number, unit) = (text[..digits].parse::<f64>().ok()?, text[digits..].replace("iB", "B"));
@@ -90,20 +90,20 @@ impl<'a> Fields<'a> {
         Ok(size.filter(|size| *size > 0))
     }
 
-    pub fn list(&mut self, key: &'static str) -> Result<&'a [Node], Invalid> {
+    pub(crate) fn list(&mut self, key: &'static str) -> Result<&'a [Node], Invalid> {
         self.get(key).map_or(Ok(&[]), |node| list(node, key))
     }
 
-    pub fn texts(&mut self, key: &'static str) -> Result<Vec<&'a str>, Invalid> {
+    pub(crate) fn texts(&mut self, key: &'static str) -> Result<Vec<&'a str>, Invalid> {
         self.list(key)?.iter().map(|node| text(node, key)).collect()
     }
 
-    pub fn table(&mut self, key: &'static str) -> Result<Option<Fields<'a>>, Invalid> {
+    pub(crate) fn table(&mut self, key: &'static str) -> Result<Option<Fields<'a>>, Invalid> {
         self.get(key).map(|node| Fields::of(node, &format!("`{key}`"))).transpose()
     }
 
     /// A table whose keys the user chooses.
-    pub fn pairs(&mut self, key: &'static str) -> Result<&'a [(String, Node)], Invalid> {
+    pub(crate) fn pairs(&mut self, key: &'static str) -> Result<&'a [(String, Node)], Invalid> {
         Ok(self.table(key)?.map_or(&[], |table| table.pairs))
     }
 
@@ -117,7 +117,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Fails on the first key that was not read.
-    pub fn finish(self) -> Result<(), Invalid> {
+    pub(crate) fn finish(self) -> Result<(), Invalid> {
         self.unread().next().map_or(Ok(()), |(key, node)| Err(self.unsupported(key, node)))
     }
 

@@ -95,7 +95,7 @@ impl Default for Defaults {
 
 impl Defaults {
     /// These settings, except for those that `fields` sets.
-    pub fn overridden(&self, fields: &mut Fields) -> Result<Defaults, Invalid> {
+    pub(crate) fn overridden(&self, fields: &mut Fields) -> Result<Defaults, Invalid> {
         let interval = fields.duration("scrape_interval")?.unwrap_or(self.interval);
         let timeout = fields.duration("scrape_timeout")?.unwrap_or(self.timeout.min(interval));
         check_timing(interval, timeout).map_err(|message| fields.node.invalid(message))?;
@@ -129,7 +129,7 @@ impl Defaults {
     }
 
     /// The `Accept` header. Only version 1.0.0 of each format has quoted names.
-    pub fn accept(&self) -> String {
+    pub(crate) fn accept(&self) -> String {
         let escaping = self.escaping.unwrap_or(if self.limits.needs_legacy_names {
             "underscores"
         } else {
@@ -146,7 +146,7 @@ impl Defaults {
 
 impl Job {
     /// Reads a job whose relative paths start at `dir`.
-    pub fn read(node: &Node, dir: &Path, defaults: &Defaults) -> Result<Job, Invalid> {
+    pub(crate) fn read(node: &Node, dir: &Path, defaults: &Defaults) -> Result<Job, Invalid> {
         let mut fields = Fields::of(node, "a job")?;
         let name = fields.required("job_name")?.to_owned();
         if name == RESERVED_JOB {

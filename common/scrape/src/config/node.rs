@@ -45,7 +45,7 @@ pub(crate) struct Invalid {
 
 impl Invalid {
     /// `file:line`.
-    pub fn place(&self, file: &str) -> String {
+    pub(crate) fn place(&self, file: &str) -> String {
         if self.line == 0 { file.to_owned() } else { format!("{file}:{}", self.line) }
     }
 }

@@ -33,28 +33,28 @@ pub(crate) struct SeriesCache {
 }
 
 impl Lines {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
     #[inline]
-    pub fn get(&self, at: usize) -> Option<(&str, u32)> {
+    pub(crate) fn get(&self, at: usize) -> Option<(&str, u32)> {
         let (end, slot) = *self.entries.get(at)?;
         let start = at.checked_sub(1).map_or(0, |before| self.entries[before].0);
         Some((self.text.get(start..end)?, slot))
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (&str, u32)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, u32)> {
         (0..self.len()).filter_map(|at| self.get(at))
     }
 
-    pub fn push(&mut self, text: &str, slot: u32) {
+    pub(crate) fn push(&mut self, text: &str, slot: u32) {
         self.text.push_str(text);
         self.entries.push((self.text.len(), slot));
     }
 
     /// The first `count` lines.
-    pub fn prefix(&self, count: usize) -> Lines {
+    pub(crate) fn prefix(&self, count: usize) -> Lines {
         let entries = self.entries[..count].to_vec();
         Lines { text: self.text[..entries.last().map_or(0, |(end, _)| *end)].to_owned(), entries }
     }
@@ -62,11 +62,11 @@ impl Lines {
 
 impl SeriesCache {
     /// A cache whose list always starts with `reserved`. Scraped samples of those series are ignored.
-    pub fn new(reserved: SeriesList) -> SeriesCache {
+    pub(crate) fn new(reserved: SeriesList) -> SeriesCache {
         SeriesCache { reserved: reserved.len(), series: reserved, ..SeriesCache::default() }
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.lines.len() == 0
     }
 

@@ -97,7 +97,7 @@ impl Labeller<'_> {
 }
 
 impl Interner {
-    pub fn get(&mut self, text: &str) -> Arc<str> {
+    pub(crate) fn get(&mut self, text: &str) -> Arc<str> {
         self.0.get(text).cloned().unwrap_or_else(|| {
             let shared = Arc::<str>::from(text);
             self.0.insert(shared.clone());
@@ -106,7 +106,7 @@ impl Interner {
     }
 
     /// The series with these labels, without the internal ones.
-    pub fn series(&mut self, mut labels: LabelMap) -> Result<SeriesSpec, LabelError> {
+    pub(crate) fn series(&mut self, mut labels: LabelMap) -> Result<SeriesSpec, LabelError> {
         let name = labels.remove(NAME).unwrap_or_default();
         check_metric_name(&name)?;
         let public = labels.into_iter().filter(|(name, _)| !name.starts_with("__"));

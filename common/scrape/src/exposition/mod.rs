@@ -81,17 +81,17 @@ pub fn parse(body: &[u8], format: Format) -> Result<Vec<(String, f64)>, String> 
 
 impl Body {
     /// The number of sample lines.
-    pub fn scraped(&self) -> usize {
+    pub(crate) fn scraped(&self) -> usize {
         self.values.len()
     }
 
     /// Whether its series differ from those of the previous scrape.
-    pub fn is_changed(&self) -> bool {
+    pub(crate) fn is_changed(&self) -> bool {
         self.lines.is_some()
     }
 
     /// Updates the cache that the body was parsed with. Returns one value per series, and the number of new series.
-    pub fn apply(
+    pub(crate) fn apply(
         &mut self,
         cache: &mut SeriesCache,
         labeller: &Labeller,
@@ -102,7 +102,7 @@ impl Body {
 }
 
 impl<'a> Parser<'a> {
-    pub fn new(
+    pub(crate) fn new(
         cache: &'a SeriesCache,
         labeller: Labeller<'a>,
         (format, limit): (Format, SampleLimit),
@@ -122,13 +122,13 @@ impl<'a> Parser<'a> {
     }
 
     /// Also collects `HELP`, `TYPE` and `UNIT`.
-    pub fn with_metadata(mut self, is_wanted: bool) -> Parser<'a> {
+    pub(crate) fn with_metadata(mut self, is_wanted: bool) -> Parser<'a> {
         self.body.families = is_wanted.then(Families::new);
         self
     }
 
     /// Parses the next part of the body.
-    pub fn feed(&mut self, chunk: &[u8]) -> Result<(), ScrapeError> {
+    pub(crate) fn feed(&mut self, chunk: &[u8]) -> Result<(), ScrapeError> {
         let mut start = 0;
         for end in memchr::memchr_iter(b'\n', chunk) {
             if self.partial.is_empty() {
@@ -148,7 +148,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Ends the body.
-    pub fn finish(mut self) -> Result<Body, ScrapeError> {
+    pub(crate) fn finish(mut self) -> Result<Body, ScrapeError> {
         let last = std::mem::take(&mut self.partial);
         if self.format == Format::Textfile && !last.trim_ascii().is_empty() {
             return Err(ScrapeError::syntax(self.line_number + 1, "missing newline at the end", &last));

@@ -68,7 +68,7 @@ pub(crate) fn set(labels: &mut LabelMap, name: &str, value: String) {
 }
 
 impl Rule {
-    pub fn read(node: &Node) -> Result<Rule, Invalid> {
+    pub(crate) fn read(node: &Node) -> Result<Rule, Invalid> {
         let mut fields = Fields::of(node, "a relabelling rule")?;
         let expected = format!("one of {}", ACTIONS.map(|(name, _)| name).join(", "));
         let action = fields.parsed("action", &expected, |text| {

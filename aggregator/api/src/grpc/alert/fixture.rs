@@ -34,7 +34,7 @@ annotations = { summary = "{{ $labels.node }} is gone" }
 "#;
 
 /// The services under test.
-pub struct Fixture {
+pub(crate) struct Fixture {
     pub board: AlertView,
     pub rules: RuleHandler,
     pub archive: Explainer,
@@ -44,7 +44,7 @@ pub struct Fixture {
 
 impl Fixture {
     /// Starts an engine that evaluates these health snapshots.
-    pub async fn start(snapshots: watch::Receiver<Arc<Snapshot>>) -> Fixture {
+    pub(crate) async fn start(snapshots: watch::Receiver<Arc<Snapshot>>) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
         let registry = Registry::open(&dir.path().join("registry.db"), "quorate").await.unwrap();
         let groups = parse(Path::new("/etc/own.toml"), RULES, &Config::default()).unwrap();

@@ -16,7 +16,7 @@ use tonic::Status;
 
 /// What the remote store contributes to a query.
 #[derive(Default)]
-pub struct Answer {
+pub(crate) struct Answer {
     /// The whole result, including local samples; `None` if the local store alone answers.
     pub series: Option<SeriesPoints>,
     /// Why a part of the range is missing.
@@ -24,7 +24,7 @@ pub struct Answer {
 }
 
 /// Runs on the PromQL engine's threads and within its limits, because it holds all series at once.
-pub async fn read(
+pub(crate) async fn read(
     engine: Option<&Prometheus>,
     question: &Question,
     (store, members): (&dyn Select, &[Member]),
@@ -48,7 +48,7 @@ pub async fn read(
 }
 
 /// The labels of a series, metric name first.
-pub fn labels(labels: &LabelSet) -> Vec<v1::Label> {
+pub(crate) fn labels(labels: &LabelSet) -> Vec<v1::Label> {
     let mut pairs: Vec<_> = labels.iter().collect();
     pairs.sort_by_key(|(name, _)| *name != NAME);
     crate::grpc::query::labels(pairs)

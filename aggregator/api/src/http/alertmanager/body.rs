@@ -13,7 +13,7 @@ use std::marker::PhantomData;
 const NEVER: &str = "0001-01-01T00:00:00";
 
 /// Parses a body; `what` names it in errors.
-pub fn read<T: DeserializeOwned>(
+pub(crate) fn read<T: DeserializeOwned>(
     what: &str,
     headers: &HeaderMap,
     body: &[u8],
@@ -30,14 +30,14 @@ pub fn read<T: DeserializeOwned>(
 }
 
 /// The error for JSON that does not match the schema.
-pub fn unparsable(what: &str, error: &serde_json::Error) -> AlertmanagerError {
+pub(crate) fn unparsable(what: &str, error: &serde_json::Error) -> AlertmanagerError {
     let text = format!("parsing {what} body from \"\" failed, because {:.400}", error.to_string());
     AlertmanagerError::unread(StatusCode::BAD_REQUEST, text)
 }
 
 /// A list that fails to deserialize as soon as it exceeds `MAX` items.
 #[derive(Debug)]
-pub struct BoundedList<T, const MAX: usize>(pub Vec<T>);
+pub(crate) struct BoundedList<T, const MAX: usize>(pub Vec<T>);
 
 impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for BoundedList<T, MAX> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
@@ -68,7 +68,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for BoundedListVis
 
 /// Labels or annotations. Pairs with an empty or null value are dropped.
 #[derive(Debug, Default)]
-pub struct Pairs(pub Vec<(String, String)>);
+pub(crate) struct Pairs(pub Vec<(String, String)>);
 
 impl<'de> Deserialize<'de> for Pairs {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
@@ -96,7 +96,7 @@ impl<'de> Visitor<'de> for PairsVisitor {
 
 /// An optional timestamp; Go's zero time becomes `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OptionalTime(pub Option<WallTime>);
+pub(crate) struct OptionalTime(pub Option<WallTime>);
 
 impl<'de> Deserialize<'de> for OptionalTime {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {

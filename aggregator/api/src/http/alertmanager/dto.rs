@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Placeholder receiver for unrouted alerts, because Alertmanager gives every alert a receiver.
-pub const NOBODY: &str = "nobody";
+pub(crate) const NOBODY: &str = "nobody";
 
 /// Alerts, routing and mutes at one point in time.
-pub struct AlertmanagerView {
+pub(crate) struct AlertmanagerView {
     shown: Arc<AlertSnapshot>,
     terms: Arc<RoutingConfig>,
     quiet: MuteInputs,
@@ -28,7 +28,7 @@ pub struct AlertmanagerView {
 
 /// What suppresses an alert's notifications.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Status {
+pub(crate) struct Status {
     /// Ids of silences, including those that stand for acknowledgements and maintenance.
     pub silenced_by: Vec<String>,
     /// Ids of inhibiting alerts.
@@ -37,7 +37,7 @@ pub struct Status {
 
 impl AlertmanagerView {
     /// Captures the current state.
-    pub fn of(api: &Alertmanager) -> AlertmanagerView {
+    pub(crate) fn of(api: &Alertmanager) -> AlertmanagerView {
         let snapshot = api.snapshots.borrow().clone();
         let nodes = snapshot.nodes.iter().filter(|node| node.member.maintenance.is_some());
         let nodes: BTreeSet<Arc<str>> = nodes.map(|node| node.member.name.as_str().into()).collect();
@@ -52,23 +52,23 @@ impl AlertmanagerView {
     }
 
     /// Firing and acknowledged alerts.
-    pub fn firing(&self) -> impl Iterator<Item = &Alert> + Clone {
+    pub(crate) fn firing(&self) -> impl Iterator<Item = &Alert> + Clone {
         let all = self.shown.alerts.iter().map(|alert| &**alert);
         all.filter(|alert| matches!(alert.state, AlertState::Firing | AlertState::Acknowledged))
     }
 
     /// The mutes in effect.
-    pub fn mutes(&self) -> Mutes<'_> {
+    pub(crate) fn mutes(&self) -> Mutes<'_> {
         Mutes::new(&self.terms, &self.quiet, self.firing(), self.now)
     }
 
     /// The routes of an alert.
-    pub fn routes(&self, alert: &Alert) -> Vec<&Route> {
+    pub(crate) fn routes(&self, alert: &Alert) -> Vec<&Route> {
         self.terms.routes(alert)
     }
 
     /// Determines what suppresses an alert.
-    pub fn status(&self, alert: &Alert, mutes: &Mutes<'_>) -> Status {
+    pub(crate) fn status(&self, alert: &Alert, mutes: &Mutes<'_>) -> Status {
         let silences = self.quiet.silences.iter().filter(|one| one.is_active(self.now) && one.matches(alert));
         let mut status = Status {
             silenced_by: silences.map(|one| one.id.to_string()).collect(),
@@ -86,7 +86,7 @@ impl AlertmanagerView {
     }
 
     /// Renders an alert in Alertmanager's format.
-    pub fn alert(&self, alert: &Alert, status: &Status) -> Value {
+    pub(crate) fn alert(&self, alert: &Alert, status: &Status) -> Value {
         let annotations = alert.annotations.iter().filter(|(name, _)| **name != *SOURCE);
         let annotations = annotations.map(|(name, text)| (name.to_string(), Value::from(&**text)));
         let ack = alert.ack.iter().flat_map(acknowledged);
@@ -113,18 +113,18 @@ impl AlertmanagerView {
 
 impl Status {
     /// Whether the alert is neither silenced nor inhibited.
-    pub fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.silenced_by.is_empty() && self.inhibited_by.is_empty()
     }
 }
 
 /// Labels as JSON.
-pub fn object(labels: &LabelSet) -> Map<String, Value> {
+pub(crate) fn object(labels: &LabelSet) -> Map<String, Value> {
     labels.iter().map(|(name, value)| (name.to_owned(), value.into())).collect()
 }
 
 /// The initial receivers of these routes, before any escalation.
-pub fn receivers(routes: &[&Route]) -> BTreeSet<Arc<str>> {
+pub(crate) fn receivers(routes: &[&Route]) -> BTreeSet<Arc<str>> {
     let mut names: BTreeSet<Arc<str>> = routes.iter().flat_map(|route| &route.receivers).cloned().collect();
     if names.is_empty() {
         names.insert(NOBODY.into());

@@ -9,7 +9,7 @@ use regex::Regex;
 const FILTERS_MAX: usize = 32;
 
 /// Parses the `filter` parameters.
-pub fn filters(parameters: &Parameters) -> Result<Vec<Matcher>, AlertmanagerError> {
+pub(crate) fn filters(parameters: &Parameters) -> Result<Vec<Matcher>, AlertmanagerError> {
     let texts: Vec<&str> = parameters.all("filter").collect();
     if texts.len() > FILTERS_MAX {
         return Err(AlertmanagerError::bad(format!("{} filters, limit {FILTERS_MAX}", texts.len())));
@@ -18,7 +18,7 @@ pub fn filters(parameters: &Parameters) -> Result<Vec<Matcher>, AlertmanagerErro
 }
 
 /// Parses the `receiver` parameter as an anchored regular expression.
-pub fn receiver(parameters: &Parameters) -> Result<Option<Regex>, AlertmanagerError> {
+pub(crate) fn receiver(parameters: &Parameters) -> Result<Option<Regex>, AlertmanagerError> {
     let compile = |pattern: &str| {
         matcher::compile(pattern).map_err(|_| {
             AlertmanagerError::bad(format!("failed to parse receiver param: {}", no_pattern(pattern)))
@@ -28,7 +28,7 @@ pub fn receiver(parameters: &Parameters) -> Result<Option<Regex>, AlertmanagerEr
 }
 
 /// Parses a boolean parameter that defaults to true.
-pub fn is_wanted(parameters: &Parameters, name: &str) -> Result<bool, AlertmanagerError> {
+pub(crate) fn is_wanted(parameters: &Parameters, name: &str) -> Result<bool, AlertmanagerError> {
     match parameters.all(name).next() {
         None | Some("true") => Ok(true),
         Some("false") => Ok(false),
@@ -46,7 +46,7 @@ fn matcher(text: &str) -> Result<Matcher, String> {
 }
 
 /// The error message for an invalid regular expression.
-pub fn no_pattern(pattern: &str) -> String {
+pub(crate) fn no_pattern(pattern: &str) -> String {
     format!("error parsing regexp: `{}` is invalid or too large", short(pattern))
 }
 

@@ -49,7 +49,7 @@ impl ListFilter {
 }
 
 /// `GET /api/v2/alerts`.
-pub async fn alerts(
+pub(crate) async fn alerts(
     State(api): State<Alertmanager>,
     parameters: Parameters,
 ) -> Result<Json<Vec<Value>>, AlertmanagerError> {
@@ -67,7 +67,7 @@ pub async fn alerts(
 }
 
 /// `GET /api/v2/alerts/groups`.
-pub async fn groups(
+pub(crate) async fn groups(
     State(api): State<Alertmanager>,
     parameters: Parameters,
 ) -> Result<Json<Vec<Value>>, AlertmanagerError> {

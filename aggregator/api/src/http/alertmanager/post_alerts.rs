@@ -44,7 +44,7 @@ struct Posted {
 type Span = (Option<WallTime>, Option<WallTime>);
 
 /// `POST /api/v2/alerts`.
-pub async fn take(
+pub(crate) async fn take(
     State(api): State<Alertmanager>,
     headers: HeaderMap,
     body: Bytes,

@@ -14,7 +14,7 @@ const SHORT: u16 = 612;
 
 /// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AlertmanagerError {
+pub(crate) struct AlertmanagerError {
     /// The HTTP status.
     pub status: StatusCode,
     /// Error code; set only if the body is unparsable or violates the schema.
@@ -25,22 +25,22 @@ pub struct AlertmanagerError {
 
 impl AlertmanagerError {
     /// The request is well-formed but invalid.
-    pub fn bad(text: impl Into<String>) -> AlertmanagerError {
+    pub(crate) fn bad(text: impl Into<String>) -> AlertmanagerError {
         AlertmanagerError::new(StatusCode::BAD_REQUEST, text)
     }
 
     /// An error with the given status.
-    pub fn new(status: StatusCode, text: impl Into<String>) -> AlertmanagerError {
+    pub(crate) fn new(status: StatusCode, text: impl Into<String>) -> AlertmanagerError {
         AlertmanagerError { status, number: None, text: text.into() }
     }
 
     /// The body cannot be parsed.
-    pub fn unread(status: StatusCode, text: impl Into<String>) -> AlertmanagerError {
+    pub(crate) fn unread(status: StatusCode, text: impl Into<String>) -> AlertmanagerError {
         AlertmanagerError { status, number: Some(status.as_u16()), text: text.into() }
     }
 
     /// A required field is missing.
-    pub fn missing(field: &str) -> AlertmanagerError {
+    pub(crate) fn missing(field: &str) -> AlertmanagerError {
         AlertmanagerError {
             number: Some(REQUIRED),
             ..AlertmanagerError::schema(format!("{field} in body is required"))
@@ -48,7 +48,7 @@ impl AlertmanagerError {
     }
 
     /// A required list is empty.
-    pub fn empty(field: &str) -> AlertmanagerError {
+    pub(crate) fn empty(field: &str) -> AlertmanagerError {
         AlertmanagerError {
             number: Some(SHORT),
             ..AlertmanagerError::schema(format!("{field} in body should have at least 1 items"))
@@ -61,7 +61,7 @@ impl AlertmanagerError {
 }
 
 /// Truncates client input for use in an error message.
-pub fn short(text: &str) -> String {
+pub(crate) fn short(text: &str) -> String {
     text.chars().take(TOLD_CHARS_MAX).collect()
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// Renders the configuration as JSON, which is valid YAML.
-pub fn config(terms: &RoutingConfig) -> String {
+pub(crate) fn config(terms: &RoutingConfig) -> String {
     let mut names: BTreeSet<String> = terms.all().iter().flat_map(|route| receivers(terms, route)).collect();
     names.extend(terms.people().map(ToString::to_string).chain([NOBODY.to_owned()]));
     let all = json!({

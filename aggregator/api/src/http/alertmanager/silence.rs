@@ -27,7 +27,7 @@ const UNKNOWN: &str = "silence not found";
 /// A posted silence.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Posted {
+pub(crate) struct Posted {
     id: Option<String>,
     matchers: Option<BoundedList<PostedMatcher, MATCHERS_MAX>>,
     starts_at: Option<OptionalTime>,
@@ -48,7 +48,7 @@ struct PostedMatcher {
 }
 
 /// `GET /api/v2/silences`: active silences by end time, then pending ones, then expired ones.
-pub async fn list(
+pub(crate) async fn list(
     State(api): State<Alertmanager>,
     parameters: Parameters,
 ) -> Result<Json<Vec<Value>>, AlertmanagerError> {
@@ -65,7 +65,7 @@ pub async fn list(
 }
 
 /// `GET /api/v2/silence/{id}`.
-pub async fn get(
+pub(crate) async fn get(
     State(api): State<Alertmanager>,
     Path(id): Path<String>,
 ) -> Result<Json<Value>, AlertmanagerError> {
@@ -74,7 +74,7 @@ pub async fn get(
 }
 
 /// `POST /api/v2/silences`: creates or updates a silence.
-pub async fn keep(
+pub(crate) async fn keep(
     State(api): State<Alertmanager>,
     Extension(caller): Extension<Principal>,
     headers: HeaderMap,
@@ -97,7 +97,7 @@ pub async fn keep(
 }
 
 /// `DELETE /api/v2/silence/{id}`. Does nothing if the silence has already expired.
-pub async fn end(
+pub(crate) async fn end(
     State(api): State<Alertmanager>,
     Extension(caller): Extension<Principal>,
     Path(id): Path<String>,

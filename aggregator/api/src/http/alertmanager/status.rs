@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const SPOKEN_VERSION: &str = "0.25.0";
 
 /// `GET /api/v2/status`.
-pub async fn status(State(api): State<Alertmanager>) -> Json<Value> {
+pub(crate) async fn status(State(api): State<Alertmanager>) -> Json<Value> {
     let terms = api.pages.notify.settings().borrow().terms.clone();
     Json(json!({
         // A single aggregator has no peers.
@@ -30,7 +30,7 @@ pub async fn status(State(api): State<Alertmanager>) -> Json<Value> {
 }
 
 /// `GET /api/v2/receivers`.
-pub async fn receivers(State(api): State<Alertmanager>) -> Json<Vec<Value>> {
+pub(crate) async fn receivers(State(api): State<Alertmanager>) -> Json<Vec<Value>> {
     let terms = api.pages.notify.settings().borrow().terms.clone();
     let names = terms.people().map(|name| &**name);
     Json(names.chain([NOBODY]).map(|name| json!({"name": name})).collect())

@@ -12,11 +12,11 @@ pub(super) struct LokiError {
 }
 
 impl LokiError {
-    pub fn new(status: StatusCode, text: impl Into<String>) -> LokiError {
+    pub(crate) fn new(status: StatusCode, text: impl Into<String>) -> LokiError {
         LokiError { status, text: text.into() }
     }
 
-    pub fn bad(text: impl Into<String>) -> LokiError {
+    pub(crate) fn bad(text: impl Into<String>) -> LokiError {
         LokiError::new(StatusCode::BAD_REQUEST, text)
     }
 }

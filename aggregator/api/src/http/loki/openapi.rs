@@ -33,7 +33,7 @@ const QUERIES: [(&str, &str, &str); 13] = [
 ];
 
 /// Returns the path entries.
-pub fn paths() -> Map<String, Value> {
+pub(crate) fn paths() -> Map<String, Value> {
     let mut paths = Map::new();
     for (path, summary, names) in QUERIES {
         let get = operation(summary, "200", parameters(path, names));

@@ -34,15 +34,15 @@ impl FromRequest<Logs> for Params {
 
 impl Params {
     /// The text of `query`, which is empty if it is absent.
-    pub fn query(&self) -> String {
+    pub(crate) fn query(&self) -> String {
         self.all.get("query").unwrap_or_default().to_owned()
     }
 
-    pub fn time_ns(&self, name: &str) -> Result<Option<i64>, LokiError> {
+    pub(crate) fn time_ns(&self, name: &str) -> Result<Option<i64>, LokiError> {
         self.parsed(name, parse_time_ns, "Unix nanoseconds, Unix seconds or an RFC 3339 time")
     }
 
-    pub fn duration_ns(&self, name: &str) -> Result<Option<i64>, LokiError> {
+    pub(crate) fn duration_ns(&self, name: &str) -> Result<Option<i64>, LokiError> {
         let parse = |text: &str| match text.parse::<f64>() {
             Ok(seconds) => seconds_ns(seconds),
             Err(_) => parse_duration_ns(text),
@@ -51,12 +51,12 @@ impl Params {
     }
 
     /// A positive number.
-    pub fn limit(&self, name: &str, default: usize) -> Result<usize, LokiError> {
+    pub(crate) fn limit(&self, name: &str, default: usize) -> Result<usize, LokiError> {
         let parse = |text: &str| text.parse::<u32>().ok().filter(|limit| *limit > 0);
         Ok(self.parsed(name, parse, "a positive integer")?.map_or(default, |limit| limit as usize))
     }
 
-    pub fn direction(&self) -> Result<Direction, LokiError> {
+    pub(crate) fn direction(&self) -> Result<Direction, LokiError> {
         let parse = |text: &str| match text.to_ascii_lowercase().as_str() {
             "forward" => Some(Direction::Forward),
             "backward" => Some(Direction::Backward),
@@ -66,7 +66,7 @@ impl Params {
     }
 
     /// The range from `start`, `end` and `since`, which defaults to `since_ns`.
-    pub fn range(&self, since_ns: i64) -> Result<Range<i64>, LokiError> {
+    pub(crate) fn range(&self, since_ns: i64) -> Result<Range<i64>, LokiError> {
         let end_ns = self.time_ns("end")?.unwrap_or(self.now_ns);
         let since_ns = self.duration_ns("since")?.unwrap_or(since_ns);
         let start_ns = self.time_ns("start")?.unwrap_or(end_ns.min(self.now_ns).saturating_sub(since_ns));
@@ -77,7 +77,7 @@ impl Params {
     }
 
     /// The steps from the start to the end of a range.
-    pub fn grid(&self, range: &Range<i64>) -> Result<Grid, LokiError> {
+    pub(crate) fn grid(&self, range: &Range<i64>) -> Result<Grid, LokiError> {
         let default_s = (range.end.saturating_sub(range.start) / SECOND_NS / STEPS_DEFAULT).max(1);
         let step_ms = self.duration_ns("step")?.map_or(default_s * 1000, |ns| ns / MILLI_NS);
         let grid = Grid::query(range.start.div_euclid(MILLI_NS), range.end.div_euclid(MILLI_NS), step_ms);
@@ -85,7 +85,7 @@ impl Params {
     }
 
     /// Parses a parameter if it is present. The error says what was `expected`.
-    pub fn parsed<T>(
+    pub(crate) fn parsed<T>(
         &self,
         name: &str,
         parse: impl FnOnce(&str) -> Option<T>,

@@ -71,19 +71,19 @@ struct Categories<'a> {
 }
 
 impl Layout {
-    pub fn requested(headers: &HeaderMap) -> Layout {
+    pub(crate) fn requested(headers: &HeaderMap) -> Layout {
         let values = headers.get_all("x-loki-response-encoding-flags").iter();
         let mut flags = values.flat_map(|value| value.to_str().unwrap_or_default().split(','));
         if flags.any(|flag| flag.trim() == CATEGORIZE) { Layout::Categorized } else { Layout::Merged }
     }
 
     /// The value of `encodingFlags`.
-    pub fn flags(self) -> Option<[&'static str; 1]> {
+    pub(crate) fn flags(self) -> Option<[&'static str; 1]> {
         (self == Layout::Categorized).then_some([CATEGORIZE])
     }
 
     /// Groups lines by their labels, and keeps their order within each group.
-    pub fn streams(self, lines: &[Line]) -> Vec<Stream<'_>> {
+    pub(crate) fn streams(self, lines: &[Line]) -> Vec<Stream<'_>> {
         let mut streams: BTreeMap<Vec<(&str, &str)>, Vec<Entry<'_>>> = BTreeMap::new();
         for line in lines {
             let fields = line.parsed.iter().chain(&line.metadata).filter(|_| self == Layout::Merged);
@@ -133,12 +133,12 @@ pub(super) fn stats(scan: &ScanStats, entries: usize, elapsed: Duration) -> Valu
 }
 
 impl JsonBody {
-    pub fn of(value: &impl Serialize) -> Result<JsonBody, Error> {
+    pub(crate) fn of(value: &impl Serialize) -> Result<JsonBody, Error> {
         serde_json::to_vec(value).map(JsonBody).map_err(unserializable)
     }
 
     /// A successful response without warnings.
-    pub fn success(data: impl Serialize) -> Result<JsonBody, Error> {
+    pub(crate) fn success(data: impl Serialize) -> Result<JsonBody, Error> {
         JsonBody::of(&Envelope { warnings: &[], data })
     }
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const MONTH_NS: i64 = 30 * 86_400 * 1_000_000_000;
 
 /// Collects the aggregator's metric families.
-pub fn families(metrics: &Metrics, known: &[KnownNode]) -> Vec<Family> {
+pub(crate) fn families(metrics: &Metrics, known: &[KnownNode]) -> Vec<Family> {
     let mut families = process(&metrics.own);
     families.push(tokens(&metrics.roster.borrow()));
     families.extend(queues(&metrics.own));

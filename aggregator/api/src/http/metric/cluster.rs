@@ -11,7 +11,7 @@ use quorate_common::model::node::Health;
 const LABELS: [&str; 8] = ["cluster", "node", "check", "members", "peer", "probed_by", "state", "status"];
 
 /// Collects the cluster metric families.
-pub fn families(snapshot: &Snapshot) -> Vec<Family> {
+pub(crate) fn families(snapshot: &Snapshot) -> Vec<Family> {
     let mut families: Vec<Family> =
         NUMBERS.iter().map(|(def, value)| number(snapshot, def, *value)).collect();
     let (mut health, mut quorum) =

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 /// How a name such as `http.status_code` is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Escaping {
+pub(crate) enum Escaping {
     /// `"http.status_code"`, in quotes.
     AllowUtf8,
     /// `http_status_code`
@@ -19,13 +19,13 @@ pub enum Escaping {
 
 impl Escaping {
     /// The scheme that the `escaping` parameter of a media type names.
-    pub fn of(parameter: &str) -> Option<Escaping> {
+    pub(crate) fn of(parameter: &str) -> Option<Escaping> {
         let all = [Escaping::AllowUtf8, Escaping::Underscores, Escaping::Dots, Escaping::Values];
         all.into_iter().find(|scheme| scheme.as_str() == parameter)
     }
 
     /// Its name in a media type.
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Escaping::AllowUtf8 => "allow-utf-8",
             Escaping::Underscores => "underscores",
@@ -36,7 +36,7 @@ impl Escaping {
 
     /// Escapes distinct names so that they stay distinct: one that would collide with another uses `Values`. A
     /// duplicate label name would fail the whole scrape.
-    pub fn names<'a>(
+    pub(crate) fn names<'a>(
         self,
         names: impl Iterator<Item = &'a str> + Clone,
         is_metric: bool,
@@ -75,7 +75,7 @@ impl Escaping {
 }
 
 /// Whether a name needs neither quotes nor escaping.
-pub fn is_legacy(name: &str, is_metric: bool) -> bool {
+pub(crate) fn is_legacy(name: &str, is_metric: bool) -> bool {
     if is_metric { is_legacy_metric_name(name) } else { is_legacy_name(name) }
 }
 

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 /// A metric with its metadata and samples.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Family {
+pub(crate) struct Family {
     /// Its name, `_total` included.
     pub name: Cow<'static, str>,
     /// Help text; may be empty.
@@ -20,7 +20,7 @@ pub struct Family {
 
 /// One sample.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Point {
+pub(crate) struct Point {
     /// Labels, without the metric name.
     pub labels: Vec<(Cow<'static, str>, String)>,
     /// The value.
@@ -31,29 +31,29 @@ pub struct Point {
 
 impl Family {
     /// An empty family for a catalog metric.
-    pub fn of(def: &'static MetricDef) -> Family {
+    pub(crate) fn of(def: &'static MetricDef) -> Family {
         Family { name: def.name.into(), help: def.help, kind: Some(def.kind), points: Vec::new() }
     }
 
     /// A family for a catalog metric, with one unlabelled sample.
-    pub fn single(def: &'static MetricDef, value: f64) -> Family {
+    pub(crate) fn single(def: &'static MetricDef, value: f64) -> Family {
         Family::of(def).with(&[], value)
     }
 
     /// Returns the family with a sample added.
-    pub fn with(mut self, labels: &[(&'static str, &str)], value: f64) -> Family {
+    pub(crate) fn with(mut self, labels: &[(&'static str, &str)], value: f64) -> Family {
         self.push(labels, value);
         self
     }
 
     /// Adds a sample.
-    pub fn push(&mut self, labels: &[(&'static str, &str)], value: f64) {
+    pub(crate) fn push(&mut self, labels: &[(&'static str, &str)], value: f64) {
         let labels = labels.iter().map(|(name, value)| (Cow::Borrowed(*name), (*value).to_owned())).collect();
         self.points.push(Point { labels, value, at: None });
     }
 }
 
 /// Converts a boolean to 1 or 0.
-pub fn yes(is: bool) -> f64 {
+pub(crate) fn yes(is: bool) -> f64 {
     f64::from(u8::from(is))
 }

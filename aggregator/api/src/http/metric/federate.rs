@@ -16,7 +16,7 @@ const SELECTORS_MAX: usize = 64;
 const SERIES_MAX: usize = 500_000;
 
 /// Parses the `match[]` parameters, of which at least one is required.
-pub fn selectors(query: &str) -> Result<Vec<Selector>, Failure> {
+pub(crate) fn selectors(query: &str) -> Result<Vec<Selector>, Failure> {
     let pairs: Vec<(String, String)> = axum::extract::Query::try_from_uri(&uri(query)?)
         .map(|axum::extract::Query(pairs)| pairs)
         .map_err(|error| Failure::bad(format!("query: {error}")))?;
@@ -42,7 +42,7 @@ fn uri(query: &str) -> Result<axum::http::Uri, Failure> {
 }
 
 /// Returns one family per metric name, sorted and with series deduplicated.
-pub fn families(metrics: &Metrics, selectors: &[Selector]) -> Result<Vec<Family>, Failure> {
+pub(crate) fn families(metrics: &Metrics, selectors: &[Selector]) -> Result<Vec<Family>, Failure> {
     let members: Vec<Member> =
         metrics.snapshots.borrow().nodes.iter().map(|node| node.member.clone()).collect();
     let now = metrics.clock.now().wall;

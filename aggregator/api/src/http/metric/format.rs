@@ -8,7 +8,7 @@ use std::fmt::Write;
 
 /// An exposition format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub(crate) enum Format {
     /// Prometheus text format.
     Prometheus,
     /// OpenMetrics text format.
@@ -17,7 +17,7 @@ pub enum Format {
 
 impl Format {
     /// Negotiates the format from an `Accept` header. Defaults to Prometheus text.
-    pub fn of(accept: &str) -> Format {
+    pub(crate) fn of(accept: &str) -> Format {
         let best = |format: Format| {
             let weights = accept.split(',').filter(|range| format.is_meant(range)).map(weight);
             weights.fold(0.0_f32, f32::max)
@@ -27,14 +27,14 @@ impl Format {
     }
 
     /// The escaping scheme of the most preferred range of an `Accept` header that selects this format.
-    pub fn escaping(self, accept: &str) -> Option<Escaping> {
+    pub(crate) fn escaping(self, accept: &str) -> Option<Escaping> {
         let ranges = accept.rsplit(',').filter(|range| self.is_meant(range));
         let best = ranges.max_by(|left, right| weight(left).total_cmp(&weight(right)))?;
         best.split(';').find_map(|part| Escaping::of(part.trim().strip_prefix("escaping=")?))
     }
 
     /// The `Content-Type` value.
-    pub fn media_type(self, escaping: Option<Escaping>) -> String {
+    pub(crate) fn media_type(self, escaping: Option<Escaping>) -> String {
         let media_type = match self {
             Format::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
             Format::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
@@ -44,7 +44,7 @@ impl Format {
 
     /// Renders all non-empty families. Values are not validated against the metric type. A scraper that asks for no
     /// escaping scheme gets underscores, as from Prometheus.
-    pub fn text(self, families: &[Family], escaping: Option<Escaping>) -> String {
+    pub(crate) fn text(self, families: &[Family], escaping: Option<Escaping>) -> String {
         let (mut text, escaping) = (String::new(), escaping.unwrap_or(Escaping::Underscores));
         let families = families.iter().filter(|family| !family.points.is_empty());
         let names = escaping.names(families.clone().map(|family| &*family.name), true);

@@ -11,7 +11,7 @@ use quorate_query::series::Source;
 use std::collections::HashMap;
 
 /// Collects all node metric families except performance scores.
-pub fn families(metrics: &Metrics, snapshot: &Snapshot, known: &[KnownNode]) -> Vec<Family> {
+pub(crate) fn families(metrics: &Metrics, snapshot: &Snapshot, known: &[KnownNode]) -> Vec<Family> {
     let known: HashMap<NodeId, &KnownNode> = known.iter().map(|known| (known.node, known)).collect();
     let (mut law, mut state) = (SampleAccounting::new(), State::new());
     for node in &snapshot.nodes {
@@ -26,7 +26,7 @@ pub fn families(metrics: &Metrics, snapshot: &Snapshot, known: &[KnownNode]) -> 
 }
 
 /// Collects performance scores. Reads recent history for each node.
-pub fn performance(metrics: &Metrics, snapshot: &Snapshot) -> Family {
+pub(crate) fn performance(metrics: &Metrics, snapshot: &Snapshot) -> Family {
     let mut family = Family::of(&catalog::PERFORMANCE);
     snapshot.nodes.iter().for_each(|node| perform(metrics, node, &mut family));
     family

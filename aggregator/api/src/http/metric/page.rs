@@ -6,7 +6,7 @@ use quorate_notify::handle::Status;
 use quorate_notify::receiver::Code;
 
 /// Collects the notification metric families.
-pub fn families(status: &Status) -> [Family; 4] {
+pub(crate) fn families(status: &Status) -> [Family; 4] {
     let mut pages = Family::of(&catalog::PAGES);
     let mut waiting = Family::of(&catalog::PAGES_WAITING);
     let mut failing = Family::of(&catalog::RECEIVER_FAILING);

@@ -5,7 +5,7 @@ use quorate_checks::Service;
 use quorate_common::catalog;
 
 /// Collects the service metric families.
-pub fn families(services: &[Service]) -> [Family; 3] {
+pub(crate) fn families(services: &[Service]) -> [Family; 3] {
     let defs = [&catalog::SERVICE_UP, &catalog::SERVICE_STATUS, &catalog::SERVICE_RESPONSE];
     let mut families = defs.map(Family::of);
     for service in services {

@@ -6,7 +6,7 @@ use quorate_ingest::samples::Refusal;
 use quorate_ingest::samples::admission::WriterStats;
 
 /// Collects the metric families, with series for each writer.
-pub fn families(told: &[WriterStats]) -> [Family; 3] {
+pub(crate) fn families(told: &[WriterStats]) -> [Family; 3] {
     let mut series = Family::of(&catalog::WRITER_SERIES);
     let mut written = Family::of(&catalog::WRITTEN_SAMPLES);
     let mut refused = Family::of(&catalog::WRITE_REFUSED);

@@ -4,6 +4,6 @@ use crate::http::envelope::Success;
 use serde_json::{Value, json};
 
 /// `GET /api/v1/alertmanagers`.
-pub async fn alertmanagers() -> Success<Value> {
+pub(crate) async fn alertmanagers() -> Success<Value> {
     Success::of(json!({"activeAlertmanagers": [], "droppedAlertmanagers": []}))
 }

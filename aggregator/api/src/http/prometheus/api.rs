@@ -72,7 +72,7 @@ pub struct Prometheus {
 }
 
 /// The data sources and budget of one request.
-pub struct Work<'a> {
+pub(crate) struct Work<'a> {
     /// The declared nodes, and their series.
     pub stored: TsdbSource<'a>,
     /// The same data behind a cache, for queries that read it repeatedly.
@@ -85,7 +85,7 @@ pub struct Work<'a> {
 
 impl Work<'_> {
     /// Converts an error for parameter `name`, and records any budget overrun.
-    pub fn fail(&mut self, error: &Error, name: &str) -> Failure {
+    pub(crate) fn fail(&mut self, error: &Error, name: &str) -> Failure {
         if let Error::Overrun(overrun) = error {
             self.overrun = Some(overrun.clone());
         }
@@ -116,7 +116,7 @@ impl Work<'_> {
 }
 
 /// A serialized JSON response.
-pub struct JsonResponse(pub Vec<u8>);
+pub(crate) struct JsonResponse(pub Vec<u8>);
 
 /// A snapshot, and the members that it has.
 type Members = (Arc<Snapshot>, Arc<[Member]>);
@@ -290,10 +290,10 @@ impl QuerySources {
 }
 
 /// Paths and their handlers.
-pub type Routes = Vec<(&'static str, MethodRouter<Prometheus>)>;
+pub(crate) type Routes = Vec<(&'static str, MethodRouter<Prometheus>)>;
 
 /// All routes. Each has an entry in the OpenAPI document.
-pub fn routes() -> Routes {
+pub(crate) fn routes() -> Routes {
     let mut all = queries();
     all.extend(facts());
     all
@@ -328,7 +328,7 @@ fn facts() -> Routes {
 }
 
 /// The error for a response that could not be serialized.
-pub fn unwritten(error: &serde_json::Error) -> Failure {
+pub(crate) fn unwritten(error: &serde_json::Error) -> Failure {
     Failure::new(FailureKind::Internal, format!("failed to serialize the response: {error}"))
 }
 

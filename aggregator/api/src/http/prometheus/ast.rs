@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 
 /// Converts an expression to a JSON object.
-pub fn tree_of(expr: &Expr) -> Value {
+pub(crate) fn tree_of(expr: &Expr) -> Value {
     match expr {
         Expr::Aggregate(aggregate) => of_aggregate(aggregate),
         Expr::Unary(unary) => json!({"type": "unaryExpr", "op": "-", "expr": tree_of(&unary.expr)}),

@@ -6,7 +6,7 @@ use super::query::parse;
 use crate::http::envelope::{Failure, Success};
 
 /// `GET` and `POST /api/v1/query_exemplars`.
-pub async fn none(parameters: Parameters) -> Result<Success<[(); 0]>, Failure> {
+pub(crate) async fn none(parameters: Parameters) -> Result<Success<[(); 0]>, Failure> {
     let (start_ms, end_ms) = (parameters.time("start")?, parameters.time("end")?);
     if start_ms.zip(end_ms).is_some_and(|(start_ms, end_ms)| end_ms < start_ms) {
         return Err(invalid("end", "end timestamp must not be before start timestamp"));

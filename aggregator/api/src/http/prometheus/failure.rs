@@ -4,12 +4,12 @@ use crate::http::envelope::{Failure, FailureKind};
 use quorate_promql::{Error, Overrun, Stop};
 
 /// The error for an invalid parameter.
-pub fn invalid(name: &str, text: impl std::fmt::Display) -> Failure {
+pub(crate) fn invalid(name: &str, text: impl std::fmt::Display) -> Failure {
     Failure::bad(format!("invalid parameter \"{name}\": {text}"))
 }
 
 /// Converts a query error; `name` is the parameter that a parse error refers to.
-pub fn of(error: &Error, name: &str) -> Failure {
+pub(crate) fn of(error: &Error, name: &str) -> Failure {
     match error {
         Error::Parse(text) => invalid(name, text),
         Error::Overrun(Overrun::Stop(Stop::Deadline)) => {

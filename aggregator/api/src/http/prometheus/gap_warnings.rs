@@ -17,7 +17,7 @@ const RANGE_GAPS_MAX: u32 = 20_000;
 const SENTENCES_MAX: usize = 20;
 
 /// Gaps of all nodes.
-pub type Gaps = Arc<[(NodeId, Gap)]>;
+pub(crate) type Gaps = Arc<[(NodeId, Gap)]>;
 
 /// Loads and caches recorded gaps.
 #[derive(Clone)]
@@ -128,7 +128,7 @@ impl MissingData {
 
 /// Builds a warning for each queried node with gaps, such as `node db-3 has no samples for 12 % of this range: link
 /// down`. Also reports nodes that exceeded their series limit.
-pub fn sentences<'a>(
+pub(crate) fn sentences<'a>(
     gaps: &Gaps,
     (from_ms, to_ms): (i64, i64),
     members: impl Iterator<Item = &'a Member>,
@@ -163,18 +163,18 @@ pub fn sentences<'a>(
 }
 
 #[cfg(test)]
-pub mod tests {
+pub(crate) mod tests {
     use super::super::tests::world::snapshot;
     use super::*;
 
     /// A fixed set of gaps, without a registry.
-    pub fn known(gaps: Vec<(NodeId, Gap)>) -> GapWarnings {
+    pub(crate) fn known(gaps: Vec<(NodeId, Gap)>) -> GapWarnings {
         let newest = Newest { gaps: gaps.into(), revision: None };
         GapWarnings { registry: None, newest: Arc::new(Mutex::new(newest)) }
     }
 
     /// A gap in seconds.
-    pub fn gap(from: i64, to: Option<i64>, cause: GapCause) -> Gap {
+    pub(crate) fn gap(from: i64, to: Option<i64>, cause: GapCause) -> Gap {
         let at = |seconds: i64| WallTime(seconds * 1_000_000_000);
         Gap { collector: None, from: at(from), to: to.map(at), cause, samples: 0, filled: None }
     }

@@ -11,12 +11,15 @@ use quorate_query::selector::{Owner, seen};
 use std::collections::BTreeSet;
 
 /// `GET` and `POST /api/v1/labels`.
-pub async fn names(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
+pub(crate) async fn names(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
     list(&api, &parameters, None, |(name, _)| name).await
 }
 
 /// `GET /api/v1/label/{name}/values`.
-pub async fn values(
+pub(crate) async fn values(
     State(api): State<Prometheus>,
     Path(name): Path<String>,
     parameters: Parameters,

@@ -46,7 +46,10 @@ impl MetadataEntry {
 }
 
 /// `GET /api/v1/metadata`.
-pub async fn list(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
+pub(crate) async fn list(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
     let (limit, per_metric) = (parameters.limit("limit")?, parameters.limit("limit_per_metric")?);
     let wanted = parameters.get("metric").map(str::to_owned);
     let (scrapes, snapshot) = (api.scrapes.clone(), api.snapshots.borrow().clone());

@@ -17,7 +17,7 @@ const COUNT_MAX: usize = 1_000;
 
 /// Name-value pairs, with those from the body first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Parameters(Vec<(String, String)>);
+pub(crate) struct Parameters(Vec<(String, String)>);
 
 impl<S: Sync> FromRequest<S> for Parameters {
     type Rejection = Failure;
@@ -40,41 +40,41 @@ impl<S: Sync> FromRequest<S> for Parameters {
 
 impl Parameters {
     /// All values of a name.
-    pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter(move |(own, _)| own == name).map(|(_, value)| &**value)
     }
 
     /// The first value of a name, or `None` if it is empty.
-    pub fn get<'a>(&'a self, name: &'a str) -> Option<&'a str> {
+    pub(crate) fn get<'a>(&'a self, name: &'a str) -> Option<&'a str> {
         self.all(name).next().filter(|value| !value.is_empty())
     }
 
     /// A time in milliseconds.
-    pub fn time(&self, name: &str) -> Result<Option<i64>, Failure> {
+    pub(crate) fn time(&self, name: &str) -> Result<Option<i64>, Failure> {
         let parse = |text| time::parse_time(text).map_err(|error| invalid(name, error));
         self.get(name).map(parse).transpose()
     }
 
     /// A required time, in milliseconds.
-    pub fn time_of(&self, name: &str) -> Result<i64, Failure> {
+    pub(crate) fn time_of(&self, name: &str) -> Result<i64, Failure> {
         let missing = || invalid(name, "cannot parse \"\" to a valid timestamp");
         self.time(name)?.ok_or_else(missing)
     }
 
     /// A duration in milliseconds, which may be negative.
-    pub fn duration_ms(&self, name: &str) -> Result<Option<i64>, Failure> {
+    pub(crate) fn duration_ms(&self, name: &str) -> Result<Option<i64>, Failure> {
         let parse = |text| time::parse_duration_ms(text).map_err(|error| invalid(name, error));
         self.get(name).map(parse).transpose()
     }
 
     /// A duration; negative values become zero.
-    pub fn duration(&self, name: &str) -> Result<Option<Duration>, Failure> {
+    pub(crate) fn duration(&self, name: &str) -> Result<Option<Duration>, Failure> {
         let ms = self.duration_ms(name)?;
         Ok(ms.map(|ms| Duration::from_millis(u64::try_from(ms).unwrap_or(0))))
     }
 
     /// A result limit. Absent or 0 means unlimited.
-    pub fn limit(&self, name: &str) -> Result<usize, Failure> {
+    pub(crate) fn limit(&self, name: &str) -> Result<usize, Failure> {
         let Some(text) = self.get(name) else { return Ok(usize::MAX) };
         let limit = text
             .parse::<i64>()
@@ -87,13 +87,13 @@ impl Parameters {
     }
 
     /// The `match[]` selectors. An empty list means all series.
-    pub fn selectors(&self) -> Result<Vec<Selector>, Failure> {
+    pub(crate) fn selectors(&self) -> Result<Vec<Selector>, Failure> {
         let mut budget = PatternBudget::default();
         self.all("match[]").map(|text| selector(text, &mut budget)).collect()
     }
 
     /// The requested time range, or `None` for all time.
-    pub fn span_ms(&self) -> Result<Option<(i64, i64)>, Failure> {
+    pub(crate) fn span_ms(&self) -> Result<Option<(i64, i64)>, Failure> {
         let (start, end) = (self.time("start")?, self.time("end")?);
         if let (Some(start), Some(end)) = (start, end)
             && end < start

@@ -26,7 +26,7 @@ const MISSES_MAX: u32 = 6;
 const FIRST_SKIPPED: u32 = 2;
 
 /// A parsed query and its scheduling history.
-pub struct CachedQuery {
+pub(crate) struct CachedQuery {
     /// The query.
     pub query: Query,
     is_long: AtomicBool,
@@ -37,7 +37,7 @@ pub struct CachedQuery {
 
 impl CachedQuery {
     /// Classifies the query, given the time span it reads from each series.
-    pub fn weight(&self, span_ms: i64) -> Weight {
+    pub(crate) fn weight(&self, span_ms: i64) -> Weight {
         let is_broad = || self.query.selections().iter().any(|(selection, _)| selection.metric().is_none());
         match Weight::of(span_ms) {
             Weight::Light if self.is_long.load(Ordering::Relaxed) || is_broad() => Weight::Doubtful,
@@ -46,7 +46,7 @@ impl CachedQuery {
     }
 
     /// Runs `work` and records whether it was slow.
-    pub fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(crate) fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
         let begun = worked();
         let done = work();
         self.is_long.store(worked().saturating_sub(begun) > SHORT_MAX, Ordering::Relaxed);
@@ -54,13 +54,13 @@ impl CachedQuery {
     }
 
     /// Whether to try this run inline.
-    pub fn is_tried(&self) -> bool {
+    pub(crate) fn is_tried(&self) -> bool {
         let skip = |left: u32| left.checked_sub(1);
         self.skipped.fetch_update(Ordering::Relaxed, Ordering::Relaxed, skip).is_err()
     }
 
     /// Records the result of an inline attempt, with exponential backoff on failure.
-    pub fn was_tried(&self, is_answered: bool) {
+    pub(crate) fn was_tried(&self, is_answered: bool) {
         let before = self.misses.load(Ordering::Relaxed);
         let misses = if is_answered { 0 } else { (before + 1).min(MISSES_MAX) };
         self.misses.store(misses, Ordering::Relaxed);
@@ -70,7 +70,7 @@ impl CachedQuery {
 
 /// The parse cache. Clones share state.
 #[derive(Clone)]
-pub struct ParseCache(Arc<Mutex<LruCache<String, Arc<CachedQuery>>>>);
+pub(crate) struct ParseCache(Arc<Mutex<LruCache<String, Arc<CachedQuery>>>>);
 
 impl Default for ParseCache {
     fn default() -> ParseCache {
@@ -80,7 +80,7 @@ impl Default for ParseCache {
 
 impl ParseCache {
     /// Returns the cached query, or parses it.
-    pub fn parse(&self, text: &str) -> Result<Arc<CachedQuery>, Failure> {
+    pub(crate) fn parse(&self, text: &str) -> Result<Arc<CachedQuery>, Failure> {
         let lately = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = lately().get(text) {
             return Ok(known.clone());

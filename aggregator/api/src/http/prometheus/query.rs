@@ -18,10 +18,10 @@ use quorate_query::tsdb_source::{TsdbSource, unread_since};
 use std::time::Duration;
 
 /// Warning for a result truncated by `limit`.
-pub const TRUNCATED: &str = "results truncated due to limit";
+pub(crate) const TRUNCATED: &str = "results truncated due to limit";
 
 /// A parsed query request.
-pub struct PromQueryRequest {
+pub(crate) struct PromQueryRequest {
     /// The expression.
     pub text: String,
     /// The steps and the lookback.
@@ -35,7 +35,7 @@ pub struct PromQueryRequest {
 }
 
 /// An evaluated query, before it is encoded for HTTP or gRPC.
-pub struct QueryResult {
+pub(crate) struct QueryResult {
     /// The values and their steps.
     pub values: ResultEncoder,
     /// Problems that may affect the result.
@@ -45,13 +45,19 @@ pub struct QueryResult {
 }
 
 /// `GET` and `POST /api/v1/query`.
-pub async fn instant(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
+pub(crate) async fn instant(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
     let at_ms = parameters.time("time")?.unwrap_or_else(|| api.clock.now().wall.as_millis());
     ask(&api, &parameters, Options::instant(at_ms)).await
 }
 
 /// `GET` and `POST /api/v1/query_range`.
-pub async fn range(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
+pub(crate) async fn range(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
     let (start_ms, end_ms) = (parameters.time_of("start")?, parameters.time_of("end")?);
     if end_ms < start_ms {
         return Err(invalid("end", "end timestamp must not be before start time"));
@@ -189,6 +195,6 @@ fn asked(parameters: &Parameters) -> Result<RequestedResolution, Failure> {
 }
 
 /// Parses the value of the `query` parameter.
-pub fn parse(text: &str) -> Result<Query, Failure> {
+pub(crate) fn parse(text: &str) -> Result<Query, Failure> {
     Query::parse(text).map_err(|error| failure::of(&error, "query"))
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::ser::Serializer;
 
 /// A query result and its step grid.
-pub struct ResultEncoder {
+pub(crate) struct ResultEncoder {
     pub data: Data,
     pub histograms: Histograms,
     pub grid: Grid,
@@ -20,7 +20,7 @@ type EncodeResult = Result<(), serde_json::Error>;
 
 impl ResultEncoder {
     /// Truncates a result to `limit` series. Also returns whether any were dropped.
-    pub fn of(answer: Answer, grid: Grid, is_instant: bool, limit: usize) -> (ResultEncoder, bool) {
+    pub(crate) fn of(answer: Answer, grid: Grid, is_instant: bool, limit: usize) -> (ResultEncoder, bool) {
         let Answer { mut data, histograms, .. } = answer;
         let count = match &mut data {
             Data::Vector(series) => cut(series, limit),
@@ -41,7 +41,7 @@ impl ResultEncoder {
     }
 
     /// Estimated size in bytes, used to avoid reallocating the buffer.
-    pub fn room(&self) -> usize {
+    pub(crate) fn room(&self) -> usize {
         const AROUND: usize = 192;
         const POINT: usize = 36;
         AROUND
@@ -54,7 +54,7 @@ impl ResultEncoder {
     }
 
     /// Appends the result as JSON.
-    pub fn write(&self, out: &mut Vec<u8>) -> EncodeResult {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) -> EncodeResult {
         out.extend_from_slice(b"{\"resultType\":\"");
         out.extend_from_slice(self.kind().as_bytes());
         out.extend_from_slice(b"\",\"result\":");
@@ -198,7 +198,7 @@ fn metric(out: &mut Vec<u8>, labels: &LabelSet) -> EncodeResult {
 }
 
 /// Labels as an object.
-pub struct Labels<'a>(pub &'a LabelSet);
+pub(crate) struct Labels<'a>(pub &'a LabelSet);
 
 impl Serialize for Labels<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

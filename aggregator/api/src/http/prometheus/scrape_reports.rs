@@ -11,7 +11,11 @@ pub(super) struct ScrapeReports {
 
 impl ScrapeReports {
     /// Visits each record with its node; `None` for the aggregator's own. Only one node's are decoded at a time.
-    pub fn each<T: Record>(&self, snapshot: &Snapshot, mut visit: impl FnMut(Option<&NodeVerdict>, &T)) {
+    pub(crate) fn each<T: Record>(
+        &self,
+        snapshot: &Snapshot,
+        mut visit: impl FnMut(Option<&NodeVerdict>, &T),
+    ) {
         let agents = snapshot.nodes.iter().map(|node| (Some(node), self.fleet.node(node.member.id).reported));
         for (node, records) in [(None, self.own.clone())].into_iter().chain(agents) {
             let mut view = records.view::<T>();

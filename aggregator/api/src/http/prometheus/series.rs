@@ -26,7 +26,10 @@ impl Serialize for Listed {
 }
 
 /// `GET` and `POST /api/v1/series`.
-pub async fn list(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
+pub(crate) async fn list(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
     let (selectors, span_ms) = (parameters.selectors()?, parameters.span_ms()?);
     let limit = parameters.limit("limit")?;
     if selectors.is_empty() {

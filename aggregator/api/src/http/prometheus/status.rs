@@ -18,7 +18,7 @@ const SPOKEN_VERSION: &str = "2.53.0";
 const LARGEST: usize = 10;
 
 /// `GET /api/v1/status/buildinfo`. Omits `features`, which would make Grafana detect a different product.
-pub async fn build() -> Success<Value> {
+pub(crate) async fn build() -> Success<Value> {
     Success::of(json!({
         "application": "quorate",
         "version": SPOKEN_VERSION,
@@ -31,12 +31,12 @@ pub async fn build() -> Success<Value> {
 }
 
 /// `GET /api/v1/status/config`. Returns a placeholder, because the configuration is not YAML.
-pub async fn config() -> Success<Value> {
+pub(crate) async fn config() -> Success<Value> {
     Success::of(json!({"yaml": "# Quorate is configured in TOML: see aggregator.toml.\n"}))
 }
 
 /// `GET /api/v1/status/flags`: the Prometheus flags that have an equivalent in Quorate.
-pub async fn flags(State(api): State<Prometheus>) -> Success<Value> {
+pub(crate) async fn flags(State(api): State<Prometheus>) -> Success<Value> {
     let limits = api.limits.borrow().query;
     Success::of(json!({
         "query.lookback-delta": format!("{}s", LOOK_BACK.as_secs()),
@@ -47,7 +47,7 @@ pub async fn flags(State(api): State<Prometheus>) -> Success<Value> {
 }
 
 /// `GET /api/v1/status/runtimeinfo`.
-pub async fn runtime(State(api): State<Prometheus>) -> Success<Value> {
+pub(crate) async fn runtime(State(api): State<Prometheus>) -> Success<Value> {
     let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let configuration = api.configuration.borrow().clone();
@@ -71,7 +71,10 @@ struct Counts {
 }
 
 /// `GET /api/v1/status/tsdb`.
-pub async fn store(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
+pub(crate) async fn store(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
     let limit = parameters.get("limit").map_or(Ok(LARGEST), |_| parameters.limit("limit"))?;
     api.answer(Weight::Light, &parameters, move |work| {
         let mut counts = Counts::default();

@@ -21,7 +21,10 @@ const TARGETS_MAX: usize = 100_000;
 const NEVER: &str = "0001-01-01T00:00:00Z";
 
 /// `GET /api/v1/targets`.
-pub async fn list(State(api): State<Prometheus>, parameters: Parameters) -> Result<JsonResponse, Failure> {
+pub(crate) async fn list(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
     let (shows_active, shows_dropped) = match parameters.get("state").map(str::to_ascii_lowercase).as_deref()
     {
         None | Some("any") => (true, true),

@@ -3,7 +3,7 @@
 mod bad;
 mod turn;
 mod unread;
-pub mod world;
+pub(crate) mod world;
 
 use super::gap_warnings::tests::gap;
 use quorate_common::model::gap::GapCause;

@@ -10,7 +10,7 @@ const ENDS: [(&str, i64); 2] = [
 ];
 
 /// Parses fractional Unix seconds or RFC 3339 into milliseconds, clamped to the range of `i64` nanoseconds.
-pub fn parse_time(text: &str) -> Result<i64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
     let seconds = text.parse::<f64>().ok().filter(|seconds| seconds.is_finite());
     let ms = seconds.map(|seconds| (seconds * 1000.0).round() as i64);
     let end = || ENDS.iter().find(|(end, _)| *end == text).map(|(_, ms)| *ms);
@@ -20,7 +20,7 @@ pub fn parse_time(text: &str) -> Result<i64, String> {
 }
 
 /// Parses fractional seconds or a duration such as `1h30m` into milliseconds.
-pub fn parse_duration_ms(text: &str) -> Result<i64, String> {
+pub(crate) fn parse_duration_ms(text: &str) -> Result<i64, String> {
     if let Ok(seconds) = text.parse::<f64>() {
         if seconds.is_nan() {
             return Err(format!("cannot parse {text:?} to a valid duration"));

@@ -6,7 +6,7 @@ use serde::ser::{SerializeStruct, Serializer};
 use std::io::Write;
 
 /// Appends a time in milliseconds as seconds.
-pub fn put_time(out: &mut Vec<u8>, at_ms: i64) {
+pub(crate) fn put_time(out: &mut Vec<u8>, at_ms: i64) {
     // Writing to a `Vec` cannot fail.
     match at_ms % 1000 {
         0 => serde_json::to_writer(out, &(at_ms / 1000)).ok(),
@@ -15,7 +15,7 @@ pub fn put_time(out: &mut Vec<u8>, at_ms: i64) {
 }
 
 /// Appends a value as a JSON string. Integers and common magnitudes need no allocation.
-pub fn put_number(out: &mut Vec<u8>, value: f64) -> Result<(), serde_json::Error> {
+pub(crate) fn put_number(out: &mut Vec<u8>, value: f64) -> Result<(), serde_json::Error> {
     const EXACT_MAX: f64 = 1e15;
     let (size, whole) = (value.abs(), value as i64);
     out.push(b'"');
@@ -31,7 +31,7 @@ pub fn put_number(out: &mut Vec<u8>, value: f64) -> Result<(), serde_json::Error
 }
 
 /// A value that serializes as a string.
-pub struct Number(pub f64);
+pub(crate) struct Number(pub f64);
 
 impl Serialize for Number {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -40,7 +40,7 @@ impl Serialize for Number {
 }
 
 /// The shortest string that round-trips, with an exponent for very large or small values.
-pub fn text_of(value: f64) -> String {
+pub(crate) fn text_of(value: f64) -> String {
     let size = value.abs();
     match value {
         _ if value.is_nan() => "NaN".to_owned(),
@@ -57,7 +57,7 @@ pub fn text_of(value: f64) -> String {
 }
 
 /// A native histogram.
-pub struct Histogram<'a>(pub &'a NativeHistogram);
+pub(crate) struct Histogram<'a>(pub &'a NativeHistogram);
 
 /// Which boundaries of a bucket are inclusive.
 #[derive(Clone, Copy)]

@@ -23,11 +23,11 @@ const SYMBOLS_MAX: usize = 1 << 20;
 const TOGETHER: usize = 10_000;
 
 /// Stores a batch, given a function that decodes the series at a position.
-pub type Take<'a> = dyn FnMut(&Batch, &dyn Fn(usize) -> Result<SeriesSpec, String>) -> Outcome + 'a;
+pub(crate) type Take<'a> = dyn FnMut(&Batch, &dyn Fn(usize) -> Result<SeriesSpec, String>) -> Outcome + 'a;
 
 /// Why a request could not be fully decoded.
 #[derive(Debug, thiserror::Error)]
-pub enum ReadError {
+pub(crate) enum ReadError {
     /// Decompression failed.
     #[error("the body is not a valid snappy block")]
     Packed(#[source] snap::Error),
@@ -53,7 +53,7 @@ pub enum ReadError {
 
 impl ReadError {
     /// The corresponding HTTP status.
-    pub fn status(&self) -> StatusCode {
+    pub(crate) fn status(&self) -> StatusCode {
         match self {
             ReadError::Large(_) => StatusCode::PAYLOAD_TOO_LARGE,
             ReadError::Foreign(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -64,7 +64,7 @@ impl ReadError {
 
 /// Decodes a request, passing its series to `take` and rejection counts to `refuse`. An invalid series does not affect
 /// the others, and those decoded before an error in the request itself are still stored.
-pub fn read(
+pub(crate) fn read(
     protocol: Protocol,
     body: &[u8],
     take: &mut Take<'_>,
@@ -89,7 +89,7 @@ pub fn read(
 }
 
 /// Validates the declared length before allocating memory for it.
-pub fn unpacked(body: &[u8]) -> Result<Vec<u8>, ReadError> {
+pub(crate) fn unpacked(body: &[u8]) -> Result<Vec<u8>, ReadError> {
     let length = snap::raw::decompress_len(body).map_err(ReadError::Packed)?;
     if length > body.len().saturating_mul(GROWTH_MAX) {
         return Err(ReadError::Claim(length));
@@ -183,7 +183,7 @@ impl<'a> RequestDecoder<'a, '_> {
 }
 
 /// Returns the tag and bytes of the next length-delimited field.
-pub fn next<'a>(rest: &mut &'a [u8]) -> Result<Option<(u32, &'a [u8])>, ReadError> {
+pub(crate) fn next<'a>(rest: &mut &'a [u8]) -> Result<Option<(u32, &'a [u8])>, ReadError> {
     while !rest.is_empty() {
         let (tag, kind) = decode_key(rest)?;
         if kind != WireType::LengthDelimited {

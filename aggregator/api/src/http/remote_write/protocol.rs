@@ -4,7 +4,7 @@ use axum::http::{HeaderMap, header};
 
 /// A version of remote write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
+pub(crate) enum Protocol {
     /// 1.0: each series carries its labels.
     One,
     /// 2.0: labels refer to a per-request symbol table.
@@ -13,7 +13,7 @@ pub enum Protocol {
 
 /// Why a request's protocol is unsupported.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnsupportedProtocol {
+pub(crate) enum UnsupportedProtocol {
     /// Unsupported content type.
     #[error("content type `{0}`: `application/x-protobuf` (remote write 1.0 or 2.0) is required")]
     Type(String),
@@ -38,7 +38,7 @@ impl Protocol {
     ///
     /// # Errors
     /// [`UnsupportedProtocol`].
-    pub fn of(headers: &HeaderMap, body: &[u8]) -> Result<Protocol, UnsupportedProtocol> {
+    pub(crate) fn of(headers: &HeaderMap, body: &[u8]) -> Result<Protocol, UnsupportedProtocol> {
         let said = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let (kind, encoding) = (said(header::CONTENT_TYPE), said(header::CONTENT_ENCODING));
         if !encoding.is_empty() && !encoding.eq_ignore_ascii_case("snappy") {

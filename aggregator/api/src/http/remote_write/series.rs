@@ -23,7 +23,7 @@ const NAME: &str = "__name__";
 
 /// Why a series is invalid.
 #[derive(Debug, thiserror::Error)]
-pub enum SeriesError {
+pub(crate) enum SeriesError {
     #[error("a series without a name")]
     Nameless,
     #[error(transparent)]
@@ -39,7 +39,7 @@ pub enum SeriesError {
 }
 
 /// How a request encodes labels.
-pub enum Format<'a> {
+pub(crate) enum Format<'a> {
     /// In each series.
     One,
     /// As references to these symbols.
@@ -49,7 +49,7 @@ pub enum Format<'a> {
 impl<'a> Format<'a> {
     /// Adds a series' samples to `batch` and the size of its labels to `label_bytes`. Returns its key and its number
     /// of native histograms. The labels are not validated.
-    pub fn scan(
+    pub(crate) fn scan(
         &self,
         message: &'a [u8],
         batch: &mut Batch,
@@ -69,13 +69,13 @@ impl<'a> Format<'a> {
     }
 
     /// Decodes and validates the labels of a series.
-    pub fn spec(&self, message: &'a [u8]) -> Result<SeriesSpec, String> {
+    pub(crate) fn spec(&self, message: &'a [u8]) -> Result<SeriesSpec, String> {
         let mut name = "";
         self.validate(message, &mut name).map_err(|error| format!("{}: {error}", shown(name)))
     }
 
     /// Why a series' native histograms are rejected.
-    pub fn reject_histograms(&self, message: &'a [u8]) -> (Refusal, String) {
+    pub(crate) fn reject_histograms(&self, message: &'a [u8]) -> (Refusal, String) {
         match self.spec(message) {
             Ok(spec) => (
                 Refusal::Histogram,

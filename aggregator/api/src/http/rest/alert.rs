@@ -34,7 +34,7 @@ const LISTED_MAX: u32 = 10_000;
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct AlertsParams {
+pub(crate) struct AlertsParams {
     /// Comma-separated list of `pending`, `firing`, `acknowledged` or `resolved`. Default: all unresolved alerts.
     pub status: Option<String>,
     /// Comma-separated list of `info`, `warning`, `high` or `critical`. Aliases: `low`, `medium`, `error`.
@@ -65,14 +65,14 @@ impl AlertsParams {
 
 /// A list of alerts.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct AlertList {
+pub(crate) struct AlertList {
     /// Most recently started first.
     pub alerts: Vec<AlertRecord>,
 }
 
 /// An alert and its history.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct AlertDetail {
+pub(crate) struct AlertDetail {
     /// The alert.
     #[serde(flatten)]
     pub alert: AlertRecord,
@@ -91,7 +91,7 @@ pub struct AlertDetail {
 
 /// A state change of an alert.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct AlertChange {
+pub(crate) struct AlertChange {
     /// Time of the change.
     pub at: String,
     /// `fired`, `acknowledged`, `lapsed` or `resolved`.
@@ -104,7 +104,7 @@ pub struct AlertChange {
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AlertSaid)]
-pub struct AlertRequest {
+pub(crate) struct AlertRequest {
     /// Alert name.
     pub name: String,
     /// `info`, `warning`, `high` or `critical`. Aliases: `low`, `medium`, `error`.
@@ -129,7 +129,7 @@ pub struct AlertRequest {
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = AlertChanged)]
-pub struct AlertUpdateRequest {
+pub(crate) struct AlertUpdateRequest {
     /// `acknowledged` or `resolved`.
     pub status: String,
     /// Optional comment.
@@ -148,7 +148,7 @@ pub struct AlertUpdateRequest {
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct StatsParams {
+pub(crate) struct StatsParams {
     /// Count alerts that fired at or after this time. Default: 30 days before `to`.
     pub from: Option<String>,
     /// Count alerts that fired before this time. Default: now.
@@ -157,7 +157,7 @@ pub struct StatsParams {
 
 /// Counts and response times of fired alerts.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct AlertStats {
+pub(crate) struct AlertStats {
     /// Number of alerts.
     pub total: u64,
     /// Counts by current status.
@@ -175,7 +175,7 @@ pub struct AlertStats {
 /// Summary of a set of durations.
 #[derive(Clone, Copy, Debug, Serialize, utoipa::ToSchema)]
 #[schema(as = Took)]
-pub struct DurationStats {
+pub(crate) struct DurationStats {
     /// Number of durations.
     pub count: u64,
     /// Mean.
@@ -189,7 +189,7 @@ pub struct DurationStats {
 /// Lists matching alerts in Prometheus' format, with extra fields.
 #[utoipa::path(get, path = "/api/v1/alerts", tag = "alerts", operation_id = "list_alerts", params(AlertsParams),
     responses((status = 200, body = Success<AlertList>), CommonErrors, LookupErrors))]
-pub async fn list(
+pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(asked): Query<AlertsParams>,
 ) -> Result<Success<AlertList>, Failure> {
@@ -208,7 +208,7 @@ pub async fn list(
 #[utoipa::path(get, path = "/api/v1/alerts/{alert_id}", tag = "alerts", operation_id = "get_alert",
     params(("alert_id" = String, Path, description = "Alert id")),
     responses((status = 200, body = Success<AlertDetail>), CommonErrors, LookupErrors))]
-pub async fn get(
+pub(crate) async fn get(
     State(rest): State<Rest>,
     Path(id): Path,
     Query(NoParams {}): Query<NoParams>,
@@ -231,7 +231,7 @@ pub async fn get(
 #[utoipa::path(post, path = "/api/v1/alerts", tag = "alerts", operation_id = "create_alert",
     request_body = AlertRequest,
     responses((status = 200, body = Success<Option<AlertRecord>>), CommonErrors, LookupErrors))]
-pub async fn create(
+pub(crate) async fn create(
     State(rest): State<Rest>,
     Extension(caller): Extension<Principal>,
     Body(said): Body<AlertRequest>,
@@ -254,7 +254,7 @@ pub async fn create(
     request_body = AlertUpdateRequest,
     params(("alert_id" = String, Path, description = "Alert id")),
     responses((status = 200, body = Success<AlertRecord>), CommonErrors, MutationErrors))]
-pub async fn change(
+pub(crate) async fn change(
     State(rest): State<Rest>,
     Path(id): Path,
     Extension(caller): Extension<Principal>,
@@ -287,7 +287,7 @@ pub async fn change(
 /// Gets the number of fired alerts and the time taken to acknowledge and resolve them.
 #[utoipa::path(get, path = "/api/v1/alerts/stats", tag = "alerts", params(StatsParams),
     responses((status = 200, body = Success<AlertStats>), CommonErrors))]
-pub async fn stats(
+pub(crate) async fn stats(
     State(rest): State<Rest>,
     Query(asked): Query<StatsParams>,
 ) -> Result<Success<AlertStats>, Failure> {
@@ -301,7 +301,7 @@ pub async fn stats(
 /// Evaluates all rules immediately and returns the unresolved alerts.
 #[utoipa::path(post, path = "/api/v1/alerts/check", tag = "alerts",
     responses((status = 200, body = Success<AlertList>), CommonErrors))]
-pub async fn check(
+pub(crate) async fn check(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<AlertList>, Failure> {
@@ -345,7 +345,7 @@ fn words<T>(
 ///
 /// # Errors
 /// The text is not a valid timestamp.
-pub fn moment(name: &str, text: Option<&str>) -> Result<Option<WallTime>, Failure> {
+pub(crate) fn moment(name: &str, text: Option<&str>) -> Result<Option<WallTime>, Failure> {
     let ms =
         text.map(parse_time).transpose().map_err(|error| Failure::bad(format!("{name}: {error:.200}")))?;
     Ok(ms.map(|ms| WallTime(ms.saturating_mul(1_000_000))))

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 /// An alert rule. Simple rules also have the `rule_type` and `condition` they were defined with.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct AlertRule {
+pub(crate) struct AlertRule {
     /// Rule id.
     pub id: String,
     /// Name of the rule and its alerts.
@@ -61,7 +61,7 @@ pub struct AlertRule {
 #[derive(utoipa::ToSchema)]
 #[allow(dead_code, reason = "only read by the OpenAPI macros")]
 #[schema(as = RuleSaid)]
-pub struct RuleRequest {
+pub(crate) struct RuleRequest {
     name: String,
     /// `system_metric`, `service_health` or `process_metric`.
     rule_type: Option<String>,
@@ -78,7 +78,7 @@ pub struct RuleRequest {
 /// Lists alert rules.
 #[utoipa::path(get, path = "/api/v1/alert-rules", tag = "rules", operation_id = "list_alert_rules",
     responses((status = 200, body = Success<Vec<AlertRule>>), CommonErrors))]
-pub async fn list(
+pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<AlertRule>>, Failure> {
@@ -90,7 +90,7 @@ pub async fn list(
 #[utoipa::path(get, path = "/api/v1/alert-rules/{rule_id}", tag = "rules", operation_id = "get_alert_rule",
     params(("rule_id" = String, Path, description = "Rule id or name")),
     responses((status = 200, body = Success<AlertRule>), CommonErrors, LookupErrors))]
-pub async fn get(
+pub(crate) async fn get(
     State(rest): State<Rest>,
     Path(id): Path,
     Query(NoParams {}): Query<NoParams>,
@@ -102,7 +102,7 @@ pub async fn get(
 #[utoipa::path(post, path = "/api/v1/alert-rules", tag = "rules", operation_id = "create_alert_rule",
     request_body = RuleRequest,
     responses((status = 200, body = Success<AlertRule>), CommonErrors, MutationErrors))]
-pub async fn create(
+pub(crate) async fn create(
     State(rest): State<Rest>,
     Extension(caller): Extension<Principal>,
     Body(said): Body<Definition>,
@@ -115,7 +115,7 @@ pub async fn create(
     request_body = RuleRequest,
     params(("rule_id" = String, Path, description = "Rule id or name")),
     responses((status = 200, body = Success<AlertRule>), CommonErrors, MutationErrors))]
-pub async fn change(
+pub(crate) async fn change(
     State(rest): State<Rest>,
     Path(id): Path,
     Extension(caller): Extension<Principal>,
@@ -128,7 +128,7 @@ pub async fn change(
 #[utoipa::path(delete, path = "/api/v1/alert-rules/{rule_id}", tag = "rules",
     params(("rule_id" = String, Path, description = "Rule id or name")),
     responses((status = 200, body = Success<Option<String>>), CommonErrors, MutationErrors))]
-pub async fn delete(
+pub(crate) async fn delete(
     State(rest): State<Rest>,
     Path(id): Path,
     Extension(caller): Extension<Principal>,

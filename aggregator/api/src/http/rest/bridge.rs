@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tonic::{Code, Request, Status};
 
 /// A gRPC service, which reaches the routes as an `Arc<T>` request extension, and the caller.
-pub struct Bridge<T> {
+pub(crate) struct Bridge<T> {
     pub service: Arc<T>,
     caller: Principal,
     credential: Option<Credential>,
@@ -33,7 +33,7 @@ impl<S: Send + Sync, T: Send + Sync + 'static> FromRequestParts<S> for Bridge<T>
 
 impl<T> Bridge<T> {
     /// A request from the caller.
-    pub fn request<M>(&self, message: M) -> Request<M> {
+    pub(crate) fn request<M>(&self, message: M) -> Request<M> {
         request_from(self.caller.clone(), message)
     }
 }
@@ -42,7 +42,7 @@ impl Bridge<Admin> {
     /// The user behind the request: the user of a web session, or the owner of an API token.
     ///
     /// Tokens must be created as this user, or revoking the user would miss them.
-    pub fn user(&self) -> Result<Principal, Failure> {
+    pub(crate) fn user(&self) -> Result<Principal, Failure> {
         let Some(Credential::Token(hash)) = self.credential else { return Ok(self.caller.clone()) };
         let owner = self.service.roster().grant(&hash).map(|grant| grant.owner.clone());
         Ok(Principal { name: owner.ok_or_else(unauthenticated)?, ..self.caller.clone() })
@@ -50,7 +50,7 @@ impl Bridge<Admin> {
 
     /// Audits which API token made a change that is attributed to its owner. The change is already applied, so a
     /// failure is only logged.
-    pub async fn audit_api_token(&self, owner: &Principal, change: String) {
+    pub(crate) async fn audit_api_token(&self, owner: &Principal, change: String) {
         if owner.name == self.caller.name {
             return;
         }
@@ -64,7 +64,7 @@ impl Bridge<Admin> {
 }
 
 /// A request from `caller`.
-pub fn request_from<M>(caller: Principal, message: M) -> Request<M> {
+pub(crate) fn request_from<M>(caller: Principal, message: M) -> Request<M> {
     let mut request = Request::new(message);
     request.extensions_mut().insert(caller);
     request
@@ -72,7 +72,7 @@ pub fn request_from<M>(caller: Principal, message: M) -> Request<M> {
 
 /// Converts a gRPC error.
 #[allow(clippy::needless_pass_by_value, reason = "an argument of `map_err`")]
-pub fn failure(status: Status) -> Failure {
+pub(crate) fn failure(status: Status) -> Failure {
     let kind = match status.code() {
         Code::InvalidArgument => FailureKind::BadData,
         Code::Unauthenticated => FailureKind::Unauthorized,
@@ -88,7 +88,7 @@ pub fn failure(status: Status) -> Failure {
 }
 
 /// Parses an optional duration such as `2h`.
-pub fn duration(field: &str, text: Option<String>) -> Result<Option<prost_types::Duration>, Failure> {
+pub(crate) fn duration(field: &str, text: Option<String>) -> Result<Option<prost_types::Duration>, Failure> {
     let Some(text) = text else { return Ok(None) };
     let invalid = |problem: String| Failure::bad(format!("field `{field}`: {problem}"));
     let period = text.parse::<Period>().map_err(|error| invalid(error.to_string()))?;
@@ -96,12 +96,12 @@ pub fn duration(field: &str, text: Option<String>) -> Result<Option<prost_types:
 }
 
 /// Formats an optional time as RFC 3339.
-pub fn rfc3339(stamp: Option<prost_types::Timestamp>) -> Option<String> {
+pub(crate) fn rfc3339(stamp: Option<prost_types::Timestamp>) -> Option<String> {
     stamp.map(|stamp| wall_time(&stamp).to_string())
 }
 
 /// Protobuf has an empty string where JSON omits the field.
-pub fn non_empty(text: String) -> Option<String> {
+pub(crate) fn non_empty(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 

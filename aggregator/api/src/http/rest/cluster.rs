@@ -18,7 +18,7 @@ pub struct NoParams {}
 
 /// A zone and the effect of losing it.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Zone {
+pub(crate) struct Zone {
     /// Zone name; empty for nodes without a zone.
     pub zone: String,
     /// Total weight of the zone's voters.
@@ -31,7 +31,7 @@ pub struct Zone {
 
 /// Health and quorum of a cluster.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ClusterHealth {
+pub(crate) struct ClusterHealth {
     /// Cluster name.
     pub name: String,
     /// `healthy`, `degraded`, `unhealthy` or `unknown`.
@@ -83,7 +83,7 @@ pub struct ClusterHealth {
 
 impl ClusterHealth {
     /// Converts a cluster's health state as evaluated at `at`.
-    pub fn of(verdict: &ClusterVerdict, at: WallTime) -> ClusterHealth {
+    pub(crate) fn of(verdict: &ClusterVerdict, at: WallTime) -> ClusterHealth {
         let names = |all: &[NodeName]| all.iter().map(NodeName::to_string).collect();
         let quorum = &verdict.quorum;
         let zones = quorum.zones.iter().map(|it| Zone {
@@ -118,7 +118,7 @@ impl ClusterHealth {
     }
 
     /// Returns all clusters in the latest snapshot.
-    pub fn all(rest: &Rest) -> Vec<ClusterHealth> {
+    pub(crate) fn all(rest: &Rest) -> Vec<ClusterHealth> {
         let snapshot = rest.snapshot();
         let one = |verdict: &ClusterVerdict| ClusterHealth {
             votes: voters::votes(&snapshot, &verdict.name),
@@ -133,7 +133,7 @@ impl ClusterHealth {
 /// Lists clusters.
 #[utoipa::path(get, path = "/api/v1/clusters", tag = "clusters", operation_id = "list_clusters",
     responses((status = 200, body = Success<Vec<ClusterHealth>>), CommonErrors))]
-pub async fn list(
+pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<ClusterHealth>>, Failure> {

@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct CollectParams {
+pub(crate) struct CollectParams {
     /// Only this node, by name or unique hostname.
     pub hostname: Option<String>,
 }
 
 /// Result of an on-demand collection.
 #[derive(Clone, Debug, Default, Serialize, utoipa::ToSchema)]
-pub struct Collected {
+pub(crate) struct Collected {
     /// Nodes that collected.
     pub collected: Vec<String>,
     /// Nodes that failed to collect; see `warnings` for the reasons.
@@ -31,7 +31,7 @@ pub struct Collected {
 /// Makes agents collect immediately. A failing node produces a warning, or an error if it was selected by `hostname`.
 #[utoipa::path(post, path = "/api/v1/metrics/collect", tag = "metrics", params(CollectParams),
     responses((status = 200, body = Success<Collected>), CommonErrors, LookupErrors, UnavailableErrors))]
-pub async fn collect(
+pub(crate) async fn collect(
     State(rest): State<Rest>,
     Query(asked): Query<CollectParams>,
 ) -> Result<Success<Collected>, Failure> {

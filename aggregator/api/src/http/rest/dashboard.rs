@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 /// Gets the dashboard overview. Same as `/api/v1/system/overview`.
 #[utoipa::path(get, path = "/api/v1/dashboard/overview", tag = "dashboard", operation_id = "get_dashboard_overview",
     responses((status = 200, body = Success<Overview>), CommonErrors))]
-pub async fn overview(
+pub(crate) async fn overview(
     rest: State<Rest>,
     checks: ServiceChecks,
     nothing: Query<NoParams>,
@@ -27,7 +27,7 @@ pub async fn overview(
 /// A host statistic aggregated over the nodes that report it.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[schema(as = Spread)]
-pub struct StatisticSummary {
+pub(crate) struct StatisticSummary {
     /// Name of the statistic.
     pub metric_type: &'static str,
     /// Minimum.
@@ -89,7 +89,7 @@ fn response_times(services: &[Service]) -> Option<StatisticSummary> {
 /// Summarizes each host statistic, and the response time of services, across all nodes.
 #[utoipa::path(get, path = "/api/v1/dashboard/metrics/summary", tag = "dashboard",
     responses((status = 200, body = Success<Vec<StatisticSummary>>), CommonErrors))]
-pub async fn summary(
+pub(crate) async fn summary(
     State(rest): State<Rest>,
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,

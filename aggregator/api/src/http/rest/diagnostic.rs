@@ -18,7 +18,7 @@ use serde::Deserialize;
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct NodeParams {
+pub(crate) struct NodeParams {
     /// Node name or unique hostname.
     pub hostname: String,
 }
@@ -36,7 +36,7 @@ async fn look(rest: &Rest, name: &str) -> Result<EvidenceSnapshot, Failure> {
 #[utoipa::path(get, path = "/api/v1/nodes/{node}/snapshot", tag = "diagnostics",
     params(("node" = String, Path, description = "A node name or hostname")),
     responses((status = 200, body = Success<SnapshotRecord>), CommonErrors, LookupErrors, UnavailableErrors))]
-pub async fn snapshot(
+pub(crate) async fn snapshot(
     State(rest): State<Rest>,
     Path(name): Path,
     Query(NoParams {}): Query<NoParams>,
@@ -47,7 +47,7 @@ pub async fn snapshot(
 /// Gets a node's memory usage and largest processes.
 #[utoipa::path(get, path = "/api/v1/diagnostics/system-state", tag = "diagnostics", params(NodeParams),
     responses((status = 200, body = Success<SystemState>), CommonErrors, LookupErrors, UnavailableErrors))]
-pub async fn system_state(
+pub(crate) async fn system_state(
     State(rest): State<Rest>,
     Query(asked): Query<NodeParams>,
 ) -> Result<Success<SystemState>, Failure> {
@@ -57,7 +57,7 @@ pub async fn system_state(
 /// Gets a node's performance bottlenecks, with recommendations.
 #[utoipa::path(get, path = "/api/v1/diagnostics/performance-analysis", tag = "diagnostics", params(NodeParams),
     responses((status = 200, body = Success<PerformanceAnalysis>), CommonErrors, LookupErrors, UnavailableErrors))]
-pub async fn performance_analysis(
+pub(crate) async fn performance_analysis(
     State(rest): State<Rest>,
     Query(asked): Query<NodeParams>,
 ) -> Result<Success<PerformanceAnalysis>, Failure> {
@@ -67,7 +67,7 @@ pub async fn performance_analysis(
 /// Gets the state of the aggregator's tasks, threads and queues.
 #[utoipa::path(get, path = "/api/v1/diagnostics/debug-trace", tag = "diagnostics",
     responses((status = 200, body = Success<Vec<DebugTrace>>), CommonErrors))]
-pub async fn debug_trace(
+pub(crate) async fn debug_trace(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<DebugTrace>>, Failure> {

@@ -5,7 +5,7 @@ use crate::http::envelope::Failure;
 /// Errors that any endpoint can return.
 #[derive(utoipa::IntoResponses)]
 #[allow(dead_code, reason = "only read by the OpenAPI macros")]
-pub enum CommonErrors {
+pub(crate) enum CommonErrors {
     /// Invalid parameter; the error names it.
     #[response(status = 400)]
     Bad(Failure),
@@ -20,7 +20,7 @@ pub enum CommonErrors {
 /// Errors of endpoints that look up a resource.
 #[derive(utoipa::IntoResponses)]
 #[allow(dead_code, reason = "only read by the OpenAPI macros")]
-pub enum LookupErrors {
+pub(crate) enum LookupErrors {
     /// Not found.
     #[response(status = 404)]
     NotFound(Failure),
@@ -32,7 +32,7 @@ pub enum LookupErrors {
 /// Errors of endpoints that depend on an agent.
 #[derive(utoipa::IntoResponses)]
 #[allow(dead_code, reason = "only read by the OpenAPI macros")]
-pub enum UnavailableErrors {
+pub(crate) enum UnavailableErrors {
     /// The node is not connected or did not respond in time.
     #[response(status = 503)]
     Unavailable(Failure),
@@ -41,7 +41,7 @@ pub enum UnavailableErrors {
 /// Errors of endpoints that modify a resource.
 #[derive(utoipa::IntoResponses)]
 #[allow(dead_code, reason = "only read by the OpenAPI macros")]
-pub enum MutationErrors {
+pub(crate) enum MutationErrors {
     /// Not found.
     #[response(status = 404)]
     NotFound(Failure),
@@ -56,7 +56,7 @@ pub enum MutationErrors {
 /// Errors of endpoints that send a notification.
 #[derive(utoipa::IntoResponses)]
 #[allow(dead_code, reason = "only read by the OpenAPI macros")]
-pub enum DeliveryErrors {
+pub(crate) enum DeliveryErrors {
     /// No such receiver.
     #[response(status = 404)]
     NotFound(Failure),

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct ExplainParams {
+pub(crate) struct ExplainParams {
     /// Rule id or name.
     pub rule: Option<String>,
     /// Alert id, as an alternative to `rule`.
@@ -31,7 +31,7 @@ pub struct ExplainParams {
 
 /// Explains why a notification was or was not sent.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ExplanationRecord {
+pub(crate) struct ExplanationRecord {
     /// Rule id.
     pub rule: String,
     /// Labels of the alert or series.
@@ -52,7 +52,7 @@ pub struct ExplanationRecord {
 
 /// One step of an explanation.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ReasonRecord {
+pub(crate) struct ReasonRecord {
     /// Pipeline stage: `rule`, `condition`, `node`, `for`, `alert`, `route`, `mute` or `page`.
     pub stage: &'static str,
     /// Effect on the alert: `pass`, `stop`, `wait`, `unknown` or `note`.
@@ -70,7 +70,7 @@ pub struct ReasonRecord {
 /// Explains why a notification was or was not sent at a given time.
 #[utoipa::path(get, path = "/api/v1/explain", tag = "alerts", operation_id = "explain_alert", params(ExplainParams),
     responses((status = 200, body = Success<ExplanationRecord>), CommonErrors, LookupErrors))]
-pub async fn get(
+pub(crate) async fn get(
     State(rest): State<Rest>,
     Query(asked): Query<ExplainParams>,
 ) -> Result<Success<ExplanationRecord>, Failure> {

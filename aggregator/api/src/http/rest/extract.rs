@@ -32,7 +32,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
 }
 
 /// A path parameter.
-pub struct Path(pub String);
+pub(crate) struct Path(pub String);
 
 impl<S: Send + Sync> FromRequestParts<S> for Path {
     type Rejection = Failure;
@@ -44,7 +44,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Path {
 }
 
 /// A JSON object in the body. Rejects duplicate keys, and unknown keys if `T` denies them.
-pub struct Body<T>(pub T);
+pub(crate) struct Body<T>(pub T);
 
 impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Body<T> {
     type Rejection = Failure;
@@ -87,7 +87,7 @@ fn is_utf8(text: &str) -> bool {
 ///
 /// # Errors
 /// The value is 0 or above `max`.
-pub fn limit(value: Option<u32>, default: u32, max: u32) -> Result<usize, Failure> {
+pub(crate) fn limit(value: Option<u32>, default: u32, max: u32) -> Result<usize, Failure> {
     let value = value.unwrap_or(default);
     if (1..=max).contains(&value) {
         return Ok(value as usize);

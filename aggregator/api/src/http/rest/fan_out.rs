@@ -14,13 +14,17 @@ const ASK_DEADLINE: Duration = Duration::from_secs(5);
 const TOGETHER: usize = 64;
 
 /// A node and its response.
-pub type NodeReply = (NodeVerdict, Result<ResponseBody, AgentRequestError>);
+pub(crate) type NodeReply = (NodeVerdict, Result<ResponseBody, AgentRequestError>);
 
 /// Sends the request to each node and returns the responses in any order.
 ///
 /// # Errors
 /// Too many requests are already in progress.
-pub async fn ask(rest: &Rest, nodes: Vec<NodeVerdict>, kind: RequestKind) -> Result<Vec<NodeReply>, Failure> {
+pub(crate) async fn ask(
+    rest: &Rest,
+    nodes: Vec<NodeVerdict>,
+    kind: RequestKind,
+) -> Result<Vec<NodeReply>, Failure> {
     let _slot = rest.slot()?;
     let one = |node: NodeVerdict| async move {
         let answer = rest.agents.ask(node.member.id, &node.member.name, kind, ASK_DEADLINE).await;

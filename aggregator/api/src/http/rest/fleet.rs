@@ -26,7 +26,7 @@ const BASELINE_AGE_MAX: Duration = Duration::from_secs(90);
 
 /// A node and its resource usage. Usage is absent unless the node is up.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct FleetNode {
+pub(crate) struct FleetNode {
     #[serde(flatten)]
     node: Node,
     #[serde(flatten)]
@@ -35,7 +35,7 @@ pub struct FleetNode {
 
 /// The latest readings, and when they were taken.
 #[derive(Default)]
-pub struct UsageCache(Mutex<Option<(BootTime, Arc<Readings>)>>);
+pub(crate) struct UsageCache(Mutex<Option<(BootTime, Arc<Readings>)>>);
 
 impl UsageCache {
     /// The lock is held while reading, so that concurrent requests share one read.
@@ -64,7 +64,7 @@ impl UsageCache {
 /// After 90 seconds without a request, only the first 50 nodes have CPU usage; the others have it from 4 seconds later.
 #[utoipa::path(get, path = "/api/v1/fleet", tag = "nodes",
     responses((status = 200, body = Success<Vec<FleetNode>>), CommonErrors))]
-pub async fn get_fleet(
+pub(crate) async fn get_fleet(
     State(rest): State<Rest>,
     Extension(cache): Extension<Arc<UsageCache>>,
     Query(NoParams {}): Query<NoParams>,

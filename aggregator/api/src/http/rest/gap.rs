@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct GapsParams {
+pub(crate) struct GapsParams {
     /// Filter by node name or unique hostname.
     node: Option<String>,
     /// Only gaps that are open or end after this time (RFC 3339 or Unix seconds). Default: 24 hours before `to`.
@@ -31,7 +31,7 @@ pub struct GapsParams {
 
 /// A period in which samples of a node are missing.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct Gap {
+pub(crate) struct Gap {
     /// The node.
     node: String,
     /// The affected collector; absent if the whole node is affected.
@@ -70,7 +70,7 @@ impl From<v1::Gap> for Gap {
 /// Lists the gaps that overlap a time range, newest first.
 #[utoipa::path(get, path = "/api/v1/gaps", tag = "nodes", operation_id = "list_gaps", params(GapsParams),
     responses((status = 200, body = Success<Vec<Gap>>), CommonErrors, LookupErrors))]
-pub async fn list(
+pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(params): Query<GapsParams>,
 ) -> Result<Success<Vec<Gap>>, Failure> {

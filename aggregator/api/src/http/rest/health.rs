@@ -19,7 +19,7 @@ const JUDGED_MAX: Duration = Duration::from_secs(5);
 
 /// Summary of a cluster.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ClusterShort {
+pub(crate) struct ClusterShort {
     /// `healthy`, `degraded`, `unhealthy` or `unknown`.
     pub status: &'static str,
     /// Quorum status, as in `/api/v1/clusters`.
@@ -32,7 +32,7 @@ pub struct ClusterShort {
 
 /// The aggregator's health. Not wrapped in the envelope: `status` is the health status.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Health {
+pub(crate) struct Health {
     /// `healthy` or `unhealthy`.
     pub status: &'static str,
     /// Reasons why the aggregator is unhealthy.
@@ -51,7 +51,7 @@ pub struct Health {
 
 impl Health {
     /// Returns the current health.
-    pub fn of(rest: &Rest, services: &[Service]) -> Health {
+    pub(crate) fn of(rest: &Rest, services: &[Service]) -> Health {
         let now = rest.clock.now();
         let reasons = reasons(rest);
         let short = |it: ClusterHealth| ClusterShort {
@@ -72,7 +72,7 @@ impl Health {
     }
 
     /// The corresponding HTTP status.
-    pub fn code(&self) -> StatusCode {
+    pub(crate) fn code(&self) -> StatusCode {
         if self.reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
     }
 }
@@ -95,7 +95,7 @@ fn reasons(rest: &Rest) -> Vec<String> {
 /// Readiness probe. Returns `ready` once node health has been evaluated.
 #[utoipa::path(get, path = "/ready", tag = "health",
     responses((status = 200, body = String, content_type = "text/plain"), CommonErrors, UnavailableErrors))]
-pub async fn ready(
+pub(crate) async fn ready(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<&'static str, Failure> {
@@ -109,7 +109,7 @@ pub async fn ready(
 #[utoipa::path(get, path = "/health", tag = "health", operation_id = "get_health", responses(
     (status = 200, body = Health, description = "Healthy"),
     (status = 503, body = Health, description = "Unhealthy; see `reasons`"), CommonErrors))]
-pub async fn get(
+pub(crate) async fn get(
     State(rest): State<Rest>,
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct HeartbeatParams {
+pub(crate) struct HeartbeatParams {
     /// `success` (the default) or `failure`.
     status: Option<String>,
     /// The job's exit code. Any but 0 is a failure.
@@ -27,7 +27,7 @@ pub struct HeartbeatParams {
 
 /// A new heartbeat token.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct HeartbeatToken {
+pub(crate) struct HeartbeatToken {
     /// Returned only once.
     token: String,
     /// The URL to POST heartbeats to.
@@ -38,7 +38,7 @@ pub struct HeartbeatToken {
 #[utoipa::path(post, path = "/heartbeat/{name}", tag = "services", operation_id = "send_heartbeat",
     params(("name" = String, Path, description = "Check name"), HeartbeatParams),
     responses((status = 200, body = Success<Option<String>>), CommonErrors))]
-pub async fn send(
+pub(crate) async fn send(
     checks: ServiceChecks,
     Path(name): Path,
     headers: HeaderMap,
@@ -69,7 +69,7 @@ pub async fn send(
 #[utoipa::path(post, path = "/api/v1/checks/{name}/token", tag = "services", operation_id = "create_heartbeat_token",
     params(("name" = String, Path, description = "Check name")),
     responses((status = 200, body = Success<HeartbeatToken>), CommonErrors, MutationErrors))]
-pub async fn create_token(
+pub(crate) async fn create_token(
     checks: ServiceChecks,
     Path(name): Path,
     Extension(caller): Extension<Principal>,

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, HashSet};
 /// A host statistic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum MetricType {
+pub(crate) enum MetricType {
     /// CPU usage, in percent of all CPUs.
     CpuUsagePercent,
     /// Memory in use, in percent.
@@ -40,7 +40,7 @@ const ALL: [MetricType; 5] = [
 ];
 
 /// A validated history request. Times are Unix seconds.
-pub struct HostHistoryQuery {
+pub(crate) struct HostHistoryQuery {
     /// Start of the range.
     pub from: f64,
     /// End of the range.
@@ -53,7 +53,7 @@ pub struct HostHistoryQuery {
 
 /// One data point.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Point {
+pub(crate) struct Point {
     /// Node name.
     pub node: String,
     /// Its hostname.
@@ -77,7 +77,11 @@ type Steps = BTreeMap<u32, f64>;
 ///
 /// # Errors
 /// The request exceeds the read limit.
-pub fn read(rest: &Rest, nodes: &[NodeVerdict], asked: &HostHistoryQuery) -> Result<Vec<Point>, Failure> {
+pub(crate) fn read(
+    rest: &Rest,
+    nodes: &[NodeVerdict],
+    asked: &HostHistoryQuery,
+) -> Result<Vec<Point>, Failure> {
     let (from, to) = ((asked.from * 1000.0) as i64, (asked.to * 1000.0) as i64);
     let step_ms = ((to - from) / asked.most as i64).max(1000);
     let count = ((to - from) / step_ms).clamp(1, asked.most as i64);

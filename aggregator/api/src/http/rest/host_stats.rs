@@ -11,7 +11,7 @@ use serde::Serialize;
 /// The latest statistics of a host.
 #[derive(Clone, Debug, Default, Serialize, utoipa::ToSchema)]
 #[schema(as = Figures)]
-pub struct HostStats {
+pub(crate) struct HostStats {
     /// The node.
     pub node: String,
     /// Its hostname.
@@ -50,7 +50,7 @@ pub struct HostStats {
 
 impl HostStats {
     /// Reads the statistics of `node`. May block.
-    pub fn read(rest: &Rest, node: &NodeVerdict) -> HostStats {
+    pub(crate) fn read(rest: &Rest, node: &NodeVerdict) -> HostStats {
         let members = std::slice::from_ref(&node.member);
         let now = rest.clock.now().wall;
         let source = Source { members, live: &rest.live, store: &*rest.store, now };

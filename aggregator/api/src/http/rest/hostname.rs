@@ -7,7 +7,7 @@ use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 ///
 /// # Errors
 /// No node matches, or the hostname is ambiguous.
-pub fn resolve<'a>(snapshot: &'a Snapshot, text: &str) -> Result<&'a NodeVerdict, Failure> {
+pub(crate) fn resolve<'a>(snapshot: &'a Snapshot, text: &str) -> Result<&'a NodeVerdict, Failure> {
     if let Some(node) = snapshot.node(text) {
         return Ok(node);
     }
@@ -32,7 +32,7 @@ pub fn resolve<'a>(snapshot: &'a Snapshot, text: &str) -> Result<&'a NodeVerdict
 ///
 /// # Errors
 /// As [`resolve`].
-pub fn resolve_or_all(snapshot: &Snapshot, text: Option<&str>) -> Result<Vec<NodeVerdict>, Failure> {
+pub(crate) fn resolve_or_all(snapshot: &Snapshot, text: Option<&str>) -> Result<Vec<NodeVerdict>, Failure> {
     match text {
         None => Ok(snapshot.nodes.clone()),
         Some(text) => Ok(vec![resolve(snapshot, text)?.clone()]),
@@ -40,7 +40,7 @@ pub fn resolve_or_all(snapshot: &Snapshot, text: Option<&str>) -> Result<Vec<Nod
 }
 
 /// The hostname to display. Falls back to the node name until the agent reports one.
-pub fn hostname_of(node: &NodeVerdict) -> String {
+pub(crate) fn hostname_of(node: &NodeVerdict) -> String {
     let name = || node.member.name.to_string();
     let said = node.facts.as_ref().map(|facts| facts.hostname.clone()).filter(|said| !said.is_empty());
     said.unwrap_or_else(name)

@@ -15,7 +15,7 @@ use serde::Deserialize;
 /// A request to start or update maintenance.
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct MaintenanceRequest {
+pub(crate) struct MaintenanceRequest {
     /// Shown with the node and in the audit log; at most 1024 bytes.
     reason: Option<String>,
     /// Duration, from `1s` to `366d`. Default: until it is ended.
@@ -26,7 +26,7 @@ pub struct MaintenanceRequest {
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct EndMaintenanceParams {
+pub(crate) struct EndMaintenanceParams {
     /// For the audit log; at most 1024 bytes.
     reason: Option<String>,
 }
@@ -34,7 +34,7 @@ pub struct EndMaintenanceParams {
 /// How to remove a node.
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum NodeRemoval {
+pub(crate) enum NodeRemoval {
     Revoke,
     Forget,
 }
@@ -43,7 +43,7 @@ pub enum NodeRemoval {
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct RemoveParams {
+pub(crate) struct RemoveParams {
     /// `revoke` rejects the node's certificate and keeps it as a member. `forget` removes it from its cluster.
     #[param(inline)]
     action: NodeRemoval,
@@ -55,7 +55,7 @@ pub struct RemoveParams {
 #[utoipa::path(put, path = "/api/v1/nodes/{node}/maintenance", tag = "nodes", request_body = MaintenanceRequest,
     params(("node" = String, Path, description = "Node name")),
     responses((status = 200, body = Success<Option<String>>), CommonErrors, MutationErrors))]
-pub async fn start_maintenance(
+pub(crate) async fn start_maintenance(
     admin: Bridge<Admin>,
     Path(name): Path,
     Query(NoParams {}): Query<NoParams>,
@@ -71,7 +71,7 @@ pub async fn start_maintenance(
 #[utoipa::path(delete, path = "/api/v1/nodes/{node}/maintenance", tag = "nodes",
     params(("node" = String, Path, description = "Node name"), EndMaintenanceParams),
     responses((status = 200, body = Success<Option<String>>), CommonErrors, MutationErrors))]
-pub async fn end_maintenance(
+pub(crate) async fn end_maintenance(
     admin: Bridge<Admin>,
     Path(name): Path,
     Query(params): Query<EndMaintenanceParams>,
@@ -86,7 +86,7 @@ pub async fn end_maintenance(
 #[utoipa::path(delete, path = "/api/v1/nodes/{node}", tag = "nodes",
     params(("node" = String, Path, description = "Node name"), RemoveParams),
     responses((status = 200, body = Success<Option<String>>), CommonErrors, MutationErrors))]
-pub async fn remove_node(
+pub(crate) async fn remove_node(
     admin: Bridge<Admin>,
     Path(name): Path,
     Query(RemoveParams { action, reason }): Query<RemoveParams>,

@@ -23,7 +23,7 @@ const SECONDS_MAX: f64 = 9_000_000_000.0;
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct HistoryParams {
+pub(crate) struct HistoryParams {
     /// Filter by node name or unique hostname.
     pub hostname: Option<String>,
     /// Return only this statistic.
@@ -51,7 +51,7 @@ fn moment(field: &str, value: Option<f64>, default: f64) -> Result<f64, Failure>
 /// Gets host statistics over time.
 #[utoipa::path(get, path = "/api/v1/metrics/system", tag = "metrics", params(HistoryParams),
     responses((status = 200, body = Success<Vec<Point>>), CommonErrors, LookupErrors))]
-pub async fn history(
+pub(crate) async fn history(
     State(rest): State<Rest>,
     Query(asked): Query<HistoryParams>,
 ) -> Result<Success<Vec<Point>>, Failure> {
@@ -70,7 +70,7 @@ pub async fn history(
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct LatestParams {
+pub(crate) struct LatestParams {
     /// Maximum number of series.
     #[param(minimum = 1, maximum = 10000, default = 1000)]
     pub limit: Option<u32>,
@@ -78,7 +78,7 @@ pub struct LatestParams {
 
 /// The latest value of a series.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Newest {
+pub(crate) struct Newest {
     /// Labels, including `__name__`.
     pub labels: BTreeMap<String, String>,
     /// The value; `null` if it is NaN or infinite.
@@ -89,7 +89,7 @@ pub struct Newest {
 
 /// The latest data of a host.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Latest {
+pub(crate) struct Latest {
     /// Summary statistics.
     #[serde(flatten)]
     pub figures: HostStats,
@@ -120,7 +120,7 @@ fn read_latest(rest: &Rest, node: &NodeVerdict, most: usize) -> Success<Latest> 
 #[utoipa::path(get, path = "/api/v1/metrics/latest/{hostname}", tag = "metrics",
     params(("hostname" = String, Path, description = "A node name or hostname"), LatestParams),
     responses((status = 200, body = Success<Latest>), CommonErrors, LookupErrors))]
-pub async fn latest(
+pub(crate) async fn latest(
     State(rest): State<Rest>,
     Path(hostname): Path,
     Query(asked): Query<LatestParams>,

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct NodesParams {
+pub(crate) struct NodesParams {
     /// Filter by cluster.
     pub cluster: Option<String>,
     /// Maximum number of nodes.
@@ -36,7 +36,7 @@ impl NodesParams {
 
 /// One node.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Node {
+pub(crate) struct Node {
     /// The name in its certificate.
     pub node: String,
     /// The hostname reported by its agent.
@@ -119,7 +119,7 @@ impl From<&NodeVerdict> for Node {
 
 /// A node and its statistics.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct NodeDetail {
+pub(crate) struct NodeDetail {
     /// The node.
     #[serde(flatten)]
     pub node: Node,
@@ -132,7 +132,7 @@ pub struct NodeDetail {
 /// Lists nodes, sorted by name.
 #[utoipa::path(get, path = "/api/v1/nodes", tag = "nodes", operation_id = "list_nodes", params(NodesParams),
     responses((status = 200, body = Success<Vec<Node>>), CommonErrors))]
-pub async fn list(
+pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(asked): Query<NodesParams>,
 ) -> Result<Success<Vec<Node>>, Failure> {
@@ -152,7 +152,7 @@ pub async fn list(
 #[utoipa::path(get, path = "/api/v1/nodes/{node}", tag = "nodes", operation_id = "get_node",
     params(("node" = String, Path, description = "A node name or hostname")),
     responses((status = 200, body = Success<NodeDetail>), CommonErrors, LookupErrors))]
-pub async fn get(
+pub(crate) async fn get(
     State(rest): State<Rest>,
     Path(name): Path,
     Query(NoParams {}): Query<NoParams>,

@@ -18,7 +18,7 @@ const STORAGE_READS_MAX: usize = 50;
 
 /// Resource usage, in percent. A value without current data is absent.
 #[derive(Clone, Default, Serialize, utoipa::ToSchema)]
-pub struct NodeUsage {
+pub(crate) struct NodeUsage {
     /// Usage of all CPUs.
     #[serde(skip_serializing_if = "Option::is_none")]
     cpu_percent: Option<f64>,
@@ -34,13 +34,13 @@ pub struct NodeUsage {
 }
 
 /// One node's usage, and the counters that the next reading compares with.
-pub struct Reading {
+pub(crate) struct Reading {
     pub usage: NodeUsage,
     cpu: Option<CpuSeconds>,
 }
 
 /// Readings by node.
-pub type Readings = HashMap<NodeId, Reading>;
+pub(crate) type Readings = HashMap<NodeId, Reading>;
 
 /// The sums of a node's CPU counters.
 #[derive(Clone, Copy, PartialEq)]
@@ -51,7 +51,11 @@ struct CpuSeconds {
 }
 
 /// Reads the usage of `members`. May block.
-pub fn read<'a>(rest: &Rest, members: impl Iterator<Item = &'a Member>, previous: &Readings) -> Readings {
+pub(crate) fn read<'a>(
+    rest: &Rest,
+    members: impl Iterator<Item = &'a Member>,
+    previous: &Readings,
+) -> Readings {
     let parse = |name: &str| Selector::parse(name).ok();
     let cpu = parse(catalog::CPU_SECONDS.name);
     let disk = [

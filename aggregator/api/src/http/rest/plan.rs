@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = PlanAsked)]
-pub struct PlanParams {
+pub(crate) struct PlanParams {
     /// Contents of rule files, by file name. A file replaces the active file of the same name.
     pub files: BTreeMap<String, String>,
     /// Start of the range. Default: one week before `to`.
@@ -34,7 +34,7 @@ pub struct PlanParams {
 
 /// Differences between the active and the proposed rules.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct PlanRecord {
+pub(crate) struct PlanRecord {
     /// Start of the range.
     #[serde(serialize_with = "text")]
     #[schema(value_type = String)]
@@ -61,7 +61,7 @@ pub struct PlanRecord {
 
 /// Alert and page counts.
 #[derive(Clone, Copy, Debug, Serialize, utoipa::ToSchema)]
-pub struct PlanTotals {
+pub(crate) struct PlanTotals {
     /// Alerts that fired, including muted ones.
     pub alerts: u64,
     /// Pages that report a problem.
@@ -74,7 +74,7 @@ pub struct PlanTotals {
 
 /// Totals for one rule or receiver.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct PlanRow {
+pub(crate) struct PlanRow {
     /// Rule or receiver name.
     pub name: String,
     /// Totals with the active rules.
@@ -85,7 +85,7 @@ pub struct PlanRow {
 
 /// An alert that differs between the active and the proposed rules.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct PlannedAlertRecord {
+pub(crate) struct PlannedAlertRecord {
     /// `new`, `gone`, `changed` or, with `alert_names`, `same`.
     pub change: &'static str,
     /// Alert labels.
@@ -110,7 +110,7 @@ pub struct PlannedAlertRecord {
 
 /// A page that differs between the active and the proposed rules.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct PlannedPageRecord {
+pub(crate) struct PlannedPageRecord {
     /// `new` or `gone`.
     pub change: &'static str,
     /// Time of the page.
@@ -130,7 +130,7 @@ pub struct PlannedPageRecord {
 /// Sends and stores nothing. Responds when the plan is complete.
 #[utoipa::path(post, path = "/api/v1/rules/plan", tag = "rules", request_body = PlanParams,
     responses((status = 200, body = Success<PlanRecord>), CommonErrors))]
-pub async fn make(
+pub(crate) async fn make(
     State(rest): State<Rest>,
     Body(asked): Body<PlanParams>,
 ) -> Result<Success<PlanRecord>, Failure> {

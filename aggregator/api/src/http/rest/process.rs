@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct ProcessesParams {
+pub(crate) struct ProcessesParams {
     /// Filter by node name or unique hostname.
     pub hostname: Option<String>,
     /// Filter by exact process name.
@@ -27,7 +27,7 @@ pub struct ProcessesParams {
 
 /// One process.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Process {
+pub(crate) struct Process {
     /// Node name.
     pub node: String,
     /// Its hostname.
@@ -82,7 +82,7 @@ fn process((node, hostname): (&str, &str), row: ProcessRow) -> Process {
 #[utoipa::path(get, path = "/api/v1/metrics/processes", tag = "metrics", operation_id = "list_processes",
     params(ProcessesParams),
     responses((status = 200, body = Success<Vec<Process>>), CommonErrors, LookupErrors, UnavailableErrors))]
-pub async fn list(
+pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(asked): Query<ProcessesParams>,
 ) -> Result<Success<Vec<Process>>, Failure> {

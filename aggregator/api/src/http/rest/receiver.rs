@@ -12,7 +12,7 @@ use serde::Serialize;
 
 /// The state of notification delivery.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct ReceiverList {
+pub(crate) struct ReceiverList {
     /// All configured receivers.
     receivers: Vec<Receiver>,
     /// The latest 1000 pages that could not be delivered, oldest first.
@@ -23,7 +23,7 @@ pub struct ReceiverList {
 
 /// A receiver and its delivery counts since the aggregator started.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct Receiver {
+pub(crate) struct Receiver {
     /// Its name.
     name: String,
     /// `working` or `failing`.
@@ -43,7 +43,7 @@ pub struct Receiver {
 
 /// A page that could not be delivered.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct UndeliverablePage {
+pub(crate) struct UndeliverablePage {
     /// Identifies the page across delivery attempts.
     key: String,
     /// Its receiver.
@@ -79,7 +79,7 @@ impl From<v1::DeadPage> for UndeliverablePage {
 /// Lists receivers with their delivery status.
 #[utoipa::path(get, path = "/api/v1/receivers", tag = "receivers",
     responses((status = 200, body = Success<ReceiverList>), CommonErrors))]
-pub async fn list_receivers(
+pub(crate) async fn list_receivers(
     notify: Bridge<NotifyHandler>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<ReceiverList>, Failure> {
@@ -96,7 +96,7 @@ pub async fn list_receivers(
 #[utoipa::path(post, path = "/api/v1/receivers/{name}/test", tag = "receivers",
     params(("name" = String, Path, description = "Receiver name")),
     responses((status = 200, body = Success<Option<String>>), CommonErrors, DeliveryErrors))]
-pub async fn test_receiver(
+pub(crate) async fn test_receiver(
     notify: Bridge<NotifyHandler>,
     Path(receiver): Path,
     Query(NoParams {}): Query<NoParams>,

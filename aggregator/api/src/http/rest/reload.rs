@@ -23,7 +23,7 @@ const WITHIN: Duration = Duration::from_secs(30);
 /// cause.
 #[utoipa::path(post, path = "/-/reload", tag = "health",
     responses((status = 200, body = Success<String>), CommonErrors, UnavailableErrors))]
-pub async fn reload(
+pub(crate) async fn reload(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
     Extension(caller): Extension<Principal>,

@@ -10,7 +10,7 @@ use axum::routing::{MethodFilter, on};
 
 /// A router under construction.
 #[derive(Default)]
-pub struct Routes {
+pub(crate) struct Routes {
     router: Router<Rest>,
     #[cfg(test)]
     paths: Vec<(&'static str, &'static str)>,
@@ -19,37 +19,37 @@ pub struct Routes {
 impl Routes {
     /// Adds a GET route.
     #[must_use]
-    pub fn get<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
+    pub(crate) fn get<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
         self.on(MethodFilter::GET, path, handler).record("get", path)
     }
 
     /// Adds a POST route.
     #[must_use]
-    pub fn post<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
+    pub(crate) fn post<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
         self.on(MethodFilter::POST, path, handler).record("post", path)
     }
 
     /// Adds a PUT route.
     #[must_use]
-    pub fn put<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
+    pub(crate) fn put<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
         self.on(MethodFilter::PUT, path, handler).record("put", path)
     }
 
     /// Adds a PATCH route.
     #[must_use]
-    pub fn patch<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
+    pub(crate) fn patch<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
         self.on(MethodFilter::PATCH, path, handler).record("patch", path)
     }
 
     /// Adds a DELETE route.
     #[must_use]
-    pub fn delete<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
+    pub(crate) fn delete<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
         self.on(MethodFilter::DELETE, path, handler).record("delete", path)
     }
 
     /// Adds a GET alias for Prometheus tools. Aliases are left out of the OpenAPI document.
     #[must_use]
-    pub fn also<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
+    pub(crate) fn also<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
         self.on(MethodFilter::GET, path, handler)
     }
 
@@ -76,12 +76,12 @@ impl Routes {
 
     /// The recorded methods and paths.
     #[cfg(test)]
-    pub fn paths(&self) -> &[(&'static str, &'static str)] {
+    pub(crate) fn paths(&self) -> &[(&'static str, &'static str)] {
         &self.paths
     }
 
     /// Builds the router, without fallbacks.
-    pub fn router(self, rest: Rest) -> Router {
+    pub(crate) fn router(self, rest: Rest) -> Router {
         self.router.with_state(rest)
     }
 }

@@ -21,7 +21,7 @@ type Submitted = BTreeMap<String, Definition>;
 
 /// Groups of rules.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct RuleGroups {
+pub(crate) struct RuleGroups {
     /// Groups in definition order.
     pub groups: Vec<RuleGroup>,
 }
@@ -29,7 +29,7 @@ pub struct RuleGroups {
 /// Rules that are evaluated together.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct RuleGroup {
+pub(crate) struct RuleGroup {
     /// Its name.
     pub name: String,
     /// The defining file, or `shipped` for built-in rules and `call` for API-created rules.
@@ -49,7 +49,7 @@ pub struct RuleGroup {
 /// One rule.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct RuleRecord {
+pub(crate) struct RuleRecord {
     /// `alerting` or `recording`.
     #[serde(rename = "type")]
     pub kind: &'static str,
@@ -93,7 +93,7 @@ pub struct RuleRecord {
 /// Fields specific to alerting rules.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct Alerting {
+pub(crate) struct Alerting {
     /// `inactive`, `pending` or `firing`.
     pub state: &'static str,
     /// The `for` duration, in seconds.
@@ -117,7 +117,10 @@ pub struct Alerting {
         ("exclude_alerts" = Option<bool>, Query, description = "Leave out the alerts"),
     ),
     responses((status = 200, body = Success<RuleGroups>), CommonErrors))]
-pub async fn list(State(rest): State<Rest>, asked: Parameters) -> Result<Success<RuleGroups>, Failure> {
+pub(crate) async fn list(
+    State(rest): State<Rest>,
+    asked: Parameters,
+) -> Result<Success<RuleGroups>, Failure> {
     let records = match asked.get("type") {
         None => None,
         Some("alert") => Some(false),

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The checks, which reach the routes as a request extension. A router without it has no services.
-pub struct ServiceChecks(Option<CheckHandler>);
+pub(crate) struct ServiceChecks(Option<CheckHandler>);
 
 impl<S: Send + Sync> FromRequestParts<S> for ServiceChecks {
     type Rejection = Infallible;
@@ -32,7 +32,7 @@ impl<S: Send + Sync> FromRequestParts<S> for ServiceChecks {
 
 impl ServiceChecks {
     /// The current state of all services.
-    pub fn services(&self) -> Arc<[Service]> {
+    pub(crate) fn services(&self) -> Arc<[Service]> {
         self.0.as_ref().map(|handler| handler.checks.services()).unwrap_or_default()
     }
 
@@ -47,7 +47,7 @@ impl ServiceChecks {
 
 /// A service with its results and history.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ServiceDetail {
+pub(crate) struct ServiceDetail {
     #[serde(flatten)]
     service: ServiceRecord,
     /// The last result of each endpoint at each location.
@@ -60,14 +60,14 @@ pub struct ServiceDetail {
 
 /// The mean response time of one step.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct ResponseTime {
+pub(crate) struct ResponseTime {
     timestamp: String,
     seconds: f64,
 }
 
 /// A check that is defined on the aggregator.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct CheckRecord {
+pub(crate) struct CheckRecord {
     name: String,
     /// `config` or `api`.
     origin: &'static str,
@@ -82,7 +82,7 @@ pub struct CheckRecord {
 /// A check. It takes all keys of a `[[check]]` section, except those that name files.
 #[derive(utoipa::ToSchema)]
 #[allow(dead_code, reason = "only read by the OpenAPI macros")]
-pub struct CheckRequest {
+pub(crate) struct CheckRequest {
     name: String,
     url: Option<String>,
     urls: Option<Vec<String>>,
@@ -94,7 +94,7 @@ pub struct CheckRequest {
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct DetailParams {
+pub(crate) struct DetailParams {
     /// How far back the history goes, in seconds. Default: 3600.
     history: Option<u64>,
 }
@@ -102,7 +102,7 @@ pub struct DetailParams {
 /// Lists services with their status and uptime.
 #[utoipa::path(get, path = "/api/v1/services", tag = "services", operation_id = "list_services",
     responses((status = 200, body = Success<Vec<ServiceRecord>>), CommonErrors))]
-pub async fn list(
+pub(crate) async fn list(
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<ServiceRecord>>, Failure> {
@@ -115,7 +115,7 @@ pub async fn list(
 #[utoipa::path(get, path = "/api/v1/services/{name}", tag = "services", operation_id = "get_service",
     params(("name" = String, Path, description = "Service name"), DetailParams),
     responses((status = 200, body = Success<ServiceDetail>), CommonErrors, LookupErrors))]
-pub async fn get(
+pub(crate) async fn get(
     checks: ServiceChecks,
     Path(name): Path,
     Query(DetailParams { history }): Query<DetailParams>,
@@ -134,7 +134,7 @@ pub async fn get(
 /// Lists the checks that are defined on the aggregator.
 #[utoipa::path(get, path = "/api/v1/checks", tag = "services",
     responses((status = 200, body = Success<Vec<CheckRecord>>), CommonErrors))]
-pub async fn list_checks(
+pub(crate) async fn list_checks(
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<CheckRecord>>, Failure> {
@@ -146,7 +146,7 @@ pub async fn list_checks(
 /// Creates a check. It starts at once and persists across restarts.
 #[utoipa::path(post, path = "/api/v1/checks", tag = "services", request_body = CheckRequest,
     responses((status = 200, body = Success<CheckRecord>), CommonErrors, MutationErrors))]
-pub async fn create_check(
+pub(crate) async fn create_check(
     checks: ServiceChecks,
     Extension(caller): Extension<Principal>,
     Body(keys): Body<Map<String, Value>>,
@@ -159,7 +159,7 @@ pub async fn create_check(
 #[utoipa::path(put, path = "/api/v1/checks/{name}", tag = "services", request_body = CheckRequest,
     params(("name" = String, Path, description = "Check name")),
     responses((status = 200, body = Success<CheckRecord>), CommonErrors, MutationErrors))]
-pub async fn put_check(
+pub(crate) async fn put_check(
     checks: ServiceChecks,
     Path(name): Path,
     Extension(caller): Extension<Principal>,
@@ -178,7 +178,7 @@ pub async fn put_check(
 #[utoipa::path(delete, path = "/api/v1/checks/{name}", tag = "services",
     params(("name" = String, Path, description = "Check name")),
     responses((status = 200, body = Success<Option<String>>), CommonErrors, MutationErrors))]
-pub async fn delete_check(
+pub(crate) async fn delete_check(
     checks: ServiceChecks,
     Path(name): Path,
     Extension(caller): Extension<Principal>,

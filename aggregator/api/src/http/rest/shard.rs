@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// A shard, as the responding leader sees it.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Shard {
+pub(crate) struct Shard {
     /// Its name.
     name: String,
     /// Whether it is the responding leader's own shard.
@@ -30,7 +30,7 @@ pub struct Shard {
 /// Lists shards, sorted by name. The list is empty unless the fleet is sharded.
 #[utoipa::path(get, path = "/api/v1/shards", tag = "clusters", operation_id = "list_shards",
     responses((status = 200, body = Success<Vec<Shard>>), CommonErrors))]
-pub async fn list(
+pub(crate) async fn list(
     shards: Option<Extension<Arc<Shards>>>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<Shard>>, Failure> {

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 /// The aggregator's health, with cluster and host details.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Status {
+pub(crate) struct Status {
     /// Same as `/health`.
     #[serde(flatten)]
     pub health: Health,
@@ -26,7 +26,7 @@ pub struct Status {
 
 /// A host.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct System {
+pub(crate) struct System {
     /// Its hostname.
     pub hostname: String,
     /// Its operating system.
@@ -57,7 +57,7 @@ impl System {
 #[utoipa::path(get, path = "/status", tag = "health", operation_id = "get_status", responses(
     (status = 200, body = Status, description = "Healthy"),
     (status = 503, body = Status, description = "Unhealthy; see `reasons`"), CommonErrors))]
-pub async fn get(
+pub(crate) async fn get(
     State(rest): State<Rest>,
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,
@@ -91,7 +91,7 @@ const FEATURES: [&str; 17] = [
 
 /// Description of the service.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct About {
+pub(crate) struct About {
     /// Program name.
     pub service: &'static str,
     /// Its version.
@@ -105,7 +105,7 @@ pub struct About {
 /// Gets the service's name, version and features.
 #[utoipa::path(get, path = "/", tag = "health",
     responses((status = 200, body = Success<About>), CommonErrors))]
-pub async fn about(Query(NoParams {}): Query<NoParams>) -> Result<Success<About>, Failure> {
+pub(crate) async fn about(Query(NoParams {}): Query<NoParams>) -> Result<Success<About>, Failure> {
     let about = About {
         service: "quorate-aggregator",
         version: env!("CARGO_PKG_VERSION"),

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::fmt;
 
 /// Any JSON value, checked for duplicate keys and then discarded.
-pub struct Unique;
+pub(crate) struct Unique;
 
 impl<'de> Deserialize<'de> for Unique {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Unique, D::Error> {

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 /// Node counts by health status.
 #[derive(Clone, Debug, Default, Serialize, utoipa::ToSchema)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// All declared nodes.
     pub total: u32,
     /// Healthy nodes.
@@ -34,7 +34,7 @@ pub struct Counts {
 
 impl Counts {
     /// Counts the nodes in the latest snapshot.
-    pub fn of(rest: &Rest) -> Counts {
+    pub(crate) fn of(rest: &Rest) -> Counts {
         let mut counts = Counts::default();
         for node in &rest.snapshot().nodes {
             counts.total += 1;
@@ -51,7 +51,7 @@ impl Counts {
 
 /// Active alert counts by status and severity.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct AlertCounts {
+pub(crate) struct AlertCounts {
     /// `pending`, `firing` and `acknowledged`.
     pub by_status: BTreeMap<String, u32>,
     /// `info`, `warning`, `high` and `critical`.
@@ -75,7 +75,7 @@ impl AlertCounts {
 
 /// Overview of nodes, alerts, clusters and services.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Overview {
+pub(crate) struct Overview {
     /// Node counts.
     pub nodes: Counts,
     /// Active alert counts.
@@ -94,7 +94,7 @@ pub struct Overview {
 
 impl Overview {
     /// Builds the overview. May block.
-    pub fn read(rest: &Rest, services: &[Service]) -> Overview {
+    pub(crate) fn read(rest: &Rest, services: &[Service]) -> Overview {
         Overview {
             nodes: Counts::of(rest),
             alerts: AlertCounts::of(rest),
@@ -110,7 +110,7 @@ impl Overview {
 /// Gets the system overview.
 #[utoipa::path(get, path = "/api/v1/system/overview", tag = "system", operation_id = "get_system_overview",
     responses((status = 200, body = Success<Overview>), CommonErrors))]
-pub async fn overview(
+pub(crate) async fn overview(
     State(rest): State<Rest>,
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,
@@ -120,7 +120,7 @@ pub async fn overview(
 
 /// Health of the aggregator, services, clusters and nodes.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct SystemHealth {
+pub(crate) struct SystemHealth {
     /// The aggregator.
     pub aggregator: Health,
     /// Services that are checked, by name.
@@ -136,7 +136,7 @@ pub struct SystemHealth {
 /// Gets the health of all services, clusters and nodes.
 #[utoipa::path(get, path = "/api/v1/system/health", tag = "system",
     responses((status = 200, body = Success<SystemHealth>), CommonErrors))]
-pub async fn health(
+pub(crate) async fn health(
     State(rest): State<Rest>,
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,

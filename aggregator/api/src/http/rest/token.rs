@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// A token, without its secret.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct Token {
+pub(crate) struct Token {
     /// Public token ID.
     #[serde(rename = "token_id")]
     id: String,
@@ -50,7 +50,7 @@ pub struct Token {
 
 /// The settings of a join token.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct JoinSettings {
+pub(crate) struct JoinSettings {
     /// The cluster that nodes join.
     cluster: String,
     /// `voter` or `observer`.
@@ -74,7 +74,7 @@ pub struct JoinSettings {
 
 /// A new token. Its secret is returned only once.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct CreatedToken {
+pub(crate) struct CreatedToken {
     /// Public token ID.
     token_id: String,
     /// The secret.
@@ -103,7 +103,7 @@ impl From<v1::JoinDeclaration> for JoinSettings {
 }
 
 /// Converts listed tokens, and adds the owners of API tokens.
-pub fn records(tokens: Vec<v1::Token>, roster: &AuthCache) -> Vec<Token> {
+pub(crate) fn records(tokens: Vec<v1::Token>, roster: &AuthCache) -> Vec<Token> {
     let owners: HashMap<&str, &str> = roster.grants().map(|grant| (&*grant.id, &*grant.owner)).collect();
     let record = |token: v1::Token| Token {
         owner: owners.get(token.token_id.as_str()).map(|owner| (*owner).to_owned()),
@@ -124,7 +124,7 @@ pub fn records(tokens: Vec<v1::Token>, roster: &AuthCache) -> Vec<Token> {
 /// Lists tokens, without their secrets.
 #[utoipa::path(get, path = "/api/v1/tokens", tag = "tokens",
     responses((status = 200, body = Success<Vec<Token>>), CommonErrors))]
-pub async fn list_tokens(
+pub(crate) async fn list_tokens(
     admin: Bridge<Admin>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<Token>>, Failure> {
@@ -137,7 +137,7 @@ pub async fn list_tokens(
 /// It belongs to the user of the web session, or to the owner of the calling API token, and is revoked with that user.
 #[utoipa::path(post, path = "/api/v1/tokens", tag = "tokens", request_body = TokenRequest,
     responses((status = 200, body = Success<CreatedToken>), CommonErrors, MutationErrors))]
-pub async fn create_token(
+pub(crate) async fn create_token(
     admin: Bridge<Admin>,
     Query(NoParams {}): Query<NoParams>,
     Body(request): Body<TokenRequest>,
@@ -158,7 +158,7 @@ pub async fn create_token(
 #[utoipa::path(delete, path = "/api/v1/tokens/{id}", tag = "tokens",
     params(("id" = String, Path, description = "Token ID")),
     responses((status = 200, body = Success<Option<String>>), CommonErrors, MutationErrors))]
-pub async fn revoke_token(
+pub(crate) async fn revoke_token(
     admin: Bridge<Admin>,
     Path(token_id): Path,
     Query(NoParams {}): Query<NoParams>,

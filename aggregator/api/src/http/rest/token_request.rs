@@ -10,7 +10,7 @@ use std::collections::HashMap;
 /// The token to create. The keys are the flags of `quorate token create`.
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
-pub enum TokenRequest {
+pub(crate) enum TokenRequest {
     /// A single-use enrolment token for a node.
     Node {
         /// Node name.
@@ -81,7 +81,7 @@ pub enum TokenRequest {
 /// Whether a node counts towards quorum.
 #[derive(Clone, Copy, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum NodeRole {
+pub(crate) enum NodeRole {
     Voter,
     Observer,
 }
@@ -89,7 +89,7 @@ pub enum NodeRole {
 /// The role of a user or an API token.
 #[derive(Clone, Copy, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum UserRole {
+pub(crate) enum UserRole {
     Viewer,
     Operator,
     Admin,
@@ -97,7 +97,7 @@ pub enum UserRole {
 
 impl TokenRequest {
     /// Converts to the gRPC request, in which empty and zero values select the defaults.
-    pub fn into_grpc(self) -> Result<v1::CreateTokenRequest, Failure> {
+    pub(crate) fn into_grpc(self) -> Result<v1::CreateTokenRequest, Failure> {
         let (subject, lifetime) = match self {
             TokenRequest::Node { name, role, cluster, zone, weight, labels, replace, lifetime } => {
                 let (cluster, zone) = (cluster.unwrap_or_default(), zone.unwrap_or_default());
@@ -140,7 +140,7 @@ impl TokenRequest {
 }
 
 /// Rewrites the gRPC field paths and CLI flags in an error to the keys of [`TokenRequest`].
-pub fn with_json_keys(Failure { kind, error }: Failure) -> Failure {
+pub(crate) fn with_json_keys(Failure { kind, error }: Failure) -> Failure {
     let key = ["field `node.", "field `join."].iter().find_map(|prefix| error.strip_prefix(prefix));
     let error =
         key.map_or_else(|| error.replace("use --replace", "set `replace`"), |key| format!("field `{key}"));

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 /// A person or tool with a client certificate.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct User {
+pub(crate) struct User {
     /// The name in the certificate.
     name: String,
     /// `viewer`, `operator` or `admin`.
@@ -36,7 +36,7 @@ pub struct User {
 
 /// What revoking a user affects.
 #[derive(Serialize, utoipa::ToSchema)]
-pub struct UserRevocation {
+pub(crate) struct UserRevocation {
     /// Absent if the name had an enrolment token but had not enrolled.
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<User>,
@@ -52,7 +52,7 @@ pub struct UserRevocation {
 #[derive(Deserialize, utoipa::IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct RevokeParams {
+pub(crate) struct RevokeParams {
     /// Shown with the user and in the audit log; at most 1024 bytes.
     reason: Option<String>,
     /// Returns what would be revoked, and changes nothing.
@@ -76,7 +76,7 @@ impl From<v1::User> for User {
 /// Lists users by name, including revoked ones.
 #[utoipa::path(get, path = "/api/v1/users", tag = "users",
     responses((status = 200, body = Success<Vec<User>>), CommonErrors))]
-pub async fn list_users(
+pub(crate) async fn list_users(
     admin: Bridge<Admin>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<User>>, Failure> {
@@ -90,7 +90,7 @@ pub async fn list_users(
 #[utoipa::path(delete, path = "/api/v1/users/{name}", tag = "users",
     params(("name" = String, Path, description = "User name"), RevokeParams),
     responses((status = 200, body = Success<UserRevocation>), CommonErrors, MutationErrors))]
-pub async fn revoke_user(
+pub(crate) async fn revoke_user(
     admin: Bridge<Admin>,
     Path(name): Path,
     Query(params): Query<RevokeParams>,

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 /// A vote that follows a check.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Vote {
+pub(crate) struct Vote {
     /// The voter.
     pub node: String,
     /// The name of the check.
@@ -22,7 +22,7 @@ pub struct Vote {
 /// One voter's probe of another voter's host.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[schema(as = PeerLink)]
-pub struct Link {
+pub(crate) struct Link {
     /// The probing voter.
     pub node: String,
     /// The probed voter.
@@ -33,7 +33,7 @@ pub struct Link {
 
 /// Voters that reach each other and none of the others.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
-pub struct Side {
+pub(crate) struct Side {
     /// Its voters.
     pub members: Vec<String>,
     /// Their total weight.

@@ -27,7 +27,7 @@ use tonic::transport::server::Connected;
 const PREFACE_BYTES: usize = 24;
 
 /// TLS over TCP, server side.
-pub type Tls = tokio_rustls::server::TlsStream<Socket>;
+pub(crate) type Tls = tokio_rustls::server::TlsStream<Socket>;
 
 /// The connections that are open on one listener.
 #[derive(Debug, Default)]

@@ -16,7 +16,7 @@ const CONTINUATION: u8 = 9;
 
 /// Scans the frames that one peer sends after its preface.
 #[derive(Debug)]
-pub struct Meter {
+pub(crate) struct Meter {
     bucket: Bucket,
     head: [u8; HEAD_BYTES],
     /// Bytes of the frame header received so far.
@@ -27,13 +27,13 @@ pub struct Meter {
 
 impl Meter {
     /// Creates a limiter positioned at a frame boundary.
-    pub fn new(limits: &Http2Limits, now: BootTime) -> Meter {
+    pub(crate) fn new(limits: &Http2Limits, now: BootTime) -> Meter {
         let bucket = Bucket::new(limits.control_frames_per_s_max, limits.control_frames_burst_max, now);
         Meter { bucket, head: [0; HEAD_BYTES], filled: 0, content: 0 }
     }
 
     /// Scans more bytes. Returns `false` if the limit is exceeded. Calls `now` only for counted frames.
-    pub fn read(&mut self, mut bytes: &[u8], now: impl Fn() -> BootTime) -> bool {
+    pub(crate) fn read(&mut self, mut bytes: &[u8], now: impl Fn() -> BootTime) -> bool {
         while !bytes.is_empty() {
             let skipped = self.content.min(bytes.len());
             self.content -= skipped;

@@ -156,7 +156,7 @@ impl Counters {
 
 /// Connection permits per address. An address without connections uses no memory.
 #[derive(Default)]
-pub struct Addresses {
+pub(crate) struct Addresses {
     rooms: Mutex<HashMap<IpAddr, AddressState>>,
 }
 
@@ -166,7 +166,7 @@ struct AddressState {
 }
 
 /// An address's permit, released on drop.
-pub struct AddressPermit {
+pub(crate) struct AddressPermit {
     address: IpAddr,
     addresses: Arc<Addresses>,
     permit: Option<OwnedSemaphorePermit>,

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 /// Labels in wire order, the time in milliseconds, and the value's bits.
-pub type Point = (String, i64, u64);
+pub(crate) type Point = (String, i64, u64);
 /// The status line and further headers for a request.
 type Policy = Box<dyn FnMut(&[Point]) -> &'static str + Send>;
 
@@ -43,7 +43,7 @@ struct Sample {
 }
 
 #[derive(Default)]
-pub struct State {
+pub(crate) struct State {
     pub points: BTreeSet<Point>,
     /// Including duplicates.
     pub accepted: usize,
@@ -52,7 +52,7 @@ pub struct State {
 }
 
 #[derive(Clone)]
-pub struct Receiver {
+pub(crate) struct Receiver {
     pub url: String,
     state: Arc<Mutex<State>>,
     pub requests: watch::Sender<u64>,
@@ -60,7 +60,7 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    pub async fn start() -> Receiver {
+    pub(crate) async fn start() -> Receiver {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/write", listener.local_addr().unwrap());
         let (state, requests, restarts) = Default::default();
@@ -81,22 +81,22 @@ impl Receiver {
         receiver
     }
 
-    pub fn state(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }
 
-    pub fn answer(&self, policy: impl FnMut(&[Point]) -> &'static str + Send + 'static) {
+    pub(crate) fn answer(&self, policy: impl FnMut(&[Point]) -> &'static str + Send + 'static) {
         self.state().policy = Some(Box::new(policy));
     }
 
     /// Loses all data and closes all connections, but is never seen to be down.
-    pub fn restart(&self) {
+    pub(crate) fn restart(&self) {
         self.state().points.clear();
         self.restarts.send_replace(());
     }
 
     /// Waits for this many more requests.
-    pub async fn wait(&self, count: u64) {
+    pub(crate) async fn wait(&self, count: u64) {
         let target = *self.requests.borrow() + count;
         super::in_time(self.requests.subscribe().wait_for(|seen| *seen >= target)).await.unwrap();
     }

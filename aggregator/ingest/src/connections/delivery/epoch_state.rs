@@ -8,7 +8,7 @@ use quorate_tsdb::{Lost, Origin};
 
 /// The received and lost frames of one epoch.
 #[derive(Debug)]
-pub struct Heard {
+pub(crate) struct Heard {
     /// The frames that are accounted for.
     pub ledger: Ledger,
     /// The cause assigned to losses that the agent did not declare.
@@ -54,7 +54,7 @@ impl Default for Heard {
 impl Heard {
     /// Records the ranges that the agent holds. Returns the lost ranges: other missing frames, up to the newest known
     /// one.
-    pub fn hold(&mut self, mut ranges: Vec<(u64, u64)>) -> Vec<SeqRange> {
+    pub(crate) fn hold(&mut self, mut ranges: Vec<(u64, u64)>) -> Vec<SeqRange> {
         self.is_over = false;
         ranges.sort_unstable();
         self.held_from = ranges.first().map_or(u64::MAX, |range| range.0);
@@ -74,12 +74,12 @@ impl Heard {
     }
 
     /// Whether the agent holds frames that have not arrived.
-    pub fn is_behind(&self) -> bool {
+    pub(crate) fn is_behind(&self) -> bool {
         self.ledger.last() < self.held_to || self.ledger.holes().next().is_some()
     }
 
     /// Splits a lost range by cause. Frames that were corrupted in storage are not the agent's loss.
-    pub fn blamed(&self, range: SeqRange) -> Vec<(SeqRange, Cause)> {
+    pub(crate) fn blamed(&self, range: SeqRange) -> Vec<(SeqRange, Cause)> {
         let (mut parts, mut next) = (Vec::new(), range.first);
         for spoilt in
             self.spoilt.iter().filter(|spoilt| spoilt.last >= range.first && spoilt.first <= range.last)
@@ -101,7 +101,11 @@ impl Heard {
     }
 
     /// Records a frame. Returns whether it is new, and the range below it that is lost.
-    pub fn arrive(&mut self, seq: u64, origin: &Origin) -> Result<(Arrival, Option<SeqRange>), LedgerError> {
+    pub(crate) fn arrive(
+        &mut self,
+        seq: u64,
+        origin: &Origin,
+    ) -> Result<(Arrival, Option<SeqRange>), LedgerError> {
         if self.ledger.contains(seq) {
             return Ok((Arrival::Known, None));
         }

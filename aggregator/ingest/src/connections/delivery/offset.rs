@@ -22,7 +22,7 @@ const STEP_NS: i64 = 5_000_000_000;
 
 /// The offset estimate for one boot.
 #[derive(Clone, Copy, Debug)]
-pub struct Offset {
+pub(crate) struct Offset {
     ns: i64,
     /// The value that `ns` slews towards.
     target: i64,
@@ -38,23 +38,23 @@ pub struct Offset {
 
 impl Offset {
     /// Restores a stored offset.
-    pub fn known(ns: i64) -> Offset {
+    pub(crate) fn known(ns: i64) -> Offset {
         Offset { ns, target: ns, least: i64::MAX, paced: 0, since: BootTime(0), newest: None, clocks: None }
     }
 
     /// Starts from a first measurement, of a message sent at the host's `boot_ns`.
-    pub fn measured(ns: i64, boot_ns: u64, now: BootTime) -> Offset {
+    pub(crate) fn measured(ns: i64, boot_ns: u64, now: BootTime) -> Offset {
         Offset { since: now, newest: Some((boot_ns, now)), ..Offset::known(ns) }
     }
 
     /// The offset in nanoseconds.
-    pub fn ns(&self) -> i64 {
+    pub(crate) fn ns(&self) -> i64 {
         self.ns
     }
 
     /// Follows a forward step of the local clock at once. Otherwise the samples of open sessions would stay in the
     /// past.
-    pub fn follow_step(&mut self, now: Now) {
+    pub(crate) fn follow_step(&mut self, now: Now) {
         let Some(before) = self.clocks.replace(now) else { return };
         let passed = i64::try_from(now.boot.since(before.boot).as_nanos()).unwrap_or(i64::MAX);
         let gained = now.wall.0.saturating_sub(before.wall.0).saturating_sub(passed);
@@ -66,14 +66,14 @@ impl Offset {
     }
 
     /// Resets the offset if it is far from that of a session's first message, which is never queued.
-    pub fn greet(&mut self, measured: i64, boot_ns: u64, now: BootTime) {
+    pub(crate) fn greet(&mut self, measured: i64, boot_ns: u64, now: BootTime) {
         if measured.abs_diff(self.ns) >= APART_NS {
             *self = Offset { clocks: self.clocks, ..Offset::measured(measured, boot_ns, now) };
         }
     }
 
     /// Applies a measurement and returns the new offset.
-    pub fn follow(&mut self, measured: i64, boot_ns: u64, now: BootTime) -> i64 {
+    pub(crate) fn follow(&mut self, measured: i64, boot_ns: u64, now: BootTime) -> i64 {
         // Older messages may be resent.
         let (before, came) = self.newest.unwrap_or((boot_ns, now));
         self.newest = Some((before.max(boot_ns), now));

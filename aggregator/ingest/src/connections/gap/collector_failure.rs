@@ -18,7 +18,7 @@ const COLLECTORS_MAX: usize = 64;
 
 /// The collectors of one node.
 #[derive(Debug, Default)]
-pub struct Collectors {
+pub(crate) struct Collectors {
     failing: BTreeMap<String, Failing>,
     /// Suspends tracking after a session starts, until failures are known.
     pause: Option<Pause>,
@@ -43,18 +43,18 @@ struct Failing {
 
 impl Collectors {
     /// Restores a gap that was open when the previous run ended.
-    pub fn restore(&mut self, collector: &str, part: u64, since: WallTime) {
+    pub(crate) fn restore(&mut self, collector: &str, part: u64, since: WallTime) {
         self.failing.insert(collector.to_owned(), Failing { since, part: Some(part), is_old: false });
         self.was_heard = true;
     }
 
     /// Suspends tracking at the start of a session.
-    pub fn pause(&mut self) {
+    pub(crate) fn pause(&mut self) {
         self.pause = Some(Pause::Begins);
     }
 
     /// The updates since the last sweep. `heard` is when the newest frame was sampled.
-    pub fn sweep(&mut self, sight: SweepInput<'_>, heard: WallTime, next: &mut u64) -> Vec<GapUpdate> {
+    pub(crate) fn sweep(&mut self, sight: SweepInput<'_>, heard: WallTime, next: &mut u64) -> Vec<GapUpdate> {
         match self.pause {
             Some(Pause::Begins) => {
                 let pause = i64::try_from(PAUSE.as_nanos()).unwrap_or(i64::MAX);

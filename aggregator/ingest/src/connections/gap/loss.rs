@@ -13,7 +13,7 @@ const SAY_EVERY: Duration = Duration::from_secs(10);
 
 /// The losses of one node.
 #[derive(Debug, Default)]
-pub struct Losses {
+pub(crate) struct Losses {
     counted: BTreeMap<GapCause, u64>,
     losses: BTreeMap<GapCause, Loss>,
 }
@@ -29,12 +29,12 @@ struct Loss {
 
 impl Losses {
     /// Sets the baseline, so that earlier losses are not reported.
-    pub fn begin(&mut self, dropped: &[(GapCause, u64)]) {
+    pub(crate) fn begin(&mut self, dropped: &[(GapCause, u64)]) {
         self.counted = dropped.iter().copied().collect();
     }
 
     /// The updates since the last sweep. `place` is the best estimate of when the samples are missing.
-    pub fn sweep(
+    pub(crate) fn sweep(
         &mut self,
         sight: SweepInput<'_>,
         place: (WallTime, WallTime),

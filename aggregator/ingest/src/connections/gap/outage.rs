@@ -15,7 +15,7 @@ const RUNS_MAX: usize = 64;
 
 /// An outage that may still be backfilled.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hole {
+pub(crate) struct Hole {
     /// Its part number in the node's timeline.
     pub part: u64,
     /// The last live frame before it.
@@ -38,7 +38,7 @@ pub struct Hole {
 
 impl Hole {
     /// Creates an outage with nothing backfilled.
-    pub fn new(
+    pub(crate) fn new(
         part: u64,
         (from, to): (WallTime, WallTime),
         (missed, lacking): (GapCause, GapCause),
@@ -48,7 +48,7 @@ impl Hole {
     }
 
     /// Records a backfilled frame; `false` if it is outside the outage.
-    pub fn fill(&mut self, at: WallTime) -> bool {
+    pub(crate) fn fill(&mut self, at: WallTime) -> bool {
         if at <= self.from || at >= self.to {
             return false;
         }
@@ -77,19 +77,19 @@ impl Hole {
     }
 
     /// Whether it is fully backfilled.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.lacking().is_empty()
     }
 
     /// The ranges that are still missing.
-    pub fn lacking(&self) -> Vec<(WallTime, WallTime)> {
+    pub(crate) fn lacking(&self) -> Vec<(WallTime, WallTime)> {
         let ends = self.runs.iter().map(|run| run.0).chain([self.to]);
         let begins = [self.from].into_iter().chain(self.runs.iter().map(|run| run.1));
         begins.zip(ends).filter(|(begin, end)| !is_within(*begin, *end, self.apart)).collect()
     }
 
     /// The outage as gaps, both backfilled and missing.
-    pub fn gaps(&self) -> Vec<Gap> {
+    pub(crate) fn gaps(&self) -> Vec<Gap> {
         let lacking = self.lacking();
         let gap =
             |from, to, cause, filled| Gap { collector: None, from, to: Some(to), cause, samples: 0, filled };
@@ -109,7 +109,7 @@ impl Hole {
 }
 
 /// Whether two frames are close enough to have no gap between them.
-pub fn is_within(from: WallTime, to: WallTime, apart: Duration) -> bool {
+pub(crate) fn is_within(from: WallTime, to: WallTime, apart: Duration) -> bool {
     i128::from(to.0) - i128::from(from.0) <= apart.as_nanos().cast_signed()
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// A receiver's current behaviour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReceiverBehaviour {
+pub(crate) enum ReceiverBehaviour {
     #[default]
     Good,
     /// Responds with a temporary error.
@@ -24,7 +24,7 @@ pub enum ReceiverBehaviour {
 }
 
 /// A page in flight.
-pub struct Flight {
+pub(crate) struct Flight {
     pub number: u64,
     pub page: Page,
     /// When the response arrives.
@@ -34,7 +34,7 @@ pub struct Flight {
 }
 
 impl ReceiverBehaviour {
-    pub fn any(rng: &mut SeededRng) -> ReceiverBehaviour {
+    pub(crate) fn any(rng: &mut SeededRng) -> ReceiverBehaviour {
         [
             ReceiverBehaviour::Good,
             ReceiverBehaviour::Good,
@@ -45,7 +45,7 @@ impl ReceiverBehaviour {
     }
 
     /// Draws the outcome of a page that is sent now.
-    pub fn meet(self, (number, page): (u64, Page), now: i64, rng: &mut SeededRng) -> Flight {
+    pub(crate) fn meet(self, (number, page): (u64, Page), now: i64, rng: &mut SeededRng) -> Flight {
         let refused = |class, may_have_arrived| DeliveryError { class, may_have_arrived, text: "no".into() };
         let after = (rng.below(3) == 0).then(|| Duration::from_secs(rng.below(20)));
         let (arrives, wait, answer) = match self {
@@ -62,7 +62,7 @@ impl ReceiverBehaviour {
 
 /// The disk.
 #[derive(Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     rows: Rows,
     /// The batch in flight: when it completes, and whether it succeeds.
     pub flight: Option<(Arc<Batch>, i64, bool)>,
@@ -77,7 +77,7 @@ struct Rows {
 }
 
 impl Disk {
-    pub fn write(&mut self, batch: &Batch) {
+    pub(crate) fn write(&mut self, batch: &Batch) {
         fn put<K: Ord + Clone, V: Clone>(rows: &mut BTreeMap<K, V>, changes: &Changes<K, V>) {
             for (key, row) in changes {
                 match row {
@@ -93,13 +93,13 @@ impl Disk {
     }
 
     /// Whether the stored state has everything resolved, up to this sequence number.
-    pub fn is_over(&self, seq: u64) -> bool {
+    pub(crate) fn is_over(&self, seq: u64) -> bool {
         let Rows { seq: last, cases, letters, .. } = &self.rows;
         *last == seq && cases.is_empty() && letters.values().all(|letter| letter.dead.is_some())
     }
 
     /// The state that a restart would load.
-    pub fn read(&self, mutant: Option<Mutant>) -> StoredNotifyState {
+    pub(crate) fn read(&self, mutant: Option<Mutant>) -> StoredNotifyState {
         let mut kept = StoredNotifyState {
             seq: self.rows.seq,
             incidents: self.rows.incidents.clone().into_iter().collect(),

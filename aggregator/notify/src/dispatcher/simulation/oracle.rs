@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// One firing of one alert: its number, and when it fired.
-pub type Firing = (usize, i64);
+pub(crate) type Firing = (usize, i64);
 
 /// What one receiver knows of one firing.
 #[derive(Default)]
@@ -36,7 +36,7 @@ struct Known {
 type PageContent = (Kind, BTreeSet<Firing>);
 
 #[derive(Default)]
-pub struct Oracle {
+pub(crate) struct Oracle {
     known: BTreeMap<(Arc<str>, Firing), Known>,
     /// The content of durable pages, by key and receiver.
     said: BTreeMap<(Arc<str>, Arc<str>), PageContent>,
@@ -47,17 +47,17 @@ pub struct Oracle {
 }
 
 /// Which firing that is, if it is one of the world's alerts.
-pub fn firing(alert: &Alert) -> Option<Firing> {
+pub(crate) fn firing(alert: &Alert) -> Option<Firing> {
     Some((alert.id.strip_prefix('n')?.parse().ok()?, alert.fired?.as_millis()))
 }
 
 /// What a page is about.
-pub fn firings(page: &Page) -> BTreeSet<Firing> {
+pub(crate) fn firings(page: &Page) -> BTreeSet<Firing> {
     page.alerts.iter().filter_map(|alert| firing(alert)).collect()
 }
 
 /// When it was acknowledged.
-pub fn acked(alert: &Alert) -> Option<i64> {
+pub(crate) fn acked(alert: &Alert) -> Option<i64> {
     alert.ack.as_ref().map(|ack| ack.at.as_millis())
 }
 
@@ -81,7 +81,7 @@ impl Oracle {
     }
 
     /// A receiver may have got a page without the sender knowing.
-    pub fn doubt(&mut self, page: &Page) {
+    pub(crate) fn doubt(&mut self, page: &Page) {
         for firing in firings(page).into_iter().filter(|_| tells(page)) {
             let known = self.known(&page.receiver, firing);
             (known.may_know, known.is_doubtful, known.end) = (true, true, None);
@@ -89,14 +89,14 @@ impl Oracle {
     }
 
     /// The dispatcher crashed, and remembers only the deliveries that satisfy the predicate.
-    pub fn doubt_unless(&mut self, is_noted: impl Fn(&Arc<str>, Firing) -> bool) {
+    pub(crate) fn doubt_unless(&mut self, is_noted: impl Fn(&Arc<str>, Firing) -> bool) {
         for ((receiver, firing), known) in &mut self.known {
             known.is_doubtful |= !is_noted(receiver, *firing);
         }
     }
 
     /// A receiver got a page.
-    pub fn see(&mut self, page: &Page) -> Result<(), String> {
+    pub(crate) fn see(&mut self, page: &Page) -> Result<(), String> {
         self.check_keys(page)?;
         if page.alerts.iter().any(|alert| self_alerts::about(alert) == Some(&*page.receiver)) {
             return Err(format!("{} was notified of its own failure", page.receiver));
@@ -169,7 +169,7 @@ impl Oracle {
     }
 
     /// Whether all these receivers, or their fallbacks, know of the firing.
-    pub fn know(&self, receivers: &[Arc<str>], firing: Firing) -> bool {
+    pub(crate) fn know(&self, receivers: &[Arc<str>], firing: Firing) -> bool {
         let known = |receiver: &Arc<str>| self.known.get(&(receiver.clone(), firing));
         let is_open = |receiver: &Arc<str>| known(receiver).is_some_and(|known| known.is_open);
         let stand_in = |receiver: &Arc<str>| known(receiver)?.stand_in.clone();
@@ -177,19 +177,19 @@ impl Oracle {
     }
 
     /// Whether all notified receivers know of the acknowledgement.
-    pub fn know_ack(&self, firing: Firing, at: i64) -> bool {
+    pub(crate) fn know_ack(&self, firing: Firing, at: i64) -> bool {
         let mut known = self.known.iter().filter(|((_, other), _)| *other == firing).map(|(_, known)| known);
         known.all(|known| !known.is_promised || known.is_doubtful || known.ack >= Some(at))
     }
 
     /// Whether all receivers that know that it fires know its present severity.
-    pub fn know_severity(&self, firing: Firing, severity: Severity) -> bool {
+    pub(crate) fn know_severity(&self, firing: Firing, severity: Severity) -> bool {
         let mut known = self.known.iter().filter(|((_, other), _)| *other == firing).map(|(_, known)| known);
         known.all(|known| !known.is_promised || known.is_doubtful || known.severity >= Some(severity))
     }
 
     /// The final check, when all alerts are resolved and nothing is in flight.
-    pub fn judge(&self) -> Result<(), String> {
+    pub(crate) fn judge(&self) -> Result<(), String> {
         if let Some(((receiver, firing), _)) = self.known.iter().find(|(_, known)| known.is_promised) {
             return Err(format!("{receiver} never got resolved for {firing:?}"));
         }

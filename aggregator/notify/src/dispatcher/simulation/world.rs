@@ -61,19 +61,19 @@ static OURS: LazyLock<Arc<RoutingConfig>> =
 
 /// Event counts.
 #[derive(Debug, Default)]
-pub struct SimulatedEvents(BTreeMap<&'static str, u64>);
+pub(crate) struct SimulatedEvents(BTreeMap<&'static str, u64>);
 
 impl SimulatedEvents {
     fn one(&mut self, what: &'static str) {
         *self.0.entry(what).or_default() += 1;
     }
 
-    pub fn add(&mut self, other: &SimulatedEvents) {
+    pub(crate) fn add(&mut self, other: &SimulatedEvents) {
         other.0.iter().for_each(|(what, count)| *self.0.entry(what).or_default() += count);
     }
 
     /// Whether every expected kind of event occurred.
-    pub fn is_rough(&self) -> bool {
+    pub(crate) fn is_rough(&self) -> bool {
         let kinds = Kind::ALL.iter().filter(|kind| **kind != Kind::Test).map(|kind| kind.as_str());
         let mishaps = [
             "killed",
@@ -99,7 +99,7 @@ struct Truth {
     chain: Option<(usize, i64)>,
 }
 
-pub struct World {
+pub(crate) struct World {
     rng: SeededRng,
     mutant: Option<Mutant>,
     now: i64,
@@ -126,7 +126,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(seed: u64, mutant: Option<Mutant>) -> World {
+    pub(crate) fn new(seed: u64, mutant: Option<Mutant>) -> World {
         let truth = |number: usize| {
             let id = format!("n{number}");
             let severity = first_severity(number);
@@ -164,7 +164,7 @@ impl World {
         self.rng.below(one_in) == 0
     }
 
-    pub fn run(&mut self) -> Result<(), String> {
+    pub(crate) fn run(&mut self) -> Result<(), String> {
         for _ in 0..ROUNDS {
             self.live();
             self.trouble()?;

@@ -16,7 +16,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub struct Rig {
+pub(crate) struct Rig {
     terms: Arc<RoutingConfig>,
     disk: StoredNotifyState,
     pager: Dispatcher,
@@ -34,7 +34,7 @@ pub struct Rig {
 }
 
 impl Rig {
-    pub fn new(config: &str) -> Rig {
+    pub(crate) fn new(config: &str) -> Rig {
         let terms = Arc::new(terms(config));
         Rig {
             pager: Dispatcher::new(StoredNotifyState::default(), terms.clone(), at(0)),
@@ -52,11 +52,11 @@ impl Rig {
     }
 
     /// Fires the alert of a node, or raises its severity.
-    pub fn fire(&mut self, node: &str, severity: Severity) {
+    pub(crate) fn fire(&mut self, node: &str, severity: Severity) {
         self.fire_with(node, severity, &[]);
     }
 
-    pub fn fire_with(&mut self, node: &str, severity: Severity, labels: &[(&str, &str)]) {
+    pub(crate) fn fire_with(&mut self, node: &str, severity: Severity, labels: &[(&str, &str)]) {
         let mut alert = Alert { severity, ..alert(node) };
         alert.labels.set("severity", severity.as_str());
         labels.iter().for_each(|(name, value)| alert.labels.set(name, value));
@@ -65,13 +65,13 @@ impl Rig {
     }
 
     /// Changes an alert's severity without a transition, as a fall does.
-    pub fn fall(&mut self, node: &str, severity: Severity) {
+    pub(crate) fn fall(&mut self, node: &str, severity: Severity) {
         let alert = self.alerts.get_mut(node).unwrap();
         alert.severity = severity;
         alert.labels.set("severity", severity.as_str());
     }
 
-    pub fn change(&mut self, node: &str, change: Change) {
+    pub(crate) fn change(&mut self, node: &str, change: Change) {
         let (now, alert) = (at(self.second), self.alerts.get_mut(node).unwrap());
         let ack = Ack { by: "alice".into(), message: "".into(), is_auto: false, at: now, until: None };
         match change {
@@ -86,7 +86,7 @@ impl Rig {
     }
 
     /// Lets time pass, and returns the pages that were accepted.
-    pub fn pages(&mut self, seconds: i64) -> Vec<Page> {
+    pub(crate) fn pages(&mut self, seconds: i64) -> Vec<Page> {
         for _ in 0..seconds {
             while self.turn() {}
             self.second += 1;
@@ -98,7 +98,7 @@ impl Rig {
     }
 
     /// The same as sorted lines of kind, receiver, and `node:severity` for each alert, with `-` after a resolved one.
-    pub fn run(&mut self, seconds: i64) -> Vec<String> {
+    pub(crate) fn run(&mut self, seconds: i64) -> Vec<String> {
         let name = |alert: &Arc<Alert>| {
             let end = if alert.resolved.is_some() { "-" } else { "" };
             format!("{}:{}{end}", alert.labels.get("node"), alert.labels.get("severity"))

@@ -20,7 +20,7 @@ const TEXT_CHARS_MAX: usize = 4000;
 const NAMED_MAX: usize = 50;
 
 /// Builds the email for these recipients.
-pub fn write(
+pub(crate) fn write(
     page: &Page,
     from: &Mailbox,
     to: &[Mailbox],

@@ -11,7 +11,7 @@ use tokio_rustls::client::TlsStream;
 
 /// An encrypted connection.
 #[derive(Debug)]
-pub struct Secured {
+pub(crate) struct Secured {
     stream: TlsStream<TcpStream>,
     /// Read before anything from the server.
     preface: &'static [u8],
@@ -19,12 +19,12 @@ pub struct Secured {
 
 impl Secured {
     /// A connection that was encrypted before the greeting.
-    pub fn implicit(stream: TlsStream<TcpStream>) -> Secured {
+    pub(crate) fn implicit(stream: TlsStream<TcpStream>) -> Secured {
         Secured { stream, preface: b"" }
     }
 
     /// A connection after STARTTLS. The server does not greet again, but lettre waits for a greeting before its EHLO.
-    pub fn upgraded(stream: TlsStream<TcpStream>) -> Secured {
+    pub(crate) fn upgraded(stream: TlsStream<TcpStream>) -> Secured {
         Secured { stream, preface: b"220 ready\r\n" }
     }
 }

@@ -26,7 +26,7 @@ impl<'a> Record<'a> {
     ///
     /// # Errors
     /// [`RecordError`].
-    pub fn read(kind: u8, payload: &'a [u8]) -> Result<Record<'a>, RecordError> {
+    pub(crate) fn read(kind: u8, payload: &'a [u8]) -> Result<Record<'a>, RecordError> {
         let mut reader = Reader(payload);
         let record = reader.record(kind)?;
         if reader.0.is_empty() { Ok(record) } else { Err(RecordError::Long) }
@@ -35,7 +35,7 @@ impl<'a> Record<'a> {
 
 /// A series record with the series still encoded. Equal series have equal bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct RawSeriesRecord<'a> {
+pub(crate) struct RawSeriesRecord<'a> {
     /// The node.
     pub node: NodeId,
     /// The series ID.
@@ -51,7 +51,7 @@ impl<'a> RawSeriesRecord<'a> {
     ///
     /// # Errors
     /// [`RecordError`].
-    pub fn read(payload: &'a [u8]) -> Result<RawSeriesRecord<'a>, RecordError> {
+    pub(crate) fn read(payload: &'a [u8]) -> Result<RawSeriesRecord<'a>, RecordError> {
         Reader(payload).named()
     }
 
@@ -59,7 +59,7 @@ impl<'a> RawSeriesRecord<'a> {
     ///
     /// # Errors
     /// [`RecordError`].
-    pub fn spec(&self) -> Result<SeriesSpec, RecordError> {
+    pub(crate) fn spec(&self) -> Result<SeriesSpec, RecordError> {
         let mut reader = Reader(self.bytes);
         let spec = reader.spec()?;
         if reader.0.is_empty() { Ok(spec) } else { Err(RecordError::Long) }
@@ -68,7 +68,7 @@ impl<'a> RawSeriesRecord<'a> {
 
 /// A base record with the layout still encoded. Equal layouts have equal bytes.
 #[derive(Clone, Copy, Debug)]
-pub struct RawBaseRecord<'a> {
+pub(crate) struct RawBaseRecord<'a> {
     /// The segment's first frame.
     pub frame: Frame<'a>,
     /// The encoded layout.
@@ -80,7 +80,7 @@ impl<'a> RawBaseRecord<'a> {
     ///
     /// # Errors
     /// [`RecordError`].
-    pub fn read(payload: &'a [u8]) -> Result<RawBaseRecord<'a>, RecordError> {
+    pub(crate) fn read(payload: &'a [u8]) -> Result<RawBaseRecord<'a>, RecordError> {
         let mut reader = Reader(payload);
         let frame = reader.frame()?;
         Ok(RawBaseRecord { frame, bytes: reader.0 })
@@ -90,7 +90,7 @@ impl<'a> RawBaseRecord<'a> {
     ///
     /// # Errors
     /// [`RecordError`].
-    pub fn layout(&self) -> Result<Layout, RecordError> {
+    pub(crate) fn layout(&self) -> Result<Layout, RecordError> {
         let mut reader = Reader(self.bytes);
         let layout = reader.layout()?;
         if reader.0.is_empty() { Ok(layout) } else { Err(RecordError::Long) }
@@ -101,7 +101,7 @@ impl<'a> RawBaseRecord<'a> {
 ///
 /// # Errors
 /// [`RecordError`].
-pub fn node_of(kind: u8, payload: &[u8]) -> Result<NodeId, RecordError> {
+pub(crate) fn node_of(kind: u8, payload: &[u8]) -> Result<NodeId, RecordError> {
     let mut reader = Reader(payload);
     if kind == FRAME {
         reader.number()?;

@@ -8,17 +8,17 @@ use quorate_common::model::session::SeqRange;
 use quorate_common::sample_counts::Cause;
 
 /// Record kinds of a base, a frame and a series.
-pub const BASE: u8 = 1;
-pub const FRAME: u8 = 4;
-pub const SERIES: u8 = 9;
+pub(crate) const BASE: u8 = 1;
+pub(crate) const FRAME: u8 = 4;
+pub(crate) const SERIES: u8 = 9;
 /// Record kind of unframed samples as earlier releases wrote them. Kind 12 is a compressed piece.
-pub const LOOSE_V1: u8 = 13;
+pub(crate) const LOOSE_V1: u8 = 13;
 /// Record kind of unframed samples.
-pub const LOOSE: u8 = 20;
+pub(crate) const LOOSE: u8 = 20;
 
 impl Record<'_> {
     /// The record kind stored in the journal.
-    pub fn kind(&self) -> u8 {
+    pub(crate) fn kind(&self) -> u8 {
         match self {
             Record::Base(_) => BASE,
             Record::Register { .. } => 2,
@@ -37,7 +37,7 @@ impl Record<'_> {
     }
 
     /// Appends the encoded payload.
-    pub fn write(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
         match self {
             Record::Base(base) => put_base(out, base),
             Record::Register { node, lane, place, new } => {

@@ -17,7 +17,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 
 const TIME: &str = "%b %-d %H:%M:%S";
 
-pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let search = &Search::new(&state.list().filter);
     let (rows, marks) = (state.alert_rows(search), canvas.theme.marks);
     let all = state.alert_rows(&Search::new(""));
@@ -57,7 +57,7 @@ pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
 }
 
 /// Unresolved alerts, and those that resolved recently.
-pub fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
+pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
     let (mut rows, theme) = (state.alert_rows(&Search::new("")), canvas.theme);
     let recently = state.time().before(crate::command::top::metric::WINDOW);
     rows.retain(|alert| alert.resolved.is_none_or(|resolved| resolved >= recently));
@@ -86,7 +86,7 @@ pub fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
 }
 
 /// The selected alert with its annotations, labels, history and evidence.
-pub fn detail(state: &State, theme: &Theme) -> Vec<Text> {
+pub(crate) fn detail(state: &State, theme: &Theme) -> Vec<Text> {
     let Some(alert) = state.selected_alert() else { return vec![dim("No alert is selected")] };
     let fetched = state.alert.as_deref().filter(|detail| detail.alert.id == alert.id);
     let heading =

@@ -24,29 +24,29 @@ const ASCII_BORDER: border::Set = border::Set {
 };
 
 /// The frame that is being drawn.
-pub struct Canvas<'a> {
+pub(crate) struct Canvas<'a> {
     buffer: &'a mut Buffer,
     pub theme: &'a Theme,
 }
 
 impl<'a> Canvas<'a> {
-    pub fn new(buffer: &'a mut Buffer, theme: &'a Theme) -> Canvas<'a> {
+    pub(crate) fn new(buffer: &'a mut Buffer, theme: &'a Theme) -> Canvas<'a> {
         Canvas { buffer, theme }
     }
 
     /// Writes into the first row of `area`, with an ellipsis if the text is longer.
-    pub fn put(&mut self, area: Rect, text: &Text) {
+    pub(crate) fn put(&mut self, area: Rect, text: &Text) {
         let line = self.line(text);
         self.put_line(area, &line);
     }
 
     /// Like `put`, aligned to the right.
-    pub fn put_right(&mut self, area: Rect, text: &Text) {
+    pub(crate) fn put_right(&mut self, area: Rect, text: &Text) {
         let width = area.width.min(u16::try_from(text.width()).unwrap_or(u16::MAX));
         self.put(Rect { x: area.right() - width, width, ..area }, text);
     }
 
-    pub fn put_line(&mut self, area: Rect, line: &Line) {
+    pub(crate) fn put_line(&mut self, area: Rect, line: &Line) {
         if area.is_empty() {
             return;
         }
@@ -59,12 +59,12 @@ impl<'a> Canvas<'a> {
     }
 
     /// Writes one text per row.
-    pub fn rows(&mut self, area: Rect, texts: &[Text]) {
+    pub(crate) fn rows(&mut self, area: Rect, texts: &[Text]) {
         area.rows().zip(texts).for_each(|(row, text)| self.put(row, text));
     }
 
     /// Writes wrapped texts from line `scroll` on, and returns the scroll position used and the lines below.
-    pub fn paragraphs(&mut self, area: Rect, texts: &[Text], scroll: usize) -> (usize, usize) {
+    pub(crate) fn paragraphs(&mut self, area: Rect, texts: &[Text], scroll: usize) -> (usize, usize) {
         let lines: Vec<Line> = texts.iter().flat_map(|text| self.wrap(text, area.width, 12)).collect();
         let hidden = lines.len().saturating_sub(area.height.into());
         let scroll = scroll.min(hidden);
@@ -73,7 +73,7 @@ impl<'a> Canvas<'a> {
     }
 
     /// A scrollable panel. Returns the scroll position used.
-    pub fn page(&mut self, area: Rect, title: &str, texts: &[Text], scroll: usize) -> usize {
+    pub(crate) fn page(&mut self, area: Rect, title: &str, texts: &[Text], scroll: usize) -> usize {
         let inner = self.panel(area, title, "");
         let (scroll, below) = self.paragraphs(inner, texts, scroll);
         if below > 0 {
@@ -83,7 +83,7 @@ impl<'a> Canvas<'a> {
     }
 
     /// Explains an empty area, in its middle.
-    pub fn message(&mut self, area: Rect, text: &str) {
+    pub(crate) fn message(&mut self, area: Rect, text: &str) {
         let lines = self.wrap(&Text::plain(text), area.width, 0);
         let top = usize::from(area.height).saturating_sub(lines.len()) / 2;
         for (row, line) in area.rows().skip(top).zip(&lines) {
@@ -93,7 +93,7 @@ impl<'a> Canvas<'a> {
     }
 
     /// Draws a border with a title and a note, and returns the area inside.
-    pub fn panel(&mut self, area: Rect, title: &str, note: &str) -> Rect {
+    pub(crate) fn panel(&mut self, area: Rect, title: &str, note: &str) -> Rect {
         let set = if self.theme.marks.unicode { border::ROUNDED } else { ASCII_BORDER };
         Block::bordered().border_set(set).border_style(Modifier::DIM).render(area, self.buffer);
         let note =
@@ -107,14 +107,14 @@ impl<'a> Canvas<'a> {
     }
 
     /// Writes on the bottom border of a panel.
-    pub fn footnote(&mut self, panel: Rect, text: &str) {
+    pub(crate) fn footnote(&mut self, panel: Rect, text: &str) {
         if let Some(row) = panel.inner(Margin::new(1, 0)).rows().next_back() {
             self.put_right(row, &dim(format!(" {text} ")));
         }
     }
 
     /// A full-width bar in the colour of the text's first span.
-    pub fn bar(&mut self, row: Rect, text: &Text) {
+    pub(crate) fn bar(&mut self, row: Rect, text: &Text) {
         let line = self.line(text);
         let style = line.spans.first().map(|span| span.style).unwrap_or_default();
         self.put_line(row.inner(Margin::new(1, 0)), &line);
@@ -122,13 +122,13 @@ impl<'a> Canvas<'a> {
     }
 
     /// Marks the selection. Reverse video works with every palette, and without colour.
-    pub fn select(&mut self, area: Rect) {
+    pub(crate) fn select(&mut self, area: Rect) {
         let style = Style::new().fg(Color::Reset).patch(self.color(Color::Cyan));
         self.buffer.set_style(area, style.add_modifier(Modifier::REVERSED).remove_modifier(Modifier::DIM));
     }
 
     /// Greys out data that is no longer current.
-    pub fn fade(&mut self, area: Rect) {
+    pub(crate) fn fade(&mut self, area: Rect) {
         self.buffer.set_style(
             area,
             Style::new().fg(Color::Reset).add_modifier(Modifier::DIM).remove_modifier(Modifier::BOLD),
@@ -136,7 +136,7 @@ impl<'a> Canvas<'a> {
     }
 
     /// Highlights each occurrence of the lower-case `words` in a row.
-    pub fn highlight(&mut self, row: Rect, words: &[String]) {
+    pub(crate) fn highlight(&mut self, row: Rect, words: &[String]) {
         for word in words {
             let length = word.chars().count();
             let cells: Vec<String> =
@@ -149,7 +149,7 @@ impl<'a> Canvas<'a> {
     }
 
     /// Highlights each match in a row.
-    pub fn highlight_matches(&mut self, row: Rect, regex: &Regex) {
+    pub(crate) fn highlight_matches(&mut self, row: Rect, regex: &Regex) {
         // The text, and each cell with its offset in it. The cell after a wide character is padding.
         let (mut text, mut cells, mut next_x) = (String::new(), Vec::new(), row.x);
         for at in row.positions() {
@@ -169,7 +169,7 @@ impl<'a> Canvas<'a> {
     }
 
     /// Breaks a text at spaces, or inside a word that is longer than a line. Later lines are indented.
-    pub fn wrap(&self, text: &Text, width: u16, indent: usize) -> Vec<Line<'static>> {
+    pub(crate) fn wrap(&self, text: &Text, width: u16, indent: usize) -> Vec<Line<'static>> {
         let line = self.line(text);
         let (width, indent) = (usize::from(width), indent.min(usize::from(width) / 2));
         if line.width() <= width {

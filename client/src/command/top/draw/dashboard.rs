@@ -28,7 +28,7 @@ enum Line<'a> {
     Node(String, &'a Node),
 }
 
-pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let metrics_height = u16::try_from(state.options.metrics.len() + 2).unwrap_or(u16::MAX);
     // The chart may take rows from the logs and alerts, as long as those keep six lines.
     let with_chart =

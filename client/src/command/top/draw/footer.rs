@@ -8,7 +8,7 @@ use crate::command::top::state::{Overlay, Prompt, Purpose, State, View};
 use crate::text::{Style, Text};
 use ratatui::layout::{Margin, Rect};
 
-pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let (row, theme) = (area.inner(Margin::new(1, 0)), canvas.theme);
     if let Some(notice) = &state.ui.notice {
         let style = if notice.is_error { Style::Bad } else { Style::Good };

@@ -16,7 +16,7 @@ const DATE_TIME: &str = "%Y-%m-%d %H:%M:%S %Z";
 /// Stored states that are older than this are pointed out: the aggregator was not running.
 const STORED_AGE_MAX_S: u64 = 45;
 
-pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let theme = canvas.theme;
     let [first, second, third] =
         Layout::vertical([Constraint::Length(1); 3]).areas(area.inner(Margin::new(1, 0)));
@@ -43,7 +43,7 @@ pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
 }
 
 /// One line each for the past, an unreachable aggregator and unreachable shards.
-pub fn banners(state: &State, theme: &Theme) -> Vec<Text> {
+pub(crate) fn banners(state: &State, theme: &Theme) -> Vec<Text> {
     let past = state.at.map(|at| {
         let stored = state.past.stored_at.filter(|stored| age(at, *stored).as_secs() > STORED_AGE_MAX_S);
         let stored = stored.map(|stored| format!(" (states are from {})", theme.time(stored, "%H:%M:%S")));
@@ -72,7 +72,7 @@ pub fn banners(state: &State, theme: &Theme) -> Vec<Text> {
 }
 
 /// `available 3/3, margin 1`.
-pub fn quorum(cluster: &ClusterHealth) -> Text {
+pub(crate) fn quorum(cluster: &ClusterHealth) -> Text {
     if cluster.quorum_status == QuorumStatus::NotApplicable {
         return dim("no voters");
     }
@@ -142,7 +142,7 @@ fn tabs(canvas: &mut Canvas, row: Rect, state: &State) {
 }
 
 /// Shortens a name to `length` characters in its middle, because similar names often differ only at the end.
-pub fn clip(name: &str, length: usize, theme: &Theme) -> String {
+pub(crate) fn clip(name: &str, length: usize, theme: &Theme) -> String {
     let count = name.chars().count();
     if count <= length {
         return name.to_owned();

@@ -26,7 +26,7 @@ const VIEWS: [(&str, &str); 5] = [
 const ACTIONS: [(&str, &str); 1] = [("a, x", "Alerts: acknowledge; resolve")];
 const NOTE: &str = "! near a threshold, !! over it. Thresholds and your own rows: top.toml";
 
-pub fn lines(state: &State) -> Vec<Text> {
+pub(crate) fn lines(state: &State) -> Vec<Text> {
     let actions: &[_] = if state.options.may_act { &ACTIONS } else { &[] };
     let mut lines = Vec::new();
     for (title, keys) in

@@ -21,7 +21,7 @@ const PANEL_ENTRY_ROWS_MAX: usize = 2;
 type Row<'a> = (&'a Position, &'a Entry);
 
 /// Returns the number of entries on the screen.
-pub fn draw(canvas: &mut Canvas, panel: Rect, state: &State) -> usize {
+pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) -> usize {
     let rows = state.log_rows();
     let area = canvas.panel(panel, title(state), &filters(state));
     if rows.is_empty() {
@@ -34,7 +34,7 @@ pub fn draw(canvas: &mut Canvas, panel: Rect, state: &State) -> usize {
     entries(canvas, area, state, (&rows, end))
 }
 
-pub fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
+pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
     let (area, rows) = (canvas.panel(panel, title(state), ""), state.log_rows());
     if rows.is_empty() {
         return canvas.message(area, &why_empty(state));

@@ -16,9 +16,9 @@ use ratatui::layout::{Constraint, Layout, Rect};
 /// Fits `1023.9 KiB/s`.
 const VALUE_WIDTH: u16 = 12;
 /// A title, three rows of plot and the two of the axis.
-pub const CHART_HEIGHT_MIN: u16 = 6;
+pub(crate) const CHART_HEIGHT_MIN: u16 = 6;
 
-pub fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
     let title = if state.at.is_some() { "Metrics" } else { "Live Metrics" };
     let note = match state.current_node().filter(|node| is_stopped(node)) {
         Some(node) => format!("{} is {}", node.name, node_status(node).1),
@@ -54,7 +54,7 @@ pub fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
 }
 
 /// Draws points that end at `end` as a chart in the user's time zone.
-pub fn chart_lines(points: &[(Stamp, f64)], frame: chart::Frame, theme: &Theme) -> Vec<Text> {
+pub(crate) fn chart_lines(points: &[(Stamp, f64)], frame: chart::Frame, theme: &Theme) -> Vec<Text> {
     let shift = theme.shift(frame.end);
     let points: Vec<_> = points.iter().map(|(at, value)| (shift(*at), *value)).collect();
     chart::draw(&points, chart::Frame { start: shift(frame.start), end: shift(frame.end), ..frame })

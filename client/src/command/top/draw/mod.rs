@@ -27,14 +27,14 @@ const HEIGHT_MIN: u16 = 24;
 
 /// What the terminal can show, and the user's time zone.
 #[derive(Clone, Debug)]
-pub struct Theme {
+pub(crate) struct Theme {
     pub color: bool,
     pub marks: Marks,
     pub zone: jiff::tz::TimeZone,
 }
 
 /// Draws one frame. Returns the overlay's scroll position, limited to its content, and the number of log entries shown.
-pub fn draw(frame: &mut Frame, state: &State, theme: &Theme) -> (usize, usize) {
+pub(crate) fn draw(frame: &mut Frame, state: &State, theme: &Theme) -> (usize, usize) {
     let area = frame.area();
     let canvas = &mut Canvas::new(frame.buffer_mut(), theme);
     if area.width < WIDTH_MIN || area.height < HEIGHT_MIN {

@@ -15,7 +15,7 @@ use crate::text::{Style, Text};
 use crate::view::{HealthReport, Node};
 use ratatui::layout::{Constraint, Layout, Rect};
 
-pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let nodes = state.table_nodes();
     let selected = state.list().index(&nodes, |node| node.name.clone());
     let needed = u16::try_from(state.shown().nodes.len() + 3).unwrap_or(u16::MAX);
@@ -46,11 +46,11 @@ pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     canvas.page(all, "Quorum", &status::draw(&report, canvas.theme.marks), 0);
 }
 
-pub fn summary(state: &State, shown: usize) -> String {
+pub(crate) fn summary(state: &State, shown: usize) -> String {
     table::summary(state, (shown, state.shown().nodes.len()))
 }
 
-pub fn why_empty(state: &State) -> String {
+pub(crate) fn why_empty(state: &State) -> String {
     let when_none = match state.at {
         Some(_) => "No node states are stored for this time",
         None => "No node has enrolled yet. To add nodes: quorate token create --join",
@@ -59,7 +59,7 @@ pub fn why_empty(state: &State) -> String {
 }
 
 /// A node's value of a metric row, marked if it is near or over the threshold.
-pub fn column(state: &State, row: usize, node: &Node) -> Text {
+pub(crate) fn column(state: &State, row: usize, node: &Node) -> Text {
     let metric = &state.options.metrics[row];
     let Some(value) = state.column(row, node) else { return dim("-") };
     let text = match metric.unit {

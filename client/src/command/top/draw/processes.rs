@@ -9,7 +9,7 @@ use crate::quantity::bytes;
 use crate::text::Text;
 use ratatui::layout::Rect;
 
-pub fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
     let (rows, total, is_live) =
         (state.process_rows(), state.processes.as_ref().map(Vec::len), state.at.is_none());
     let what = if is_live { "Processes" } else { "Process groups" };

@@ -14,7 +14,7 @@ use crate::mark::Marks;
 use crate::text::{Style, Text};
 use ratatui::layout::{Constraint, Layout, Rect};
 
-pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
+pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let (rows, theme, is_live) = (state.service_rows(), canvas.theme, state.at.is_none());
     let total = state.shown().services.as_ref().map(|all| all.len());
     let summary = table::summary(state, (rows.len(), total.unwrap_or(0)));
@@ -64,7 +64,7 @@ pub fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
 }
 
 /// The selected service, for a panel of the size of `area`.
-pub fn page(state: &State, theme: &Theme, area: Rect) -> Vec<Text> {
+pub(crate) fn page(state: &State, theme: &Theme, area: Rect) -> Vec<Text> {
     let Some(service) = state.selected_service() else { return vec![dim("No service is selected")] };
     let heading = bold(format!("{}  ", service.name)).then(status(service.status, theme.marks));
     let mut lines = vec![heading.with(Style::Plain, format!("  {}", service.reason))];

@@ -13,7 +13,7 @@ const GAP: u16 = 2;
 
 /// A column. The last one takes the remaining width.
 #[derive(Clone, Copy, Debug)]
-pub struct Column {
+pub(crate) struct Column {
     name: &'static str,
     width: u16,
     is_right: bool,
@@ -22,28 +22,28 @@ pub struct Column {
 }
 
 /// The rows of a table, and which is selected.
-pub struct Rows<'a, T> {
+pub(crate) struct Rows<'a, T> {
     pub rows: &'a [T],
     pub selected: usize,
     pub search: &'a Search,
 }
 
-pub const fn left(name: &'static str, width: u16) -> Column {
+pub(crate) const fn left(name: &'static str, width: u16) -> Column {
     Column { name, width, is_right: false, table_width_min: 0 }
 }
 
-pub const fn right(name: &'static str, width: u16) -> Column {
+pub(crate) const fn right(name: &'static str, width: u16) -> Column {
     Column { is_right: true, ..left(name, width) }
 }
 
 /// A column as wide as the longest of `texts`, but at most `width_max`.
-pub fn fitted<'a>(name: &'static str, texts: impl Iterator<Item = &'a str>, width_max: u16) -> Column {
+pub(crate) fn fitted<'a>(name: &'static str, texts: impl Iterator<Item = &'a str>, width_max: u16) -> Column {
     left(name, texts.map(str::width).max().unwrap_or(0).min(width_max.into()).max(name.len()) as u16)
 }
 
 impl Column {
     /// Shows the column only in a table of at least this width.
-    pub const fn only_from(self, table_width_min: u16) -> Column {
+    pub(crate) const fn only_from(self, table_width_min: u16) -> Column {
         Column {
             table_width_min: if table_width_min > self.table_width_min {
                 table_width_min
@@ -54,13 +54,13 @@ impl Column {
         }
     }
 
-    pub const fn only_if(self, is_shown: bool) -> Column {
+    pub(crate) const fn only_if(self, is_shown: bool) -> Column {
         if is_shown { self } else { self.only_from(u16::MAX) }
     }
 }
 
 /// Draws the header and the rows around the selected one. Only visible rows are formatted.
-pub fn draw<T, const N: usize>(
+pub(crate) fn draw<T, const N: usize>(
     canvas: &mut Canvas,
     area: Rect,
     (columns, rows): ([Column; N], Rows<T>),
@@ -82,13 +82,13 @@ pub fn draw<T, const N: usize>(
 }
 
 /// The scroll position that keeps the selection and a few rows after it in view.
-pub fn first_visible(selected: usize, length: usize, height: u16) -> usize {
+pub(crate) fn first_visible(selected: usize, length: usize, height: u16) -> usize {
     let height = usize::from(height);
     (selected + 1 + height / 4).saturating_sub(height).min(length.saturating_sub(height))
 }
 
 /// For a panel's title: `12 of 100 match "db", by CPU`.
-pub fn summary(state: &State, (shown, total): (usize, usize)) -> String {
+pub(crate) fn summary(state: &State, (shown, total): (usize, usize)) -> String {
     let list = state.list();
     let count = if list.filter.is_empty() {
         total.to_string()
@@ -102,7 +102,7 @@ pub fn summary(state: &State, (shown, total): (usize, usize)) -> String {
 }
 
 /// Why a list has no rows. `total` is `None` until it has loaded, and `slot` is where it comes from.
-pub fn why_empty(state: &State, slot: Slot, total: Option<usize>, when_none: &str) -> String {
+pub(crate) fn why_empty(state: &State, slot: Slot, total: Option<usize>, when_none: &str) -> String {
     match (total, state.error(slot)) {
         (None, _) if state.outage().is_some() => "No data while the aggregator is unreachable".to_owned(),
         (None, Some(error)) => error.to_owned(),

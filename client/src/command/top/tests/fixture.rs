@@ -18,9 +18,9 @@ use ratatui::crossterm::event::KeyCode;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub const START: i64 = 1_800_000_000;
+pub(crate) const START: i64 = 1_800_000_000;
 
-pub struct Top {
+pub(crate) struct Top {
     pub state: State,
     /// The last unanswered request of each slot.
     pub pending: BTreeMap<Slot, Request>,
@@ -29,7 +29,7 @@ pub struct Top {
 
 impl Top {
     /// Connected to a cluster whose nodes are all up.
-    pub fn new(nodes: usize, settings: &str) -> Top {
+    pub(crate) fn new(nodes: usize, settings: &str) -> Top {
         let options = Options {
             address: "aggregator:7443".into(),
             refresh: Duration::from_secs(1),
@@ -48,12 +48,12 @@ impl Top {
         top
     }
 
-    pub fn input(&mut self, input: Input) {
+    pub(crate) fn input(&mut self, input: Input) {
         let requests = self.state.update(input, now(self.seconds));
         self.pending.extend(requests.into_iter().map(|request| (request.slot, request)));
     }
 
-    pub fn set_nodes(&mut self, count: usize, down: usize) {
+    pub(crate) fn set_nodes(&mut self, count: usize, down: usize) {
         let mut snapshot = Snapshot::default();
         past::fill(&mut snapshot, &stored_states(count, down));
         let (clusters, nodes) =
@@ -67,29 +67,29 @@ impl Top {
         })));
     }
 
-    pub fn set_alerts(&mut self, alerts: Vec<Alert>) {
+    pub(crate) fn set_alerts(&mut self, alerts: Vec<Alert>) {
         self.input(Input::Watch(WatchEvent::Alerts(AlertsState { alerts, missed: 0 })));
     }
 
-    pub fn keys(&mut self, keys: &str) {
+    pub(crate) fn keys(&mut self, keys: &str) {
         for key in keys.chars() {
             self.input(Input::Key(Key::Plain(if key == '\n' { KeyCode::Enter } else { KeyCode::Char(key) })));
         }
     }
 
-    pub fn wait_in_silence(&mut self, seconds: i64) {
+    pub(crate) fn wait_in_silence(&mut self, seconds: i64) {
         self.seconds += seconds;
         self.input(Input::Tick);
     }
 
-    pub fn wait(&mut self, seconds: i64) {
+    pub(crate) fn wait(&mut self, seconds: i64) {
         for _ in 0..seconds {
             self.wait_in_silence(1);
             self.heartbeat();
         }
     }
 
-    pub fn heartbeat(&mut self) {
+    pub(crate) fn heartbeat(&mut self) {
         let status = Aggregator {
             name: String::new(),
             version: String::new(),
@@ -110,13 +110,13 @@ impl Top {
         self.answer(Slot::Status, Ok(Response::Status(status.into())));
     }
 
-    pub fn answer(&mut self, slot: Slot, result: Result<Response, String>) {
+    pub(crate) fn answer(&mut self, slot: Slot, result: Result<Response, String>) {
         let request = self.pending.remove(&slot).unwrap_or_else(|| panic!("{slot:?} was not requested"));
         self.input(Input::Response(request, result));
     }
 
     /// Answers the query of the built-in rows with a constant CPU usage.
-    pub fn answer_cpu(&mut self, value: f64) {
+    pub(crate) fn answer_cpu(&mut self, value: f64) {
         let at = |back: i64| Some(Stamp::from_secs(self.seconds - 2 * back));
         let samples =
             (0..150).rev().map(|back| Sample { timestamp: at(back), value: Number(value) }).collect();
@@ -124,7 +124,7 @@ impl Top {
         self.answer(Slot::Metrics(0), Ok(Response::Series(result(vec![cpu]))));
     }
 
-    pub fn buffer(&self, (width, height): (u16, u16), color: bool) -> Buffer {
+    pub(crate) fn buffer(&self, (width, height): (u16, u16), color: bool) -> Buffer {
         let theme =
             Theme { color, marks: Marks { unicode: true, width: None }, zone: jiff::tz::TimeZone::UTC };
         let mut terminal = ratatui::Terminal::new(TestBackend::new(width, height)).unwrap();
@@ -133,7 +133,7 @@ impl Top {
     }
 
     /// The screen, with runs of spaces collapsed.
-    pub fn screen(&self, size: (u16, u16)) -> String {
+    pub(crate) fn screen(&self, size: (u16, u16)) -> String {
         let buffer = self.buffer(size, true);
         let rows = buffer.content.chunks(size.0.into());
         let rows = rows.map(|row| row.iter().map(|cell| cell.symbol()).collect::<String>());
@@ -143,14 +143,14 @@ impl Top {
     }
 
     #[track_caller]
-    pub fn assert_shows(&self, size: (u16, u16), texts: &[&str]) {
+    pub(crate) fn assert_shows(&self, size: (u16, u16), texts: &[&str]) {
         let screen = self.screen(size);
         texts.iter().for_each(|text| assert!(screen.contains(text), "no `{text}` in\n{screen}"));
     }
 }
 
 /// The series that the aggregator stores for a cluster whose last `down` nodes are down.
-pub fn stored_states(count: usize, down: usize) -> PromqlResult {
+pub(crate) fn stored_states(count: usize, down: usize) -> PromqlResult {
     let of_cluster = |name, label, value| series(&[("__name__", name), ("cluster", "prod"), label], value);
     let mut all = vec![
         of_cluster("quorate_cluster_health", ("health", if down > 0 { "degraded" } else { "healthy" }), 1.0),
@@ -166,7 +166,7 @@ pub fn stored_states(count: usize, down: usize) -> PromqlResult {
     result(all)
 }
 
-pub fn series(labels: &[(&str, &str)], value: f64) -> PromqlSeries {
+pub(crate) fn series(labels: &[(&str, &str)], value: f64) -> PromqlSeries {
     PromqlSeries {
         labels: labels.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
         sample: Some(Sample { timestamp: None, value: Number(value) }),
@@ -174,12 +174,12 @@ pub fn series(labels: &[(&str, &str)], value: f64) -> PromqlSeries {
     }
 }
 
-pub fn result(series: Vec<PromqlSeries>) -> PromqlResult {
+pub(crate) fn result(series: Vec<PromqlSeries>) -> PromqlResult {
     PromqlResult { result_type: "vector", range: None, series, text: None, warnings: vec![], infos: vec![] }
 }
 
 /// An alert that fired 90 seconds before the start.
-pub fn alert(name: &str, summary: &str) -> Alert {
+pub(crate) fn alert(name: &str, summary: &str) -> Alert {
     let fired = Some(Stamp::from_secs(START - 90));
     Alert {
         id: format!("id-{name}"),

@@ -29,7 +29,7 @@ pub(crate) struct PostgresProbe {
 }
 
 impl PostgresProbe {
-    pub fn new(url: &str, check: &Check) -> Result<PostgresProbe, String> {
+    pub(crate) fn new(url: &str, check: &Check) -> Result<PostgresProbe, String> {
         let endpoint = Endpoint::parse(url, Some(5432))?;
         let mut mode = if is_default(&check.tls) { "prefer" } else { "verify-full" }.to_owned();
         for (key, value) in endpoint.url.query_pairs() {
@@ -66,7 +66,7 @@ impl PostgresProbe {
         })
     }
 
-    pub async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         let password = self.password.as_ref().map(Credential::read).transpose()?;
         let mut session = Session::new(self.username.as_deref(), password, &self.endpoint.path())?;
         let mut stream = self.connect(run).await?;

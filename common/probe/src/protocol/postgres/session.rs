@@ -33,7 +33,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub fn new(
+    pub(crate) fn new(
         username: Option<&str>,
         password: Option<SecretText>,
         database: &str,
@@ -56,7 +56,7 @@ impl Session {
     }
 
     /// Takes the complete messages from `input`, and returns whether the check has passed.
-    pub fn receive(&mut self, input: &mut BytesMut) -> Result<bool, Failure> {
+    pub(crate) fn receive(&mut self, input: &mut BytesMut) -> Result<bool, Failure> {
         while let Some([_, length @ ..]) = input.first_chunk::<5>() {
             if u32::from_be_bytes(*length) > MESSAGE_BYTES_MAX {
                 return Err(not_postgres());

@@ -79,7 +79,7 @@ pub(super) struct PushedStream {
 }
 
 impl Rejections {
-    pub fn add(&mut self, lines: u64, cause: impl FnOnce() -> String) {
+    pub(crate) fn add(&mut self, lines: u64, cause: impl FnOnce() -> String) {
         self.lines += lines;
         if self.causes.len() < CAUSES_MAX {
             let cause: String = cause().chars().take(CAUSE_CHARS_MAX).collect();
@@ -91,21 +91,21 @@ impl Rejections {
 }
 
 impl PushedStream {
-    pub fn new(pairs: Result<Vec<Pair<'_>>, String>) -> PushedStream {
+    pub(crate) fn new(pairs: Result<Vec<Pair<'_>>, String>) -> PushedStream {
         let level = pairs.as_deref().ok().and_then(stated_level);
         let labels = pairs.and_then(labels).map_err(|cause| format!("invalid stream labels: {cause}"));
         PushedStream { labels, level, number: None }
     }
 
     /// A stream that could not be decoded.
-    pub fn malformed(cause: String) -> PushedStream {
+    pub(crate) fn malformed(cause: String) -> PushedStream {
         PushedStream { labels: Err(cause), level: None, number: None }
     }
 }
 
 impl Collector {
     /// Adds an entry, or counts it as rejected. All entries of a stream must be added before those of the next.
-    pub fn add(&mut self, stream: &mut PushedStream, entry: Result<PushedEntry<'_>, String>) {
+    pub(crate) fn add(&mut self, stream: &mut PushedStream, entry: Result<PushedEntry<'_>, String>) {
         // The push will be refused as a whole.
         if self.bytes() > DECODED_BYTES_MAX {
             return;
@@ -139,11 +139,11 @@ impl Collector {
     }
 
     /// The memory of all batches.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.full_bytes + self.batch.bytes() + self.label_bytes
     }
 
-    pub fn finish(mut self) -> (Vec<Batch>, Rejections) {
+    pub(crate) fn finish(mut self) -> (Vec<Batch>, Rejections) {
         self.full.extend(Some(self.batch).filter(|batch| !batch.is_empty()));
         (self.full, self.rejected)
     }

@@ -80,7 +80,7 @@ pub(super) async fn receive(
 }
 
 impl Receiver {
-    pub fn new(logs: Logs) -> Receiver {
+    pub(crate) fn new(logs: Logs) -> Receiver {
         let [bodies, decoders, batches] =
             [BODIES_KIB, DECODERS, BATCHES_KIB].map(Semaphore::new).map(Arc::new);
         Receiver { logs, bodies, decoders, batches, recent: Arc::new(Mutex::new(LruCache::new(RECENT_MAX))) }

@@ -24,11 +24,11 @@ use tokio::sync::watch;
 use tower::ServiceExt;
 
 /// When samples begin; there is one every [`EVERY_S`] for [`SPAN_S`].
-pub const BEGIN_S: i64 = 1_000_000;
-pub const EVERY_S: i64 = 15;
-pub const SPAN_S: i64 = 600;
+pub(crate) const BEGIN_S: i64 = 1_000_000;
+pub(crate) const EVERY_S: i64 = 15;
+pub(crate) const SPAN_S: i64 = 600;
 /// Just after the last sample.
-pub const NOW_S: i64 = BEGIN_S + SPAN_S;
+pub(crate) const NOW_S: i64 = BEGIN_S + SPAN_S;
 
 /// A fixed clock.
 struct Still;
@@ -67,7 +67,7 @@ fn verdict(member: Member, liveness: Liveness) -> NodeVerdict {
     }
 }
 
-pub fn snapshot() -> Snapshot {
+pub(crate) fn snapshot() -> Snapshot {
     let nodes = vec![verdict(member(1, "n1"), Liveness::Up), verdict(member(2, "n2"), Liveness::Down)];
     Snapshot { nodes, ..Snapshot::empty() }
 }
@@ -91,7 +91,7 @@ const ROWS: &[Row] = &[
 ];
 
 /// A store with the samples of both nodes.
-pub fn store() -> Db {
+pub(crate) fn store() -> Db {
     let store = Db::default();
     for node in [NodeId(1), NodeId(2)] {
         feed(&store, node);
@@ -126,12 +126,12 @@ fn feed(store: &Db, node: NodeId) {
 }
 
 /// The API over a store.
-pub fn api(store: Arc<dyn Select>, limits: Limits) -> Prometheus {
+pub(crate) fn api(store: Arc<dyn Select>, limits: Limits) -> Prometheus {
     api_with(store, limits, Vec::new())
 }
 
 /// The API over a store, with recorded gaps.
-pub fn api_with(store: Arc<dyn Select>, limits: Limits, gaps: Vec<(NodeId, Gap)>) -> Prometheus {
+pub(crate) fn api_with(store: Arc<dyn Select>, limits: Limits, gaps: Vec<(NodeId, Gap)>) -> Prometheus {
     let clock: Arc<dyn Clock> = Arc::new(Still);
     let missing = known(gaps);
     let snapshots = watch::channel(Arc::new(snapshot())).1;
@@ -141,39 +141,39 @@ pub fn api_with(store: Arc<dyn Select>, limits: Limits, gaps: Vec<(NodeId, Gap)>
 }
 
 /// An in-process API client.
-pub struct Client(pub Router);
+pub(crate) struct Client(pub Router);
 
 impl Client {
     /// A client over the default store.
-    pub fn new() -> Client {
+    pub(crate) fn new() -> Client {
         Client(api(Arc::new(store()), Limits::default()).router())
     }
 
-    pub async fn send(&self, request: Request<Body>) -> (StatusCode, Value) {
+    pub(crate) async fn send(&self, request: Request<Body>) -> (StatusCode, Value) {
         let response = self.0.clone().oneshot(request).await.unwrap();
         let status = response.status();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
         (status, serde_json::from_slice(&body).unwrap_or(Value::Null))
     }
 
-    pub async fn get(&self, path: &str) -> (StatusCode, Value) {
+    pub(crate) async fn get(&self, path: &str) -> (StatusCode, Value) {
         self.send(Request::get(path).body(Body::empty()).unwrap()).await
     }
 
-    pub async fn post(&self, path: &str, form: &str) -> (StatusCode, Value) {
+    pub(crate) async fn post(&self, path: &str, form: &str) -> (StatusCode, Value) {
         let kind = ("content-type", "application/x-www-form-urlencoded");
         self.send(Request::post(path).header(kind.0, kind.1).body(Body::from(form.to_owned())).unwrap()).await
     }
 
     /// Returns the `data` of a request that must succeed.
-    pub async fn data(&self, path: &str) -> Value {
+    pub(crate) async fn data(&self, path: &str) -> Value {
         let (status, mut answer) = self.get(path).await;
         assert_eq!((status, &answer["status"]), (StatusCode::OK, &"success".into()), "{path}: {answer}");
         answer["data"].take()
     }
 
     /// Returns the status, error type and message of a request that must fail.
-    pub async fn refusal(&self, path: &str) -> (u16, String, String) {
+    pub(crate) async fn refusal(&self, path: &str) -> (u16, String, String) {
         let (status, answer) = self.get(path).await;
         assert_eq!(answer["status"], "error", "{path}: {answer}");
         let text = |key: &str| answer[key].as_str().unwrap().to_owned();
