@@ -17,35 +17,32 @@ const PEER_NETDATA: &str =
     "netdata 1.37 child, LZ4 stream, bytes per value: earlier measurement (2026-11-20), not same run";
 const PEER_NETDATA_BYTES_PER_SAMPLE: f64 = 10.1;
 
-impl Plan {
-    /// The plan for `make bench`, using the programs next to the aggregator.
-    pub fn for_real(aggregator: &Path) -> anyhow::Result<Plan> {
-        Ok(Plan {
-            agent: aggregator.with_file_name("quorate-agent"),
-            aggregator: aggregator.to_owned(),
-            burner: std::env::current_exe()?,
-            idle: 300,
-            settle: Duration::from_secs(40),
-            window: Duration::from_secs(60),
-            burners: 20,
-            with_peer: true,
-        })
-    }
+/// The plan for `make bench`, using the programs next to the aggregator.
+pub fn plan(aggregator: &Path) -> anyhow::Result<Plan> {
+    Ok(Plan {
+        agent: aggregator.with_file_name("quorate-agent"),
+        aggregator: aggregator.to_owned(),
+        burner: std::env::current_exe()?,
+        idle: 300,
+        settle: Duration::from_secs(40),
+        window: Duration::from_secs(60),
+        burners: 20,
+        found_max: Duration::from_secs(2),
+        with_peer: true,
+    })
 }
 
-impl agent::Outcome {
-    /// Quorate's figures, with the peer's if it ran.
-    pub fn figures(&self) -> Vec<Figure> {
-        let peer = |value: Option<f64>| (value.map(|_| PEER_EXPORTER), value);
-        [
-            ("agent.cpu_ms_per_s", "ms/s", self.cpu_ms_per_s, Some(5.0), peer(self.peer_cpu_ms_per_s)),
-            ("agent.pss_mib", "MiB", self.pss_mib, Some(15.0), peer(self.peer_pss_mib)),
-            ("agent.burner_found", "of 20", f64::from(self.found), Some(20.0), (None, None)),
-            ("agent.samples_per_s", "samples/s", self.samples_per_s, None, (None, None)),
-        ]
-        .map(|row| figure(row, COMMAND_AGENT))
-        .into()
-    }
+/// Quorate's figures, with the peer's if it ran.
+pub fn agent_figures(outcome: &agent::Outcome) -> Vec<Figure> {
+    let peer = |value: Option<f64>| (value.map(|_| PEER_EXPORTER), value);
+    [
+        ("agent.cpu_ms_per_s", "ms/s", outcome.cpu_ms_per_s, Some(5.0), peer(outcome.peer_cpu_ms_per_s)),
+        ("agent.pss_mib", "MiB", outcome.pss_mib, Some(15.0), peer(outcome.peer_pss_mib)),
+        ("agent.burner_found", "of 20", f64::from(outcome.found), Some(20.0), (None, None)),
+        ("agent.samples_per_s", "samples/s", outcome.samples_per_s, None, (None, None)),
+    ]
+    .map(|row| figure(row, COMMAND_AGENT))
+    .into()
 }
 
 /// The names of the wire figures, for a live or a recorded host.
@@ -68,33 +65,31 @@ const RECORDED: Names = [
     "wire.recorded_unchanged_percent",
 ];
 
-impl wire::Outcome {
-    /// Figures for the agent on this host.
-    pub fn figures(&self) -> Vec<Figure> {
-        self.named(LIVE, COMMAND_WIRE)
-    }
+/// Figures for the agent on this host.
+pub fn wire_figures(outcome: &wire::Outcome) -> Vec<Figure> {
+    named(outcome, LIVE, COMMAND_WIRE)
+}
 
-    /// Figures for the committed recording.
-    pub fn figures_of_recording(&self) -> Vec<Figure> {
-        self.named(RECORDED, COMMAND_REPLAY)
-    }
+/// Figures for the committed recording.
+pub fn replay_figures(outcome: &wire::Outcome) -> Vec<Figure> {
+    named(outcome, RECORDED, COMMAND_REPLAY)
+}
 
-    /// The goals are the design targets of the wire formats.
-    fn named(&self, names: Names, command: &str) -> Vec<Figure> {
-        let [changed, overhead, steady, sample, samples, unchanged] = names;
-        let netdata = (Some(PEER_NETDATA), Some(PEER_NETDATA_BYTES_PER_SAMPLE));
-        let none = (None, None);
-        [
-            (changed, "B", self.bytes_per_changed_cell(), Some(3.0), none),
-            (overhead, "B/tick", self.overhead_bytes_per_tick(), Some(90.0), none),
-            (steady, "B/tick", self.steady_overhead_bytes_per_tick(), None, none),
-            (sample, "B", self.bytes_per_sample(), None, netdata),
-            (samples, "samples", self.samples as f64 / self.ticks as f64, None, none),
-            (unchanged, "%", self.unchanged_percent(), None, none),
-        ]
-        .map(|row| figure(row, command))
-        .into()
-    }
+/// The goals are the design targets of the wire formats.
+fn named(outcome: &wire::Outcome, names: Names, command: &str) -> Vec<Figure> {
+    let [changed, overhead, steady, sample, samples, unchanged] = names;
+    let netdata = (Some(PEER_NETDATA), Some(PEER_NETDATA_BYTES_PER_SAMPLE));
+    let none = (None, None);
+    [
+        (changed, "B", outcome.bytes_per_changed_cell(), Some(3.0), none),
+        (overhead, "B/tick", outcome.overhead_bytes_per_tick(), Some(90.0), none),
+        (steady, "B/tick", outcome.steady_overhead_bytes_per_tick(), None, none),
+        (sample, "B", outcome.bytes_per_sample(), None, netdata),
+        (samples, "samples", outcome.samples as f64 / outcome.ticks as f64, None, none),
+        (unchanged, "%", outcome.unchanged_percent(), None, none),
+    ]
+    .map(|row| figure(row, command))
+    .into()
 }
 
 /// Name, unit, value, goal, and the peer with its value.

@@ -3,6 +3,7 @@
 //! The server is the shipped program with its default configuration, pinned to one core; the load generator uses
 //! another. Rates are samples per CPU second of the server, so other load on the machine has little effect.
 
+#![allow(unreachable_pub, reason = "an executable has no public interface")]
 #![allow(clippy::print_stdout, reason = "it prints its results")]
 
 mod alert;
@@ -16,6 +17,7 @@ mod full;
 mod history;
 mod host;
 mod join;
+mod latency;
 mod logs;
 mod outage;
 mod page;
@@ -33,11 +35,10 @@ use clap::Parser;
 use codec::Cost;
 use part::Part;
 use quorate_tests::Programs;
-use quorate_tests::measure::agent::Plan;
 use quorate_tests::measure::ingest::Outcome;
 use quorate_tests::measure::load::Load;
 use quorate_tests::measure::record::Wanted;
-use quorate_tests::measure::{agent, burner, crowd, fleet, ingest, load, record, replay, wire};
+use quorate_tests::measure::{agent, burner, crowd, fleet, ingest, record, replay, wire};
 use quorate_tests::swarm::mix::Mix;
 use replay_flags::ReplayFlags;
 use report::Figure;
@@ -172,22 +173,22 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     if flags.only.is_some() || flags.pace_ms.is_some() {
         return Ok(figures);
     }
-    let plan = Plan::for_real(program)?;
+    let plan = host::plan(program)?;
     if is_asked(Part::Agent) {
         let outcome = agent::measure(&plan).await.context("agent benchmark failed")?;
         println!("agent: {outcome}; load average: {}", machine_load()?);
-        figures.extend(outcome.figures());
+        figures.extend(host::agent_figures(&outcome));
     }
     if is_asked(Part::Wire) {
         let outcome = wire::measure(&plan).await.context("wire benchmark failed")?;
         println!("wire: {outcome}; load average: {}", machine_load()?);
-        figures.extend(outcome.figures());
+        figures.extend(host::wire_figures(&outcome));
     }
     if is_asked(Part::Replay) {
         let outcome =
             replay::measure(&flags.replay.plan(program)).await.context("replay benchmark failed")?;
         println!("replay: {outcome}; load average: {}", machine_load()?);
-        figures.extend(outcome.figures_of_recording());
+        figures.extend(host::replay_figures(&outcome));
     }
     if is_asked(Part::Swarm) {
         figures.extend(swarm(flags, program, core).await?);
@@ -205,7 +206,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
         figures.extend(joined.context("join benchmark failed")?);
     }
     if is_asked(Part::Detect) {
-        figures.extend(full::trials(programs.clone()).await);
+        figures.extend(full::trials(programs.clone()).await.context("detection benchmark failed")?);
     }
     if is_asked(Part::Page) {
         figures.extend(page::measure(programs.clone()).await.context("page benchmark failed")?);
@@ -273,7 +274,7 @@ async fn features(
 
 async fn record(flags: &Flags, program: &Path) -> anyhow::Result<()> {
     let (ticks, into, renamed) = (flags.seconds, flags.into.clone(), flags.rename.clone());
-    let series = record::record(&Plan::for_real(program)?, Wanted { ticks, into, renamed }).await?;
+    let series = record::record(&host::plan(program)?, Wanted { ticks, into, renamed }).await?;
     let bytes = std::fs::metadata(&flags.into)?.len();
     println!("{ticks} ticks of {series} series in {bytes} bytes at {}", flags.into.display());
     Ok(())
@@ -285,10 +286,10 @@ fn renamed(text: &str) -> Result<(String, String), String> {
 }
 
 async fn swarm(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
-    let plan = fleet::Plan::full(program, core, flags.swarm_nodes);
+    let plan = full::plan(program, core, flags.swarm_nodes);
     let outcome = fleet::measure(&plan).await.context("swarm benchmark failed")?;
     println!("swarm: {outcome}; load average: {}", machine_load()?);
-    Ok(outcome.figures())
+    Ok(full::figures(&outcome))
 }
 
 async fn outage(flags: &Flags, program: &Path) -> anyhow::Result<Vec<Figure>> {

@@ -18,6 +18,7 @@ use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::Programs;
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::process::Process;
+use quorate_tests::scraping::free_address;
 use quorate_tests::sink::{Sink, Turn, always};
 use std::ffi::OsStr;
 use std::io::ErrorKind;
@@ -165,8 +166,8 @@ fn start(program: &str, args: &[String]) -> anyhow::Result<Option<Bound>> {
 async fn theirs() -> anyhow::Result<Option<Vec<Duration>>> {
     let (dir, sink) = (tempfile::tempdir()?, Sink::web(None, always(Turn::status(200))).await);
     let targets = try_join_all((0..TRIALS).map(|_| Target::open())).await?;
-    let manager = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
-    let own = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
+    let manager = free_address();
+    let own = free_address();
     write(dir.path(), (&manager.to_string(), &sink.address.to_string()), &targets)?;
     let at = |name: &str| dir.path().join(name).display().to_string();
     let manager = start(

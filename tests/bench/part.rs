@@ -21,7 +21,7 @@ pub enum Part {
     Steady,
     /// A fleet that joins at once with one token.
     Join,
-    /// Time to detect a lost node.
+    /// Time to detect a lost node, and to react to a pause, a restart, a signal or a revocation.
     Detect,
     /// Time to page, compared with Prometheus and Alertmanager.
     Page,

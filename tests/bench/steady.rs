@@ -37,7 +37,7 @@ pub struct Flags {
 
 /// Runs the fleet and returns the aggregator's mean CPU use and peak memory.
 pub async fn measure(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
-    let plan = Plan { series: SERIES, ramp: RAMP, ..Plan::full(program, core, NODES) };
+    let plan = Plan { series: SERIES, ramp: RAMP, ..crate::full::plan(program, core, NODES) };
     let server = Server::start(program, core).await?;
     let identities = enrol(server.admin(), fleet::declarations(NODES)).await?;
     let swarm = fleet::start(&plan, &server, (SERIES, &identities)).await?;

@@ -5,10 +5,12 @@
 
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::scraping::free_address;
+use quorate_tests::wait::eventually;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
@@ -97,9 +99,9 @@ const ROUNDING: f64 = 0.02;
 pub type Samples = BTreeMap<String, f64>;
 
 #[tokio::test]
-async fn metrics_match_node_exporter() {
+async fn exclusive_metrics_match_node_exporter() {
     if !Path::new(PROGRAM).try_exists().unwrap() {
-        println!("SKIPPED metrics_match_node_exporter: {PROGRAM} is not installed");
+        println!("SKIPPED exclusive_metrics_match_node_exporter: {PROGRAM} is not installed");
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -147,7 +149,7 @@ fn is_like(series: &str, value: f64, [first, second]: [f64; 2]) -> bool {
 
 /// Starts node_exporter on loopback, and returns its first samples.
 pub async fn start(dir: &Path, flags: impl Iterator<Item = &str>) -> (Process, SocketAddr, Samples) {
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let address = free_address();
     let listen = format!("--web.listen-address={address}");
     let mut args: Vec<&OsStr> = flags.map(OsStr::new).collect();
     args.push(listen.as_ref());
@@ -155,13 +157,7 @@ pub async fn start(dir: &Path, flags: impl Iterator<Item = &str>) -> (Process, S
 }
 
 async fn ready(address: SocketAddr) -> Samples {
-    for _ in 0..1000 {
-        if let Ok(samples) = get(address) {
-            return samples;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    panic!("no answer from {address}");
+    eventually("node_exporter", async || get(address).map_err(|error| error.to_string())).await
 }
 
 fn get(address: SocketAddr) -> std::io::Result<Samples> {

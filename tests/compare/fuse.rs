@@ -3,6 +3,7 @@
 use quorate_agent::sample::{Collection, Config, Due, Round, Setup, collectors};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_tests::process::Process;
+use quorate_tests::wait::until;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -83,11 +84,13 @@ fn count(directory: &str) -> usize {
 }
 
 #[tokio::test]
-async fn hung_fuse_mount_affects_only_its_own_metrics() {
+async fn exclusive_hung_fuse_mount_affects_only_its_own_metrics() {
     let usable = |path: &str| Path::new(path).try_exists().unwrap_or(false);
     let device = std::fs::File::options().read(true).write(true).open("/dev/fuse");
     if device.is_err() || !usable(SERVER) || !usable(UNMOUNT) {
-        println!("SKIPPED hung_fuse_mount_affects_only_its_own_metrics: no /dev/fuse, bindfs or fusermount3");
+        println!(
+            "SKIPPED exclusive_hung_fuse_mount_affects_only_its_own_metrics: no /dev/fuse, bindfs or fusermount3"
+        );
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -97,13 +100,7 @@ async fn hung_fuse_mount_affects_only_its_own_metrics() {
     let server = Process::start(dir.path(), "bindfs", Path::new(SERVER), &args);
     let point = place.to_str().unwrap();
     let is_mounted = || std::fs::read_to_string("/proc/self/mounts").unwrap().contains(point);
-    for _ in 0..1000 {
-        if is_mounted() {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    assert!(is_mounted());
+    until("the mount", async || is_mounted()).await;
     let mount = Mount(place.clone());
     let mut host = Host::new();
     host.until(point, false);

@@ -1,14 +1,11 @@
 //! An alert's lifecycle as a user sees it: rule file, client, REST and state files.
 
-use crate::e2e::membership::until;
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get, post};
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use serde_json::Value;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 const RULES: &str = r#"
 groups:
@@ -39,7 +36,7 @@ async fn rule_file_alert_is_acknowledged_and_resolved() {
         let list = client(&cluster, &["alerts", "--name", "IsHere", "--state", "firing"]).await;
         list["alerts"].get(0).cloned()
     };
-    let alert = until("an alert", PATIENCE, fires).await;
+    let alert = until_some("an alert", fires).await;
     assert_eq!(
         (&alert["severity"], &alert["annotations"]["summary"]),
         (&"warning".into(), &"n1 is here".into())
@@ -65,7 +62,7 @@ async fn rule_file_alert_is_acknowledged_and_resolved() {
                 post(address, "/api/v1/query", &token, ("application/x-www-form-urlencoded", &form)).await;
             answer.json()["data"]["result"][0]["value"][1].as_str()?.parse::<f64>().ok()
         };
-        assert!(until(query, PATIENCE, value).await >= least, "{query}");
+        assert!(until_some(query, value).await >= least, "{query}");
     }
     let rule = r#"{"name": "IsHere", "expr": "up"}"#;
     let refused = post(address, "/api/v1/alert-rules", &token, ("application/json", rule)).await;
@@ -89,5 +86,5 @@ async fn rule_file_alert_is_acknowledged_and_resolved() {
         let is_its = |alert: &&Value| alert["id"] == id && alert["status"] == "resolved";
         all["alerts"].as_array().unwrap().iter().find(is_its).map(|_| ())
     };
-    until("the file for tools", PATIENCE, told).await;
+    until_some("the file for tools", told).await;
 }

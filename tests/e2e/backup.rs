@@ -1,17 +1,14 @@
 //! A backup of a running aggregator restores elsewhere with the same identities, tokens and history.
 
-use crate::e2e::membership::until;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{Liveness, NodeDeclaration, QueryRecentRequest};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::Path;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The stored timestamps of one of a node's series, in Unix nanoseconds.
 async fn stamps(cluster: &Cluster, node: &str) -> BTreeSet<i64> {
@@ -44,7 +41,7 @@ async fn enrol(cluster: &Cluster, name: &str, token: &str) -> Option<i32> {
 async fn restored_aggregator_resumes_from_backup() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "n2"]).await;
     let early = cluster.token(node("n3")).await.token;
-    let kept = until("some history", PATIENCE, async || {
+    let kept = until_some("some history", async || {
         Some(stamps(&cluster, "n1").await).filter(|stamps| stamps.len() >= 5)
     })
     .await;
@@ -63,7 +60,7 @@ async fn restored_aggregator_resumes_from_backup() {
     let newer = async || {
         Some(stamps(&cluster, "n1").await).filter(|stamps| *stamps.last().unwrap() > last + 3_000_000_000)
     };
-    until("more history", PATIENCE, newer).await;
+    until_some("more history", newer).await;
 
     let (code, said) = restore(&cluster, &[archive]).await;
     let running = format!("is in use by process {}", cluster.aggregator.pid);

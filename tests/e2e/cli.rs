@@ -4,11 +4,10 @@ use quorate_proto::v1::{Liveness, QuorumStatus};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::scraping::free_address;
+use quorate_tests::wait::WAIT_MAX;
 use serde_json::Value;
 use std::ffi::OsStr;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Runs a command and parses its JSON output.
 async fn json(cluster: &Cluster, args: &[&str]) -> Value {
@@ -20,7 +19,7 @@ async fn json(cluster: &Cluster, args: &[&str]) -> Value {
 #[tokio::test]
 async fn client_shows_aggregator_state() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
-    cluster.until("quorum is available", PATIENCE, |r| r.quorum() == QuorumStatus::Available).await;
+    cluster.until("quorum is available", WAIT_MAX, |r| r.quorum() == QuorumStatus::Available).await;
     for (args, expect) in [
         (&["status"][..], "3 of 3 votes, 2 needed, margin 1"),
         (&["nodes"], "n2"),
@@ -98,10 +97,10 @@ async fn exit_codes_reflect_outcome() {
     assert_eq!(code(&["nope"]).await, Some(2));
     assert_eq!(code(&["node", "n9"]).await, Some(1));
     agents[0].kill();
-    cluster.until_all("is down", &["n1"], Liveness::Down, PATIENCE).await;
+    cluster.until_all("is down", &["n1"], Liveness::Down, WAIT_MAX).await;
     assert_eq!(code(&["status", "--exit-code"]).await, Some(1));
     agents[1].kill();
-    cluster.until("quorum is lost", PATIENCE, |r| r.quorum() == QuorumStatus::Lost).await;
+    cluster.until("quorum is lost", WAIT_MAX, |r| r.quorum() == QuorumStatus::Lost).await;
     assert_eq!(code(&["status", "--exit-code"]).await, Some(2));
     assert_eq!(code(&["status"]).await, Some(0));
 }
@@ -109,8 +108,7 @@ async fn exit_codes_reflect_outcome() {
 #[tokio::test]
 async fn unreachable_aggregator_gives_one_line_error() {
     let cluster = Cluster::start(programs!()).await;
-    // Bound and released, so the port is closed.
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = free_address().to_string();
     let files = cluster.admin();
     let args =
         [OsStr::new("status"), "--address".as_ref(), closed.as_ref(), "--ca".as_ref(), files.ca.as_ref()];

@@ -1,13 +1,13 @@
 //! An aggregator whose clock is wrong by a year loses no history and returns to the present.
 
 use crate::e2e::delivery::times;
-use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::MemberRole;
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, each};
+use quorate_tests::wait::until_some;
 use rustix::process::Signal;
 use std::ffi::OsStr;
 
@@ -47,7 +47,7 @@ async fn one_command_recovers_from_clock_a_year_ahead() {
     let mut cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let agent = cluster.start_agent("n1");
-    let first = until("a sample", UP_MAX, async || times(&cluster).await.first().copied()).await;
+    let first = until_some("a sample", async || times(&cluster).await.first().copied()).await;
     cluster.run_client(&["silence", "add", "node=db", "--for", "1h", "--comment", "new disk"]).await;
     agent.stop().await;
     cluster.aggregator.signal(Signal::TERM);
@@ -73,7 +73,7 @@ async fn one_command_recovers_from_clock_a_year_ahead() {
     let before = times(&cluster).await;
     assert_eq!(before.first(), Some(&first));
     let _agent = cluster.start_agent("n1");
-    until("new samples", UP_MAX, async || times(&cluster).await.get(before.len() + 1).copied()).await;
+    until_some("new samples", async || times(&cluster).await.get(before.len() + 1).copied()).await;
     assert!(cluster.run_client(&["silence"]).await.stdout.contains("new disk"));
     sink.until(|heard| count(heard, "resolved", "InFuture") > 0).await;
     // One may have been pending at the reset.

@@ -1,6 +1,5 @@
 //! Collected samples arrive once and in order, and can be read back.
 
-use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_proto::v1;
@@ -8,12 +7,11 @@ use quorate_proto::v1::Liveness;
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require, until_some};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(15);
 
 fn labels(labels: &[v1::Label]) -> BTreeMap<&str, &str> {
     labels.iter().map(|label| (label.name.as_str(), label.value.as_str())).collect()
@@ -30,11 +28,11 @@ pub async fn delivery(cluster: &Cluster, node: &str) -> Option<v1::Delivery> {
 /// A node's sample counts once nothing is outstanding, so they add up. A session stops waiting for interrupted frames
 /// after ten seconds.
 pub async fn settled(cluster: &Cluster, node: &str) -> v1::Delivery {
-    until("nothing is waited for", 2 * PATIENCE, async || {
-        let is_settled = |delivery: &v1::Delivery| {
-            delivery.collected == delivery.stored + delivery.dropped_by_cause.values().sum::<u64>()
-        };
-        delivery(cluster, node).await.filter(is_settled)
+    let is_settled = |delivery: &v1::Delivery| {
+        delivery.collected == delivery.stored + delivery.dropped_by_cause.values().sum::<u64>()
+    };
+    eventually("counts that add up", async || {
+        require(delivery(cluster, node).await.ok_or("no counts")?, is_settled)
     })
     .await
 }
@@ -43,7 +41,7 @@ pub async fn settled(cluster: &Cluster, node: &str) -> v1::Delivery {
 async fn all_samples_are_stored_across_aggregator_pause() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let stored = async |more_than: u64| {
-        let grown = until("more is stored", PATIENCE, async || {
+        let grown = until_some("more is stored", async || {
             delivery(&cluster, "n1").await.filter(|delivery| delivery.stored > more_than)
         });
         let delivery = grown.await;
@@ -57,8 +55,7 @@ async fn all_samples_are_stored_across_aggregator_pause() {
     cluster.aggregator.thaw();
     // Three rounds of the pause are among them, and some from before and after it.
     let times =
-        until("twelve rounds", PATIENCE, async || Some(times(&cluster).await).filter(|t| t.len() >= 12))
-            .await;
+        until_some("twelve rounds", async || Some(times(&cluster).await).filter(|t| t.len() >= 12)).await;
     stored(second).await;
     one_second_apart(&times);
 }
@@ -67,7 +64,7 @@ async fn all_samples_are_stored_across_aggregator_pause() {
 #[tokio::test]
 async fn outage_samples_survive_agent_kill() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    until("more is stored", PATIENCE, async || delivery(&cluster, "n1").await.filter(|d| d.stored > 0)).await;
+    until_some("more is stored", async || delivery(&cluster, "n1").await.filter(|d| d.stored > 0)).await;
     let spool = cluster.agent_dir("n1").join("spool");
     cluster.aggregator.kill();
     grown(&spool, 3).await;
@@ -77,13 +74,11 @@ async fn outage_samples_survive_agent_kill() {
     killed.ended().await;
     let killed_s = SystemClock.now().wall.0 as f64 / 1e9;
     let _again = cluster.start_agent("n1");
-    until("another epoch is written", PATIENCE, async || {
-        (pieces(&spool).len() > earlier.len()).then_some(())
-    })
-    .await;
+    until_some("another epoch is written", async || (pieces(&spool).len() > earlier.len()).then_some(()))
+        .await;
     let cluster = cluster.revive_aggregator().await;
     cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
-    until("what is old is sent", 2 * PATIENCE, async || {
+    until_some("what is old is sent", async || {
         let left = pieces(&spool);
         earlier.iter().all(|piece| !left.contains_key(piece.0)).then_some(())
     })
@@ -91,7 +86,11 @@ async fn outage_samples_survive_agent_kill() {
     let delivery = settled(&cluster, "n1").await;
     assert_eq!(delivery.dropped_by_cause, Default::default(), "nothing is lost");
     let times = times(&cluster).await;
-    assert!(times.windows(2).all(|pair| pair[0] < pair[1] && pair[1] - pair[0] < 3.0), "{times:?}");
+    // Only the gap at the restart depends on the machine's speed.
+    let is_near = |pair: &[f64]| {
+        pair[1] - pair[0] < 3.0 || (killed_s - 3.0..killed_s).contains(&pair[0]) && pair[1] > killed_s
+    };
+    assert!(times.windows(2).all(|pair| pair[0] < pair[1] && is_near(pair)), "{times:?}");
     let before = times.iter().filter(|at| **at < killed_s).count();
     assert!(before >= 3 && before < times.len(), "{times:?} {killed_s}");
 }
@@ -107,14 +106,14 @@ fn pieces(spool: &Path) -> BTreeMap<OsString, u64> {
 pub async fn grown(spool: &Path, times: usize) {
     for _ in 0..times {
         let before = pieces(spool);
-        until("the journal grows", PATIENCE, async || (pieces(spool) != before).then_some(())).await;
+        until_some("the journal grows", async || (pieces(spool) != before).then_some(())).await;
     }
 }
 
 /// The timestamps of n1's stored load samples.
 pub async fn times(cluster: &Cluster) -> Vec<f64> {
     let selector = "node_load1{node=\"n1\"}".to_owned();
-    let request = v1::QueryRecentRequest { selector, seconds: 60, limit: 0 };
+    let request = v1::QueryRecentRequest { selector, seconds: 300, limit: 0 };
     let answer = cluster.query_service().query_recent(request).await.unwrap().into_inner();
     assert!(answer.series.len() <= 1, "{answer:?}");
     let samples = answer.series.iter().flat_map(|series| &series.samples);
@@ -142,7 +141,7 @@ async fn latest_values_carry_node_labels() {
         let request = v1::QueryLatestRequest { selector: selector.into(), limit: 0 };
         cluster.query_service().query_latest(request).await.map(|answer| answer.into_inner())
     };
-    let both = until("both nodes have a load", PATIENCE, async || {
+    let both = until_some("both nodes have a load", async || {
         latest("node_load1").await.ok().filter(|answer| answer.series.len() == 2)
     });
     let both = both.await;
@@ -162,7 +161,7 @@ async fn latest_values_carry_node_labels() {
         ["node_memory_MemTotal_bytes", "node_cpu_seconds_total{mode=\"idle\"}", "{__name__=~\"node_boot.*\"}"]
     {
         let some =
-            until(selector, PATIENCE, async || latest(selector).await.ok().filter(|a| !a.series.is_empty()));
+            until_some(selector, async || latest(selector).await.ok().filter(|a| !a.series.is_empty()));
         some.await;
     }
     let total = latest("node_memory_MemTotal_bytes{node=\"n2\"}").await.unwrap();
@@ -187,7 +186,7 @@ async fn process_table_is_read_on_demand() {
         |pid: u32| table.processes.iter().find(|row| row.pid == pid).unwrap_or_else(|| panic!("no {pid}"));
     let own = find(std::process::id());
     let at = seconds(table.timestamp.as_ref());
-    assert!(own.name.starts_with("e2e-"), "{own:?}");
+    assert!(own.name.starts_with("features-"), "{own:?}");
     assert!(own.memory_bytes > 1 << 20 && own.threads >= 1 && own.parent_pid > 0, "{own:?}");
     assert!(own.started_unix_seconds < at && own.started_unix_seconds > at - 3600.0, "{own:?} at {at}");
     assert_eq!(own.started.unwrap().seconds, own.started_unix_seconds as i64);
@@ -199,7 +198,8 @@ async fn process_table_is_read_on_demand() {
     let late = v1::ListProcessesRequest { node: "n1".into(), limit: 1 };
     let error = cluster.query_service().list_processes(late).await.unwrap_err();
     assert!(matches!(error.code(), tonic::Code::DeadlineExceeded | tonic::Code::Unavailable), "{error}");
-    assert!(now().since(begin) < Duration::from_secs(7), "{error}");
+    // The aggregator gives up after 5 s.
+    assert!(now().since(begin) < Duration::from_secs(20), "{error}");
     agents[0].thaw();
     cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
 }
@@ -209,7 +209,7 @@ async fn killed_agent_restarts_without_duplicates() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let grown = |than: u64| {
         let cluster = &cluster;
-        until("more is stored", PATIENCE, async move || {
+        until_some("more is stored", async move || {
             delivery(cluster, "n1").await.filter(|delivery| delivery.stored > than)
         })
     };
@@ -234,7 +234,7 @@ async fn flight_recorder_is_read_on_demand() {
         let request = v1::ReadRecorderRequest { node: "n1".into(), metric: metric.into(), seconds: 60 };
         cluster.query_service().read_recorder(request).await.map(|answer| answer.into_inner().series)
     };
-    let found = until("three seconds are recorded", PATIENCE, async || {
+    let found = until_some("three seconds are recorded", async || {
         read("node_time_seconds").await.ok()?.pop().filter(|series| series.samples.len() >= 3)
     });
     let found = found.await;

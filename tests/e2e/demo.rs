@@ -2,11 +2,12 @@
 
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::{GetHealthRequest, Health};
-use quorate_tests::cluster::{UP_MAX, now};
+use quorate_tests::cluster::now;
 use quorate_tests::door::Files;
 use quorate_tests::figure::figure;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, until_some};
 use rustix::process::{Pid, test_kill_process};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
@@ -15,7 +16,7 @@ use std::path::Path;
 
 /// The first line of a file, once it is whole.
 async fn first_line(path: &Path) -> Value {
-    let written = crate::e2e::membership::until("the ready line", UP_MAX, async || {
+    let written = until_some("the ready line", async || {
         let text = std::fs::read_to_string(path).ok()?;
         text.split_once('\n').map(|(line, _)| serde_json::from_str(line).unwrap())
     });
@@ -72,7 +73,7 @@ async fn demo_starts_serves_tools_and_cleans_up() {
         let found = async || {
             quorate_tests::http::get(address, &path, token).await.json()["data"]["result"].get(0).cloned()
         };
-        crate::e2e::membership::until(query, UP_MAX, found).await;
+        until_some(query, found).await;
     }
     search_logs(dir.path(), &work.join("client.toml")).await;
     let file = work.join("alertmanager.yml");
@@ -105,7 +106,7 @@ async fn search_logs(dir: &Path, config: &Path) {
             let ended = Process::run(dir, "logs", &programs!().client, &args).await;
             if holds(&ended.stdout) { Ok(ended.stdout) } else { Err(format!("{ended:?}")) }
         };
-        quorate_tests::scraping::eventually(query, look).await
+        eventually(query, look).await
     };
     let chat = async |stages: &str| {
         search(&format!(r#"{{service="chat-app"}} {stages}"#), &|it| !it.is_empty()).await

@@ -2,6 +2,8 @@
 
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::scraping::free_address;
+use quorate_tests::wait::WAIT_MAX;
 use serde_json::Value;
 use std::ffi::OsStr;
 
@@ -34,11 +36,9 @@ async fn doctors_pass_when_healthy_and_report_faults() {
         assert_eq!(level(&report, check), "ok", "{check}: {report}");
     }
     assert!(matches!(level(&report, "node n1"), "ok" | "warning"), "{report}");
-    cluster
-        .until_all("still up", &["n1"], quorate_proto::v1::Liveness::Up, std::time::Duration::from_secs(5))
-        .await;
+    cluster.until_all("still up", &["n1"], quorate_proto::v1::Liveness::Up, WAIT_MAX).await;
 
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let nobody = free_address().to_string();
     let hosts = cluster.dir().join("agents/n1/aggregators");
     std::fs::write(hosts, format!("{nobody}\n")).unwrap();
     let (code, report) = of_agent(&cluster, "n1").await;

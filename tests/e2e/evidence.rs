@@ -1,6 +1,5 @@
 //! Pages carry evidence: a CPU alert names the busy process, and a dead node's last minute is preserved.
 
-use crate::e2e::membership::until;
 use quorate_common::atomic_file;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::diagnostic_service_client::DiagnosticServiceClient;
@@ -8,6 +7,7 @@ use quorate_proto::v1::{self, Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::until_some;
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,7 +41,7 @@ async fn until_told(sink: &Sink, name: &str) -> (String, String) {
 }
 
 #[tokio::test]
-async fn evidence_shows_busy_process_and_last_minute_of_dead_node() {
+async fn exclusive_evidence_shows_busy_process_and_last_minute_of_dead_node() {
     let (sink, dir) = (Sink::web(None, always(Turn::status(200))).await, tempfile::tempdir().unwrap());
     atomic_file::create(&dir.path().join("rules.toml"), RULES.as_bytes(), 0o600).unwrap();
     let config = format!(
@@ -72,7 +72,7 @@ async fn evidence_shows_busy_process_and_last_minute_of_dead_node() {
     assert!(busy.starts_with("CPU: ") && busy.contains(&own), "{evidence}");
 
     // A page can be sent before its evidence is stored.
-    let snapshot = until("the evidence is kept", UP_MAX, async || {
+    let snapshot = until_some("the evidence is kept", async || {
         let mut alerts = AlertServiceClient::new(cluster.channel.clone());
         let request = v1::GetAlertRequest { alert_id: id.clone() };
         alerts.get_alert(request).await.unwrap().into_inner().evidence.into_iter().next()

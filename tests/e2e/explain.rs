@@ -1,16 +1,13 @@
 //! `quorate explain` shows why one dead node paged and another did not, and `quorate plan` with the shipped rules
 //! reproduces what happened.
 
-use crate::e2e::membership::until;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::until_some;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn client(cluster: &Cluster, args: &[&str]) -> Value {
     let ended = cluster.run_client(&[args, &["-o", "json"]].concat()).await;
@@ -24,7 +21,7 @@ async fn explained(cluster: &Cluster, node: &str, outcome: &str) -> Value {
         let said = client(cluster, &["explain", "NodeDown", "--node", node]).await;
         (said["outcome"] == *outcome).then_some(said)
     };
-    until(&format!("{node} is {outcome}"), PATIENCE, ask).await
+    until_some(&format!("{node} is {outcome}"), ask).await
 }
 
 /// Keys of the pages with this status for a node.
@@ -78,7 +75,7 @@ async fn explain_and_plan_reproduce_node_failure() {
         // The resolution may not be recorded yet.
         (after["endings"] == 1).then_some((plan, after))
     };
-    let (plan, after) = until("the plan has the end", PATIENCE, planned).await;
+    let (plan, after) = until_some("the plan has the end", planned).await;
     assert_eq!((&after["alerts"], &after["pages"]), (&2.into(), &really[0].into()), "{plan:#}");
     assert_eq!((really, &plan["same"]), ([1, 1], &true.into()), "{plan:#}");
     assert!(keys(&heard, "firing", "n2").is_empty(), "{heard:#?}");

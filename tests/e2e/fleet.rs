@@ -1,11 +1,11 @@
 //! Node labels and ephemeral nodes, from the token to queries and notifications.
 
-use crate::e2e::membership::until;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::until_some;
 use std::ffi::OsStr;
 
 async fn quorate(cluster: &Cluster, line: &str) -> String {
@@ -70,7 +70,7 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
     quorate(&cluster, "nodes edit DB_1.example.net --label team=storage --cluster db --zone b").await;
     let has_label =
         async || (nodes(&cluster, r#"up{team="storage",zone="b"} == 0"#).await.len() == 1).then_some(());
-    until("`up` has the new label", UP_MAX, has_label).await;
+    until_some("`up` has the new label", has_label).await;
     assert_eq!(nodes(&cluster, r#"node_load1{team="storage"} offset 1s"#).await, ["DB_1.example.net"]);
 
     lab.kill();
@@ -90,5 +90,5 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
             (nodes(&cluster, r#"up{team="storage"}"#).await, nodes(&cluster, r#"up{team="dba"}"#).await);
         (old.is_empty() && new.len() == 1).then_some(())
     };
-    until("the `up` of the previous run has ended", UP_MAX, is_replaced).await;
+    until_some("the `up` of the previous run has ended", is_replaced).await;
 }

@@ -1,17 +1,13 @@
 //! Missing samples are reported as gaps, with their cause.
 
 use crate::e2e::delivery::grown;
-use crate::e2e::membership::until;
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
-use quorate_tests::scraping::eventually;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(60);
+use quorate_tests::wait::{eventually, until_some};
 
 /// The gaps of n1 that are not collector failures, oldest first.
 pub async fn gaps(cluster: &Cluster) -> Vec<v1::Gap> {
@@ -45,7 +41,7 @@ pub fn lasted(gap: &v1::Gap) -> f64 {
 #[tokio::test]
 async fn gaps_distinguish_kill_stop_and_aggregator_restart() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let last = until("it was sampled for some seconds", PATIENCE, async || {
+    let last = until_some("it was sampled for some seconds", async || {
         crate::e2e::delivery::times(&cluster).await.get(3).copied()
     });
     let last = last.await;
@@ -91,7 +87,7 @@ async fn broken_link_is_a_gap_until_backfilled() {
     let _agent = cluster.start_agent("n1");
     cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
     // A node is up from its first heartbeat on, but a gap starts at its last stored sample.
-    until("it was sampled for some seconds", PATIENCE, async || {
+    until_some("it was sampled for some seconds", async || {
         crate::e2e::delivery::times(&cluster).await.get(2).copied()
     })
     .await;
@@ -104,7 +100,7 @@ async fn broken_link_is_a_gap_until_backfilled() {
     let is_it = |gap: &v1::Gap| gap.from == silent.from;
     until_gap(&cluster, "link_down", |gap| is_it(gap) && gap.filled.is_some()).await;
     // Backfill arrives in segments; eventually nothing is missing.
-    let whole = until("all of it is filled", PATIENCE, async || {
+    let whole = until_some("all of it is filled", async || {
         let mut gaps = gaps(&cluster).await;
         gaps.retain(|gap| seconds(gap.from.as_ref()) >= seconds(silent.from.as_ref()));
         let is_whole = gaps.iter().all(|gap| gap.filled.is_some());

@@ -9,7 +9,7 @@ use quorate_proto::v1::{MemberRole, Role};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::door::Files;
 use quorate_tests::programs;
-use std::time::Duration;
+use quorate_tests::wait::WAIT_MAX;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -70,8 +70,7 @@ async fn agent_cannot_read_and_viewer_cannot_write() {
     for error in errors.iter().chain(&denied) {
         assert_eq!(error.code(), Code::PermissionDenied, "{error}");
     }
-    let limit = Duration::from_secs(5);
-    cluster.until("n1 is still a member", limit, |record| record.nodes.contains_key("n1")).await;
+    cluster.until("n1 is still a member", WAIT_MAX, |record| record.nodes.contains_key("n1")).await;
 }
 
 #[tokio::test]

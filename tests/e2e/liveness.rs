@@ -6,44 +6,42 @@ use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::figure::{at_most, figure};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use std::time::Duration;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// Longer than any detection target, so that a miss is reported with its duration.
-const PATIENCE: Duration = Duration::from_secs(15);
 
 #[tokio::test]
-async fn killed_agent_is_suspect_then_down_and_affects_quorum() {
+async fn exclusive_killed_agent_is_suspect_then_down_and_affects_quorum() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &NODES).await;
     let (mut suspect, mut down) = (Vec::new(), Vec::new());
-    cluster.until("quorum is available", PATIENCE, |r| r.quorum() == QuorumStatus::Available).await;
+    cluster.until("quorum is available", WAIT_MAX, |r| r.quorum() == QuorumStatus::Available).await;
     for (agent, quorum) in agents.iter().zip([QuorumStatus::AtRisk, QuorumStatus::Lost, QuorumStatus::Lost]) {
         let begin = now();
         agent.kill();
-        suspect.push(cluster.until_became(&agent.name, Liveness::Suspect, begin, PATIENCE).await);
-        down.push(cluster.until_became(&agent.name, Liveness::Down, begin, PATIENCE).await);
-        cluster.until(&format!("quorum {quorum:?}"), PATIENCE, |r| r.quorum() == quorum).await;
+        suspect.push(cluster.until_became(&agent.name, Liveness::Suspect, begin, WAIT_MAX).await);
+        down.push(cluster.until_became(&agent.name, Liveness::Down, begin, WAIT_MAX).await);
+        cluster.until(&format!("quorum {quorum:?}"), WAIT_MAX, |r| r.quorum() == quorum).await;
         let expect = if quorum == QuorumStatus::Lost { Health::Unhealthy } else { Health::Degraded };
-        cluster.until(&format!("cluster {expect:?}"), PATIENCE, |r| r.health() == expect).await;
+        cluster.until(&format!("cluster {expect:?}"), WAIT_MAX, |r| r.health() == expect).await;
     }
     at_most("detect.kill_suspect_ms_max", &suspect, Duration::from_millis(600));
     at_most("detect.kill_ms_max", &down, Duration::from_millis(2500));
 }
 
 #[tokio::test]
-async fn frozen_agent_is_down_within_4_s_and_recovers() {
+async fn exclusive_frozen_agent_is_down_within_4_s_and_recovers() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &NODES).await;
     let begin = now();
     agents[1].freeze();
-    let suspect = cluster.until_became("n2", Liveness::Suspect, begin, PATIENCE).await;
-    let down = cluster.until_became("n2", Liveness::Down, begin, PATIENCE).await;
+    let suspect = cluster.until_became("n2", Liveness::Suspect, begin, WAIT_MAX).await;
+    let down = cluster.until_became("n2", Liveness::Down, begin, WAIT_MAX).await;
     let again = now();
     agents[1].thaw();
-    let up = cluster.until_became("n2", Liveness::Up, again, PATIENCE).await;
+    cluster.until_became("n2", Liveness::Up, again, WAIT_MAX).await;
     assert!(suspect < down, "{}", cluster.recorder.record().story());
     at_most("detect.freeze_ms", &[down], Duration::from_secs(4));
-    at_most("detect.thaw_ms", &[up], Duration::from_secs(10));
-    cluster.until("the cluster is healthy", PATIENCE, |record| record.health() == Health::Healthy).await;
+    cluster.until("the cluster is healthy", WAIT_MAX, |record| record.health() == Health::Healthy).await;
 }
 
 #[tokio::test]
@@ -55,7 +53,7 @@ async fn clean_shutdown_and_restart_are_not_failures() {
     restarting.stop().await;
     let stopped = now().since(begin);
     let _again = cluster.start_agent("n2");
-    let left = cluster.until_became("n1", Liveness::Left, begin, PATIENCE).await;
+    let left = cluster.until_became("n1", Liveness::Left, begin, WAIT_MAX).await;
     let record = cluster.recorder.observe(Duration::from_secs(5)).await;
     record.assert_never(Liveness::Down, &NODES, begin);
     record.assert_never(Liveness::Left, &["n2", "n3"], begin);
@@ -70,9 +68,8 @@ async fn aggregator_frozen_for_5_s_marks_no_node_down() {
     frozen(Duration::from_secs(5)).await;
 }
 
-/// Scheduled first; see `.config/nextest.toml`.
 #[tokio::test]
-async fn aggregator_frozen_for_60_s_marks_no_node_down() {
+async fn long_aggregator_frozen_for_60_s_marks_no_node_down() {
     frozen(Duration::from_secs(60)).await;
 }
 
@@ -91,23 +88,17 @@ async fn frozen(span: Duration) {
     cluster.aggregator.freeze();
     tokio::time::sleep(span).await;
     cluster.aggregator.thaw();
-    let thawed = now();
     // The earlier published state shows all nodes up, so only a newer frame is proof.
     let wall = i64::try_from(wall_seconds()).unwrap();
     let heard = |node: &quorate_proto::v1::Node| node.last_heard.is_some_and(|at| at.seconds > wall);
-    let all_up = async {
-        let mut ask = tokio::time::interval(Duration::from_millis(100));
-        loop {
-            ask.tick().await;
-            let listed = cluster.list().await;
-            assert!(listed.iter().all(|node| node.liveness() != Liveness::Down), "{listed:?}");
-            if listed.len() == 4 && listed.iter().all(|node| node.liveness() == Liveness::Up && heard(node)) {
-                return now().since(thawed);
-            }
-        }
-    };
-    let up = tokio::time::timeout(PATIENCE, all_up).await;
-    let up = up.unwrap_or_else(|_| panic!("not up again\n{}", cluster.recorder.record().story()));
+    eventually("new heartbeats", async || {
+        let listed = cluster.list().await;
+        assert!(listed.iter().all(|node| node.liveness() != Liveness::Down), "{listed:?}");
+        require(listed, |listed| {
+            listed.len() == 4 && listed.iter().all(|node| node.liveness() == Liveness::Up && heard(node))
+        })
+    })
+    .await;
     // Let any timer that could still mark a node down expire.
     let record = cluster.recorder.observe(Duration::from_secs(5)).await;
     record.assert_never(Liveness::Down, &nodes, begin);
@@ -115,7 +106,6 @@ async fn frozen(span: Duration) {
     assert!(record.all(&nodes, Liveness::Up), "{}", record.story());
     let lost = record.transitions.iter().find(|told| told.kind == "quorum" && told.to == "lost");
     assert!(lost.is_none(), "{}", record.story());
-    at_most(&format!("freeze.up_again_after_{}_s_ms", span.as_secs()), &[up], Duration::from_secs(10));
     for node in nodes {
         let delivery = cluster.node(node).await.delivery.unwrap();
         assert_eq!(delivery.dropped_by_cause.values().sum::<u64>(), 0, "{node}: {delivery:?}");

@@ -1,49 +1,30 @@
-//! Revoking, forgetting and muting a node take effect immediately.
+//! Revoking, forgetting and muting a node take effect without a restart. `make bench` measures how soon.
 
 use quorate_proto::v1;
 use quorate_proto::v1::Liveness;
 use quorate_tests::cluster::{Cluster, now};
-use quorate_tests::figure::at_most;
 use quorate_tests::programs;
+use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
 use tonic::Code;
 
-const PATIENCE: Duration = Duration::from_secs(15);
-
-/// Polls ten times a second until `ask` returns a value. For state that no stream reports.
-pub async fn until<T>(what: &str, limit: Duration, ask: impl AsyncFn() -> Option<T>) -> T {
-    let asked = async {
-        let mut again = tokio::time::interval(Duration::from_millis(100));
-        loop {
-            again.tick().await;
-            if let Some(answer) = ask().await {
-                return answer;
-            }
-        }
-    };
-    tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| panic!("not within {limit:?}: {what}"))
-}
-
 #[tokio::test]
-async fn revoked_node_is_locked_out_within_5_s() {
+async fn revoked_node_is_locked_out() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
     let begin = now();
     let request = v1::RevokeNodeRequest { name: "n2".into(), reason: "test".into() };
     cluster.admin_service().revoke_node(request).await.unwrap();
-    let ended = until("the session has ended", PATIENCE, async || {
-        agents[1].log().contains("session ended").then_some(())
-    });
-    ended.await;
-    at_most("revoke.session_ended_ms", &[now().since(begin)], Duration::from_secs(5));
-    cluster.until_became("n2", Liveness::Down, begin, PATIENCE).await;
+    // Its certificate is valid for another day.
+    agents[1].until_logged("session ended").await;
+    cluster.until_became("n2", Liveness::Down, begin, WAIT_MAX).await;
     let down = now();
     // Restarting does not help.
     agents.remove(1).stop().await;
     let again = cluster.start_agent("n2");
+    again.until_logged("revoked").await;
     let record = cluster.recorder.observe(Duration::from_secs(6)).await;
     assert_eq!(record.became("n2", Liveness::Up, down), None, "{}", record.story());
     assert!(record.all(&["n1", "n3"], Liveness::Up), "{}", record.story());
-    assert!(again.log().contains("revoked"), "it is told why: {}", again.log());
     let error = cluster.node_files("n2").open(&cluster.doors.grpc).await;
     if let Ok(channel) = error {
         let mut client = v1::cluster_service_client::ClusterServiceClient::new(channel);
@@ -54,11 +35,9 @@ async fn revoked_node_is_locked_out_within_5_s() {
 #[tokio::test]
 async fn forgetting_a_node_deletes_its_data() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "n2"]).await;
-    let begin = now();
     cluster.admin_service().forget_node(v1::ForgetNodeRequest { name: "n2".into() }).await.unwrap();
     let gone = |record: &quorate_tests::watch::Record| !record.nodes.contains_key("n2");
-    cluster.until("n2 is no member", PATIENCE, gone).await;
-    at_most("forget.told_ms", &[now().since(begin)], Duration::from_secs(2));
+    cluster.until("n2 is no member", WAIT_MAX, gone).await;
     let names: Vec<String> = cluster.list().await.into_iter().map(|node| node.name).collect();
     assert_eq!(names, ["n1"]);
     let error =
@@ -84,13 +63,13 @@ async fn maintenance_does_not_change_health() {
     };
     set("n1", true).await.unwrap();
     cluster
-        .until("n1 is in maintenance", PATIENCE, |r| r.nodes["n1"].maintenance && !r.nodes["n2"].maintenance)
+        .until("n1 is in maintenance", WAIT_MAX, |r| r.nodes["n1"].maintenance && !r.nodes["n2"].maintenance)
         .await;
     assert!(cluster.node("n1").await.node.unwrap().maintenance);
     agents[0].kill();
-    cluster.until_all("is down", &["n1"], Liveness::Down, PATIENCE).await;
+    cluster.until_all("is down", &["n1"], Liveness::Down, WAIT_MAX).await;
     assert!(cluster.recorder.record().nodes["n1"].maintenance);
     set("n1", false).await.unwrap();
-    cluster.until("the flag is gone", PATIENCE, |record| !record.nodes["n1"].maintenance).await;
+    cluster.until("the flag is gone", WAIT_MAX, |record| !record.nodes["n1"].maintenance).await;
     assert_eq!(set("nobody", true).await.unwrap_err().code(), Code::NotFound);
 }

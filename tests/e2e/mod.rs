@@ -1,6 +1,6 @@
 //! End-to-end tests on real processes with the shipped defaults, one file per feature.
 //!
-//! Each test has its own cluster, ports and directory, so all can run at once. They mostly wait and use little CPU.
+//! Each test has its own cluster, ports and directory, so they can run together. They mostly wait and use little CPU.
 
 mod acknowledge;
 mod backup;

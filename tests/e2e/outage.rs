@@ -1,12 +1,12 @@
 //! Outages other than a crash, as the receiver sees them: a clean stop, a cut link, and planned work.
 
-use crate::e2e::membership::until;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::until_some;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ async fn a_stopped_node_is_reported_after_its_grace_and_stays_stopped_across_a_r
     let cluster = cluster.restart_aggregator().await;
     cluster.until_all("is still stopped", &["n2"], Liveness::Left, UP_MAX).await;
     let is_confirmed = async || (cluster.node("n2").await.node?.health() == Health::Unhealthy).then_some(());
-    until("the end of the start grace", UP_MAX, is_confirmed).await;
+    until_some("the end of the start grace", is_confirmed).await;
     let record = cluster.recorder.record();
     assert_eq!(
         (record.liveness("n2"), record.liveness("unstarted")),
@@ -107,17 +107,9 @@ async fn a_cut_link_to_a_small_cluster_is_one_notification_and_an_unknown_quorum
     for name in names {
         cluster.enrol(name, MemberRole::Voter, "").await;
         cluster.redirect(name, &link.address);
-        agents.push(cluster.start_agent_with(name, &quorate_tests::cluster::UNBOUND));
+        agents.push(cluster.start_agent(name));
     }
     cluster.until_all("are up", &names, Liveness::Up, UP_MAX).await;
-    // An agent's first frame announces the next one for the coming full second. Cut off after that frame, the node
-    // would be overdue well before the others, and so be lost alone.
-    for name in names {
-        let heard = async || cluster.node(name).await.node?.last_heard;
-        let first = heard().await.unwrap().seconds;
-        until("a regular heartbeat", UP_MAX, async || heard().await.filter(|at| at.seconds > first + 1))
-            .await;
-    }
 
     link.set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Hold, ..Way::default() }) });
     sink.until(|heard| reported(heard).contains("MassLoss - firing")).await;

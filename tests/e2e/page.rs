@@ -1,6 +1,5 @@
 //! A dead node pages exactly once with the shipped rules, despite a failing receiver and an aggregator kill.
 
-use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, AlertState, Liveness};
@@ -9,8 +8,8 @@ use quorate_tests::crossing::crossings;
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, each};
+use quorate_tests::wait::until_some;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// The pages with this status about the dead node.
 fn pages<'a>(heard: &'a [Heard], status: &str) -> Vec<&'a Heard> {
@@ -155,13 +154,13 @@ async fn dead_host_with_thirty_rules_pages_once() {
     }
     cluster.until_all("up", &names, Liveness::Up, UP_MAX).await;
     // An absence rule rightly fires until the host has sent something.
-    until("no alert", UP_MAX, async || firing(&cluster).await.is_empty().then_some(())).await;
+    until_some("no alert", async || firing(&cluster).await.is_empty().then_some(())).await;
     // Its pages may still be on their way.
     let killed = SystemClock.now().wall.to_string();
 
     agents[0].kill();
     let at_risk = async || firing(&cluster).await.contains("QuorumAtRisk").then_some(());
-    until("a quorum at risk", Duration::from_secs(60), at_risk).await;
+    until_some("a quorum at risk", at_risk).await;
     // A marker alert has the same group wait as any other, so earlier alerts are notified no later than it.
     let request =
         v1::CreateAlertRequest { name: "Mark".into(), severity: "high".into(), ..Default::default() };

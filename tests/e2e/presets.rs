@@ -1,16 +1,13 @@
 //! A new installation enables only the default presets, and a reload applies changes to them. Also covers the commands
 //! that a user runs on the resulting alerts.
 
-use crate::e2e::membership::until;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn client(cluster: &Cluster, args: &[&str]) -> Value {
     let ended = cluster.run_client(&[args, &["-o", "json"]].concat()).await;
@@ -44,7 +41,7 @@ async fn reload_applies_presets_and_resolves_alerts_of_removed_rules() {
         let list = client(&cluster, &["alerts", "list", "--name", "NodeDown", "--state", "firing"]).await;
         list["alerts"][0]["id"].as_str().map(str::to_owned)
     };
-    let id = until("the alert fires", PATIENCE, fires).await;
+    let id = until_some("the alert fires", fires).await;
     let prefix = &id[..8];
     assert!(cluster.run_client(&["ack", &id[..3]]).await.stderr.contains("give at least four digits"));
     assert_eq!(client(&cluster, &["ack", prefix]).await["id"], id);
@@ -55,7 +52,7 @@ async fn reload_applies_presets_and_resolves_alerts_of_removed_rules() {
     );
     cluster.aggregator.signal(Signal::HUP);
     let ending = async || client(&cluster, &["alerts", "show", prefix]).await.get("ending").cloned();
-    assert_eq!(until("the alert resolves", PATIENCE, ending).await, "rule_gone");
+    assert_eq!(until_some("the alert resolves", ending).await, "rule_gone");
     assert_eq!(values(&cluster, "name").await, ["PostgreSQLDown", "RedisDown"].map(String::from).into());
 }
 

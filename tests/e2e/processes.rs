@@ -10,6 +10,7 @@ use quorate_proto::v1::{LatestSeries, Liveness, MemberRole, QueryLatestRequest};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::symlink;
@@ -24,8 +25,7 @@ use tokio::sync::{mpsc, oneshot};
 const BURN: &str = "$| = 1; 1 while (times)[0] + (times)[1] < 1; print qq(done\\n); <STDIN>";
 const TRIALS: usize = 5;
 
-/// How many short-lived processes run within a minute.
-const SHORT_LIVES: usize = 10_000;
+/// How many names the short-lived processes have.
 const NAMES: usize = 2_500;
 const PREFIX: &str = "brief";
 /// How many of them live at once, and how long each does: long enough for the agent to see nearly all.
@@ -100,14 +100,14 @@ async fn one_second_cpu_burst_is_measured() {
     shutdown.ask();
 }
 
-/// Runs them as fast as possible, each under one of the names in `dir`. Returns the elapsed time.
-fn come_and_go(dir: &Path) -> Duration {
+/// Runs `count` short-lived processes as fast as possible, each under one of the names in `dir`. Returns the elapsed time.
+fn come_and_go(dir: &Path, count: usize) -> Duration {
     let begin = SystemClock.now().boot;
     let names: Vec<_> = (0..NAMES).map(|name| dir.join(format!("{PREFIX}-{name}"))).collect();
     names.iter().for_each(|name| symlink("/bin/sleep", name).unwrap());
     let mut living = VecDeque::with_capacity(AT_ONCE_MAX);
     let end = |child: Option<Child>| child.is_none_or(|mut child| child.wait().unwrap().success());
-    for name in names.iter().cycle().take(SHORT_LIVES) {
+    for name in names.iter().cycle().take(count) {
         if living.len() == AT_ONCE_MAX {
             assert!(end(living.pop_front()));
         }
@@ -136,23 +136,30 @@ fn others(series: &BTreeMap<BTreeMap<String, String>, f64>) -> Option<f64> {
     series.iter().find(|(labels, _)| is_it(labels)).map(|(_, value)| *value)
 }
 
+/// Spawning at full speed would starve other tests.
 #[tokio::test]
-async fn short_lived_processes_leave_no_series() {
+async fn exclusive_short_lived_processes_leave_no_series() {
+    short_lives(NAMES).await;
+}
+
+#[tokio::test]
+async fn long_ten_thousand_short_lived_processes_leave_no_series() {
+    short_lives(10_000).await;
+}
+
+async fn short_lives(count: usize) {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let _agent = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    let before = until_some("process groups", async || {
+        Some(series(&cluster).await).filter(|all| others(all).is_some())
+    })
+    .await;
     let mut look = tokio::time::interval(Duration::from_millis(500));
-    let before = loop {
-        look.tick().await;
-        let found = series(&cluster).await;
-        if others(&found).is_some() {
-            break found;
-        }
-    };
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_owned();
-    let mut lives = tokio::task::spawn_blocking(move || come_and_go(&path));
+    let mut lives = tokio::task::spawn_blocking(move || come_and_go(&path, count));
     let (mut seen, mut most) = (BTreeSet::new(), 0.0_f64);
     let took = loop {
         tokio::select! {
@@ -164,15 +171,12 @@ async fn short_lived_processes_leave_no_series() {
             }
         }
     };
-    // Until the agent has seen that all of them are gone.
-    let after = loop {
-        look.tick().await;
+    let after = until_some("the agent to see that they are gone", async || {
         let found = series(&cluster).await;
         seen.extend(found.keys().cloned());
-        if others(&found).unwrap() < most - AT_ONCE_MAX as f64 / 4.0 {
-            break found;
-        }
-    };
+        (others(&found).unwrap() < most - AT_ONCE_MAX as f64 / 4.0).then_some(found)
+    })
+    .await;
     let is_new = |labels: &&BTreeMap<String, String>| !before.contains_key(*labels);
     // Programs of other tests begin and end meanwhile, too.
     let is_ours = |labels: &&BTreeMap<String, String>| {
@@ -184,7 +188,6 @@ async fn short_lived_processes_leave_no_series() {
     figure("processes.new_series", new);
     figure("processes.new_series_of_short_lives", ours);
     figure("processes.series", after.len());
-    assert!(took < Duration::from_secs(60), "{SHORT_LIVES} in {took:?}");
     assert!(most > others(&before).unwrap() + AT_ONCE_MAX as f64 / 2.0, "{most} at once were hardly seen");
     assert!(ours <= NEW_SERIES_MAX, "{:?}", seen.iter().filter(is_new).filter(is_ours).collect::<Vec<_>>());
 }

@@ -1,15 +1,12 @@
 //! Range queries by selector and step, through the API and the client.
 
 use crate::e2e::gap::{seconds, until_gap};
-use crate::e2e::membership::until;
 use quorate_proto::v1::query_range_response::Part;
 use quorate_proto::{status, v1};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use std::time::Duration;
+use quorate_tests::wait::until_some;
 use tonic::{Code, Status};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Answer {
     head: v1::RangeHead,
@@ -46,7 +43,7 @@ fn every_second(selector: &str, back: i64) -> v1::QueryRangeRequest {
 #[tokio::test]
 async fn range_query_returns_each_step_and_reports_gaps() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1", "n2"]).await;
-    until("it was sampled for some seconds", PATIENCE, async || {
+    until_some("it was sampled for some seconds", async || {
         crate::e2e::delivery::times(&cluster).await.get(3).copied()
     })
     .await;

@@ -2,12 +2,8 @@
 
 use quorate_proto::v1::{Liveness, MemberRole, QueryRecentRequest, SetRateRequest};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
-use quorate_tests::process::Process;
 use quorate_tests::programs;
-use std::ffi::OsStr;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(60);
+use quorate_tests::wait::{eventually, require};
 
 /// Intervals between the samples of a series that is in every frame, oldest first, in milliseconds.
 async fn distances(cluster: &Cluster) -> Vec<i64> {
@@ -21,33 +17,21 @@ async fn distances(cluster: &Cluster) -> Vec<i64> {
 }
 
 /// Polls until the intervals satisfy `holds`. The latest value must be present on every poll.
-async fn until(cluster: &Cluster, what: &str, holds: impl Fn(&[i64]) -> bool) {
-    let mut look = tokio::time::interval(Duration::from_millis(200));
-    let looking = async {
-        loop {
-            look.tick().await;
-            let request = quorate_proto::v1::QueryLatestRequest { selector: "node_load1".into(), limit: 0 };
-            let newest = cluster.query_service().query_latest(request).await.unwrap().into_inner();
-            assert!(newest.series.iter().any(|series| series.sample.is_some()), "{what}: no newest value");
-            if holds(&distances(cluster).await) {
-                return;
-            }
-        }
-    };
-    let done = tokio::time::timeout(PATIENCE, looking).await.is_ok();
-    assert!(done, "{what}: {:?}", distances(cluster).await);
+async fn until_distances(cluster: &Cluster, what: &str, holds: impl Fn(&[i64]) -> bool) {
+    eventually(what, async || {
+        let request = quorate_proto::v1::QueryLatestRequest { selector: "node_load1".into(), limit: 0 };
+        let newest = cluster.query_service().query_latest(request).await.unwrap().into_inner();
+        assert!(newest.series.iter().any(|series| series.sample.is_some()), "{what}: no newest value");
+        require(distances(cluster).await, |distances| holds(distances))
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn sampling_rate_rises_on_demand_and_reverts() {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
-    let config = cluster.dir().join("slow.toml");
-    std::fs::write(&config, "[sample]\ninterval_ms = 10000\n").unwrap();
-    let dir = cluster.dir().join("agents/n1");
-    let flags = ["run", "--stop-on-stdin-eof", "--config"].map(OsStr::new);
-    let args = [&flags[..], &[config.as_os_str(), OsStr::new("--dir"), dir.as_os_str()]].concat();
-    let _agent = Process::start(cluster.dir(), "n1", &programs!().agent, &args);
+    let _agent = cluster.start_agent_with("n1", &[("QUORATE_SAMPLE__INTERVAL_MS", "10000")]);
     cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
     let since = now();
 
@@ -62,8 +46,8 @@ async fn sampling_rate_rises_on_demand_and_reverts() {
         SetRateRequest { node: "n1".into(), interval_ms: 1000, seconds: 10, ..SetRateRequest::default() };
     cluster.admin_service().set_rate(rate).await.unwrap();
     let fast = |distance: &&i64| (500..=1500).contains(*distance);
-    until(&cluster, "fast", |all| all.iter().filter(fast).count() >= 6).await;
-    until(&cluster, "slow again", |all| {
+    until_distances(&cluster, "fast", |all| all.iter().filter(fast).count() >= 6).await;
+    until_distances(&cluster, "slow again", |all| {
         let last_fast = all.iter().rposition(|distance| distance <= &1500).unwrap_or(0);
         all[last_fast..].iter().filter(|distance| **distance >= 9000).count() >= 2
     })

@@ -1,19 +1,17 @@
 //! The aggregator is killed with one alert about to fire, one acknowledged and a silence just created. Users see no
 //! effect.
 
-use crate::e2e::membership::until;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::silence_service_client::SilenceServiceClient;
 use quorate_proto::v1::{self, AlertState, Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
-use quorate_tests::figure::at_most;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::until_some;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(60);
 /// How long two of the rules have to hold.
 const FOR: Duration = Duration::from_secs(20);
 const RULES: &str = r#"
@@ -67,9 +65,8 @@ async fn alerts_acknowledgements_and_silences_survive_kill() {
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let _agent = cluster.start_agent("n1");
-    let known =
-        until("an alert", PATIENCE, async || alert(&cluster, "Known", AlertState::Firing).await).await;
-    let slow = until("another", PATIENCE, async || alert(&cluster, "Slow", AlertState::Pending).await).await;
+    let known = until_some("an alert", async || alert(&cluster, "Known", AlertState::Firing).await).await;
+    let slow = until_some("another", async || alert(&cluster, "Slow", AlertState::Pending).await).await;
     sink.until(|heard| !pages(heard, "Known").is_empty()).await;
 
     tokio::time::sleep((FOR / 2).saturating_sub(age(slow.since))).await;
@@ -86,16 +83,16 @@ async fn alerts_acknowledgements_and_silences_survive_kill() {
     let (killed, held) = (now(), age(slow.since));
     cluster.aggregator.kill();
     let cluster = cluster.revive_aggregator().await;
-    at_most("restart.serves_again_after_kill_ms", &[now().since(killed)], Duration::from_secs(5));
 
     // The `for` timer pauses while the condition is unknown.
     let up = cluster.until_became("n1", Liveness::Up, killed, UP_MAX).await;
     let heard = sink.until(|heard| !pages(heard, "Slow").is_empty()).await;
     let fired = heard.iter().find(|page| !pages(std::slice::from_ref(*page), "Slow").is_empty()).unwrap();
     let (fired, due) = (fired.at.boot.since(killed), up + FOR.saturating_sub(held));
-    at_most("restart.fires_beside_its_time_ms", &[fired.abs_diff(due)], Duration::from_secs(10));
+    // A timer that started again, or that was skipped, would be off by half of `for`.
+    assert!(fired.abs_diff(due) <= FOR / 2, "fired after {fired:?}, due after {due:?}");
 
-    until("what is silenced", PATIENCE, async || alert(&cluster, "Quiet", AlertState::Firing).await).await;
+    until_some("what is silenced", async || alert(&cluster, "Quiet", AlertState::Firing).await).await;
     let mark =
         v1::CreateAlertRequest { name: "Mark".into(), severity: "critical".into(), ..Default::default() };
     AlertServiceClient::new(cluster.channel.clone()).create_alert(mark).await.unwrap();

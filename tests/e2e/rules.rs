@@ -1,14 +1,11 @@
 //! A bad rule affects no other rule, and `quorate rules` reports its error.
 
-use crate::e2e::membership::until;
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use serde_json::{Value, json};
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 async fn client(cluster: &Cluster, args: &[&str]) -> Value {
     let ended = cluster.run_client(&[args, &["-o", "json"]].concat()).await;
@@ -35,7 +32,7 @@ async fn bad_rules_are_contained_and_reported() {
     let fires = async || {
         client(&cluster, &["alerts", "--name", "Grows", "--state", "firing"]).await["alerts"].get(0).cloned()
     };
-    let alert = until("the alert fires", PATIENCE, fires).await;
+    let alert = until_some("the alert fires", fires).await;
     assert_eq!(alert["annotations"]["summary"], "<error expanding template: print: longer than 65536 bytes>");
 
     let has_samples = async || {
@@ -43,7 +40,7 @@ async fn bad_rules_are_contained_and_reported() {
         (rule["unmatched_selectors"] == json!(["node_laod5"])).then_some(rule)
     };
     assert_eq!(
-        until("only the misspelt selector is marked", PATIENCE, has_samples).await["replaces_shipped"],
+        until_some("only the misspelt selector is marked", has_samples).await["replaces_shipped"],
         true
     );
     let table = cluster.run_client(&["rules"]).await.stdout;

@@ -4,11 +4,11 @@ use quorate_proto::v1::Liveness;
 use quorate_tests::cluster::{Cluster, Doors, UP_MAX, now};
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
+use quorate_tests::wait::{until, until_some};
 use rustix::process::Signal;
 use std::ffi::OsStr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 const AGGREGATOR_UID: u32 = 64_001;
 const AGENT_UID: u32 = 64_002;
@@ -93,7 +93,7 @@ impl Host {
         let file = format!("etc/quorate/{program}.toml");
         self.write(&file, "late_key = 1", 0o644);
         process.signal(Signal::HUP);
-        until("the reload", || process.log().contains("unknown key `late_key`")).await;
+        process.until_logged("unknown key `late_key`").await;
         std::fs::remove_file(self.path(&file)).unwrap();
     }
 
@@ -103,20 +103,10 @@ impl Host {
             "aggregator",
             &format!("AGGREGATOR run {flags} --ready-file /var/lib/quorate-aggregator/ready"),
         );
-        until("the ready file", || ready.is_file()).await;
+        until("the ready file", async || ready.is_file()).await;
         std::fs::remove_file(ready).unwrap();
         process
     }
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    let mut tick = tokio::time::interval(Duration::from_millis(20));
-    let waiting = async {
-        while !holds() {
-            tick.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"));
 }
 
 fn assert_owned(path: &Path, uid: u32) {
@@ -152,10 +142,10 @@ async fn root_needs_no_flags_and_leaves_no_files_of_its_own() {
     host.write("token", token, 0o600);
     host.expect("AGENT enroll --token-file token --name n1", 0, "quorate-agent run").await;
     let agent = host.start("agent", "AGENT run");
-    until("a session", || agent.log().contains("session is live")).await;
+    agent.until_logged("session is live").await;
     // The node is listed from the next health sweep on.
     let is_listed = async || host.expect("CLI nodes", 0, "").await.contains("n1").then_some(());
-    crate::e2e::membership::until("n1 is listed", UP_MAX, is_listed).await;
+    until_some("n1 is listed", is_listed).await;
     host.expect("setpriv --reuid 64003 --regid 64003 --clear-groups CLI status", 78, "with sudo").await;
     host.expect("CLI backup today.tar", 0, "today.tar").await;
     host.expect_reload_of_new_file(&agent, "agent").await;
@@ -203,10 +193,10 @@ async fn agents_and_users_follow_the_aggregator_to_a_new_address() {
     let checked = cluster.run_aggregator(&["check-config"]).await;
     assert!(checked.code == Some(78) && checked.stderr.contains("hosts: line 1"), "{}", checked.stderr);
     aggregator.signal(Signal::HUP);
-    until("the failed reload", || aggregator.log().contains("line 1: address `new.example:7443`")).await;
+    aggregator.until_logged("line 1: address `new.example:7443`").await;
     std::fs::write(state.join("hosts"), "127.0.0.2\n").unwrap();
     aggregator.signal(Signal::HUP);
-    until("the reload", || aggregator.log().contains(r#""what":"certificate","revision":2"#)).await;
+    aggregator.until_logged(r#""what":"certificate","revision":2"#).await;
     assert!(aggregator.log().contains("reissued the server certificate"));
     let token = cluster.run_client(&["token", "create", "--node", "n2"]).await.stdout;
     let token = token.split_whitespace().find(|word| word.starts_with("q1.")).unwrap();
@@ -226,7 +216,7 @@ async fn agents_and_users_follow_the_aggregator_to_a_new_address() {
         ["run", "--listen-grpc", &grpc, "--listen-enroll", &enrol, "--listen-http", "127.0.0.1:0", "--dir"];
     let run = [&run.map(OsStr::new)[..], &[state.as_os_str()]].concat();
     let aggregator = Process::start(dir.path(), "moved", &programs.aggregator, &run);
-    until("the start", || aggregator.log().contains("aggregator is listening")).await;
+    aggregator.until_logged("aggregator is listening").await;
     let changed = Process::run(dir.path(), "set", &programs.agent, &set).await;
     assert_eq!(changed.code, Some(0), "{changed:?}");
     let agent = Process::start(
@@ -235,7 +225,7 @@ async fn agents_and_users_follow_the_aggregator_to_a_new_address() {
         &programs.agent,
         &["run".as_ref(), "--dir".as_ref(), node.as_os_str()],
     );
-    until("a session", || agent.log().contains("session is live")).await;
+    agent.until_logged("session is live").await;
     let config = state.join("admin/client.toml");
     assert!(std::fs::read_to_string(&config).unwrap().contains(&grpc));
     let nodes = ["nodes".as_ref(), "--config".as_ref(), config.as_os_str()];

@@ -5,6 +5,7 @@ use quorate_proto::v1::Liveness;
 use quorate_proto::v1::watch_response::Event;
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;
+use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
 
 #[tokio::test]
@@ -29,8 +30,7 @@ async fn watch_sends_only_changes_of_selected_cluster() {
     let maintenance =
         v1::SetMaintenanceRequest { name: "n1".into(), maintenance: true, ..Default::default() };
     cluster.admin_service().set_maintenance(maintenance).await.unwrap();
-    let told =
-        tokio::time::timeout(Duration::from_secs(3), stream.message()).await.expect("it is still told");
+    let told = tokio::time::timeout(WAIT_MAX, stream.message()).await.expect("it is still told");
     let Some(Event::Changes(changes)) = told.unwrap().unwrap().event else { panic!("no changes") };
     assert!(changes.nodes.iter().any(|node| node.name == "n1" && node.maintenance), "{changes:?}");
     let unknown =

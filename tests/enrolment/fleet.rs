@@ -5,9 +5,9 @@ use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::http::get;
 use quorate_tests::programs;
+use quorate_tests::wait::until;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
-use std::time::Duration;
 
 /// Runs the CLI as the admin, checks the exit code and a part of stderr, and returns stdout.
 async fn cli(cluster: &Cluster, line: &str, code: i32, message: &str) -> String {
@@ -28,16 +28,6 @@ async fn enroll(cluster: &Cluster, dir: &str, flags: &[&str]) -> String {
     let ended = cluster.run_agent("enroll", &args).await;
     assert_eq!(ended.code, Some(0), "{ended:?}");
     ended.stdout
-}
-
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let mut interval = tokio::time::interval(Duration::from_millis(100));
-    let wait = async {
-        while !holds().await {
-            interval.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, wait).await.expect(what);
 }
 
 #[tokio::test]

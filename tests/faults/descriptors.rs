@@ -2,9 +2,10 @@
 //! all connect once descriptors are available.
 
 use quorate_proto::v1::Role;
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Identity, Plan, Profile, Swarm};
+use quorate_tests::wait::until;
 use quorate_tests::{Programs, programs};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -37,20 +38,13 @@ fn swarm(cluster: &Cluster, identities: Vec<Identity>) -> Swarm {
 
 /// Retries until a connection is rejected, because failed attempts briefly free descriptors.
 async fn turned_away(door: &str) {
-    let refused = async {
-        loop {
-            let began = now();
-            let mut caller = TcpStream::connect(door).await.unwrap();
-            let patience = Duration::from_secs(2);
-            // An accepted, silent connection stays open until the handshake deadline.
-            let read = tokio::time::timeout(patience, caller.read(&mut [0])).await;
-            if matches!(read, Ok(Ok(0) | Err(_))) {
-                return now().since(began);
-            }
-        }
-    };
-    let after = tokio::time::timeout(UP_MAX, refused).await.expect("somebody is turned away");
-    assert!(after < Duration::from_secs(1), "{after:?}");
+    until("a connection to be rejected", async || {
+        let mut caller = TcpStream::connect(door).await.unwrap();
+        // An accepted, silent connection stays open until the handshake deadline of five seconds.
+        let read = tokio::time::timeout(Duration::from_secs(2), caller.read(&mut [0])).await;
+        matches!(read, Ok(Ok(0) | Err(_)))
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -62,13 +56,7 @@ async fn sheds_connections_when_out_of_descriptors_and_recovers() {
     assert!(second.until_all_live(UP_MAX).await, "{}", second.counts());
     let first = swarm(&cluster, identities);
     // Agents connect until descriptors run out; the rest are rejected.
-    let mut look = tokio::time::interval(Duration::from_millis(50));
-    let said = async {
-        while !cluster.aggregator.log().contains("failed to accept connections") {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, said).await.expect("it says what it lacks");
+    cluster.aggregator.until_logged("failed to accept connections").await;
     assert!(second.live() + first.live() < FILES, "{} and {}", second.live(), first.live());
     // Connections are not left waiting: the kernel accepts them and the aggregator closes them.
     turned_away(&cluster.doors.grpc).await;
@@ -78,12 +66,7 @@ async fn sheds_connections_when_out_of_descriptors_and_recovers() {
     let acked = second.counts().acks;
     assert_eq!(cluster.list().await.len(), FIRST + SECOND);
     assert_eq!((second.live(), second.counts().lost), (SECOND, 0), "{}", second.counts());
-    let more = async {
-        while second.counts().acks < acked + SECOND as u64 {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, more).await.expect("streams that are open go on");
+    until("more acknowledgements", async || second.counts().acks >= acked + SECOND as u64).await;
 
     // Enough files are free once these have gone.
     second.stop().await;

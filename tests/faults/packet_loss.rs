@@ -14,12 +14,19 @@ use std::time::Duration;
 
 const AGENTS: [&str; 3] = ["n1", "n2", "n3"];
 const VIRTUAL: usize = 30;
-const STORM: Duration = Duration::from_secs(120);
 const SEED: u64 = 11;
 
-/// Scheduled early; see `.config/nextest.toml`.
 #[tokio::test]
-async fn two_minutes_of_packet_loss_mark_no_node_down() {
+async fn exclusive_packet_loss_marks_no_node_down() {
+    storm(Duration::from_secs(8)).await;
+}
+
+#[tokio::test]
+async fn long_two_minutes_of_packet_loss_mark_no_node_down() {
+    storm(Duration::from_secs(120)).await;
+}
+
+async fn storm(span: Duration) {
     let cluster = Cluster::start(programs!()).await;
     let chaos = Chaos::start(cluster.doors.grpc.clone(), SEED).await.unwrap();
     let mut agents = Vec::new();
@@ -41,19 +48,18 @@ async fn two_minutes_of_packet_loss_mark_no_node_down() {
     let (begin, before) = (now(), chaos.carried());
     chaos.set(Weather::both(way));
     let hogs = [hog(&cluster, "hog-1"), hog(&cluster, "hog-2")];
-    let record = cluster.recorder.observe(STORM).await;
+    let record = cluster.recorder.observe(span).await;
     drop(hogs);
     record.assert_never(Liveness::Down, &all, begin);
     record.assert_never(Liveness::Left, &all, begin);
     let suspects = record.changes.iter().filter(|change| change.liveness == Some(Liveness::Suspect)).count();
-    figure("storm.false_downs_in_120_s", 0);
-    figure("storm.suspects_in_120_s", suspects);
+    figure(&format!("storm.suspects_in_{}_s", span.as_secs()), suspects);
     let counts = swarm.counts();
     figure("storm.ack_gap_ms_max", counts.ack_gap_max.as_millis());
     // Check that the faults had an effect and that traffic continued.
     assert!(chaos.carried().0 > before.0 && counts.ack_gap_max > Duration::from_secs(1), "{counts}");
-    assert!(counts.frames >= (VIRTUAL as u64) * (STORM.as_secs() - 10), "{counts}");
-    assert!(SystemClock.now().boot.since(begin) >= STORM);
+    assert!(counts.frames >= (VIRTUAL as u64) * (span.as_secs() - (span.as_secs() / 2).min(10)), "{counts}");
+    assert!(SystemClock.now().boot.since(begin) >= span);
 }
 
 /// A process that uses a whole CPU core.

@@ -1,4 +1,4 @@
-//! One cause gives one page, whatever its size: 150 of 200 voters go silent or are reset by a rebooting firewall. A
+//! One cause gives one page, whatever its size: three quarters of the voters go silent or are reset by a rebooting firewall. A
 //! paused aggregator causes no page.
 
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
@@ -9,16 +9,13 @@ use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Identity, Plan, Profile, Swarm, enrol};
+use quorate_tests::wait::until;
 use rustix::process::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Alerts about nodes and clusters. Resource alerts about the test machine are ignored.
 const CLUSTER: [&str; 4] = ["NodeDown", "MassLoss", "QuorumAtRisk", "QuorumLost"];
-/// Disconnected agents back off.
-const BACK_MAX: Duration = Duration::from_secs(90);
-const NODES: usize = 200;
-const LOST: usize = 150;
 /// Longer than it takes until a node is down.
 const SLEEP: Duration = Duration::from_secs(8);
 /// After an aggregator pause, silently lost nodes are marked down after this time. The default 30 s would make the test
@@ -57,17 +54,21 @@ fn swarm(address: &str, callers: Callers, identities: &[Identity]) -> Swarm {
 async fn reload(cluster: &Cluster, config: &str) {
     cluster.configure(config);
     cluster.aggregator.signal(Signal::HUP);
-    let taken = async {
-        let mut look = tokio::time::interval(Duration::from_millis(50));
-        while cluster.status().await.configuration.unwrap().revision == 1 {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, taken).await.expect("the configuration is taken");
+    until("the reload", async || cluster.status().await.configuration.unwrap().revision > 1).await;
 }
 
 #[tokio::test]
 async fn mass_node_loss_pages_once() {
+    mass_loss(20).await;
+}
+
+#[tokio::test]
+async fn long_mass_loss_of_150_nodes_pages_once() {
+    mass_loss(200).await;
+}
+
+async fn mass_loss(nodes: usize) {
+    let lost = nodes * 3 / 4;
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let config = format!(
         "[limits.door]\nunproven_per_address_max = 1000\n\
@@ -75,13 +76,13 @@ async fn mass_node_loss_pages_once() {
         sink.address
     );
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
-    let names: Vec<String> = (0..NODES).map(|at| format!("node-{at}")).collect();
+    let names: Vec<String> = (0..nodes).map(|at| format!("node-{at}")).collect();
     let role = MemberRole::Voter.into();
     let declare = |name: &String| v1::NodeDeclaration { name: name.clone(), role, ..Default::default() };
     let identities = enrol(&cluster.channel, names.iter().map(declare).collect()).await.unwrap();
     let chaos = Chaos::start(cluster.doors.grpc.clone(), 3).await.unwrap();
-    let _near = swarm(&cluster.doors.grpc, Callers::Apart, &identities[LOST..]);
-    let _far = swarm(&chaos.address, Callers::Together, &identities[..LOST]);
+    let _near = swarm(&cluster.doors.grpc, Callers::Apart, &identities[lost..]);
+    let _far = swarm(&chaos.address, Callers::Together, &identities[..lost]);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     cluster.until_all("are up", &names, Liveness::Up, UP_MAX).await;
 
@@ -89,24 +90,24 @@ async fn mass_node_loss_pages_once() {
     tokio::time::sleep(SLEEP).await;
     cluster.aggregator.thaw();
     assert_eq!(mark(&cluster, &sink, "MarkOfSleep").await, BTreeMap::new());
-    cluster.until_all("are up after it slept", &names, Liveness::Up, BACK_MAX).await;
+    cluster.until_all("are up after it slept", &names, Liveness::Up, UP_MAX).await;
     reload(&cluster, &format!("{SILENT}{config}")).await;
 
     let hold = Way { flow: Flow::Hold, ..Way::default() };
     chaos.set(Weather { door: Door::Swallow, ..Weather::both(hold) });
-    cluster.until_all("are down silently", &names[..LOST], Liveness::Down, BACK_MAX).await;
+    cluster.until_all("are down silently", &names[..lost], Liveness::Down, UP_MAX).await;
     let one = |pages| BTreeMap::from([("MassLoss".to_owned(), pages)]);
     let is_told = |heard: &[Heard], pages| told(heard).get("MassLoss") == Some(&pages);
     sink.until(|heard| is_told(heard, 1)).await;
     assert_eq!(mark(&cluster, &sink, "MarkOfSilence").await, one(1));
     chaos.set(Weather::default());
-    cluster.until_all("are back", &names, Liveness::Up, BACK_MAX).await;
+    cluster.until_all("are back", &names, Liveness::Up, UP_MAX).await;
     let is_over = |page: &Heard| page.json()["kind"] == "resolved";
     sink.until(|heard| heard.iter().any(is_over)).await;
 
     chaos.set(Weather { door: Door::Reset, ..Weather::default() });
     chaos.reset();
-    cluster.until_all("are down by resets", &names[..LOST], Liveness::Down, BACK_MAX).await;
+    cluster.until_all("are down by resets", &names[..lost], Liveness::Down, UP_MAX).await;
     sink.until(|heard| is_told(heard, 2)).await;
     assert_eq!(mark(&cluster, &sink, "MarkOfResets").await, one(2));
 }

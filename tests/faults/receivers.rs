@@ -7,6 +7,7 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::{eventually, require};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -38,18 +39,13 @@ fn smtp(sink: &Sink, to: &[&str]) -> String {
 }
 
 /// Waits until the status of a receiver satisfies `holds`.
-async fn until(cluster: &Cluster, name: &str, holds: impl Fn(&v1::Receiver) -> bool) -> v1::Receiver {
+async fn until_status(cluster: &Cluster, name: &str, holds: impl Fn(&v1::Receiver) -> bool) -> v1::Receiver {
     let mut service = NotifyServiceClient::new(cluster.channel.clone());
-    let (mut poll, mut last) = (tokio::time::interval(Duration::from_millis(100)), None);
-    for _ in 0..600 {
-        poll.tick().await;
+    eventually(name, async || {
         let all = service.list_receivers(v1::ListReceiversRequest::default()).await.unwrap().into_inner();
-        last = all.receivers.into_iter().find(|receiver| receiver.name == name);
-        if let Some(receiver) = last.take_if(|receiver| holds(receiver)) {
-            return receiver;
-        }
-    }
-    panic!("{name}: {last:?}");
+        require(all.receivers.into_iter().find(|receiver| receiver.name == name).ok_or("not listed")?, &holds)
+    })
+    .await
 }
 
 #[tokio::test]
@@ -64,11 +60,11 @@ async fn slow_receivers_get_one_copy_and_a_hanging_one_delays_nothing() {
     ])
     .await;
     for (name, sink) in [("hook", &hook), ("slow", &slow)] {
-        let status = until(&cluster, name, |status| status.taken + status.refused > 0).await;
+        let status = until_status(&cluster, name, |status| status.taken + status.refused > 0).await;
         assert_eq!((status.taken, status.refused, sink.heard().len()), (1, 0, 1), "{name}");
     }
     assert_eq!(hook.heard()[0].head, "POST /?k=1");
-    let status = until(&cluster, "hanging", |_| true).await;
+    let status = until_status(&cluster, "hanging", |_| true).await;
     assert_eq!((status.waiting, status.refused), (1, 0), "its first attempt is still running");
     let (aggregator, _dir) = cluster.into_parts();
     aggregator.stop().await;
@@ -85,7 +81,7 @@ async fn a_greylisted_recipient_is_retried_alone_and_partial_delivery_is_shown()
     let everyone = ["ops@example.org", "grey@example.org", "gone@example.org"];
     let cluster = start(&[("mail", smtp(&sink, &everyone))]).await;
 
-    let status = until(&cluster, "mail", |status| status.taken == 1).await;
+    let status = until_status(&cluster, "mail", |status| status.taken == 1).await;
     assert_eq!((status.waiting, status.dead), (1, 1), "{status:?}");
     let shown = cluster.run_client(&["notify"]).await.stdout;
     for rejected in ["grey", "gone"] {
@@ -93,7 +89,7 @@ async fn a_greylisted_recipient_is_retried_alone_and_partial_delivery_is_shown()
     }
 
     is_open.store(true, Relaxed);
-    let status = until(&cluster, "mail", |status| status.waiting == 0).await;
+    let status = until_status(&cluster, "mail", |status| status.waiting == 0).await;
     assert_eq!((status.taken, status.dead, status.last_error.as_str()), (1, 1, ""));
     let heard = sink.heard();
     let recipients: Vec<_> = heard.iter().map(Heard::recipients).collect();

@@ -24,11 +24,10 @@ const TROUBLE: [fn(&Chaos); 5] = [
     |chaos| chaos.set(Weather { down: Way { loss: 0.3, ..Way::default() }, ..Weather::default() }),
 ];
 
+/// The oracle matches samples to ticks by time, so a first message that is 125 ms late would shift them.
 #[tokio::test]
-async fn every_value_is_stored_once_despite_faults() {
-    for mix in [Mix::Hard, Mix::Quiet] {
-        through_trouble(mix).await;
-    }
+async fn exclusive_every_value_is_stored_once_despite_faults() {
+    tokio::join!(through_trouble(Mix::Hard), through_trouble(Mix::Quiet));
 }
 
 async fn through_trouble(mix: Mix) {

@@ -3,8 +3,9 @@
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually};
+use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::victoria::{Labels, Victoria};
+use quorate_tests::wait::eventually;
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

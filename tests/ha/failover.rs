@@ -4,11 +4,12 @@
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{CreateAlertRequest, Liveness};
 use quorate_tests::chaos::{Door, Flow, Way, Weather};
-use quorate_tests::cluster::{UNBOUND, UP_MAX};
+use quorate_tests::cluster::UP_MAX;
 use quorate_tests::deployment::{Deployment, nodes_down};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually};
+use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::wait::eventually;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -16,14 +17,10 @@ use std::collections::BTreeMap;
 const SURVIVOR: &str = "survivor";
 const VICTIM: &str = "victim";
 /// Few collectors, because the tests run beside others.
-const AGENT: [(&str, &str); 3] = [
-    UNBOUND[0],
-    UNBOUND[1],
-    (
-        "QUORATE_SAMPLE__DISABLED",
-        r#"["process", "filesystem", "diskstats", "netstat", "vmstat", "hwmon", "netclass"]"#,
-    ),
-];
+const AGENT: [(&str, &str); 1] = [(
+    "QUORATE_SAMPLE__DISABLED",
+    r#"["process", "filesystem", "diskstats", "netstat", "vmstat", "hwmon", "netclass"]"#,
+)];
 
 struct Outage {
     deployment: Deployment,

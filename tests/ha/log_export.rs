@@ -4,12 +4,12 @@ use prost::Message;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::scraping::{PrometheusApi, eventually};
+use quorate_tests::exporter::{Exporter, Reply};
+use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::wait::eventually;
 use quorate_tests::{http, programs};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -67,23 +67,7 @@ impl Loki {
     }
 }
 
-async fn answer(stream: TcpStream, loki: Arc<watch::Sender<Loki>>) -> Option<()> {
-    let (mut stream, mut head) = (BufReader::new(stream), String::new());
-    while !head.ends_with("\r\n\r\n") {
-        stream.read_line(&mut head).await.ok().filter(|bytes| *bytes > 0)?;
-    }
-    head.make_ascii_lowercase();
-    let mut body =
-        vec![0; head.lines().find_map(|line| line.strip_prefix("content-length: "))?.parse().ok()?];
-    stream.read_exact(&mut body).await.ok()?;
-    let (mut status, mut text) = (0, "");
-    loki.send_modify(|loki| (status, text) = loki.push(&head, &body));
-    let response =
-        format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{text}", text.len());
-    stream.write_all(response.as_bytes()).await.ok()
-}
-
-async fn until(loki: &watch::Sender<Loki>, what: &str, holds: impl Fn(&Loki) -> bool) {
+async fn until_loki(loki: &watch::Sender<Loki>, what: &str, holds: impl Fn(&Loki) -> bool) {
     eventually(what, async || holds(&loki.borrow()).then_some(()).ok_or(loki.borrow().lines.join("\n")))
         .await;
 }
@@ -105,30 +89,30 @@ async fn push(cluster: &Cluster, token: &str, lines: &[(i64, &str)]) {
 
 #[tokio::test]
 async fn lines_survive_an_outage_a_crash_and_bad_neighbours() {
-    let (listener, loki) =
-        (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(watch::Sender::default()));
+    let loki = Arc::new(watch::Sender::<Loki>::default());
+    let shared = loki.clone();
+    let server = Exporter::receiving(Arc::new(move |head, body| {
+        let (mut status, mut text) = (0, "");
+        shared.send_modify(|loki| (status, text) = loki.push(&head.to_ascii_lowercase(), body));
+        Reply::Text(status, text)
+    }))
+    .await;
     let config = format!(
         "[export.logs]\nurl = 'http://{}/loki/api/v1/push'\ntenant = 'team-a'\nbatch_send_deadline = '100ms'\n\
          external_labels = {{ site = 'eu' }}",
-        listener.local_addr().unwrap()
+        server.address
     );
-    let server = loki.clone();
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(answer(stream, server.clone()));
-        }
-    });
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     let token = operator(&cluster).await;
     push(&cluster, &token, &[(0, "first")]).await;
-    until(&loki, "the first line", |loki| loki.lines.len() == 1).await;
+    until_loki(&loki, "the first line", |loki| loki.lines.len() == 1).await;
     loki.send_modify(|loki| loki.is_down = true);
     push(&cluster, &token, &[(0, "during"), (0, "poison"), (5, "late"), (9_000, "past retention")]).await;
-    until(&loki, "a retry", |loki| loki.refused > 1).await;
+    until_loki(&loki, "a retry", |loki| loki.refused > 1).await;
     cluster.aggregator.kill();
     let cluster = cluster.revive_aggregator().await;
     loki.send_modify(|loki| loki.is_down = false);
-    until(&loki, "the backlog", |loki| loki.lines.len() >= 4).await;
+    until_loki(&loki, "the backlog", |loki| loki.lines.len() >= 4).await;
     push(&cluster, &token, &[(2, "behind"), (0, "after")]).await;
 
     let api = PrometheusApi::of(&cluster).await;

@@ -5,7 +5,7 @@ use quorate_db::testing::TestServer;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::scraping::eventually;
+use quorate_tests::wait::eventually;
 
 /// What users see of the state, once it has exactly `nodes`. That list follows the next health evaluation.
 async fn listed(cluster: &Cluster, nodes: &[&str]) -> Vec<String> {

@@ -3,14 +3,13 @@
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::{self, Liveness, MemberRole, query_range_response::Part};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::process::Process;
-use quorate_tests::scraping::{PrometheusApi, eventually, free_address, until_listening};
+use quorate_tests::outside::Server;
+use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::victoria::Victoria;
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use std::ffi::OsStr;
-use std::time::Duration;
 
 const METRIC: &str = "node_context_switches_total";
 const RULES: &str = r#"
@@ -71,7 +70,7 @@ async fn answers_survive_the_history(store: &str) -> (Cluster, PrometheusApi, i6
     let cluster = Cluster::configured(programs!(), &[], Some(&config(store))).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let agent = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], Liveness::Up, Duration::from_secs(60)).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     let api = PrometheusApi::of(&cluster).await;
     api.until(&format!("count_over_time({METRIC}[1h]) > bool 3"), &[1.0]).await;
     let end = SystemClock.now().wall.as_millis() / 1_000;
@@ -127,16 +126,7 @@ async fn victoria_metrics_has_the_lost_history_and_its_outage_is_reported() {
 
 #[tokio::test]
 async fn prometheus_has_the_lost_history() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
-    let (listen, data) =
-        (format!("--web.listen-address={address}"), format!("--storage.tsdb.path={}", dir.path().display()));
-    let args = ["--config.file=/dev/null", "--web.enable-remote-write-receiver", &listen, &data];
-    let _prometheus = Process::start(dir.path(), "prometheus", "prometheus".as_ref(), &args.map(OsStr::new));
-    until_listening(address).await;
-    eventually("Prometheus", async || {
-        let answer = http::get(&address.to_string(), "/-/ready", "").await;
-        (answer.status == 200).then_some(()).ok_or(answer.body)
-    })
-    .await;
-    answers_survive_the_history(&format!("http://{address}")).await;
+    let dir = tempfile::tempdir().unwrap();
+    let prometheus = Server::prometheus(dir.path(), "", "--web.enable-remote-write-receiver").await;
+    answers_survive_the_history(&format!("http://{}", prometheus.address)).await;
 }

@@ -9,10 +9,11 @@ use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::pair::Peer;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually, start_agent};
+use quorate_tests::scraping::{PrometheusApi, start_agent};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm};
 use quorate_tests::victoria::Victoria;
+use quorate_tests::wait::{eventually, until};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,10 +21,6 @@ use std::time::Duration;
 /// Few series, often enough to fill a spool segment in seconds.
 const SAMPLE: &str = "[sample]\ninterval_ms = 100\ndisabled = ['process', 'filesystem', 'diskstats', 'netstat', \
                       'vmstat', 'hwmon', 'netclass', 'cpufreq', 'pressure']\n";
-
-async fn until(what: &str, holds: impl Fn() -> bool) {
-    eventually(what, async || holds().then_some(()).ok_or_else(String::new)).await;
-}
 
 fn segments(cluster: &Cluster, node: &str) -> BTreeSet<String> {
     let files = std::fs::read_dir(cluster.agent_dir(node).join("spool")).into_iter().flatten();
@@ -73,12 +70,13 @@ async fn samples_are_resent_or_declared_lost_when_the_leaders_disk_is_gone() {
         start_agent(&cluster, &programs!().agent, "memory", &format!("{common}[spool]\nsize_max = '0B'"));
     until_logs(&cluster, "{job=\"app\"}", "before the failover").await;
     let first = segments(&cluster, "spool").pop_first().unwrap();
-    until("a replicated segment is deleted", || !segments(&cluster, "spool").contains(&first)).await;
+    until("a replicated segment is deleted", async || !segments(&cluster, "spool").contains(&first)).await;
 
     // From here on only the leader's disk and the spool have new samples, of two epochs.
     victoria.stop(Signal::TERM).await;
     let before = segments(&cluster, "spool");
-    until("segments are held back", || segments(&cluster, "spool").difference(&before).count() >= 2).await;
+    until("segments are held back", async || segments(&cluster, "spool").difference(&before).count() >= 2)
+        .await;
     agent.stop().await;
     let stored = cluster.node("spool").await.delivery.unwrap().stored;
     let _agent = start_agent(&cluster, &programs!().agent, "spool", &with_spool);
@@ -106,7 +104,7 @@ async fn samples_are_resent_or_declared_lost_when_the_leaders_disk_is_gone() {
     assert!(until_delivery(&cluster, "spool", is_whole).await.dropped_by_cause.is_empty());
     let lost = until_delivery(&cluster, "memory", |delivery| !delivery.dropped_by_cause.is_empty()).await;
     assert_eq!(Vec::from_iter(lost.dropped_by_cause.keys()), ["earlier"]);
-    until("the earlier epoch is released", || {
+    until("the earlier epoch is released", async || {
         !segments(&cluster, "spool").iter().any(|name| name[..33] == first[..33])
     })
     .await;
@@ -137,17 +135,19 @@ async fn agents_stay_with_a_leader_without_its_lease_until_another_leads() {
     };
     let _swarm = Swarm::start(&plan, identities);
     cluster.until_all("up", &["n1", "v1"], Liveness::Up, UP_MAX).await;
-    until("a checkpoint", || server.sql("SELECT count(*) FROM quorate_ha.checkpoints") == "2").await;
+    until("a checkpoint", async || server.sql("SELECT count(*) FROM quorate_ha.checkpoints") == "2").await;
 
     let probes = alias.accepted();
     database.set(Weather { door: Door::Reset, ..Weather::default() });
     database.reset();
-    until("both try the leader's other address", || alias.accepted() >= probes + 2 && alias.open() == 0)
-        .await;
+    until("both try the leader's other address", async || {
+        alias.accepted() >= probes + 2 && alias.open() == 0
+    })
+    .await;
     let standby = peer.start(&[("DATABASE_URL", &server.url())], "").await;
     let (former, _) = cluster.follow(standby).await;
     cluster.until_all("up", &["n1", "v1"], Liveness::Up, UP_MAX).await;
-    until("the second session", || sessions(&agent) == 2).await;
+    until("the second session", async || sessions(&agent) == 2).await;
     assert!(!agent.log().contains("session ended"), "{}", agent.log());
     assert!(!former.log().contains("superseded by"), "{}", former.log());
     assert!(cluster.aggregator.log().contains("earlier samples remain on the former leader's disk"));

@@ -8,7 +8,8 @@ use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::UP_MAX;
 use quorate_tests::pair::until_leading;
-use quorate_tests::scraping::{PrometheusApi, eventually};
+use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::wait::eventually;
 use serde_json::{Value, json};
 use tonic::Code;
 

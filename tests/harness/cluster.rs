@@ -6,6 +6,7 @@ use crate::launch::{listen, reserve};
 use crate::netns::Host;
 use crate::process::{Ended, Process};
 use crate::swarm::{Identity, enrol};
+use crate::wait::WAIT_MAX;
 use crate::watch::{Record, Recorder};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
@@ -27,8 +28,9 @@ use tokio::net::TcpSocket;
 use tonic::transport::Channel;
 
 /// Timeout for the aggregator to listen or a whole cluster to come up, even on a loaded machine.
-pub const UP_MAX: Duration = Duration::from_secs(30);
-/// Environment that disables an agent's resource budget, so it never slows its sampling.
+pub const UP_MAX: Duration = WAIT_MAX;
+/// Environment that disables an agent's resource budget, so it never slows its sampling. Every agent that a
+/// [`Cluster`] starts has it.
 pub const UNBOUND: [(&str, &str); 2] = [("QUORATE_BUDGET__CPU", "0%"), ("QUORATE_BUDGET__MEMORY", "0B")];
 pub(crate) const LOOPBACK: &str = "127.0.0.1";
 /// The aggregator's optional config file.
@@ -240,7 +242,7 @@ impl Cluster {
     pub fn start_agent_with(&self, name: &str, variables: &[(&str, &str)]) -> Process {
         let dir = self.agent_dir(name);
         let args = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), dir.as_os_str()];
-        Process::start_with(self.dir(), name, &self.programs.agent, (&args, variables))
+        Process::start_with(self.dir(), name, &self.programs.agent, (&args, &[&UNBOUND, variables].concat()))
     }
 
     /// Starts an enrolled node's agent in a network namespace.
@@ -249,7 +251,7 @@ impl Cluster {
         let [program, place] = host.prefix();
         let run = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), dir.as_os_str()];
         let args = [&[OsStr::new(&place), self.programs.agent.as_os_str()], &run[..]].concat();
-        Process::start(self.dir(), name, program.as_ref(), &args)
+        Process::start_with(self.dir(), name, program.as_ref(), (&args, &UNBOUND))
     }
 
     /// Points a node's agent at another address, such as a proxy.

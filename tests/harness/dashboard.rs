@@ -1,10 +1,10 @@
 //! Runs the queries of the shipped Grafana dashboards against a live aggregator, with Grafana's intervals.
 
 use crate::http::{get, post};
+use crate::wait::eventually;
 use quorate_common::clock::{Clock, SystemClock};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// A dashboard's default time range.
 const RANGE_S: i64 = 3600;
@@ -119,20 +119,15 @@ fn encoded(text: &str) -> String {
 }
 
 /// Waits until every query has returned data, and fails with those that have not by the deadline.
-pub async fn assert_data(address: &str, token: &str, mut empty: Vec<Wanted>, deadline: Duration) {
-    let mut period = tokio::time::interval(Duration::from_secs(1));
-    let asked = async {
-        while !empty.is_empty() {
-            period.tick().await;
-            for at in (0..empty.len()).rev() {
-                if answers(address, token, &empty[at]).await {
-                    empty.remove(at);
-                }
+pub async fn assert_data(address: &str, token: &str, mut empty: Vec<Wanted>) {
+    eventually("data for these queries", async || {
+        for at in (0..empty.len()).rev() {
+            if answers(address, token, &empty[at]).await {
+                empty.remove(at);
             }
         }
-    };
-    if tokio::time::timeout(deadline, asked).await.is_err() {
-        let empty: Vec<String> = empty.iter().map(|one| format!("{}: {}", one.place, one.query)).collect();
-        panic!("still empty:\n{}", empty.join("\n"));
-    }
+        let list = || empty.iter().map(|one| format!("\n{}: {}", one.place, one.query)).collect();
+        empty.is_empty().then_some(()).ok_or_else(list)
+    })
+    .await;
 }

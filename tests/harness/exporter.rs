@@ -1,8 +1,9 @@
-//! An HTTP server on loopback that plays scrape targets, including broken ones.
+//! An HTTP server on loopback that answers by request: it plays scrape targets, including broken ones, and
+//! stores that receive pushes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -12,11 +13,16 @@ pub enum Reply {
     Body(String),
     /// This status, without a body.
     Status(u16),
+    /// This status and body.
+    Text(u16, &'static str),
     /// No response.
     Hang,
     /// Status 200, and this text over and over.
     Endless(String),
 }
+
+/// Chooses the response to a request's head and body.
+pub type Handler = dyn Fn(&str, &[u8]) -> Reply + Send + Sync;
 
 /// A running server, stopped on drop.
 pub struct Exporter {
@@ -28,7 +34,15 @@ pub struct Exporter {
 impl Exporter {
     /// Starts a server. `reply` gets the path and the whole request head.
     pub async fn start(reply: impl Fn(&str, &str) -> Reply + Send + Sync + 'static) -> Exporter {
-        let (listener, reply) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::new(reply));
+        Exporter::receiving(Arc::new(move |head, _| {
+            reply(head.split([' ', '?']).nth(1).unwrap_or_default(), head)
+        }))
+        .await
+    }
+
+    /// Starts a server. `reply` gets the request's head and body.
+    pub async fn receiving(reply: Arc<Handler>) -> Exporter {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, mut task) = (listener.local_addr().unwrap(), JoinSet::new());
         task.spawn(async move {
             let mut connections = JoinSet::new();
@@ -41,7 +55,7 @@ impl Exporter {
     }
 }
 
-async fn serve(stream: TcpStream, reply: &(impl Fn(&str, &str) -> Reply + Sync)) -> std::io::Result<()> {
+async fn serve(stream: TcpStream, reply: &Handler) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let mut stream = BufReader::new(stream);
     loop {
@@ -51,7 +65,11 @@ async fn serve(stream: TcpStream, reply: &(impl Fn(&str, &str) -> Reply + Sync))
                 return Ok(());
             }
         }
-        let (status, body) = match reply(head.split([' ', '?']).nth(1).unwrap_or_default(), &head) {
+        let length = |line: &str| line.to_ascii_lowercase().strip_prefix("content-length: ")?.parse().ok();
+        let mut body = vec![0; head.lines().find_map(length).unwrap_or(0)];
+        stream.read_exact(&mut body).await?;
+        let (status, body) = match reply(&head, &body) {
+            Reply::Text(status, text) => (status, text.to_owned()),
             Reply::Body(body) => (200, body),
             Reply::Status(status) => (status, String::new()),
             Reply::Hang => return stream.read_line(&mut head).await.map(drop),

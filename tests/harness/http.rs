@@ -1,11 +1,9 @@
 //! A minimal hand-written HTTP client, one request per connection, that can send malformed requests.
 
+use crate::wait::WAIT_MAX;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-/// Default response timeout.
-const DEADLINE: Duration = Duration::from_secs(20);
 
 /// An HTTP response.
 #[derive(Debug)]
@@ -35,7 +33,7 @@ impl Answer {
 
 /// Sends a request. `head` is the request line and headers, without the blank line.
 pub async fn ask(address: &str, head: &str, body: &str) -> Answer {
-    ask_within(DEADLINE, address, (head, body)).await
+    ask_within(WAIT_MAX, address, (head, body)).await
 }
 
 /// Like `ask`, with a custom timeout.

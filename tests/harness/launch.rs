@@ -3,9 +3,9 @@
 use crate::Programs;
 use crate::cluster::{CONFIG, Doors};
 use crate::process::Process;
+use crate::wait::until_some;
 use std::ffi::OsStr;
 use std::path::Path;
-use std::time::Duration;
 use tokio::net::TcpSocket;
 
 /// Reserves a port so that no other test gets it while the aggregator is down. The socket never listens, so the
@@ -46,17 +46,9 @@ pub(crate) async fn listen(
     let args = [&flags[..], &files[..], configured].concat();
     let variables: Vec<_> = variables.iter().map(|(name, value)| (&**name, &**value)).collect();
     let mut aggregator = Process::start_with(dir, "aggregator", &programs.aggregator, (&args, &variables));
-    let mut look = tokio::time::interval(Duration::from_millis(20));
-    let written = async {
-        loop {
-            look.tick().await;
-            if let Ok(text) = std::fs::read(&ready) {
-                return serde_json::from_slice::<Doors>(&text).unwrap();
-            }
-        }
-    };
+    let written = until_some("the ready file", async || std::fs::read(&ready).ok());
     let doors = tokio::select! {
-        doors = written => doors,
+        text = written => serde_json::from_slice::<Doors>(&text).unwrap(),
         status = aggregator.ended() => panic!("the aggregator ended with {status}"),
     };
     assert_eq!(doors.pid, aggregator.pid);

@@ -7,10 +7,14 @@
 //!
 //! Tests wait for events, not for time to pass; to check that nothing happens they observe for a bounded time. Child
 //! processes end with the test, and their output is printed if it fails. Assertions belong in the tests.
+//!
+//! Tests share the machine, and must pass on a slow one. Two name prefixes mark the exceptions: `exclusive_` tests run
+//! alone, one after another, and `long_` tests run only in `make test-long`. Goals for speed belong in `make bench`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests report failure by panicking")]
 #![allow(clippy::missing_panics_doc, reason = "tests report failure by panicking")]
 
+pub mod built_in;
 pub mod chaos;
 pub mod cluster;
 pub mod crossing;
@@ -24,14 +28,17 @@ pub mod http;
 mod launch;
 pub mod measure;
 pub mod netns;
+pub mod outside;
 pub mod pair;
 pub mod process;
 pub mod recording;
 pub mod scraping;
+pub mod shutdown;
 pub mod sink;
 pub mod swarm;
 pub mod usage;
 pub mod victoria;
+pub mod wait;
 pub mod watch;
 pub mod web_session;
 

@@ -7,7 +7,7 @@ use crate::cluster::{CONFIG, Cluster, Doors, LOOPBACK};
 use crate::door::Files;
 use crate::launch::{listen, reserve};
 use crate::process::Process;
-use crate::scraping::eventually;
+use crate::wait::eventually;
 use crate::watch::Recorder;
 use std::ffi::OsStr;
 use std::path::PathBuf;

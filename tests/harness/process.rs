@@ -1,5 +1,6 @@
 //! A child process that is tied to its owner by standard input, with its output captured in files.
 
+use crate::wait::{WAIT_MAX, until};
 use rustix::process::{Pid, Signal, kill_process};
 use std::ffi::OsStr;
 use std::fs::File;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use tokio::process::{Child, ChildStdin, Command};
 
 /// Timeout for a process to exit.
-pub const END_MAX: Duration = Duration::from_secs(20);
+pub const END_MAX: Duration = WAIT_MAX;
 /// Removed from the environment, so the developer's settings do not affect the programs under test.
 const VARIABLES: [&str; 10] = [
     "DATABASE_URL",
@@ -131,6 +132,11 @@ impl Process {
         drop(self.stdin.take());
         let status = self.ended().await;
         assert!(status.success(), "{} ended with {status}", self.name);
+    }
+
+    /// Waits until its standard error contains `text`. On a timeout, dropping the process prints its log.
+    pub async fn until_logged(&self, text: &str) {
+        until(&format!("`{text}` in the log of {}", self.name), async || self.log().contains(text)).await;
     }
 
     /// What it wrote to standard error so far.

@@ -3,14 +3,11 @@
 use crate::cluster::{Cluster, UNBOUND};
 use crate::http;
 use crate::process::Process;
+use crate::wait::{WAIT_MAX, eventually};
 use quorate_proto::v1::{self, create_token_request::Subject};
 use serde_json::Value;
 use std::ffi::OsStr;
 use std::path::Path;
-use std::time::Duration;
-
-/// Long enough for a rule with `for = "1m"` on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(150);
 
 /// A client of the aggregator's or Prometheus' HTTP API.
 pub struct PrometheusApi {
@@ -46,23 +43,6 @@ pub fn free_address() -> std::net::SocketAddr {
     (first..32_000).find_map(reserve).expect("a free port")
 }
 
-/// Polls until `look` succeeds. On a timeout, panics with what it last saw.
-pub async fn eventually<T>(what: &str, look: impl AsyncFn() -> Result<T, String>) -> T {
-    let (mut ticks, mut last) = (tokio::time::interval(Duration::from_millis(250)), String::new());
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let polling = async {
-        loop {
-            ticks.tick().await;
-            match look().await {
-                Ok(found) => return found,
-                Err(seen) => last = seen,
-            }
-        }
-    };
-    let found = tokio::time::timeout(PATIENCE, polling).await;
-    found.unwrap_or_else(|_| panic!("timed out waiting for {what}: {last}"))
-}
-
 /// Waits until a server accepts connections.
 pub async fn until_listening(address: std::net::SocketAddr) {
     let connect = async || tokio::net::TcpStream::connect(address).await.map_err(|error| error.to_string());
@@ -83,7 +63,7 @@ impl PrometheusApi {
     pub async fn get(&self, path: &str) -> Value {
         let PrometheusApi { address, token } = self;
         let head = format!("GET /api/v1/{path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
-        let answer = http::ask_within(PATIENCE, address, (&head, "")).await;
+        let answer = http::ask_within(WAIT_MAX, address, (&head, "")).await;
         serde_json::from_str::<Value>(&answer.body).unwrap_or_default()["data"].take()
     }
 

@@ -8,10 +8,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
-use std::time::Duration;
 use tempfile::TempDir;
-
-const ANSWER_MAX: Duration = Duration::from_secs(30);
 
 /// A series' labels, including `__name__`.
 pub type Labels = BTreeMap<String, String>;
@@ -79,7 +76,7 @@ impl Victoria {
     async fn get(&self, path: &str) -> String {
         let address = self.address.to_string();
         let head = format!("GET {path} HTTP/1.0\r\nHost: {address}");
-        let answer = http::ask_within(ANSWER_MAX, &address, (&head, "")).await;
+        let answer = http::ask(&address, &head, "").await;
         assert_eq!(answer.status, 200, "{path}: {}", answer.body);
         answer.body
     }

@@ -6,6 +6,7 @@ use crate::hostile::siege::Siege;
 use crate::hostile::weak_crypto;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::door::Files;
+use quorate_tests::wait::until_some;
 use rcgen::ExtendedKeyUsagePurpose;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
@@ -120,17 +121,9 @@ async fn agent_reports_clock_skew(siege: &Siege, stolen: &Stolen) {
     std::fs::write(cert, chain_pem).unwrap();
     std::fs::write(key, key_pem).unwrap();
     let agent = cluster.start_agent("early");
-    let doubts = async {
-        let mut look = tokio::time::interval(Duration::from_millis(50));
-        loop {
-            look.tick().await;
-            let log = agent.log();
-            if let Some(line) = log.lines().find(|line| line.contains("possible clock skew")) {
-                return line.to_owned();
-            }
-        }
-    };
-    let line = tokio::time::timeout(Duration::from_secs(20), doubts).await.expect("it doubts the clocks");
+    let doubt =
+        async || agent.log().lines().find(|line| line.contains("possible clock skew")).map(str::to_owned);
+    let line = until_some("a warning of clock skew", doubt).await;
     for part in [
         "this node's certificate was rejected as outside its validity period: valid from 20",
         " until 20",

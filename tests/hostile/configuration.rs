@@ -9,14 +9,12 @@ use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use rcgen::ExtendedKeyUsagePurpose;
 use rustix::process::Signal;
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The exit code and output of `check-config` for a file.
 async fn check_config(dir: &Path, config: &Path) -> (Option<i32>, String) {
@@ -124,17 +122,10 @@ async fn warns_of_expiring_certificate() {
 /// Sends SIGHUP and waits for another outcome than the one at `before` (seconds).
 async fn reloaded(cluster: &Cluster, before: i64) -> v1::Reload {
     cluster.aggregator.signal(Signal::HUP);
-    let found = tokio::time::timeout(PATIENCE, async {
-        let mut look = tokio::time::interval(Duration::from_millis(50));
-        loop {
-            look.tick().await;
-            let last = cluster.status().await.configuration.unwrap().last_reload;
-            if let Some(last) = last.filter(|last| stamp(last) > before) {
-                return last;
-            }
-        }
-    });
-    found.await.expect("a reload")
+    until_some("a reload", async || {
+        cluster.status().await.configuration.unwrap().last_reload.filter(|last| stamp(last) > before)
+    })
+    .await
 }
 
 fn stamp(reload: &v1::Reload) -> i64 {

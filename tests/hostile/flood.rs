@@ -5,6 +5,7 @@ use crate::hostile::raw::{Closed, Raw, from, plain, rest};
 use crate::hostile::siege::{Siege, resident};
 use crate::hostile::wire::{self, frame};
 use quorate_proto::v1;
+use quorate_tests::wait::{WAIT_MAX, until};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
@@ -30,12 +31,12 @@ async fn idle_connections(siege: &Siege) {
         idle.push(plain(from(23), siege.grpc()).await.unwrap());
     }
     siege.until_counted("address", 1900).await;
-    // A client from another address is accepted at once.
+    // A client from another address does not wait for the idle connections to time out.
     let elsewhere = async { siege.raw(230).await.call(1, HEALTH, b"").await.status().0 };
-    assert_eq!(tokio::time::timeout(Duration::from_secs(2), elsewhere).await, Ok(0));
+    assert_eq!(tokio::time::timeout(Duration::from_secs(4), elsewhere).await, Ok(0));
     // All are closed eventually; the twenty admitted ones after five seconds without a TLS handshake.
     for mut stream in idle {
-        let end = tokio::time::timeout(Duration::from_secs(20), stream.read(&mut [0])).await;
+        let end = tokio::time::timeout(WAIT_MAX, stream.read(&mut [0])).await;
         assert!(matches!(end.expect("an end"), Ok(0) | Err(_)));
     }
     siege.until_refused("address", 0).await;
@@ -52,8 +53,7 @@ async fn rapid_reset(siege: &Siege) {
     };
     let closed = flood(&mut raw, 10_000, reset).await;
     assert!(matches!(closed.goaway, None | Some(wire::ENHANCE_YOUR_CALM)), "{closed:?}");
-    let counted = async { while refused().await == before {} };
-    tokio::time::timeout(Duration::from_secs(20), counted).await.expect("it is counted");
+    until("the reset flood to be counted", async || refused().await > before).await;
 }
 
 async fn endless_headers(siege: &Siege) {
@@ -158,7 +158,7 @@ async fn descriptor_exhaustion(siege: &Siege) {
     let (before, begin) = (cpu_ticks(pid), quorate_tests::cluster::now());
     let mut look = tokio::time::interval(Duration::from_millis(50));
     let mut callers: Vec<TcpStream> = Vec::new();
-    let failing = tokio::time::timeout(Duration::from_secs(20), async {
+    let failing = tokio::time::timeout(WAIT_MAX, async {
         while errors(siege.cluster.status().await) < 20 {
             look.tick().await;
             callers.push(plain(from(79), siege.grpc()).await.unwrap());

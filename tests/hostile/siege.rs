@@ -15,6 +15,7 @@ use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::door::{Files, enrol_person};
 use quorate_tests::figure::figure;
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustls::ClientConfig;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -63,7 +64,7 @@ impl Siege {
             siege.honest.push(tokio::spawn(session.run()));
         }
         let all: Vec<&str> = names.iter().map(String::as_str).collect();
-        siege.cluster.until_all("up", &all, Liveness::Up, Duration::from_secs(30)).await;
+        siege.cluster.until_all("up", &all, Liveness::Up, WAIT_MAX).await;
         siege.seen.before_bytes.store(resident(siege.cluster.aggregator.pid), Ordering::Relaxed);
         siege.watch = siege.watch();
         siege
@@ -103,36 +104,21 @@ impl Siege {
 
     /// Waits until a reason was counted more often than `before`, and a line of the log names it.
     pub async fn until_refused(&self, reason: &str, before: u64) {
-        let told = format!("\"reason\":\"{reason}\"");
-        let counted = tokio::time::timeout(Duration::from_secs(20), async {
-            let mut look = tokio::time::interval(LOOK_EVERY);
-            while self.refused(reason).await <= before || !self.cluster.aggregator.log().contains(&told) {
-                look.tick().await;
-            }
-        });
-        assert!(counted.await.is_ok(), "`{reason}` was not counted and told");
+        self.until_counted(reason, before + 1).await;
+        self.until_logged(&format!("\"reason\":\"{reason}\"")).await;
     }
 
     /// Waits until the aggregator's log has a text.
     pub async fn until_logged(&self, part: &str) {
-        let logged = tokio::time::timeout(Duration::from_secs(20), async {
-            let mut look = tokio::time::interval(LOOK_EVERY);
-            while !self.cluster.aggregator.log().contains(part) {
-                look.tick().await;
-            }
-        });
-        assert!(logged.await.is_ok(), "the log does not say `{part}`");
+        self.cluster.aggregator.until_logged(part).await;
     }
 
     /// Waits until a reason was counted at least `count` times.
     pub async fn until_counted(&self, reason: &str, count: u64) {
-        let counted = tokio::time::timeout(Duration::from_secs(20), async {
-            let mut look = tokio::time::interval(LOOK_EVERY);
-            while self.refused(reason).await < count {
-                look.tick().await;
-            }
-        });
-        assert!(counted.await.is_ok(), "`{reason}` was not counted {count} times");
+        eventually(&format!("{count} of `{reason}`"), async || {
+            require(self.refused(reason).await, |found| *found >= count)
+        })
+        .await;
     }
 
     /// Waits until watchers see this maintenance state for `honest-0`.
@@ -140,7 +126,7 @@ impl Siege {
         let told = |record: &quorate_tests::watch::Record| {
             record.nodes.get("honest-0").is_some_and(|node| node.maintenance == maintenance)
         };
-        self.cluster.until("maintenance is told", Duration::from_secs(20), told).await;
+        self.cluster.until("maintenance is told", WAIT_MAX, told).await;
     }
 
     /// Stops monitoring and returns the cluster.

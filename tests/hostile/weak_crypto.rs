@@ -1,13 +1,11 @@
 //! Certificates with weak keys or signatures, made and presented by OpenSSL with its security checks off.
 
 use crate::hostile::siege::Siege;
+use quorate_tests::wait::WAIT_MAX;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::Duration;
 use tokio::process::Command;
 
-/// Timeout for OpenSSL commands.
-const PATIENCE: Duration = Duration::from_secs(20);
 const NAMES: &str = "subjectAltName=URI:spiffe://quorate/agent/honest-0\nextendedKeyUsage=clientAuth\nkeyUsage=digitalSignature\n";
 
 /// A kind of certificate that is refused.
@@ -41,7 +39,7 @@ const KINDS: [Weak; 2] = [
 async fn openssl(dir: &Path, args: &[&str]) -> (bool, String) {
     let mut command = Command::new("openssl");
     command.args(args).current_dir(dir).stdin(Stdio::null()).kill_on_drop(true);
-    let ended = tokio::time::timeout(PATIENCE, command.output()).await.expect("openssl ends").unwrap();
+    let ended = tokio::time::timeout(WAIT_MAX, command.output()).await.expect("openssl ends").unwrap();
     let said = [ended.stdout, ended.stderr].concat();
     (ended.status.success(), String::from_utf8_lossy(&said).into_owned())
 }

@@ -1,13 +1,14 @@
 //! Alertmanager API compatibility: `amtool` works, and alerts from a real Prometheus page once.
 
-use crate::http::browser::until;
-use crate::http::remote_write::{prometheus, relay};
+use crate::http::remote_write::relay;
 use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
+use quorate_tests::outside::Server;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::until_some;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -110,7 +111,7 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
         shop.address
     );
     // Resend lost alerts soon; each stays valid for four times this delay.
-    let _prometheus = prometheus(cluster.dir(), &text, &["--rules.alert.resend-delay=10s"]).await;
+    let _prometheus = Server::prometheus(cluster.dir(), &text, "--rules.alert.resend-delay=10s").await;
     sink.until(|heard| !pages(heard, "firing").is_empty()).await;
 
     cluster.aggregator.kill();
@@ -124,7 +125,7 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
     is_open.store(true, Ordering::Relaxed);
     let heard = sink.until(|heard| !pages(heard, "resolved").is_empty()).await;
     assert_eq!((pages(&heard, "firing").len(), pages(&heard, "resolved").len()), (1, 1), "{heard:#?}");
-    until("it is over", async || {
+    until_some("it is over", async || {
         let told = get(&cluster.doors.http, "/api/v2/alerts", &token).await.json();
         (!told.to_string().contains("ShopDown")).then_some(())
     })

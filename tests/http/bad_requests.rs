@@ -1,11 +1,11 @@
 //! Malformed and abusive HTTP requests that need a real socket to test.
 
-use crate::http::browser::until;
 use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, ask, get, post};
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -130,7 +130,7 @@ async fn stalled_readers(caller: &Caller) {
 /// With more expensive queries than the scheduler has slots, cheap ones are still answered. Once their clients
 /// disconnect, so is a query that needs a slot.
 #[tokio::test]
-async fn expensive_queries_do_not_block_and_cancel_on_disconnect() {
+async fn exclusive_expensive_queries_do_not_block_and_cancel_on_disconnect() {
     let limits = [("QUORATE_LIMITS__QUERY__LIGHT_AT_ONCE_MAX", "2")];
     let (_cluster, caller) = cluster(&limits).await;
     let mut bombs = Vec::new();
@@ -141,7 +141,8 @@ async fn expensive_queries_do_not_block_and_cancel_on_disconnect() {
     }
     drop(bombs);
     let long = caller.value("sum_over_time(vector(1)[2000s:1ms])");
-    let answer = tokio::time::timeout(Duration::from_secs(15), long).await.expect("a seat becomes free");
+    // Queries that were not cancelled would hold their slots until their deadline of two minutes.
+    let answer = tokio::time::timeout(Duration::from_secs(60), long).await.expect("a seat becomes free");
     assert!(answer.body.contains("\"2000000\""), "{answer:?}");
 }
 
@@ -160,8 +161,8 @@ async fn grpc_queries_share_the_scheduler_and_cancel() {
         while client.evaluate(request.clone()).await.is_err() {}
     });
     let heavy = async || caller.value("count_over_time(vector(1)[1d:1h])").await;
-    until("the slot is taken", async || heavy().await.body.contains("query queue").then_some(())).await;
+    until_some("the slot is taken", async || heavy().await.body.contains("query queue").then_some(())).await;
     expensive.abort();
-    until("the slot is free", async || (heavy().await.status == 200).then_some(())).await;
+    until_some("the slot is free", async || (heavy().await.status == 200).then_some(())).await;
     assert_eq!(cluster.run_client(&["query", "promql", "1 - 1"]).await.stdout, "0\n");
 }

@@ -2,16 +2,14 @@
 
 use quorate_tests::http::{Answer, ask_within};
 use quorate_tests::process::Process;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use rustix::process::geteuid;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::time::Duration;
 
-/// Longer than a browser takes for anything on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// Flags that stop the browser from contacting its vendor's servers.
 const QUIET: [&str; 7] = [
     "--headless",
@@ -36,7 +34,7 @@ impl Browser {
         // The driver picks a free port itself.
         let driver =
             Process::start(dir, "chromedriver", Path::new("chromedriver"), &[OsStr::new("--port=0")]);
-        let address = until("the driver listens", async || {
+        let address = until_some("the driver listens", async || {
             let said = std::fs::read_to_string(dir.join("chromedriver.out")).unwrap();
             let port = said.split("successfully on port ").nth(1)?.split_once('.')?.0.to_owned();
             port.parse::<u16>().ok().map(|port| format!("127.0.0.1:{port}"))
@@ -72,13 +70,13 @@ impl Browser {
             let all = self.value("document.body.innerText").await.as_str()?.to_owned();
             all.contains(text).then_some(all)
         };
-        until(text, shown).await
+        until_some(text, shown).await
     }
 
     async fn call(&self, method: &str, path: &str, body: &Value) -> Value {
         let body = body.to_string();
         let head = head(&self.address, (method, path), body.len());
-        let answer: Answer = ask_within(PATIENCE, &self.address, (&head, &body)).await;
+        let answer: Answer = ask_within(WAIT_MAX, &self.address, (&head, &body)).await;
         assert_eq!(answer.status, 200, "{path}: {answer:?}");
         answer.json()["value"].take()
     }
@@ -96,24 +94,10 @@ impl Drop for Browser {
     fn drop(&mut self) {
         if let Ok(mut stream) = TcpStream::connect(&self.address) {
             let head = head(&self.address, ("DELETE", &self.session), 0);
-            stream.set_read_timeout(Some(PATIENCE)).ok();
+            stream.set_read_timeout(Some(WAIT_MAX)).ok();
             stream.write_all(format!("{head}\r\n\r\n").as_bytes()).ok();
             // It answers when the browser is gone, and may leave the connection open.
             stream.read_exact(&mut [0; 1]).ok();
         }
     }
-}
-
-/// Polls until `ask` returns a value.
-pub async fn until<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let asked = async {
-        let mut period = tokio::time::interval(Duration::from_millis(100));
-        loop {
-            period.tick().await;
-            if let Some(found) = ask().await {
-                return found;
-            }
-        }
-    };
-    tokio::time::timeout(PATIENCE, asked).await.unwrap_or_else(|_| panic!("{what}: not within {PATIENCE:?}"))
 }

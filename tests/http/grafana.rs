@@ -1,16 +1,12 @@
 //! Runs every query of the host dashboards, and those a well-known node_exporter dashboard needs, against a live
 //! aggregator with Grafana's intervals. No panel may be empty.
 
-use crate::http::browser::until;
 use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::dashboard::{Choice, Wanted, assert_data, filled, panels, sampled_every_s, values};
 use quorate_tests::programs;
-use std::time::Duration;
-
-/// Process groups become series after 30 s, and the aggregator scrapes itself every 15 s.
-const DEADLINE: Duration = Duration::from_secs(90);
+use quorate_tests::wait::until_some;
 
 /// Queries that cover the series, labels and functions of dashboard 1860's open rows.
 const EXPORTER: &[&str] = &[
@@ -43,7 +39,8 @@ async fn chosen(address: &str, token: &str) -> Vec<Choice> {
     let mut chosen = vec![("$cluster", "default".to_owned()), ("$groupname", ".*".to_owned())];
     for &(name, query) in CHAIN {
         let query = filled(query, &chosen);
-        let first = until(&query, async || values(address, token, &query).await.into_iter().next()).await;
+        let first =
+            until_some(&query, async || values(address, token, &query).await.into_iter().next()).await;
         chosen.push((name, first));
     }
     chosen
@@ -60,5 +57,5 @@ async fn every_dashboard_panel_has_data() {
     let wanted: Vec<Wanted> =
         panels(&["cluster", "node", "process"], &chosen).into_iter().chain(of_others).collect();
     assert!(wanted.len() > 60, "the dashboards were found");
-    assert_data(&cluster.doors.http, &token, wanted, DEADLINE).await;
+    assert_data(&cluster.doors.http, &token, wanted).await;
 }

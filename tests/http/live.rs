@@ -1,13 +1,12 @@
 //! Live updates over HTTP: events for a real node, and the reason a stream ends.
 
-use crate::http::browser::until;
 use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use serde_json::{Value, json};
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -37,7 +36,7 @@ async fn subscribers_receive_node_analysis() {
             assert_ne!(stream.read_buf(&mut said).await.unwrap(), 0, "the stream ended");
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), told).await.expect("an analysis");
+    tokio::time::timeout(WAIT_MAX, told).await.expect("an analysis");
 }
 
 /// More than the kernel buffers for a stalled reader.
@@ -58,7 +57,7 @@ async fn slow_subscriber_is_disconnected_with_reason() {
     let answer = post(address, "/api/v2/alerts", &token, ("application/json", &flood())).await;
     // They are active and published even if not yet on disk.
     assert!([200, 503].contains(&answer.status), "{answer:?}");
-    until("he is cut", async || {
+    until_some("he is cut", async || {
         let text = get(address, "/metrics", &token).await.body;
         let count = text.split("quorate_refusals_total{reason=\"slow_consumer\"} ").nth(1)?;
         (!count.starts_with('0')).then_some(())

@@ -1,12 +1,12 @@
 //! The REST routes that manage nodes, tokens and receivers, and the fleet and gap lists.
 
-use crate::http::browser::until;
 use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::request;
 use quorate_tests::programs;
 use quorate_tests::sink::{Sink, Turn, each};
+use quorate_tests::wait::until_some;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 
@@ -32,8 +32,10 @@ impl Api<'_> {
 
     /// Waits until an item of a list satisfies `holds`.
     async fn until_item(&self, path: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        until(what, async || self.get(path).await.as_array().unwrap().iter().find(|it| holds(it)).cloned())
-            .await
+        until_some(what, async || {
+            self.get(path).await.as_array().unwrap().iter().find(|it| holds(it)).cloned()
+        })
+        .await
     }
 
     async fn refuses(&self, (line, body): (&str, &str), status: u16, message: &str) {
@@ -85,7 +87,7 @@ async fn manages_a_node_from_enrolment_to_removal() {
     api.until_item("fleet", "n1 is revoked", |node| node["revoked"].is_string() && node["liveness"] != "up")
         .await;
     api.call("DELETE /api/v1/nodes/n1?action=forget", "", 200).await;
-    until("n1 is gone", async || (api.get("fleet").await == json!([])).then_some(())).await;
+    until_some("n1 is gone", async || (api.get("fleet").await == json!([])).then_some(())).await;
     let (maintained, revoked) = ("set_maintenance n1", format!("revoke_token {token_id}"));
     let expect = ["act_as_owner admin", maintained, maintained, &revoked, "revoke_node n1", "forget_node n1"];
     assert_eq!(api.audit().await, expect);
@@ -169,7 +171,7 @@ async fn preview(api: &Api<'_>) {
         let alerts = plan(json!({"alert_names": ["NodeDown"]})).await;
         Some(alerts).filter(|alerts| alerts[0]["after_end"].is_string())
     };
-    let same = until("the outage is in the history", resolved).await;
+    let same = until_some("the outage is in the history", resolved).await;
     assert_eq!((&same[0]["change"], &same[0]["labels"]["alertname"]), (&json!("same"), &json!("NodeDown")));
     let gone = plan(json!({"alert_names": ["NodeDown"], "replaces": "NodeDown"})).await;
     assert!(gone[0]["change"] == "gone" && gone[0]["before_end"].is_string(), "{gone}");

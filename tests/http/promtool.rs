@@ -4,7 +4,7 @@ use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use std::time::Duration;
+use quorate_tests::wait::{eventually, require};
 use tokio::process::Command;
 
 /// What promtool prints.
@@ -19,18 +19,12 @@ async fn promtool_authenticates_with_token_as_password() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let viewer = token(&cluster, "promtool", v1::Role::Viewer).await.token;
     let url = format!("http://any:{viewer}@{}", cluster.doors.http);
-    let found = async {
-        let mut period = tokio::time::interval(Duration::from_millis(200));
-        loop {
-            period.tick().await;
-            let (is_done, said) = promtool(&["query", "instant", &url, "node_load1"]).await;
-            assert!(is_done, "{said}");
-            if said.contains("node_load1{") {
-                return said;
-            }
-        }
-    };
-    let said = tokio::time::timeout(Duration::from_secs(20), found).await.expect("a sample");
+    let said = eventually("a sample", async || {
+        let (is_done, said) = promtool(&["query", "instant", &url, "node_load1"]).await;
+        assert!(is_done, "{said}");
+        require(said, |said| said.contains("node_load1{"))
+    })
+    .await;
     assert!(said.contains(r#"node="n1""#), "{said}");
     for args in [
         vec!["query", "range", &url, "sum by (node) (node_load1)"],

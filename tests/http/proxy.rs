@@ -1,16 +1,18 @@
 //! The HTTP listener behind real nginx, and the health checks of load balancers.
 
-use crate::http::browser::{Browser, until};
+use crate::http::browser::Browser;
 use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::scraping::{free_address, until_listening};
+use quorate_tests::wait::until_some;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::time::Duration;
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 
 const WEBSOCKET: &str = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;";
 
@@ -29,18 +31,13 @@ async fn nginx(cluster: &Cluster, address: &str, location: &str) -> Process {
     std::fs::write(dir.join("nginx.conf"), config).unwrap();
     let args = ["-e", "stderr", "-c", "nginx.conf", "-p", dir.to_str().unwrap()].map(OsStr::new);
     let process = Process::start(dir, "nginx", Path::new("/usr/sbin/nginx"), &args);
-    until("nginx listens", async || TcpStream::connect(address).await.ok()).await;
+    until_listening(address.parse().unwrap()).await;
     process
 }
 
 #[tokio::test]
 async fn page_and_api_work_under_a_sub_path_behind_nginx() {
-    // Holds the port for nginx, because the aggregator must know it first.
-    let reserved = TcpSocket::new_v4().unwrap();
-    reserved.set_reuseport(true).unwrap();
-    reserved.set_reuseaddr(true).unwrap();
-    reserved.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let address = reserved.local_addr().unwrap().to_string();
+    let address = free_address().to_string();
     let config = format!("[http]\nurl = \"http://{address}/quorate\"");
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("behind-proxy", v1::MemberRole::Voter, "").await;
@@ -86,7 +83,7 @@ async fn health_checks_pass_without_a_known_host_and_are_not_logged() {
         let reset = TcpStream::connect(port).await.unwrap();
         rustix::net::sockopt::set_socket_linger(&reset, Some(Duration::ZERO)).unwrap();
     }
-    until("the checks are counted", async || {
+    until_some("the checks are counted", async || {
         let metrics = get(address, "/metrics", &token).await.body;
         metrics.lines().any(|line| line.contains("reason=\"closed\"") && line.ends_with(" 4")).then_some(())
     })

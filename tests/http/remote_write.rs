@@ -1,16 +1,15 @@
 //! Debian's Prometheus remote-writes above the concurrency limit and across an aggregator kill. Afterwards both have
 //! the same samples.
 
-use crate::http::browser::until;
 use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
-use quorate_tests::process::Process;
+use quorate_tests::outside::Server;
 use quorate_tests::programs;
+use quorate_tests::wait::until_some;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
 use std::path::Path;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -34,7 +33,7 @@ pub async fn relay(target: watch::Receiver<String>) -> String {
 }
 
 /// Starts a Prometheus that scrapes the aggregator every second and remote-writes back, eight requests at a time.
-async fn writer(dir: &Path, door: &str, [reader, writer]: [&str; 2]) -> (Process, String) {
+async fn writer(dir: &Path, door: &str, [reader, writer]: [&str; 2]) -> Server {
     let auth = |token| format!("{{username: any, password: '{token}'}}");
     let (read, write) = (auth(reader), auth(writer));
     let text = format!(
@@ -43,27 +42,7 @@ async fn writer(dir: &Path, door: &str, [reader, writer]: [&str; 2]) -> (Process
          remote_write: [{{url: 'http://{door}/prometheus/api/v1/write', basic_auth: {write}, \
          queue_config: {{min_shards: 8, max_shards: 8, batch_send_deadline: 200ms, max_backoff: 200ms}}}}]\n"
     );
-    prometheus(dir, &text, &[]).await
-}
-
-/// Starts a Prometheus with this configuration and returns its address.
-pub async fn prometheus(dir: &Path, text: &str, flags: &[&str]) -> (Process, String) {
-    std::fs::write(dir.join("prometheus.yml"), text).unwrap();
-    let config = format!("--config.file={}", dir.join("prometheus.yml").display());
-    let data = format!("--storage.tsdb.path={}", dir.join("prometheus").display());
-    let own = [config.as_str(), data.as_str(), "--web.listen-address=127.0.0.1:0"];
-    let args: Vec<&OsStr> = own.iter().chain(flags).map(OsStr::new).collect();
-    let process = Process::start(dir, "prometheus", Path::new("prometheus"), &args);
-    let address = until("it listens", async || {
-        let said = std::fs::read_to_string(dir.join("prometheus.log")).unwrap();
-        let line = said.lines().find(|line| line.contains("Listening on"))?;
-        let address = line.split("address=").nth(1)?.split([' ', '"']).find(|word| word.contains(':'))?;
-        Some(address.to_owned())
-    })
-    .await;
-    // It listens before it answers.
-    until("it is ready", async || (get(&address, "/-/ready", "").await.status == 200).then_some(())).await;
-    (process, address)
+    Server::prometheus(dir, &text, "").await
 }
 
 /// Every series that Prometheus wrote, by labels, with its samples in the `span_ms` before `at`.
@@ -95,32 +74,33 @@ async fn prometheus_remote_write_survives_kill() {
     let token = token(&cluster, "test", v1::Role::Viewer).await.token;
     let (target, targets) = watch::channel(cluster.doors.http.clone());
     let door = relay(targets).await;
-    let (_prometheus, address) = self::writer(cluster.dir(), &door, [&reader, &writer]).await;
+    let prometheus = self::writer(cluster.dir(), &door, [&reader, &writer]).await;
+    let address = prometheus.address.to_string();
     let is_up = "timestamp(up==1)";
     // It is unknown when Prometheus starts writing its scrapes.
-    let first = until("it arrives", async || {
+    let first = until_some("it arrives", async || {
         let now = newest(&address, is_up).await?;
         let found = samples(&cluster.doors.http, &token, (now, 60_000)).await;
         found.values().filter_map(|samples| samples[0][0].as_f64()).min_by(f64::total_cmp)
     })
     .await;
 
-    until("it is sent away for a while", async || {
+    until_some("it is sent away for a while", async || {
         let text = get(&cluster.doors.http, "/metrics", &token).await.body;
         let count = text.split("quorate_refusals_total{reason=\"caller\"} ").nth(1)?;
         (!count.starts_with('0')).then_some(())
     })
     .await;
     cluster.aggregator.kill();
-    let missed = until("it is missed", async || newest(&address, "timestamp(up==0)").await).await;
+    let missed = until_some("it is missed", async || newest(&address, "timestamp(up==0)").await).await;
     cluster = cluster.revive_aggregator().await;
     target.send_replace(cluster.doors.http.clone());
-    let at = until("it is back", async || newest(&address, is_up).await.filter(|at| *at > missed)).await;
+    let at = until_some("it is back", async || newest(&address, is_up).await.filter(|at| *at > missed)).await;
 
     let span = (at, ((at - first) * 1000.0).round() as u64 + 1);
     let expect = samples(&address, "", span).await;
     assert!(expect.len() > 50, "{expect:?}");
-    until("both have the same", async || {
+    until_some("both have the same", async || {
         let found = samples(&cluster.doors.http, &token, span).await;
         (found == expect).then_some(())
     })

@@ -1,5 +1,5 @@
-//! Short versions of the benchmarks, run as tests: ingest is exact and fast, and the agent has low overhead, detects
-//! CPU bursts and sends few bytes.
+//! Short versions of the benchmarks: ingest is exact, and the agent detects CPU bursts and sends few bytes. `make bench`
+//! has the goals for speed and memory.
 
 use quorate_common::model::series::SeriesSpec;
 use quorate_tests::figure::figure;
@@ -9,20 +9,18 @@ use quorate_tests::measure::year::{Days, Year};
 use quorate_tests::measure::{agent, fleet, ingest, record, replay, wire};
 use quorate_tests::recording::{Player, Reader};
 use quorate_tests::swarm::mix::Mix;
+use quorate_tests::wait::WAIT_MAX;
 use std::path::Path;
 use std::time::Duration;
 
-/// For debug builds on a shared machine; `make bench` has the real goal.
-const SAMPLES_PER_S_CORE_MIN: f64 = 100_000.0;
-
+/// The measurement reads the samples back, and fails on any difference.
 #[tokio::test]
-async fn ingest_is_complete_and_fast() {
+async fn ingest_is_complete() {
     let program = Path::new(env!("CARGO_BIN_EXE_aggregator"));
     for mix in [Mix::Hard, Mix::Quiet] {
         let load = Load { nodes: 5, series: 100, ticks: 400, mix, pace: None };
         let outcome = ingest::measure(program, None, load).await.unwrap();
-        let rate = outcome.samples_per_s_core();
-        assert!(rate > SAMPLES_PER_S_CORE_MIN, "{mix:?}: {outcome}");
+        assert!(outcome.samples_per_s_core() > 0.0, "{mix:?}: {outcome}");
     }
 }
 
@@ -45,21 +43,21 @@ fn plan() -> Plan {
         settle: Duration::from_secs(2),
         window: Duration::from_secs(5),
         burners: 2,
+        found_max: WAIT_MAX,
         with_peer: false,
     }
 }
 
 #[tokio::test]
-async fn agent_overhead_is_low_and_busy_process_is_detected() {
+async fn busy_process_is_detected() {
     let outcome = agent::measure(&plan()).await.unwrap();
     assert_eq!(outcome.found, 2, "{outcome}");
-    assert!(outcome.cpu_ms_per_s > 0.0 && outcome.cpu_ms_per_s < 300.0, "{outcome}");
-    assert!(outcome.pss_mib > 1.0 && outcome.pss_mib < 100.0, "{outcome}");
+    assert!(outcome.cpu_ms_per_s > 0.0 && outcome.pss_mib > 1.0, "{outcome}");
 }
 
-/// The thresholds are loose: these are debug builds that share the machine with other tests.
+/// The measurement kills the aggregator, waits for every agent to reconnect, and reads samples back.
 #[tokio::test]
-async fn fleet_overhead_is_low_and_agents_reconnect() {
+async fn fleet_reconnects_and_its_samples_are_exact() {
     let plan = fleet::Plan {
         aggregator: env!("CARGO_BIN_EXE_aggregator").into(),
         core: None,
@@ -71,9 +69,7 @@ async fn fleet_overhead_is_low_and_agents_reconnect() {
     };
     let outcome = fleet::measure(&plan).await.unwrap();
     figure("swarm.200", &outcome);
-    assert!(outcome.kib_per_stream < 140.0, "{outcome}");
-    assert!(outcome.back_in < Duration::from_secs(10), "{outcome}");
-    assert!(outcome.samples_per_s_core > SAMPLES_PER_S_CORE_MIN / 4.0, "{outcome}");
+    assert!(outcome.counts.lost >= 200 && outcome.samples_per_s_core > 0.0, "{outcome}");
 }
 
 #[tokio::test]
@@ -87,7 +83,7 @@ async fn live_session_uses_few_bytes() {
 /// Replays a minute of a real host, in segments shorter than the listener's timeout for unauthenticated connections.
 /// Such short segments are mostly registrations, so the threshold is loose.
 #[tokio::test]
-async fn replayed_recording_uses_few_bytes() {
+async fn exclusive_replayed_recording_uses_few_bytes() {
     let plan = replay::Plan {
         aggregator: env!("CARGO_BIN_EXE_aggregator").into(),
         recording: Path::new(env!("CARGO_MANIFEST_DIR")).join("data/host-1h.qrec"),

@@ -8,8 +8,8 @@ use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::eventually;
 use serde_json::{Value, json};
-use std::time::Duration;
 
 /// Also valid PromQL. A line resolves the alert, so that the test does not depend on a range running out.
 const LOKI_RULES: &str = r#"
@@ -52,15 +52,11 @@ impl Api {
 
     /// Polls a route until `pick` finds something in its answer.
     async fn until(&self, path: &str, pick: impl Fn(&Value) -> Option<&Value>) -> Value {
-        let mut last = Value::Null;
-        for _ in 0..600 {
-            last = self.get(path).await;
-            if let Some(found) = pick(&last) {
-                return found.clone();
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("{path}: {last}");
+        eventually(path, async || {
+            let answer = self.get(path).await;
+            pick(&answer).cloned().ok_or_else(|| answer.to_string())
+        })
+        .await
     }
 
     async fn error_lines(&self, alert: &str) -> Value {

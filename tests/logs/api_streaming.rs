@@ -1,11 +1,12 @@
 //! `LogService`, and the live tail over gRPC and WebSocket.
 
-use crate::logs::client::{Loki, SECOND_NS, WAIT_MAX, form, lines_of, now_ns, start};
+use crate::logs::client::{Loki, SECOND_NS, form, lines_of, now_ns, start};
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::log_service_client::LogServiceClient;
 use quorate_proto::v1::{self, QueryLogsRequest, TailLogsRequest};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::request;
+use quorate_tests::wait::WAIT_MAX;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};

@@ -6,7 +6,7 @@ use quorate_proto::v1::{HttpDeclaration, Role};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::door::Files;
 use quorate_tests::process::Process;
-use quorate_tests::scraping::eventually;
+use quorate_tests::wait::eventually;
 use quorate_tests::{http, programs};
 use serde_json::json;
 use std::ffi::OsStr;

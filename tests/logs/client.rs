@@ -6,12 +6,10 @@ use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{self, Answer};
 use quorate_tests::programs;
+use quorate_tests::wait::eventually;
 use serde_json::{Value, json};
-use std::time::Duration;
 
 pub const SECOND_NS: i64 = 1_000_000_000;
-/// Timeout for lines to arrive, even on a loaded machine.
-pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// A client of a cluster's HTTP listener.
 #[derive(Clone)]
@@ -98,17 +96,14 @@ impl Loki {
 
     /// Waits until the lines of a log query satisfy `holds`, and returns them.
     pub async fn wait_for(&self, query: &str, holds: impl Fn(&[String]) -> bool) -> Vec<String> {
-        let (mut lines, mut period) = (Vec::new(), tokio::time::interval(Duration::from_millis(100)));
-        let found = tokio::time::timeout(WAIT_MAX, async {
-            loop {
-                period.tick().await;
-                lines = self.lines(query).await;
-                if holds(&lines) {
-                    break;
-                }
+        eventually(query, async || {
+            let lines = self.lines(query).await;
+            if holds(&lines) {
+                Ok(lines)
+            } else {
+                Err(format!("{} lines, the last is {:?}", lines.len(), lines.last()))
             }
-        });
-        assert!(found.await.is_ok(), "{query}: {} lines, the last is {:?}", lines.len(), lines.last());
-        lines
+        })
+        .await
     }
 }

@@ -4,7 +4,8 @@ use crate::logs::collection::{start_agent, until_lines};
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually};
+use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use std::fs::{self, File};
 use std::io::Write;
 use std::time::Duration;
@@ -17,12 +18,12 @@ const FLOOD: Duration = Duration::from_secs(5);
 const BACKLOG_BYTES: f64 = 32e6;
 
 #[tokio::test]
-async fn a_flood_delays_no_heartbeat_and_loses_no_sample() {
+async fn exclusive_a_flood_delays_no_heartbeat_and_loses_no_sample() {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let (dir, metrics) = (cluster.dir(), PrometheusApi::of(&cluster).await);
     let _agent = start_agent(&cluster, dir, AGENT);
-    cluster.until_all("n1 is up", &["n1"], Liveness::Up, Duration::from_secs(60)).await;
+    cluster.until_all("n1 is up", &["n1"], Liveness::Up, WAIT_MAX).await;
 
     let line =
         |number| format!("level=info msg=\"request served\" id={number} path=/api/items/{}\n", number * 7919);

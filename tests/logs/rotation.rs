@@ -7,7 +7,7 @@ use quorate_logs::Gap;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::scraping::eventually;
+use quorate_tests::wait::eventually;
 use std::fs::{self, File};
 use std::io::Write;
 use std::ops::RangeInclusive;

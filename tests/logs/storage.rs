@@ -1,15 +1,15 @@
 //! Log storage on a real aggregator, with the test in the role of an agent.
 
-use crate::logs::client::{Loki, SECOND_NS, WAIT_MAX, now_ns};
+use crate::logs::client::{Loki, SECOND_NS, now_ns};
 use quorate_common::model::label::Labels;
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_logs::{Batch, Entry, Gap, Level};
 use quorate_proto::v1::log_ingest_service_client::LogIngestServiceClient;
 use quorate_proto::v1::{MemberRole, Role, ShipLogsRequest, ShipLogsResponse};
 use quorate_tests::cluster::Cluster;
+use quorate_tests::wait::until;
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
-use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
@@ -55,16 +55,6 @@ pub async fn start(variables: &[(&str, &str)], config: &str) -> (Cluster, Loki) 
 pub async fn gap_causes(loki: &Loki) -> Vec<String> {
     let lines = loki.lines(r#"{job="quorate-log-gaps", node="n1"}"#).await;
     lines.iter().map(|line| Gap::parse(line).unwrap().cause).collect()
-}
-
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let mut period = tokio::time::interval(Duration::from_millis(100));
-    let wait = async {
-        while !holds().await {
-            period.tick().await;
-        }
-    };
-    tokio::time::timeout(WAIT_MAX, wait).await.expect(what);
 }
 
 #[tokio::test]

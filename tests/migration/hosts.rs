@@ -2,7 +2,8 @@
 
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
-use quorate_tests::scraping::{PrometheusApi, eventually};
+use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::wait::eventually;
 use quorate_tests::{http, programs};
 use std::path::Path;
 

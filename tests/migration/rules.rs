@@ -3,6 +3,7 @@
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
+use quorate_tests::wait::eventually;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
@@ -139,17 +140,11 @@ groups:
 "#;
 
 async fn firing(cluster: &Cluster, name: &str) -> Value {
-    let poll = async {
-        loop {
-            let listed =
-                cluster.run_client(&["alerts", "--name", name, "--state", "firing", "-o", "json"]).await;
-            if let Some(alert) = serde_json::from_str::<Value>(&listed.stdout).unwrap()["alerts"].get(0) {
-                return alert.clone();
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(90), poll).await.expect(name)
+    eventually(name, async || {
+        let listed = cluster.run_client(&["alerts", "--name", name, "--state", "firing", "-o", "json"]).await;
+        serde_json::from_str::<Value>(&listed.stdout).unwrap()["alerts"].get(0).cloned().ok_or(listed.stdout)
+    })
+    .await
 }
 
 #[tokio::test]

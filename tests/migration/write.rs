@@ -3,11 +3,10 @@
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
-use quorate_tests::process::Process;
+use quorate_tests::outside::Server;
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually};
-use std::ffi::OsStr;
-use std::path::Path;
+use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::wait::eventually;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
@@ -16,7 +15,7 @@ const RULES: &str = r#"groups: [{name: g, rules: [
   {record: queue_depth, expr: vector(7)},
   {record: batch, expr: 'count_values("id", floor(vector(time() * 10)))'}]}]"#;
 
-fn start_replica(cluster: &Cluster, token: &str, replica: &str) -> Process {
+async fn start_replica(cluster: &Cluster, token: &str, replica: &str) -> Server {
     let (dir, address) = (cluster.dir().join(replica), &cluster.doors.http);
     let config = format!(
         "global: {{evaluation_interval: 100ms, external_labels: {{__replica__: {replica}}}}}\n\
@@ -26,13 +25,7 @@ fn start_replica(cluster: &Cluster, token: &str, replica: &str) -> Process {
     );
     std::fs::create_dir(&dir).unwrap();
     std::fs::write(dir.join("rules.yml"), RULES).unwrap();
-    std::fs::write(dir.join("prometheus.yml"), config).unwrap();
-    let args = [
-        &*format!("--config.file={}/prometheus.yml", dir.display()),
-        &format!("--storage.tsdb.path={}/data", dir.display()),
-        "--web.listen-address=127.0.0.1:0",
-    ];
-    Process::start(&dir, "prometheus", Path::new("prometheus"), &args.map(OsStr::new))
+    Server::prometheus(&dir, &config, "").await
 }
 
 #[tokio::test]
@@ -42,7 +35,7 @@ async fn ha_pair_with_churn_fits_a_quota_for_its_active_series() {
         Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__SERIES_PER_TOKEN_MAX", "10")]).await;
     let writer = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
     let token = cluster.token(Subject::Http(writer)).await.token;
-    let _replicas = ["a", "b"].map(|replica| start_replica(&cluster, &token, replica));
+    let _replicas = [start_replica(&cluster, &token, "a").await, start_replica(&cluster, &token, "b").await];
     let api = PrometheusApi::of(&cluster).await;
     api.until("sum(queue_depth)", &[14.0]).await;
     api.until("sum(max without (__replica__) (queue_depth))", &[7.0]).await;

@@ -4,7 +4,8 @@ use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually, start_agent};
+use quorate_tests::scraping::{PrometheusApi, start_agent};
+use quorate_tests::wait::eventually;
 use serde_json::json;
 
 const RULES: &str = r#"groups: [{name: mixin, interval: 200ms, rules: [

@@ -2,12 +2,13 @@
 //! between samples. Results must be equal, except where later Prometheus versions changed: those must differ.
 
 use super::demo;
-use super::peer::{Client, Peer};
+use super::peer::Client;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_promql::{Grid, Options};
 use quorate_proto::v1;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
+use quorate_tests::outside::Server;
 use quorate_tests::programs;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
@@ -137,7 +138,8 @@ async fn results_match_prometheus() {
     // The aggregator rejects samples older than a day. Start at a fixed minute, so that subqueries have the same steps
     // on every run, and span two store windows.
     let begin_ms = (SystemClock.now().wall.as_millis() / HOUR_MS - 3) * HOUR_MS + 800_000;
-    let (series, peer, cluster) = (demo::series(begin_ms), Peer::start(), Cluster::start(programs!()).await);
+    let (series, cluster) = (demo::series(begin_ms), Cluster::start(programs!()).await);
+    let peer = Server::prometheus(cluster.dir(), "", "--web.enable-remote-write-receiver").await;
     let writer = v1::HttpDeclaration { name: "beside".into(), role: v1::Role::Operator.into() };
     let token = cluster.token(Subject::Http(writer)).await.token;
     let mut ours = Client::with(cluster.doors.http.parse().unwrap(), &token, &series);

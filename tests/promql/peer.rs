@@ -1,15 +1,12 @@
-//! Runs Debian's Prometheus on its own loopback address, with an API client that also works for the aggregator.
+//! An API client for Prometheus and the aggregator.
 
 use prost::Message;
 use quorate_promql::SourceSeries;
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
-use tempfile::TempDir;
+use std::net::{SocketAddr, TcpStream};
 
-const STARTS_MAX: usize = 5;
 /// Samples are sent in time slices, because those an hour older than the newest are rejected.
 const SLICE_MS: i64 = 600_000;
 
@@ -44,26 +41,10 @@ struct WriteRequest {
     timeseries: Vec<TimeSeries>,
 }
 
-/// A running Prometheus, killed on drop.
-pub struct Peer {
-    child: Child,
-    pub address: SocketAddr,
-    _dir: TempDir,
-}
-
 /// A connection to a server with the Prometheus API.
 pub struct Client {
     stream: BufReader<TcpStream>,
     headers: String,
-}
-
-impl Peer {
-    pub fn start() -> Peer {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("prometheus.yml"), "").unwrap();
-        let (child, address) = (0..STARTS_MAX).find_map(|_| start(&dir)).expect("prometheus starts");
-        Peer { child, address, _dir: dir }
-    }
 }
 
 impl Client {
@@ -121,45 +102,6 @@ impl Client {
         self.stream.get_mut().write_all(&[head.as_bytes(), body].concat()).unwrap();
         answer(&mut self.stream)
     }
-}
-
-impl Drop for Peer {
-    fn drop(&mut self) {
-        self.child.kill().ok();
-        self.child.wait().ok();
-    }
-}
-
-/// An address that only this process uses, whatever others listen on.
-fn address() -> Ipv4Addr {
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    Ipv4Addr::new(127, 64 | high, middle, low)
-}
-
-/// Starts it and waits until it is ready; `None` if another process took its port.
-fn start(dir: &TempDir) -> Option<(Child, SocketAddr)> {
-    let address = TcpListener::bind(SocketAddr::from((address(), 0))).unwrap().local_addr().unwrap();
-    let mut child = Command::new("prometheus")
-        .current_dir(dir.path())
-        .args([
-            "--config.file=prometheus.yml",
-            "--storage.tsdb.path=data",
-            "--web.enable-remote-write-receiver",
-        ])
-        .arg(format!("--web.listen-address={address}"))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("package prometheus");
-    let mut log = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
-    let is_ready = log.any(|line| line.contains("Server is ready"));
-    // Drain its log, or it blocks on the pipe.
-    std::thread::spawn(move || log.for_each(drop));
-    if !is_ready {
-        child.wait().unwrap();
-    }
-    is_ready.then_some((child, address))
 }
 
 /// Status and body of an answer.

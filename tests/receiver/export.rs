@@ -1,17 +1,14 @@
 //! What a running aggregator pushes by itself: latest values to Redis, and heartbeats.
 
-use super::local::start;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
 use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::outside::Server;
 use quorate_tests::programs;
 use quorate_tests::sink::{Sink, Turn, always};
+use quorate_tests::wait::until_some;
 use serde_json::Value;
-use std::time::Duration;
 use tokio::process::Command;
-
-/// Longer than two rounds take on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Redis' reply to one command.
 async fn ask(port: u16, order: &[&str]) -> String {
@@ -20,28 +17,11 @@ async fn ask(port: u16, order: &[&str]) -> String {
     String::from_utf8(output.expect("package redis-tools").stdout).unwrap().trim().to_owned()
 }
 
-async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let looked = async {
-        let mut period = tokio::time::interval(Duration::from_millis(200));
-        loop {
-            period.tick().await;
-            if let Some(found) = look().await {
-                return found;
-            }
-        }
-    };
-    tokio::time::timeout(PATIENCE, looked).await.unwrap_or_else(|_| panic!("{what}: not within {PATIENCE:?}"))
-}
-
 #[tokio::test]
 async fn exports_latest_values_to_redis_and_sends_heartbeat() {
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().display();
-    let redis = start("Ready to accept connections", |port| {
-        format!("redis-server --bind 127.0.0.1 --port {port} --save '' --appendonly no --dir {path}")
-    })
-    .await;
-    let way = Chaos::start(format!("127.0.0.1:{}", redis.port), 1).await.unwrap();
+    let redis = Server::redis(dir.path(), "").await;
+    let way = Chaos::start(redis.address.to_string(), 1).await.unwrap();
     way.set(Weather { door: Door::Reset, ..Weather::default() });
     let outside = Sink::web(None, always(Turn::status(200))).await;
     let config = format!(
@@ -56,17 +36,14 @@ async fn exports_latest_values_to_redis_and_sends_heartbeat() {
     let _agent = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
 
-    until("it is told that Redis is away", async || {
-        cluster.aggregator.log().contains("Redis export failed").then_some(())
-    })
-    .await;
+    cluster.aggregator.until_logged("Redis export failed").await;
     way.set(Weather::default());
-    let key = until("a figure is kept", async || {
-        let keys = ask(redis.port, &["keys", "latest:*:memory_percent"]).await;
+    let key = until_some("a figure is kept", async || {
+        let keys = ask(redis.address.port(), &["keys", "latest:*:memory_percent"]).await;
         (!keys.is_empty()).then_some(keys)
     })
     .await;
-    let record: Value = serde_json::from_str(&ask(redis.port, &["get", &key]).await).unwrap();
+    let record: Value = serde_json::from_str(&ask(redis.address.port(), &["get", &key]).await).unwrap();
     assert_eq!(
         (&record["node"], &record["metric_type"]),
         (&"n1".into(), &"memory_percent".into()),
@@ -75,9 +52,10 @@ async fn exports_latest_values_to_redis_and_sends_heartbeat() {
     assert!(record["value"].as_f64().is_some_and(|value| (0.0..=100.0).contains(&value)), "{record}");
     let hostname = record["hostname"].as_str().unwrap();
     let health: Value =
-        serde_json::from_str(&ask(redis.port, &["get", &format!("health:{hostname}")]).await).unwrap();
+        serde_json::from_str(&ask(redis.address.port(), &["get", &format!("health:{hostname}")]).await)
+            .unwrap();
     assert_eq!((&health["node"], &health["liveness"]), (&"n1".into(), &"up".into()), "{health}");
-    let left: u64 = ask(redis.port, &["ttl", &key]).await.parse().unwrap();
+    let left: u64 = ask(redis.address.port(), &["ttl", &key]).await.parse().unwrap();
     assert!((1..=60).contains(&left), "{left}");
 
     // It is sent once all rules have been evaluated.

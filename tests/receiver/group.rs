@@ -1,10 +1,10 @@
 //! Compares the webhook bodies of a real aggregator and a real Alertmanager for the same alerts.
 
-use super::local::start;
 use quorate_proto::v1;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
+use quorate_tests::outside::Server;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ async fn a_webhook_gets_the_same_groups_as_from_alertmanager() {
         theirs.address
     );
     std::fs::write(dir.path().join("am.yml"), config).unwrap();
-    let alertmanager = start("Listening on", |port| {
+    let alertmanager = Server::start(dir.path(), "alertmanager", |port| {
         format!(
             "prometheus-alertmanager --config.file={path}/am.yml --storage.path={path}/data \
              --web.listen-address=127.0.0.1:{port} --cluster.listen-address="
@@ -59,7 +59,7 @@ async fn a_webhook_gets_the_same_groups_as_from_alertmanager() {
     let cluster = Cluster::configured(programs!(), &[], Some(&ours.receiver())).await;
     let sender = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
     let token = cluster.token(Subject::Http(sender)).await.token;
-    let (theirs_at, end) = (format!("127.0.0.1:{}", alertmanager.port), Some("2020-01-01T00:01:00Z"));
+    let (theirs_at, end) = (alertmanager.address.to_string(), Some("2020-01-01T00:01:00Z"));
 
     for (step, (instance, end)) in
         [("n1", None), ("n2", None), ("n1", end), ("n2", end)].into_iter().enumerate()

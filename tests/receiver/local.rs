@@ -3,47 +3,13 @@
 use super::{PATIENCE, page, receiver, secret, verdict};
 use quorate_notify::page::Kind;
 use quorate_tests::http;
+use quorate_tests::outside::Server;
 use quorate_tests::sink::{Sink, Turn, always};
 use serde_json::Value;
-use std::net::TcpListener;
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
-use tokio::process::{Child, ChildStdout, Command};
-
-/// Another process can take a free port first, so retry with another.
-const TRIES: usize = 20;
-
-/// A program that listens at a port of loopback. Ends when it is dropped.
-pub struct Server {
-    /// Where it listens.
-    pub port: u16,
-    _process: Child,
-    /// Held open so that it can keep writing to stdout.
-    _said: Lines<BufReader<ChildStdout>>,
-}
-
-/// Runs the command built for a port, and waits until it prints `ready`.
-pub async fn start(ready: &str, command: impl Fn(u16) -> String) -> Server {
-    for _ in 0..TRIES {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let mut process = Command::new("sh")
-            .args(["-c", &format!("exec {} 2>&1", command(port))])
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
-        let mut said = BufReader::new(process.stdout.take().unwrap()).lines();
-        while let Some(line) = said.next_line().await.unwrap() {
-            if line.contains(ready) {
-                return Server { port, _process: process, _said: said };
-            }
-        }
-    }
-    panic!("not ready after {TRIES} tries: {}", command(0));
-}
 
 #[tokio::test]
 async fn real_alertmanager_accepts_alerts() {
@@ -51,14 +17,14 @@ async fn real_alertmanager_accepts_alerts() {
     let path = dir.path().display();
     std::fs::write(dir.path().join("am.yml"), "route:\n  receiver: none\nreceivers:\n- name: none\n")
         .unwrap();
-    let server = start("Listening on", |port| {
+    let server = Server::start(dir.path(), "alertmanager", |port| {
         format!(
             "prometheus-alertmanager --config.file={path}/am.yml --storage.path={path}/data \
              --web.listen-address=127.0.0.1:{port} --cluster.listen-address="
         )
     })
     .await;
-    let address = format!("127.0.0.1:{}", server.port);
+    let address = server.address.to_string();
     let alertmanager = receiver(&format!("[alertmanager]\nurl = 'http://{address}'"), Path::new(""));
     for (kind, expect) in [(Kind::Test, 0), (Kind::Firing, 1), (Kind::Reminder, 1), (Kind::Resolved, 0)] {
         let mut page = page(kind);
@@ -74,14 +40,8 @@ async fn real_alertmanager_accepts_alerts() {
 #[tokio::test]
 async fn redis_publishes_each_alert() {
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().display();
-    let server = start("Ready to accept connections", |port| {
-        format!(
-            "redis-server --bind 127.0.0.1 --port {port} --requirepass hunter2 --save '' --appendonly no --dir {path}"
-        )
-    })
-    .await;
-    let port = server.port;
+    let server = Server::redis(dir.path(), "--requirepass hunter2").await;
+    let port = server.address.port();
     let listener = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     let mut listener = BufReader::new(listener);
     listener.get_mut().write_all(b"AUTH hunter2\r\nSUBSCRIBE alerts\r\n").await.unwrap();
@@ -113,19 +73,15 @@ async fn redis_needs_only_the_documented_rights_and_publishes_once() {
                  user quorate on >hunter2 resetchannels &alerts ~latest:* ~health:* +publish +setex\n\
                  user other on >hunter2 resetchannels &other +publish\n";
     std::fs::write(dir.path().join("users.acl"), users).unwrap();
-    let server = start("Ready to accept connections", |port| {
-        format!(
-            "redis-server --bind 127.0.0.1 --port {port} --save '' --dir {path} --aclfile {path}/users.acl"
-        )
-    })
-    .await;
-    let (replies, mut commands) = TcpStream::connect(("127.0.0.1", server.port)).await.unwrap().into_split();
+    let server = Server::redis(dir.path(), &format!("--aclfile {path}/users.acl")).await;
+    let (replies, mut commands) =
+        TcpStream::connect(("127.0.0.1", server.address.port())).await.unwrap().into_split();
     let mut lines = BufReader::new(replies).lines();
     commands.write_all(b"SUBSCRIBE alerts\r\n").await.unwrap();
     while lines.next_line().await.unwrap().unwrap() != ":1" {}
     let password = secret(dir.path(), "password", "hunter2");
     let login = |user: &str| {
-        let (port, file) = (server.port, password.display());
+        let (port, file) = (server.address.port(), password.display());
         let section =
             format!("[redis]\nhost = '127.0.0.1'\nport = {port}\nuser = '{user}'\npassword_file = '{file}'");
         receiver(&section, Path::new(""))

@@ -1,8 +1,8 @@
 //! Authentication, headers, proxies and TLS options, against nginx, Redis and certificates made by OpenSSL.
 
-use super::local::start;
 use super::{PATIENCE, page, receiver, secret, verdict};
 use quorate_notify::page::Kind;
+use quorate_tests::outside::Server;
 use quorate_tests::sink::{Identity, Sink, Turn, always};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -31,12 +31,11 @@ fn certificates(dir: &Path) {
 }
 
 /// An nginx in one process, with this content in its only `server` block, in which `PORT` stands for its port.
-async fn nginx(dir: &Path, server: &str) -> super::local::Server {
+async fn nginx(dir: &Path, server: &str) -> Server {
     let path = dir.display();
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|it| format!("{it}_temp_path {path};"));
-    // nginx logs its version after it has bound its ports.
-    start("nginx/", |port| {
+    Server::start(dir, "nginx", |port| {
         let config = format!(
             "daemon off; master_process off; pid {path}/pid; error_log stderr notice; events {{}}
              http {{ access_log off; {} server {{ {} }} }}",
@@ -94,7 +93,7 @@ async fn nginx_accepts_a_client_certificate_basic_auth_and_headers() {
              basic_auth = {{ username = 'ann', password_file = '{path}/password' }}\n\
              http_headers.X-Team = {{ values = ['ops'], secrets = ['s'], files = ['{path}/password'] }}\n\
              [http_config.tls_config]\n{}",
-            server.port,
+            server.address.port(),
             tls.join("\n")
         )
     };
@@ -140,7 +139,7 @@ async fn nginx_forwards_plain_http_as_a_proxy() {
             "[webhook]\nurl = 'http://{}/hook?a=1'\n[http_config]\nproxy_url = 'https://{user}@127.0.0.1:{}'\n\
              authorization = {{ type = 'GenieKey', credentials_file = '{}' }}\n{more}",
             sink.address,
-            proxy.port,
+            proxy.address.port(),
             token.display()
         );
         verdict(receiver(&section, &identity.ca_file).send(&page(Kind::Firing), PATIENCE).await)
@@ -208,17 +207,15 @@ async fn redis_accepts_a_client_certificate_and_keys_in_another_database() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().display();
     certificates(dir.path());
-    let server = start("Ready to accept connections", |port| {
-        format!(
-            "redis-server --bind 127.0.0.1 --port 0 --tls-port {port} --unixsocket {path}/socket --save '' --dir {path} \
-             --tls-cert-file {path}/server.crt --tls-key-file {path}/server.key --tls-ca-cert-file {path}/server.crt"
-        )
-    })
-    .await;
+    let flags = format!(
+        "--port 0 --tls-port PORT --unixsocket {path}/socket --tls-cert-file {path}/server.crt \
+         --tls-key-file {path}/server.key --tls-ca-cert-file {path}/server.crt"
+    );
+    let server = Server::redis(dir.path(), &flags).await;
     let anonymous = format!(
         "redis_keys = {{ database = 3, prefix = 'q:' }}\n[redis]\nhost = '127.0.0.1'\nport = {}\ntls = true\n\
          [tls_config]\nca_file = '{path}/server.crt'\nserver_name = 'hooks.test'\n",
-        server.port
+        server.address.port()
     );
     let refused = send(&anonymous).await;
     assert!(refused.starts_with("again"), "{refused}");

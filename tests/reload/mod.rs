@@ -9,20 +9,17 @@ use quorate_proto::connect::{self, channel};
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::{GetHealthRequest, ListAuditRequest};
+use quorate_tests::wait::WAIT_MAX;
 use rustix::process::{Pid, Signal, kill_process};
 use rustls::pki_types::ServerName;
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStderr, Command};
 use tokio_rustls::TlsConnector;
 use tonic::Code;
 use tonic::transport::Channel;
-
-/// A generous timeout, for loaded machines.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 const CONFIG: &str = "aggregator.toml";
 
@@ -88,7 +85,7 @@ impl Aggregator {
                 self.early.push(line);
             }
         };
-        tokio::time::timeout(PATIENCE, find).await.unwrap_or_else(|_| panic!("no line with `{part}`"))
+        tokio::time::timeout(WAIT_MAX, find).await.unwrap_or_else(|_| panic!("no line with `{part}`"))
     }
 
     fn hang_up(&self) {

@@ -6,13 +6,11 @@ use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::wait::until;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::ffi::OsStr;
-use std::time::Duration;
 use tonic::{Code, Request};
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The output of `quorate audit`, oldest first, without unpredictable times and numbers.
 async fn told(cluster: &Cluster, args: &[&str]) -> Vec<String> {
@@ -33,18 +31,11 @@ async fn told(cluster: &Cluster, args: &[&str]) -> Vec<String> {
 
 /// Waits for a line with this action.
 async fn until_told(cluster: &Cluster, action: &str) {
-    let look = async {
-        let mut every = tokio::time::interval(Duration::from_millis(50));
-        loop {
-            every.tick().await;
-            let request = v1::ListAuditRequest { action: action.into(), ..Default::default() };
-            let lines = cluster.admin_service().list_audit(request).await.unwrap().into_inner().lines;
-            if !lines.is_empty() {
-                return;
-            }
-        }
-    };
-    tokio::time::timeout(PATIENCE, look).await.unwrap_or_else(|_| panic!("no line of {action}"));
+    until(action, async || {
+        let request = v1::ListAuditRequest { action: action.into(), ..Default::default() };
+        !cluster.admin_service().list_audit(request).await.unwrap().into_inner().lines.is_empty()
+    })
+    .await;
 }
 
 #[tokio::test]

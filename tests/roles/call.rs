@@ -1,24 +1,19 @@
 //! Untyped gRPC calls: sends an empty message and returns raw bytes.
 
-use http::Uri;
 use hyper_util::rt::TokioIo;
+use quorate_tests::wait::WAIT_MAX;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::codegen::http;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Request, Status};
-
-/// A generous timeout, for loaded machines.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A call's target, identity and source address. Distinct sources keep per-address limits apart.
 #[derive(Clone)]
@@ -45,7 +40,7 @@ impl Way {
             let way = way.clone();
             async move { way.dial().await.map(TokioIo::new) }
         };
-        endpoint.connect_timeout(PATIENCE).connect_with_connector(tower::service_fn(dial)).await
+        endpoint.connect_timeout(WAIT_MAX).connect_with_connector(tower::service_fn(dial)).await
     }
 
     /// One call on a connection of its own.
@@ -62,7 +57,7 @@ impl Way {
             let mut stream = self.dial().await?;
             stream.read(&mut [0; 64]).await
         };
-        match tokio::time::timeout(PATIENCE, read).await.expect("an end, or bytes") {
+        match tokio::time::timeout(WAIT_MAX, read).await.expect("an end, or bytes") {
             Ok(bytes) => format!("{bytes} bytes"),
             Err(error) => error.to_string(),
         }
@@ -87,7 +82,7 @@ pub async fn call(channel: &Channel, path: &str) -> Outcome {
         let mut answers = client.streaming(request, path.parse().unwrap(), Raw).await?.into_inner();
         answers.message().await
     };
-    match tokio::time::timeout(PATIENCE, call).await.unwrap_or_else(|_| panic!("{path} gives no answer")) {
+    match tokio::time::timeout(WAIT_MAX, call).await.unwrap_or_else(|_| panic!("{path} gives no answer")) {
         Ok(Some(_)) => Outcome::Answered("Ok".to_owned()),
         Ok(None) => Outcome::Answered("Ok, and nothing".to_owned()),
         // A status synthesised from a broken connection has a source; one sent by the server has none.

@@ -16,15 +16,13 @@ use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use quorate_proto::v1::session_response::Message as Down;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::wait::WAIT_MAX;
 use quorate_tests::watch::Record;
 use std::collections::BTreeSet;
-use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Every string and bytes field that an agent sends, and why it cannot identify a node.
 const TEXTS: &[(&str, &str)] = &[
@@ -121,7 +119,7 @@ impl Agent {
     }
 
     async fn reply(&mut self) -> Down {
-        let reply = tokio::time::timeout(PATIENCE, self.replies.message()).await.expect("a reply");
+        let reply = tokio::time::timeout(WAIT_MAX, self.replies.message()).await.expect("a reply");
         reply.unwrap().expect("a session").message.unwrap()
     }
 
@@ -179,7 +177,7 @@ impl Agent {
 /// Waits for the health evaluator to report the node's first session; requests reach the node from then on.
 async fn heard(cluster: &Cluster, name: &str) {
     let facts = |record: &Record| record.nodes.get(name).is_some_and(|node| node.facts.is_some());
-    cluster.until(&format!("{name} has a session"), PATIENCE, facts).await;
+    cluster.until(&format!("{name} has a session"), WAIT_MAX, facts).await;
 }
 
 #[tokio::test]

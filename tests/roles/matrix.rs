@@ -16,6 +16,7 @@ use quorate_limits::ListenerLimits;
 use quorate_proto::v1::{self, ListAuditRequest, RevokeNodeRequest};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -93,19 +94,12 @@ async fn enforces_permissions_for_every_method_and_caller() {
 
 /// Waits for all immediately audited denials and returns them.
 async fn until_told(cluster: &Cluster) -> Vec<v1::AuditLine> {
-    let look = async {
-        let mut every = tokio::time::interval(Duration::from_millis(50));
-        loop {
-            every.tick().await;
-            let refused =
-                ListAuditRequest { action: "refused".into(), page_size: 1000, ..Default::default() };
-            let lines = cluster.admin_service().list_audit(refused).await.unwrap().into_inner().lines;
-            if lines.len() >= TOLD_MAX {
-                return lines;
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), look).await.expect("the lines")
+    eventually("the audited denials", async || {
+        let refused = ListAuditRequest { action: "refused".into(), page_size: 1000, ..Default::default() };
+        let lines = cluster.admin_service().list_audit(refused).await.unwrap().into_inner().lines;
+        require(lines, |lines| lines.len() >= TOLD_MAX)
+    })
+    .await
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::door::{Files, enrol_person};
 use quorate_tests::http::{Answer, ask, get, post};
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -232,6 +233,8 @@ async fn revoking_oneself_needs_force_and_can_be_recovered() {
     assert_refused(&cluster, &cluster.admin(), "admin admin revoked at ").await;
     assert_eq!(cluster.run_aggregator(&["init", "--recover"]).await.code, Some(0));
     cluster.aggregator.signal(Signal::HUP);
-    let recovered = async { while cluster.run_client(&["users"]).await.code != Some(0) {} };
-    tokio::time::timeout(Duration::from_secs(30), recovered).await.expect("the reload restores access");
+    eventually("the reload to restore access", async || {
+        require(cluster.run_client(&["users"]).await, |ended| ended.code == Some(0))
+    })
+    .await;
 }

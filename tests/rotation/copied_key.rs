@@ -1,15 +1,11 @@
 //! Detection of a key that is used on two hosts.
 
-use super::{LEAF, borrowed, cluster, enrol, identity, names, start, until_generation};
+use super::{borrowed, cluster, enrol, identity, names, start, until_generation};
 use quorate_proto::v1;
 use quorate_proto::v1::Liveness;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use std::path::Path;
-use std::time::Duration;
-
-/// From the first sign of a copy until both are refused.
-const FROZEN_MAX: Duration = Duration::from_secs(40);
 
 #[tokio::test]
 async fn copied_key_freezes_both_holders() {
@@ -20,26 +16,20 @@ async fn copied_key_freezes_both_holders() {
     duplicate(&real, &copy);
     let agents = [start(&cluster, "n00"), start(&cluster, "n01")];
     cluster.until_all("up", &borrowed(&both), Liveness::Up, UP_MAX).await;
-    until_generation(&cluster, &both, 3, 3 * LEAF).await;
+    until_generation(&cluster, &both, 3).await;
 
     let since = now();
     let thief = start(&cluster, "copy");
     let reason = |record: &quorate_tests::watch::Record| {
         record.nodes["n00"].reasons.iter().any(|why| why.starts_with("frozen at "))
     };
-    cluster.until("n00 frozen", FROZEN_MAX, reason).await;
-    cluster.until_became("n00", Liveness::Down, since, FROZEN_MAX).await;
+    cluster.until("n00 frozen", UP_MAX, reason).await;
+    cluster.until_became("n00", Liveness::Down, since, UP_MAX).await;
     assert!(identity(&cluster, "n00").await.frozen.is_some());
     let other = identity(&cluster, "n01").await;
     assert_eq!(other.frozen, None, "nobody else is touched");
     for agent in [&agents[0], &thief] {
-        let said = async {
-            let mut look = tokio::time::interval(super::LOOK_EVERY);
-            while !agent.log().contains("frozen") {
-                look.tick().await;
-            }
-        };
-        tokio::time::timeout(FROZEN_MAX, said).await.unwrap_or_else(|_| panic!("{}", agent.log()));
+        agent.until_logged("frozen").await;
     }
     drop(thief);
 

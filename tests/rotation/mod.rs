@@ -1,4 +1,4 @@
-//! Key rotation: fifty agents through many renewals and a new root, some killed repeatedly; a copied key; expired
+//! Key rotation: agents through many renewals and a new root, some killed repeatedly; a copied key; expired
 //! nodes; a killed aggregator.
 //!
 //! Certificates last 20 s here instead of 24 h, so each is renewed about every 7 s.
@@ -13,6 +13,7 @@ use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use std::time::Duration;
 
 /// Lifetime of a node's certificate.
@@ -23,7 +24,6 @@ const LITTLE: [(&str, &str); 1] = [(
     "QUORATE_SAMPLE__DISABLED",
     r#"["process", "filesystem", "diskstats", "netstat", "vmstat", "hwmon", "netclass", "cpufreq", "pressure"]"#,
 )];
-const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// A cluster whose nodes renew all the time.
 async fn cluster() -> Cluster {
@@ -53,15 +53,12 @@ async fn identity(cluster: &Cluster, name: &str) -> v1::NodeIdentity {
 }
 
 /// Waits until every node has used a key of at least this generation.
-async fn until_generation(cluster: &Cluster, names: &[String], least: u64, limit: Duration) {
-    let reached = async {
-        let mut look = tokio::time::interval(LOOK_EVERY);
-        for name in names {
-            while identity(cluster, name).await.generation < least {
-                look.tick().await;
-            }
-        }
-    };
-    let in_time = tokio::time::timeout(limit, reached).await;
-    in_time.unwrap_or_else(|_| panic!("generation {least} not reached within {limit:?}"));
+async fn until_generation(cluster: &Cluster, names: &[String], least: u64) {
+    for name in names {
+        let what = format!("generation {least} of {name}");
+        eventually(&what, async || {
+            require(identity(cluster, name).await, |identity| identity.generation >= least)
+        })
+        .await;
+    }
 }

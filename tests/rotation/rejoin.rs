@@ -3,7 +3,7 @@
 use super::copied_key::duplicate;
 use super::{LEAF, borrowed, cluster, enrol, identity, names, start, until_generation};
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::rng::{Rng, SystemRng};
+use quorate_common::rng::{Rng, SeededRng};
 use quorate_common::tls::{Credential, client_config, load_certificates};
 use quorate_proto::identity::IdentityPaths;
 use quorate_proto::renew::renew;
@@ -54,15 +54,16 @@ async fn keys_survive_aggregator_kill() {
     let nodes = names("n", 6);
     enrol(&cluster, &nodes).await;
     let _agents: Vec<Process> = nodes.iter().map(|name| start(&cluster, name)).collect();
+    let mut rng = SeededRng::new(1);
     for _ in 0..6 {
         cluster.until_all("up", &borrowed(&nodes), Liveness::Up, UP_MAX).await;
-        let wait = SystemRng.jitter(Duration::from_secs(1), Duration::from_secs(6));
+        let wait = rng.jitter(Duration::from_secs(1), Duration::from_secs(6));
         tokio::time::sleep(wait).await;
         cluster.aggregator.kill();
         cluster = cluster.revive_aggregator().await;
     }
     cluster.until_all("up", &borrowed(&nodes), Liveness::Up, UP_MAX).await;
-    until_generation(&cluster, &nodes, 4, 3 * LEAF).await;
+    until_generation(&cluster, &nodes, 4).await;
     for name in &nodes {
         assert_eq!(identity(&cluster, name).await.frozen, None, "{name}");
     }

@@ -1,12 +1,14 @@
 //! Many renewals and a root rotation, while some nodes are killed.
 
-use super::{LEAF, LOOK_EVERY, borrowed, cluster, enrol, identity, names, start, until_generation};
-use quorate_common::rng::{Rng, SystemRng};
+use super::{borrowed, cluster, enrol, identity, names, start, until_generation};
+use quorate_common::rng::{Rng, SeededRng};
 use quorate_common::tls::load_certificates;
 use quorate_proto::v1::{Liveness, Role};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::figure::figure;
 use quorate_tests::process::Process;
+use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,19 +25,28 @@ const GAPS: [Liveness; 6] = [
     Liveness::Unknown,
 ];
 
+/// Certificates last 10 s here, so that five renewals take little time.
 #[tokio::test]
-async fn fifty_agents_renew_across_root_rotation() {
-    let cluster = cluster().await;
-    let (steady, killed) = (names("s", 42), names("k", 8));
+async fn exclusive_agents_renew_across_root_rotation() {
+    let cluster = Cluster::start_with(programs!(), &[("QUORATE_IDENTITY__NODE_LEAF_S", "10")]).await;
+    renew_across_root_rotation(cluster, names("s", 4), names("k", 4)).await;
+}
+
+#[tokio::test]
+async fn long_fifty_agents_renew_across_root_rotation() {
+    renew_across_root_rotation(cluster().await, names("s", 42), names("k", 8)).await;
+}
+
+async fn renew_across_root_rotation(cluster: Cluster, steady: Vec<String>, killed: Vec<String>) {
     enrol(&cluster, &[&steady[..], &killed[..]].concat()).await;
     let agents: Vec<Process> = steady.iter().map(|name| start(&cluster, name)).collect();
     cluster.until_all("up", &borrowed(&steady), Liveness::Up, UP_MAX).await;
     let since = now();
 
     let rolled = async {
-        until_generation(&cluster, &steady, 3, 4 * LEAF).await;
+        until_generation(&cluster, &steady, 3).await;
         roll(&cluster).await;
-        until_generation(&cluster, &steady, GENERATIONS, 5 * LEAF).await;
+        until_generation(&cluster, &steady, GENERATIONS).await;
     };
     let mut others: Vec<Process> = killed.iter().map(|name| start(&cluster, name)).collect();
     tokio::select! {
@@ -46,7 +57,7 @@ async fn fifty_agents_renew_across_root_rotation() {
     for agent in &mut others {
         restart(&cluster, agent).await;
     }
-    until_generation(&cluster, &killed, 3, 4 * LEAF).await;
+    until_generation(&cluster, &killed, 3).await;
 
     let record = cluster.recorder.record();
     GAPS.iter().for_each(|gap| record.assert_never(*gap, &borrowed(&steady), since));
@@ -69,10 +80,10 @@ async fn fifty_agents_renew_across_root_rotation() {
 
 /// Kills one agent after the other, at any moment, and starts it again at once.
 async fn kill_again_and_again(cluster: &Cluster, agents: &mut [Process]) {
-    let mut kills = 0_u32;
+    let (mut kills, mut rng) = (0_u32, SeededRng::new(1));
     loop {
         for agent in &mut *agents {
-            let wait = SystemRng.jitter(Duration::from_millis(50), Duration::from_millis(700));
+            let wait = rng.jitter(Duration::from_millis(50), Duration::from_millis(700));
             tokio::time::sleep(wait).await;
             restart(cluster, agent).await;
             kills += 1;
@@ -89,18 +100,13 @@ async fn restart(cluster: &Cluster, agent: &mut Process) {
 
 /// Waits until every collected sample is stored. Any loss, even a declared one, fails this.
 async fn until_stored(cluster: &Cluster, names: &[String]) {
-    let lacks = async |name: &str| {
-        let delivery = cluster.node(name).await.delivery;
-        let is_whole = delivery.as_ref().is_some_and(|delivery| delivery.collected == delivery.stored);
-        (!is_whole || starts_in_journal(cluster, name) > 1).then(|| format!("{name}: {delivery:?}"))
-    };
-    let deadline = now() + 3 * LEAF;
-    let mut look = tokio::time::interval(LOOK_EVERY);
     for name in names {
-        while let Some(problem) = lacks(name).await {
-            assert!(now() < deadline, "{problem}");
-            look.tick().await;
-        }
+        eventually(name, async || {
+            let found =
+                (cluster.node(name).await.delivery.ok_or("no counts")?, starts_in_journal(cluster, name));
+            require(found, |(delivery, starts)| delivery.collected == delivery.stored && *starts <= 1)
+        })
+        .await;
     }
 }
 
@@ -135,7 +141,7 @@ async fn retire(cluster: &Cluster, steady: &[String]) {
     let ended = cluster.run_aggregator(&["ca", "retire", "--force"]).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     cluster.aggregator.signal(Signal::HUP);
-    until_generation(cluster, steady, before + 2, 3 * LEAF).await;
+    until_generation(cluster, steady, before + 2).await;
     cluster.recorder.record().assert_never(Liveness::Suspect, &borrowed(steady), since);
     assert!(later.open(&cluster.doors.grpc).await.is_ok());
     let roots = load_certificates(&cluster.node_files(&steady[0]).ca).unwrap();

@@ -1,20 +1,11 @@
 //! The move of a session to a renewed certificate.
 
-use super::{LITTLE, LOOK_EVERY};
+use super::LITTLE;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::programs;
-
-async fn until(what: &str, holds: impl AsyncFn() -> bool) {
-    let mut look = tokio::time::interval(LOOK_EVERY);
-    let waited = async {
-        while !holds().await {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, waited).await.unwrap_or_else(|_| panic!("timed out: {what}"));
-}
+use quorate_tests::wait::until;
 
 #[tokio::test]
 async fn old_session_keeps_sending_until_the_new_stream_is_open() {

@@ -5,32 +5,28 @@ use quorate_tests::cluster::{Cluster, UNBOUND, UP_MAX};
 use quorate_tests::http::{Answer, ask, get};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::scraping::free_address;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::{eventually, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 
 /// The receiver of the node `n1`.
 struct Receiver {
     address: String,
     config: PathBuf,
-    /// Reserves the port without listening.
-    _port: TcpSocket,
 }
 
 impl Receiver {
     async fn enrol(cluster: &Cluster, settings: &str) -> Receiver {
         cluster.enrol("n1", MemberRole::Observer, "").await;
-        let port = TcpSocket::new_v4().unwrap();
-        port.set_reuseaddr(true).unwrap();
-        port.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let address = port.local_addr().unwrap().to_string();
-        let receiver = Receiver { address, config: cluster.dir().join("agent.toml"), _port: port };
+        let address = free_address().to_string();
+        let receiver = Receiver { address, config: cluster.dir().join("agent.toml") };
         receiver.configure(settings);
         receiver
     }
@@ -54,7 +50,7 @@ impl Receiver {
     }
 
     async fn until_listening(&self, expect: bool) {
-        until(expect, async || TcpStream::connect(&self.address).await.is_ok()).await;
+        until_equal(expect, async || TcpStream::connect(&self.address).await.is_ok()).await;
     }
 
     async fn send(&self, line: &str, body: &Value) -> Answer {
@@ -81,16 +77,8 @@ impl Receiver {
     }
 }
 
-async fn until<T: Debug + PartialEq<E>, E: Debug>(expect: E, read: impl AsyncFn() -> T) {
-    let (mut again, mut last) = (tokio::time::interval(Duration::from_millis(100)), None);
-    let equal = async {
-        while last.as_ref().is_none_or(|last: &T| *last != expect) {
-            again.tick().await;
-            last = Some(read().await);
-        }
-    };
-    let result = tokio::time::timeout(UP_MAX, equal).await;
-    assert!(result.is_ok(), "expected {expect:?}, found {last:?}");
+async fn until_equal<T: Debug + PartialEq<E>, E: Debug>(expect: E, read: impl AsyncFn() -> T) {
+    eventually(&format!("{expect:?}"), async || require(read().await, |found| *found == expect)).await;
 }
 
 async fn viewer(cluster: &Cluster) -> String {
@@ -135,14 +123,14 @@ async fn a_required_component_pages_once_across_restarts_until_it_is_removed() {
             json!([{"component": "db", "status": "healthy"}, {"component": "cache", "status": "unhealthy"}]),
         )
         .await;
-    until([1.0; 2], async || values(&cluster, "quorate_component_health == 1").await).await;
-    until((Health::Healthy, Vec::new()), async || node_health(&cluster).await).await;
+    until_equal([1.0; 2], async || values(&cluster, "quorate_component_health == 1").await).await;
+    until_equal((Health::Healthy, Vec::new()), async || node_health(&cluster).await).await;
 
     receiver.report(json!({"component": "db", "status": "healthy", "ttl": 1})).await;
     let heard = sink.until(|heard| !notified(heard).is_empty()).await;
     assert!(heard.iter().any(|page| page.body.contains("Reason: no report for 1s.")), "{heard:?}");
     let degraded = (Health::Degraded, vec!["component db is unhealthy: no report for 1s".to_owned()]);
-    until(degraded.clone(), async || node_health(&cluster).await).await;
+    until_equal(degraded.clone(), async || node_health(&cluster).await).await;
     let shown = cluster.run_client(&["node", "n1"]).await.stdout;
     assert!(shown.contains("reason=no report for 1s") && shown.contains("cache"), "{shown}");
 
@@ -151,15 +139,15 @@ async fn a_required_component_pages_once_across_restarts_until_it_is_removed() {
     let components = cluster.node("n1").await.components;
     assert_eq!(components.iter().find(|it| it.component == "db").unwrap().status(), Health::Unknown);
     let _agent = receiver.start(&cluster);
-    until(degraded.clone(), async || node_health(&cluster).await).await;
+    until_equal(degraded.clone(), async || node_health(&cluster).await).await;
     let cluster = cluster.restart_aggregator().await;
-    until(degraded, async || node_health(&cluster).await).await;
+    until_equal(degraded, async || node_health(&cluster).await).await;
     assert_eq!(notified(&sink.heard()), ["db firing"]);
 
     assert_eq!(receiver.send("DELETE /v1/components/db", &Value::Null).await.status, 200);
     let heard = sink.until(|heard| notified(heard).len() > 1).await;
     assert_eq!(notified(&heard), ["db firing", "db resolved"]);
-    until((Health::Healthy, Vec::new()), async || node_health(&cluster).await).await;
+    until_equal((Health::Healthy, Vec::new()), async || node_health(&cluster).await).await;
 }
 
 #[tokio::test]
@@ -178,13 +166,15 @@ async fn reports_reach_queries_rest_metrics_and_live_updates() {
             {"operation": "write", "latency_ms": 250, "percentile": "p99", "sample_count": 50},
         ]))
         .await;
-    until([0.25, 25.0, 50.0], async || values(&cluster, "{operation='write',node='n1'}").await).await;
+    until_equal([0.25, 25.0, 50.0], async || values(&cluster, "{operation='write',node='n1'}").await).await;
     cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
 
     let (address, token) = (&cluster.doors.http, viewer(&cluster).await);
     let list = async || get(address, "/api/v1/nodes/n1", &token).await.json()["data"]["components"].take();
-    until("has never reported, expected within 1s", async || list().await[1]["details"]["reason"].clone())
-        .await;
+    until_equal("has never reported, expected within 1s", async || {
+        list().await[1]["details"]["reason"].clone()
+    })
+    .await;
     let listed = list().await;
     assert_eq!((&listed[0]["status"], &listed[0]["details"]["store_id"]), (&json!("degraded"), &json!("s1")));
     let metrics = get(address, "/metrics", &token).await.body;
@@ -218,17 +208,17 @@ async fn a_partial_push_neither_ends_nor_repeats_other_series() {
     let answer = receiver.export(&[("a", 1), ("b", 10), ("c", 100)]).await;
     assert_eq!(answer["partialSuccess"]["rejectedDataPoints"], "1", "{answer}");
     let all = "{job='unknown_service',node='n1'}";
-    until([1.0, 10.0], async || values(&cluster, all).await).await;
+    until_equal([1.0, 10.0], async || values(&cluster, all).await).await;
     for value in [2, 3] {
         assert_eq!(receiver.export(&[("a", value)]).await, json!({}));
-        until([value as f64, 10.0], async || values(&cluster, all).await).await;
+        until_equal([value as f64, 10.0], async || values(&cluster, all).await).await;
     }
     assert_eq!(values(&cluster, "count_over_time(a[5m])").await, [3.0]);
     assert_eq!(values(&cluster, "count_over_time(b[5m])").await, [1.0]);
 
     receiver.configure("enabled = true\nstale_after = '1s'");
     agent.signal(Signal::HUP);
-    until([0.0; 0], async || values(&cluster, all).await).await;
+    until_equal([0.0; 0], async || values(&cluster, all).await).await;
 }
 
 #[tokio::test]
@@ -236,15 +226,15 @@ async fn the_listener_follows_reloads_and_outlasts_a_taken_port_and_leaked_conne
     let cluster = Cluster::start(programs!()).await;
     let receiver = Receiver::enrol(&cluster, "").await;
     let agent = receiver.start(&cluster);
-    until([1.0], async || values(&cluster, "count(node_load1)").await).await;
+    until_equal([1.0], async || values(&cluster, "count(node_load1)").await).await;
     let other = TcpListener::bind(&receiver.address).await.expect("the agent does not listen unless enabled");
 
     receiver.configure("enabled = true");
     agent.signal(Signal::HUP);
-    until([0.0], async || values(&cluster, "quorate_agent_receiver_up").await).await;
+    until_equal([0.0], async || values(&cluster, "quorate_agent_receiver_up").await).await;
     assert!(agent.log().contains("receiver failed to listen"), "{}", agent.log());
     drop(other);
-    until([1.0], async || values(&cluster, "quorate_agent_receiver_up").await).await;
+    until_equal([1.0], async || values(&cluster, "quorate_agent_receiver_up").await).await;
 
     let mut leaked = Vec::new();
     for _ in 0..300 {
@@ -252,12 +242,12 @@ async fn the_listener_follows_reloads_and_outlasts_a_taken_port_and_leaked_conne
     }
     receiver.report(json!({"component": "db", "status": "healthy"})).await;
     assert_eq!(leaked[0].read(&mut [0]).await.unwrap(), 0, "the oldest connection was closed");
-    until(2, async || cluster.node("n1").await.components.len()).await;
+    until_equal(2, async || cluster.node("n1").await.components.len()).await;
 
     receiver.configure("enabled = false");
     agent.signal(Signal::HUP);
     receiver.until_listening(false).await;
-    until(1, async || cluster.node("n1").await.components.len()).await;
+    until_equal(1, async || cluster.node("n1").await.components.len()).await;
 
     std::fs::write(&receiver.config, "[receiver]\nlisten = ['0.0.0.0:4318']").unwrap();
     let args = [OsStr::new("check-config"), "--config".as_ref(), receiver.config.as_ref()];
@@ -300,7 +290,7 @@ async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
         ("queue_size_bytes", -7.0),
         ("cache_fill_ratio * on (job, instance) target_info{telemetry_sdk_language='python'}", 0.25),
     ] {
-        until([value; 2], async || values(&cluster, query).await).await;
+        until_equal([value; 2], async || values(&cluster, query).await).await;
     }
     assert_eq!(values(&cluster, "{__name__=~'sizes.*'}").await, [0.0; 0]);
 }

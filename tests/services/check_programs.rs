@@ -1,15 +1,15 @@
 //! Checks in the real agent and in `quorate check`.
 
 use quorate_proto::v1::MemberRole;
-use quorate_tests::cluster::Cluster;
+use quorate_tests::cluster::{Cluster, UNBOUND};
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 use tokio::net::TcpSocket;
 
 /// An address that refuses connections for as long as the socket lives.
@@ -38,8 +38,7 @@ async fn run(program: &Path, args: &[&str], variables: &[(&str, &str)]) -> Ended
 
 /// Waits until `probe_success` has exactly these series, as `node service value`.
 async fn until_series(cluster: &Cluster, expect: &[&str]) {
-    let mut found = Vec::new();
-    for _ in 0..300 {
+    eventually(&format!("{expect:?}"), async || {
         let answer =
             cluster.run_client(&["query", "promql", "probe_success{job='check'}", "-o", "json"]).await;
         let answer: Value = serde_json::from_str(&answer.stdout).unwrap();
@@ -47,14 +46,11 @@ async fn until_series(cluster: &Cluster, expect: &[&str]) {
             let label = |name: &str| one["labels"][name].as_str().unwrap().to_owned();
             format!("{} {} {}", label("node"), label("service"), one["value"].as_f64().unwrap())
         };
-        found = answer["series"].as_array().unwrap().iter().map(line).collect();
+        let mut found: Vec<String> = answer["series"].as_array().unwrap().iter().map(line).collect();
         found.sort();
-        if found == expect {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    panic!("found {found:?}, expected {expect:?}");
+        require(found, |found| found == expect)
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -69,7 +65,8 @@ async fn an_agents_checks_reach_the_aggregator_and_follow_a_reload() {
     let endpoints = format!(r#"{{"cache": "redis://{closed}"}}"#);
     let args =
         ["run", "--stop-on-stdin-eof", "--dir", dir.to_str().unwrap(), "--config", config.to_str().unwrap()];
-    let variables = [("SERVICE_ENDPOINTS", endpoints.as_str()), ("HEALTH_CHECK_INTERVAL", "1")];
+    let variables =
+        [("SERVICE_ENDPOINTS", endpoints.as_str()), ("HEALTH_CHECK_INTERVAL", "1"), UNBOUND[0], UNBOUND[1]];
     let agent = start(cluster.dir(), &programs!().agent, &args, &variables);
     until_series(&cluster, &["n1 cache 0", "n1 db 0", "n1 web 1"]).await;
     let all = cluster.run_client(&["query", "promql", "{job='check'}"]).await.stdout;
@@ -131,10 +128,8 @@ async fn quorate_check_prints_states_and_exits_by_them() {
     let _running =
         start(dir.path(), &client, &["check", &down, "--continuous", "--interval", "1", "-o", "json"], &[]);
     let printed = || std::fs::read_to_string(dir.path().join("program.out")).unwrap();
-    let twice = async {
-        while printed().matches("\"reason\":\"connection_refused\"").count() < 2 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(25), twice).await.unwrap();
+    eventually("two results", async || {
+        require(printed(), |text| text.matches("\"reason\":\"connection_refused\"").count() >= 2)
+    })
+    .await;
 }

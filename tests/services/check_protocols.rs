@@ -1,12 +1,12 @@
 //! Checks against real PostgreSQL, Redis, DNS and gRPC servers.
 
 use quorate_probe::{Check, run_once};
+use quorate_tests::outside::Server;
 use quorate_tests::process::Process;
 use rustix::process::{Signal, getuid};
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use tonic_health::ServingStatus;
 
 /// `UP`, or the reason and message.
@@ -21,16 +21,6 @@ async fn expect(url: &str, options: &str, start: &str) {
     assert!(found.starts_with(start), "{url} {options}: {found}");
 }
 
-async fn until_logged(server: &Process, text: &str) {
-    for _ in 0..1200 {
-        if server.log().contains(text) {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    panic!("no `{text}` in:\n{}", server.log());
-}
-
 fn free_port() -> u16 {
     quorate_tests::scraping::free_address().port()
 }
@@ -40,7 +30,7 @@ fn start(dir: &Path, name: &str, words: &[&str]) -> Process {
     Process::start(dir, name, Path::new(words[0]), &args)
 }
 
-/// Starts one of PostgreSQL's programs, which refuse to run as root.
+/// Starts one of PostgreSQL's programs, which refuse to run as root. `TestServer` has neither TLS nor a readable log.
 fn postgres(dir: &Path, program: &str, args: &[&str]) -> Process {
     let versions = std::fs::read_dir("/usr/lib/postgresql").expect("install postgresql");
     let newest: PathBuf = versions.map(|entry| entry.unwrap().path()).max().unwrap();
@@ -83,7 +73,7 @@ async fn postgres_logins_pass_and_leave_the_log_empty() {
     let port = free_port().to_string();
     let args = ["-D", data.to_str().unwrap(), "-h", "127.0.0.1", "-p", &port, "-k", "", "-l", "-F"];
     let mut server = postgres(dir, "postgres", &args);
-    until_logged(&server, "ready to accept connections").await;
+    server.until_logged("ready to accept connections").await;
     let roles = "CREATE USER app PASSWORD 'p@ss'; CREATE USER plain PASSWORD 'p@ss'; \
                  SET password_encryption = md5; CREATE USER old PASSWORD 'p@ss'";
     let mut psql =
@@ -105,7 +95,7 @@ async fn postgres_logins_pass_and_leave_the_log_empty() {
         "auth: password authentication failed for user \"app\" (SQLSTATE 28P01)",
     )
     .await;
-    until_logged(&server, "password authentication failed").await;
+    server.until_logged("password authentication failed").await;
     let log = server.log();
     assert!(log[quiet..].lines().next().unwrap().contains("password authentication failed"), "{log}");
 
@@ -119,22 +109,20 @@ async fn postgres_logins_pass_and_leave_the_log_empty() {
 #[tokio::test]
 async fn redis_answers_with_passwords_users_and_tls() {
     let dir = tempfile::tempdir().unwrap();
-    let (dir, trust, port, tls_port) = (dir.path(), certificate(dir.path()), free_port(), free_port());
-    let config = format!(
-        "bind 127.0.0.1\nport {port}\ntls-port {tls_port}\ndir {}\nsave \"\"\nlogfile /dev/stderr\nrequirepass hunter2\n\
-         user monitor on >other +ping\ntls-cert-file server.crt\ntls-key-file server.key\ntls-auth-clients no\n",
-        dir.display()
+    let (trust, tls_port) = (certificate(dir.path()), free_port());
+    let flags = format!(
+        "--requirepass hunter2 --user monitor on '>other' +ping --tls-port {tls_port} --tls-cert-file server.crt \
+         --tls-key-file server.key --tls-auth-clients no"
     );
-    std::fs::write(dir.join("redis.conf"), config).unwrap();
-    let server = start(dir, "redis", &["redis-server", dir.join("redis.conf").to_str().unwrap()]);
-    until_logged(&server, "Ready to accept connections").await;
+    let server = Server::redis(dir.path(), &flags).await;
+    let port = server.address.port();
     let url = |user: &str| format!("redis://{user}127.0.0.1:{port}/0");
     expect(&url(":hunter2@"), "", "UP").await;
     expect(&url("monitor:other@"), "", "UP").await;
     expect(&format!("rediss://127.0.0.1:{tls_port}"), &format!("password = 'hunter2'\n{trust}"), "UP").await;
     expect(&url(""), "", "auth: the server requires a password").await;
     expect(&url(":wrong@"), "", "auth: the server answered: WRONGPASS").await;
-    server.stop().await;
+    server.process.stop().await;
     expect(&url(":hunter2@"), "", "connection_refused").await;
 }
 
@@ -148,7 +136,7 @@ async fn dns_answers_are_compared_and_large_ones_use_tcp() {
          --txt-record=big.test,{long},{long},{long}"
     );
     let server = start(dir.path(), "dnsmasq", &line.split(' ').collect::<Vec<_>>());
-    until_logged(&server, "started").await;
+    server.until_logged("started").await;
     for (query, options, start) in [
         ("db.test", "", "UP"),
         ("www.test.", "dns.answers = '192.0.2.7'\ndns.tcp = true", "UP"),

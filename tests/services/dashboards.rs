@@ -6,7 +6,6 @@ use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::programs;
 use quorate_tests::scraping::{PrometheusApi, start_agent};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 #[tokio::test]
 async fn service_and_application_panels_have_data() {
@@ -54,5 +53,5 @@ async fn service_and_application_panels_have_data() {
     let chosen = [("$service", ".*"), ("$job", "shop"), ("$instance", ".*")];
     let wanted =
         panels(&["services", "application", "chat"], &chosen.map(|(name, value)| (name, value.to_owned())));
-    assert_data(&api.address, &api.token, wanted, Duration::from_secs(60)).await;
+    assert_data(&api.address, &api.token, wanted).await;
 }

@@ -1,16 +1,18 @@
 //! Debian's PostgreSQL and Redis exporters with real servers, scraped by an agent, the aggregator and Prometheus.
 
+use quorate_db::testing::TestServer;
 use quorate_proto::v1::MemberRole;
+use quorate_tests::built_in::with_short_for;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::dashboard::{assert_data, panels};
+use quorate_tests::outside::Server;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually, free_address, start_agent, until_listening};
+use quorate_tests::scraping::{PrometheusApi, free_address, start_agent};
 use quorate_tests::sink::{Sink, Turn, always};
-use rustix::process::Signal;
+use quorate_tests::wait::eventually;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// Metrics whose values do not change while the servers idle, by name and by prefix.
@@ -20,23 +22,6 @@ const CONSTANT_PREFIXES: [&str; 2] = ["pg_settings_", "redis_config_"];
 fn start(dir: &Path, name: &str, command: &str, variables: &[(&str, &str)]) -> Process {
     let words: Vec<&OsStr> = command.split(' ').map(OsStr::new).collect();
     Process::start_with(dir, name, Path::new(words[0]), (&words[1..], variables))
-}
-
-/// Starts a new PostgreSQL server, which refuses to run as root.
-async fn postgres(dir: &Path, port: u16) -> Process {
-    let versions = std::fs::read_dir("/usr/lib/postgresql").expect("PostgreSQL is installed");
-    let bin = versions.map(|entry| entry.unwrap().path()).max().unwrap().join("bin");
-    std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o777)).unwrap();
-    let user = match rustix::process::geteuid().is_root() {
-        true => "setpriv --reuid=postgres --regid=postgres --clear-groups ",
-        false => "",
-    };
-    let (bin, data) = (bin.display(), format!("-D {}/data", dir.display()));
-    let mut init =
-        start(dir, "initdb", &format!("{user}{bin}/initdb {data} -U postgres -A trust --no-sync"), &[]);
-    assert!(init.ended().await.success(), "{}", init.log());
-    let flags = format!("-h 127.0.0.1 -p {port} -c unix_socket_directories= -c autovacuum=off -F");
-    start(dir, "postgres", &format!("{user}{bin}/postgres {data} {flags}"), &[])
 }
 
 /// Each scraped series without the node's labels, with its value if that is constant.
@@ -79,29 +64,24 @@ scrape_configs:
 #[tokio::test]
 async fn exporters_give_the_same_series_as_in_prometheus_and_their_outages_page() {
     let scratch = tempfile::tempdir().unwrap();
-    let (dir, [pg, redis, pg_exporter, redis_exporter, web, closed]) =
-        (scratch.path(), [(); 6].map(|()| free_address()));
-    let mut pg_server = postgres(dir, pg.port()).await;
-    let command = format!("redis-server --bind 127.0.0.1 --port {} --dir {}", redis.port(), dir.display());
-    let redis_server = start(dir, "redis", &command, &[]);
-    until_listening(pg).await;
-    let source = format!("postgresql://postgres@{pg}/postgres?sslmode=disable");
+    let (dir, [pg_exporter, redis_exporter, closed]) = (scratch.path(), [(); 3].map(|()| free_address()));
+    let (mut postgres, redis_server) = (TestServer::start(), Server::redis(dir, "").await);
+    postgres.sql("ALTER USER quorate SUPERUSER");
+    let (source, redis) = (format!("{}?sslmode=disable", postgres.url()), redis_server.address);
     let command = format!("prometheus-postgres-exporter --web.listen-address={pg_exporter}");
     let _pg_exporter = start(dir, "pg-exporter", &command, &[("DATA_SOURCE_NAME", &source)]);
     let command =
         format!("prometheus-redis-exporter -web.listen-address={redis_exporter} -redis.addr=redis://{redis}");
     let _redis_exporter = start(dir, "redis-exporter", &command, &[]);
-    let file = dir.join("prometheus.yml");
-    std::fs::write(&file, jobs([pg_exporter, redis_exporter, closed])).unwrap();
-    let paths = format!("--config.file={} --storage.tsdb.path={}/tsdb", file.display(), dir.display());
-    let prometheus = start(dir, "prometheus", &format!("prometheus --web.listen-address={web} {paths}"), &[]);
+    let prometheus = Server::prometheus(dir, &jobs([pg_exporter, redis_exporter, closed]), "").await;
+    let (file, web) = (dir.join("prometheus.yml"), prometheus.address);
+    let rules = with_short_for(dir, &["PostgreSQLDown", "RedisDown", "TargetDown"]);
     let (sink, section) =
         (Sink::web(None, always(Turn::status(200))).await, format!("[scrape]\nconfig_file = {file:?}\n"));
-    let config = format!("{section}[rules]\ninterval = '1s'\n{}", sink.receiver());
+    let config = format!("{section}[rules]\ninterval = '1s'\nfiles = [{rules:?}]\n{}", sink.receiver());
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("n1", MemberRole::Observer, "").await;
     let _agent = start_agent(&cluster, &programs!().agent, "n1", &section);
-    until_listening(web).await;
     let (ours, theirs) =
         (PrometheusApi::of(&cluster).await, PrometheusApi { address: web.to_string(), token: "-".into() });
     theirs.until("pg_up + on () redis_up", &[2.0]).await;
@@ -118,13 +98,12 @@ async fn exporters_give_the_same_series_as_in_prometheus_and_their_outages_page(
     }
     for (dashboard, instance) in [("postgresql", pg_exporter), ("redis", redis_exporter)] {
         let wanted = panels(&[dashboard], &[("$instance", instance.to_string()), ("$datname", ".*".into())]);
-        assert_data(&ours.address, &ours.token, wanted, std::time::Duration::from_secs(60)).await;
+        assert_data(&ours.address, &ours.token, wanted).await;
     }
 
-    prometheus.kill();
-    pg_server.signal(Signal::INT);
-    pg_server.ended().await;
-    redis_server.kill();
+    prometheus.process.kill();
+    postgres.stop();
+    redis_server.process.kill();
     eventually("pages", async || {
         let bodies: Vec<_> = sink.heard().iter().map(|page| page.json()).collect();
         let alerts =

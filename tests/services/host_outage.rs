@@ -1,12 +1,13 @@
 //! A host with 30 checks dies and causes one notification, wherever the checks run.
 
-use crate::services::service_state::{TIMES, pages, services, until, until_pages};
+use crate::services::service_state::{TIMES, pages, services, until_pages};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Liveness, MemberRole, ServiceStatus};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::netns::{Host, Network};
 use quorate_tests::programs;
 use quorate_tests::sink::{Sink, Turn, always};
+use quorate_tests::wait::{eventually, require, until_some};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::net::{SocketAddr, TcpListener};
@@ -16,7 +17,8 @@ const CHECKS: usize = 30;
 
 async fn until_count(cluster: &Cluster, status: ServiceStatus, count: usize) {
     let found = async || services(cluster).await.iter().filter(|it| it.status() == status).count();
-    until(&format!("{count} {status:?}"), async || (found().await == count).then_some(())).await;
+    eventually(&format!("{count} {status:?}"), async || require(found().await, |found| *found == count))
+        .await;
 }
 
 /// Each notification as the name of its alerts and their number.
@@ -95,7 +97,7 @@ async fn cut_hosts(network: &Network) {
 
     network.cut(monitored).unwrap();
     let mut alerts = AlertServiceClient::new(cluster.channel.clone());
-    until("the alerts of n1 fire", async || {
+    until_some("the alerts of n1 fire", async || {
         let all = alerts.list_alerts(v1::ListAlertsRequest::default()).await.unwrap().into_inner().alerts;
         (all.iter().filter(|alert| alert.name == "ServiceDown").count() == CHECKS).then_some(())
     })

@@ -6,14 +6,13 @@ use quorate_tests::cluster::{Cluster, UNBOUND};
 use quorate_tests::netns::{Host, Network};
 use quorate_tests::process::Process;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::{WAIT_MAX, eventually, require, until};
 use quorate_tests::watch::Record;
 use quorate_tests::{Programs, programs};
 use std::ffi::OsStr;
 use std::path::Path;
-use std::time::Duration;
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
-const PATIENCE: Duration = Duration::from_secs(60);
 const ALL_VOTING: [&str; 3] = ["voting"; 3];
 
 /// Three hosts, each with etcd and an agent.
@@ -93,7 +92,7 @@ impl<'a> Fixture<'a> {
             fixture.agents.push(start_on(host, fixture.cluster.dir(), name, &command, &variables));
         }
         fixture.until_votes(QuorumStatus::Available, ALL_VOTING).await;
-        fixture.cluster.until("is healthy", PATIENCE, |record| record.health() == Health::Healthy).await;
+        fixture.cluster.until("is healthy", WAIT_MAX, |record| record.health() == Health::Healthy).await;
         fixture
     }
 
@@ -110,13 +109,12 @@ impl<'a> Fixture<'a> {
 
     async fn until_write_is_accepted(&self, members: &[usize]) {
         for at in members {
-            let accepted = async { while !self.accepts_write(*at).await {} };
-            tokio::time::timeout(PATIENCE, accepted).await.expect("etcd accepts a write");
+            until("etcd to accept a write", async || self.accepts_write(*at).await).await;
         }
     }
 
     async fn until_cluster(&self, what: &str, holds: impl Fn(&v1::ClusterHealth) -> bool) {
-        self.cluster.until(what, PATIENCE, |record: &Record| record.clusters.values().any(&holds)).await;
+        self.cluster.until(what, WAIT_MAX, |record: &Record| record.clusters.values().any(&holds)).await;
     }
 
     async fn until_votes(&self, quorum: QuorumStatus, states: [&str; 3]) {
@@ -129,24 +127,18 @@ impl<'a> Fixture<'a> {
 
     /// Polls, because a link that starts to work is not a change of the cluster's health.
     async fn until_every_link_works(&self) {
-        let mut poll = tokio::time::interval(Duration::from_millis(100));
-        let works = async {
-            loop {
-                poll.tick().await;
-                let health = self.cluster.cluster_service().get_health(v1::GetHealthRequest::default()).await;
-                let links = health.unwrap().into_inner().clusters.remove(0).links;
-                if links.iter().filter(|link| link.state == "reachable").count() == 6 {
-                    return;
-                }
-            }
-        };
-        tokio::time::timeout(PATIENCE, works).await.expect("all links work");
+        eventually("every link to work", async || {
+            let health = self.cluster.cluster_service().get_health(v1::GetHealthRequest::default()).await;
+            let links = health.unwrap().into_inner().clusters.remove(0).links;
+            require(links, |links| links.iter().filter(|link| link.state == "reachable").count() == 6)
+        })
+        .await;
     }
 
     async fn until_detail(&self, node: &str, detail: Liveness) {
         let holds =
             |record: &Record| record.nodes.get(node).is_some_and(|node| node.liveness_detail() == detail);
-        self.cluster.until(&format!("{node} is {detail:?}"), PATIENCE, holds).await;
+        self.cluster.until(&format!("{node} is {detail:?}"), WAIT_MAX, holds).await;
         assert_eq!(self.cluster.recorder.record().liveness(node), Some(Liveness::Down));
     }
 

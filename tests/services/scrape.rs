@@ -4,8 +4,9 @@ use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::programs;
-use quorate_tests::scraping::{PrometheusApi, eventually, start_agent};
+use quorate_tests::scraping::{PrometheusApi, start_agent};
 use quorate_tests::sink::{Sink, Turn, always};
+use quorate_tests::wait::{eventually, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -191,7 +192,7 @@ async fn rules_staleness_discovery_and_reload_work_on_agent_and_aggregator() {
 }
 
 #[tokio::test]
-async fn a_large_target_survives_an_outage_and_churn() {
+async fn exclusive_a_large_target_survives_an_outage_and_churn() {
     const SERIES: u64 = 40_000;
     let (scrapes, generation) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let (count, current) = (scrapes.clone(), generation.clone());
@@ -218,17 +219,11 @@ async fn a_large_target_survives_an_outage_and_churn() {
     cluster.aggregator.signal(Signal::TERM);
     cluster.aggregator.ended().await;
     let first = scrapes.load(SeqCst) + 1;
-    let until_scrape = async |n| {
-        eventually("scrapes", async || (scrapes.load(SeqCst) >= n).then_some(()).ok_or_else(String::new))
-            .await
-    };
-    until_scrape(first + 5).await;
+    eventually("six scrapes", async || require(scrapes.load(SeqCst), |count| *count >= first + 5)).await;
     let cluster = cluster.revive_aggregator().await;
     api.address.clone_from(&cluster.doors.http);
     cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
-    let is_backfilled =
-        async || agent.log().contains("backfill complete").then_some(()).ok_or_else(|| agent.log());
-    eventually("backfill", is_backfilled).await;
+    agent.until_logged("backfill complete").await;
     let start = now();
     for next in 1..=3 {
         generation.store(next, SeqCst);

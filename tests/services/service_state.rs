@@ -7,29 +7,15 @@ use quorate_proto::v1::watch_topics_response::Update;
 use quorate_proto::v1::{self, Liveness, MemberRole, ServiceStatus};
 use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::wait::{eventually, until_some};
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
 
 /// A loaded machine must not make a service slow.
 pub const TIMES: &str = "interval = '1s'\ndegraded_after = '20s'\ndown_after = '20s'\n";
-
-/// Polls until `look` finds something.
-pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let mut tick = tokio::time::interval(Duration::from_millis(200));
-    let found = async {
-        loop {
-            tick.tick().await;
-            if let Some(found) = look().await {
-                return found;
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(90), found).await.unwrap_or_else(|_| panic!("never: {what}"))
-}
 
 pub async fn services(cluster: &Cluster) -> Vec<v1::Service> {
     let mut client = CheckServiceClient::new(cluster.channel.clone());
@@ -53,9 +39,12 @@ pub async fn until_pages(sink: &Sink, status: &str, count: usize) -> Vec<Vec<Val
 }
 
 async fn until_status(cluster: &Cluster, name: &str, status: ServiceStatus, reason: &str) -> v1::Service {
-    let is_it = |it: &v1::Service| it.name == name && it.status() == status && it.reason.contains(reason);
-    until(&format!("{name} {status:?} {reason}"), async || services(cluster).await.into_iter().find(is_it))
-        .await
+    let is_it = |it: &&v1::Service| it.name == name && it.status() == status && it.reason.contains(reason);
+    eventually(&format!("{name} {status:?} {reason}"), async || {
+        let all = services(cluster).await;
+        all.iter().find(is_it).cloned().ok_or_else(|| format!("{all:?}"))
+    })
+    .await
 }
 
 /// A server that answers with the status that the test sets.
@@ -142,7 +131,7 @@ async fn assert_shown_everywhere(cluster: &Cluster) {
     let detail = cli(cluster, "services web").await;
     assert!(detail.contains("503") && detail.contains("Response time in ms"), "{detail}");
     let file = cluster.dir().join("aggregator/health-status.json");
-    until("the status file", async || {
+    until_some("the status file", async || {
         let status: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
         (status["services"]["web"]["status"] == "DOWN").then_some(())
     })

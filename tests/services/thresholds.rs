@@ -1,9 +1,9 @@
 //! Thresholds from the environment and the configuration, and host statistics of a node that has just started.
 
-use crate::services::service_state::until;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::wait::until_some;
 use quorate_tests::{http, programs};
 
 #[tokio::test]
@@ -27,6 +27,6 @@ async fn thresholds_reach_the_rules_and_a_new_node_has_history() {
     // The only point covers two minutes, which is longer than the node has existed.
     let now = get("/api/v1/query?query=time()").await["result"][0].as_f64().unwrap();
     let path = format!("/api/v1/metrics/system?metric_type=cpu_usage_percent&limit=1&from={}", now - 120.0);
-    let point = until("CPU usage has a point", async || get(&path).await.get(0).cloned()).await;
+    let point = until_some("CPU usage has a point", async || get(&path).await.get(0).cloned()).await;
     assert!((0.0..=100.0).contains(&point["value"].as_f64().unwrap()), "{point}");
 }

@@ -5,14 +5,12 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require, until};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::time::Duration;
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs a user instance, which behaves like PID 1 on the bus, in the cgroup `$1`.
 const BOOT: &str = r#"echo $$ > "$1/cgroup.procs"
@@ -130,15 +128,6 @@ fn bus_address(root: &Path) -> String {
     format!("unix:path={}/run/dbus/system_bus_socket", root.display())
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"));
-}
-
 /// The samples whose names start with one of `prefixes`, without empty labels.
 fn samples(text: &str, prefixes: &[&str]) -> BTreeMap<String, f64> {
     let lines = text.lines().filter(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)));
@@ -213,7 +202,8 @@ async fn series_follow_units_a_reload_and_a_hung_bus() {
     let expect = async |query: &str| {
         let form = ("application/x-www-form-urlencoded", &*format!("query={query}"));
         let result = async || post(&cluster.doors.http, "/api/v1/query", &token, form).await.json();
-        until(query, async || result().await["data"]["result"][0].is_object()).await;
+        eventually(query, async || require(result().await, |answer| answer["data"]["result"][0].is_object()))
+            .await;
     };
     expect("node_systemd_unit_state{node='n1',name='broken.service',state='failed'} == 1").await;
     expect("container_cpu_usage_seconds_total{id='/app.slice/web.service'} > 0").await;

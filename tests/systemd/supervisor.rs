@@ -1,14 +1,12 @@
 //! systemd's end of the notification socket, and programs that are started with it.
 
 use quorate_tests::Programs;
+use quorate_tests::wait::WAIT_MAX;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::net::UnixDatagram;
-
-/// A generous timeout, for loaded machines.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Receives one program's `sd_notify` messages.
 pub struct Supervisor {
@@ -51,7 +49,7 @@ impl Supervisor {
     /// The next datagram.
     pub async fn next(&self) -> Message {
         let mut bytes = [0; 4096];
-        let heard = tokio::time::timeout(PATIENCE, self.socket.recv(&mut bytes)).await;
+        let heard = tokio::time::timeout(WAIT_MAX, self.socket.recv(&mut bytes)).await;
         let length = heard.expect("the program tells nothing").unwrap();
         let text = std::str::from_utf8(&bytes[..length]).unwrap();
         let pair = |line: &str| line.split_once('=').map(|(name, value)| (name.into(), value.into()));
@@ -70,7 +68,7 @@ impl Supervisor {
                 others.push(message);
             }
         };
-        let found = tokio::time::timeout(PATIENCE, find).await;
+        let found = tokio::time::timeout(WAIT_MAX, find).await;
         found.unwrap_or_else(|_| panic!("no {name}, but {others:?}"))
     }
 
@@ -86,7 +84,7 @@ impl Supervisor {
                 }
             }
         };
-        let found = tokio::time::timeout(PATIENCE, find).await;
+        let found = tokio::time::timeout(WAIT_MAX, find).await;
         found.unwrap_or_else(|_| panic!("the status never was {what}, at last `{last}`"))
     }
 }

@@ -4,32 +4,23 @@
 use quorate_proto::v1::Liveness;
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::programs;
-use std::time::Duration;
+use quorate_tests::wait::until;
 
 #[tokio::test]
 async fn deleted_history_is_reported_and_health_continues() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2"]).await;
     let history = cluster.take_history();
-    let said = async {
-        let mut look = tokio::time::interval(Duration::from_millis(100));
-        while !cluster.aggregator.log().contains("failed to write samples to disk") {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(10), said).await.expect("it says that nothing can be written");
+    cluster.aggregator.until_logged("failed to write samples to disk").await;
     let begin = now();
     agents[1].freeze();
-    cluster.until_became("n2", Liveness::Down, begin, Duration::from_secs(10)).await;
+    cluster.until_became("n2", Liveness::Down, begin, UP_MAX).await;
     agents[1].thaw();
     cluster.until_all("is up", &["n2"], Liveness::Up, UP_MAX).await;
     let cluster = cluster.restart_aggregator().await;
     cluster.until_all("are up", &["n1", "n2"], Liveness::Up, UP_MAX).await;
-    let stored = async {
-        let mut look = tokio::time::interval(Duration::from_millis(100));
-        while cluster.node("n1").await.delivery.is_none_or(|delivery| delivery.stored == 0) {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, stored).await.expect("it stores again");
+    until("stored samples", async || {
+        cluster.node("n1").await.delivery.is_some_and(|delivery| delivery.stored > 0)
+    })
+    .await;
     assert!(history.is_dir());
 }

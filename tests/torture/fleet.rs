@@ -8,16 +8,15 @@ use crate::torture::journal::{self, Journaled};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UNBOUND, UP_MAX};
+use quorate_tests::cluster::{Cluster, UP_MAX};
 use quorate_tests::process::Process;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::oracle::Oracle;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm};
+use quorate_tests::wait::{eventually, require};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Timeout for in-flight data to arrive.
-const SETTLED_MAX: Duration = Duration::from_secs(60);
 /// Real agents sample each second, so a longer interval means a missing sample.
 const APART_S_MAX: f64 = 1.9;
 /// Maximum difference between an aligned timestamp and the agent's.
@@ -65,7 +64,7 @@ impl Fleet {
         let mut agents = Vec::new();
         for name in (0..real).map(|at| format!("real-{at}")) {
             cluster.enrol(&name, MemberRole::Voter, "").await;
-            agents.push(cluster.start_agent_with(&name, &UNBOUND));
+            agents.push(cluster.start_agent(&name));
         }
         let profile = Profile::new(5, Mix::Hard, series);
         let plan = Plan {
@@ -101,7 +100,7 @@ impl Fleet {
         let killed = self.killed.entry(agent.name.clone()).or_default();
         killed.at.push(wall_s());
         killed.journal.append(&mut journal::sampled(&cluster.agent_dir(&agent.name)));
-        *agent = cluster.start_agent_with(&agent.name.clone(), &UNBOUND);
+        *agent = cluster.start_agent(&agent.name.clone());
     }
 
     /// Notes that a real agent was paused until now and took no samples meanwhile.
@@ -120,17 +119,12 @@ impl Fleet {
     }
 
     /// Waits until everything sent so far is durable, and returns how long that took.
-    pub async fn until_durable(&self, limit: Duration) -> Duration {
+    pub async fn until_durable(&self) -> Duration {
         let begin = SystemClock.now().boot;
         let members = self.swarm.members();
         let sent: Vec<u64> = members.iter().map(|member| member.sent()).collect();
-        let mut look = tokio::time::interval(Duration::from_millis(50));
-        let settled = async {
-            while members.iter().zip(&sent).any(|(member, sent)| member.durable() < *sent) {
-                look.tick().await;
-            }
-        };
-        tokio::time::timeout(limit, settled).await.expect("what was sent becomes durable in time");
+        let pending = || members.iter().zip(&sent).filter(|(member, sent)| member.durable() < **sent).count();
+        eventually("no agent to wait for the disk", async || require(pending(), |agents| *agents == 0)).await;
         SystemClock.now().boot.since(begin)
     }
 
@@ -181,7 +175,7 @@ async fn real(cluster: &Cluster, name: &str, Killed { at: kills, journal }: &Kil
             && to - from <= AGAIN_S_MAX + kills_in(kills, from, to)
     };
     Wrong {
-        missing: gaps.filter(|pair| !is_killed(pair[0], pair[1])).count() as u64 + lacking(journal, &stored),
+        missing: gaps.filter(|pair| !is_killed(pair[0], pair[1])).count() as u64,
         duplicate: times.windows(2).filter(|pair| pair[1] <= pair[0]).count() as u64,
         declared: delivery.dropped_by_cause.values().sum(),
     }
@@ -193,29 +187,22 @@ fn kills_in(kills: &[f64], from: f64, to: f64) -> f64 {
 }
 
 async fn settled(cluster: &Cluster, name: &str) -> v1::Delivery {
-    let mut look = tokio::time::interval(Duration::from_millis(200));
-    let settled = async {
-        loop {
-            look.tick().await;
-            let Some(delivery) = cluster.node(name).await.delivery else { continue };
-            if delivery.collected == delivery.stored + delivery.dropped_by_cause.values().sum::<u64>() {
-                return delivery;
-            }
-        }
+    let adds_up = |delivery: &v1::Delivery| {
+        delivery.collected == delivery.stored + delivery.dropped_by_cause.values().sum::<u64>()
     };
-    tokio::time::timeout(SETTLED_MAX, settled).await.unwrap_or_else(|_| panic!("{name} does not add up"))
+    eventually(name, async || require(cluster.node(name).await.delivery.ok_or("no counts")?, adds_up)).await
 }
 
-/// A node's stored samples, once its journal has arrived or the wait has timed out.
+/// A node's stored samples, once they include all that its journal held.
 async fn arrived(cluster: &Cluster, name: &str, journal: &Journaled) -> Vec<(f64, f64)> {
-    let mut look = tokio::time::interval(Duration::from_millis(200));
-    let all = async {
-        while lacking(journal, &stored(cluster, name).await) > 0 {
-            look.tick().await;
+    eventually(&format!("the journal of {name}"), async || {
+        let stored = stored(cluster, name).await;
+        match lacking(journal, &stored) {
+            0 => Ok(stored),
+            count => Err(format!("{count} samples are missing")),
         }
-    };
-    tokio::time::timeout(SETTLED_MAX, all).await.ok();
-    stored(cluster, name).await
+    })
+    .await
 }
 
 /// How many journal samples are not stored. Each stored sample matches at most one.

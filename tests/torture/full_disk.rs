@@ -4,11 +4,9 @@
 use crate::torture::fleet::{Fleet, Wrong};
 use crate::torture::verdict::{is_long, verdict};
 use crate::torture::volume::Volume;
-use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{HttpDeclaration, Liveness, MemberRole, NodeDeclaration, Role};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
-use quorate_tests::figure::at_most;
 use quorate_tests::http::request;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, each};
@@ -21,8 +19,6 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
-const SAID_MAX: Duration = Duration::from_secs(10);
-const RECOVERED_MAX: Duration = Duration::from_secs(30);
 const SAYS: &str = "failed to write samples to disk";
 const SAYS_AGAIN: &str = "writing samples to disk again";
 
@@ -69,7 +65,7 @@ async fn alerting_survives_restarts_on_a_full_disk() {
     ended.log_out(&cluster).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let agent = cluster.start_agent("n1");
-    said(&cluster, "generation 2 in use").await;
+    cluster.aggregator.until_logged("generation 2 in use").await;
     let silenced =
         cluster.run_client(&["silence", "add", "node=db", "--for", "1h", "--comment", "new disk"]).await;
     assert_eq!(silenced.code, Some(0), "{}", silenced.stderr);
@@ -157,7 +153,7 @@ async fn full(test: &str, options: &str, shortage: Shortage) {
         ..NodeDeclaration::default()
     };
     let token = cluster.token(Subject::Node(later)).await.token;
-    fleet.until_durable(RECOVERED_MAX).await;
+    fleet.until_durable().await;
 
     let filler = volume.place().join("filler");
     std::fs::create_dir(&filler).unwrap();
@@ -168,18 +164,15 @@ async fn full(test: &str, options: &str, shortage: Shortage) {
             cluster = restart(cluster, &fleet).await;
         }
     }
-    said(&cluster, SAYS).await;
+    cluster.aggregator.until_logged(SAYS).await;
     judges(&cluster, &mut fleet).await;
     // It can be started, too.
     cluster = restart(cluster, &fleet).await;
     tokio::time::sleep(Duration::from_secs(if is_long() { 60 } else { 5 })).await;
 
     std::fs::remove_dir_all(&filler).unwrap();
-    let begin = SystemClock.now().boot;
-    fleet.until_durable(RECOVERED_MAX).await;
-    let took = SystemClock.now().boot.since(begin);
-    at_most("full_disk.recovered_ms", &[took], RECOVERED_MAX);
-    said(&cluster, SAYS_AGAIN).await;
+    let took = fleet.until_durable().await;
+    cluster.aggregator.until_logged(SAYS_AGAIN).await;
     enrols(&cluster, &token).await;
     assert_eq!(cluster.list().await.len(), 23, "nobody was forgotten");
     let wrong = fleet.judge(&cluster, &(0..100).step_by(20).collect::<Vec<_>>()).await;
@@ -194,22 +187,11 @@ async fn restart(cluster: Cluster, fleet: &Fleet) -> Cluster {
     cluster
 }
 
-/// Waits for the log to report the problem.
-async fn said(cluster: &Cluster, what: &str) {
-    let mut look = tokio::time::interval(Duration::from_millis(100));
-    let said = async {
-        while !cluster.aggregator.log().contains(what) {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(SAID_MAX, said).await.expect("it says that its disk is full");
-}
-
 /// A node that falls silent is down, and up again when it is back.
 async fn judges(cluster: &Cluster, fleet: &mut Fleet) {
     let begin = now();
     fleet.agents[1].freeze();
-    cluster.until_became("real-1", Liveness::Down, begin, Duration::from_secs(10)).await;
+    cluster.until_became("real-1", Liveness::Down, begin, UP_MAX).await;
     fleet.agents[1].thaw();
     cluster.until_all("is up", &["real-1"], Liveness::Up, UP_MAX).await;
     let gone = fleet.agents[1].name.clone();

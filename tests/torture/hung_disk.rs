@@ -3,14 +3,11 @@
 use crate::torture::fleet::{Fleet, Wrong};
 use crate::torture::verdict::{is_long, verdict};
 use crate::torture::volume::Volume;
-use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::Liveness;
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::programs;
+use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
-
-/// Timeout for a request that needs only memory.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 #[tokio::test]
 #[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
@@ -21,25 +18,23 @@ async fn hung_disk_blocks_only_the_writer() {
     };
     let cluster = Cluster::start_in(programs!(), &volume.state()).await;
     let mut fleet = Fleet::start(&cluster, (10, 50), 2).await;
-    fleet.until_durable(UP_MAX).await;
+    fleet.until_durable().await;
 
     volume.freeze();
     let begin = now();
     fleet.agents[1].freeze();
-    cluster.until_became("real-1", Liveness::Down, begin, Duration::from_secs(10)).await;
+    cluster.until_became("real-1", Liveness::Down, begin, UP_MAX).await;
     fleet.agents[1].thaw();
     cluster.until_all("is up", &["real-1"], Liveness::Up, UP_MAX).await;
     fleet.stood_still("real-1");
     for _ in 0..if is_long() { 30 } else { 5 } {
-        let asked = SystemClock.now().boot;
-        cluster.node("swarm-00").await;
-        let took = SystemClock.now().boot.since(asked);
-        assert!(took < ANSWER_MAX, "an answer from memory took {took:?}");
+        // The disk hangs until after this loop, so a request that needed it would never be answered.
+        tokio::time::timeout(WAIT_MAX, cluster.node("swarm-00")).await.expect("an answer from memory");
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     volume.thaw();
 
-    let took = fleet.until_durable(Duration::from_secs(30)).await;
+    let took = fleet.until_durable().await;
     fleet.until_up(&cluster).await;
     let wrong = fleet.judge(&cluster, &[0, 7, 49]).await;
     assert_eq!(wrong, Wrong::default());

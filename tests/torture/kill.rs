@@ -44,7 +44,7 @@ async fn kills_cause_no_loss_or_duplicates() {
         }
     }
     fleet.until_up(&cluster).await;
-    fleet.until_durable(Duration::from_secs(30)).await;
+    fleet.until_durable().await;
     let slots: Vec<usize> = (0..100).step_by(slots).collect();
     let wrong = fleet.judge(&cluster, &slots).await;
     assert_eq!(wrong, Wrong::default(), "seed {SEED}");

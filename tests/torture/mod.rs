@@ -5,7 +5,7 @@
 //! line such as `P1 ok kills=100 missing=0 duplicate=0`. P1: no silent loss. P2: no duplicates. P13: a disk fault
 //! loses only the damaged data. P14: clock jumps cause no loss or duplicates.
 //!
-//! Where each kind of bad input or fault is tested (`torture` is this binary):
+//! Where each kind of bad input or fault is tested:
 //!
 //! | Input or fault | Tests |
 //! |---|---|

@@ -8,6 +8,7 @@ use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, UP_MAX, now};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use std::time::Duration;
 
 const NODE: &str = "n1";
@@ -15,9 +16,6 @@ const NODE: &str = "n1";
 const LEAF_S: &str = "20";
 /// Longer than the agent waits for a session, so the oldest samples of the outage are lost.
 const OUTAGE: Duration = Duration::from_secs(15);
-/// Time for two renewals and for losses to be declared.
-const SETTLED_MAX: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 #[tokio::test]
 #[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
@@ -34,13 +32,7 @@ async fn a_node_with_a_full_disk_starts_and_renews_its_certificate() {
     let _agent = restart(&cluster, agent, || fill_bytes(volume.place())).await;
     let generation = async || cluster.node(NODE).await.identity.unwrap().generation;
     let before = generation().await;
-    let renewed = async {
-        let mut look = tokio::time::interval(LOOK_EVERY);
-        while generation().await < before + 2 {
-            look.tick().await;
-        }
-    };
-    tokio::time::timeout(SETTLED_MAX, renewed).await.expect("it renews its certificate, again and again");
+    eventually("two renewals", async || require(generation().await, |found| *found >= before + 2)).await;
     verdict("P13", &[("full", &1)]);
 }
 
@@ -84,7 +76,7 @@ async fn restart(cluster: &Cluster, mut agent: Process, meanwhile: impl FnOnce()
     let begin = now();
     agent.kill();
     agent.ended().await;
-    cluster.until_became(NODE, Liveness::Down, begin, Duration::from_secs(10)).await;
+    cluster.until_became(NODE, Liveness::Down, begin, UP_MAX).await;
     meanwhile();
     let agent = cluster.start_agent(NODE);
     cluster.until_all("is up", &[NODE], Liveness::Up, UP_MAX).await;
@@ -96,16 +88,10 @@ async fn outage_is_declared(cluster: Cluster) {
     cluster.aggregator.kill();
     tokio::time::sleep(OUTAGE).await;
     let cluster = cluster.revive_aggregator().await;
-    let adds_up = async {
-        let mut look = tokio::time::interval(LOOK_EVERY);
-        loop {
-            look.tick().await;
-            let Some(delivery) = cluster.node(NODE).await.delivery else { continue };
-            let dropped: u64 = delivery.dropped_by_cause.values().sum();
-            if dropped > 0 && delivery.collected == delivery.stored + dropped {
-                return;
-            }
-        }
-    };
-    tokio::time::timeout(SETTLED_MAX, adds_up).await.expect("what was lost is declared");
+    eventually("the loss to be declared", async || {
+        let delivery = cluster.node(NODE).await.delivery.ok_or("no counts")?;
+        let dropped: u64 = delivery.dropped_by_cause.values().sum();
+        require(delivery, |delivery| dropped > 0 && delivery.collected == delivery.stored + dropped)
+    })
+    .await;
 }

@@ -22,7 +22,7 @@ async fn paused_processes_cause_no_loss_or_duplicates() {
     let name = fleet.agents[1].name.clone();
     fleet.stood_still(&name);
     fleet.until_up(&cluster).await;
-    fleet.until_durable(Duration::from_secs(30)).await;
+    fleet.until_durable().await;
     let wrong = fleet.judge(&cluster, &[0, 7, 49]).await;
     assert_eq!(wrong, Wrong::default());
     verdict(

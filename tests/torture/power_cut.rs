@@ -39,7 +39,7 @@ async fn acknowledged_data_survives_power_cut() {
         assert_eq!(fleet.forgotten(), 0, "cut {cut}, seed {SEED}: acknowledged, and not there");
     }
     assert!(acknowledged > 0, "nothing was acknowledged");
-    fleet.until_durable(Duration::from_secs(30)).await;
+    fleet.until_durable().await;
     let wrong = fleet.judge(&cluster, &(0..50).step_by(10).collect::<Vec<_>>()).await;
     assert_eq!(wrong, Wrong::default(), "seed {SEED}");
     let Wrong { missing, duplicate, .. } = &wrong;

@@ -6,6 +6,7 @@
 //! kernel replays its journal as after a crash. A process that has the old file system open gets EIO on every call
 //! and must not acknowledge anything more.
 
+use rustix::thread::UnshareFlags;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -31,7 +32,7 @@ impl Volume {
     /// # Errors
     /// It cannot be created on this machine.
     pub fn ext4() -> Result<Volume, String> {
-        let mut volume = Volume::new();
+        let mut volume = Volume::new()?;
         let image = volume.dir.path().join("image-0");
         std::fs::File::create(&image)
             .and_then(|file| file.set_len(BYTES))
@@ -47,16 +48,22 @@ impl Volume {
     /// # Errors
     /// It cannot be created on this machine.
     pub fn tmpfs(options: &str) -> Result<Volume, String> {
-        let volume = Volume::new();
+        let volume = Volume::new()?;
         volume.mount(&["-t", "tmpfs", "-o", options], Path::new("tmpfs"))?;
         Ok(volume)
     }
 
-    fn new() -> Volume {
+    /// Moves this thread, and what it starts from now on, to its own mount namespace. Otherwise the agents of other
+    /// tests would report a full or read-only disk.
+    fn new() -> Result<Volume, String> {
+        #[allow(deprecated, reason = "it is unsound only with `FILES`, and its successor needs `unsafe`")]
+        rustix::thread::unshare(UnshareFlags::NEWNS)
+            .map_err(|error| format!("no mount namespace: {error}"))?;
+        run("mount", &["--make-rprivate", "/"].map(Path::new))?;
         let dir = tempfile::Builder::new().prefix("quorate-volume-").tempdir().unwrap();
         let place = dir.path().join("place");
         std::fs::create_dir(&place).unwrap();
-        Volume { place, image: None, images: 0, dir }
+        Ok(Volume { place, image: None, images: 0, dir })
     }
 
     fn mount(&self, options: &[&str], source: &Path) -> Result<(), String> {

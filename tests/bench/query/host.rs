@@ -5,9 +5,10 @@ use crate::store::MAKES;
 use crate::store::rival::{Bound, Make, spawn};
 use anyhow::{Context, ensure};
 use quorate_tests::measure::server::{Place, Server};
+use quorate_tests::scraping::free_address;
 use quorate_tests::usage;
 use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -62,7 +63,7 @@ impl Host {
     pub async fn peer(make: Make, about: &'static str, kept: Option<&Path>) -> anyhow::Result<Option<Host>> {
         let place = Place::below(kept, &format!("{make:?}"))?;
         std::fs::write(place.path().join("prometheus.yml"), "")?;
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let address = free_address();
         let child = match spawn(make, place.path(), address) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             child => child?,

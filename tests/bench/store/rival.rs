@@ -7,11 +7,12 @@ use super::words::Word;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::session::AgentMessage;
+use quorate_tests::scraping::free_address;
 use quorate_tests::usage;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::io::{BufReader, ErrorKind, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -59,7 +60,7 @@ impl Rival {
     pub async fn start(make: Make) -> anyhow::Result<Option<Rival>> {
         let dir = tempfile::tempdir()?;
         std::fs::write(dir.path().join("prometheus.yml"), "")?;
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let address = free_address();
         let child = match spawn(make, dir.path(), address) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             child => child?,

@@ -7,7 +7,7 @@ use quorate_tests::http::{self, Answer};
 use quorate_tests::pair::{Peer, until_leading};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::scraping::eventually;
+use quorate_tests::wait::eventually;
 use serde_json::Value;
 use tonic::transport::Channel;
 

@@ -21,8 +21,6 @@ use std::time::Duration;
 
 /// The node's name.
 pub const NODE: &str = "bench";
-/// A burner must appear in the process table within this time after its burst.
-const FOUND_MAX: Duration = Duration::from_secs(2);
 /// Maximum relative error of a burner's reported CPU time.
 const ERROR_MAX: f64 = 0.2;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -45,6 +43,8 @@ pub struct Plan {
     pub window: Duration,
     /// Number of one-second CPU bursts.
     pub burners: u32,
+    /// A burner counts as found if it appears in the process table within this time after its burst.
+    pub found_max: Duration,
     /// Whether node_exporter, if it is installed, runs beside the agent.
     pub with_peer: bool,
 }
@@ -167,12 +167,12 @@ async fn burners(server: &Server, plan: &Plan) -> anyhow::Result<(u32, Duration)
         let after = loop {
             let is_right = is_right(server, &burnt).await?;
             let after = SystemClock.now().boot.since(begin);
-            if is_right || after > FOUND_MAX {
+            if is_right || after > plan.found_max {
                 break after;
             }
             tokio::time::sleep(LOOK_EVERY).await;
         };
-        if after <= FOUND_MAX {
+        if after <= plan.found_max {
             found += 1;
             longest = longest.max(after);
         }

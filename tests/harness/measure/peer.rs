@@ -1,15 +1,16 @@
 //! Debian's node_exporter, scraped each second over one connection with gzip, as Prometheus does it.
 
+use crate::scraping::free_address;
+use crate::wait::until_some;
 use anyhow::{Context, ensure};
 use std::io::ErrorKind;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 const PROGRAM: &str = "prometheus-node-exporter";
-const READY_MAX: Duration = Duration::from_secs(10);
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// A running exporter, killed on drop.
@@ -24,7 +25,7 @@ pub struct Exporter {
 impl Exporter {
     /// Starts it with its defaults on a free port of loopback; `None` if it is not installed.
     pub async fn start() -> anyhow::Result<Option<Exporter>> {
-        let address = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
+        let address = free_address();
         let mut command = Command::new(PROGRAM);
         command.arg(format!("--web.listen-address={address}")).kill_on_drop(true);
         let child = match command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn() {
@@ -32,17 +33,7 @@ impl Exporter {
             child => child?,
         };
         let pid = child.id().context("node_exporter has ended")?;
-        let connected = async {
-            let mut look = tokio::time::interval(Duration::from_millis(20));
-            loop {
-                look.tick().await;
-                if let Ok(stream) = TcpStream::connect(address).await {
-                    return stream;
-                }
-            }
-        };
-        let stream =
-            tokio::time::timeout(READY_MAX, connected).await.context("node_exporter is not ready")?;
+        let stream = until_some("node_exporter", async || TcpStream::connect(address).await.ok()).await;
         stream.set_nodelay(true)?;
         let request = format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nAccept-Encoding: gzip\r\n\r\n");
         Ok(Some(Exporter { pid, stream, request, _child: child }))

@@ -41,10 +41,12 @@ const PERIOD: i64 = 6 * HOUR;
 /// Longer than the store's delay before a rollup.
 const PAUSE: i64 = 400 * 1_000_000_000;
 
-/// How many days have one sample per hour, and how many following days one per minute.
+/// The length and density of the simulated data.
 #[derive(Clone, Copy, Debug)]
 pub struct Days {
+    /// Days with one sample per hour.
     pub hourly: i64,
+    /// The following days, with one sample per minute.
     pub minutely: i64,
 }
 

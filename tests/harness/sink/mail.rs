@@ -15,7 +15,7 @@ struct Talk<'a> {
     commands: Vec<(String, String)>,
 }
 
-pub async fn serve(stream: TcpStream, acceptor: Option<TlsAcceptor>, record: Record) {
+pub(crate) async fn serve(stream: TcpStream, acceptor: Option<TlsAcceptor>, record: Record) {
     let turn = record.turn();
     let mut talk = Talk {
         record: &record,
@@ -35,7 +35,7 @@ pub async fn serve(stream: TcpStream, acceptor: Option<TlsAcceptor>, record: Rec
     }
 }
 
-pub async fn serve_tls(stream: TcpStream, acceptor: TlsAcceptor, record: Record) {
+pub(crate) async fn serve_tls(stream: TcpStream, acceptor: TlsAcceptor, record: Record) {
     let Ok(secured) = acceptor.accept(stream).await else { return };
     let turn = record.turn();
     let mut talk = Talk { record: &record, turn, is_secured: true, offers_tls: false, commands: Vec::new() };

@@ -9,6 +9,7 @@
 mod mail;
 mod web;
 
+use crate::wait::WAIT_MAX;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::Now;
 use quorate_common::tls::{Credential, provider};
@@ -21,9 +22,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
-
-/// Timeout when waiting for a request.
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The scripted response to one request or mail.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -202,7 +200,7 @@ impl Sink {
     /// Waits until the received requests satisfy `holds`, and returns them.
     pub async fn until(&self, holds: impl Fn(&[Heard]) -> bool) -> Vec<Heard> {
         let mut heard = self.record.heard.subscribe();
-        let found = tokio::time::timeout(DEADLINE, heard.wait_for(|heard| holds(heard))).await;
+        let found = tokio::time::timeout(WAIT_MAX, heard.wait_for(|heard| holds(heard))).await;
         found.unwrap_or_else(|_| panic!("timed out; received: {:#?}", self.heard())).unwrap().clone()
     }
 }

@@ -5,7 +5,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWrite
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-pub async fn serve(stream: TcpStream, acceptor: Option<TlsAcceptor>, record: Record) {
+pub(crate) async fn serve(stream: TcpStream, acceptor: Option<TlsAcceptor>, record: Record) {
     // A reset applies to the TCP stream, so unwrap it from TLS.
     let _ended = match acceptor {
         None => answer(stream, &record).await,

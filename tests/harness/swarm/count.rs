@@ -9,7 +9,7 @@ const CLASSES: usize = 24;
 
 /// Monotonic counters shared by all virtual agents.
 #[derive(Debug, Default)]
-pub struct Counters {
+pub(crate) struct Counters {
     attempts: AtomicU64,
     unreachable: AtomicU64,
     sessions: AtomicU64,
@@ -52,7 +52,7 @@ pub struct Counts {
 
 impl Counters {
     /// Takes a snapshot.
-    pub fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self) -> Counts {
         let read = |counter: &AtomicU64| counter.load(Relaxed);
         Counts {
             attempts: read(&self.attempts),

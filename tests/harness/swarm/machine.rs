@@ -25,7 +25,7 @@ const DURABLE_DEADLINE: Duration = Duration::from_secs(15);
 
 /// The kind of message received from the aggregator.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Heard {
+pub(crate) enum Heard {
     /// The session is live.
     Welcome,
     /// Something was acknowledged.
@@ -38,7 +38,7 @@ pub enum Heard {
 
 /// Why a session cannot go on.
 #[derive(Debug, thiserror::Error)]
-pub enum MachineError {
+pub(crate) enum MachineError {
     /// The aggregator sent an unexpected message.
     #[error("the aggregator sent {0} out of turn")]
     OutOfTurn(&'static str),
@@ -64,7 +64,7 @@ enum Phase {
 
 /// One virtual agent.
 #[derive(Debug)]
-pub struct Machine {
+pub(crate) struct Machine {
     script: Script,
     phase: Phase,
     /// When tick 1 is collected.
@@ -90,7 +90,7 @@ pub struct Machine {
 
 impl Machine {
     /// Creates a node whose tick 1 is at `first`. `order` is its epoch order.
-    pub fn new(profile: &Profile, (node, order): (u64, u64), first: Now) -> Machine {
+    pub(crate) fn new(profile: &Profile, (node, order): (u64, u64), first: Now) -> Machine {
         Machine {
             script: Script::new(profile, node, order),
             phase: Phase::Closed,
@@ -111,7 +111,7 @@ impl Machine {
     }
 
     /// Begins a session and returns the first message to send.
-    pub fn begin(&mut self, now: Now) -> AgentMessage {
+    pub(crate) fn begin(&mut self, now: Now) -> AgentMessage {
         self.collect(now.boot);
         self.phase = Phase::Greeting;
         (self.echo, self.received) = (0, 0);
@@ -122,7 +122,7 @@ impl Machine {
     }
 
     /// The session is over.
-    pub fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         self.phase = Phase::Closed;
     }
 
@@ -130,7 +130,7 @@ impl Machine {
     ///
     /// # Errors
     /// [`MachineError::OutOfTurn`].
-    pub fn receive(&mut self, message: &AggregatorMessage, now: BootTime) -> Result<Heard, MachineError> {
+    pub(crate) fn receive(&mut self, message: &AggregatorMessage, now: BootTime) -> Result<Heard, MachineError> {
         match (self.phase, message) {
             (Phase::Greeting, AggregatorMessage::Welcome(Welcome { durable, above, .. })) => {
                 // Durable ticks must stay durable.
@@ -164,7 +164,7 @@ impl Machine {
     ///
     /// # Errors
     /// [`MachineError::Script`].
-    pub fn due(&mut self, now: BootTime) -> Result<Option<AgentMessage>, MachineError> {
+    pub(crate) fn due(&mut self, now: BootTime) -> Result<Option<AgentMessage>, MachineError> {
         self.collect(now);
         match self.phase {
             Phase::Closed | Phase::Greeting => Ok(None),
@@ -192,7 +192,7 @@ impl Machine {
     ///
     /// # Errors
     /// [`MachineError::Silent`] and [`MachineError::Stuck`].
-    pub fn check(&self, now: BootTime) -> Result<(), MachineError> {
+    pub(crate) fn check(&self, now: BootTime) -> Result<(), MachineError> {
         match self.waiting_since {
             Some(since) if now.since(since) >= ACK_DEADLINE => Err(MachineError::Silent),
             _ if self.phase == Phase::Live
@@ -206,42 +206,42 @@ impl Machine {
     }
 
     /// Whether an acknowledgement should have arrived.
-    pub fn is_overdue(&self, now: BootTime) -> bool {
+    pub(crate) fn is_overdue(&self, now: BootTime) -> bool {
         self.waiting_since.is_some_and(|since| now.since(since) >= ACK_EVERY)
     }
 
     /// When the next tick is due.
-    pub fn next(&self, now: BootTime) -> BootTime {
+    pub(crate) fn next(&self, now: BootTime) -> BootTime {
         self.at(self.collected(now) + 1).boot
     }
 
     /// The newest tick that was ever sent.
-    pub fn newest_sent(&self) -> u64 {
+    pub(crate) fn newest_sent(&self) -> u64 {
         self.newest_sent
     }
 
     /// The newest tick that the aggregator has in this session.
-    pub fn received(&self) -> u64 {
+    pub(crate) fn received(&self) -> u64 {
         self.received
     }
 
     /// Ticks evicted before they were durable.
-    pub fn overflowed(&self) -> u64 {
+    pub(crate) fn overflowed(&self) -> u64 {
         self.overflowed
     }
 
     /// All ticks up to this one were acknowledged as durable.
-    pub fn durable(&self) -> u64 {
+    pub(crate) fn durable(&self) -> u64 {
         self.durable
     }
 
     /// Ticks acknowledged as durable but missing at the start of a later session.
-    pub fn forgotten(&self) -> u64 {
+    pub(crate) fn forgotten(&self) -> u64 {
         self.forgotten
     }
 
     /// Samples per frame.
-    pub fn series(&self) -> u64 {
+    pub(crate) fn series(&self) -> u64 {
         self.script.series()
     }
 
