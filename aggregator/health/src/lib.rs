@@ -27,6 +27,7 @@ mod restored_state;
 mod snapshot_diff;
 mod stall;
 mod stream;
+mod sweep_timer;
 mod takeover;
 pub mod task;
 

@@ -38,7 +38,7 @@ const INTERVAL_DEFAULT: Duration = Duration::from_secs(1);
 pub(super) struct LivenessInputs {
     /// When the last frame was accepted.
     pub(super) heard: Option<BootTime>,
-    /// The announced frame interval, I.
+    /// The expected frame interval, I.
     pub(super) interval: Duration,
     /// The newest end that left no stream open.
     pub(super) end: Option<End>,
@@ -75,7 +75,7 @@ pub(super) struct Finding {
     pub(super) loss: Option<Loss>,
 }
 
-/// The announced interval, with the default and the cap applied.
+/// The expected interval, with the default and the cap applied.
 pub(super) fn interval(next_due_ms: u32) -> Duration {
     match next_due_ms {
         0 => INTERVAL_DEFAULT,

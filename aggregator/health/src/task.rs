@@ -4,6 +4,7 @@
 
 use crate::component::RequiredComponents;
 use crate::probes::Driver;
+use crate::sweep_timer::SweepTimer;
 use crate::{Config, HealthEvaluator, NodeFacts, PreviousState};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::{Snapshot, Transition};
@@ -20,10 +21,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::MissedTickBehavior;
 
-/// The sweep interval.
-const SWEEP_EVERY: Duration = Duration::from_millis(250);
 /// Capacity of the observation channel.
 pub const OBSERVATIONS_MAX: usize = 4096;
 
@@ -89,8 +87,7 @@ pub async fn take_over(
     // The nodes whose address may have changed since the last sweep.
     let mut moved = Vec::new();
     inputs.roster.mark_changed();
-    let mut sweep = tokio::time::interval(SWEEP_EVERY);
-    sweep.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut sweep = SweepTimer::new();
     loop {
         tokio::select! {
             biased;
@@ -114,14 +111,16 @@ pub async fn take_over(
                 found.extend(unused_checks(roster.members(), &judge.config));
                 doubts = voice(found, &doubts);
             }
-            _ = sweep.tick() => {
+            () = sweep.tick() => {
                 driver.collect(&mut judge.probes, moved.drain(..));
                 components.refresh();
                 let snapshot = judge.sweep(&|node| facts(&inputs.live, &components, node), inputs.clock.now());
                 driver.apply(&mut judge.probes);
                 report(&snapshot);
                 report_votes(&publish.borrow(), &snapshot);
+                let revision = snapshot.revision;
                 publish.send_replace(Arc::new(snapshot));
+                sweep.published(revision);
                 inputs.pulse.beat();
             }
         }
