@@ -228,8 +228,9 @@ impl Session {
         if is_streaming {
             self.node.row.note_activity(now);
         }
+        let previous_ms = Some(self.node.row.facts().next_due_ms).filter(|ms| is_same_run && *ms > 0);
         self.live = Some(LiveSession {
-            cadence: Cadence::new(interval_ms),
+            cadence: Cadence::new(interval_ms, previous_ms),
             is_streaming,
             epoch: hello.epoch,
             intake: Intake::begin(place, self.limits),
