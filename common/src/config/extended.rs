@@ -91,7 +91,7 @@ impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
     }
 
     pub(super) fn from_table(table: &Table) -> Result<Self, Rejection> {
-        Self::from_document(DeTable::parse(&to_text(table)?)?)
+        Self::from_document(parse_inline(&inline(Value::Table(table.clone())))?)
     }
 }
 
@@ -156,28 +156,47 @@ fn deserialize<T: DeserializeOwned>(document: Spanned<DeTable<'_>>) -> Result<T,
     Ok(T::deserialize(toml::Deserializer::from(document))?)
 }
 
-fn to_text(table: &Table) -> Result<String, Rejection> {
-    toml::to_string(table).map_err(|error| Rejection { span: None, message: error.to_string() })
+/// A table as one inline value. Section headers would repeat each parent's key, so their size is not bounded.
+fn inline(mut table: Value) -> String {
+    quote_dates(&mut table);
+    table.to_string()
+}
+
+/// No key takes a date, but a label or a name in a variable may look like one.
+fn quote_dates(value: &mut Value) {
+    match value {
+        Value::Datetime(date) => *value = Value::String(date.to_string()),
+        Value::Array(items) => items.iter_mut().for_each(quote_dates),
+        Value::Table(table) => table.iter_mut().for_each(|(_, value)| quote_dates(value)),
+        _ => {}
+    }
+}
+
+fn parse_inline(text: &str) -> Result<Spanned<DeTable<'_>>, Rejection> {
+    match DeValue::parse(text)?.into_inner() {
+        DeValue::Table(table) => Ok(Spanned::new(0..text.len(), table)),
+        _ => Err(Rejection { span: None, message: "expected a table".to_owned() }),
+    }
 }
 
 /// The keys that `T` accepts in the table at `path`; `None` if it is not a struct, as for named sections.
 ///
 /// serde has no reflection, but a struct lists its fields when it rejects a key.
 fn keys<T: DeserializeOwned>(path: &[Step]) -> Option<Vec<String>> {
-    let text = probe(path)?;
-    let rejection = deserialize::<T>(DeTable::parse(&text).ok()?).err()?;
+    let text = probe(path);
+    let rejection = deserialize::<T>(parse_inline(&text).ok()?).err()?;
     let known = rejection.message.strip_prefix("unknown field ``, ")?;
     Some(listed_keys(known).into_iter().map(String::from).collect())
 }
 
 /// A document whose only content is the empty key, at `path`.
-fn probe(path: &[Step]) -> Option<String> {
+fn probe(path: &[Step]) -> String {
     let entry = |key: &str, value: Value| Value::Table(Table::from_iter([(key.to_owned(), value)]));
     let document = path.iter().rev().fold(entry("", Value::Integer(0)), |value, step| match step {
         Step::Key(key) => entry(key, value),
         Step::Item => Value::Array(vec![value]),
     });
-    to_text(document.as_table()?).ok()
+    inline(document)
 }
 
 fn unknown_key<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> String {
