@@ -1,7 +1,8 @@
 //! The oracle: recomputes what virtual agents sent and compares it with the aggregator's public API.
 //!
-//! Ticks are matched by time, as a whole number of intervals after the member's first tick. An aligned timestamp that
-//! is off by half an interval or more is reported.
+//! The last sample is matched to a tick by its time, and the others by counting back from it. A delayed Hello makes the
+//! first timestamps late, until the aggregator has corrected the node's clock offset. So a timestamp may be late by no
+//! more than the one before it, and is never early, each within half an interval.
 
 use super::Member;
 use super::script::Profile;
@@ -80,16 +81,18 @@ impl Oracle {
         kept: &[(WallTime, f64)],
     ) -> anyhow::Result<RangeInclusive<u64>> {
         let source = self.profile.source(member.node);
-        let mut ticks: Option<(u64, u64)> = None;
-        for (at, value) in kept {
-            let tick = self.tick(member, *at)?;
-            let (first, last) = ticks.unwrap_or((tick, tick - 1));
+        let last = self.tick(member, kept.last().context("nothing is stored")?.0)?;
+        let before = last.checked_sub(kept.len() as u64);
+        let first = 1 + before.with_context(|| format!("{} samples up to tick {last}", kept.len()))?;
+        let mut late_before = u64::MAX;
+        for (tick, (at, value)) in (first..).zip(kept) {
+            let late = self.tick(member, *at)?.checked_sub(tick);
+            let late = late.filter(|late| *late <= late_before);
+            late_before =
+                late.with_context(|| format!("tick {tick} is at {at}: a sample is missing or repeated"))?;
             let sent = source.value(slot, tick);
-            ensure!(tick == last + 1, "tick {tick} ({value} at {at}, sent {sent}) follows tick {last}");
             ensure!(*value == sent, "tick {tick} is {value}, sent {sent}");
-            ticks = Some((first, tick));
         }
-        let (first, last) = ticks.context("nothing is stored")?;
         Ok(first..=last)
     }
 
