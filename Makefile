@@ -19,7 +19,7 @@ WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
-.PHONY: help web screenshots build package install uninstall demo demo-ha test test-long unit semver test-upgrade test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help web screenshots build package install uninstall demo demo-ha test test-long unit integration semver test-upgrade test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
@@ -57,7 +57,7 @@ demo-ha: ## Runs PostgreSQL, VictoriaMetrics, two aggregators and three agents o
 	deploy/demo-ha $(TARGET)/debug
 
 screenshots: web ## Captures both dashboards from the demo into target/screenshots; NODES=1000 adds virtual nodes
-	cargo build $(if $(NODES),--release) --locked -p quorate-tests --bin agent --bin aggregator --bin client --bin swarm
+	$(if $(NODES),$(CARGO_RELEASE) build $(RELEASE),cargo build --locked) -p quorate-tests --bin agent --bin aggregator --bin client --bin swarm
 	cd $(WEB) && QUORATE_BIN="$(abspath $(TARGET))/$(if $(NODES),release,debug)" npx playwright test --project screenshots
 
 test: ## Installs the test dependencies, and runs the lints and tests
@@ -68,10 +68,18 @@ test-long: ## Runs the simulations with all their seeds, and the tests that take
 
 unit: ## Runs the unit tests of one crate, such as CRATE=logql; nextest's flags or a filter in TESTS
 	@test -n "$(CRATE)" || { echo "name a crate, as in: make unit CRATE=logql" >&2; exit 2; }
-	$(NEXTEST) -p $(if $(filter quorate%,$(CRATE)),$(CRATE),quorate-$(CRATE)) --lib $(TESTS)
+	$(NEXTEST) -p $(patsubst quorate-client,quorate,$(if $(filter quorate%,$(CRATE)),$(CRATE),quorate-$(CRATE))) --lib $(TESTS)
+
+integration: ## Runs the integration tests whose names contain TESTS, such as logs::rotation
+	@test -n "$(TESTS)" || { echo "name some tests, as in: make integration TESTS=logs::rotation" >&2; exit 2; }
+	QUORATE_TEST_PYTHON="$(abspath $(TARGET))/python/bin/python" $(NEXTEST) -p quorate-tests $(TESTS)
 
 semver: ## Fails if a public Rust item of a release has changed incompatibly
 	@.ci/semver
+
+test-upgrade: $(BUILD) ## Upgrades the programs in OLD to these while they run; needs `make test` first; pytest flags in TESTS
+	@test -n "$(OLD)" || { echo "set OLD to a directory of programs; tests/upgrade/build-previous builds one" >&2; exit 2; }
+	$(TARGET)/python/bin/python -m pytest tests/upgrade --old="$(OLD)" --new="$(BIN_DIR)" $(TESTS)
 
 test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
 	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)

@@ -96,7 +96,7 @@ mod other {
     }
 
     /// One collector for all sysinfo values that have a node_exporter name.
-    pub fn portable(config: &Config) -> Vec<Box<dyn Sampler>> {
+    pub(crate) fn portable(config: &Config) -> Vec<Box<dyn Sampler>> {
         let begin = |system| Portable { system, interval_ms: config.interval_ms, slots: None };
         System::new().ok().into_iter().map(|system| Box::new(begin(system)) as Box<dyn Sampler>).collect()
     }

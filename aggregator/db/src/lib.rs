@@ -19,6 +19,7 @@ mod query;
 mod schema;
 mod session;
 mod table;
+#[doc(hidden)]
 pub mod testing;
 pub mod transfer;
 mod value;
