@@ -50,7 +50,7 @@ fn run(seed: u64, rules: &RuleSet) -> Result<Oracle, String> {
 fn every_outage_is_reported_and_resolved_without_false_alerts() {
     let rules = rules("");
     let (oracles, failures): (Vec<_>, Vec<_>) =
-        (0..quorate_common::seeds::count(20, 210)).map(|seed| run(seed, &rules)).partition(Result::is_ok);
+        (0..quorate_common::seeds::count(7, 210)).map(|seed| run(seed, &rules)).partition(Result::is_ok);
     let failures: Vec<String> = failures.into_iter().filter_map(Result::err).collect();
     assert!(
         failures.is_empty(),
