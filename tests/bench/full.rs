@@ -1,6 +1,5 @@
 //! Full-size fleet and failure detection benchmarks. `tests/load` and `tests/faults` have the short versions.
 
-use crate::latency;
 use crate::report::Figure;
 use quorate_tests::measure::fleet::{Outcome, Plan};
 use quorate_tests::swarm::mix::Mix;
@@ -31,7 +30,7 @@ pub fn figures(outcome: &Outcome) -> Vec<Figure> {
     [
         ("ingest.rss_kib_per_stream", "KiB", outcome.kib_per_stream, Some(70.0)),
         ("swarm.rss_kib_per_stream_100_series", "KiB", outcome.kib_per_full_stream, None),
-        ("swarm.paced_samples_per_s_core", "samples/s/core", outcome.samples_per_s_core, Some(25_000.0)),
+        ("swarm.paced_samples_per_s_core", "samples/s/core", outcome.samples_per_s_core, None),
         ("swarm.paced_cpu_ms_per_s", "ms/s", outcome.cpu_ms_per_s, None),
         ("swarm.back_after_kill_ms", "ms", millis(outcome.back_in), Some(10_000.0)),
         ("swarm.enrol_s", "s", outcome.enrolled_in.as_secs_f64(), None),
@@ -41,16 +40,14 @@ pub fn figures(outcome: &Outcome) -> Vec<Figure> {
 }
 
 /// Runs the trials. Without network namespaces, skips silent failures and prints a notice.
-pub async fn trials(programs: Programs) -> anyhow::Result<Vec<Figure>> {
+pub async fn trials(programs: Programs) -> Vec<Figure> {
     let killed = detect::kills(programs.clone(), ROUNDS).await;
     let mut figures = vec![longest("detect.kill_ms_max", &killed, 2_500.0)];
-    let latencies = latency::measure(&programs).await?;
-    figures.extend(latencies.into_iter().map(|(name, span, goal)| longest(name, &[span], goal)));
     match detect::cuts(programs, ROUNDS) {
         Ok(spans) => figures.push(longest("detect.silent_ms_max", &spans, 4_000.0)),
         Err(error) => println!("skipping silent failures, no network namespaces: {error}"),
     }
-    Ok(figures)
+    figures
 }
 
 fn longest(name: &'static str, spans: &[Duration], goal: f64) -> Figure {

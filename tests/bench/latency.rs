@@ -1,31 +1,30 @@
 //! Measures how soon a small cluster reacts to a pause, a restart, a signal and changes of membership.
 
+use crate::report::Figure;
 use anyhow::ensure;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::Programs;
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::shutdown::{crowded, signal_twice};
-use quorate_tests::wait::until;
+use quorate_tests::wait::{WAIT_MAX, until};
 use rustix::process::Signal;
 use std::time::Duration;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// Longer than the agents wait for a silent aggregator, so that they have to reconnect.
 const PAUSE: Duration = Duration::from_secs(60);
-
-/// A figure's name, the measured time, and the goal in milliseconds.
-pub type Latency = (&'static str, Duration, f64);
+const COMMAND: &str = "make bench BENCH='--part latency'";
 
 /// Measures each latency once.
-pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Latency>> {
+pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
     let (cluster, agents) = Cluster::with_voters(programs.clone(), &NODES).await;
     let begin = now();
     agents[0].freeze();
-    cluster.until_became("n1", Liveness::Down, begin, UP_MAX).await;
+    cluster.until_became("n1", Liveness::Down, begin, WAIT_MAX).await;
     let begin = now();
     agents[0].thaw();
-    let thawed = cluster.until_became("n1", Liveness::Up, begin, UP_MAX).await;
+    let thawed = cluster.until_became("n1", Liveness::Up, begin, WAIT_MAX).await;
     let resumed = pause(&cluster).await;
 
     let begin = now();
@@ -36,7 +35,7 @@ pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Latency>> {
 
     let begin = now();
     cluster.admin_service().forget_node(v1::ForgetNodeRequest { name: "n3".into() }).await?;
-    cluster.until("n3 is forgotten", UP_MAX, |record| !record.nodes.contains_key("n3")).await;
+    cluster.until("n3 is forgotten", WAIT_MAX, |record| !record.nodes.contains_key("n3")).await;
     let forgotten = now().since(begin);
 
     let begin = now();
@@ -46,14 +45,33 @@ pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Latency>> {
     drop((agents, cluster));
 
     Ok(vec![
-        ("detect.thaw_ms", thawed, 10_000.0),
-        ("freeze.up_again_after_60_s_ms", resumed, 10_000.0),
-        ("revoke.session_ended_ms", revoked, 5_000.0),
-        ("forget.told_ms", forgotten, 2_000.0),
-        ("restart.serves_again_after_kill_ms", restarted, 5_000.0),
-        ("stop.with_200_streams_ms", stop(programs).await?, 10_000.0),
-        ("stop.twice_ms", signal_twice(programs.clone()).await.1, 400.0),
+        figure("detect.thaw_ms", thawed, 10_000.0),
+        figure("freeze.up_again_after_60_s_ms", resumed, 10_000.0),
+        figure("revoke.session_ended_ms", revoked, 5_000.0),
+        figure("forget.published_ms", forgotten, 2_000.0),
+        figure("restart.serves_again_after_kill_ms", restarted, 5_000.0),
+        figure("stop.with_200_streams_ms", stop(programs).await?, 10_000.0),
+        figure("stop.twice_ms", signal_twice(programs.clone()).await.1, 400.0),
     ])
+}
+
+/// Fails if a latency among `figures` exceeds its goal. Figures of other parts are ignored.
+pub fn check(figures: &[Figure]) -> anyhow::Result<()> {
+    let missed: Vec<String> = figures
+        .iter()
+        .filter(|figure| figure.command == COMMAND)
+        .filter_map(|figure| {
+            let goal = figure.goal.filter(|goal| figure.value > *goal)?;
+            Some(format!("{} is {:.0}, above {goal}", figure.name, figure.value))
+        })
+        .collect();
+    ensure!(missed.is_empty(), "latency goals missed: {}", missed.join("; "));
+    Ok(())
+}
+
+fn figure(name: &'static str, span: Duration, goal_ms: f64) -> Figure {
+    let (value, command) = (span.as_secs_f64() * 1e3, COMMAND.to_owned());
+    Figure { name, value, unit: "ms", goal: Some(goal_ms), peer: None, peer_value: None, command }
 }
 
 /// Pauses the aggregator, and returns the time from its return until every node has a new heartbeat and is up.

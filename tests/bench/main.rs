@@ -150,7 +150,7 @@ fn main() -> anyhow::Result<()> {
     }
     report::write(&flags.results, &figures)?;
     println!("written to {}", flags.results.display());
-    Ok(())
+    latency::check(&figures)
 }
 
 /// The mixes, with the name and goal of their figure. Every frame is logged and synced by its commit; only the last of
@@ -206,7 +206,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
         figures.extend(joined.context("join benchmark failed")?);
     }
     if is_asked(Part::Detect) {
-        figures.extend(full::trials(programs.clone()).await.context("detection benchmark failed")?);
+        figures.extend(full::trials(programs.clone()).await);
     }
     if is_asked(Part::Page) {
         figures.extend(page::measure(programs.clone()).await.context("page benchmark failed")?);
@@ -230,7 +230,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     Ok(figures)
 }
 
-/// The benchmarks of a steady fleet, checks, scrapes, logs, dashboards and history.
+/// The benchmarks of latencies, a steady fleet, checks, scrapes, logs, dashboards and history.
 async fn features(
     flags: &Flags,
     programs: &Programs,
@@ -238,6 +238,9 @@ async fn features(
     is_asked: &impl Fn(Part) -> bool,
 ) -> anyhow::Result<Vec<Figure>> {
     let mut figures = Vec::new();
+    if is_asked(Part::Latency) {
+        figures.extend(latency::measure(programs).await.context("latency benchmark failed")?);
+    }
     if is_asked(Part::Steady) {
         let measured = steady::measure(&flags.steady, &programs.aggregator, core).await;
         figures.extend(measured.context("steady-state benchmark failed")?);

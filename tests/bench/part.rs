@@ -21,8 +21,10 @@ pub enum Part {
     Steady,
     /// A fleet that joins at once with one token.
     Join,
-    /// Time to detect a lost node, and to react to a pause, a restart, a signal or a revocation.
+    /// Time to detect a lost node.
     Detect,
+    /// Time to react to a pause, a restart, a signal or a revocation. Fails if a goal is missed.
+    Latency,
     /// Time to page, compared with Prometheus and Alertmanager.
     Page,
     /// Time to page across a failover, and the cost of exporting, with 1,000 agents.

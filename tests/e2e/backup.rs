@@ -2,10 +2,11 @@
 
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{Liveness, NodeDeclaration, QueryRecentRequest};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
+use quorate_tests::delivery::settled;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::Path;
@@ -69,7 +70,7 @@ async fn restored_aggregator_resumes_from_backup() {
 
     let state = cluster.dir().join("aggregator");
     let cluster = elsewhere(cluster, &state, archive).await;
-    cluster.until_all("come back", &["n1", "n2"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("come back", &["n1", "n2"], Liveness::Up, WAIT_MAX).await;
     let restored = stamps(&cluster, "n1").await;
     let missing: Vec<_> = kept.difference(&restored).collect();
     assert!(missing.is_empty(), "{missing:?} of {kept:?}");
@@ -80,7 +81,7 @@ async fn restored_aggregator_resumes_from_backup() {
         audit.contains("backup,aggregator,with keys") && audit.contains("local,restore,aggregator"),
         "{audit}"
     );
-    let delivery = crate::e2e::delivery::settled(&cluster, "n1").await;
+    let delivery = settled(&cluster, "n1").await;
     assert!(delivery.stored > 0, "{delivery:?}");
 }
 

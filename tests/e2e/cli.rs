@@ -1,7 +1,7 @@
 //! Runs the client against a healthy and an unhealthy cluster.
 
 use quorate_proto::v1::{Liveness, QuorumStatus};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::free_address;
@@ -91,7 +91,7 @@ async fn client_prints_csv_and_yaml() {
 #[tokio::test]
 async fn exit_codes_reflect_outcome() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
-    cluster.until("quorum is available", UP_MAX, |r| r.quorum() == QuorumStatus::Available).await;
+    cluster.until("quorum is available", WAIT_MAX, |r| r.quorum() == QuorumStatus::Available).await;
     let code = async |args: &[&str]| cluster.run_client(args).await.code;
     assert_eq!(code(&["status", "--exit-code"]).await, Some(0));
     assert_eq!(code(&["nope"]).await, Some(2));

@@ -4,10 +4,11 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_proto::v1;
 use quorate_proto::v1::Liveness;
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
+use quorate_tests::delivery::{delivery, settled};
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
-use quorate_tests::wait::{eventually, require, until_some};
+use quorate_tests::wait::{WAIT_MAX, until, until_some};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
@@ -15,26 +16,6 @@ use std::time::Duration;
 
 fn labels(labels: &[v1::Label]) -> BTreeMap<&str, &str> {
     labels.iter().map(|label| (label.name.as_str(), label.value.as_str())).collect()
-}
-
-/// A node's sample counts. Stored plus dropped must never exceed collected.
-pub async fn delivery(cluster: &Cluster, node: &str) -> Option<v1::Delivery> {
-    let delivery = cluster.node(node).await.delivery?;
-    let dropped: u64 = delivery.dropped_by_cause.values().sum();
-    assert!(delivery.stored + dropped <= delivery.collected, "{delivery:?}");
-    Some(delivery)
-}
-
-/// A node's sample counts once nothing is outstanding, so they add up. A session stops waiting for interrupted frames
-/// after ten seconds.
-pub async fn settled(cluster: &Cluster, node: &str) -> v1::Delivery {
-    let is_settled = |delivery: &v1::Delivery| {
-        delivery.collected == delivery.stored + delivery.dropped_by_cause.values().sum::<u64>()
-    };
-    eventually("counts that add up", async || {
-        require(delivery(cluster, node).await.ok_or("no counts")?, is_settled)
-    })
-    .await
 }
 
 #[tokio::test]
@@ -74,13 +55,12 @@ async fn outage_samples_survive_agent_kill() {
     killed.ended().await;
     let killed_s = SystemClock.now().wall.0 as f64 / 1e9;
     let _again = cluster.start_agent("n1");
-    until_some("another epoch is written", async || (pieces(&spool).len() > earlier.len()).then_some(()))
-        .await;
+    until("another epoch is written", async || pieces(&spool).len() > earlier.len()).await;
     let cluster = cluster.revive_aggregator().await;
-    cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
-    until_some("what is old is sent", async || {
+    cluster.until_all("is up", &["n1"], Liveness::Up, WAIT_MAX).await;
+    until("what is old is sent", async || {
         let left = pieces(&spool);
-        earlier.iter().all(|piece| !left.contains_key(piece.0)).then_some(())
+        earlier.iter().all(|piece| !left.contains_key(piece.0))
     })
     .await;
     let delivery = settled(&cluster, "n1").await;
@@ -88,7 +68,9 @@ async fn outage_samples_survive_agent_kill() {
     let times = times(&cluster).await;
     // Only the gap at the restart depends on the machine's speed.
     let is_near = |pair: &[f64]| {
-        pair[1] - pair[0] < 3.0 || (killed_s - 3.0..killed_s).contains(&pair[0]) && pair[1] > killed_s
+        let is_restart = (killed_s - 3.0..killed_s).contains(&pair[0]) && pair[1] > killed_s;
+        let gap_max = if is_restart { 10.0 } else { 3.0 };
+        pair[1] - pair[0] < gap_max
     };
     assert!(times.windows(2).all(|pair| pair[0] < pair[1] && is_near(pair)), "{times:?}");
     let before = times.iter().filter(|at| **at < killed_s).count();
@@ -106,7 +88,7 @@ fn pieces(spool: &Path) -> BTreeMap<OsString, u64> {
 pub async fn grown(spool: &Path, times: usize) {
     for _ in 0..times {
         let before = pieces(spool);
-        until_some("the journal grows", async || (pieces(spool) != before).then_some(())).await;
+        until("the journal grows", async || pieces(spool) != before).await;
     }
 }
 
@@ -201,7 +183,7 @@ async fn process_table_is_read_on_demand() {
     // The aggregator gives up after 5 s.
     assert!(now().since(begin) < Duration::from_secs(20), "{error}");
     agents[0].thaw();
-    cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &["n1"], Liveness::Up, WAIT_MAX).await;
 }
 
 #[tokio::test]

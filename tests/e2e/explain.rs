@@ -2,10 +2,10 @@
 //! reproduces what happened.
 
 use quorate_proto::v1::{self, Liveness};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -49,7 +49,7 @@ async fn explain_and_plan_reproduce_node_failure() {
         cluster.enrol(name, v1::MemberRole::Observer, "").await;
         agents.push(cluster.start_agent(name));
     }
-    cluster.until_all("up", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &names, Liveness::Up, WAIT_MAX).await;
     explained(&cluster, "n1", "quiet").await;
 
     agents[0].kill();

@@ -1,11 +1,11 @@
 //! Node labels and ephemeral nodes, from the token to queries and notifications.
 
 use quorate_proto::v1::{self, Liveness};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until};
 use std::ffi::OsStr;
 
 async fn quorate(cluster: &Cluster, line: &str) -> String {
@@ -56,11 +56,11 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
     let lab = join(&cluster, "lab-1", "--label env=lab").await;
     let web =
         join(&cluster, "web-1", "--label env=prod --label role=web --ephemeral --expire-after 2s").await;
-    cluster.until_all("are up", &["DB_1.example.net", "lab-1", "web-1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &["DB_1.example.net", "lab-1", "web-1"], Liveness::Up, WAIT_MAX).await;
     assert_eq!(nodes(&cluster, r#"node_load1{env="prod"}"#).await, ["DB_1.example.net", "web-1"]);
 
     web.kill();
-    cluster.until("web-1 has expired", UP_MAX, |record| !record.nodes.contains_key("web-1")).await;
+    cluster.until("web-1 has expired", WAIT_MAX, |record| !record.nodes.contains_key("web-1")).await;
     let history = r#"count_over_time(node_load1{role="web"}[1h])"#;
     assert_eq!(nodes(&cluster, history).await, ["web-1"]);
     assert!(quorate(&cluster, "audit").await.contains("expire_node"));
@@ -68,13 +68,12 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
     db.kill();
     sink.until(|heard| !notified(heard).is_empty()).await;
     quorate(&cluster, "nodes edit DB_1.example.net --label team=storage --cluster db --zone b").await;
-    let has_label =
-        async || (nodes(&cluster, r#"up{team="storage",zone="b"} == 0"#).await.len() == 1).then_some(());
-    until_some("`up` has the new label", has_label).await;
+    let has_label = async || nodes(&cluster, r#"up{team="storage",zone="b"} == 0"#).await.len() == 1;
+    until("`up` has the new label", has_label).await;
     assert_eq!(nodes(&cluster, r#"node_load1{team="storage"} offset 1s"#).await, ["DB_1.example.net"]);
 
     lab.kill();
-    cluster.until_all("is down", &["lab-1"], Liveness::Down, UP_MAX).await;
+    cluster.until_all("is down", &["lab-1"], Liveness::Down, WAIT_MAX).await;
     let cluster = cluster.restart_aggregator().await;
     quorate(&cluster, "nodes edit DB_1.example.net --label team=dba").await;
     let explained = quorate(&cluster, "explain NodeDown --node DB_1.example.net").await;
@@ -88,7 +87,7 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
     let is_replaced = async || {
         let (old, new) =
             (nodes(&cluster, r#"up{team="storage"}"#).await, nodes(&cluster, r#"up{team="dba"}"#).await);
-        (old.is_empty() && new.len() == 1).then_some(())
+        old.is_empty() && new.len() == 1
     };
-    until_some("the `up` of the previous run has ended", is_replaced).await;
+    until("the `up` of the previous run has ended", is_replaced).await;
 }

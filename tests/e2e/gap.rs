@@ -4,10 +4,10 @@ use crate::e2e::delivery::grown;
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
-use quorate_tests::wait::{eventually, until_some};
+use quorate_tests::wait::{WAIT_MAX, eventually, until_some};
 
 /// The gaps of n1 that are not collector failures, oldest first.
 pub async fn gaps(cluster: &Cluster) -> Vec<v1::Gap> {
@@ -64,7 +64,7 @@ async fn gaps_distinguish_kill_stop_and_aggregator_restart() {
     // Samples less than ten seconds old at reconnect are sent in the session and leave no gap.
     grown(&spool, 20).await;
     let cluster = cluster.revive_aggregator().await;
-    cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &["n1"], Liveness::Up, WAIT_MAX).await;
     // Backfill arrives in segments, and the first may fill only a second.
     until_gap(&cluster, "aggregator_down", |gap| gap.filled.is_some() && lasted(gap) >= 3.0).await;
     let kept = until_gap(&cluster, "agent_stopped", |gap| gap.from == stopped.from).await;
@@ -85,7 +85,7 @@ async fn broken_link_is_a_gap_until_backfilled() {
     cluster.enrol("n1", MemberRole::Voter, "").await;
     cluster.redirect("n1", &chaos.address);
     let _agent = cluster.start_agent("n1");
-    cluster.until_all("is up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &["n1"], Liveness::Up, WAIT_MAX).await;
     // A node is up from its first heartbeat on, but a gap starts at its last stored sample.
     until_some("it was sampled for some seconds", async || {
         crate::e2e::delivery::times(&cluster).await.get(2).copied()

@@ -2,7 +2,7 @@
 
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::figure::{at_most, figure};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
@@ -83,7 +83,7 @@ async fn frozen(span: Duration) {
         cluster.enrol(name, role, "").await;
         agents.push(cluster.start_agent(name));
     }
-    cluster.until_all("are up", &nodes, Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &nodes, Liveness::Up, WAIT_MAX).await;
     let begin = now();
     cluster.aggregator.freeze();
     tokio::time::sleep(span).await;

@@ -14,7 +14,7 @@ async fn revoked_node_is_locked_out() {
     let begin = now();
     let request = v1::RevokeNodeRequest { name: "n2".into(), reason: "test".into() };
     cluster.admin_service().revoke_node(request).await.unwrap();
-    // Its certificate is valid for another day.
+    // Its certificate is valid for another day, so only the revocation can end the session.
     agents[1].until_logged("session ended").await;
     cluster.until_became("n2", Liveness::Down, begin, WAIT_MAX).await;
     let down = now();

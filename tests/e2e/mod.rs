@@ -1,4 +1,4 @@
-//! End-to-end tests on real processes with the shipped defaults, one file per feature.
+//! End-to-end tests on real processes, one file per feature. Defaults apply, except that agents have no budget.
 //!
 //! Each test has its own cluster, ports and directory, so they can run together. They mostly wait and use little CPU.
 

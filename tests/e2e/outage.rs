@@ -3,10 +3,10 @@
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ async fn a_stopped_node_is_reported_after_its_grace_and_stays_stopped_across_a_r
         cluster.enrol(name, role, "").await;
     }
     let (_n1, n2) = (cluster.start_agent("n1"), cluster.start_agent("n2"));
-    cluster.until_all("are up", &["n1", "n2"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &["n1", "n2"], Liveness::Up, WAIT_MAX).await;
 
     let stopped = now();
     n2.stop().await;
@@ -79,9 +79,10 @@ async fn a_stopped_node_is_reported_after_its_grace_and_stays_stopped_across_a_r
     assert!(page.at.boot.since(stopped) >= STOP_GRACE);
 
     let cluster = cluster.restart_aggregator().await;
-    cluster.until_all("is still stopped", &["n2"], Liveness::Left, UP_MAX).await;
-    let is_confirmed = async || (cluster.node("n2").await.node?.health() == Health::Unhealthy).then_some(());
-    until_some("the end of the start grace", is_confirmed).await;
+    cluster.until_all("is still stopped", &["n2"], Liveness::Left, WAIT_MAX).await;
+    let is_confirmed =
+        async || cluster.node("n2").await.node.is_some_and(|node| node.health() == Health::Unhealthy);
+    until("the end of the start grace", is_confirmed).await;
     let record = cluster.recorder.record();
     assert_eq!(
         (record.liveness("n2"), record.liveness("unstarted")),
@@ -109,11 +110,11 @@ async fn a_cut_link_to_a_small_cluster_is_one_notification_and_an_unknown_quorum
         cluster.redirect(name, &link.address);
         agents.push(cluster.start_agent(name));
     }
-    cluster.until_all("are up", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &names, Liveness::Up, WAIT_MAX).await;
 
     link.set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Hold, ..Way::default() }) });
     sink.until(|heard| reported(heard).contains("MassLoss - firing")).await;
-    cluster.until("quorum is unknown", UP_MAX, |record| record.quorum() == QuorumStatus::Unknown).await;
+    cluster.until("quorum is unknown", WAIT_MAX, |record| record.quorum() == QuorumStatus::Unknown).await;
     link.set(Weather::default());
     sink.until(|heard| reported(heard).contains("MassLoss - resolved")).await;
     assert_eq!(reported_so_far(&cluster, &sink).await, ["MassLoss - firing", "MassLoss - resolved"]);
@@ -131,20 +132,20 @@ async fn a_rolling_restart_of_two_voters_under_maintenance_notifies_no_receiver(
     }
     for name in names {
         cluster
-            .until("is healthy", UP_MAX, |record| {
+            .until("is healthy", WAIT_MAX, |record| {
                 record.all(&names, Liveness::Up) && record.health() == Health::Healthy
             })
             .await;
         assert_eq!(cluster.run_client(&["nodes", "maintenance", name, "on"]).await.code, Some(0));
         agents.remove(0).stop().await;
-        cluster.until("quorum is lost", UP_MAX, |record| record.quorum() == QuorumStatus::Lost).await;
+        cluster.until("quorum is lost", WAIT_MAX, |record| record.quorum() == QuorumStatus::Lost).await;
         let mut alerts = AlertServiceClient::new(cluster.channel.clone());
         alerts.check_alerts(v1::CheckAlertsRequest::default()).await.unwrap();
         assert!(cluster.run_client(&["alerts"]).await.stdout.contains("InstanceDown"));
         agents.push(cluster.start_agent(name));
-        cluster.until_all("is back", &[name], Liveness::Up, UP_MAX).await;
+        cluster.until_all("is back", &[name], Liveness::Up, WAIT_MAX).await;
         assert_eq!(cluster.run_client(&["nodes", "maintenance", name, "off"]).await.code, Some(0));
     }
-    cluster.until("is healthy", UP_MAX, |record| record.health() == Health::Healthy).await;
+    cluster.until("is healthy", WAIT_MAX, |record| record.health() == Health::Healthy).await;
     assert_eq!(reported_so_far(&cluster, &sink).await, [""; 0]);
 }

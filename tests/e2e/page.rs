@@ -3,12 +3,12 @@
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, AlertState, Liveness};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::crossing::crossings;
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, each};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until};
 use std::collections::BTreeSet;
 
 /// The pages with this status about the dead node.
@@ -44,7 +44,7 @@ async fn killed_agent_pages_once_and_resolves_once() {
         cluster.enrol(name, v1::MemberRole::Voter, "").await;
         agents.push(cluster.start_agent(name));
     }
-    cluster.until_all("up", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &names, Liveness::Up, WAIT_MAX).await;
 
     let killed = now();
     agents[0].kill();
@@ -56,7 +56,7 @@ async fn killed_agent_pages_once_and_resolves_once() {
 
     cluster.aggregator.kill();
     let cluster = cluster.revive_aggregator().await;
-    cluster.until_all("come back", &["n2", "n3"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("come back", &["n2", "n3"], Liveness::Up, WAIT_MAX).await;
     let _agent = cluster.start_agent("n1");
     let heard = sink.until(|heard| arrived(&pages(heard, "resolved")) > 0).await;
     let (fired, resolved) = (pages(&heard, "firing"), pages(&heard, "resolved"));
@@ -152,15 +152,15 @@ async fn dead_host_with_thirty_rules_pages_once() {
         cluster.enrol(name, v1::MemberRole::Voter, "").await;
         agents.push(cluster.start_agent(name));
     }
-    cluster.until_all("up", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &names, Liveness::Up, WAIT_MAX).await;
     // An absence rule rightly fires until the host has sent something.
-    until_some("no alert", async || firing(&cluster).await.is_empty().then_some(())).await;
+    until("no alert", async || firing(&cluster).await.is_empty()).await;
     // Its pages may still be on their way.
     let killed = SystemClock.now().wall.to_string();
 
     agents[0].kill();
-    let at_risk = async || firing(&cluster).await.contains("QuorumAtRisk").then_some(());
-    until_some("a quorum at risk", at_risk).await;
+    let at_risk = async || firing(&cluster).await.contains("QuorumAtRisk");
+    until("a quorum at risk", at_risk).await;
     // A marker alert has the same group wait as any other, so earlier alerts are notified no later than it.
     let request =
         v1::CreateAlertRequest { name: "Mark".into(), severity: "high".into(), ..Default::default() };

@@ -2,9 +2,9 @@
 //! that a user runs on the resulting alerts.
 
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ async fn reload_applies_presets_and_resolves_alerts_of_removed_rules() {
     assert_eq!(client(&cluster, &["rules", "show", "LowCacheHitRate"]).await["rule"]["disabled"], true);
     assert_eq!(client(&cluster, &["version"]).await["aggregator"], env!("CARGO_PKG_VERSION"));
 
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     agent.kill();
     let fires = async || {
         let list = client(&cluster, &["alerts", "list", "--name", "NodeDown", "--state", "firing"]).await;

@@ -7,10 +7,10 @@ use quorate_common::model::process::ProcessRow;
 use quorate_common::model::time::BootTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_proto::v1::{LatestSeries, Liveness, MemberRole, QueryLatestRequest};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::symlink;
@@ -80,7 +80,7 @@ impl Watcher {
 }
 
 #[tokio::test]
-async fn one_second_cpu_burst_is_measured() {
+async fn exclusive_one_second_cpu_burst_is_measured() {
     let (sender, rounds) = mpsc::channel(4);
     let shutdown = Shutdown::new();
     let config = Config { deadline_ms: 10_000, ..Config::default() };
@@ -100,7 +100,8 @@ async fn one_second_cpu_burst_is_measured() {
     shutdown.ask();
 }
 
-/// Runs `count` short-lived processes as fast as possible, each under one of the names in `dir`. Returns the elapsed time.
+/// Runs `count` short-lived processes as fast as possible, each under one of the names in `dir`. Returns the
+/// elapsed time.
 fn come_and_go(dir: &Path, count: usize) -> Duration {
     let begin = SystemClock.now().boot;
     let names: Vec<_> = (0..NAMES).map(|name| dir.join(format!("{PREFIX}-{name}"))).collect();
@@ -151,7 +152,7 @@ async fn short_lives(count: usize) {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let _agent = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     let before = until_some("process groups", async || {
         Some(series(&cluster).await).filter(|all| others(all).is_some())
     })

@@ -1,9 +1,9 @@
 //! A node's sampling rate rises on demand and reverts afterwards.
 
 use quorate_proto::v1::{Liveness, MemberRole, QueryRecentRequest, SetRateRequest};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 
 /// Intervals between the samples of a series that is in every frame, oldest first, in milliseconds.
 async fn distances(cluster: &Cluster) -> Vec<i64> {
@@ -32,7 +32,7 @@ async fn sampling_rate_rises_on_demand_and_reverts() {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let _agent = cluster.start_agent_with("n1", &[("QUORATE_SAMPLE__INTERVAL_MS", "10000")]);
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     let since = now();
 
     let wrong = SetRateRequest { node: "n1".into(), interval_ms: 1, ..SetRateRequest::default() };

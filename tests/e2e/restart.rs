@@ -1,10 +1,12 @@
 //! Startup and restart: state is preserved and errors are reported.
 
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
+use quorate_tests::delivery::settled;
 use quorate_tests::figure::figure;
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
+use quorate_tests::wait::WAIT_MAX;
 use std::ffi::OsStr;
 use std::path::Path;
 
@@ -16,7 +18,7 @@ async fn restart_keeps_members_and_agents_reconnect() {
     agents[1].freeze();
     let begin = now();
     let cluster = cluster.restart_aggregator().await;
-    cluster.until("all three are listed", UP_MAX, |record| record.nodes.len() == 3).await;
+    cluster.until("all three are listed", WAIT_MAX, |record| record.nodes.len() == 3).await;
     let record = cluster.recorder.record();
     let first = |node: &str| record.changes.iter().find(|change| change.node == node).unwrap().liveness;
     assert_eq!((first("n2"), first("n3")), (Some(Liveness::Unknown), Some(Liveness::Unknown)));
@@ -25,11 +27,11 @@ async fn restart_keeps_members_and_agents_reconnect() {
         ("rack-a", MemberRole::Observer)
     );
     agents[1].thaw();
-    cluster.until_all("are up", &["n1", "n2"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &["n1", "n2"], Liveness::Up, WAIT_MAX).await;
     figure("restart.up_again_ms", now().since(begin).as_millis());
     cluster.recorder.record().assert_never(Liveness::Down, &["n1", "n2"], begin);
     for node in ["n1", "n2"] {
-        let delivery = crate::e2e::delivery::settled(&cluster, node).await;
+        let delivery = settled(&cluster, node).await;
         assert_eq!(delivery.dropped_by_cause, Default::default(), "{node}: {delivery:?}");
     }
 }
@@ -40,11 +42,11 @@ async fn aggregator_recovers_after_kill() {
     let begin = now();
     cluster.aggregator.kill();
     let cluster = cluster.revive_aggregator().await;
-    cluster.until_all("are up", &["n1", "n2", "n3"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &["n1", "n2", "n3"], Liveness::Up, WAIT_MAX).await;
     figure("restart.up_again_after_kill_ms", now().since(begin).as_millis());
     cluster.recorder.record().assert_never(Liveness::Down, &["n1", "n2", "n3"], begin);
     for node in ["n1", "n2", "n3"] {
-        let delivery = crate::e2e::delivery::settled(&cluster, node).await;
+        let delivery = settled(&cluster, node).await;
         assert_eq!(delivery.dropped_by_cause, Default::default(), "{node}: {delivery:?}");
     }
 }

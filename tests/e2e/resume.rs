@@ -5,10 +5,10 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::silence_service_client::SilenceServiceClient;
 use quorate_proto::v1::{self, AlertState, Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -85,11 +85,13 @@ async fn alerts_acknowledgements_and_silences_survive_kill() {
     let cluster = cluster.revive_aggregator().await;
 
     // The `for` timer pauses while the condition is unknown.
-    let up = cluster.until_became("n1", Liveness::Up, killed, UP_MAX).await;
+    let up = cluster.until_became("n1", Liveness::Up, killed, WAIT_MAX).await;
     let heard = sink.until(|heard| !pages(heard, "Slow").is_empty()).await;
     let fired = heard.iter().find(|page| !pages(std::slice::from_ref(*page), "Slow").is_empty()).unwrap();
-    let (fired, due) = (fired.at.boot.since(killed), up + FOR.saturating_sub(held));
-    // A timer that started again, or that was skipped, would be off by half of `for`.
+    let (fired, remaining) = (fired.at.boot.since(killed), FOR.saturating_sub(held));
+    // A timer that was skipped would fire as soon as the node is up.
+    assert!(fired + Duration::from_secs(2) >= remaining, "fired after {fired:?}, with {remaining:?} to go");
+    let due = up + remaining;
     assert!(fired.abs_diff(due) <= FOR / 2, "fired after {fired:?}, due after {due:?}");
 
     until_some("what is silenced", async || alert(&cluster, "Quiet", AlertState::Firing).await).await;

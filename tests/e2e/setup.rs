@@ -1,10 +1,10 @@
 //! Setting up and operating the programs as an administrator does: as root, with default paths, and under a new address.
 
 use quorate_proto::v1::Liveness;
-use quorate_tests::cluster::{Cluster, Doors, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, Doors, now};
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
-use quorate_tests::wait::{until, until_some};
+use quorate_tests::wait::{WAIT_MAX, until};
 use rustix::process::Signal;
 use std::ffi::OsStr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -144,8 +144,8 @@ async fn root_needs_no_flags_and_leaves_no_files_of_its_own() {
     let agent = host.start("agent", "AGENT run");
     agent.until_logged("session is live").await;
     // The node is listed from the next health sweep on.
-    let is_listed = async || host.expect("CLI nodes", 0, "").await.contains("n1").then_some(());
-    until_some("n1 is listed", is_listed).await;
+    let is_listed = async || host.expect("CLI nodes", 0, "").await.contains("n1");
+    until("n1 is listed", is_listed).await;
     host.expect("setpriv --reuid 64003 --regid 64003 --clear-groups CLI status", 78, "with sudo").await;
     host.expect("CLI backup today.tar", 0, "today.tar").await;
     host.expect_reload_of_new_file(&agent, "agent").await;
@@ -242,7 +242,7 @@ async fn agent_passes_over_an_address_that_stalls() {
     cluster.redirect("n1", &format!("{}\n{}", silent.local_addr().unwrap(), cluster.doors.grpc));
     let started = now();
     let agent = cluster.start_agent("n1");
-    cluster.until_became("n1", Liveness::Up, started, UP_MAX).await;
+    cluster.until_became("n1", Liveness::Up, started, WAIT_MAX).await;
     assert!(
         !agent.log().contains(&format!(r#""address":"{}""#, silent.local_addr().unwrap())),
         "{}",

@@ -56,7 +56,7 @@ async fn failure_event_includes_previous_recovery_time() {
     assert_eq!(
         next_record(&mut again, "/context/liveness", "up").await,
         back,
-        "who comes back has missed nothing"
+        "a resumed watch misses nothing"
     );
     until_gap(&cluster, "agent_stopped", |gap| gap.to.is_some()).await;
     agent.kill();

@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 use quorate_proto::v1::Liveness;
 use quorate_proto::v1::watch_response::Event;
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
@@ -15,7 +15,7 @@ async fn watch_sends_only_changes_of_selected_cluster() {
         .enrol_as(v1::NodeDeclaration { name: "m1".into(), cluster: "other".into(), ..Default::default() })
         .await;
     let other = cluster.start_agent("m1");
-    cluster.until_all("are up", &["n1", "m1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &["n1", "m1"], Liveness::Up, WAIT_MAX).await;
     let request = v1::WatchRequest { cluster: "default".into() };
     let mut stream = cluster.cluster_service().watch(request).await.unwrap().into_inner();
     let Some(Event::Full(full)) = stream.message().await.unwrap().unwrap().event else {
@@ -24,7 +24,7 @@ async fn watch_sends_only_changes_of_selected_cluster() {
     assert_eq!(full.nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>(), ["n1"]);
     assert_eq!(full.clusters.iter().map(|cluster| cluster.cluster.as_str()).collect::<Vec<_>>(), ["default"]);
     other.kill();
-    cluster.until_all("is down", &["m1"], Liveness::Down, UP_MAX).await;
+    cluster.until_all("is down", &["m1"], Liveness::Down, WAIT_MAX).await;
     let more = tokio::time::timeout(Duration::from_secs(3), stream.message()).await;
     assert!(more.is_err(), "told of another cluster: {more:?}");
     let maintenance =

@@ -2,10 +2,10 @@
 
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{self, Liveness};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
 use quorate_tests::programs;
-use quorate_tests::wait::until;
+use quorate_tests::wait::{WAIT_MAX, until};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 
@@ -44,7 +44,7 @@ async fn a_node_with_the_longest_name_joins_is_edited_and_joins_again() {
     assert!(enroll(&cluster, "host", &[]).await.starts_with(&format!("Enrolled as {host}")));
     assert!(cli(&cluster, "token list", 0, "").await.contains("2/5"));
     let agent = cluster.start_agent("long");
-    cluster.until_all("is up", &[name], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &[name], Liveness::Up, WAIT_MAX).await;
 
     let edit = format!("nodes edit missing {name} --label env=dev --remove-label team --cluster api");
     cli(&cluster, &edit, 1, "cluster web -> api, label env prod -> dev, label team a -> (none)").await;

@@ -2,10 +2,10 @@
 //! all connect once descriptors are available.
 
 use quorate_proto::v1::Role;
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Identity, Plan, Profile, Swarm};
-use quorate_tests::wait::until;
+use quorate_tests::wait::{WAIT_MAX, until};
 use quorate_tests::{Programs, programs};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -53,7 +53,7 @@ async fn sheds_connections_when_out_of_descriptors_and_recovers() {
     let cluster = Cluster::start(narrow(programs!(), dir.path())).await;
     let mut identities = cluster.enrol_observers((0..FIRST + SECOND).map(|at| format!("node-{at}"))).await;
     let second = swarm(&cluster, identities.split_off(FIRST));
-    assert!(second.until_all_live(UP_MAX).await, "{}", second.counts());
+    assert!(second.until_all_live(WAIT_MAX).await, "{}", second.counts());
     let first = swarm(&cluster, identities);
     // Agents connect until descriptors run out; the rest are rejected.
     cluster.aggregator.until_logged("failed to accept connections").await;
@@ -70,7 +70,7 @@ async fn sheds_connections_when_out_of_descriptors_and_recovers() {
 
     // Enough files are free once these have gone.
     second.stop().await;
-    assert!(first.until_all_live(UP_MAX).await, "{} of {FIRST}: {}", first.live(), first.counts());
+    assert!(first.until_all_live(WAIT_MAX).await, "{} of {FIRST}: {}", first.live(), first.counts());
     let late = cluster.person("late", Role::Viewer).await;
     late.open(&cluster.doors.grpc).await.expect("a newcomer gets in");
 }

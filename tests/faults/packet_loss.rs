@@ -3,12 +3,13 @@
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Way, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::figure::figure;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm};
+use quorate_tests::wait::WAIT_MAX;
 use std::ffi::OsStr;
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ async fn storm(span: Duration) {
         Plan { address: chaos.address.clone(), profile, callers: Callers::Together, ramp: Duration::ZERO };
     let swarm = Swarm::start(&plan, identities);
     let all: Vec<&str> = AGENTS.into_iter().chain(names.iter().map(String::as_str)).collect();
-    cluster.until_all("are up", &all, Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &all, Liveness::Up, WAIT_MAX).await;
 
     let way = Way { loss: 0.05, jitter: Duration::from_millis(200), ..Way::default() };
     let (begin, before) = (now(), chaos.carried());

@@ -1,15 +1,15 @@
-//! One cause gives one page, whatever its size: three quarters of the voters go silent or are reset by a rebooting firewall. A
-//! paused aggregator causes no page.
+//! One cause gives one page, whatever its size: three quarters of the voters go silent or are reset by a rebooting
+//! firewall. A paused aggregator causes no page.
 
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Identity, Plan, Profile, Swarm, enrol};
-use quorate_tests::wait::until;
+use quorate_tests::wait::{WAIT_MAX, until};
 use rustix::process::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -84,30 +84,30 @@ async fn mass_loss(nodes: usize) {
     let _near = swarm(&cluster.doors.grpc, Callers::Apart, &identities[lost..]);
     let _far = swarm(&chaos.address, Callers::Together, &identities[..lost]);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    cluster.until_all("are up", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &names, Liveness::Up, WAIT_MAX).await;
 
     cluster.aggregator.freeze();
     tokio::time::sleep(SLEEP).await;
     cluster.aggregator.thaw();
     assert_eq!(mark(&cluster, &sink, "MarkOfSleep").await, BTreeMap::new());
-    cluster.until_all("are up after it slept", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up after it slept", &names, Liveness::Up, WAIT_MAX).await;
     reload(&cluster, &format!("{SILENT}{config}")).await;
 
     let hold = Way { flow: Flow::Hold, ..Way::default() };
     chaos.set(Weather { door: Door::Swallow, ..Weather::both(hold) });
-    cluster.until_all("are down silently", &names[..lost], Liveness::Down, UP_MAX).await;
+    cluster.until_all("are down silently", &names[..lost], Liveness::Down, WAIT_MAX).await;
     let one = |pages| BTreeMap::from([("MassLoss".to_owned(), pages)]);
     let is_told = |heard: &[Heard], pages| told(heard).get("MassLoss") == Some(&pages);
     sink.until(|heard| is_told(heard, 1)).await;
     assert_eq!(mark(&cluster, &sink, "MarkOfSilence").await, one(1));
     chaos.set(Weather::default());
-    cluster.until_all("are back", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("are back", &names, Liveness::Up, WAIT_MAX).await;
     let is_over = |page: &Heard| page.json()["kind"] == "resolved";
     sink.until(|heard| heard.iter().any(is_over)).await;
 
     chaos.set(Weather { door: Door::Reset, ..Weather::default() });
     chaos.reset();
-    cluster.until_all("are down by resets", &names[..lost], Liveness::Down, UP_MAX).await;
+    cluster.until_all("are down by resets", &names[..lost], Liveness::Down, WAIT_MAX).await;
     sink.until(|heard| is_told(heard, 2)).await;
     assert_eq!(mark(&cluster, &sink, "MarkOfResets").await, one(2));
 }

@@ -1,8 +1,8 @@
 //! Shuts down an aggregator with 200 open streams. `make bench` measures how long that takes.
 
-use quorate_tests::cluster::UP_MAX;
 use quorate_tests::programs;
 use quorate_tests::shutdown::{STREAMS, crowded, signal_twice};
+use quorate_tests::wait::WAIT_MAX;
 use rustix::process::Signal;
 
 #[tokio::test]
@@ -11,7 +11,7 @@ async fn shutdown_notifies_200_open_streams() {
     cluster.aggregator.signal(Signal::TERM);
     let status = cluster.aggregator.ended().await;
     assert!(status.success(), "{status}");
-    assert!(swarm.until_live(UP_MAX, |live| live == 0).await, "{} still think that it runs", swarm.live());
+    assert!(swarm.until_live(WAIT_MAX, |live| live == 0).await, "{} still think that it runs", swarm.live());
     let counts = swarm.counts();
     assert_eq!((counts.lost, counts.refusals), (STREAMS as u64, 0), "{counts}");
 }

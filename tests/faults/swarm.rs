@@ -2,11 +2,12 @@
 
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::oracle::Oracle;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm};
+use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
 
 const NODES: usize = 20;
@@ -42,13 +43,13 @@ async fn through_trouble(mix: Mix) {
         ramp: Duration::ZERO,
     };
     let swarm = Swarm::start(&plan, identities);
-    assert!(swarm.until_all_live(UP_MAX).await, "{}", swarm.counts());
+    assert!(swarm.until_all_live(WAIT_MAX).await, "{}", swarm.counts());
     let mut rng = SeededRng::new(2);
     for trouble in TROUBLE {
         trouble(&chaos);
         tokio::time::sleep(rng.jitter(Duration::from_millis(300), Duration::from_millis(1500))).await;
         chaos.set(Weather::default());
-        assert!(swarm.until_all_live(UP_MAX).await, "{} live, {}", swarm.live(), swarm.counts());
+        assert!(swarm.until_all_live(WAIT_MAX).await, "{} live, {}", swarm.live(), swarm.counts());
     }
     let (members, counts) = swarm.stop().await;
     assert!(counts.lost >= 2 * NODES as u64, "the trouble was none: {counts}");

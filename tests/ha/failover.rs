@@ -4,12 +4,11 @@
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{CreateAlertRequest, Liveness};
 use quorate_tests::chaos::{Door, Flow, Way, Weather};
-use quorate_tests::cluster::UP_MAX;
 use quorate_tests::deployment::{Deployment, nodes_down};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::PrometheusApi;
-use quorate_tests::wait::eventually;
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -34,7 +33,7 @@ impl Outage {
         let deployment = Deployment::start(programs!(), "flush_delay = \"2s\"").await;
         let survivor = deployment.start_agent(SURVIVOR, &AGENT).await;
         let victim = deployment.start_agent(VICTIM, &AGENT).await;
-        deployment.cluster.until_all("up", &[SURVIVOR, VICTIM], Liveness::Up, UP_MAX).await;
+        deployment.cluster.until_all("up", &[SURVIVOR, VICTIM], Liveness::Up, WAIT_MAX).await;
         let exported = async || {
             let series = deployment.victoria.export("node_load1").await;
             (series.len() == 2).then_some(()).ok_or_else(|| format!("{series:?}"))
@@ -98,7 +97,7 @@ impl Outage {
     async fn finish(self) {
         let Outage { deployment, survivor, .. } = self;
         let cluster = &deployment.cluster;
-        cluster.until_all("up", &[SURVIVOR], Liveness::Up, UP_MAX).await;
+        cluster.until_all("up", &[SURVIVOR], Liveness::Up, WAIT_MAX).await;
         let delivered = async || {
             let delivery = cluster.node(SURVIVOR).await.delivery.unwrap_or_default();
             let is_whole = delivery.collected > 0 && delivery.collected == delivery.stored;
@@ -186,7 +185,7 @@ async fn leader_is_cut_off_from_the_database() {
     outage.until_victim_is_paged().await;
     outage.deployment.follow_standby().await;
     // The agent moves while its former leader still serves it.
-    outage.deployment.cluster.until_all("up", &[SURVIVOR], Liveness::Up, UP_MAX).await;
+    outage.deployment.cluster.until_all("up", &[SURVIVOR], Liveness::Up, WAIT_MAX).await;
     outage.deployment.link.set(Weather::default());
     outage.until_former_leader_stands_by().await;
     outage.finish().await;

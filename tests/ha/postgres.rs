@@ -3,12 +3,12 @@
 use quorate_db::testing::{PASSWORD, TestServer};
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
 use quorate_tests::scraping::free_address;
 use quorate_tests::sink::{Sink, Turn, always};
-use quorate_tests::wait::eventually;
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use rustix::process::Signal;
 use std::ffi::OsStr;
 use std::path::Path;
@@ -124,12 +124,12 @@ async fn a_silent_database_delays_no_agent_or_page_and_is_reconnected_to() {
         cluster.enrol(name, MemberRole::Observer, "").await;
     }
     let first = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
 
     proxy
         .set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() }) });
     let _second = cluster.start_agent("n2");
-    cluster.until_all("connects", &["n2"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("connects", &["n2"], Liveness::Up, WAIT_MAX).await;
     first.kill();
     sink.until(|heard| heard.iter().any(|page| page.body.contains("NodeDown") && page.body.contains("n1")))
         .await;

@@ -3,8 +3,8 @@
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::{self, Liveness, MemberRole, query_range_response::Part};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::outside::Server;
 use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::servers::Server;
 use quorate_tests::victoria::Victoria;
 use quorate_tests::wait::{WAIT_MAX, eventually};
 use quorate_tests::{http, programs};

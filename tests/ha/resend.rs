@@ -5,7 +5,7 @@ use quorate_db::testing::TestServer;
 use quorate_proto::connect::Options;
 use quorate_proto::v1::{Delivery, Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::pair::Peer;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
@@ -13,7 +13,7 @@ use quorate_tests::scraping::{PrometheusApi, start_agent};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm};
 use quorate_tests::victoria::Victoria;
-use quorate_tests::wait::{eventually, until};
+use quorate_tests::wait::{WAIT_MAX, eventually, until};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -134,7 +134,7 @@ async fn agents_stay_with_a_leader_without_its_lease_until_another_leads() {
         ramp: Duration::ZERO,
     };
     let _swarm = Swarm::start(&plan, identities);
-    cluster.until_all("up", &["n1", "v1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1", "v1"], Liveness::Up, WAIT_MAX).await;
     until("a checkpoint", async || server.sql("SELECT count(*) FROM quorate_ha.checkpoints") == "2").await;
 
     let probes = alias.accepted();
@@ -146,7 +146,7 @@ async fn agents_stay_with_a_leader_without_its_lease_until_another_leads() {
     .await;
     let standby = peer.start(&[("DATABASE_URL", &server.url())], "").await;
     let (former, _) = cluster.follow(standby).await;
-    cluster.until_all("up", &["n1", "v1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1", "v1"], Liveness::Up, WAIT_MAX).await;
     until("the second session", async || sessions(&agent) == 2).await;
     assert!(!agent.log().contains("session ended"), "{}", agent.log());
     assert!(!former.log().contains("superseded by"), "{}", former.log());

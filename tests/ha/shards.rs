@@ -6,10 +6,9 @@ use fleet::{Fleet, column, list};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use quorate_proto::v1::{self, Liveness};
-use quorate_tests::cluster::UP_MAX;
 use quorate_tests::pair::until_leading;
 use quorate_tests::scraping::PrometheusApi;
-use quorate_tests::wait::eventually;
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use serde_json::{Value, json};
 use tonic::Code;
 
@@ -24,7 +23,7 @@ async fn any_leader_serves_the_whole_fleet() {
     }
     agents_are_sent_to_their_shard(&fleet).await;
     let agents = nodes.map(|(name, _)| fleet.main.start_agent(name));
-    fleet.main.until_all("up", &["db1", "web1", "web2"], Liveness::Up, UP_MAX).await;
+    fleet.main.until_all("up", &["db1", "web1", "web2"], Liveness::Up, WAIT_MAX).await;
     for leader in [&fleet.main.doors, &fleet.east.1] {
         fleet.until(leader, "/api/v1/fleet", |it| column(&it["data"], "/liveness") == ["up"; 3]).await;
         fleet.until(leader, "/api/v1/clusters", |it| column(&it["data"], "/name") == ["db", "web"]).await;
@@ -63,7 +62,7 @@ async fn any_leader_serves_the_whole_fleet() {
     let in_web = |it: &Value| column(&it["data"]["alerts"], "/labels/cluster").contains(&"web");
     fleet.until(&fleet.main.doors, "/api/v1/alerts", |it| !in_web(it)).await;
     let has_moved = |node: &v1::Node| node.cluster == "db" && node.liveness() == Liveness::Up;
-    fleet.main.until("the move", UP_MAX, |record| record.nodes.get("web2").is_some_and(has_moved)).await;
+    fleet.main.until("the move", WAIT_MAX, |record| record.nodes.get("web2").is_some_and(has_moved)).await;
 }
 
 async fn agents_are_sent_to_their_shard(fleet: &Fleet) {
@@ -172,14 +171,14 @@ async fn a_lost_shard_is_never_left_out() {
     let mut fleet = Fleet::start().await;
     fleet.enrol("db1", "db").await;
     let agent = fleet.main.start_agent("db1");
-    fleet.main.until_all("up", &["db1"], Liveness::Up, UP_MAX).await;
+    fleet.main.until_all("up", &["db1"], Liveness::Up, WAIT_MAX).await;
     fleet.until_cli("silence add node=old --for 1h", 0).await;
     let old = fleet.until(&fleet.east.1, "/api/v2/silences", |it| list(it).len() == 1).await[0]["id"].take();
 
     fleet.east.0.kill();
     // It would back off for the rest of the test.
     agent.stop().await;
-    fleet.main.until_all("unknown", &["db1"], Liveness::Unknown, UP_MAX).await;
+    fleet.main.until_all("unknown", &["db1"], Liveness::Unknown, WAIT_MAX).await;
     let main = fleet.main.doors.clone();
     let status = fleet.until_cli("status --exit-code", 3).await;
     assert!(status.contains("db  unknown") && status.contains("shard east is unreachable"), "{status}");

@@ -3,12 +3,12 @@
 use quorate_db::testing::TestServer;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::pair::{Peer, until_leading};
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::eventually;
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
 use std::ffi::OsStr;
@@ -35,7 +35,7 @@ async fn until_notified(socket: &UnixDatagram, text: &str) {
             }
         }
     };
-    tokio::time::timeout(UP_MAX, receive).await.unwrap_or_else(|_| panic!("no {text:?}"));
+    tokio::time::timeout(WAIT_MAX, receive).await.unwrap_or_else(|_| panic!("no {text:?}"));
 }
 
 fn node_down<'a>(heard: &'a [Heard], node: &str) -> Option<&'a Heard> {
@@ -73,7 +73,7 @@ async fn standby_takes_over_from_a_stopped_leader() {
         cluster.enrol(name, MemberRole::Observer, "").await;
     }
     let agents = ["n1", "n2"].map(|name| cluster.start_agent(name));
-    cluster.until_all("up", &["n1", "n2"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1", "n2"], Liveness::Up, WAIT_MAX).await;
 
     let peer = import_ca(&cluster).await;
     let (a, b) = (&cluster.doors, &peer);
@@ -127,7 +127,7 @@ async fn standby_takes_over_from_a_stopped_leader() {
     agents[1].kill();
     let (former, _) = cluster.follow((standby, doors)).await;
     assert!(former.log().contains("released the lease"), "{}", former.log());
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     sink.until(|heard| node_down(heard, "n2").is_some()).await;
     assert_eq!(http::get(&cluster.doors.http, "/-/ready", "").await.status, 200, "the same port");
     assert!(run(cluster.dir(), &programs!().client, &nodes).await.stdout.contains("n1"));
@@ -176,7 +176,7 @@ async fn leader_notifies_while_the_database_hangs() {
     proxy
         .set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() }) });
     let agent = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     agent.kill();
     let heard = sink.until(|heard| node_down(heard, "n1").is_some()).await;
     assert_eq!(node_down(&heard, "n1").unwrap().json()["durable"], false, "{heard:?}");

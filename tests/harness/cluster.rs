@@ -27,11 +27,11 @@ use tempfile::TempDir;
 use tokio::net::TcpSocket;
 use tonic::transport::Channel;
 
-/// Timeout for the aggregator to listen or a whole cluster to come up, even on a loaded machine.
-pub const UP_MAX: Duration = WAIT_MAX;
-/// Environment that disables an agent's resource budget, so it never slows its sampling. Every agent that a
-/// [`Cluster`] starts has it.
+/// Environment that disables an agent's resource budget, so it never slows its sampling.
 pub const UNBOUND: [(&str, &str); 2] = [("QUORATE_BUDGET__CPU", "0%"), ("QUORATE_BUDGET__MEMORY", "0B")];
+/// The budget of a [`Cluster`]'s agents. An unoptimised agent would exceed the shipped budget and slow its sampling;
+/// benchmarks are optimised, and keep it.
+const BUDGET: &[(&str, &str)] = if cfg!(debug_assertions) { &UNBOUND } else { &[] };
 pub(crate) const LOOPBACK: &str = "127.0.0.1";
 /// The aggregator's optional config file.
 pub(crate) const CONFIG: &str = "aggregator.toml";
@@ -147,7 +147,7 @@ impl Cluster {
             cluster.enrol(name, MemberRole::Voter, "").await;
             agents.push(cluster.start_agent(name));
         }
-        cluster.until_all("up", names, Liveness::Up, UP_MAX).await;
+        cluster.until_all("up", names, Liveness::Up, WAIT_MAX).await;
         (cluster, agents)
     }
 
@@ -242,7 +242,7 @@ impl Cluster {
     pub fn start_agent_with(&self, name: &str, variables: &[(&str, &str)]) -> Process {
         let dir = self.agent_dir(name);
         let args = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), dir.as_os_str()];
-        Process::start_with(self.dir(), name, &self.programs.agent, (&args, &[&UNBOUND, variables].concat()))
+        Process::start_with(self.dir(), name, &self.programs.agent, (&args, &[BUDGET, variables].concat()))
     }
 
     /// Starts an enrolled node's agent in a network namespace.
@@ -251,7 +251,7 @@ impl Cluster {
         let [program, place] = host.prefix();
         let run = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), dir.as_os_str()];
         let args = [&[OsStr::new(&place), self.programs.agent.as_os_str()], &run[..]].concat();
-        Process::start_with(self.dir(), name, program.as_ref(), (&args, &UNBOUND))
+        Process::start_with(self.dir(), name, program.as_ref(), (&args, BUDGET))
     }
 
     /// Points a node's agent at another address, such as a proxy.

@@ -6,10 +6,11 @@
 //! ```
 
 use crate::Programs;
-use crate::cluster::{Cluster, UP_MAX};
+use crate::cluster::Cluster;
 use crate::sink::{Heard, Sink, Turn, always};
 use crate::swarm::mix::Mix;
 use crate::swarm::{Callers, Member, Plan, Profile, Swarm};
+use crate::wait::WAIT_MAX;
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ pub async fn crossings(programs: Programs, trials: usize) -> Vec<Duration> {
     let plan =
         Plan { address: cluster.doors.grpc.clone(), profile, callers: Callers::Apart, ramp: Duration::ZERO };
     let swarm = Swarm::start(&plan, identities);
-    assert!(swarm.until_all_live(UP_MAX).await, "the nodes are not live: {}", swarm.counts());
+    assert!(swarm.until_all_live(WAIT_MAX).await, "the nodes are not live: {}", swarm.counts());
     let heard = sink.until(|heard| (0..trials).all(|trial| page(heard, trial).is_some())).await;
     let pages = (0..trials).filter_map(|trial| page(&heard, trial));
     let span = |(trial, (page, member)): (usize, (&Heard, &Member))| {

@@ -6,11 +6,12 @@
 //! ```
 
 use crate::Programs;
-use crate::cluster::{Cluster, UP_MAX, now};
+use crate::cluster::{Cluster, now};
 use crate::netns::{Network, NetworkError};
 use crate::process::Process;
 use crate::swarm::mix::Mix;
 use crate::swarm::{Callers, Plan, Profile, Swarm};
+use crate::wait::WAIT_MAX;
 use futures_util::future::join_all;
 use quorate_common::rng::{Rng, SystemRng};
 use quorate_proto::v1::{Liveness, MemberRole};
@@ -74,7 +75,7 @@ async fn company(cluster: &Cluster, callers: Callers) -> Swarm {
     let profile = Profile::new(1, Mix::Quiet, 10);
     let plan = Plan { address: cluster.doors.grpc.clone(), profile, callers, ramp: Duration::ZERO };
     let company = Swarm::start(&plan, identities);
-    assert!(company.until_all_live(UP_MAX).await, "the company is not live: {}", company.counts());
+    assert!(company.until_all_live(WAIT_MAX).await, "the company is not live: {}", company.counts());
     company
 }
 
@@ -86,5 +87,5 @@ async fn victims(cluster: &Cluster) -> Vec<String> {
 
 async fn until_up(cluster: &Cluster, names: &[String]) {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    cluster.until_all("are up", &names, Liveness::Up, UP_MAX).await;
+    cluster.until_all("are up", &names, Liveness::Up, WAIT_MAX).await;
 }

@@ -1,4 +1,5 @@
-//! The test harness: a cluster of real processes for each test, with the shipped defaults.
+//! The test harness: a cluster of real processes for each test. It has the shipped defaults, except that agents of a
+//! debug build have no resource budget.
 //!
 //! ```text
 //!   Cluster ── aggregator (child) ←─ agents (children)
@@ -19,6 +20,7 @@ pub mod chaos;
 pub mod cluster;
 pub mod crossing;
 pub mod dashboard;
+pub mod delivery;
 pub mod deployment;
 pub mod detect;
 pub mod door;
@@ -28,11 +30,11 @@ pub mod http;
 mod launch;
 pub mod measure;
 pub mod netns;
-pub mod outside;
 pub mod pair;
 pub mod process;
 pub mod recording;
 pub mod scraping;
+pub mod servers;
 pub mod shutdown;
 pub mod sink;
 pub mod swarm;

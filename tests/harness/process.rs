@@ -6,11 +6,8 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::time::Duration;
 use tokio::process::{Child, ChildStdin, Command};
 
-/// Timeout for a process to exit.
-pub const END_MAX: Duration = WAIT_MAX;
 /// Removed from the environment, so the developer's settings do not affect the programs under test.
 const VARIABLES: [&str; 10] = [
     "DATABASE_URL",
@@ -95,8 +92,8 @@ impl Process {
 
     /// Waits for it to exit.
     pub async fn ended(&mut self) -> ExitStatus {
-        let ended = tokio::time::timeout(END_MAX, self.child.wait()).await;
-        ended.unwrap_or_else(|_| panic!("{} did not end within {END_MAX:?}", self.name)).unwrap()
+        let ended = tokio::time::timeout(WAIT_MAX, self.child.wait()).await;
+        ended.unwrap_or_else(|_| panic!("{} did not end within {WAIT_MAX:?}", self.name)).unwrap()
     }
 
     /// Sends it a signal.

@@ -1,9 +1,10 @@
 //! Stops an aggregator with many open streams, for tests and the benchmark.
 
 use crate::Programs;
-use crate::cluster::{Cluster, UP_MAX, now};
+use crate::cluster::{Cluster, now};
 use crate::swarm::mix::Mix;
 use crate::swarm::{Callers, Plan, Profile, Swarm};
+use crate::wait::WAIT_MAX;
 use rustix::process::Signal;
 use std::os::unix::net::UnixDatagram;
 use std::process::ExitStatus;
@@ -20,7 +21,7 @@ pub async fn crowded(programs: Programs, variables: &[(&str, &str)]) -> (Cluster
     let ramp = Duration::from_secs(1);
     let plan = Plan { address: cluster.doors.grpc.clone(), profile, callers: Callers::Apart, ramp };
     let swarm = Swarm::start(&plan, identities);
-    assert!(swarm.until_all_live(UP_MAX).await, "{}", swarm.counts());
+    assert!(swarm.until_all_live(WAIT_MAX).await, "{}", swarm.counts());
     (cluster, swarm)
 }
 

@@ -11,25 +11,26 @@ pub const WAIT_MAX: Duration = Duration::from_secs(150);
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
-/// Polls until `look` succeeds. On a timeout, panics with what it last saw.
-pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T, String>) -> T {
+/// Polls until `poll` succeeds. On a timeout, panics with what it last saw.
+pub async fn eventually<T>(what: &str, mut poll: impl AsyncFnMut() -> Result<T, String>) -> T {
     let began = now();
     loop {
-        match look().await {
+        let polled = tokio::time::timeout(WAIT_MAX, poll()).await;
+        match polled.unwrap_or_else(|_| panic!("timed out waiting for {what}: a poll hangs")) {
             Ok(found) => return found,
             Err(seen) => tokio::time::sleep(next_pause(what, began, &seen)).await,
         }
     }
 }
 
-/// The result of one look for [`eventually`]: the value if it satisfies `holds`, otherwise its text.
+/// The result of one poll for [`eventually`]: the value if it satisfies `holds`, otherwise its text.
 pub fn require<T: Debug>(value: T, holds: impl FnOnce(&T) -> bool) -> Result<T, String> {
     if holds(&value) { Ok(value) } else { Err(format!("{value:?}")) }
 }
 
 /// [`eventually`] for a value that is simply absent until then.
-pub async fn until_some<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    eventually(what, async || look().await.ok_or_else(String::new)).await
+pub async fn until_some<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
+    eventually(what, async || poll().await.ok_or_else(String::new)).await
 }
 
 /// [`eventually`] for a condition without a value.

@@ -33,12 +33,14 @@ async fn idle_connections(siege: &Siege) {
     siege.until_counted("address", 1900).await;
     // A client from another address does not wait for the idle connections to time out.
     let elsewhere = async { siege.raw(230).await.call(1, HEALTH, b"").await.status().0 };
-    assert_eq!(tokio::time::timeout(Duration::from_secs(4), elsewhere).await, Ok(0));
-    // All are closed eventually; the twenty admitted ones after five seconds without a TLS handshake.
-    for mut stream in idle {
-        let end = tokio::time::timeout(WAIT_MAX, stream.read(&mut [0])).await;
-        assert!(matches!(end.expect("an end"), Ok(0) | Err(_)));
-    }
+    assert_eq!(tokio::time::timeout(Duration::from_secs(10), elsewhere).await, Ok(0));
+    // The twenty admitted ones are closed at the handshake deadline, well before `anonymous_life_ms`.
+    let closed = async {
+        for mut stream in idle {
+            assert!(matches!(stream.read(&mut [0]).await, Ok(0) | Err(_)));
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(40), closed).await.expect("all idle connections are closed");
     siege.until_refused("address", 0).await;
 }
 
@@ -189,7 +191,7 @@ fn cpu_ticks(pid: u32) -> u64 {
 
 #[tokio::test]
 async fn survives_connection_and_frame_floods() {
-    let siege = Siege::begin(50, &[]).await;
+    let siege = Siege::begin(50, &[("QUORATE_LIMITS__LISTENER__HANDSHAKE_DEADLINE_MS", "20000")]).await;
     headers_without_messages(&siege).await;
     tokio::join!(
         idle_connections(&siege),

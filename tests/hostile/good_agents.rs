@@ -21,9 +21,6 @@ use tonic::{Status, Streaming};
 
 /// Series per agent.
 pub const SERIES: usize = 20;
-/// The announced frame interval. The agents share a thread with the test, whose delays must not make them suspect;
-/// the siege checks the age of their frames instead.
-const ANNOUNCED_MS: u32 = 20_000;
 /// Frames that may wait for the connection.
 const OUTBOX_MAX: usize = 4;
 
@@ -105,7 +102,7 @@ impl Session {
             window: Some(Window::Short),
             boot_ns: now.boot.0,
             wall_ns: now.wall.0,
-            next_due_ms: ANNOUNCED_MS,
+            next_due_ms: 1000,
             collected_total: self.collected,
             echo: 0,
             groups: encoded.groups,

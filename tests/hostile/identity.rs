@@ -32,7 +32,7 @@ async fn revoked_while_streaming(siege: &Siege) {
     let mut session = Session::open(siege.grpc(), client(&files), 1100).await.unwrap();
     let (name, reason) = ("stolen".to_owned(), "lost".to_owned());
     siege.cluster.admin_service().revoke_node(v1::RevokeNodeRequest { name, reason }).await.unwrap();
-    // Its certificate is valid for another day.
+    // Its certificate is valid for another day, so only the revocation can end the session.
     let ended = end(&mut session).await;
     assert_eq!(ended.0, Code::Unauthenticated, "{}", ended.1);
     assert!(ended.1.contains("revoked"), "{}", ended.1);

@@ -5,10 +5,10 @@ use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
-use quorate_tests::outside::Server;
 use quorate_tests::programs;
+use quorate_tests::servers::Server;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::until;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -125,9 +125,9 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
     is_open.store(true, Ordering::Relaxed);
     let heard = sink.until(|heard| !pages(heard, "resolved").is_empty()).await;
     assert_eq!((pages(&heard, "firing").len(), pages(&heard, "resolved").len()), (1, 1), "{heard:#?}");
-    until_some("it is over", async || {
+    until("it is over", async || {
         let told = get(&cluster.doors.http, "/api/v2/alerts", &token).await.json();
-        (!told.to_string().contains("ShopDown")).then_some(())
+        !told.to_string().contains("ShopDown")
     })
     .await;
 }

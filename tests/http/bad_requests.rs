@@ -5,7 +5,7 @@ use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, ask, get, post};
 use quorate_tests::programs;
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::until;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -142,7 +142,7 @@ async fn exclusive_expensive_queries_do_not_block_and_cancel_on_disconnect() {
     drop(bombs);
     let long = caller.value("sum_over_time(vector(1)[2000s:1ms])");
     // Queries that were not cancelled would hold their slots until their deadline of two minutes.
-    let answer = tokio::time::timeout(Duration::from_secs(60), long).await.expect("a seat becomes free");
+    let answer = tokio::time::timeout(Duration::from_secs(60), long).await.expect("a slot becomes free");
     assert!(answer.body.contains("\"2000000\""), "{answer:?}");
 }
 
@@ -161,8 +161,10 @@ async fn grpc_queries_share_the_scheduler_and_cancel() {
         while client.evaluate(request.clone()).await.is_err() {}
     });
     let heavy = async || caller.value("count_over_time(vector(1)[1d:1h])").await;
-    until_some("the slot is taken", async || heavy().await.body.contains("query queue").then_some(())).await;
+    until("the slot is taken", async || heavy().await.body.contains("query queue")).await;
     expensive.abort();
-    until_some("the slot is free", async || (heavy().await.status == 200).then_some(())).await;
+    // A query that was not cancelled would hold the slot until its deadline of two minutes.
+    let free = until("the slot is free", async || heavy().await.status == 200);
+    tokio::time::timeout(Duration::from_secs(60), free).await.expect("the query is cancelled");
     assert_eq!(cluster.run_client(&["query", "promql", "1 - 1"]).await.stdout, "0\n");
 }

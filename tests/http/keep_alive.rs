@@ -5,11 +5,9 @@ use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
 use quorate_tests::programs;
-use std::time::Duration;
+use quorate_tests::wait::WAIT_MAX;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 struct Connection(TcpStream);
 
@@ -28,14 +26,14 @@ impl Connection {
         self.0.write_all(head.as_bytes()).await.unwrap();
         let mut response = Vec::new();
         while !response.ends_with(b"\r\n\r\n") {
-            let read = tokio::time::timeout(PATIENCE, self.0.read_buf(&mut response)).await.unwrap();
+            let read = tokio::time::timeout(WAIT_MAX, self.0.read_buf(&mut response)).await.unwrap();
             assert_ne!(read.unwrap(), 0, "the connection was closed");
         }
         String::from_utf8_lossy(&response[9..12]).parse().unwrap()
     }
 
     async fn closed(mut self) {
-        tokio::time::timeout(PATIENCE, self.0.read_to_end(&mut Vec::new())).await.expect("it closes").ok();
+        tokio::time::timeout(WAIT_MAX, self.0.read_to_end(&mut Vec::new())).await.expect("it closes").ok();
     }
 }
 

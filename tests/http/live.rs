@@ -5,7 +5,7 @@ use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
-use quorate_tests::wait::{WAIT_MAX, until_some};
+use quorate_tests::wait::{WAIT_MAX, until};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -57,10 +57,10 @@ async fn slow_subscriber_is_disconnected_with_reason() {
     let answer = post(address, "/api/v2/alerts", &token, ("application/json", &flood())).await;
     // They are active and published even if not yet on disk.
     assert!([200, 503].contains(&answer.status), "{answer:?}");
-    until_some("he is cut", async || {
+    until("the subscriber to be disconnected", async || {
         let text = get(address, "/metrics", &token).await.body;
-        let count = text.split("quorate_refusals_total{reason=\"slow_consumer\"} ").nth(1)?;
-        (!count.starts_with('0')).then_some(())
+        let count = text.split("quorate_refusals_total{reason=\"slow_consumer\"} ").nth(1);
+        count.is_some_and(|count| !count.starts_with('0'))
     })
     .await;
     let mut said = Vec::new();

@@ -6,7 +6,7 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::http::request;
 use quorate_tests::programs;
 use quorate_tests::sink::{Sink, Turn, each};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{until, until_some};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
 
@@ -87,7 +87,7 @@ async fn manages_a_node_from_enrolment_to_removal() {
     api.until_item("fleet", "n1 is revoked", |node| node["revoked"].is_string() && node["liveness"] != "up")
         .await;
     api.call("DELETE /api/v1/nodes/n1?action=forget", "", 200).await;
-    until_some("n1 is gone", async || (api.get("fleet").await == json!([])).then_some(())).await;
+    until("n1 is gone", async || api.get("fleet").await == json!([])).await;
     let (maintained, revoked) = ("set_maintenance n1", format!("revoke_token {token_id}"));
     let expect = ["act_as_owner admin", maintained, maintained, &revoked, "revoke_node n1", "forget_node n1"];
     assert_eq!(api.audit().await, expect);

@@ -8,7 +8,7 @@ use quorate_tests::http::{ask, get};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::{free_address, until_listening};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::until;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +23,7 @@ async fn nginx(cluster: &Cluster, address: &str, location: &str) -> Process {
     let config = format!(
         "daemon off; master_process off; pid nginx.pid; events {{}}
          http {{ access_log off; {} upstream backend {{ server {}; }}
-                 server {{ listen {address} reuseport; location /quorate/ {{ {location} }} }} }}",
+                 server {{ listen {address}; location /quorate/ {{ {location} }} }} }}",
         temporary.concat(),
         cluster.doors.http
     );
@@ -83,9 +83,9 @@ async fn health_checks_pass_without_a_known_host_and_are_not_logged() {
         let reset = TcpStream::connect(port).await.unwrap();
         rustix::net::sockopt::set_socket_linger(&reset, Some(Duration::ZERO)).unwrap();
     }
-    until_some("the checks are counted", async || {
+    until("the checks are counted", async || {
         let metrics = get(address, "/metrics", &token).await.body;
-        metrics.lines().any(|line| line.contains("reason=\"closed\"") && line.ends_with(" 4")).then_some(())
+        metrics.lines().any(|line| line.contains("reason=\"closed\"") && line.ends_with(" 4"))
     })
     .await;
     assert!(!cluster.aggregator.log().contains("refused"), "{}", cluster.aggregator.log());

@@ -5,9 +5,9 @@ use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
-use quorate_tests::outside::Server;
 use quorate_tests::programs;
-use quorate_tests::wait::until_some;
+use quorate_tests::servers::Server;
+use quorate_tests::wait::{until, until_some};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -85,10 +85,10 @@ async fn prometheus_remote_write_survives_kill() {
     })
     .await;
 
-    until_some("it is sent away for a while", async || {
+    until("it is sent away for a while", async || {
         let text = get(&cluster.doors.http, "/metrics", &token).await.body;
-        let count = text.split("quorate_refusals_total{reason=\"caller\"} ").nth(1)?;
-        (!count.starts_with('0')).then_some(())
+        let count = text.split("quorate_refusals_total{reason=\"caller\"} ").nth(1);
+        count.is_some_and(|count| !count.starts_with('0'))
     })
     .await;
     cluster.aggregator.kill();
@@ -100,9 +100,9 @@ async fn prometheus_remote_write_survives_kill() {
     let span = (at, ((at - first) * 1000.0).round() as u64 + 1);
     let expect = samples(&address, "", span).await;
     assert!(expect.len() > 50, "{expect:?}");
-    until_some("both have the same", async || {
+    until("both have the same", async || {
         let found = samples(&cluster.doors.http, &token, span).await;
-        (found == expect).then_some(())
+        found == expect
     })
     .await;
 }

@@ -2,8 +2,9 @@
 
 use crate::http::token;
 use quorate_proto::v1;
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::wait::WAIT_MAX;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
@@ -23,7 +24,7 @@ async fn responses_match_openapi_document() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_API_CHECKS__ALLOW", "[]")]).await;
     cluster.enrol("n1", v1::MemberRole::Voter, "").await;
     let _agent = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], v1::Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], v1::Liveness::Up, WAIT_MAX).await;
     // A lesser role would be rejected before the method check.
     let admin = token(&cluster, "schemathesis", v1::Role::Admin).await.token;
     let config = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/schemathesis.toml");

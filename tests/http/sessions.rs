@@ -2,7 +2,7 @@
 
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::until;
 use quorate_tests::web_session::WebSession;
 
 #[tokio::test]
@@ -19,7 +19,7 @@ async fn session_survives_a_crash_and_an_ended_one_never_returns() {
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
 
     assert_eq!(cluster.run_client(&["users", "revoke", "eve", "--yes"]).await.code, Some(0));
-    until_some("the revoked session is removed", async || (files().count() == 2).then_some(())).await;
+    until("the revoked session is removed", async || files().count() == 2).await;
     bob.log_out(&cluster).await;
     cluster.aggregator.kill();
     let mut cluster = cluster.revive_aggregator().await;

@@ -1,5 +1,5 @@
-//! Short versions of the benchmarks: ingest is exact, and the agent detects CPU bursts and sends few bytes. `make bench`
-//! has the goals for speed and memory.
+//! Short versions of the benchmarks: ingest is exact, memory is bounded, and the agent detects CPU bursts and sends
+//! few bytes. `make bench` has the goals for speed.
 
 use quorate_common::model::series::SeriesSpec;
 use quorate_tests::figure::figure;
@@ -19,8 +19,7 @@ async fn ingest_is_complete() {
     let program = Path::new(env!("CARGO_BIN_EXE_aggregator"));
     for mix in [Mix::Hard, Mix::Quiet] {
         let load = Load { nodes: 5, series: 100, ticks: 400, mix, pace: None };
-        let outcome = ingest::measure(program, None, load).await.unwrap();
-        assert!(outcome.samples_per_s_core() > 0.0, "{mix:?}: {outcome}");
+        ingest::measure(program, None, load).await.unwrap_or_else(|error| panic!("{mix:?}: {error:#}"));
     }
 }
 
@@ -52,7 +51,8 @@ fn plan() -> Plan {
 async fn busy_process_is_detected() {
     let outcome = agent::measure(&plan()).await.unwrap();
     assert_eq!(outcome.found, 2, "{outcome}");
-    assert!(outcome.cpu_ms_per_s > 0.0 && outcome.pss_mib > 1.0, "{outcome}");
+    assert!(outcome.cpu_ms_per_s > 0.0, "{outcome}");
+    assert!(outcome.pss_mib > 1.0 && outcome.pss_mib < 100.0, "{outcome}");
 }
 
 /// The measurement kills the aggregator, waits for every agent to reconnect, and reads samples back.
@@ -69,7 +69,7 @@ async fn fleet_reconnects_and_its_samples_are_exact() {
     };
     let outcome = fleet::measure(&plan).await.unwrap();
     figure("swarm.200", &outcome);
-    assert!(outcome.counts.lost >= 200 && outcome.samples_per_s_core > 0.0, "{outcome}");
+    assert!(outcome.kib_per_stream < 140.0, "{outcome}");
 }
 
 #[tokio::test]

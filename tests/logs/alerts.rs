@@ -4,11 +4,11 @@ use quorate_common::atomic_file;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::diagnostic_service_client::DiagnosticServiceClient;
 use quorate_proto::v1::{self, Liveness, MemberRole, create_token_request::Subject};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::eventually;
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use serde_json::{Value, json};
 
 /// Also valid PromQL. A line resolves the alert, so that the test does not depend on a range running out.
@@ -91,7 +91,7 @@ async fn log_rule_pages_and_evidence_has_error_lines() {
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("n1", MemberRole::Observer, "east").await;
     let agent = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     let token = Subject::Http(v1::HttpDeclaration { name: "tool".into(), role: v1::Role::Operator.into() });
     let api = Api { token: cluster.token(token).await.token, cluster };
     let rule = api.get("/api/v1/alert-rules/ChatErrors").await;

@@ -3,9 +3,9 @@
 use quorate_proto::v1::{self, create_token_request::Subject};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
-use quorate_tests::outside::Server;
 use quorate_tests::programs;
 use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::servers::Server;
 use quorate_tests::wait::eventually;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -61,7 +61,7 @@ async fn get_on(stream: &mut BufReader<TcpStream>, api: &PrometheusApi, url: &st
 }
 
 #[tokio::test]
-async fn long_urls_and_bursts_of_queries_are_answered() {
+async fn large_urls_and_bursts_of_queries_are_answered() {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", v1::MemberRole::Voter, "").await;
     let api = PrometheusApi::of(&cluster).await;

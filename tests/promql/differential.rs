@@ -8,8 +8,8 @@ use quorate_promql::{Grid, Options};
 use quorate_proto::v1;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
-use quorate_tests::outside::Server;
 use quorate_tests::programs;
+use quorate_tests::servers::Server;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
 

@@ -2,11 +2,11 @@
 
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
-use quorate_tests::outside::Server;
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::servers::Server;
 use quorate_tests::sink::{Sink, Turn, always};
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{WAIT_MAX, until_some};
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -34,7 +34,7 @@ async fn exports_latest_values_to_redis_and_sends_heartbeat() {
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let _agent = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
 
     cluster.aggregator.until_logged("Redis export failed").await;
     way.set(Weather::default());

@@ -4,8 +4,8 @@ use quorate_proto::v1;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
-use quorate_tests::outside::Server;
 use quorate_tests::programs;
+use quorate_tests::servers::Server;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
 use serde_json::{Value, json};
 
@@ -40,7 +40,6 @@ fn bodies(heard: &[Heard]) -> Vec<Value> {
 #[tokio::test]
 async fn a_webhook_gets_the_same_groups_as_from_alertmanager() {
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().display();
     let ours = Sink::web(None, always(Turn::status(200))).await;
     let theirs = Sink::web(None, always(Turn::status(200))).await;
     let config = format!(
@@ -48,14 +47,7 @@ async fn a_webhook_gets_the_same_groups_as_from_alertmanager() {
          receivers: [{{name: team, webhook_configs: [{{url: 'http://{}/'}}]}}]\n",
         theirs.address
     );
-    std::fs::write(dir.path().join("am.yml"), config).unwrap();
-    let alertmanager = Server::start(dir.path(), "alertmanager", |port| {
-        format!(
-            "prometheus-alertmanager --config.file={path}/am.yml --storage.path={path}/data \
-             --web.listen-address=127.0.0.1:{port} --cluster.listen-address="
-        )
-    })
-    .await;
+    let alertmanager = Server::alertmanager(dir.path(), &config).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&ours.receiver())).await;
     let sender = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
     let token = cluster.token(Subject::Http(sender)).await.token;

@@ -3,7 +3,7 @@
 use super::{PATIENCE, page, receiver, secret, verdict};
 use quorate_notify::page::Kind;
 use quorate_tests::http;
-use quorate_tests::outside::Server;
+use quorate_tests::servers::Server;
 use quorate_tests::sink::{Sink, Turn, always};
 use serde_json::Value;
 use std::path::Path;
@@ -14,16 +14,8 @@ use tokio::net::TcpStream;
 #[tokio::test]
 async fn real_alertmanager_accepts_alerts() {
     let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().display();
-    std::fs::write(dir.path().join("am.yml"), "route:\n  receiver: none\nreceivers:\n- name: none\n")
-        .unwrap();
-    let server = Server::start(dir.path(), "alertmanager", |port| {
-        format!(
-            "prometheus-alertmanager --config.file={path}/am.yml --storage.path={path}/data \
-             --web.listen-address=127.0.0.1:{port} --cluster.listen-address="
-        )
-    })
-    .await;
+    let server =
+        Server::alertmanager(dir.path(), "route:\n  receiver: none\nreceivers:\n- name: none\n").await;
     let address = server.address.to_string();
     let alertmanager = receiver(&format!("[alertmanager]\nurl = 'http://{address}'"), Path::new(""));
     for (kind, expect) in [(Kind::Test, 0), (Kind::Firing, 1), (Kind::Reminder, 1), (Kind::Resolved, 0)] {

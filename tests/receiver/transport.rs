@@ -2,7 +2,7 @@
 
 use super::{PATIENCE, page, receiver, secret, verdict};
 use quorate_notify::page::Kind;
-use quorate_tests::outside::Server;
+use quorate_tests::servers::Server;
 use quorate_tests::sink::{Identity, Sink, Turn, always};
 use std::net::SocketAddr;
 use std::path::Path;

@@ -1,10 +1,11 @@
 //! Detection of a key that is used on two hosts.
 
-use super::{borrowed, cluster, enrol, identity, names, start, until_generation};
+use super::{LEAF, borrowed, cluster, enrol, identity, names, start, until_generation};
 use quorate_proto::v1;
 use quorate_proto::v1::Liveness;
 use quorate_proto::v1::create_token_request::Subject;
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
+use quorate_tests::wait::WAIT_MAX;
 use std::path::Path;
 
 #[tokio::test]
@@ -15,7 +16,7 @@ async fn copied_key_freezes_both_holders() {
     let (real, copy) = (cluster.agent_dir("n00"), cluster.agent_dir("copy"));
     duplicate(&real, &copy);
     let agents = [start(&cluster, "n00"), start(&cluster, "n01")];
-    cluster.until_all("up", &borrowed(&both), Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &borrowed(&both), Liveness::Up, WAIT_MAX).await;
     until_generation(&cluster, &both, 3).await;
 
     let since = now();
@@ -23,8 +24,8 @@ async fn copied_key_freezes_both_holders() {
     let reason = |record: &quorate_tests::watch::Record| {
         record.nodes["n00"].reasons.iter().any(|why| why.starts_with("frozen at "))
     };
-    cluster.until("n00 frozen", UP_MAX, reason).await;
-    cluster.until_became("n00", Liveness::Down, since, UP_MAX).await;
+    cluster.until("n00 frozen", 3 * LEAF, reason).await;
+    cluster.until_became("n00", Liveness::Down, since, 3 * LEAF).await;
     assert!(identity(&cluster, "n00").await.frozen.is_some());
     let other = identity(&cluster, "n01").await;
     assert_eq!(other.frozen, None, "nobody else is touched");
@@ -41,7 +42,7 @@ async fn copied_key_freezes_both_holders() {
     enroll(&cluster, &token, &real).await;
     let since = now();
     let _again = start(&cluster, "n00");
-    cluster.until_became("n00", Liveness::Up, since, UP_MAX).await;
+    cluster.until_became("n00", Liveness::Up, since, WAIT_MAX).await;
 }
 
 async fn enroll(cluster: &Cluster, token: &str, dir: &Path) {

@@ -8,9 +8,10 @@ use quorate_common::tls::{Credential, client_config, load_certificates};
 use quorate_proto::identity::IdentityPaths;
 use quorate_proto::renew::renew;
 use quorate_proto::v1::Liveness;
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::figure::figure;
 use quorate_tests::process::Process;
+use quorate_tests::wait::WAIT_MAX;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ async fn fleet_rejoins_after_certificates_expire() {
     say_that_they_expired(&cluster, &fleet[0]).await;
     let since = now();
     let agents: Vec<Process> = fleet.iter().map(|name| start(&cluster, name)).collect();
-    cluster.until_all("up", &borrowed(&fleet), Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &borrowed(&fleet), Liveness::Up, WAIT_MAX).await;
     figure("rotation.fleet_rejoined_ms", now().since(since).as_millis());
     for (name, agent) in fleet.iter().zip(&agents) {
         assert!(identity(&cluster, name).await.generation >= 2, "{name}");
@@ -56,13 +57,13 @@ async fn keys_survive_aggregator_kill() {
     let _agents: Vec<Process> = nodes.iter().map(|name| start(&cluster, name)).collect();
     let mut rng = SeededRng::new(1);
     for _ in 0..6 {
-        cluster.until_all("up", &borrowed(&nodes), Liveness::Up, UP_MAX).await;
+        cluster.until_all("up", &borrowed(&nodes), Liveness::Up, WAIT_MAX).await;
         let wait = rng.jitter(Duration::from_secs(1), Duration::from_secs(6));
         tokio::time::sleep(wait).await;
         cluster.aggregator.kill();
         cluster = cluster.revive_aggregator().await;
     }
-    cluster.until_all("up", &borrowed(&nodes), Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &borrowed(&nodes), Liveness::Up, WAIT_MAX).await;
     until_generation(&cluster, &nodes, 4).await;
     for name in &nodes {
         assert_eq!(identity(&cluster, name).await.frozen, None, "{name}");

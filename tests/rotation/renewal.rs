@@ -4,11 +4,11 @@ use super::{borrowed, cluster, enrol, identity, names, start, until_generation};
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_common::tls::load_certificates;
 use quorate_proto::v1::{Liveness, Role};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::figure::figure;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,7 +40,7 @@ async fn long_fifty_agents_renew_across_root_rotation() {
 async fn renew_across_root_rotation(cluster: Cluster, steady: Vec<String>, killed: Vec<String>) {
     enrol(&cluster, &[&steady[..], &killed[..]].concat()).await;
     let agents: Vec<Process> = steady.iter().map(|name| start(&cluster, name)).collect();
-    cluster.until_all("up", &borrowed(&steady), Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &borrowed(&steady), Liveness::Up, WAIT_MAX).await;
     let since = now();
 
     let rolled = async {

@@ -3,9 +3,9 @@
 use super::LITTLE;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::chaos::{Chaos, Door, Weather};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::wait::until;
+use quorate_tests::wait::{WAIT_MAX, until};
 
 #[tokio::test]
 async fn old_session_keeps_sending_until_the_new_stream_is_open() {
@@ -15,7 +15,7 @@ async fn old_session_keeps_sending_until_the_new_stream_is_open() {
     let set = |door| proxy.set(Weather { door, ..Weather::default() });
     let aggregators = format!("[\"{}\"]", proxy.address);
     let agent = cluster.start_agent_with("n1", &[LITTLE[0], ("QUORATE__AGGREGATORS", &aggregators)]);
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     let logged = |text: &str| agent.log().matches(text).count();
     let stored = async || cluster.node("n1").await.delivery.unwrap().stored;
 

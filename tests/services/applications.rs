@@ -1,13 +1,13 @@
 //! What applications push to the agent: OTLP metrics and component reports.
 
 use quorate_proto::v1::{self, Health, Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UNBOUND, UP_MAX};
+use quorate_tests::cluster::{Cluster, UNBOUND};
 use quorate_tests::http::{Answer, ask, get};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::free_address;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::ffi::OsStr;
@@ -135,7 +135,7 @@ async fn a_required_component_pages_once_across_restarts_until_it_is_removed() {
     assert!(shown.contains("reason=no report for 1s") && shown.contains("cache"), "{shown}");
 
     agent.stop().await;
-    cluster.until_all("stopped", &["n1"], Liveness::Left, UP_MAX).await;
+    cluster.until_all("stopped", &["n1"], Liveness::Left, WAIT_MAX).await;
     let components = cluster.node("n1").await.components;
     assert_eq!(components.iter().find(|it| it.component == "db").unwrap().status(), Health::Unknown);
     let _agent = receiver.start(&cluster);
@@ -167,7 +167,7 @@ async fn reports_reach_queries_rest_metrics_and_live_updates() {
         ]))
         .await;
     until_equal([0.25, 25.0, 50.0], async || values(&cluster, "{operation='write',node='n1'}").await).await;
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
 
     let (address, token) = (&cluster.doors.http, viewer(&cluster).await);
     let list = async || get(address, "/api/v1/nodes/n1", &token).await.json()["data"]["components"].take();
@@ -191,7 +191,10 @@ async fn reports_reach_queries_rest_metrics_and_live_updates() {
     let mut read_until = async |parts: &[&str]| {
         let mut bytes = Vec::new();
         while !parts.iter().all(|part| String::from_utf8_lossy(&bytes).contains(part)) {
-            assert_ne!(tokio::time::timeout(UP_MAX, stream.read_buf(&mut bytes)).await.unwrap().unwrap(), 0);
+            assert_ne!(
+                tokio::time::timeout(WAIT_MAX, stream.read_buf(&mut bytes)).await.unwrap().unwrap(),
+                0
+            );
         }
     };
     read_until(&[r#""type":"component_health""#, r#""rate_per_sec":25"#, r#""percentile":"p99""#]).await;

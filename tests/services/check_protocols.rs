@@ -1,8 +1,8 @@
 //! Checks against real PostgreSQL, Redis, DNS and gRPC servers.
 
 use quorate_probe::{Check, run_once};
-use quorate_tests::outside::Server;
 use quorate_tests::process::Process;
+use quorate_tests::servers::Server;
 use rustix::process::{Signal, getuid};
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;

@@ -3,11 +3,11 @@
 use crate::services::service_state::{TIMES, pages, services, until_pages};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Liveness, MemberRole, ServiceStatus};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::netns::{Host, Network};
 use quorate_tests::programs;
 use quorate_tests::sink::{Sink, Turn, always};
-use quorate_tests::wait::{eventually, require, until_some};
+use quorate_tests::wait::{WAIT_MAX, eventually, require, until};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::net::{SocketAddr, TcpListener};
@@ -92,14 +92,14 @@ async fn cut_hosts(network: &Network) {
     let allow = format!("['{}']", bare.address);
     let watcher = cluster.start_agent_with("watcher", &[("QUORATE_REMOTE_CHECKS__ALLOW", &allow)]);
     let _agents = [cluster.start_agent_on(monitored, "n1"), watcher];
-    cluster.until_all("up", &["n1", "watcher"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1", "watcher"], Liveness::Up, WAIT_MAX).await;
     until_count(&cluster, ServiceStatus::Up, 2 * CHECKS).await;
 
     network.cut(monitored).unwrap();
     let mut alerts = AlertServiceClient::new(cluster.channel.clone());
-    until_some("the alerts of n1 fire", async || {
+    until("the alerts of n1 fire", async || {
         let all = alerts.list_alerts(v1::ListAlertsRequest::default()).await.unwrap().into_inner().alerts;
-        (all.iter().filter(|alert| alert.name == "ServiceDown").count() == CHECKS).then_some(())
+        all.iter().filter(|alert| alert.name == "ServiceDown").count() == CHECKS
     })
     .await;
     network.cut(bare).unwrap();

@@ -1,12 +1,12 @@
 //! Scraping on agents and the aggregator, against mock targets.
 
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::programs;
 use quorate_tests::scraping::{PrometheusApi, start_agent};
 use quorate_tests::sink::{Sink, Turn, always};
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -222,7 +222,7 @@ async fn exclusive_a_large_target_survives_an_outage_and_churn() {
     eventually("six scrapes", async || require(scrapes.load(SeqCst), |count| *count >= first + 5)).await;
     let cluster = cluster.revive_aggregator().await;
     api.address.clone_from(&cluster.doors.http);
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     agent.until_logged("backfill complete").await;
     let start = now();
     for next in 1..=3 {

@@ -5,9 +5,9 @@ use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::live_service_client::LiveServiceClient;
 use quorate_proto::v1::watch_topics_response::Update;
 use quorate_proto::v1::{self, Liveness, MemberRole, ServiceStatus};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::sink::{Heard, Sink, Turn, always};
-use quorate_tests::wait::{eventually, until_some};
+use quorate_tests::wait::{WAIT_MAX, eventually, until};
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -78,7 +78,7 @@ async fn a_down_service_pages_once_across_a_reload_and_a_restart() {
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let _agent = cluster.start_agent("n1");
-    cluster.until_all("up", &["n1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     until_status(&cluster, "web", ServiceStatus::Up, "").await;
 
     status.store(503, Ordering::Relaxed);
@@ -131,9 +131,9 @@ async fn assert_shown_everywhere(cluster: &Cluster) {
     let detail = cli(cluster, "services web").await;
     assert!(detail.contains("503") && detail.contains("Response time in ms"), "{detail}");
     let file = cluster.dir().join("aggregator/health-status.json");
-    until_some("the status file", async || {
+    until("the status file", async || {
         let status: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
-        (status["services"]["web"]["status"] == "DOWN").then_some(())
+        status["services"]["web"]["status"] == "DOWN"
     })
     .await;
     let request = v1::WatchTopicsRequest { topics: vec!["services".into()], ..Default::default() };
@@ -166,7 +166,7 @@ async fn agents_decide_by_k_of_n_and_maintenance_covers_their_services() {
                 .start_agent_with(name, &[("QUORATE__CHECK", &own), ("QUORATE_REMOTE_CHECKS__ALLOW", allow)]),
         );
     }
-    cluster.until_all("up", &["n1", "n2", "n3"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["n1", "n2", "n3"], Liveness::Up, WAIT_MAX).await;
     until_status(&cluster, "refused", ServiceStatus::Unknown, "remote_checks.allow").await;
     until_status(&cluster, "db", ServiceStatus::Partial, "(1 of 3 locations)").await;
 

@@ -4,8 +4,9 @@ use crate::systemd::supervisor::{Message, Supervisor, with_agent};
 use quorate_common::clock::monotonic_us;
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::Programs;
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
+use quorate_tests::wait::WAIT_MAX;
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -130,7 +131,7 @@ async fn aggregator_notifies_from_start_to_stop() {
     supervisor.until_status("that of no nodes", |status| status == "no nodes are declared").await;
     cluster.enrol("a", MemberRole::Voter, "").await;
     let agent = cluster.start_agent("a");
-    cluster.until_all("up", &["a"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("up", &["a"], Liveness::Up, WAIT_MAX).await;
     supervisor.until_status("of use", |status| status == "1/1 nodes up, quorum available").await;
     check_pings(&supervisor).await;
     check_reload(&supervisor, || cluster.aggregator.signal(Signal::HUP)).await;

@@ -8,12 +8,13 @@ use crate::torture::journal::{self, Journaled};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UP_MAX};
+use quorate_tests::cluster::Cluster;
+use quorate_tests::delivery::settled;
 use quorate_tests::process::Process;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::oracle::Oracle;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm};
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -87,9 +88,9 @@ impl Fleet {
     /// Waits until all are connected.
     pub async fn until_up(&self, cluster: &Cluster) {
         let Fleet { swarm, agents, .. } = self;
-        assert!(swarm.until_all_live(UP_MAX).await, "{} are live: {}", swarm.live(), swarm.counts());
+        assert!(swarm.until_all_live(WAIT_MAX).await, "{} are live: {}", swarm.live(), swarm.counts());
         let names: Vec<&str> = agents.iter().map(|agent| agent.name.as_str()).collect();
-        cluster.until_all("are up", &names, Liveness::Up, UP_MAX).await;
+        cluster.until_all("are up", &names, Liveness::Up, WAIT_MAX).await;
     }
 
     /// Kills a real agent and starts it again.
@@ -184,13 +185,6 @@ async fn real(cluster: &Cluster, name: &str, Killed { at: kills, journal }: &Kil
 /// The downtime allowed for the kills in a period. An agent may be killed again before it has sampled.
 fn kills_in(kills: &[f64], from: f64, to: f64) -> f64 {
     kills.iter().filter(|at| (from..=to).contains(*at)).count() as f64 * AGAIN_S_MAX
-}
-
-async fn settled(cluster: &Cluster, name: &str) -> v1::Delivery {
-    let adds_up = |delivery: &v1::Delivery| {
-        delivery.collected == delivery.stored + delivery.dropped_by_cause.values().sum::<u64>()
-    };
-    eventually(name, async || require(cluster.node(name).await.delivery.ok_or("no counts")?, adds_up)).await
 }
 
 /// A node's stored samples, once they include all that its journal held.

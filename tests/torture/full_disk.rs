@@ -6,10 +6,12 @@ use crate::torture::verdict::{is_long, verdict};
 use crate::torture::volume::Volume;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{HttpDeclaration, Liveness, MemberRole, NodeDeclaration, Role};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
+use quorate_tests::figure::at_most;
 use quorate_tests::http::request;
 use quorate_tests::programs;
 use quorate_tests::sink::{Heard, Sink, Turn, each};
+use quorate_tests::wait::WAIT_MAX;
 use quorate_tests::web_session::WebSession;
 use rustix::process::Signal;
 use sqlx::{Connection, SqliteConnection};
@@ -19,6 +21,7 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
+const RECOVERED_MAX: Duration = Duration::from_secs(60);
 const SAYS: &str = "failed to write samples to disk";
 const SAYS_AGAIN: &str = "writing samples to disk again";
 
@@ -172,6 +175,7 @@ async fn full(test: &str, options: &str, shortage: Shortage) {
 
     std::fs::remove_dir_all(&filler).unwrap();
     let took = fleet.until_durable().await;
+    at_most("full_disk.recovered_ms", &[took], RECOVERED_MAX);
     cluster.aggregator.until_logged(SAYS_AGAIN).await;
     enrols(&cluster, &token).await;
     assert_eq!(cluster.list().await.len(), 23, "nobody was forgotten");
@@ -191,9 +195,9 @@ async fn restart(cluster: Cluster, fleet: &Fleet) -> Cluster {
 async fn judges(cluster: &Cluster, fleet: &mut Fleet) {
     let begin = now();
     fleet.agents[1].freeze();
-    cluster.until_became("real-1", Liveness::Down, begin, UP_MAX).await;
+    cluster.until_became("real-1", Liveness::Down, begin, WAIT_MAX).await;
     fleet.agents[1].thaw();
-    cluster.until_all("is up", &["real-1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &["real-1"], Liveness::Up, WAIT_MAX).await;
     let gone = fleet.agents[1].name.clone();
     fleet.stood_still(&gone);
 }
@@ -205,7 +209,7 @@ async fn enrols(cluster: &Cluster, token: &str) {
     let ended = cluster.run_agent("enroll-later", &[&args, &[dir.as_os_str()][..]].concat()).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     // It is known after the next sweep.
-    cluster.until("`later` is known", UP_MAX, |record| record.nodes.contains_key("later")).await;
+    cluster.until("`later` is known", WAIT_MAX, |record| record.nodes.contains_key("later")).await;
 }
 
 /// Fills a file system.

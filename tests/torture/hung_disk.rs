@@ -4,7 +4,7 @@ use crate::torture::fleet::{Fleet, Wrong};
 use crate::torture::verdict::{is_long, verdict};
 use crate::torture::volume::Volume;
 use quorate_proto::v1::Liveness;
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;
 use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
@@ -23,9 +23,9 @@ async fn hung_disk_blocks_only_the_writer() {
     volume.freeze();
     let begin = now();
     fleet.agents[1].freeze();
-    cluster.until_became("real-1", Liveness::Down, begin, UP_MAX).await;
+    cluster.until_became("real-1", Liveness::Down, begin, WAIT_MAX).await;
     fleet.agents[1].thaw();
-    cluster.until_all("is up", &["real-1"], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &["real-1"], Liveness::Up, WAIT_MAX).await;
     fleet.stood_still("real-1");
     for _ in 0..if is_long() { 30 } else { 5 } {
         // The disk hangs until after this loop, so a request that needed it would never be answered.

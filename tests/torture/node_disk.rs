@@ -5,10 +5,10 @@ use crate::torture::full_disk::fill_bytes;
 use crate::torture::verdict::verdict;
 use crate::torture::volume::Volume;
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::cluster::{Cluster, UP_MAX, now};
+use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use std::time::Duration;
 
 const NODE: &str = "n1";
@@ -55,7 +55,7 @@ async fn node_without_journal_declares_dropped_samples() {
     cluster.enrol(NODE, MemberRole::Voter, "").await;
     let little = [("QUORATE_SPOOL__SIZE_MAX", "0B"), ("QUORATE_SPOOL__TICKS_MAX", "5")];
     let _agent = cluster.start_agent_with(NODE, &little);
-    cluster.until_all("is up", &[NODE], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &[NODE], Liveness::Up, WAIT_MAX).await;
     assert!(!cluster.agent_dir(NODE).join("spool").try_exists().unwrap());
     outage_is_declared(cluster).await;
 }
@@ -67,7 +67,7 @@ async fn start(cluster: &Cluster, volume: &Volume) -> Process {
     std::os::unix::fs::symlink(volume.state(), &dir).unwrap();
     cluster.enrol(NODE, MemberRole::Voter, "").await;
     let agent = cluster.start_agent(NODE);
-    cluster.until_all("is up", &[NODE], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &[NODE], Liveness::Up, WAIT_MAX).await;
     agent
 }
 
@@ -76,10 +76,10 @@ async fn restart(cluster: &Cluster, mut agent: Process, meanwhile: impl FnOnce()
     let begin = now();
     agent.kill();
     agent.ended().await;
-    cluster.until_became(NODE, Liveness::Down, begin, UP_MAX).await;
+    cluster.until_became(NODE, Liveness::Down, begin, WAIT_MAX).await;
     meanwhile();
     let agent = cluster.start_agent(NODE);
-    cluster.until_all("is up", &[NODE], Liveness::Up, UP_MAX).await;
+    cluster.until_all("is up", &[NODE], Liveness::Up, WAIT_MAX).await;
     agent
 }
 

@@ -13,6 +13,7 @@ use crate::swarm::mix::Mix;
 use crate::swarm::oracle::Oracle;
 use crate::swarm::{Callers, Counts, Identity, Member, Plan as SwarmPlan, Profile, Swarm, enrol};
 use crate::usage;
+use crate::wait::WAIT_MAX;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1;
@@ -23,8 +24,6 @@ use std::time::Duration;
 const SEED: u64 = 4;
 /// Few enough that their memory is small compared with the stream's.
 const SERIES_FEW: usize = 10;
-/// Timeout for each step.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// How many members are verified.
 const COMPARED: usize = 5;
 const SLOTS: [usize; 4] = [0, 1, 5, 9];
@@ -158,7 +157,7 @@ pub async fn start(
     };
     let swarm = Swarm::start(&swarm_plan, identities.to_vec());
     ensure!(
-        swarm.until_all_live(PATIENCE).await,
+        swarm.until_all_live(WAIT_MAX).await,
         "{} of {} are live: {}",
         swarm.live(),
         plan.nodes,
@@ -175,7 +174,7 @@ async fn kill(server: Server, swarm: &Swarm) -> anyhow::Result<(Server, Duration
     // An agent that has not noticed the loss yet still counts as live.
     let is_back = |live| live == all && swarm.counts().lost >= all as u64;
     ensure!(
-        swarm.until_live(PATIENCE, is_back).await,
+        swarm.until_live(WAIT_MAX, is_back).await,
         "{} of {all} are back: {}",
         swarm.live(),
         swarm.counts()

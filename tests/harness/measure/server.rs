@@ -3,6 +3,7 @@
 use crate::cluster::UNBOUND;
 use crate::process::Process;
 use crate::usage;
+use crate::wait::WAIT_MAX;
 use anyhow::{Context, bail, ensure};
 use quorate_agent::enrol::{Enrolled, enrol};
 use quorate_common::clock::SystemClock;
@@ -27,10 +28,8 @@ use tokio::process::{Child, Command};
 use tonic::Code;
 use tonic::transport::Channel;
 
-const READY_MAX: Duration = Duration::from_secs(20);
 /// The aggregator may have an hour of samples to replay.
 const START_MAX: Duration = Duration::from_secs(120);
-const STOP_MAX: Duration = Duration::from_secs(20);
 /// How often the aggregator publishes its state.
 const SWEEP: Duration = Duration::from_millis(250);
 const SWEEPS_MAX: u32 = 20;
@@ -251,7 +250,7 @@ impl Server {
                 }
             }
         };
-        tokio::time::timeout(READY_MAX, heard).await.with_context(|| format!("`{name}` sent nothing"))
+        tokio::time::timeout(WAIT_MAX, heard).await.with_context(|| format!("`{name}` sent nothing"))
     }
 
     /// Starts an enrolled node's real agent, connecting to `address`.
@@ -283,7 +282,7 @@ impl Server {
     /// Stops it cleanly and checks the exit status.
     pub async fn stop(mut self) -> anyhow::Result<()> {
         drop(self.child.stdin.take());
-        let ended = tokio::time::timeout(STOP_MAX, self.child.wait()).await;
+        let ended = tokio::time::timeout(WAIT_MAX, self.child.wait()).await;
         let status = ended.context("the aggregator did not stop")??;
         ensure!(status.success(), "the aggregator ended with {status}: {}", tail(self.dir.path(), "run.log"));
         Ok(())

@@ -1,4 +1,4 @@
-//! Debian's Prometheus and Redis, and other servers, on loopback.
+//! Debian's Prometheus, Alertmanager and Redis, and other servers, on loopback.
 
 use crate::http::get;
 use crate::process::Process;
@@ -36,10 +36,24 @@ impl Server {
         Server::start(dir, "redis", command).await
     }
 
+    /// Starts an Alertmanager without peers, with `config` as `alertmanager.yml` in `dir`.
+    pub async fn alertmanager(dir: &Path, config: &str) -> Server {
+        std::fs::write(dir.join("alertmanager.yml"), config).unwrap();
+        let command = |port: u16| {
+            let dir = dir.display();
+            format!(
+                "prometheus-alertmanager --config.file={dir}/alertmanager.yml --storage.path={dir}/alertmanager \
+                 --web.listen-address=127.0.0.1:{port} --cluster.listen-address="
+            )
+        };
+        Server::start(dir, "alertmanager", command).await
+    }
+
     /// Starts a Prometheus with `config` as `prometheus.yml` in `dir`, and waits until it is ready.
     pub async fn prometheus(dir: &Path, config: &str, flags: &str) -> Server {
         std::fs::write(dir.join("prometheus.yml"), config).unwrap();
-        let paths = format!("--config.file={0}/prometheus.yml --storage.tsdb.path={0}/prometheus", dir.display());
+        let paths =
+            format!("--config.file={0}/prometheus.yml --storage.tsdb.path={0}/prometheus", dir.display());
         let command = |port| format!("prometheus --web.listen-address=127.0.0.1:{port} {paths} {flags}");
         let server = Server::start(dir, "prometheus", command).await;
         eventually("Prometheus to be ready", async || {
