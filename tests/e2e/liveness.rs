@@ -45,7 +45,7 @@ async fn exclusive_frozen_agent_is_down_within_4_s_and_recovers() {
 }
 
 #[tokio::test]
-async fn clean_shutdown_and_restart_are_not_failures() {
+async fn exclusive_clean_shutdown_and_restart_are_not_failures() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &NODES).await;
     let begin = now();
     let (leaving, restarting) = (agents.remove(0), agents.remove(0));
