@@ -38,10 +38,10 @@ def acknowledge_and_silence(deployment: Deployment, name: str) -> None:
 
 
 def alert_state(deployment: Deployment) -> dict[str, Any]:
-    """The alerts with their acknowledgements, and the silences, by ID."""
+    """The alerts that have fired, with their acknowledgements, and the silences, by ID."""
     alerts = {
         alert["id"]: [alert.get(key) for key in ("name", "state", "fired", "ack")]
-        for alert in deployment.quorate("alerts")["alerts"]
+        for alert in deployment.quorate("alerts", "--state", "firing,acknowledged")["alerts"]
     }
     silences = {
         silence["id"]: [silence[key] for key in ("state", "matchers", "end", "comment")]

@@ -74,7 +74,14 @@ def assert_nothing_was_dropped(deployment):
             f"the samples of {node}",
             lambda node=node: (now := deployment.quorate("node", node)["delivery"])["stored"] == now["collected"],
         )
-    eventually("every gap to be filled", lambda: all("filled" in gap for gap in deployment.quorate("gaps")["gaps"]))
+
+    def are_filled():
+        # A stopped agent takes no samples, so nothing fills that gap.
+        gaps = [gap for gap in deployment.quorate("gaps")["gaps"] if gap["cause"] != "agent_stopped"]
+        assert all("filled" in gap for gap in gaps), gaps
+        return True
+
+    eventually("back-fill to close every gap", are_filled)
     assert stored_lines(deployment, '{job="quorate-log-gaps"}') == []
 
 
