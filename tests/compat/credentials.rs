@@ -11,13 +11,14 @@ use rcgen::{
     date_time_ymd,
 };
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{Connection, SqliteConnection};
+use sqlx::{AssertSqlSafe, Connection, Executor, SqliteConnection};
 use std::path::Path;
 
 /// Writes a new CA and certificates for the aggregator, the admin and node `n1`, and registers their public keys.
 ///
 /// The registry is updated with plain SQL, so that the aggregator under test is the first to migrate it.
-pub async fn issue(aggregator: &Path, agent: &Path) {
+/// Returns the SQL that makes the same changes in PostgreSQL.
+pub async fn issue(aggregator: &Path, agent: &Path) -> String {
     let options = SqliteConnectOptions::new().filename(aggregator.join("registry.db"));
     let mut registry = SqliteConnection::connect_with(&options).await.unwrap();
 
@@ -38,7 +39,7 @@ pub async fn issue(aggregator: &Path, agent: &Path) {
         let certificate = params.signed_by(&key, &intermediate).unwrap();
         write(&stem.with_extension("crt"), &(certificate.pem() + &intermediate.pem()));
         write(&stem.with_extension("key"), &key.serialize_pem());
-        sha256(&key.subject_public_key_info()).to_vec()
+        fingerprint(&key.subject_public_key_info())
     };
 
     let mut server = params("server", "/aggregator/aggregator");
@@ -51,21 +52,28 @@ pub async fn issue(aggregator: &Path, agent: &Path) {
     leaf(&aggregator.join("server"), server);
     write(&aggregator.join("hosts"), "127.0.0.1\n");
 
-    let key = leaf(&aggregator.join("admin/admin"), params("admin", "/admin/admin"));
+    let admin_key = leaf(&aggregator.join("admin/admin"), params("admin", "/admin/admin"));
     write(&aggregator.join("admin/ca.crt"), &root.pem());
-    let sql = "UPDATE users SET spki_sha256 = lower(hex($1)) WHERE name = 'admin'";
-    sqlx::query(sql).bind(key).execute(&mut registry).await.unwrap();
 
     let sql = "SELECT enrolled_ms, generation FROM nodes WHERE name = 'n1'";
     let (enrolment, number) = sqlx::query_as(sql).fetch_one(&mut registry).await.unwrap();
     let mut node = params("n1", "/agent/n1");
     node.distinguished_name
         .push(DnType::OrganizationalUnitName, Generation { enrolment, number }.to_string());
-    let key = leaf(&agent.join("agent"), node);
+    let node_key = leaf(&agent.join("agent"), node);
     write(&agent.join("ca.crt"), &root.pem());
-    let sql = "UPDATE nodes SET spki_sha256 = lower(hex($1)) WHERE name = 'n1'";
-    sqlx::query(sql).bind(key).execute(&mut registry).await.unwrap();
+
+    let sql = format!(
+        "UPDATE users SET spki_sha256 = '{admin_key}' WHERE name = 'admin'; \
+         UPDATE nodes SET spki_sha256 = '{node_key}' WHERE name = 'n1'"
+    );
+    registry.execute(AssertSqlSafe(sql.clone())).await.unwrap();
     registry.close().await.unwrap();
+    format!("SET search_path = quorate; {sql}; UPDATE roots SET sha256 = '{}'", fingerprint(root.der()))
+}
+
+fn fingerprint(der: &[u8]) -> String {
+    sha256(der).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn params(name: &str, identity: &str) -> CertificateParams {

@@ -15,6 +15,17 @@ impl Release {
         releases
     }
 
+    /// The releases from the first that has a fixture. Earlier ones lack the feature that it covers.
+    pub fn with(name: &str) -> Vec<Release> {
+        let releases: Vec<_> = Release::all().into_iter().skip_while(|release| !release.has(name)).collect();
+        assert!(!releases.is_empty(), "no release has {name}");
+        releases
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.path(name).try_exists().unwrap()
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }

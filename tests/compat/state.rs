@@ -1,15 +1,15 @@
-//! A release's state directory, backup and spool are read without loss.
+//! A release's state directory, backup, database, spools and export cursors are read without loss.
 //!
 //! The expected values are the responses that the release itself gave.
 
 use crate::release::Release;
-use crate::upgrade::{Source, Upgrade};
-use quorate_tests::cluster::UP_MAX;
+use crate::upgrade::{Source, Upgrade, api_token};
+use quorate_proto::v1::Role;
+use quorate_tests::wait::eventually;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::time::Duration;
 
-/// A line of `state.jsonl` or `spool.jsonl`.
+/// A line of a `.jsonl` fixture.
 #[derive(Deserialize)]
 struct Recorded {
     request: String,
@@ -52,16 +52,14 @@ async fn replay(upgrade: &Upgrade, requests: &[Recorded]) -> Vec<String> {
     found
 }
 
-/// Polls until `problems` returns none, or returns the last ones after a timeout.
-async fn settle(problems: impl AsyncFn() -> Vec<String>) -> Vec<String> {
-    let mut interval = tokio::time::interval(Duration::from_millis(100));
-    let poll = async {
-        while !problems().await.is_empty() {
-            interval.tick().await;
-        }
-    };
-    tokio::time::timeout(UP_MAX, poll).await.ok();
-    problems().await
+/// Waits until the responses are those in the fixture `name`.
+async fn await_recorded(release: &Release, upgrade: &Upgrade, name: &str) {
+    let requests = recorded(release, name);
+    eventually(&format!("the responses in {}", release.path(name).display()), async || {
+        let found = replay(upgrade, &requests).await;
+        if found.is_empty() { Ok(()) } else { Err(found.join("\n")) }
+    })
+    .await;
 }
 
 /// The id that the release gave to an alert.
@@ -70,14 +68,18 @@ fn alert_id(state: &[Recorded], name: &str) -> String {
     alerts.find(|alert| alert["name"] == name).unwrap()["id"].as_str().unwrap().to_owned()
 }
 
-/// Checks everything that the release recorded, and that notifications continue where it stopped.
-async fn check_state(release: &Release, upgrade: &Upgrade) {
-    let state = recorded(release, "state.jsonl");
+/// Checks what the release recorded in the fixture `name`, and that notifications continue where it stopped.
+async fn check_state(release: &Release, upgrade: &Upgrade, name: &str) {
+    let state = recorded(release, name);
     release.assert_kept(&replay(upgrade, &state).await);
+    if release.has("services.jsonl") {
+        await_recorded(release, upgrade, "services.jsonl").await;
+    }
 
     let active = upgrade.request("rules").await["rules"].take();
     let is_active = |name: &&str| active.as_array().unwrap().iter().any(|rule| rule["name"] == *name);
-    let names = release.text("rules.txt");
+    // In a release without presets, every built-in rule is active unless the configuration names it.
+    let names = release.text(if release.has("active-rules.txt") { "active-rules.txt" } else { "rules.txt" });
     let config = release.text("aggregator.toml");
     let lost = names.lines().filter(|name| !is_active(name) && !config.contains(&format!("\"{name}\"")));
     release.assert_kept(&lost.map(str::to_owned).collect::<Vec<_>>());
@@ -97,8 +99,9 @@ async fn check_state(release: &Release, upgrade: &Upgrade) {
     // Only a receiver that was notified of an alert is notified of its end.
     for name in ["Acknowledged", "Firing"] {
         upgrade.request(&format!("resolve {}", alert_id(&state, name))).await;
-        settle(async || Vec::from_iter(events(name).is_empty().then(|| name.to_owned()))).await;
-        assert_eq!(events(name).first(), Some(&json!("resolved")), "{name}");
+        let first =
+            eventually(name, async || events(name).first().cloned().ok_or("no notification".into())).await;
+        assert_eq!(first, "resolved", "{name}");
     }
     assert!(events("Silenced").is_empty() && events("Resolved").is_empty());
 }
@@ -106,14 +109,22 @@ async fn check_state(release: &Release, upgrade: &Upgrade) {
 #[tokio::test]
 async fn a_state_directory_opens_without_loss() {
     for release in Release::all() {
-        check_state(&release, &Upgrade::start(&release, Source::StateDirectory).await).await;
+        check_state(&release, &Upgrade::start(&release, Source::StateDirectory).await, "state.jsonl").await;
     }
 }
 
 #[tokio::test]
 async fn a_state_directory_migrates_to_postgresql_without_loss() {
     for release in Release::all() {
-        check_state(&release, &Upgrade::start(&release, Source::Postgres).await).await;
+        check_state(&release, &Upgrade::start(&release, Source::Postgres).await, "state.jsonl").await;
+    }
+}
+
+#[tokio::test]
+async fn a_postgresql_database_opens_without_loss() {
+    for release in Release::with("postgres") {
+        let upgrade = Upgrade::start(&release, Source::PostgresDump).await;
+        check_state(&release, &upgrade, "postgres/state.jsonl").await;
     }
 }
 
@@ -128,21 +139,40 @@ async fn a_backup_is_verified_and_restored_without_loss() {
         for ended in [verified, checked] {
             assert_eq!(ended.code, Some(0), "{}", ended.stderr);
         }
-        check_state(&release, &upgrade).await;
+        check_state(&release, &upgrade, "state.jsonl").await;
     }
 }
 
 #[tokio::test]
-async fn unsent_samples_in_a_spool_are_delivered_once() {
+async fn unsent_samples_and_lines_in_the_spools_are_delivered_once() {
     for release in Release::all() {
         let upgrade = Upgrade::start(&release, Source::StateDirectory).await;
         let spool = recorded(&release, "spool.jsonl");
         assert!(!replay(&upgrade, &spool).await.is_empty(), "the fixture has no unsent samples");
 
-        let _agent = upgrade.cluster.start_agent("n1");
-        release.assert_kept(&settle(async || replay(&upgrade, &spool).await).await);
+        // An agent opens its log spool only if it has a source. This one has no files.
+        let source =
+            format!("[{{ name = 'idle', paths = ['{}/idle.log'] }}]", upgrade.cluster.dir().display());
+        let _agent = upgrade.cluster.start_agent_with("n1", &[("QUORATE_LOGS__FILE", &source)]);
+        await_recorded(&release, &upgrade, "spool.jsonl").await;
         let dropped = upgrade.cluster.node("n1").await.delivery.unwrap().dropped_by_cause;
         assert!(dropped.values().all(|count| *count == 0), "{dropped:?}");
+    }
+}
+
+/// The release sent some data before its remote store failed. An empty store must get the rest, and only that.
+#[tokio::test]
+async fn exports_resume_from_their_cursors() {
+    for release in Release::with("export.jsonl") {
+        let remote = Upgrade::start(&release, Source::Empty).await;
+        let (dir, http) = (remote.cluster.dir(), &remote.cluster.doors.http);
+        std::fs::write(dir.join("remote-token"), api_token(&remote.cluster, Role::Operator).await).unwrap();
+        let export = release.text("export.toml").replace("/mnt", dir.to_str().unwrap());
+        let export = export.replace("127.0.0.1:8444", http);
+
+        let _exporter = Upgrade::configured(&release, Source::StateDirectory, &export).await;
+        // Both exports send the oldest data first, so repeated data would be there before the rest is complete.
+        await_recorded(&release, &remote, "export.jsonl").await;
     }
 }
 

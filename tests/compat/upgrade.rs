@@ -1,4 +1,4 @@
-//! Runs the current aggregator on a release's state, a few seconds after that release stopped.
+//! Runs the current aggregator on a release's state, shortly after that release stopped.
 //!
 //! The clock is injected, so retention and the expiry of silences and notifications do not depend on today's date.
 
@@ -15,10 +15,15 @@ use quorate_tests::programs;
 use quorate_tests::sink::{Sink, Turn, always};
 use rustix::process::Signal;
 use serde_json::Value;
+use std::fs::remove_dir_all;
+use std::path::Path;
+use std::process::Command;
 use tempfile::TempDir;
 use tokio::sync::OnceCell;
 
 const DOWNTIME_S: i64 = 10;
+/// The dump is written last, when the undelivered notification has a long backoff. This outlasts it.
+const DUMP_DOWNTIME_S: i64 = 300;
 
 /// Where the aggregator's state comes from.
 pub enum Source {
@@ -26,6 +31,10 @@ pub enum Source {
     Backup,
     /// The state directory after `migrate-database`.
     Postgres,
+    /// The state directory without its SQLite files, and the database that the release wrote to PostgreSQL.
+    PostgresDump,
+    /// The state directory without samples and logs, which makes the aggregator an empty remote store.
+    Empty,
 }
 
 /// An upgraded aggregator. The agent of `n1` has its state directory, but is not started.
@@ -39,13 +48,18 @@ pub struct Upgrade {
 }
 
 /// Creates a token for the HTTP API.
-pub async fn api_token(cluster: &Cluster) -> String {
-    let subject = v1::HttpDeclaration { name: "test".into(), role: v1::Role::Viewer.into() };
+pub async fn api_token(cluster: &Cluster, role: v1::Role) -> String {
+    let subject = v1::HttpDeclaration { name: role.as_str_name().into(), role: role.into() };
     cluster.token(Subject::Http(subject)).await.token
 }
 
 impl Upgrade {
     pub async fn start(release: &Release, source: Source) -> Upgrade {
+        Upgrade::configured(release, source, "").await
+    }
+
+    /// Like `start`, with more sections in the configuration.
+    pub async fn configured(release: &Release, source: Source, sections: &str) -> Upgrade {
         let clock = tempfile::tempdir().unwrap();
         let clock_file = clock.path().join("offset");
         let mut cluster =
@@ -54,37 +68,44 @@ impl Upgrade {
         cluster.aggregator.ended().await;
 
         let (state, agent) = (cluster.dir().join("aggregator"), cluster.agent_dir("n1"));
-        std::fs::remove_dir_all(&state).unwrap();
+        remove_dir_all(&state).unwrap();
         release.unpack(cluster.dir());
         atomic_file::create_directory(agent.parent().unwrap()).unwrap();
         std::fs::rename(cluster.dir().join("agent"), &agent).unwrap();
-        if let Source::Backup = source {
-            std::fs::remove_dir_all(&state).unwrap();
-            let archive = release.path("backup.tar");
-            let restored = cluster.run_aggregator(&["restore", archive.to_str().unwrap()]).await;
-            assert_eq!(restored.code, Some(0), "{}", restored.stderr);
+        match source {
+            Source::Backup => restore(release, &cluster).await,
+            Source::Empty => {
+                ["history", "logs"].iter().for_each(|name| remove_dir_all(state.join(name)).unwrap())
+            }
+            _ => {}
         }
-        credentials::issue(&state, &agent).await;
+        let register_keys = credentials::issue(&state, &agent).await;
         cluster.redirect("n1", &cluster.doors.grpc);
 
         let webhook = Sink::web(None, always(Turn::status(200))).await;
         std::fs::write(cluster.dir().join("rules.toml"), release.text("rules.toml")).unwrap();
         let config = release.text("aggregator.toml").replace("/mnt", cluster.dir().to_str().unwrap());
-        let config = config.replace("127.0.0.1:9/", &format!("{}/", webhook.address));
-        cluster.configure(&config);
-        let postgres = matches!(source, Source::Postgres).then(TestServer::start);
+        let mut config = config.replace("127.0.0.1:9/", &format!("{}/", webhook.address)) + sections;
+        let postgres = matches!(source, Source::Postgres | Source::PostgresDump).then(TestServer::start);
         if let Some(server) = &postgres {
-            let [url_file, config_file] = ["url", "aggregator.toml"].map(|name| cluster.dir().join(name));
+            let url_file = cluster.dir().join("url");
             std::fs::write(&url_file, server.url()).unwrap();
-            cluster.configure(&format!("{config}\n[database]\nurl_file = {url_file:?}\n"));
-            let migrated = cluster
-                .run_aggregator(&["migrate-database", "--config", config_file.to_str().unwrap()])
-                .await;
-            assert_eq!(migrated.code, Some(0), "{}", migrated.stderr);
+            config += &format!("\n[database]\nurl_file = {url_file:?}\n");
+        }
+        cluster.configure(&config);
+        let (mut stopped_at, mut downtime_s) = ("stopped-at.txt", DOWNTIME_S);
+        match (&postgres, source) {
+            (Some(server), Source::PostgresDump) => {
+                load_dump(release, server, &state);
+                server.sql(&register_keys);
+                (stopped_at, downtime_s) = ("postgres/stopped-at.txt", DUMP_DOWNTIME_S);
+            }
+            (Some(_), _) => migrate(&cluster).await,
+            (None, _) => {}
         }
 
-        let stopped_s: i64 = release.text("stopped-at.txt").trim().parse().unwrap();
-        let offset_s = stopped_s + DOWNTIME_S - SystemClock.now().wall.as_millis() / 1000;
+        let stopped_s: i64 = release.text(stopped_at).trim().parse().unwrap();
+        let offset_s = stopped_s + downtime_s - SystemClock.now().wall.as_millis() / 1000;
         std::fs::write(&clock_file, format!("{offset_s}s")).unwrap();
         let cluster = cluster.revive_aggregator().await;
         Upgrade { token: OnceCell::new(), cluster, webhook, _clock: clock, _postgres: postgres }
@@ -93,12 +114,37 @@ impl Upgrade {
     /// Sends a request, which is an HTTP path or CLI arguments, and returns the JSON response.
     pub async fn request(&self, request: &str) -> Value {
         if request.starts_with('/') {
-            let token = self.token.get_or_init(|| api_token(&self.cluster)).await;
+            let token = self.token.get_or_init(|| api_token(&self.cluster, v1::Role::Viewer)).await;
             return get(&self.cluster.doors.http, request, token).await.json();
         }
         let args: Vec<_> = request.split(' ').chain(["-o", "json"]).collect();
         let ended = self.cluster.run_client(&args).await;
         assert_eq!(ended.code, Some(0), "quorate {request}: {}", ended.stderr);
         serde_json::from_str(&ended.stdout).unwrap()
+    }
+}
+
+async fn restore(release: &Release, cluster: &Cluster) {
+    remove_dir_all(cluster.dir().join("aggregator")).unwrap();
+    let restored = cluster.run_aggregator(&["restore", release.path("backup.tar").to_str().unwrap()]).await;
+    assert_eq!(restored.code, Some(0), "{}", restored.stderr);
+}
+
+async fn migrate(cluster: &Cluster) {
+    let config = cluster.dir().join("aggregator.toml");
+    let migrated = cluster.run_aggregator(&["migrate-database", "--config", config.to_str().unwrap()]).await;
+    assert_eq!(migrated.code, Some(0), "{}", migrated.stderr);
+}
+
+/// Also removes the SQLite files, so that the dump is the only source of what they held.
+fn load_dump(release: &Release, server: &TestServer, state: &Path) {
+    let mut psql = Command::new("psql");
+    psql.args(["-Xq", "-vON_ERROR_STOP=1", "-d", &server.url(), "-f"]).arg(release.path("postgres/dump.sql"));
+    let loaded = psql.output().unwrap();
+    assert!(loaded.status.success(), "{}", String::from_utf8_lossy(&loaded.stderr));
+    for entry in std::fs::read_dir(state).unwrap().map(Result::unwrap) {
+        if entry.file_name().to_string_lossy().contains(".db") {
+            std::fs::remove_file(entry.path()).unwrap();
+        }
     }
 }
