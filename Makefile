@@ -79,7 +79,7 @@ semver: ## Fails if a public Rust item of a release has changed incompatibly
 
 test-upgrade: $(BUILD) ## Upgrades the programs in OLD to these while they run; needs `make test` first; pytest flags in TESTS
 	@test -n "$(OLD)" || { echo "set OLD to a directory of programs; tests/upgrade/build-previous builds one" >&2; exit 2; }
-	$(TARGET)/python/bin/python -m pytest tests/upgrade --old="$(OLD)" --new="$(BIN_DIR)" $(TESTS)
+	$(TARGET)/python/bin/pytest -p no:cacheprovider -v --tb=short tests/upgrade --old="$(OLD)" --new="$(BIN_DIR)" $(TESTS)
 
 test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
 	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)

@@ -56,7 +56,8 @@ async fn slow_subscriber_is_disconnected_with_reason() {
     let mut stream = listen(&cluster, &token, "alerts").await;
     let answer = post(address, "/api/v2/alerts", &token, ("application/json", &flood())).await;
     // They are active and published even if not yet on disk.
-    assert!([200, 503].contains(&answer.status), "{answer:?}");
+    let is_unwritten = answer.status == 503 && answer.body.contains("not yet written to disk");
+    assert!(answer.status == 200 || is_unwritten, "{answer:?}");
     until("the subscriber to be disconnected", async || {
         let text = get(address, "/metrics", &token).await.body;
         let count = text.split("quorate_refusals_total{reason=\"slow_consumer\"} ").nth(1);

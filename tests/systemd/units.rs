@@ -169,7 +169,7 @@ fn systemd_accepts_units() {
 #[test]
 fn newer_systemd_accepts_drop_in() {
     let version = systemd_version();
-    assert!(version >= 252, "systemd {version} is below the floor");
+    assert!(version >= 252, "systemd {version} is older than the version that these tests need");
     if version < 254 {
         println!("SKIPPED systemd-notify-reload: systemd {version} here, the drop-in is for 254 and later");
         return;
