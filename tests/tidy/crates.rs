@@ -78,6 +78,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("client", &["common", "proto", "probe", "logs", "regexp"]),
     ("deploy/programs", &["*"]),
     ("tests", &["*"]),
+    ("tests/semver", &["*"]),
 ];
 
 const SECTIONS: &[&str] = &["dependencies", "dev-dependencies", "build-dependencies"];

@@ -1,0 +1,21 @@
+//! Compiles only while the public Rust items of every release are intact. See `README.md`.
+
+#![cfg(target_os = "linux")]
+#![allow(
+    warnings,
+    unreachable_pub,
+    unused,
+    unused_must_use,
+    clippy::all,
+    clippy::pedantic,
+    clippy::restriction,
+    reason = "generated code that is only type-checked"
+)]
+
+mod release_1356868 {
+    include!("releases/1356868.rs.in");
+}
+
+mod release_7011a342 {
+    include!("releases/7011a342.rs.in");
+}
