@@ -237,3 +237,52 @@ fn both_names_of_a_key_override_each_other() {
     assert_eq!(problem.message, "`limits.listener.handshakes_max` is wrong");
     assert!(problem.place.ends_with(":5:18"), "{}", problem.place);
 }
+
+#[test]
+fn released_sections_accept_added_keys() {
+    use serde::Deserialize;
+    use std::collections::BTreeMap;
+
+    #[derive(Debug, Default, PartialEq, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    struct Leaf {
+        planted: u8,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    struct Notify {
+        receiver: BTreeMap<String, Leaf>,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    struct Added {
+        #[serde(alias = "health")]
+        evaluate: Leaf,
+        notify: Notify,
+        check: Vec<Leaf>,
+    }
+    let load = |text: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let environment = [("QUORATE_EVALUATE__PLANTED", "4")].into_iter().collect();
+        quorate_common::config::Extended::<quorate_aggregator::config::Config, Added>::load(
+            "aggregator",
+            Some(file.path()),
+            &environment,
+        )
+    };
+    let text = "[health]\nstart_grace_ms = 7\nplanted = 1\n[notify.receiver.ops]\nplanted = 2\n[notify.receiver.ops.log]\n\
+                [[check]]\nname = 'web'\nplanted = 3";
+    let config = load(text).unwrap().value;
+    assert_eq!((config.evaluate.start_grace_ms, config.check[0].name.as_str()), (7, "web"));
+    assert!(config.notify.receiver["ops"].log.is_some());
+    let added = &config.added;
+    assert_eq!(
+        [&added.notify.receiver["ops"], &added.check[0], &added.evaluate].map(|it| it.planted),
+        [2, 3, 4]
+    );
+    let problems = load(&text.replace("planted", "plantd")).err().unwrap().problems;
+    let expect = ["health", "notify.receiver.ops", "check"]
+        .map(|section| format!("unknown key `plantd` in [{section}], did you mean `planted`?"));
+    assert_eq!(problems.into_iter().map(|problem| problem.message).collect::<Vec<_>>(), expect);
+}

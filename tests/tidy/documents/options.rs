@@ -154,10 +154,21 @@ pub struct Field {
     pub help: String,
 }
 
-/// The public fields of a struct that are read from a configuration.
+/// The keys of a struct, then those that `Added<name>` in the same file adds to it.
 pub fn fields(source: &str, name: &str) -> Vec<Field> {
+    let source = source.replace("pub(crate) struct", "pub struct");
+    let mut fields = declared(&source, name).unwrap_or_else(|| panic!("no `pub struct {name}`"));
+    let mut added =
+        declared(&source.replace("pub(crate) ", "pub "), &format!("Added{name}")).unwrap_or_default();
+    added.retain(|new| fields.iter().all(|released| released.name != new.name));
+    fields.extend(added);
+    fields
+}
+
+/// The public fields of a struct that are read from a configuration.
+fn declared(source: &str, name: &str) -> Option<Vec<Field>> {
     let begin = format!("pub struct {name} {{\n");
-    let at = source.find(&begin).unwrap_or_else(|| panic!("no `pub struct {name}`"));
+    let at = source.find(&begin)?;
     let (mut fields, mut help, mut skipped) = (Vec::new(), Vec::new(), false);
     for line in source[at + begin.len()..].lines().take_while(|line| *line != "}").map(str::trim) {
         if let Some(text) = line.strip_prefix("///") {
@@ -172,7 +183,16 @@ pub fn fields(source: &str, name: &str) -> Vec<Field> {
             }
         }
     }
-    fields
+    Some(fields)
+}
+
+#[test]
+fn lists_added_keys_after_released_ones() {
+    let source = "pub struct A {\n    pub a: u8,\n    pub b: B,\n}\n\
+                  pub(crate) struct AddedA {\n    pub(crate) b: AddedB,\n    pub(crate) c: u8,\n}\n";
+    let kinds: Vec<String> =
+        fields(source, "A").iter().map(|it| format!("{}: {}", it.name, it.kind)).collect();
+    assert_eq!(kinds, ["a: u8", "b: B", "c: u8"]);
 }
 
 #[test]
