@@ -130,7 +130,11 @@ impl Machine {
     ///
     /// # Errors
     /// [`MachineError::OutOfTurn`].
-    pub(crate) fn receive(&mut self, message: &AggregatorMessage, now: BootTime) -> Result<Heard, MachineError> {
+    pub(crate) fn receive(
+        &mut self,
+        message: &AggregatorMessage,
+        now: BootTime,
+    ) -> Result<Heard, MachineError> {
         match (self.phase, message) {
             (Phase::Greeting, AggregatorMessage::Welcome(Welcome { durable, above, .. })) => {
                 // Durable ticks must stay durable.
