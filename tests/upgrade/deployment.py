@@ -160,11 +160,11 @@ class Deployment(ExitStack):
         """Runs the CLI in `self.cli` as the admin, and returns its JSON output."""
         return json.loads(self.run(self.cli / "quorate", "--config=client.toml", "-ojson", *arguments) or "null")
 
-    def status(self, name: str, path: str, token: str | None = None) -> int:
+    def status(self, name: str, path: str, token: str | None = None, method: str = "GET") -> int:
         """The status of an HTTP request to an aggregator."""
         connection = HTTPConnection(self.aggregators[name].http, timeout=WAIT_S_MAX)
         try:
-            connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
+            connection.request(method, path, headers={"Authorization": f"Bearer {token}"} if token else {})
             return connection.getresponse().status
         finally:
             connection.close()

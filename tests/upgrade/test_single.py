@@ -127,11 +127,17 @@ def test_old_credentials_keep_their_effect(deployment, join_token, old, new):
     deployment.quorate("token", "revoke", revoked["token_id"])
     user = deployment.quorate("token", "create", "--user", "viewer", "--role", "viewer")
     deployment.run(old / "quorate", "enroll", "--token", user["token"])
+    deployment.quorate("services", "add", "backup", "push:", "--interval", "24h")
+    # The second token revokes the first.
+    replaced, heartbeat = (deployment.quorate("services", "token", "backup")["token"] for _ in range(2))
 
     deployment.stop("a")
     deployment.start_aggregator(new, "a")
 
     assert [deployment.status("a", "/api/v1/nodes", it["token"]) for it in (valid, revoked)] == [200, 401]
+    route = "/heartbeat/backup?exit_code=3"
+    assert [deployment.status("a", route, token, "POST") for token in (replaced, heartbeat)] == [401, 200]
+    eventually("the heartbeat", lambda: "exit code 3" in deployment.quorate("services", "show", "backup")["reason"])
     deployment.enrol(old, "joins-old", join_token)
     deployment.enrol(new, "joins-new", join_token)
     # Without flags, the CLI uses the enrolled user's certificate.
