@@ -6,6 +6,7 @@
 mod api;
 mod cli;
 mod credentials;
+mod history;
 mod release;
 mod state;
 mod upgrade;

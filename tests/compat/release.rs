@@ -9,7 +9,7 @@ pub struct Release(PathBuf);
 impl Release {
     /// Every pinned release.
     pub fn all() -> Vec<Release> {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/releases");
+        let root = root();
         let releases: Vec<_> = entries(&root).into_iter().filter(|path| path.is_dir()).map(Release).collect();
         assert!(!releases.is_empty(), "no releases in {}", root.display());
         releases
@@ -20,6 +20,11 @@ impl Release {
         let releases: Vec<_> = Release::all().into_iter().skip_while(|release| !release.has(name)).collect();
         assert!(!releases.is_empty(), "no release has {name}");
         releases
+    }
+
+    /// The release in the directory `name`.
+    pub fn named(name: &str) -> Release {
+        Release(root().join(name))
     }
 
     pub fn has(&self, name: &str) -> bool {
@@ -49,6 +54,10 @@ impl Release {
     pub fn assert_kept(&self, lost: &[String]) {
         assert!(lost.is_empty(), "removed or changed since {}:\n{}", self.0.display(), lost.join("\n"));
     }
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/releases")
 }
 
 fn entries(dir: &Path) -> Vec<PathBuf> {
