@@ -9,8 +9,10 @@
     clippy::all,
     clippy::pedantic,
     clippy::restriction,
-    reason = "generated code that is only type-checked"
+    reason = "code that is only type-checked"
 )]
+
+mod unnameable;
 
 mod release_1356868 {
     include!("releases/1356868.rs.in");
