@@ -55,9 +55,7 @@ async fn slow_subscriber_is_disconnected_with_reason() {
     let token = token(&cluster, "sleeper", v1::Role::Operator).await.token;
     let mut stream = listen(&cluster, &token, "alerts").await;
     let answer = post(address, "/api/v2/alerts", &token, ("application/json", &flood())).await;
-    // They are active and published even if not yet on disk.
-    let is_unwritten = answer.status == 503 && answer.body.contains("not yet written to disk");
-    assert!(answer.status == 200 || is_unwritten, "{answer:?}");
+    assert_eq!(answer.status, 200, "{answer:?}");
     until("the subscriber to be disconnected", async || {
         let text = get(address, "/metrics", &token).await.body;
         let count = text.split("quorate_refusals_total{reason=\"slow_consumer\"} ").nth(1);

@@ -19,6 +19,8 @@ use std::sync::Arc;
 
 /// How long notifications wait for the write.
 const PATIENCE_MS: u64 = 2_000;
+/// How long a request waits for the write. The dashboard and other shards time out after 8 s, the CLI after 10 s.
+const REQUEST_WAIT_MS: u64 = 7_000;
 /// Maximum buffered transitions. Beyond it the oldest, which were already published, are never written.
 const WAITING_MAX: usize = 100_000;
 /// Maximum interval between checkpoints.
@@ -162,6 +164,13 @@ impl WriteBuffer {
         self.kept >= said
     }
 
+    /// Whether a request made at `since_ms` should stop waiting for the disk. A hung write fails later requests at
+    /// once, so that it does not delay a client that posts alerts in sequence.
+    pub(crate) fn is_overdue(&self, since_ms: u64, now: Moment) -> bool {
+        let since_ms = self.flight.as_ref().map_or(since_ms, |it| since_ms.min(it.batch.mark.own_ms));
+        self.is_failing || now.own_ms.saturating_sub(since_ms) >= REQUEST_WAIT_MS
+    }
+
     /// Whether the last write failed.
     pub fn is_failing(&self) -> bool {
         self.is_failing
@@ -238,6 +247,22 @@ mod tests {
         assert_eq!(journal.news(at(2_500)).unkept.len(), 2);
         journal.settle(true);
         assert_eq!(journal.news(at(2_500)), TransitionUpdate { seq: 1, unkept: Arc::new([fired("b")]) });
+    }
+
+    #[test]
+    fn requests_wait_for_slow_write_but_not_for_hung_or_failed_one() {
+        let mut journal = WriteBuffer::default();
+        journal.tell(fired("a"), at(0));
+        journal.take(at(0)).unwrap();
+        assert!(!journal.is_overdue(0, at(6_999)));
+        assert!(journal.is_overdue(7_000, at(7_000)), "the write hangs");
+        journal.settle(true);
+        journal.tell(fired("b"), at(7_000));
+        journal.take(at(8_000)).unwrap();
+        assert!(!journal.is_overdue(7_000, at(13_999)));
+        assert!(journal.is_overdue(7_000, at(14_000)), "the limit spans writes");
+        journal.settle(false);
+        assert!(journal.is_overdue(14_000, at(14_000)), "the write failed");
     }
 
     #[test]

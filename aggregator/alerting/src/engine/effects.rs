@@ -14,8 +14,6 @@ use tokio::task::JoinHandle;
 
 /// Interval for recording the `ALERTS` series.
 const RECORD_EVERY_MS: u64 = 15_000;
-/// How long a request waits for its write.
-const PATIENCE_MS: u64 = 2_000;
 /// Maximum transitions logged individually at a time.
 const LOGGED_MAX: usize = 20;
 /// Timeout for the final write at shutdown.
@@ -99,11 +97,7 @@ impl Engine {
             self.inputs.record.record("alerts", now.at, series(&self.shown.borrow().alerts));
         }
         let journal = &self.book.journal;
-        let is_over = |one: &mut Waiting| {
-            journal.has(one.said)
-                || now.own_ms.saturating_sub(one.since_ms) >= PATIENCE_MS
-                || journal.is_failing()
-        };
+        let is_over = |one: &mut Waiting| journal.has(one.said) || journal.is_overdue(one.since_ms, now);
         for one in self.waiting.extract_if(.., is_over) {
             let answer = if journal.has(one.said) { Ok(one.alert) } else { Err(AlertError::NotKept) };
             one.answer.send(answer).ok();

@@ -218,6 +218,23 @@ async fn notifies_from_memory_while_writes_block() {
     running.stop().await;
 }
 
+#[tokio::test]
+async fn request_outlasts_slow_write_without_delaying_notification() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = start_on(&dir, Arc::new(Disk { hangs: None }), Vec::new()).await;
+    let writer = running.database.write_pool().begin().await.unwrap();
+    let mut transitions = running.alerts.transitions();
+    let release_once_published = async {
+        while transitions.changed().await.unwrap().unkept.is_empty() {}
+        drop(writer);
+    };
+    let new = NewAlert { name: "Smoke".into(), severity: "critical".into(), ..NewAlert::default() };
+    let (created, ()) = tokio::join!(running.alerts.create(&new, "ada"), release_once_published);
+    let stored = transitions.since(0, 9).await.unwrap();
+    assert_eq!(created.unwrap().unwrap().id, stored[0].alert.id);
+    running.stop().await;
+}
+
 /// Requests for unknown or resolved alerts, and duplicate requests.
 #[tokio::test]
 async fn ignores_duplicate_and_late_requests() {
