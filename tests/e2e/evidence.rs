@@ -22,10 +22,6 @@ and on (node) count_over_time(node_load1[1m]) >= 8"""
 severity = "critical"
 "#;
 
-/// On a busy host these are pending from the first second, and for 15 s every alert would share their evidence.
-const OF_THE_HOST: [&str; 5] =
-    ["CpuUsageHigh", "High CPU Usage", "HighMemoryUsage", "DiskUsageHigh", "DiskFullIn4Hours"];
-
 /// The evidence of the first page about this alert of `n1` that has any, and the alert's id.
 fn told(heard: &[Heard], name: &str) -> Option<(String, String)> {
     let alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
@@ -45,7 +41,7 @@ async fn exclusive_evidence_shows_busy_process_and_last_minute_of_dead_node() {
     let (sink, dir) = (Sink::web(None, always(Turn::status(200))).await, tempfile::tempdir().unwrap());
     atomic_file::create(&dir.path().join("rules.toml"), RULES.as_bytes(), 0o600).unwrap();
     let config = format!(
-        "[rules]\nfiles = [\"{}/*.toml\"]\ninterval = \"1s\"\noff = {OF_THE_HOST:?}\n\
+        "[rules]\nfiles = [\"{}/*.toml\"]\ninterval = \"1s\"\n\
          [notify.egress]\nallow = [\"127.0.0.0/8\"]\n[notify.receiver.team.webhook]\nurl = \"http://{}/\"\n\
          [[notify.route]]\nname = \"all\"\nreceivers = [\"team\"]\nreminders = [\"2s\", \"2s\"]\n",
         dir.path().display(),

@@ -6,12 +6,13 @@
 //!                  └─ else ─► queued ─► limited concurrent requests ─► response
 //! ```
 //!
-//! An alert storm thus causes one request per node, and a node is queried at most every 15 s.
+//! Alerts that begin together thus cause one request per node. A firing alert does not share evidence from before it
+//! began, unless its node has already been queried four times in 15 s.
 
 use super::Occasion;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::AlertState;
-use quorate_common::model::time::BootTime;
+use quorate_common::model::time::{BootTime, Now};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,8 @@ use std::time::Duration;
 const TOGETHER: usize = 4;
 /// Evidence is reused for alerts that begin within this time.
 const FRESH: Duration = Duration::from_secs(15);
+/// After this many responses within `FRESH`, a node's evidence is shared even with firing alerts that began later.
+const RESPONSES_MAX: usize = 4;
 
 /// An alert, and its state when evidence was requested.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +53,8 @@ pub struct Scheduler {
     questions: BTreeMap<Arc<str>, Question>,
     /// Each node's latest evidence, and when it was collected.
     fresh: BTreeMap<Arc<str>, (EvidenceSummary, BootTime)>,
+    /// The times of each node's responses within `FRESH`.
+    responses: BTreeMap<Arc<str>, Vec<BootTime>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -88,6 +93,10 @@ impl Scheduler {
         let there: BTreeSet<&Arc<str>> = alerts.iter().map(|alert| &alert.id).collect();
         self.known.retain(|id, _| there.contains(id));
         self.fresh.retain(|_, (_, at)| now.since(*at) < FRESH);
+        self.responses.retain(|_, times| {
+            times.retain(|at| now.since(*at) < FRESH);
+            !times.is_empty()
+        });
         let mut shared = Vec::new();
         for alert in alerts {
             let (Some(occasion), node) = (occasion(alert), alert.labels.get("node")) else { continue };
@@ -111,6 +120,20 @@ impl Scheduler {
         }
     }
 
+    /// Keeps a firing alert from reusing evidence from before it began. Pending alerts send no page, and the last
+    /// minute of a node that is down does not change, so neither is worth another request.
+    pub(super) fn discard_older_than(&mut self, alert: &Alert, now: Now) {
+        let node = alert.labels.get("node");
+        let Some((summary, collected)) = self.fresh.get(node) else { return };
+        let age_ns = now.wall.0.saturating_sub(alert.since.0);
+        let is_older = now.boot.since(*collected) > Duration::from_nanos(age_ns.try_into().unwrap_or(0));
+        let recent = self.responses.get(node).into_iter().flatten().filter(|at| now.boot.since(**at) < FRESH);
+        let is_firing = occasion(alert) == Some(Occasion::Firing);
+        if is_firing && is_older && summary.was_up && recent.count() < RESPONSES_MAX {
+            self.require_new(alert);
+        }
+    }
+
     /// The nodes to query now. Each must be [answered](Docket::answered).
     pub fn ask(&mut self) -> Vec<Arc<str>> {
         let asked = self.questions.values().filter(|question| question.is_asked).count();
@@ -130,6 +153,7 @@ impl Scheduler {
         now: BootTime,
     ) -> Vec<EvidenceSubject> {
         self.fresh.insert(node.clone(), (told.clone(), now));
+        self.responses.entry(node.clone()).or_default().push(now);
         self.questions.remove(node).map(|question| question.cases).unwrap_or_default()
     }
 }
@@ -137,6 +161,7 @@ impl Scheduler {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_common::model::time::WallTime;
     use quorate_promql::LabelSet;
 
     /// `id node state`.
@@ -203,6 +228,37 @@ mod tests {
         docket.answered(&"n".into(), &EvidenceSummary::default(), at(1));
         docket.require_new(&firing[0]);
         assert_eq!(docket.look(&alerts("a n firing, b n firing"), |_| false, at(2)).len(), 1);
+    }
+
+    /// Whether an alert on `n` that began at second `since` causes a request at second `now`. `n` responds at once.
+    fn queries(scheduler: &mut Scheduler, state: &str, since: u64, now: u64) -> bool {
+        let wall = |seconds| WallTime(at(seconds).0.cast_signed());
+        let mut alerts = alerts(&format!("{since}-{now} n {state}"));
+        Arc::make_mut(&mut alerts[0]).since = wall(since);
+        scheduler.discard_older_than(&alerts[0], Now { boot: at(now), wall: wall(now) });
+        let is_shared = !scheduler.look(&alerts, up, at(now)).is_empty();
+        let summary = EvidenceSummary { was_up: true, ..EvidenceSummary::default() };
+        let nodes = scheduler.ask();
+        let cases: Vec<_> = nodes.iter().flat_map(|it| scheduler.answered(it, &summary, at(now))).collect();
+        assert_eq!(cases.is_empty(), is_shared, "the alert gets evidence exactly once");
+        !is_shared
+    }
+
+    #[test]
+    fn firing_alert_does_not_share_evidence_from_before_it_began() {
+        let mut scheduler = Scheduler::default();
+        assert!(queries(&mut scheduler, "pending", 0, 1));
+        assert!(!queries(&mut scheduler, "pending", 2, 2));
+        assert!(!queries(&mut scheduler, "firing", 0, 5));
+        assert!(queries(&mut scheduler, "firing", 8, 9));
+        assert!(!queries(&mut scheduler, "firing", 8, 10));
+    }
+
+    #[test]
+    fn limits_requests_for_alerts_that_fire_in_succession() {
+        let mut scheduler = Scheduler::default();
+        let requests: Vec<u64> = (0..30).filter(|&now| queries(&mut scheduler, "firing", now, now)).collect();
+        assert_eq!(requests, [0, 1, 2, 3, 15, 16, 17, 18]);
     }
 
     #[test]

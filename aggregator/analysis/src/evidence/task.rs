@@ -114,7 +114,11 @@ impl Owner {
         for alert in shown.alerts.iter().filter(|alert| log_rules.contains(&alert.rule)) {
             self.docket.require_new(alert);
         }
-        let shared = self.docket.look(&shown.alerts, is_up, self.inputs.inquiry.clock.now().boot);
+        let now = self.inputs.inquiry.clock.now();
+        for alert in &shown.alerts {
+            self.docket.discard_older_than(alert, now);
+        }
+        let shared = self.docket.look(&shown.alerts, is_up, now.boot);
         if !shared.is_empty() {
             self.tell(&shared);
             let exhibits = self.exhibits.clone();
