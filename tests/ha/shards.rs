@@ -189,8 +189,6 @@ async fn a_lost_shard_is_never_left_out() {
         let text = fleet.until_cli(command, 1).await;
         assert!(text.contains("shard east is unreachable") && !text.contains("no node is named"), "{text}");
     }
-    // Requests fail at once, while the link's state follows its next ping.
-    fleet.until(&main, "/api/v1/shards", |it| !column(&it["data"], "/unreachable").is_empty()).await;
     assert!(fleet.until_cli("aggregator", 0).await.contains("unreachable: "));
     assert_eq!(fleet.http(&main, "GET /api/v1/query?query=up%7Bnode=%22db1%22%7D", "").await.status, 503);
     for path in ["/api/v1/clusters", "/api/v1/nodes", "/api/v1/fleet"] {

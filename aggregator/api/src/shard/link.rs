@@ -60,8 +60,11 @@ impl Link {
         Some(UnreachableShard { name, reason, since: Some(timestamp(*since)) })
     }
 
-    /// Describes a failed call.
+    /// Describes a failed call. If the connection failed, the link is down until a ping succeeds.
     pub(crate) fn failure(&self, status: &Status) -> UnreachableShard {
+        if self.agrees().is_some() && is_connection_error(status) {
+            self.set_down(reason(status));
+        }
         self.outage().unwrap_or_else(|| UnreachableShard {
             name: self.shard.name.clone(),
             reason: reason(status),
@@ -82,7 +85,7 @@ impl Link {
         Status::unavailable("the connection was lost")
     }
 
-    /// Applies a long deadline to a call, which also fails as soon as a ping does.
+    /// Applies a long deadline to a call, which also fails as soon as the link is down.
     pub(crate) async fn unless_lost<T>(
         &self,
         deadline: Duration,
@@ -98,18 +101,22 @@ impl Link {
     pub(crate) async fn maintain(&self, shards: &Shards, tls: &TlsSource) {
         loop {
             let Err(reason) = self.session(shards, tls).await;
-            let (since, is_news) = match &*self.state.borrow() {
-                State::Up { .. } => (self.clock.now().wall, true),
-                State::Down { since, reason: before } => (*since, *before != reason),
-            };
-            if is_news {
-                tracing::warn!(class = "health", shard = self.shard.name, reason, "shard is unreachable");
-            }
-            self.state.send_replace(State::Down { reason, since });
+            self.set_down(reason);
             // The shard may return with a restored database.
             self.copied.lock().await.clear();
             sleep(PAUSE).await;
         }
+    }
+
+    fn set_down(&self, reason: String) {
+        let (since, is_news) = match &*self.state.borrow() {
+            State::Up { .. } => (self.clock.now().wall, true),
+            State::Down { since, reason: before } => (*since, *before != reason),
+        };
+        if is_news {
+            tracing::warn!(class = "health", shard = self.shard.name, reason, "shard is unreachable");
+        }
+        self.state.send_replace(State::Down { reason, since });
     }
 
     async fn session(&self, shards: &Shards, tls: &TlsSource) -> Result<Infallible, String> {
@@ -182,6 +189,12 @@ fn root_cause(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }
 
+/// Timeouts, reset streams and the shard's own errors concern one call, and must not fail the others.
+fn is_connection_error(status: &Status) -> bool {
+    std::iter::successors(status.source(), |&error| error.source())
+        .any(|error| error.is::<std::io::Error>() || error.is::<tonic::ConnectError>())
+}
+
 fn reason(status: &Status) -> String {
     status.source().map_or_else(|| status.message().to_owned(), root_cause)
 }
@@ -190,5 +203,32 @@ fn ping_error(status: &Status) -> String {
     match status.code() {
         tonic::Code::Unauthenticated => format!("{} (does it have `[[shard]]` sections?)", reason(status)),
         _ => reason(status),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::clock::SystemClock;
+
+    #[tokio::test]
+    async fn only_failed_connection_marks_link_down() {
+        // The socket does not listen, so it refuses connections.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let url = format!("http://{}", socket.local_addr().unwrap());
+        let channel = Channel::from_shared(url).unwrap().connect_lazy();
+        let shard = Shard { name: "east".into(), addresses: Vec::new(), clusters: Vec::new() };
+        let link = Link::new(shard, Arc::new(SystemClock));
+        link.state.send_replace(State::Up { channel: channel.clone(), agrees: true });
+
+        let reset = Status::from(h2::Error::from(h2::Reason::REFUSED_STREAM));
+        for status in [Status::cancelled("no response within 3 s"), Status::unavailable("busy"), reset] {
+            link.failure(&status);
+            assert_eq!(link.outage(), None, "{status}");
+        }
+        let refused = ShardServiceClient::new(channel).ping_shard(v1::PingShardRequest {}).await.unwrap_err();
+        let reported = link.failure(&refused);
+        assert_eq!(link.outage(), Some(reported));
     }
 }
