@@ -52,6 +52,21 @@ async fn aggregator_recovers_after_kill() {
 }
 
 #[tokio::test]
+async fn an_agent_that_samples_once_a_minute_is_not_down_after_a_restart() {
+    let mut cluster = Cluster::start(programs!()).await;
+    cluster.enrol("n1", MemberRole::Voter, "").await;
+    let _agent = cluster.start_agent_with("n1", &[("QUORATE_SAMPLE__INTERVAL_MS", "60000")]);
+    cluster.until_all("is up", &["n1"], Liveness::Up, WAIT_MAX).await;
+    // The first restart ends with a round, so the next round is a minute after the second.
+    for _ in 0..2 {
+        let begin = now();
+        cluster = cluster.restart_aggregator().await;
+        cluster.until_all("is up again", &["n1"], Liveness::Up, WAIT_MAX).await;
+        cluster.recorder.record().assert_never(Liveness::Down, &["n1"], begin);
+    }
+}
+
+#[tokio::test]
 async fn init_overwrites_nothing() {
     let cluster = Cluster::start(programs!()).await;
     let state = cluster.dir().join("aggregator");

@@ -239,10 +239,12 @@ impl HealthEvaluator {
             .map(|(node, facts)| {
                 facts.iter().for_each(|facts| node.hear(facts));
                 let streams = streams.get(&node.member.id);
-                let end = streams.and_then(|streams| streams.end);
                 // A node that has connected has the whole grace for its first frame.
                 let grace = if streams.is_some_and(Streams::is_open) { grace } else { shortened };
-                node.recall(liveness::measure(&node.signs(end), &node.grace(grace), lateness, now.boot), now)
+                node.recall(
+                    liveness::measure(&node.signs(streams), &node.grace(grace), lateness, now.boot),
+                    now,
+                )
             })
             .collect()
     }

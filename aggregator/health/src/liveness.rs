@@ -14,7 +14,8 @@
 //!
 //! After a long aggregator stall, a node without a new frame is `unknown`, as after a start. During the grace period,
 //! so is a node whose stream predates it and ends without a Bye. `down` and `left` from before the stall or restart
-//! hold until a frame arrives. A node that has never connected stays `unknown`. Probes refine `down` to `isolated` or
+//! hold until a frame arrives. A node that has never connected stays `unknown`. An agent sends nothing between rounds,
+//! so one that has connected again is not down before its next frame is late. Probes refine `down` to `isolated` or
 //! `agent_dead` afterwards, without changing these states or their timing.
 
 use crate::reason::Cause;
@@ -42,6 +43,8 @@ pub(super) struct LivenessInputs {
     pub(super) interval: Duration,
     /// The newest end that left no stream open.
     pub(super) end: Option<End>,
+    /// When the newest stream opened, if one is open.
+    pub(super) open_since: Option<BootTime>,
 }
 
 /// The grace period, in which missing heartbeats do not make a node `down`.
@@ -109,7 +112,10 @@ pub(super) fn measure(
             Finding { liveness, cause: Cause::Bye { reason, age: now.since(at) }, loss: None }
         }
         (end, None) => unheard(&LivenessInputs { end, ..*signs }, grace, lateness, now),
-        (Some(end), Some(heard)) => ended((end, heard), overdue(signs, heard, lateness, now), lateness, now),
+        (Some(end), Some(heard)) => match overdue(signs, heard, lateness, now) {
+            aged if aged.liveness == Liveness::Up && signs.open_since.is_some() => aged,
+            aged => ended((end, heard), aged, lateness, now),
+        },
         (None, Some(heard)) => overdue(signs, heard, lateness, now),
     }
 }
@@ -134,7 +140,12 @@ fn unheard(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector, now:
     let over = lateness.deadline(grace.began, grace.allowed);
     // A node with a long interval may not be due yet after a stall, so its own timeout applies.
     let due_later = |heard| overdue(signs, heard, lateness, now).liveness == Liveness::Up;
-    if now < over || (signs.end.is_none() && signs.heard.is_some_and(due_later)) {
+    let reconnecting = signs.end.filter(|end| now < lateness.deadline(end.at, RECONNECT));
+    // Streams that open after the grace do not extend the wait, or an agent that only reconnects would never be down.
+    let connected = signs.open_since.or(reconnecting.map(|end| end.opened)).map(|opened| opened.min(over));
+    let is_awaited =
+        connected.is_some_and(|since| now < lateness.deadline(since, down_window(signs.interval)));
+    if now < over || is_awaited || (signs.end.is_none() && signs.heard.is_some_and(due_later)) {
         return Finding { liveness: Liveness::Unknown, cause: Cause::Awaited, loss: None };
     }
     let cause = Cause::NeverCame { age: signs.heard.map(|heard| now.since(heard)) };
@@ -182,7 +193,8 @@ mod tests {
     }
 
     fn at_age(next_due_ms: u32, age_ms: u64) -> Liveness {
-        let signs = LivenessInputs { heard: Some(at(1000)), interval: interval(next_due_ms), end: None };
+        let interval = interval(next_due_ms);
+        let signs = LivenessInputs { heard: Some(at(1000)), interval, end: None, open_since: None };
         let grace = Grace { heard_from: at(0), began: at(0), allowed: Duration::ZERO };
         measure(&signs, &grace, &StallDetector::new(at(0)), at(1000 + age_ms)).liveness
     }

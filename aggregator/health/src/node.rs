@@ -5,7 +5,7 @@ use crate::hysteresis::{Flapping, Streak};
 use crate::liveness::{self, Finding, Grace, LivenessInputs};
 use crate::reason::{Age, Cause};
 use crate::restored_state::PreviousState;
-use crate::stream::End;
+use crate::stream::Streams;
 use quorate_common::model::cluster::Transition;
 use quorate_common::model::component::ComponentHealth;
 use quorate_common::model::node::{Health, Liveness, Member};
@@ -86,7 +86,7 @@ impl Node {
 
     /// Records measurements. The last frame time survives missing facts, and a reset of the frame counter is tolerated.
     pub(super) fn hear(&mut self, facts: &NodeFacts) {
-        if facts.last_frame.is_some() {
+        if facts.last_frame.is_some() || self.heard.is_none() {
             self.interval = liveness::interval(facts.next_due_ms);
             self.heard = facts.last_frame;
         }
@@ -126,9 +126,14 @@ impl Node {
         }
     }
 
-    /// Its liveness inputs, given how the last stream ended.
-    pub(super) fn signs(&self, end: Option<End>) -> LivenessInputs {
-        LivenessInputs { heard: self.heard.map(|heard| heard.boot), interval: self.interval, end }
+    /// Its liveness inputs, given its streams in this run.
+    pub(super) fn signs(&self, streams: Option<&Streams>) -> LivenessInputs {
+        LivenessInputs {
+            heard: self.heard.map(|heard| heard.boot),
+            interval: self.interval,
+            end: streams.and_then(|streams| streams.end),
+            open_since: streams.and_then(Streams::open_since),
+        }
     }
 
     /// The window in which its loss is correlated with others.

@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The sweep interval.
-const SWEEP: Duration = Duration::from_millis(250);
+pub(super) const SWEEP: Duration = Duration::from_millis(250);
 /// Delay attributed to normal scheduling.
 const ORDINARY: Duration = Duration::from_millis(250);
 /// After a longer stall, node states are as uncertain as after a restart.

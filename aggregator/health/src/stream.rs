@@ -67,6 +67,11 @@ impl Streams {
         self.open > 0
     }
 
+    /// When the newest stream opened, if one is open.
+    pub(super) fn open_since(&self) -> Option<BootTime> {
+        self.is_open().then_some(self.opened)
+    }
+
     /// Whether the boot id changed since the last call.
     pub(super) fn take_rebooted(&mut self) -> bool {
         std::mem::take(&mut self.rebooted)

@@ -1,9 +1,7 @@
 //! The timer of the health task's sweeps.
 
-use std::time::Duration;
+use crate::stall::SWEEP;
 use tokio::time::{Interval, MissedTickBehavior};
-
-const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Ticks every 250 ms, and leaves a snapshot with changes in place for that long.
 ///
@@ -16,7 +14,7 @@ pub(crate) struct SweepTimer {
 
 impl SweepTimer {
     pub(crate) fn new() -> SweepTimer {
-        let mut interval = tokio::time::interval(INTERVAL);
+        let mut interval = tokio::time::interval(SWEEP);
         interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
         SweepTimer { interval, revision: 0 }
     }
@@ -43,10 +41,10 @@ mod tests {
     async fn a_change_stays_for_a_full_interval_after_a_slow_sweep() {
         let mut timer = SweepTimer::new();
         timer.tick().await;
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(SWEEP).await;
         let published = SystemClock.now().boot;
         timer.published(1);
         timer.tick().await;
-        assert!(SystemClock.now().boot.since(published) >= INTERVAL);
+        assert!(SystemClock.now().boot.since(published) >= SWEEP);
     }
 }

@@ -176,6 +176,10 @@ impl Player {
             "restart" => self.restart(),
             "pace" => nodes(&rest[1..]).for_each(|node| self.pace(node, ms(rest[0]))),
             "open" => nodes(rest).for_each(|node| self.open(node, 1)),
+            "connect" => nodes(rest).for_each(|node| {
+                self.open(node, 1);
+                self.stop(node);
+            }),
             "reopen" => nodes(rest).for_each(|node| self.open(node, 2)),
             "ephemeral" => nodes(rest).for_each(|node| self.make_ephemeral(node)),
             "expired" => {

@@ -203,6 +203,13 @@ impl NodeRow {
         self.frames.fetch_add(1, Ordering::Release);
     }
 
+    /// Sets the interval at which frames are expected, unless a frame has already set it.
+    pub fn expect_interval(&self, interval_ms: u32) {
+        if self.frames.load(Ordering::Acquire) == 0 {
+            self.next_due_ms.store(interval_ms, Ordering::Relaxed);
+        }
+    }
+
     /// Records that the agent is sending, without counting a heartbeat.
     pub fn note_activity(&self, now: Now) {
         self.last_wall.store(now.wall.0, Ordering::Relaxed);

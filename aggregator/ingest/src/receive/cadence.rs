@@ -11,6 +11,9 @@ const INTERVAL_MS_MIN: u32 = 1_000;
 /// The spacing of one session's rounds.
 #[derive(Debug)]
 pub(super) struct Cadence {
+    /// The interval of the agent's fastest collector, as far as it is known before the first frame.
+    configured_ms: u32,
+    previous_ms: Option<u32>,
     /// The longest interval that the agent has declared. A wider spacing was a stall, and does not count.
     declared_ms: u32,
     /// The agent's boot clock at the last frame.
@@ -25,7 +28,15 @@ impl Cadence {
     pub(super) fn new(configured_ms: u32, previous_ms: Option<u32>) -> Cadence {
         let usual_ms = previous_ms.unwrap_or(configured_ms);
         let declared_ms = configured_ms.max(usual_ms);
-        Cadence { declared_ms, last_ns: None, spacings_ms: [usual_ms; ROUNDS], is_first_round: true }
+        let spacings_ms = [usual_ms; ROUNDS];
+        Cadence { configured_ms, previous_ms, declared_ms, last_ns: None, spacings_ms, is_first_round: true }
+    }
+
+    /// Records a group's interval. Rounds follow the fastest collector, which the Hello does not mention.
+    pub(super) fn register(&mut self, interval_ms: u32) {
+        if self.last_ns.is_none() && interval_ms > 0 {
+            *self = Cadence::new(self.configured_ms.min(interval_ms.max(INTERVAL_MS_MIN)), self.previous_ms);
+        }
     }
 
     /// Records a frame that was sampled at `boot_ns`, and returns the interval to expect after it.
@@ -79,6 +90,14 @@ mod tests {
             60_000,
             &[(0, 5000, 60_000), (5_000, 5000, 60_000), (10_000, 5000, 60_000), (15_000, 5000, 5000)],
         );
+    }
+
+    #[test]
+    fn a_faster_collector_that_is_registered_counts_at_once_and_after_a_stall() {
+        let mut cadence = Cadence::new(60_000, None);
+        [60_000, 1_000, 0, 15_000].into_iter().for_each(|interval_ms| cadence.register(interval_ms));
+        assert_eq!(cadence.observe(0, 20), 1_000);
+        assert_eq!(cadence.observe(20_000_000_000, 1_000), 1_000);
     }
 
     #[test]

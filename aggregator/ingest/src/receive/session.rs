@@ -228,7 +228,9 @@ impl Session {
         if is_streaming {
             self.node.row.note_activity(now);
         }
-        let previous_ms = Some(self.node.row.facts().next_due_ms).filter(|ms| is_same_run && *ms > 0);
+        let activity = self.node.row.facts();
+        let previous_ms = (is_same_run && activity.frames > 0).then_some(activity.next_due_ms);
+        self.node.row.expect_interval(interval_ms);
         self.live = Some(LiveSession {
             cadence: Cadence::new(interval_ms, previous_ms),
             is_streaming,
@@ -262,6 +264,7 @@ impl Session {
         }
         for group in &register.groups {
             let new = live.intake.register(group)?;
+            live.cadence.register(group.interval_ms);
             let over = new.columns.iter().zip(&group.series).filter(|(column, _)| column.id.is_none());
             let mut metrics: Vec<Arc<str>> = over.map(|(_, spec)| spec.metric.name.clone()).collect();
             self.bites.series += metrics.len() as u64;

@@ -34,3 +34,22 @@ fn sessions_without_frames_do_not_keep_a_node_up() {
     }
     assert_eq!(rig.node.row.facts().last_frame, Some(at(2)));
 }
+
+#[test]
+fn the_interval_is_known_from_the_hello() {
+    let mut rig = Rig::new(Limits::default());
+    rig.send(AgentMessage::Hello(Hello { interval_ms: 60_000, ..hello(0, &[]) })).unwrap();
+    let facts = rig.node.row.facts();
+    assert_eq!((facts.last_frame, facts.next_due_ms), (None, 60_000));
+}
+
+#[test]
+fn a_slowed_agent_keeps_its_interval_when_it_reconnects() {
+    let mut rig = Rig::live(Limits::default(), 1);
+    for next_due_ms in [4_000, 20] {
+        let frame = Frame { next_due_ms, ..rig.frame(&[1]) };
+        rig.send(AgentMessage::Frame(frame)).unwrap();
+        rig.begin(1);
+        assert_eq!(rig.node.row.facts().next_due_ms, 4_000);
+    }
+}
