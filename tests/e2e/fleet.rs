@@ -4,7 +4,7 @@ use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Heard, Sink, Turn, always, notified_alerts};
 use quorate_tests::wait::{WAIT_MAX, until};
 use std::ffi::OsStr;
 
@@ -35,7 +35,7 @@ async fn nodes(cluster: &Cluster, query: &str) -> Vec<String> {
 
 /// `name node status` of each notified alert about a node's state.
 fn notified(heard: &[Heard]) -> Vec<String> {
-    let alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
+    let alerts = notified_alerts(heard).into_iter();
     let lines = alerts.map(|alert| {
         let parts = [&alert["labels"]["alertname"], &alert["labels"]["node"], &alert["status"]];
         parts.map(|part| part.as_str().unwrap_or("-")).join(" ")

@@ -6,7 +6,7 @@ use quorate_tests::http::{Answer, ask, get};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::free_address;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Heard, Sink, Turn, always, notified_alerts};
 use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -95,7 +95,7 @@ async fn values(cluster: &Cluster, query: &str) -> Vec<f64> {
 
 /// `component status` of each notified component alert, in order.
 fn notified(heard: &[Heard]) -> Vec<String> {
-    let alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
+    let alerts = notified_alerts(heard).into_iter();
     let line = |alert: Value| {
         Some(format!("{} {}", alert["labels"]["component"].as_str()?, alert["status"].as_str()?))
     };

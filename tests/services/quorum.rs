@@ -5,7 +5,7 @@ use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
 use quorate_tests::cluster::{Cluster, UNBOUND};
 use quorate_tests::netns::{Host, Network};
 use quorate_tests::process::Process;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Heard, Sink, Turn, always, notified_alerts};
 use quorate_tests::wait::{WAIT_MAX, eventually, require, until};
 use quorate_tests::watch::Record;
 use quorate_tests::{Programs, programs};
@@ -63,8 +63,7 @@ fn start_etcd(network: &Network, dir: &Path, at: usize) -> Process {
 
 /// `name node status`, summary and description of each notified alert about nodes and quorum.
 fn notified(heard: &[Heard]) -> Vec<(String, String)> {
-    let alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
-    let all = alerts.map(|alert| {
+    let all = notified_alerts(heard).into_iter().map(|alert| {
         let text = |path| alert.pointer(path).and_then(|value| value.as_str()).unwrap_or("-").to_owned();
         let key = ["/labels/alertname", "/labels/node", "/status"].map(text).join(" ");
         (key, ["/annotations/summary", "/annotations/description"].map(text).join(" | "))

@@ -8,6 +8,9 @@
 
 mod mail;
 mod web;
+mod webhook;
+
+pub use webhook::notified_alerts;
 
 use crate::wait::WAIT_MAX;
 use quorate_common::clock::{Clock, SystemClock};
