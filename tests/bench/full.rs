@@ -30,7 +30,7 @@ pub fn figures(outcome: &Outcome) -> Vec<Figure> {
     [
         ("ingest.rss_kib_per_stream", "KiB", outcome.kib_per_stream, Some(70.0)),
         ("swarm.rss_kib_per_stream_100_series", "KiB", outcome.kib_per_full_stream, None),
-        ("swarm.paced_samples_per_s_core", "samples/s/core", outcome.samples_per_s_core, None),
+        ("swarm.paced_samples_per_s_core", "samples/s/core", outcome.samples_per_s_core, Some(25_000.0)),
         ("swarm.paced_cpu_ms_per_s", "ms/s", outcome.cpu_ms_per_s, None),
         ("swarm.back_after_kill_ms", "ms", millis(outcome.back_in), Some(10_000.0)),
         ("swarm.enrol_s", "s", outcome.enrolled_in.as_secs_f64(), None),

@@ -14,7 +14,7 @@ use std::time::Duration;
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// Longer than the agents wait for a silent aggregator, so that they have to reconnect.
 const PAUSE: Duration = Duration::from_secs(60);
-const COMMAND: &str = "make bench BENCH='--part latency'";
+pub const COMMAND: &str = "make bench BENCH='--part latency'";
 
 /// Measures each latency once.
 pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
@@ -53,20 +53,6 @@ pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
         figure("stop.with_200_streams_ms", stop(programs).await?, 10_000.0),
         figure("stop.twice_ms", signal_twice(programs.clone()).await.1, 400.0),
     ])
-}
-
-/// Fails if a latency among `figures` exceeds its goal. Figures of other parts are ignored.
-pub fn check(figures: &[Figure]) -> anyhow::Result<()> {
-    let missed: Vec<String> = figures
-        .iter()
-        .filter(|figure| figure.command == COMMAND)
-        .filter_map(|figure| {
-            let goal = figure.goal.filter(|goal| figure.value > *goal)?;
-            Some(format!("{} is {:.0}, above {goal}", figure.name, figure.value))
-        })
-        .collect();
-    ensure!(missed.is_empty(), "latency goals missed: {}", missed.join("; "));
-    Ok(())
 }
 
 fn figure(name: &'static str, span: Duration, goal_ms: f64) -> Figure {

@@ -150,7 +150,7 @@ fn main() -> anyhow::Result<()> {
     }
     report::write(&flags.results, &figures)?;
     println!("written to {}", flags.results.display());
-    latency::check(&figures)
+    report::check(&figures)
 }
 
 /// The mixes, with the name and goal of their figure. Every frame is logged and synced by its commit; only the last of

@@ -27,6 +27,26 @@ pub struct Figure {
     pub command: String,
 }
 
+/// Fails if a reaction time or an ingest rate misses its goal. The other goals are only printed.
+pub fn check(figures: &[Figure]) -> anyhow::Result<()> {
+    let missed: Vec<String> = figures
+        .iter()
+        .filter_map(|Figure { name, value, goal, command, .. }| {
+            let goal = (*goal)?;
+            let is_missed = match *name {
+                "detect.kill_ms_max" | "detect.silent_ms_max" | "swarm.back_after_kill_ms" => *value > goal,
+                "ingest.durable_samples_per_s_core"
+                | "ingest.durable_samples_per_s_core_quiet"
+                | "swarm.paced_samples_per_s_core" => *value < goal,
+                _ => command == crate::latency::COMMAND && *value > goal,
+            };
+            is_missed.then(|| format!("{name} is {value:.0}, and its goal is {goal}"))
+        })
+        .collect();
+    anyhow::ensure!(missed.is_empty(), "goals missed: {}", missed.join("; "));
+    Ok(())
+}
+
 /// Prints the figures.
 pub fn print(figures: &[Figure]) {
     println!("\n{:<44} {:>14} {:>14} {:>14}  unit", "figure", "value", "goal", "peer");

@@ -102,7 +102,8 @@ impl Session {
             window: Some(Window::Short),
             boot_ns: now.boot.0,
             wall_ns: now.wall.0,
-            next_due_ms: 1000,
+            // The node is then suspect after five seconds, which is the siege's limit for the age of a frame.
+            next_due_ms: 3000,
             collected_total: self.collected,
             echo: 0,
             groups: encoded.groups,

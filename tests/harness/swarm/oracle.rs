@@ -84,10 +84,12 @@ impl Oracle {
         let last = self.tick(member, kept.last().context("nothing is stored")?.0)?;
         let before = last.checked_sub(kept.len() as u64);
         let first = 1 + before.with_context(|| format!("{} samples up to tick {last}", kept.len()))?;
-        let mut late_before = u64::MAX;
+        // A delayed Hello makes the first timestamps late, until the clock offset has caught up.
+        let settling_ticks = 20_000 / u64::from(self.profile.interval_ms);
+        let mut late_before = settling_ticks / 2;
         for (tick, (at, value)) in (first..).zip(kept) {
             let late = self.tick(member, *at)?.checked_sub(tick);
-            let late = late.filter(|late| *late <= late_before);
+            let late = late.filter(|late| *late == 0 || (*late <= late_before && tick <= settling_ticks));
             late_before =
                 late.with_context(|| format!("tick {tick} is at {at}: a sample is missing or repeated"))?;
             let sent = source.value(slot, tick);
