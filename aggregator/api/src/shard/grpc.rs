@@ -171,7 +171,9 @@ impl Call {
         request: Bytes,
         deadline: Duration,
     ) -> (&'a Link, Result<Bytes, Status>) {
-        (link, within(deadline, async { raw::only(self.open_remote(link, request).await?).await }).await)
+        let result =
+            within(deadline, async { raw::only(self.open_remote(link, request).await?).await }).await;
+        (link, result.inspect_err(|status| link.record_failure(status)))
     }
 
     async fn gather<M: Message + Default>(&self, request: Bytes) -> Result<Gathered<M>, Status> {
@@ -189,7 +191,7 @@ impl Call {
                 Ok(response) => all.responses.push(response),
                 Err(status) if status.code() == Code::NotFound => {}
                 Err(status) if status.code() == Code::InvalidArgument => return Err(status),
-                Err(status) => all.unreachable.push(link.failure(&status)),
+                Err(status) => all.unreachable.push(link.describe_failure(&status)),
             }
         }
         Ok(all)

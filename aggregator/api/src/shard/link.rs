@@ -60,11 +60,21 @@ impl Link {
         Some(UnreachableShard { name, reason, since: Some(timestamp(*since)) })
     }
 
-    /// Describes a failed call. If the connection failed, the link is down until a ping succeeds.
-    pub(crate) fn failure(&self, status: &Status) -> UnreachableShard {
+    /// Records a call that has just failed. If its connection failed, the link is down until a ping succeeds.
+    pub(crate) fn record_failure(&self, status: &Status) {
         if self.agrees().is_some() && is_connection_error(status) {
             self.set_down(reason(status));
         }
+    }
+
+    /// Records and describes a call that has just failed.
+    pub(crate) fn failure(&self, status: &Status) -> UnreachableShard {
+        self.record_failure(status);
+        self.describe_failure(status)
+    }
+
+    /// Describes a failed call without recording it, because the link may have recovered since.
+    pub(crate) fn describe_failure(&self, status: &Status) -> UnreachableShard {
         self.outage().unwrap_or_else(|| UnreachableShard {
             name: self.shard.name.clone(),
             reason: reason(status),

@@ -149,9 +149,12 @@ impl Shards {
 
     /// Copies new and ended silences to all shards now, and returns those that did not take them.
     async fn push_silences(&self) -> Vec<UnreachableShard> {
-        let pushes: Vec<_> = self.links.iter().map(|link| link.push_silences(&self.notify)).collect();
-        let results = join_all(pushes).await.into_iter().zip(&self.links);
-        results.filter_map(|(result, link)| Some(link.failure(&result.err()?))).collect()
+        let pushes: Vec<_> = self
+            .links
+            .iter()
+            .map(|link| async move { Some(link.failure(&link.push_silences(&self.notify).await.err()?)) })
+            .collect();
+        join_all(pushes).await.into_iter().flatten().collect()
     }
 }
 
