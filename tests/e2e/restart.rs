@@ -57,7 +57,7 @@ async fn an_agent_that_samples_once_a_minute_is_not_down_after_a_restart() {
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let _agent = cluster.start_agent_with("n1", &[("QUORATE_SAMPLE__INTERVAL_MS", "60000")]);
     cluster.until_all("is up", &["n1"], Liveness::Up, WAIT_MAX).await;
-    // The first restart ends with a round, so the next round is a minute after the second.
+    // The node is up again right after a round, so the second restart precedes a full minute without frames.
     for _ in 0..2 {
         let begin = now();
         cluster = cluster.restart_aggregator().await;

@@ -15,7 +15,7 @@
 //! After a long aggregator stall, a node without a new frame is `unknown`, as after a start. During the grace period,
 //! so is a node whose stream predates it and ends without a Bye. `down` and `left` from before the stall or restart
 //! hold until a frame arrives. A node that has never connected stays `unknown`. An agent sends nothing between rounds,
-//! so one that has connected again is not down before its next frame is late. Probes refine `down` to `isolated` or
+//! so one that has connected again is down only once its next frame is late. Probes refine `down` to `isolated` or
 //! `agent_dead` afterwards, without changing these states or their timing.
 
 use crate::reason::Cause;
@@ -29,6 +29,8 @@ use std::time::Duration;
 const RECONNECT: Duration = Duration::from_secs(2);
 /// Allowance for network transit, added to each timeout.
 const TRANSIT: Duration = Duration::from_millis(500);
+/// An agent over its CPU budget samples up to this many times slower than its Hello says.
+const SLOWDOWN_MAX: u32 = 4;
 /// Announced intervals are capped at this.
 const INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// Interval of a node that announced none.
@@ -143,8 +145,8 @@ fn unheard(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector, now:
     let reconnecting = signs.end.filter(|end| now < lateness.deadline(end.at, RECONNECT));
     // Streams that open after the grace do not extend the wait, or an agent that only reconnects would never be down.
     let connected = signs.open_since.or(reconnecting.map(|end| end.opened)).map(|opened| opened.min(over));
-    let is_awaited =
-        connected.is_some_and(|since| now < lateness.deadline(since, down_window(signs.interval)));
+    let is_awaited = connected
+        .is_some_and(|since| now < lateness.deadline(since, signs.interval * SLOWDOWN_MAX + TRANSIT));
     if now < over || is_awaited || (signs.end.is_none() && signs.heard.is_some_and(due_later)) {
         return Finding { liveness: Liveness::Unknown, cause: Cause::Awaited, loss: None };
     }

@@ -6,8 +6,8 @@
 //!                  └─ else ─► queued ─► limited concurrent requests ─► response
 //! ```
 //!
-//! Alerts that begin together thus cause one request per node. A firing alert does not share evidence from before it
-//! began, unless its node has already been queried four times in 15 s.
+//! Alerts that begin together thus cause one request per node. A firing alert does not share a response that arrived
+//! before it began, unless its node has already been queried four times in 15 s.
 
 use super::Occasion;
 use quorate_alerting::Alert;
