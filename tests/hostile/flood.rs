@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use quorate_tests::wait::{WAIT_MAX, until};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 const HEALTH: &str = "/quorate.v1.ClusterService/GetHealth";
@@ -171,10 +171,17 @@ async fn descriptor_exhaustion(siege: &Siege) {
     assert!(took >= Duration::from_millis(1500), "it backs off: twenty failures in {took:?}");
     let busy = Duration::from_millis(10 * (cpu_ticks(pid) - before));
     assert!(busy < took / 2, "{busy:?} of {took:?}: it spins");
+    // The limit caps descriptor numbers, so a caller gets any lower one that is free, and is then served.
+    let mut closed = 0;
     for caller in &mut callers {
+        caller.write_all(b"GET / HTTP/1.1\r\n\r\n").await.ok();
         let (bytes, after) = rest(caller).await;
-        assert!(bytes.is_empty() && after < Duration::from_secs(5), "closed without a word, in {after:?}");
+        assert!(after < Duration::from_secs(5), "left in the backlog for {after:?}");
+        let answer = String::from_utf8_lossy(&bytes);
+        assert!(answer.is_empty() || answer.contains("serves gRPC over TLS"), "{answer}");
+        closed += usize::from(answer.is_empty());
     }
+    assert!(closed >= 10, "{closed} of {} were closed without an answer", callers.len());
     let said = siege.cluster.aggregator.log().matches("failed to accept connections").count();
     assert!((1..=2).contains(&said), "{said} lines");
     prlimit(process, Resource::Nofile, old).unwrap();
