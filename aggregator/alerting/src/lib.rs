@@ -28,6 +28,7 @@ pub mod health_series;
 mod history_gap;
 pub mod log_eval;
 pub mod node_labels;
+mod query_cache;
 pub mod recording;
 pub mod render;
 pub mod request;

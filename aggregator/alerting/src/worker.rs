@@ -22,6 +22,7 @@ use crate::health_series::DataSource;
 use crate::history_gap::HistoryGap;
 use crate::log_eval::{self, Logs};
 use crate::node_labels;
+use crate::query_cache::QueryCache;
 use crate::render::{Expander, External};
 use quorate_common::clock::Clock;
 use quorate_common::model::time::WallTime;
@@ -277,7 +278,10 @@ fn find(
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
     check_limit(sight.rows.len(), limit)?;
-    let ask = |text: &str| template_query(scene, sight.ground, text, &mut Budget::new(LIMITS, stop));
+    let cache = QueryCache::default();
+    let ask = |text: &str| {
+        cache.get_or_run(text, || template_query(scene, sight.ground, text, &mut Budget::new(LIMITS, stop)))
+    };
     let named = |at: usize, key: &LabelSet| {
         let Some(names) = names else { return with_kept_name(key.clone(), &rule.expr) };
         let mut labels = key.clone();
