@@ -70,7 +70,7 @@ unit: ## Runs the unit tests of one crate, such as CRATE=logql; nextest's flags 
 	@test -n "$(CRATE)" || { echo "name a crate, as in: make unit CRATE=logql" >&2; exit 2; }
 	$(NEXTEST) -p $(patsubst quorate-client,quorate,$(if $(filter quorate%,$(CRATE)),$(CRATE),quorate-$(CRATE))) --lib $(TESTS)
 
-integration: ## Runs the integration tests whose names contain TESTS, such as logs::rotation
+integration: ## Runs the integration tests whose names contain TESTS, such as logs::rotation; it may hold nextest's flags
 	@test -n "$(TESTS)" || { echo "name some tests, as in: make integration TESTS=logs::rotation" >&2; exit 2; }
 	QUORATE_TEST_PYTHON="$(abspath $(TARGET))/python/bin/python" $(NEXTEST) -p quorate-tests $(TESTS)
 

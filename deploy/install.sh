@@ -123,7 +123,7 @@ for argument in "$@"; do
     --uninstall) action=uninstall ;;
     quorate | quorate-agent | quorate-aggregator) names="$names $argument" ;;
     -h | --help) usage; exit ;;
-    *) usage >&2; exit 2 ;;
+    *) echo "install.sh: \`$argument\` is not an option or a program's name" >&2; usage >&2; exit 2 ;;
   esac
 done
 case $prefix in /*) ;; *) fail "PREFIX must be an absolute path below /, not \`${PREFIX:-}\`" ;; esac
