@@ -17,6 +17,9 @@ mod events;
 mod remote;
 pub mod rules;
 mod snapshot;
+#[cfg(feature = "test-util")]
+#[doc(hidden)]
+pub mod stepper;
 
 pub use command::{Answer, EngineCommand, EngineRequest};
 pub use eval_clock::EvalClock;
@@ -79,6 +82,8 @@ pub struct Engine {
     inputs: Inputs,
     logs: Logs,
     own: EvalClock,
+    /// When this run began.
+    started: Moment,
     book: ActiveAlerts,
     rules: Rules,
     world: Option<Arc<ClusterContext>>,
@@ -151,6 +156,7 @@ impl Engine {
         };
         let mut engine = Engine {
             own: EvalClock::new(mark.own_ms, inputs.clock.now()),
+            started: Moment { own_ms: mark.own_ms, at: inputs.clock.now().wall },
             book: ActiveAlerts::restore(mark, kept),
             rules: Rules::default(),
             world: None,

@@ -1,5 +1,7 @@
 //! The task that runs and assigns central checks, evaluates all services every second, and publishes the results.
 
+mod stepper;
+
 use crate::after;
 use crate::central::{self, ASSIGNMENT_PREFIX, Central};
 use crate::config::Settings;

@@ -4,12 +4,16 @@
 
 mod partial;
 mod retire;
+mod status;
+#[cfg(feature = "test-util")]
+mod stepper;
 
 use crate::database::PageStore;
 use crate::dedup;
 use crate::dispatcher::{Dispatcher, undefined};
 use crate::eval_health::is_judged;
-use crate::handle::{DeadLetter, Notify, ReceiverStatus, Status};
+use crate::handle::{Notify, Status};
+use crate::incidents::MovedNodes;
 use crate::mute::MuteInputs;
 use crate::page::Page;
 use crate::receiver::{Class, Delivery, DeliveryError, Receipt, Receiver};
@@ -25,6 +29,7 @@ use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_rules::RuleSet;
+use status::status;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,6 +144,13 @@ async fn wake(
 }
 
 impl Owner {
+    /// Holds back the resolved notifications for nodes that have moved to another shard, until it has seen them.
+    #[must_use]
+    pub fn with_moved_nodes(mut self, moved: Arc<dyn MovedNodes>) -> Owner {
+        self.pager.set_moved_nodes(moved);
+        self
+    }
+
     /// Sends notifications until shutdown.
     pub async fn run(mut self, shutdown: Shutdown) {
         let mut second = tokio::time::interval(EVERY);
@@ -354,40 +366,6 @@ async fn deliver(
     tokio::time::timeout(within + Duration::from_secs(1), receiver.deliver(page, only, within))
         .await
         .map_err(late)?
-}
-
-fn status(pager: &Dispatcher, now: WallTime) -> Status {
-    let (book, outbox) = pager.parts();
-    let mut receivers: BTreeMap<&Arc<str>, ReceiverStatus> = BTreeMap::new();
-    for (name, queue) in outbox.queues() {
-        let failing = (queue.is_failing(now) == Some(true)).then(|| queue.error.clone());
-        let status = ReceiverStatus {
-            name: name.clone(),
-            waiting: 0,
-            taken: queue.taken,
-            refused: queue.refused.clone(),
-            dead: queue.dead,
-            failing,
-        };
-        receivers.insert(name, status);
-    }
-    for (_, letter) in outbox.waiting() {
-        receivers.entry(&letter.page.receiver).or_default().waiting += 1;
-    }
-    let dead = outbox.letters.all().values().filter_map(|letter| {
-        let (page, reason) = (&letter.page, letter.dead.clone()?);
-        let (key, receiver) = (page.key.clone(), page.receiver.clone());
-        Some(DeadLetter { key, receiver, kind: page.kind, at: page.at, reason })
-    });
-    Status {
-        dead: dead.collect(),
-        escalations: pager.escalations().newest().iter().cloned().collect(),
-        incidents: book.incidents.all().len(),
-        receivers: receivers
-            .into_iter()
-            .map(|(name, status)| ReceiverStatus { name: name.clone(), ..status })
-            .collect(),
-    }
 }
 
 fn failed(what: &'static str, error: &DatabaseError) {
