@@ -9,7 +9,7 @@ mod alert;
 pub use alert::{AlertContent, BackfilledAlert};
 
 use crate::database::{AlertRuntimeState, Checkpoint, StoredAlert};
-use crate::state::{Event, Lifecycle, Moment, RuleTimings, step};
+use crate::state::{Damping, Event, Lifecycle, Moment, RuleTimings, step};
 use crate::write_buffer::WriteBuffer;
 use crate::{Ack, Alert, Change, Transition};
 use quorate_common::model::alert::Ending;
@@ -169,23 +169,23 @@ impl ActiveAlerts {
 
     /// Creates, updates or resolves an API alert. Returns `None` if no alert results.
     pub fn say(&mut self, draft: &AlertContent, event: Event, now: Moment) -> Option<Arc<Alert>> {
-        self.say_since((draft, None), event, now)
+        self.say_since((&draft.labels, draft, None), event, now)
     }
 
-    /// As [`ActiveAlerts::say`]. A new alert is dated back to `start`.
+    /// As [`ActiveAlerts::say`], for the alert that `key` identifies. A new alert is dated back to `start`.
     pub(crate) fn say_since(
         &mut self,
-        (draft, start): (&AlertContent, Option<WallTime>),
+        (key, draft, start): (&LabelSet, &AlertContent, Option<WallTime>),
         event: Event,
         now: Moment,
     ) -> Option<Arc<Alert>> {
         let rule: Arc<str> = BY_CALL.into();
-        let place = Place { rule: &rule, labels: &draft.labels, now, start };
-        match self.instance(&rule, &draft.labels) {
+        let place = Place { rule: &rule, labels: key, now, start };
+        match self.instance(&rule, key) {
             Some(_) => self.happen(place, event, Some(draft)),
             None => self.begin(place, (event, RuleTimings::default()), draft),
         }
-        self.instance(&rule, &draft.labels).map(|instance| instance.alert.clone())
+        self.instance(&rule, key).map(|instance| instance.alert.clone())
     }
 
     /// The alert with this id, if it is still in memory.
@@ -204,6 +204,15 @@ impl ActiveAlerts {
     pub fn lapsed(&self) -> HashSet<Arc<str>> {
         let all = self.rules.values().flat_map(HashMap::values);
         all.filter(|instance| instance.life.is_lapsed()).map(|instance| instance.alert.id.clone()).collect()
+    }
+
+    /// What flap damping withholds, by alert id.
+    pub fn damped(&self, now: Moment) -> HashMap<Arc<str>, Damping> {
+        let damping = |one: &Instance| {
+            Some((one.life.damping(&one.terms.unwrap_or_default(), now)?, one.alert.id.clone()))
+        };
+        let all = self.rules.values().flat_map(HashMap::values);
+        all.filter_map(damping).map(|(damping, id)| (id, damping)).collect()
     }
 
     /// Whether anything user-visible changed since the last call.
@@ -256,8 +265,9 @@ impl ActiveAlerts {
 
     fn happen(&mut self, place: Place<'_>, event: Event, draft: Option<&AlertContent>) {
         let Some(instance) = self.instance(place.rule, place.labels) else { return };
-        let (mut life, mut change) =
-            step(&instance.life, event, &instance.terms.unwrap_or_default(), place.now);
+        let terms = instance.terms.unwrap_or_default();
+        let (mut life, change) = step(&instance.life, event, &terms, place.now);
+        let mut change = life.track_recurrence(change, &terms, place.now);
         if let Some(draft) = draft {
             change = life.track_severity((instance.alert.severity, draft.severity), change, place.now);
         }

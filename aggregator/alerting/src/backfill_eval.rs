@@ -156,7 +156,7 @@ pub fn judge(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAler
         let series = look.series(rule, i64::from(*interval_ms));
         let of_node =
             series.into_iter().filter(|(_, one)| one.labels.get("node") == stretch.member.name.as_str());
-        let mut expander = Expander::new(rule, &stretch.external);
+        let mut expander = Expander::new(rule, &stretch.external).with_nodes(&stretch.world.snapshot);
         of_node.flat_map(|(grid, one)| look.pasts((rule, condition), (grid, &one), &mut expander)).collect()
     };
     stretch.rules.iter().flat_map(|rule| isolate(|| Ok(of_rule(rule))).unwrap_or_default()).collect()
@@ -195,7 +195,6 @@ impl BackfillQuery<'_> {
     ) -> Vec<BackfilledAlert> {
         let (snapshot, (first, last)) = (&self.stretch.world.snapshot, self.stretch.span);
         let key = node_labels::key(&result_key(&series.labels, rule.is_keyed_by_name()), snapshot);
-        let labels = node_labels::completed(&series.labels, snapshot);
         let told = lives(&terms(rule), grid, &series.values).into_iter();
         let past = |one: PastFiring| {
             let (store, at_ms) = (self.store, one.fired.as_millis());
@@ -203,7 +202,7 @@ impl BackfillQuery<'_> {
             let ask = |text: &str| {
                 template_query(scene, DataSource::History, text, &mut Budget::new(LIMITS, self.stop))
             };
-            let draft = expander.alert(condition, (&labels, one.value), &ask).ok()?;
+            let draft = expander.alert(condition, (&series.labels, one.value), &ask).ok()?;
             let (rule, labels) = (rule.id.clone(), key.clone());
             Some(BackfilledAlert { rule, labels, draft, began: one.began, ended: one.ended.unwrap_or(last) })
         };

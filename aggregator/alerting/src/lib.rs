@@ -81,7 +81,7 @@ pub struct Alert {
     pub ack: Option<Ack>,
     /// Its condition is currently undetermined.
     pub is_stale: bool,
-    /// It is flapping, so it stays open and is notified once.
+    /// It is flapping, so it stays open between its failures.
     pub is_flapping: bool,
 }
 
@@ -96,14 +96,14 @@ pub struct Ack {
     pub is_auto: bool,
     /// When it was acknowledged.
     pub at: WallTime,
-    /// When it expires; `None` if it lasts as long as the alert.
+    /// When it expires; `None` if it lasts as long as the failure.
     pub until: Option<WallTime>,
 }
 
 words! {
     /// The kind of transition.
     Change {
-        /// It fired, fired again within its cooldown, or rose in severity.
+        /// It fired, fired again within its cooldown, failed again while it was open, or rose in severity.
         Fired = "fired",
         /// It resolved.
         Resolved = "resolved",

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   result ── without the node's labels ──► the alert's key
-//!      └───── with its labels and zone ───► templates, routes and silences
+//!      └───── completed ──────────────────► templates, routes and silences
 //! ```
 //!
 //! Cluster and zone are part of the keys of stored alerts, so an alert moves to its new key when they change.
@@ -17,21 +17,20 @@ use quorate_rules::Rule;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// A result's labels with the labels and zone of its node, also where the expression dropped them.
+/// Adds `node`, `instance`, `cluster`, `zone` and the node's own labels where they are absent. The labels are about a
+/// node if `node` names it or, without that label, `instance` does.
 pub fn completed(labels: &LabelSet, snapshot: &Snapshot) -> LabelSet {
-    let Some(member) = member_of(labels, snapshot) else { return labels.clone() };
-    let zone = member.zone.as_deref().map(|zone| ("zone", zone));
-    LabelSet::new(labels.iter().chain(member.labels().iter()).chain(zone))
+    let name = Some(labels.get("node")).filter(|name| !name.is_empty()).unwrap_or(labels.get("instance"));
+    let Some(member) = snapshot.node(name).map(|node| &node.member) else { return labels.clone() };
+    let zone = member.zone.as_deref().unwrap_or_default();
+    let own = [("node", name), ("instance", name), ("cluster", &*member.cluster), ("zone", zone)];
+    LabelSet::new(labels.iter().chain(member.labels().iter()).chain(own))
 }
 
-/// Like [`completed`], for a result of `rule`. Log streams have no `cluster` label, so a log alert also gets that.
-pub fn completed_for(rule: &Rule, labels: &LabelSet, snapshot: &Snapshot) -> LabelSet {
-    let mut labels = completed(labels, snapshot);
-    let lacks_cluster = rule.logql.is_some() && labels.get("cluster").is_empty();
-    if let Some(member) = member_of(&labels, snapshot).filter(|_| lacks_cluster) {
-        labels.set("cluster", &member.cluster);
-    }
-    labels
+/// The same as [`completed`].
+#[doc(hidden)]
+pub fn completed_for(_: &Rule, labels: &LabelSet, snapshot: &Snapshot) -> LabelSet {
+    completed(labels, snapshot)
 }
 
 /// The key of the alert for a result.

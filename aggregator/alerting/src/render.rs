@@ -1,6 +1,8 @@
 //! Renders a rule's results as alerts or recorded series by expanding its templates.
 
 use crate::active_alerts::AlertContent;
+use crate::node_labels::completed;
+use quorate_common::model::cluster::Snapshot;
 use quorate_promql::{Error, LabelSet};
 use quorate_rules::config::Config;
 use quorate_rules::template::Budget;
@@ -77,6 +79,7 @@ pub fn recorded(
 pub struct Expander<'a> {
     rule: &'a Rule,
     external: &'a External,
+    nodes: Option<&'a Snapshot>,
     budget: Budget,
     bytes: usize,
     /// The series recorded so far.
@@ -86,7 +89,20 @@ pub struct Expander<'a> {
 impl<'a> Expander<'a> {
     /// Starts an evaluation of `rule`.
     pub fn new(rule: &'a Rule, external: &'a External) -> Expander<'a> {
-        Expander { rule, external, budget: Budget::default(), bytes: 0, recorded: HashSet::new() }
+        Expander {
+            rule,
+            external,
+            nodes: None,
+            budget: Budget::default(),
+            bytes: 0,
+            recorded: HashSet::new(),
+        }
+    }
+
+    /// Gives the alerts about these nodes their [labels](completed).
+    #[must_use]
+    pub fn with_nodes(self, nodes: &'a Snapshot) -> Expander<'a> {
+        Expander { nodes: Some(nodes), ..self }
     }
 
     /// The alert for a result. Fails if the results so far take too much memory.
@@ -97,7 +113,17 @@ impl<'a> Expander<'a> {
         ask: Ask<'_>,
     ) -> Result<AlertContent, Error> {
         self.begin(result.0)?;
-        let draft = expand(self.rule, condition, &scene(result, self.external, ask), &mut self.budget);
+        let labels = self.nodes.map(|nodes| completed(result.0, nodes));
+        let result = (labels.as_ref().unwrap_or(result.0), result.1);
+        let mut draft = expand(self.rule, condition, &scene(result, self.external, ask), &mut self.budget);
+        // The rule's own labels may name the node, as those of service alerts do. An empty one removes a label.
+        if let Some(nodes) = self.nodes.filter(|_| !self.rule.labels.is_empty()) {
+            let is_removed = |name: &str| {
+                self.rule.labels.iter().any(|(own, value)| **own == *name && value.text().is_empty())
+            };
+            draft.labels = completed(&draft.labels, nodes)
+                .only(|name| !draft.labels.get(name).is_empty() || !is_removed(name));
+        }
         let annotations: usize = draft.annotations.iter().map(|(_, text)| ENTRY_BYTES + text.len()).sum();
         self.count(draft.labels.bytes() + annotations).map(|()| draft)
     }

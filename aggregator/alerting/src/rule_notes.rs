@@ -1,6 +1,10 @@
-//! Finds what a rule listing should point out: selectors that match no series, and replaced built-in rules.
+//! Finds what a rule listing should point out: selectors that match no series, ranges that are too short, and replaced
+//! built-in rules.
 //!
-//! The check runs on request and reads only the store's index. Each distinct selector is looked up once per request.
+//! The check runs on request. It reads the store's index, and for a short range one series of each node. Each distinct
+//! selector is looked up once per request.
+
+mod short_range;
 
 use crate::health_series;
 use crate::rule_status::Judged;
@@ -60,6 +64,8 @@ pub struct Checker<'a> {
     recent: HashMap<NodeId, Option<HashSet<SeriesId>>>,
     /// Series derived from node and cluster state, by metric name.
     derived: HashMap<String, Vec<(LabelSet, f64)>>,
+    /// The node with the longest sampling interval, by selector text.
+    slowest: HashMap<String, Option<short_range::Sampling>>,
 }
 
 /// The context of a selector within a rule.
@@ -78,8 +84,8 @@ impl<'a> Checker<'a> {
         (snapshot, members): (Option<&'a Snapshot>, &'a [Member]),
         now: WallTime,
     ) -> Checker<'a> {
-        let (matched, recent, derived) = Default::default();
-        Checker { store, logs: None, snapshot, members, now, matched, recent, derived }
+        let (matched, recent, derived, slowest) = Default::default();
+        Checker { store, logs: None, snapshot, members, now, matched, recent, derived, slowest }
     }
 
     /// Also checks the stream selectors of log rules.
@@ -110,11 +116,16 @@ impl<'a> Checker<'a> {
                 unmatched_selectors.push(selector);
             }
         }
-        Notes {
-            unmatched_selectors,
-            replaces_shipped: !is_shipped && is_shipped_name(&rule.name),
-            warnings: rule.warnings(),
+        let mut warnings = rule.warnings();
+        let queries = [Some(&rule.expr), rule.recovery()].into_iter().flatten();
+        for warning in
+            queries.filter(|_| !is_shipped && rule.logql.is_none()).flat_map(|it| self.short_ranges(it))
+        {
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
         }
+        Notes { unmatched_selectors, replaces_shipped: !is_shipped && is_shipped_name(&rule.name), warnings }
     }
 
     /// The stream selectors that match no recent stream. None if the query may be about missing lines.

@@ -5,6 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A longer delay is not jitter: the evaluation waited for a worker, or was requested.
 const JITTER_MS_MAX: u32 = 2_000;
+/// The least allowance for jitter between two evaluations: two ticks of the engine.
+const ALLOWANCE_MS_MIN: u64 = 500;
 
 /// The next evaluation time of each group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +41,17 @@ impl Schedule {
     pub(crate) fn jitter_ms(&self, group: usize, now_ms: i64) -> u32 {
         let late_ms = self.0.get(group).map(|slot| (now_ms - slot.offset_ms).rem_euclid(slot.interval_ms));
         late_ms.and_then(|ms| u32::try_from(ms).ok()).filter(|ms| *ms <= JITTER_MS_MAX).unwrap_or(0)
+    }
+
+    /// The measured time from which a group's evaluations count as `duration_ms` apart. Evaluations that are scheduled
+    /// one minute apart often end a little less than a minute apart, and `for = "1m"` must not wait for a third.
+    pub(crate) fn allowing_jitter(&self, group: usize, duration_ms: u64) -> u64 {
+        let Some(interval_ms) = self.0.get(group).map(|slot| slot.interval_ms.unsigned_abs()) else {
+            return duration_ms;
+        };
+        let allowance_ms = (interval_ms / 10).max(ALLOWANCE_MS_MIN).min(interval_ms / 2);
+        let scheduled_ms = duration_ms.div_ceil(interval_ms).saturating_mul(interval_ms);
+        duration_ms.min(scheduled_ms.saturating_sub(allowance_ms))
     }
 
     /// Returns the indexes of the due groups and reschedules them.
@@ -89,6 +102,14 @@ mod tests {
         let schedule = Schedule::new([("a", 15_000)].into_iter(), 0);
         let (next_ms, _) = schedule.rounds().next().unwrap();
         assert_eq!([0, 240, 15_100, 5_000].map(|ms| schedule.jitter_ms(0, next_ms + ms)), [0, 240, 100, 0]);
+    }
+
+    #[test]
+    fn durations_of_whole_intervals_allow_for_jitter() {
+        let schedule = Schedule::new([("a", 60_000), ("b", 1_000)].into_iter(), 0);
+        let allowed = [0, 30_000, 60_000, 61_000, 300_000].map(|ms| schedule.allowing_jitter(0, ms));
+        assert_eq!(allowed, [0, 30_000, 54_000, 61_000, 294_000]);
+        assert_eq!(schedule.allowing_jitter(1, 2_000), 1_500);
     }
 
     #[test]

@@ -14,10 +14,13 @@
 //! aggregator is not running; the alert's timers also pause while its condition is unknown. *Expiry* times (cooldown,
 //! acknowledgement) use the wall clock.
 //!
-//! Every fired transition is followed by exactly one resolved transition. An alert that fires or resolves four times in
-//! five minutes is flapping: it stays open, without further notifications, until it has been stable for five minutes.
+//! An alert that fires or resolves four times in five minutes is flapping: unless it is acknowledged, it stays open until
+//! it has been stable for five minutes. An open alert fires again only through `recurrence` and `severity`.
 
+mod recurrence;
 mod severity;
+
+pub use recurrence::Damping;
 
 use crate::Change;
 use quorate_common::model::alert::{AlertState, Ending};
@@ -131,6 +134,8 @@ pub struct Lifecycle {
     /// The highest recent severity, while the alert is below it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     peak: Option<severity::Peak>,
+    #[serde(default, skip_serializing_if = "recurrence::Recurrence::is_default")]
+    recurrence: recurrence::Recurrence,
 }
 
 /// Applies an event. Returns the new state and the transition, if any.
@@ -295,14 +300,18 @@ impl Lifecycle {
         let lasts = |from: Option<u64>, ms| from.is_some_and(|from| now.own_ms.saturating_sub(from) >= ms);
         self.is_lapsed = lasts(self.quiet_from, terms.keep_firing_for_ms)
             || (self.is_lapsed && !(holds && lasts(Some(self.holds_from), terms.for_ms)));
-        let is_over = lasts(self.quiet_from, terms.keep_firing_for_ms)
-            && lasts(self.clear_from, terms.recover_for_ms)
-            && !self.is_flapping;
-        if !is_over {
+        let is_over =
+            lasts(self.quiet_from, terms.keep_firing_for_ms) && lasts(self.clear_from, terms.recover_for_ms);
+        if !is_over || self.is_damped() {
             return None;
         }
         self.turn(now);
-        if self.is_flapping { None } else { self.end(Ending::Recovered, now) }
+        if self.is_damped() { None } else { self.end(Ending::Recovered, now) }
+    }
+
+    /// An acknowledged alert is not kept open, or its acknowledgement would cover the next failure too.
+    fn is_damped(&self) -> bool {
+        self.is_flapping && self.state != Some(AlertState::Acknowledged)
     }
 
     fn end(&mut self, ending: Ending, now: Moment) -> Option<Change> {
@@ -311,7 +320,7 @@ impl Lifecycle {
             self.state = Some(AlertState::Resolved);
             (self.over, self.ending) = (Some(now.at), Some(ending));
             (self.ack_until, self.ends, self.silent_from) = (None, None, None);
-            self.is_dismissed = ending == Ending::ByHand;
+            self.is_dismissed = ending == Ending::ByHand && self.clear_from.is_none();
             self.is_flapping = false;
         } else if self.is_active() {
             self.give_up();

@@ -289,7 +289,7 @@ fn find(
         labels
     };
     let rows = sight.rows.iter().enumerate().map(|(at, (key, value))| (key, named(at, key), *value));
-    let mut expander = Expander::new(rule, external);
+    let mut expander = Expander::new(rule, external).with_nodes(&scene.world.snapshot);
     Ok(match &rule.kind {
         Kind::Record => {
             let series = rows.map(|(_, labels, value)| expander.series((&labels, value), &ask));
@@ -297,7 +297,6 @@ fn find(
         }
         Kind::Alert(condition) => {
             let drafts = rows.map(|(key, labels, value)| {
-                let labels = node_labels::completed_for(rule, &labels, &scene.world.snapshot);
                 Ok((key.clone(), expander.alert(condition, (&labels, value), &ask)?))
             });
             let drafts = drafts.collect::<Result<_, Error>>()?;

@@ -110,6 +110,8 @@ impl Engine {
         let mut shown = AlertSnapshot::new(alerts, rules, is_failing);
         shown.late = (self.due.len(), self.rules.groups.len());
         shown.lapsed = Arc::new(self.book.lapsed());
+        let now = self.now();
+        shown.damped = Arc::new(self.book.damped(now));
         self.shown.send_replace(Arc::new(shown));
     }
 

@@ -9,8 +9,9 @@ use crate::active_alerts::BackfilledAlert;
 use crate::backfill_eval::BackfillJob;
 use crate::condition::ConditionEvaluator;
 use crate::eval::ClusterContext;
-use crate::health_series::is_about_liveness;
-use crate::history_gap::Incomplete;
+use crate::health_series::{DataSource, is_about_liveness};
+use crate::history_gap::{Incomplete, PartialData};
+use crate::node_labels;
 use crate::request::AlertError;
 use crate::state::{Event, Finding, Moment};
 use crate::worker::{Outcome, RuleOutput};
@@ -163,9 +164,12 @@ impl Engine {
         now: Moment,
     ) -> Result<Option<Arc<Alert>>, AlertError> {
         let (mut alert, mut refused) = (None, 0);
-        for (draft, event, start) in said {
+        let nodes = self.inputs.snapshots.borrow().clone();
+        for (mut draft, event, start) in said {
             if self.book.has_room(&draft.labels) {
-                alert = self.book.say_since((&draft, start), event, now);
+                let labels = node_labels::completed(&draft.labels, &nodes);
+                let key = std::mem::replace(&mut draft.labels, labels);
+                alert = self.book.say_since((&key, &draft, start), event, now);
             } else {
                 refused += 1;
             }
@@ -197,7 +201,11 @@ impl Engine {
             }
             match found {
                 Ok(RuleOutput::Series(series)) => made.extend(series),
-                Ok(RuleOutput::Alerts(drafts, sight)) => {
+                Ok(RuleOutput::Alerts(drafts, mut sight)) => {
+                    if sight.ground == DataSource::History && sight.inputs.partial.is_none() {
+                        sight.inputs.partial = PartialData::after_start(rule, self.started, now);
+                    }
+                    let terms = self.rules.timings(&job, rule);
                     // Use the current health state for rules on stored series: a node may have failed meanwhile.
                     let world = if job.group.is_none() {
                         &job.world
@@ -206,7 +214,7 @@ impl Engine {
                     };
                     let verdicts =
                         ConditionEvaluator { sight: &sight, world, is_mass_loss: is_mass_loss(rule) };
-                    verdicts.apply(&mut self.book, (&rule.id, terms(rule)), drafts, now);
+                    verdicts.apply(&mut self.book, (&rule.id, terms), drafts, now);
                 }
                 Err(error) if is_remote || Incomplete::of(&error).is_some() => {
                     let rule = (&rule.id, terms(rule));

@@ -7,6 +7,7 @@ use crate::health_series::DataSource;
 use crate::render::External;
 use crate::schedule::Schedule;
 use crate::state::RuleTimings;
+use crate::worker::Job;
 use crate::{condition, log_eval, worker};
 use quorate_common::model::time::WallTime;
 use quorate_rules::{Kind, Rule, RuleSet};
@@ -59,6 +60,8 @@ pub struct Rules {
     /// The last evaluation of each rule, by id.
     pub evaluated: Arc<HashMap<Arc<str>, RuleEvalStatus>>,
     ids: HashSet<Arc<str>>,
+    /// The ids of the rules that are evaluated every second.
+    prompt_ids: HashSet<Arc<str>>,
     is_changed: bool,
 }
 
@@ -107,6 +110,7 @@ impl Rules {
             groups: groups.into_iter().map(|(group, _)| group).collect(),
             evaluated: Arc::default(),
             ids: all().map(|rule| rule.id.clone()).collect(),
+            prompt_ids: HashSet::new(),
             is_changed: true,
         }
     }
@@ -115,6 +119,20 @@ impl Rules {
     pub(super) fn evaluated_at(&self, group: usize) -> Option<WallTime> {
         let first = self.groups.get(group)?.rules.first()?;
         self.evaluated.get(&first.id).map(|status| status.at)
+    }
+
+    /// The timings for a rule's results in this job, with an allowance for jitter if it runs only on its schedule.
+    pub(super) fn timings(&mut self, job: &Job, rule: &Rule) -> RuleTimings {
+        if job.is_prompt {
+            self.prompt_ids.insert(rule.id.clone());
+        }
+        let mut terms = terms(rule);
+        if let Some(group) = job.group.filter(|_| !self.prompt_ids.contains(&rule.id)) {
+            for ms in [&mut terms.for_ms, &mut terms.keep_firing_for_ms, &mut terms.recover_for_ms] {
+                *ms = self.schedule.allowing_jitter(group, *ms);
+            }
+        }
+        terms
     }
 
     /// Whether a rule is active.

@@ -1,6 +1,7 @@
 //! The engine's published snapshot of alerts and rule status. Replaced as a whole.
 
 use crate::Alert;
+use crate::state::Damping;
 use quorate_common::model::alert::AlertState;
 use quorate_common::model::time::WallTime;
 use std::collections::{HashMap, HashSet};
@@ -20,6 +21,8 @@ pub struct AlertSnapshot {
     pub late: (usize, usize),
     /// The ids of alerts whose condition has ended, also if they are still open.
     pub lapsed: Arc<HashSet<Arc<str>>>,
+    /// What flap damping withholds, by alert id.
+    pub damped: Arc<HashMap<Arc<str>, Damping>>,
     places: HashMap<Arc<str>, usize>,
 }
 
@@ -43,7 +46,7 @@ impl AlertSnapshot {
     ) -> AlertSnapshot {
         alerts.sort_by(|a, b| (b.since, &b.id).cmp(&(a.since, &a.id)));
         let places = alerts.iter().zip(0..).map(|(alert, at)| (alert.id.clone(), at)).collect();
-        AlertSnapshot { alerts, rules, is_failing, late: (0, 0), lapsed: Arc::default(), places }
+        AlertSnapshot { alerts, rules, is_failing, places, ..AlertSnapshot::default() }
     }
 
     /// The number of firing or acknowledged alerts.

@@ -128,7 +128,8 @@ impl Shape {
     }
 }
 
-fn operands(expr: &Expr) -> Vec<&Expr> {
+/// The direct operands of an expression, except that of a subquery.
+pub(crate) fn operands(expr: &Expr) -> Vec<&Expr> {
     match expr {
         Expr::Aggregate(aggregate) => {
             aggregate.param.iter().chain([&aggregate.expr]).map(|it| &**it).collect()

@@ -14,11 +14,14 @@
 
 mod analysis;
 
+pub(crate) use analysis::operands;
+
 use crate::eval::{EvalContext, Inputs};
 use crate::health_series::{self, DataSource};
-use crate::state::Lifecycle;
+use crate::state::{Lifecycle, Moment};
 use crate::worker::{RuleOutput, ground};
 use analysis::{Read, Shape};
+use quorate_common::catalog;
 use quorate_common::model::time::WallTime;
 use quorate_promql::{Error, LabelSet, Options, Selection};
 use quorate_query::host_job;
@@ -32,6 +35,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Later than the start of any alert.
 const ALWAYS: WallTime = WallTime(i64::MAX);
+/// How long a new run may take to write every series again: the longest usual scrape interval, and one of its own.
+const STARTING_MS: u64 = 75_000;
+/// The prefixes of the aggregator's metrics that read as healthy in a new process until it has met the failure itself.
+const RESET_BY_START: [&str; 5] =
+    ["quorate_history_", "quorate_log_store_", "quorate_export_", "quorate_queue_", "quorate_receiver_"];
 
 /// Why a rule has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -83,6 +91,23 @@ impl Incomplete {
 }
 
 impl PartialData {
+    /// Keeps the alerts of an earlier run while this one is starting. Their series may be missing until they are written
+    /// again, after long downtime or with a full disk, or may not show a cause that remains.
+    pub(crate) fn after_start(rule: &Rule, started: Moment, now: Moment) -> Option<PartialData> {
+        if now.own_ms.saturating_sub(started.own_ms) >= STARTING_MS {
+            return None;
+        }
+        let names = metrics(&analysis::reads(rule, now.at.as_millis()));
+        // These exist only during a problem, so that their absence is the recovery.
+        let is_event = |name: &String| {
+            [&catalog::SERVICE_PROBLEM, &catalog::RELOAD_SUCCESS].iter().any(|it| it.name == name)
+        };
+        let is_reset = |name: &String| RESET_BY_START.iter().any(|prefix| name.starts_with(prefix));
+        let proof = (!names.iter().any(is_reset)).then(|| vec![String::new()]);
+        let partial = PartialData { since: started.at, proof, is_early: false, is_for_aggregates: false };
+        (!names.is_empty() && !names.iter().any(is_event)).then_some(partial)
+    }
+
     /// Whether an alert without a result keeps its state. `is_forgotten` says that its `node` is not enrolled.
     pub(crate) fn keeps(
         &self,

@@ -132,3 +132,15 @@ fn aggregate_alert_waits_for_a_node_that_has_not_connected() {
     let strategy = |expr| leader.strategy(&rule("r", expr, None), &known, 60);
     assert_eq!([strategy("sum(a) > 1"), strategy("sum(a{node='a'}) > 1")], ["partial", "local"]);
 }
+
+#[test]
+fn alerts_of_an_earlier_run_are_kept_only_while_this_one_starts() {
+    let is_kept = |expr: &str, own_ms| {
+        let rule = crate::test_util::rule("r", expr, None);
+        PartialData::after_start(&rule, Moment::default(), Moment { own_ms, at: WallTime(0) }).is_some()
+    };
+    assert!(is_kept("quorate_history_commit_failing == 1", 74_999));
+    assert!(!is_kept("quorate_history_commit_failing == 1", 75_000));
+    assert!(!is_kept("quorate_config_last_reload_success == 0", 0));
+    assert!(!is_kept("quorate_service_problem", 0));
+}

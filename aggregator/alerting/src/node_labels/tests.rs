@@ -132,3 +132,37 @@ fn absent_ephemeral_node_raises_no_alert() {
         Fixture { expire_after: Some(Duration::from_secs(60)), ..Fixture::new("load > 1", None) };
     assert_eq!(fixture.firing("up", "").len(), 1);
 }
+
+#[test]
+fn every_alert_about_a_node_has_the_same_labels() {
+    let own =
+        r#"{alertname="r", cluster="db", env="prod", instance="a", node="a", severity="error", zone="z"}"#;
+    for (expr, liveness) in [
+        ("quorate_node_up == 0", "down"),
+        ("sum by (node) (load) > 1", "up"),
+        ("sum by (instance) (load) > 1", "up"),
+    ] {
+        let firing = Fixture::new(expr, None).firing(liveness, "cluster=db env=prod zone=z");
+        assert_eq!(firing[0].labels.to_string(), own, "{expr}");
+    }
+    let labels = |expr: &str, added: &str| {
+        let text = format!("[[rule]]\nname = 'r'\nexpr = '{expr}'\nlabels = {{ {added} }}");
+        let groups = quorate_rules::parse("a.toml".as_ref(), &text, &Default::default()).unwrap();
+        let mut fixture = Fixture { rule: groups[0].rules[0].clone(), ..Fixture::new(expr, None) };
+        let alert = fixture.firing("up", "env=prod").remove(0);
+        ["node", "instance", "cluster", "env"].map(|name| alert.labels.get(name).to_owned())
+    };
+    assert_eq!(labels("sum(load)", "node = 'a', instance = 'http://a'"), ["a", "http://a", "c", "prod"]);
+    assert_eq!(labels("sum by (node) (load)", "env = ''"), ["a", "a", "c", ""]);
+    assert_eq!(labels("sum(load)", "node = 'other', instance = 'a'"), ["other", "a", "", ""]);
+    assert_eq!(labels("sum(load)", "instance = 'a:9187'"), ["", "a:9187", "", ""]);
+}
+
+#[test]
+fn added_labels_are_not_part_of_the_key() {
+    for label in ["node", "instance"] {
+        let mut fixture = Fixture::new(&format!("sum by ({label}) (load) > 1"), None);
+        fixture.firing("up", "env=prod zone=z");
+        assert_eq!(fixture.alerts.labels_of("r"), [quorate_promql::LabelSet::new([(label, "a")])]);
+    }
+}

@@ -15,12 +15,14 @@ use serde_json::json;
 
 const NOW_MS: i64 = 1_700_000_000_000;
 
-/// Six nodes, of which only the last sends `load`; and a remote writer, whose `renamed` ended a day ago.
+/// Six nodes, of which only the last sends `load`, every minute; and a remote writer, whose `renamed` ended a day ago.
 fn notes(rules: &RuleSet) -> Vec<(String, Notes)> {
     let store = Db::default();
     let mut feed = Feed::begin(&store, (NodeId(6), Lane::Live));
     feed.register(&store, 0, vec![spec("load", 1)]);
-    feed.frame(&store, NOW_MS, (Window::Short, &[0]));
+    for age_ms in [120_000, 60_040, 0] {
+        feed.frame(&store, NOW_MS - age_ms, (Window::Short, &[0]));
+    }
     let writer = Writer::caller("token:a").id();
     for (name, age_ms) in [("renamed", 86_400_000), ("http_requests_total", 0)] {
         let id = store.intern(writer, &series(name.into(), Labels::new([("status", "200")]).unwrap()));
@@ -87,4 +89,15 @@ fn shipped_rules_are_not_marked_for_failures_that_have_not_happened() {
 fn a_rule_with_a_shipped_name_is_marked() {
     assert!(notes_of(&json!({"name": "NodeDown", "expr": "load"})).replaces_shipped);
     assert!(!notes_of(&json!({"name": "NodeGone", "expr": "load"})).replaces_shipped);
+}
+
+#[test]
+fn reports_ranges_that_hold_fewer_than_two_samples_of_a_node() {
+    let warnings = |expr: &str| notes_of(&json!({"name": "R", "expr": expr, "recover": 1})).warnings;
+    let expect =
+        "`load[1m]` holds fewer than two samples on f, which is sampled every 1m: use a range of at least 2m";
+    assert_eq!(warnings("sum by (node) (rate(load[1m])) > 5"), [expect]);
+    for expr in ["rate(load[2m]) > 5", "max_over_time(load[1m]) > 5", r#"rate(load{node="a"}[1m]) > 5"#] {
+        assert_eq!(warnings(expr), [""; 0], "{expr}");
+    }
 }

@@ -19,6 +19,8 @@ pub(crate) struct Reader {
     told: HashMap<Key, u64>,
     /// Whether each alert is open, by durable transitions only.
     open: BTreeMap<Arc<str>, bool>,
+    /// The last durable transition of each alert, and when it last fired.
+    last: HashMap<Arc<str>, (Change, i64)>,
 }
 
 impl Reader {
@@ -60,7 +62,16 @@ impl Reader {
             return Err(format!("told twice, as {before} and {}: {one:?}", one.seq));
         }
         let is_open = self.open.entry(one.alert.id.clone()).or_default();
-        let fits = *is_open != (one.change == Change::Fired);
+        let (before, fired_ms) = self.last.entry(one.alert.id.clone()).or_insert((one.change, 0));
+        // An open alert fires again only after an acknowledgement, while it flaps, or when its flapping has ended.
+        let may_recur = *before == Change::Acknowledged
+            || one.alert.is_flapping
+            || one.at.as_millis() - *fired_ms >= 300_000;
+        let fits = if one.change == Change::Fired { !*is_open || may_recur } else { *is_open };
+        *before = one.change;
+        if one.change == Change::Fired {
+            *fired_ms = one.at.as_millis();
+        }
         *is_open = one.change != Change::Resolved;
         if fits { Ok(()) } else { Err(format!("does not follow: {one:?}")) }
     }

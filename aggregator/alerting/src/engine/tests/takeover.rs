@@ -92,3 +92,32 @@ async fn hung_remote_store_delays_only_the_rules_that_need_it() {
     running.wait("absent(y)", AlertState::Firing).await;
     running.stop().await;
 }
+
+#[tokio::test]
+async fn restart_resolves_an_alert_only_on_series_that_prove_a_recovery() {
+    let (reset, rules) =
+        ("quorate_history_commit_failing == 1", ["quorate_history_commit_failing == 1", "x > 5"]);
+    let write = |store: &Db, name: &str, value| {
+        let own = quorate_tsdb::owner::Writer::own().id();
+        let id = store.intern(own, &series(name.into(), Labels::default()));
+        let sample = Sample { at: SystemClock.now().wall, value };
+        store.put(own, SeriesClass::Other, &[UnframedSample { id, sample }]);
+    };
+    let (dir, old) = (tempfile::tempdir().unwrap(), Arc::new(Db::default()));
+    write(&old, "quorate_history_commit_failing", 1.0);
+    write(&old, "x", 9.0);
+    let running = start_rules(&dir, old, &rules).await;
+    for id in rules {
+        running.wait(id, AlertState::Firing).await;
+    }
+    running.stop().await;
+    // The samples were lost with a full disk, and the new process has not tried to write yet.
+    let store = Arc::new(Db::default());
+    write(&store, "quorate_history_commit_failing", 0.0);
+    let running = start_rules(&dir, store.clone(), &rules).await;
+    assert_eq!(settled(&running, &rules).await, rules);
+    write(&store, "x", 1.0);
+    running.wait("x > 5", AlertState::Resolved).await;
+    assert_eq!(settled(&running, &rules).await, [reset]);
+    running.stop().await;
+}
