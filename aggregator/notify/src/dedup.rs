@@ -52,7 +52,8 @@ const OVERLAPS: &[Overlap] = &[
     Overlap {
         // A notification from before the risk began described an earlier one.
         applies: |source, target| {
-            has_annotation(&source.alert, QUORUM_ANNOTATION) && source.due >= target.alert.since
+            has_annotation(&source.alert, QUORUM_ANNOTATION)
+                && (source.has_risen() || source.due >= target.alert.since)
         },
         ..overlap("NodeDown", &["QuorumAtRisk"], &["cluster"])
     },
@@ -153,7 +154,7 @@ pub(super) fn await_recheck(book: &mut Incidents, now: WallTime) {
     }
 }
 
-fn is_unreachable(case: &RoutedAlert) -> bool {
+pub(crate) fn is_unreachable(case: &RoutedAlert) -> bool {
     let labels = &case.alert.labels;
     labels.get("alertname") == SERVICE_DOWN
         && !labels.get("node").is_empty()

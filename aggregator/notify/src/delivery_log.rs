@@ -6,6 +6,7 @@
 //!   page                                              └─► failed … ─► sent │ moved to fallback │ dead │ dropped
 //! ```
 
+use crate::hold::Hold;
 use crate::incidents::Incidents;
 use crate::mute::MuteReason;
 use crate::outbox::QueuedPage;
@@ -108,6 +109,7 @@ impl DeliveryLogEntry {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeliveryLog {
     steps: Vec<(state_history::Kind, Arc<str>, DeliveryLogEntry)>,
+    holds: Vec<((state_history::Kind, Arc<str>), Hold)>,
     /// The current mutes, by case key.
     muted: BTreeMap<Arc<str>, MuteReason>,
     /// Entries dropped because the buffer was full.
@@ -117,13 +119,14 @@ pub struct DeliveryLog {
 impl DeliveryLog {
     /// Whether there is nothing to write.
     pub fn is_empty(&self) -> bool {
-        self.steps.is_empty()
+        self.steps.is_empty() && self.holds.is_empty()
     }
 
     /// Takes the unwritten entries. If the write fails, return them with [`DeliveryLog::again`].
     pub fn take(&mut self) -> DeliveryLog {
         DeliveryLog {
             steps: std::mem::take(&mut self.steps),
+            holds: std::mem::take(&mut self.holds),
             muted: BTreeMap::new(),
             lost: std::mem::take(&mut self.lost),
         }
@@ -134,6 +137,8 @@ impl DeliveryLog {
         self.lost += other.lost;
         let newer = std::mem::replace(&mut self.steps, other.steps.clone());
         newer.into_iter().for_each(|(kind, subject, step)| self.add((kind, subject), step));
+        let newer = std::mem::replace(&mut self.holds, other.holds.clone());
+        newer.into_iter().for_each(|(subject, hold)| self.hold(subject, hold));
     }
 
     /// Converts to state history entries.
@@ -141,8 +146,11 @@ impl DeliveryLog {
     /// # Errors
     /// An entry cannot be serialized.
     pub fn entries(&self) -> Result<Vec<Entry>, serde_json::Error> {
-        let steps = self.steps.iter();
-        steps.map(|(kind, subject, step)| Entry::new(step.at, (*kind, subject), step)).collect()
+        let steps =
+            self.steps.iter().map(|(kind, subject, step)| Entry::new(step.at, (*kind, subject), step));
+        let holds =
+            self.holds.iter().map(|((kind, subject), hold)| Entry::new(hold.at, (*kind, subject), hold));
+        steps.chain(holds).collect()
     }
 
     /// Records the routes of an alert that fired, or whose severity rose.
@@ -219,6 +227,15 @@ impl DeliveryLog {
                 subject,
                 DeliveryLogEntry { text: text.into(), ..DeliveryLogEntry::of(letter, at, deed) },
             );
+        }
+    }
+
+    /// Records a hold of an alert or a page.
+    pub(crate) fn hold(&mut self, subject: (state_history::Kind, Arc<str>), hold: Hold) {
+        if self.holds.len() < STEPS_MAX {
+            self.holds.push((subject, hold));
+        } else {
+            self.lost += 1;
         }
     }
 

@@ -10,12 +10,15 @@
 //! until they have sequence numbers.
 
 mod compose;
+mod context;
+mod holds;
 
 use crate::canary::Canaries;
 use crate::delivery_log::{DeliveryEvent, DeliveryLog};
 use crate::dirty_map::{Changes, DirtyMap};
 use crate::escalation::Escalations;
-use crate::incidents::{DeliveryState, Incident, Incidents, Relabelled, RoutedAlert};
+use crate::hold::Holds;
+use crate::incidents::{AlertContext, DeliveryState, Incident, Incidents, RoutedAlert};
 use crate::mute::MuteInputs;
 use crate::outbox::{FailureOutcome, Folding, Outbox, QueuedPage};
 use crate::page::{Kind, Page};
@@ -23,11 +26,10 @@ use crate::receiver::{Class, DeliveryError, Receipt};
 use crate::routing::{Protocol, RoutingConfig};
 use crate::self_alerts;
 use crate::uncommitted::Uncommitted;
-use quorate_alerting::engine::AlertSnapshot;
 use quorate_alerting::escalation::Escalation;
 use quorate_alerting::{Change, Transition};
 use quorate_common::model::time::WallTime;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The changes that are written in one transaction.
@@ -78,8 +80,9 @@ pub struct Dispatcher {
     canaries: Canaries,
     /// Rule evaluation is stalled, so canaries are withheld.
     pub is_blind: bool,
-    lapsed: Arc<HashSet<Arc<str>>>,
-    relabelled: Relabelled,
+    context: AlertContext,
+    /// The holds after the last flush.
+    holds: Holds,
 }
 
 impl Dispatcher {
@@ -96,31 +99,7 @@ impl Dispatcher {
     /// Applies a new routing config.
     pub fn set_terms(&mut self, terms: Arc<RoutingConfig>, now: WallTime) {
         self.book.route_again(&terms, now);
-        self.terms = terms;
-    }
-
-    /// Sets the ids of the alerts whose condition has ended. They get no first notification.
-    pub fn set_lapsed(&mut self, lapsed: Arc<HashSet<Arc<str>>>) {
-        self.lapsed = lapsed;
-    }
-
-    /// Takes current labels and the lapsed alerts from the engine's snapshot. An alert that holds again before its first notification
-    /// gets its current annotations: the stored ones describe the earlier occurrence.
-    pub(crate) fn follow_engine(&mut self, snapshot: &AlertSnapshot, now: WallTime) {
-        self.relabelled = self.book.relabel(snapshot, (&self.terms, &mut self.trail), now);
-        let is_back = |id: &Arc<str>| self.lapsed.contains(id) && !snapshot.lapsed.contains(id);
-        let outdated =
-            self.book.cases.all().iter().filter(|(_, case)| !case.is_called && is_back(&case.alert.id));
-        let outdated: Vec<Arc<str>> = outdated.map(|(key, _)| key.clone()).collect();
-        for key in &outdated {
-            if let Some(case) = self.book.cases.change(key)
-                && let Some(current) = snapshot.get(&case.alert.id)
-            {
-                let alert = Arc::make_mut(&mut case.alert);
-                (alert.annotations, alert.value) = (current.annotations.clone(), current.value);
-            }
-        }
-        self.set_lapsed(snapshot.lapsed.clone());
+        (self.terms, self.holds) = (terms, Holds::default());
     }
 
     /// Sequence number of the last processed transition.
@@ -161,6 +140,7 @@ impl Dispatcher {
     fn follow(&mut self, transition: &Transition) {
         self.book.hear(transition, &self.terms);
         if transition.change == Change::Fired {
+            self.holds.forget(&transition.alert.id);
             self.trail.route_with(&transition.alert.id, (&self.book, &self.terms), transition.at);
         }
     }
@@ -175,7 +155,8 @@ impl Dispatcher {
         self.clear(now);
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
-        let drafts = self.book.plan_except((&terms, quiet), &waiting, (&self.lapsed, &self.relabelled), now);
+        let mut holds = Holds::default();
+        let drafts = self.book.plan_with((&terms, quiet), &waiting, (&self.context, &mut holds), now);
         self.trail.mute(&self.book.muted, now);
         self.escalations.note(&drafts, (&self.book, &terms), now);
         for draft in self.readdress(drafts) {
@@ -184,6 +165,7 @@ impl Dispatcher {
         }
         self.drop_unwanted_resolved(now);
         self.book.forget(&waiting);
+        self.log_holds(holds, now);
         self.sing(now);
     }
 

@@ -12,15 +12,19 @@
 //! Each delivery is recorded, and resolved notifications follow those records alone. A receiver gets `resolved` if and
 //! only if it got `firing`, regardless of later silences or config changes.
 
+mod context;
 mod flush;
 mod relabel;
 mod severity_rise;
 mod split;
 
+pub(crate) use context::AlertContext;
+pub use context::MovedNodes;
 pub(crate) use relabel::Relabelled;
 
 use crate::dedup;
 use crate::dirty_map::DirtyMap;
+use crate::hold::Holds;
 use crate::mute::{MuteInputs, MuteReason, Mutes};
 use crate::page::Kind;
 use crate::routing::RoutingConfig;
@@ -176,7 +180,7 @@ impl Incidents {
         }
     }
 
-    fn route_of(&self, case: &RoutedAlert) -> Option<&Arc<str>> {
+    pub(crate) fn route_of(&self, case: &RoutedAlert) -> Option<&Arc<str>> {
         self.incidents.get(&case.incident).map(|incident| &incident.route)
     }
 
@@ -221,45 +225,47 @@ impl Incidents {
         waiting: &BTreeSet<Arc<str>>,
         now: WallTime,
     ) -> Vec<Draft> {
-        self.plan_except((terms, quiet), waiting, (&HashSet::new(), &Relabelled::new()), now)
+        self.plan_with((terms, quiet), waiting, (&AlertContext::default(), &mut Holds::default()), now)
     }
 
-    /// Like [`Incidents::plan`], without a first notification for the `lapsed` alerts, whose condition has ended.
-    pub(super) fn plan_except(
+    /// Like [`Incidents::plan`], with the current state of the alerts. Adds those that their routes hold back to `holds`.
+    pub(super) fn plan_with(
         &mut self,
         (terms, quiet): (&RoutingConfig, &MuteInputs),
         waiting: &BTreeSet<Arc<str>>,
-        (lapsed, relabelled): (&HashSet<Arc<str>>, &Relabelled),
+        (context, holds): (&AlertContext, &mut Holds),
         now: WallTime,
     ) -> Vec<Draft> {
         self.part();
-        let mut drafts = self.ends();
-        self.mute((terms, quiet), relabelled, now);
-        dedup::mute_duplicates(self, terms, waiting, lapsed);
+        let mut drafts = self.ends(context);
+        self.mute((terms, quiet), context, now);
+        dedup::mute_duplicates(self, terms, waiting, &context.lapsed);
         dedup::await_recheck(self, now);
-        let heard = self.heard(lapsed);
+        let heard = self.heard(&context.lapsed);
         drafts.extend(self.acknowledged(&heard));
         for (key, cases) in by_incident(&self.cases, &heard) {
-            drafts.extend(Turn { book: self, terms, waiting, now }.take(&key, &cases));
+            drafts.extend(Turn { book: self, terms, waiting, context, now }.take(&key, &cases, holds));
         }
         drafts
     }
 
     /// Applies silences, windows, maintenance, inhibit rules and time intervals.
-    fn mute(
-        &mut self,
-        (terms, quiet): (&RoutingConfig, &MuteInputs),
-        relabelled: &Relabelled,
-        now: WallTime,
-    ) {
+    fn mute(&mut self, (terms, quiet): (&RoutingConfig, &MuteInputs), context: &AlertContext, now: WallTime) {
         let open = self.cases.all().iter().filter(|(_, case)| !case.is_over());
-        let open = open.map(|(key, case)| (key, &**relabelled.get(key).unwrap_or(&case.alert)));
-        let mutes = Mutes::new(terms, quiet, open.clone().map(|(_, alert)| alert), now);
+        let open = open.map(|(key, case)| (key, case, &**context.relabelled.get(key).unwrap_or(&case.alert)));
+        let by_all = Mutes::new(terms, quiet, open.clone().map(|(.., alert)| alert), now);
+        // A flapping source that has recovered must not hide a new alert. The others stay inhibited, or each flap would
+        // send a reminder for them.
+        let failing = open.clone().filter(|(_, case, _)| !context.has_recovered(case));
+        let by_failing = Mutes::new(terms, quiet, failing.map(|(.., alert)| alert), now);
         let routes: BTreeMap<&Arc<str>, MuteReason> =
             terms.all().iter().filter_map(|route| Some((&route.name, route.muted(now)?))).collect();
         let by_route = |key: &Arc<str>| routes.get(self.route_of(self.cases.get(key)?)?).cloned();
-        let why = |key, alert| mutes.why(alert).or_else(|| by_route(key));
-        self.muted = open.filter_map(|(key, alert)| Some((key.clone(), why(key, alert)?))).collect();
+        let why = |(key, case, alert): (&Arc<str>, &RoutedAlert, &Alert)| {
+            let mutes = if case.is_called && !case.has_risen() { &by_all } else { &by_failing };
+            Some((key.clone(), mutes.why(alert).or_else(|| by_route(key))?))
+        };
+        self.muted = open.filter_map(why).collect();
     }
 
     /// The unresolved, unmuted cases, except lapsed ones that were never notified.
@@ -270,10 +276,10 @@ impl Incidents {
     }
 
     /// Drafts resolved notifications for every receiver that was notified of the firing.
-    fn ends(&mut self) -> Vec<Draft> {
+    fn ends(&mut self, context: &AlertContext) -> Vec<Draft> {
         let over = self.cases.all().iter().filter(|(_, case)| case.is_over());
         let over = over.filter(|(_, case)| case.told.values().any(|told| !told.is_ended));
-        let over: Vec<Arc<str>> = over.map(|(key, _)| key.clone()).collect();
+        let over: Vec<Arc<str>> = over.filter(|(_, case)| !context.awaits_node(case)).map(key).collect();
         let mut pages = Grouped::default();
         for key in over {
             let Some(case) = self.cases.change(&key) else { continue };

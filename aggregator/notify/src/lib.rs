@@ -23,6 +23,7 @@ pub mod egress;
 pub mod escalation;
 mod eval_health;
 pub mod handle;
+pub mod hold;
 pub mod incidents;
 pub mod maintenance_window;
 pub mod matcher;

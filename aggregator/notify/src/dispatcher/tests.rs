@@ -1,4 +1,6 @@
 mod delivery;
+mod flapping;
+mod holds;
 mod rig;
 mod rise;
 mod timing;
@@ -6,6 +8,7 @@ mod timing;
 use super::*;
 use crate::silence::Silence;
 use crate::test_util::terms;
+use quorate_alerting::engine::AlertSnapshot;
 use quorate_alerting::test_util::alert;
 use quorate_alerting::{Ack, Alert, Change};
 use quorate_common::model::alert::{AlertState, Severity};

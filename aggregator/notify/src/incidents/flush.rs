@@ -1,6 +1,8 @@
 //! Flushes one incident: drafts its first notifications, reminders and escalations.
 
-use super::{Draft, Incidents, RoutedAlert};
+use super::{AlertContext, Draft, Incidents, RoutedAlert};
+use crate::dedup;
+use crate::hold::{HoldCause, Holds};
 use crate::page::Kind;
 use crate::routing::{Route, RoutingConfig};
 use crate::self_alerts;
@@ -14,37 +16,47 @@ pub(super) struct Turn<'a> {
     pub(super) book: &'a mut Incidents,
     pub(super) terms: &'a RoutingConfig,
     pub(super) waiting: &'a BTreeSet<Arc<str>>,
+    pub(super) context: &'a AlertContext,
     pub(super) now: WallTime,
 }
 
 impl Turn<'_> {
     /// `cases` are the incident's unmuted alerts.
-    pub(super) fn take(self, key: &Arc<str>, cases: &[Arc<str>]) -> Vec<Draft> {
+    pub(super) fn take(self, key: &Arc<str>, cases: &[Arc<str>], holds: &mut Holds) -> Vec<Draft> {
         let Some(incident) = self.book.incidents.get(key).cloned() else { return Vec::new() };
         let Some(route) = self.terms.route(&incident.route) else { return Vec::new() };
         let open = cases.iter().filter_map(|key| Some((key, self.book.cases.get(key)?)));
         // A self-alert is notified only once: the alert engine does not know it, so it cannot be acknowledged.
         let is_said = |case: &RoutedAlert| case.is_called && self_alerts::about(&case.alert).is_some();
         let open = open.filter(|(_, case)| case.is_open() && !is_said(case));
-        let (called, new): (Vec<_>, Vec<_>) = open.partition(|(_, case)| case.is_called && !case.has_risen());
+        let (called, mut new): (Vec<_>, Vec<_>) =
+            open.partition(|(_, case)| case.is_called && !case.has_risen());
+        // Between the failures of a flapping alert its timers keep running, and what falls due waits for the next one.
+        let is_failing = |(_, case): &(&Arc<str>, &RoutedAlert)| !self.context.has_recovered(case);
+        let failing: Vec<_> = called.iter().copied().filter(is_failing).collect();
+        new.retain(is_failing);
         let mut clock = incident.clock.clone();
         let mut drafts = Vec::new();
         if called.is_empty() {
             clock.rest();
-        } else {
+        } else if !failing.is_empty() {
             for due in clock.turn(route, self.now) {
-                drafts.extend(self.again(key, &called, (route, due)));
+                drafts.extend(self.again(key, &failing, (route, due)));
             }
         }
         let mut fresh = Vec::new();
         // The `due` of a notified case is the time of its notification.
         let last = called.iter().map(|(_, case)| case.due).max().filter(|_| !route.group_interval.is_zero());
-        let is_early = last.is_some_and(|last| self.now < later(last, route.group_interval));
-        let is_held = |case: &RoutedAlert| is_early && !case.has_risen() && !route.is_urgent(&case.alert);
-        if new.iter().any(|(_, case)| case.due <= self.now && !is_held(case)) {
-            clock.told(route, self.now);
-            drafts.extend(self.announce(key, &new, &route.audience(clock.steps)));
-            fresh.extend(new.iter().map(|(key, _)| (*key).clone()));
+        match new.iter().map(|(key, case)| release(route, (key, case), last)).min() {
+            Some((at, cause)) if at > self.now => {
+                new.iter().for_each(|(_, case)| holds.add((&case.alert.id, &route.name), cause, Some(at)));
+            }
+            Some(_) => {
+                clock.told(route, self.now);
+                drafts.extend(self.announce(key, &new, &route.audience(clock.steps)));
+                fresh.extend(new.iter().map(|(key, _)| (*key).clone()));
+            }
+            None => {}
         }
         for key in &fresh {
             let case = self.book.cases.change(key);
@@ -132,6 +144,24 @@ impl Turn<'_> {
         }
         pages
     }
+}
+
+/// When a case may be notified, and what it waits for. `last` is the time of its incident's previous firing page.
+fn release(
+    route: &Route,
+    (key, case): (&str, &RoutedAlert),
+    last: Option<WallTime>,
+) -> (WallTime, HoldCause) {
+    let interval_end = last.filter(|_| !case.has_risen() && !route.is_urgent(&case.alert));
+    if let Some(end) =
+        interval_end.map(|last| later(last, route.group_interval)).filter(|end| *end > case.due)
+    {
+        return (end, HoldCause::GroupInterval);
+    }
+    let routed_ms = key.split('/').nth(1).and_then(|ms| ms.parse::<i64>().ok()).unwrap_or_default();
+    let waited_ms = u128::try_from(case.due.as_millis().saturating_sub(routed_ms)).unwrap_or_default();
+    let is_recheck = dedup::is_unreachable(case) && waited_ms > route.wait(&case.alert).as_millis();
+    (case.due, if is_recheck { HoldCause::Recheck } else { HoldCause::GroupWait })
 }
 
 /// Routed alerts, grouped by receiver and by the incident that they are notified under.

@@ -1,4 +1,4 @@
-//! Routes an alert again when its severity rises.
+//! Routes an open alert again when its severity rises, or when it fails anew.
 //!
 //! ```text
 //!   case not notified yet            ─► dropped; the alert enters its routes as if it had just fired
@@ -20,7 +20,7 @@ use std::sync::Arc;
 const RISEN: WallTime = WallTime(i64::MIN);
 
 impl RoutedAlert {
-    /// Whether its severity rose after it was notified, and no notification says so yet.
+    /// Whether it fired again after it was notified, and no notification says so yet.
     pub(crate) fn has_risen(&self) -> bool {
         self.due == RISEN
     }

@@ -5,6 +5,7 @@
 //! reserve of the same size, of which a cluster that has already had its share gets nothing.
 
 use super::{DISK_WAIT, MINUTE, Outbox, Queue, QueuedPage};
+use crate::hold::HoldCause;
 use crate::page::Kind;
 use crate::routing::ReceiverPolicy;
 use crate::timers::later;
@@ -49,9 +50,13 @@ impl Queue {
 
     /// Whether an attempt may start. `used` is `None` unless it is for a critical alert.
     fn admits(&self, most: usize, used: Option<usize>, now: WallTime) -> bool {
+        self.in_flight.is_none() && self.not_before <= now && self.is_within_limit(most, used, now)
+    }
+
+    fn is_within_limit(&self, most: usize, used: Option<usize>, now: WallTime) -> bool {
         let has_share = used.is_some_and(|used| used < most.div_ceil(SHARES));
         let room = if has_share { self.room_with_reserve(most, now) } else { self.room(most, now) };
-        self.in_flight.is_none() && self.not_before <= now && room > 0
+        room > 0
     }
 }
 
@@ -78,6 +83,24 @@ impl Outbox {
             }
         }
         best.into_values().map(|(_, _, Reverse(number))| number).collect()
+    }
+
+    /// Why a page cannot be sent now, and the earliest time at which it can.
+    pub(crate) fn hold(
+        &self,
+        letter: &QueuedPage,
+        policy: &ReceiverPolicy,
+        now: WallTime,
+    ) -> Option<(HoldCause, WallTime)> {
+        let queue = self.queues.get(&letter.page.receiver);
+        let retry = queue.map_or(letter.not_before, |queue| queue.not_before.max(letter.not_before));
+        if retry > now {
+            return Some((HoldCause::Retry, retry));
+        }
+        let (queue, most) = (queue.filter(|queue| queue.in_flight.is_none())?, policy.pages_per_minute_max);
+        let (oldest, _) = queue.tried.iter().rev().nth(most.saturating_sub(1))?;
+        let used = letter.urgent_clusters().map(|cluster| queue.used_by(cluster, now)).min();
+        (!queue.is_within_limit(most, used, now)).then(|| (HoldCause::RateLimit, later(*oldest, MINUTE)))
     }
 
     fn heads(&self, is_held: &dyn Fn(&QueuedPage) -> bool) -> Vec<Head<'_>> {

@@ -104,7 +104,7 @@ fn message(page: &Page, (alerts, shared): (&[&Alert], &LabelSet), links: &Links,
         .collect();
     let unlisted = total.saturating_sub(sections.len());
     if alerts.is_empty() {
-        sections.push(vec![Line::Heading(gist.message.to_owned(), None)]);
+        sections.push(vec![Line::Heading(gist.message.to_string(), None)]);
     }
     let shared = labels_beyond_title(shared);
     let evidence =
@@ -164,7 +164,7 @@ fn title(page: &Page, gist: &Gist<'_>, total: usize) -> String {
 /// One alert, with the labels that set it apart. A resolved one needs no instructions.
 fn section(alert: &Alert, shared: &LabelSet, url: Option<String>, budget: Budget) -> Vec<Line> {
     let gist = Gist::of_alert(alert);
-    let summary = Some(line(gist.message)).filter(|text| !text.is_empty());
+    let summary = Some(line(&gist.message)).filter(|text| !text.is_empty());
     let mut section = vec![Line::Heading(cut(summary.as_deref().unwrap_or("Alert"), budget.chars), url)];
     section.extend(budget.field("Labels", &line(&labels_beyond(alert, shared))));
     if let Some(lasted) = lasted(alert) {

@@ -165,7 +165,7 @@ fn payload(page: &Page, links: &Links) -> Value {
         0 => String::new(),
         more => format!(" (and {more} more)"),
     };
-    let message = escape::cut(&escape::line(gist.message), SUMMARY_CHARS_MAX - more.len());
+    let message = escape::cut(&escape::line(&gist.message), SUMMARY_CHARS_MAX - more.len());
     let mut payload = json!({
         "summary": message + &more,
         "severity": severity(gist.severity),
@@ -225,7 +225,7 @@ fn other(alert: &Alert, shared: &LabelSet, links: &Links) -> String {
     let url = links.alert(alert).unwrap_or_default();
     let (gist, labels) = (Gist::of_alert(alert), labels_beyond(alert, shared));
     let fields = [
-        ("", gist.message),
+        ("", &*gist.message),
         ("Labels: ", &*labels),
         ("Description: ", gist.description),
         ("Runbook: ", gist.runbook),

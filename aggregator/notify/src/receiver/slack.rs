@@ -212,7 +212,7 @@ fn over(page: &Page, links: &Links) -> String {
     let labels =
         alerts.first().map(|alert| labels_beyond(alert, &alert.labels.only(|name| name == "severity")));
     let labels = field("*Labels:*", &labels.unwrap_or_default(), LABELS_CHARS_MAX);
-    let message = linked(links.leading(page), &short(gist.message));
+    let message = linked(links.leading(page), &short(&gist.message));
     format!("✅ *Resolved:* {message}{after}{labels}{}", list(page, links))
 }
 
@@ -227,7 +227,7 @@ fn alert(page: &Page, links: &Links) -> String {
     };
     // Slack collapses long messages, which hides the links at the end.
     let mut text = format!("{emoji} {}{state}", linked(links.leading(page), "*Quorate Alert*"));
-    let (message, at) = (escape::slack_within(gist.message, LONG_CHARS_MAX), gist.at.to_string());
+    let (message, at) = (escape::slack_within(&gist.message, LONG_CHARS_MAX), gist.at.to_string());
     for (name, value) in [
         ("Severity", gist.severity.as_str().to_owned()),
         ("Type", short(gist.name)),
@@ -259,7 +259,7 @@ fn list(page: &Page, links: &Links) -> String {
     let entry = |alert: &Alert| {
         let gist = Gist::of_alert(alert);
         let labels = field("    Labels:", &labels_beyond(alert, &shared), LABELS_CHARS_MAX);
-        let message = linked(links.alert(alert), &short(gist.message));
+        let message = linked(links.alert(alert), &short(&gist.message));
         if alert.resolved.is_some() {
             return format!("\n• ✅ {message}{labels}");
         }

@@ -7,7 +7,7 @@
 //! The connection goes to the address that egress checked, and the certificate must be valid for the host. There is no
 //! fallback to plaintext. Each step has its own timeout, and the reply to the mail decides the outcome.
 
-mod message;
+pub(super) mod message;
 mod stream;
 
 use super::post::{secret_text, within};

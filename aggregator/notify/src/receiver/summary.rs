@@ -2,23 +2,25 @@
 
 use crate::page::{Kind, Page};
 use quorate_alerting::Alert;
-use quorate_common::model::alert::{AlertState, Severity};
+use quorate_common::model::alert::{AlertState, Ending, Severity};
 use quorate_common::model::time::WallTime;
 use quorate_common::quantity::Period;
 use quorate_promql::LabelSet;
+use quorate_rules::is_shipped_name;
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The main fields of an alert, usually the first of a page's most severe.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Gist<'a> {
     /// The alert's severity.
     pub severity: Severity,
     /// The alert's name.
     pub name: &'a str,
-    /// The `message`, `summary` or `description` annotation, or else the name.
-    pub message: &'a str,
-    /// The `description` annotation; empty if there is none, or if it is the message.
+    /// The `message`, `summary` or `description` annotation, or else the name. [`past`] if its figure is outdated.
+    pub message: Cow<'a, str>,
+    /// The `description` annotation; empty if there is none, if it is the message, or once resolved.
     pub description: &'a str,
     /// The `runbook_url` or `runbook` annotation; not necessarily a URL.
     pub runbook: &'a str,
@@ -34,6 +36,8 @@ pub(crate) struct Gist<'a> {
 
 /// The rule id of the alert in a test page.
 pub(crate) const TEST_RULE: &str = "quorate/test";
+/// The annotations that describe the problem, in order of preference.
+pub(crate) const MESSAGES: [&str; 3] = ["message", "summary", "description"];
 /// The message of a test page.
 const TEST: &str = "This is a test notification from Quorate.";
 
@@ -47,14 +51,18 @@ impl<'a> Gist<'a> {
     pub(crate) fn of_alert(alert: &'a Alert) -> Gist<'a> {
         let label = |names: &[&str]| first(names.iter().map(|name| alert.labels.get(name)));
         let name = label(&["alertname"]);
-        let told = ["message", "summary", "description"].map(|name| annotation(alert, name));
+        let told = MESSAGES.map(|name| annotation(alert, name));
         let (message, description) =
             (first(told.into_iter().chain([name])), annotation(alert, "description"));
         Gist {
             severity: alert.severity,
             name,
-            message,
-            description: if description == message { "" } else { description },
+            message: if is_past(alert) && has_figure(alert, message) {
+                past(name, message).into()
+            } else {
+                message.into()
+            },
+            description: if description == message || is_past(alert) { "" } else { description },
             runbook: first(["runbook_url", "runbook"].map(|name| annotation(alert, name))),
             node: label(&["node", "instance"]),
             cluster: label(&["cluster"]),
@@ -67,7 +75,7 @@ impl<'a> Gist<'a> {
         Gist {
             severity: Severity::Info,
             name: "Test",
-            message: TEST,
+            message: TEST.into(),
             description: "",
             runbook: "",
             node: "",
@@ -75,6 +83,26 @@ impl<'a> Gist<'a> {
             component: "quorate",
             at: page.at,
         }
+    }
+}
+
+/// Whether an alert's texts describe a state that has ended. The removal of a rule or a check says nothing about that.
+pub(crate) fn is_past(alert: &Alert) -> bool {
+    alert.resolved.is_some_and(|(_, ending)| ending != Ending::RuleGone)
+}
+
+/// Whether a message has a number that is not part of a label. One without only names the problem, as a title does.
+fn has_figure(alert: &Alert, message: &str) -> bool {
+    let names = alert.labels.iter().map(|(_, value)| value).filter(|value| value.parse::<f64>().is_err());
+    names.fold(message.to_owned(), |text, name| text.replace(name, "")).contains(|c: char| c.is_ascii_digit())
+}
+
+/// The message of a resolved alert, which was rendered while it fired. Only built-in texts are safe to reword.
+fn past(rule: &str, message: &str) -> String {
+    let clause = message.split(": ").next().filter(|_| is_shipped_name(rule)).unwrap_or_default();
+    match [(" is ", " was "), (" are ", " were ")].into_iter().find(|(verb, _)| clause.contains(verb)) {
+        Some((verb, past)) => message.replacen(verb, past, 1),
+        None => format!("While firing: {message}"),
     }
 }
 
@@ -188,4 +216,37 @@ pub(crate) fn caveats(page: &Page) -> Vec<String> {
 
 fn first<'a>(texts: impl IntoIterator<Item = &'a str>) -> &'a str {
     texts.into_iter().find(|text| !text.is_empty()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_alerting::test_util::alert;
+
+    #[test]
+    fn resolved_alerts_do_not_state_their_value_as_current() {
+        for (name, summary, ending, expect) in [
+            ("CpuUsageHigh", "CPU usage on a is 99%", Ending::Recovered, "CPU usage on a was 99%"),
+            (
+                "ServiceDown",
+                "shop is down: port 80 is closed",
+                Ending::ByHand,
+                "shop was down: port 80 is closed",
+            ),
+            (
+                "ServiceDegraded",
+                "shop responds in 5s",
+                Ending::Recovered,
+                "While firing: shop responds in 5s",
+            ),
+            ("Own", "5 left, which is few", Ending::Recovered, "While firing: 5 left, which is few"),
+            ("NodeDown", "Node n1 is down", Ending::Recovered, "Node n1 is down"),
+            ("ServiceDown", "Check 7 was removed", Ending::RuleGone, "Check 7 was removed"),
+        ] {
+            let mut alert = Alert { resolved: Some((WallTime(1), ending)), ..alert("n1") };
+            alert.labels.set("alertname", name);
+            alert.annotations = vec![("summary".into(), summary.into())];
+            assert_eq!(Gist::of_alert(&alert).message, expect);
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 mod links;
 
-use super::{DashboardUrl, Links, pagerduty, record, slack, webhook};
+use super::{DashboardUrl, Links, chat, pagerduty, record, slack, smtp, webhook};
 use crate::page::{Kind, Page};
 use quorate_alerting::{Ack, Alert};
 use quorate_common::model::alert::{AlertState, Ending, Severity};
@@ -326,4 +326,24 @@ fn emits_one_record_per_alert() {
     }
     let test = record::records(&page(Kind::Test, vec![]), &Links::default());
     assert_eq!((test.len(), &test[0]["event"]), (1, &json!("test")));
+}
+
+#[test]
+fn no_receiver_states_the_failing_value_of_a_resolved_alert_as_current() {
+    let mut page = over();
+    let alert = Arc::make_mut(&mut page.alerts[0]);
+    alert.labels.set("alertname", "CpuUsageHigh");
+    alert.annotations = vec![("summary".into(), "CPU usage on web-1 is 99%".into())];
+    let (links, expect) = (Links::default(), "CPU usage on web-1 was 99%");
+    let chat = chat::fit(&page, &links, |message| (format!("{message:?}").into(), true)).to_string();
+    let from: lettre::message::Mailbox = "a@example.org".parse().unwrap();
+    let mail = smtp::message::write(&page, &from, std::slice::from_ref(&from), &links).unwrap().formatted();
+    for text in [chat, slack_text(&page), String::from_utf8(mail).unwrap()] {
+        assert!(text.contains(expect) && !text.contains("is 99%"), "{text}");
+    }
+    let (hook, record) = (&webhook::body(&page, &links)["alerts"][0], &record::records(&page, &links)[0]);
+    assert_eq!([&hook["resolvedSummary"], &record["message"]], [expect; 2]);
+    for payload in [hook, record] {
+        assert_eq!(payload["annotations"]["summary"], "CPU usage on web-1 is 99%");
+    }
 }

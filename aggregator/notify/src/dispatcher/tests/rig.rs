@@ -3,6 +3,8 @@
 use super::at;
 use crate::dirty_map::Changes;
 use crate::dispatcher::{Dispatcher, StoredNotifyState};
+use crate::hold::Hold;
+use crate::incidents::AlertContext;
 use crate::mute::MuteInputs;
 use crate::page::Page;
 use crate::receiver::{Class, DeliveryError, Receipt, pagerduty};
@@ -25,6 +27,9 @@ pub(crate) struct Rig {
     pages: Vec<Page>,
     pub second: i64,
     pub quiet: MuteInputs,
+    pub context: AlertContext,
+    /// The holds that were stored.
+    pub holds: Vec<Hold>,
     /// Turn off to keep the rate limit's window, which is in memory.
     pub restarts: bool,
     /// Failing receivers, and whether their pages arrive anyway.
@@ -45,6 +50,8 @@ impl Rig {
             pages: Vec::new(),
             second: 0,
             quiet: MuteInputs::default(),
+            context: AlertContext::default(),
+            holds: Vec::new(),
             restarts: true,
             failing: BTreeMap::new(),
             events: Vec::new(),
@@ -69,6 +76,14 @@ impl Rig {
         let alert = self.alerts.get_mut(node).unwrap();
         alert.severity = severity;
         alert.labels.set("severity", severity.as_str());
+    }
+
+    /// Ends an alert as the removal of its node does.
+    pub(crate) fn remove(&mut self, node: &str) {
+        let (at, state) = (at(self.second), AlertState::Resolved);
+        let alert =
+            Arc::new(Alert { state, resolved: Some((at, Ending::NodeGone)), ..self.alerts[node].clone() });
+        self.pager.hear(&[Transition { seq: self.pager.seq() + 1, at, change: Change::Resolved, alert }]);
     }
 
     pub(crate) fn change(&mut self, node: &str, change: Change) {
@@ -117,9 +132,11 @@ impl Rig {
     /// Whether anything was sent.
     fn turn(&mut self) -> bool {
         let now = at(self.second);
+        self.pager.context = self.context.clone();
         self.pager.advance(&self.quiet, now);
         if let Some(batch) = self.pager.take() {
             self.disk.seq = batch.seq;
+            self.holds.extend(batch.trail.entries().unwrap().iter().filter_map(|entry| entry.read()));
             store(&mut self.disk.incidents, &batch.incidents);
             store(&mut self.disk.cases, &batch.cases);
             store(&mut self.disk.letters, &batch.letters);

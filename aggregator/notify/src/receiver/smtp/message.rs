@@ -4,7 +4,8 @@ use crate::page::{Kind, Page};
 use crate::receiver::Links;
 use crate::receiver::escape::{cut, line, lines};
 use crate::receiver::summary::{
-    Gist, acknowledged, caveats, common_labels, is_over, labels_beyond, others, ranked, rest,
+    Gist, MESSAGES, acknowledged, caveats, common_labels, is_over, is_past, labels_beyond, others, ranked,
+    rest,
 };
 use lettre::Message;
 use lettre::message::Mailbox;
@@ -57,12 +58,12 @@ fn subject(page: &Page) -> String {
     };
     let more = others(page);
     let more = if more == 0 { String::new() } else { format!(" (and {more} more)") };
-    format!("[{state}] {}{more}", cut(&line(gist.message), SUBJECT_CHARS_MAX))
+    format!("[{state}] {}{more}", cut(&line(&gist.message), SUBJECT_CHARS_MAX))
 }
 
 fn body(page: &Page, links: &Links) -> String {
     let gist = Gist::of(page);
-    let mut text = format!("{}\n\n", cut(&lines(gist.message), TEXT_CHARS_MAX));
+    let mut text = format!("{}\n\n", cut(&lines(&gist.message), TEXT_CHARS_MAX));
     let mut say = |name: &str, value: &str| {
         if !value.is_empty() {
             // Writing to a String cannot fail.
@@ -79,14 +80,16 @@ fn body(page: &Page, links: &Links) -> String {
         say("State", &acknowledged(page));
     }
     if let Some(alert) = ranked(page).first() {
-        alert.annotations.iter().for_each(|(name, value)| say(name, value));
+        let current =
+            alert.annotations.iter().filter(|(name, _)| !is_past(alert) || !MESSAGES.contains(&&**name));
+        current.for_each(|(name, value)| say(name, value));
         alert.labels.iter().for_each(|(name, value)| say(name, value));
     }
     let (named, left) = rest(page, NAMED_MAX);
     let shared = common_labels(page);
     for alert in named {
         let other = Gist::of_alert(alert);
-        say("Also", other.message);
+        say("Also", &other.message);
         say("- Labels", &labels_beyond(alert, &shared));
         say("- Description", other.description);
         say("- Runbook", other.runbook);

@@ -1,0 +1,46 @@
+//! Follows the state of alerts that changes without a transition.
+
+use super::Dispatcher;
+use crate::incidents::MovedNodes;
+use quorate_alerting::engine::AlertSnapshot;
+use quorate_alerting::state::Damping;
+use quorate_common::model::time::WallTime;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+impl Dispatcher {
+    /// Sets the ids of the alerts whose condition has ended. They get no first notification.
+    pub fn set_lapsed(&mut self, lapsed: Arc<HashSet<Arc<str>>>) {
+        self.context.lapsed = lapsed;
+    }
+
+    /// Sets what flap damping withholds, by alert id. An alert that has recovered gets no reminder or escalation.
+    pub fn set_damped(&mut self, damped: Arc<HashMap<Arc<str>, Damping>>) {
+        self.context.damped = damped;
+    }
+
+    /// Holds back the resolved notifications for nodes that have moved to another shard, until it has seen them.
+    pub(crate) fn set_moved_nodes(&mut self, moved: Arc<dyn MovedNodes>) {
+        self.context.moved = Some(moved);
+    }
+
+    /// Takes the current state of alerts from the engine's snapshot. An alert that holds again before its first
+    /// notification gets its current annotations: the stored ones describe the earlier occurrence.
+    pub(crate) fn follow_engine(&mut self, snapshot: &AlertSnapshot, now: WallTime) {
+        self.context.relabelled = self.book.relabel(snapshot, (&self.terms, &mut self.trail), now);
+        let is_back = |id: &Arc<str>| self.context.lapsed.contains(id) && !snapshot.lapsed.contains(id);
+        let outdated =
+            self.book.cases.all().iter().filter(|(_, case)| !case.is_called && is_back(&case.alert.id));
+        let outdated: Vec<Arc<str>> = outdated.map(|(key, _)| key.clone()).collect();
+        for key in &outdated {
+            if let Some(case) = self.book.cases.change(key)
+                && let Some(current) = snapshot.get(&case.alert.id)
+            {
+                let alert = Arc::make_mut(&mut case.alert);
+                (alert.annotations, alert.value) = (current.annotations.clone(), current.value);
+            }
+        }
+        self.set_lapsed(snapshot.lapsed.clone());
+        self.set_damped(snapshot.damped.clone());
+    }
+}

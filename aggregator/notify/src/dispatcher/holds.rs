@@ -1,0 +1,34 @@
+//! Collects the holds after a flush, and logs the new ones.
+
+use super::Dispatcher;
+use crate::hold::{HoldCause, Holds};
+use quorate_alerting::state::Damping;
+use quorate_common::model::time::WallTime;
+
+impl Dispatcher {
+    /// `holds` has those that the flush found.
+    pub(super) fn log_holds(&mut self, mut holds: Holds, now: WallTime) {
+        holds.add_schedules((&self.book, &self.terms), &self.holds, now);
+        for case in self.book.cases.all().values().filter(|case| !case.is_over()) {
+            let (id, Some(route)) = (&case.alert.id, self.book.route_of(case)) else { continue };
+            match self.context.damped.get(id) {
+                Some(Damping::Recovered) => holds.add((id, route), HoldCause::FlapRecovery, None),
+                Some(Damping::Recurring(until)) if case.is_called => {
+                    holds.add((id, route), HoldCause::FlapRecurrence, Some(*until));
+                }
+                _ if !case.is_called && self.context.lapsed.contains(id) => {
+                    holds.add((id, route), HoldCause::ConditionEnded, None);
+                }
+                _ => {}
+            }
+        }
+        for (_, letter) in self.outbox.waiting().filter(|(_, letter)| letter.tells()) {
+            let policy = self.terms.receivers.get(&letter.page.receiver);
+            if let Some((cause, until)) = policy.and_then(|policy| self.outbox.hold(letter, policy, now)) {
+                holds.add((&letter.page.key, &letter.page.receiver), cause, Some(until));
+            }
+        }
+        holds.new_since(&self.holds, now).for_each(|(subject, hold)| self.trail.hold(subject, hold));
+        self.holds = holds;
+    }
+}

@@ -1,0 +1,41 @@
+//! The delivery status that the task publishes.
+
+use crate::dispatcher::Dispatcher;
+use crate::handle::{DeadLetter, ReceiverStatus, Status};
+use quorate_common::model::time::WallTime;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub(super) fn status(pager: &Dispatcher, now: WallTime) -> Status {
+    let (book, outbox) = pager.parts();
+    let mut receivers: BTreeMap<&Arc<str>, ReceiverStatus> = BTreeMap::new();
+    for (name, queue) in outbox.queues() {
+        let failing = (queue.is_failing(now) == Some(true)).then(|| queue.error.clone());
+        let status = ReceiverStatus {
+            name: name.clone(),
+            waiting: 0,
+            taken: queue.taken,
+            refused: queue.refused.clone(),
+            dead: queue.dead,
+            failing,
+        };
+        receivers.insert(name, status);
+    }
+    for (_, letter) in outbox.waiting() {
+        receivers.entry(&letter.page.receiver).or_default().waiting += 1;
+    }
+    let dead = outbox.letters.all().values().filter_map(|letter| {
+        let (page, reason) = (&letter.page, letter.dead.clone()?);
+        let (key, receiver) = (page.key.clone(), page.receiver.clone());
+        Some(DeadLetter { key, receiver, kind: page.kind, at: page.at, reason })
+    });
+    Status {
+        dead: dead.collect(),
+        escalations: pager.escalations().newest().iter().cloned().collect(),
+        incidents: book.incidents.all().len(),
+        receivers: receivers
+            .into_iter()
+            .map(|(name, status)| ReceiverStatus { name: name.clone(), ..status })
+            .collect(),
+    }
+}
