@@ -88,8 +88,13 @@ fn judged(analysis: &PerformanceAnalysis, marks: Marks) -> Vec<Text> {
 
 fn bottleneck(one: &Bottleneck, marks: Marks) -> Text {
     let Bottleneck { resource, kind, measure, value, threshold, points } = one;
+    // The table below has the last value, which may differ.
+    let window = match measure.parse() {
+        Ok(Vital::Killed | Vital::Dropped | Vital::Broken) | Err(_) => "",
+        Ok(_) => " (10 s mean)",
+    };
     let text = format!(
-        "{} {kind} (score -{}): {} is {}, threshold {}",
+        "{} {kind} (score -{}): {} is {}, threshold {}{window}",
         marks.of(Style::Warn),
         figure(*points),
         measure.replace('_', " "),
@@ -201,7 +206,7 @@ mod tests {
         let expect = "\
 n1  2026-11-20T19:06:05.000Z, live
   score     80 of 100, over the last 4 s
-  cpu       ▲ utilisation (score -20): cpu busy percent is 100, threshold 85
+  cpu       ▲ utilisation (score -20): cpu busy percent is 100, threshold 85 (10 s mean)
   advice    burner (7) uses 199 % CPU: stop, limit or move it
   memory    1.0 GiB of 4.0 GiB used
   processes 99 processes

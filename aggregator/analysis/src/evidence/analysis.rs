@@ -66,7 +66,7 @@ struct Check {
 }
 
 /// Gauges are averaged over this many seconds.
-const NOW_SECONDS: usize = 10;
+pub(super) const NOW_SECONDS: usize = 10;
 /// A filesystem costs points from this usage on, and the maximum at 100 %.
 pub(super) const FULL_PERCENT: f64 = 90.0;
 /// The name of that measurement.

@@ -1,12 +1,11 @@
 //! The three-line summary of an evidence snapshot that goes into pages.
 
 use super::EvidenceSnapshot;
+use super::analysis::NOW_SECONDS;
 use quorate_common::model::evidence::{Evidence, Mount, Program, Vital};
 
 /// Maximum items per line.
 const NAMED: usize = 3;
-/// Gauges are averaged over this many seconds.
-const NOW_SECONDS: usize = 10;
 
 /// Top CPU users, top memory users and host usage. Lines without data are omitted.
 pub fn lines(exhibit: &EvidenceSnapshot) -> Vec<String> {
@@ -52,7 +51,11 @@ fn host(evidence: &Evidence) -> Vec<String> {
         share(Vital::MemoryUsed, "memory used"),
         share(Vital::DiskBusy, "disk busy"),
     ];
-    signs.into_iter().flatten().chain(evidence.mounts.iter().take(NAMED).map(mount)).collect()
+    let mut signs: Vec<String> = signs.into_iter().flatten().collect();
+    if let Some(last) = signs.last_mut() {
+        *last = format!("{last} ({NOW_SECONDS} s means at {})", evidence.at);
+    }
+    signs.into_iter().chain(evidence.mounts.iter().take(NAMED).map(mount)).collect()
 }
 
 /// `/var 97 % full`.
@@ -85,7 +88,7 @@ mod tests {
         let expect = [
             "CPU: burner (7) 199 %, java (8) 3 %",
             "memory: java (8) 3.0 GiB, burner (7) 1.0 MiB",
-            "host: CPU busy 99 %, memory used 25 %, /var 97 % full",
+            "host: CPU busy 99 %, memory used 25 % (10 s means at 2026-11-20T19:06:00.000Z), /var 97 % full",
         ];
         assert_eq!(lines(&live), expect);
         let known = EvidenceSnapshot { reason: Some("is down".into()), ..live };

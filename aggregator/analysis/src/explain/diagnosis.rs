@@ -7,6 +7,7 @@
 
 use super::condition::Measured;
 use super::delivery::{self, Silences};
+use super::failure::Failure;
 use super::{Explanation, Mark, Outcome, Reason, Stage};
 use quorate_alerting::state_history::RuleVersion;
 use quorate_alerting::{Alert, Change, Transition};
@@ -16,6 +17,7 @@ use quorate_common::model::node::Liveness;
 use quorate_common::model::time::WallTime;
 use quorate_common::quantity::Period;
 use quorate_notify::delivery_log::DeliveryLogEntry;
+use quorate_notify::hold::Hold;
 use quorate_promql::LabelSet;
 use std::sync::Arc;
 
@@ -72,15 +74,24 @@ pub struct Account<'a> {
 
 /// Explains why a page was or was not sent.
 pub fn explain(account: &Account<'_>) -> Explanation {
-    let outcome = account.outcome();
+    explain_with_holds(account, &[])
+}
+
+/// Like [`explain`], with the holds of the alert and its pages, oldest first.
+pub(super) fn explain_with_holds(account: &Account<'_>, holds: &[Hold]) -> Explanation {
+    let failure = account.fired().and_then(|_| Failure::of(account, holds));
+    let (outcome, summary) = match failure.as_ref().map(Failure::summary) {
+        Some((outcome, text)) => (outcome, format!("{} {text}", account.about())),
+        None => (account.outcome(), account.summary(account.outcome())),
+    };
     let mut reasons = account.rule();
     reasons.extend(account.node());
     reasons.extend(account.condition());
     reasons.extend(account.duration());
     let mut events = account.events();
     events.extend(delivery::reasons(&account.steps, account.silences));
+    events.extend(failure.iter().flat_map(Failure::reasons));
     events.sort_by_key(|reason| reason.at);
-    let summary = account.summary(outcome, &events);
     reasons.extend(events);
     Explanation {
         rule: account.rule.clone(),
@@ -104,17 +115,15 @@ impl Account<'_> {
     }
 
     /// The alert, if it was firing at the time in question.
-    fn fired(&self) -> Option<&Alert> {
+    pub(super) fn fired(&self) -> Option<&Alert> {
         let alert = self.alert.as_deref()?;
         let has_fired = alert.fired.is_some_and(|fired| fired.as_millis() <= self.at.as_millis());
         let is_over = alert.resolved.is_some_and(|(over, _)| over < self.at);
         (has_fired && !is_over).then_some(alert)
     }
 
+    /// The outcome for an alert that was not firing.
     fn outcome(&self) -> Outcome {
-        if self.fired().is_some() {
-            return delivery::outcome(&self.steps).unwrap_or(Outcome::Fired);
-        }
         match self.seen.holds {
             _ if matches!(self.told, RuleAtTime::Absent(_)) => Outcome::Absent,
             _ if self.seen.pending.is_some() => Outcome::Pending,
@@ -202,26 +211,14 @@ impl Account<'_> {
 
     /// The alert's transitions, as reasons.
     fn events(&self) -> Vec<Reason> {
-        self.history.iter().map(|one| event(one).at(one.at)).collect()
+        let before = [None].into_iter().chain(self.history.iter().map(|one| Some(one.change)));
+        self.history.iter().zip(before).map(|(one, before)| event(one, before).at(one.at)).collect()
     }
 
-    fn summary(&self, outcome: Outcome, events: &[Reason]) -> String {
+    /// The summary for an alert that was not firing.
+    fn summary(&self, outcome: Outcome) -> String {
         let about = self.about();
-        let fired =
-            self.fired().and_then(|alert| alert.fired).map(|at| format!("fired at {at}")).unwrap_or_default();
-        let stop = events.iter().rev().find(|reason| reason.mark == Mark::Stop);
-        let stop = stop.map(|reason| reason.text.as_str()).unwrap_or_default();
-        let told = || {
-            let sent =
-                self.steps.iter().find(|step| step.deed == quorate_notify::delivery_log::DeliveryEvent::Sent);
-            sent.map(|step| format!("{} was notified at {}", step.receiver, step.at)).unwrap_or_default()
-        };
         match outcome {
-            Outcome::Told => format!("{about} {fired}, and {}", told()),
-            Outcome::Muted | Outcome::Unrouted => format!("{about} {fired}, and no page was sent: {stop}"),
-            Outcome::Waiting => format!("{about} {fired}, and its page is awaiting delivery"),
-            Outcome::Undelivered => format!("{about} {fired}, and delivery failed: {stop}"),
-            Outcome::Fired => format!("{about} {fired}; there is no delivery record"),
             Outcome::Pending => format!("{about} was pending: its `for` duration had not elapsed"),
             Outcome::Quiet if self.seen.holds == Some(true) => {
                 format!("{about} met its condition, but {}", self.held_back())
@@ -232,7 +229,7 @@ impl Account<'_> {
             Outcome::Quiet => format!("{about} did not fire: its condition was not met"),
             Outcome::Unknown if self.seen.doubt.is_empty() => format!("{about}: {}", self.seen.error),
             Outcome::Unknown => format!("{about} did not fire: {}", self.seen.doubt),
-            Outcome::Absent => format!("{about} did not fire: the rule was not active"),
+            _ => format!("{about} did not fire: the rule was not active"),
         }
     }
 
@@ -260,11 +257,19 @@ impl Account<'_> {
     }
 }
 
-fn event(transition: &Transition) -> Reason {
+fn event(transition: &Transition, before: Option<Change>) -> Reason {
     let alert = &transition.alert;
     let reason = |mark, text: String| Reason::new(Stage::Alert, mark, text);
     match transition.change {
-        Change::Fired => reason(Mark::Pass, format!("alert {} fired, {}", alert.id, alert.severity)),
+        Change::Fired => {
+            let how = match before {
+                None => "",
+                Some(Change::Resolved) => " again within its cooldown",
+                Some(Change::Acknowledged) => " again, which ends its acknowledgement",
+                Some(Change::Fired | Change::Lapsed) => " again",
+            };
+            reason(Mark::Pass, format!("alert {} fired{how}, {}", alert.id, alert.severity))
+        }
         Change::Lapsed => reason(Mark::Note, "acknowledgement expired".to_owned()),
         Change::Acknowledged => {
             let ack = alert.ack.as_ref().filter(|_| alert.state == AlertState::Acknowledged);

@@ -2,23 +2,25 @@
 
 use super::Explanation;
 use super::delivery::inhibitor;
-use super::diagnosis::{Account, ConditionResult, RuleAtTime, explain};
+use super::diagnosis::{Account, ConditionResult, RuleAtTime, explain_with_holds};
 use super::past_evaluation::PastEvaluation;
 use quorate_alerting::database::{DatabaseError, Filter, Span};
 use quorate_alerting::eval::ClusterContext;
 use quorate_alerting::handle::Alerts;
 use quorate_alerting::request::AlertError;
 use quorate_alerting::state_history::{Entry, Kind, RuleVersion, StateHistory, Timeline};
-use quorate_alerting::{Alert, Transition};
+use quorate_alerting::{Alert, Change, Transition};
 use quorate_common::clock::Clock;
 use quorate_common::model::alert::AlertState;
 use quorate_common::model::time::WallTime;
 use quorate_notify::delivery_log::{DeliveryEvent, DeliveryLogEntry};
+use quorate_notify::hold::{self, Hold};
 use quorate_notify::mute::MuteReason;
 use quorate_notify::silence::Silence;
 use quorate_promql::{LabelSet, Stop};
 use quorate_rules::is_shipped_name;
 use quorate_tsdb::Select;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -44,7 +46,7 @@ pub struct ExplainQuery {
     pub rule: String,
     /// Labels that select the subject, such as `node`.
     pub labels: Vec<(String, String)>,
-    /// The time to explain. Defaults to when the alert fired, or now.
+    /// The time to explain. Defaults to when the alert last fired, or now.
     pub at: Option<WallTime>,
 }
 
@@ -116,10 +118,16 @@ impl Explainer {
             Some(alert) => self.way(alert).await?,
             None => Default::default(),
         };
+        let mut holds = match &alert {
+            Some(alert) => self.holds(alert, &steps).await?,
+            None => Vec::new(),
+        };
         let silences = &self.silences.borrow().clone();
         let account = Account { at, rule, told, labels, node, seen, alert, history, steps, silences };
         // Without an explicit time, include all later events.
-        Ok(explain(&account.until(question.at.unwrap_or(WallTime(i64::MAX)))))
+        let until = question.at.unwrap_or(WallTime(i64::MAX));
+        holds.retain(|hold| hold.at <= until);
+        Ok(explain_with_holds(&account.until(until), &holds))
     }
 
     /// The requested alert, if any, and the time to explain.
@@ -133,7 +141,11 @@ impl Explainer {
             "" => None,
             id => Some(self.alerts.get(id).await?),
         };
-        let fired = asked.as_ref().map(|alert| alert.fired.unwrap_or(alert.since));
+        let mut fired = asked.as_ref().map(|alert| alert.fired.unwrap_or(alert.since));
+        if let Some(alert) = &asked {
+            let history = self.alerts.history(&alert.id).await?;
+            fired = fired.max(history.iter().rfind(|one| one.change == Change::Fired).map(|one| one.at));
+        }
         Ok((asked, question.at.or(fired).unwrap_or(now)))
     }
 
@@ -247,6 +259,26 @@ impl Explainer {
         steps.retain(|step| step.at >= first);
         steps.sort_by_key(|step| step.at);
         Ok(steps)
+    }
+
+    /// The holds of an alert and of its undelivered pages, oldest first.
+    async fn holds(&self, alert: &Alert, steps: &[DeliveryLogEntry]) -> Result<Vec<Hold>, DatabaseError> {
+        let pages = |deed| steps.iter().filter(|step| step.deed == deed).map(|step| &*step.page).collect();
+        let (queued, sent): (BTreeSet<&str>, BTreeSet<&str>) =
+            (pages(DeliveryEvent::Told), pages(DeliveryEvent::Sent));
+        let mut subjects = vec![(Kind::Alert, hold::subject(&alert.id))];
+        subjects.extend(queued.difference(&sent).map(|page| (Kind::Page, hold::subject(page))));
+        let mut holds = Vec::new();
+        for (kind, subject) in subjects {
+            for entry in self.chronicle.of((kind, &subject), STEPS_MAX).await? {
+                if let Some(mut hold) = entry.read::<Hold>() {
+                    hold.at = entry.at;
+                    holds.push(hold);
+                }
+            }
+        }
+        holds.sort_by_key(|hold| hold.at);
+        Ok(holds)
     }
 
     async fn read(&self, subject: (Kind, &str)) -> Result<Vec<DeliveryLogEntry>, DatabaseError> {

@@ -12,6 +12,7 @@
 mod condition;
 mod delivery;
 mod diagnosis;
+mod failure;
 mod gather;
 mod past_evaluation;
 mod unknown_reason;

@@ -10,6 +10,7 @@ use quorate_alerting::engine::terms;
 use quorate_alerting::eval::{ClusterContext, EvalContext, WriterActivity, ask, look, written};
 use quorate_alerting::health_series::DataSource;
 use quorate_alerting::log_eval;
+use quorate_alerting::node_labels::completed;
 use quorate_alerting::state::{Event, Finding, Lifecycle};
 use quorate_alerting::state_history::{RuleVersion, Timeline};
 use quorate_common::model::alert::AlertState;
@@ -63,7 +64,11 @@ impl PastEvaluation<'_> {
             })
         };
         let stable = about.only(|name| !is_editable(name));
-        let row = sight.rows.iter().find(|(labels, _)| agree(labels, &stable)).cloned();
+        let row = sight
+            .rows
+            .iter()
+            .find(|(labels, _)| agree(&completed(labels, &world.snapshot), &stable))
+            .cloned();
         let (labels, value) = row.map_or_else(
             || (stable.without("alertname").without("severity"), None),
             |(labels, value)| (labels, Some(value)),

@@ -165,3 +165,78 @@ fn explains_why_alert_did_not_fire() {
     let text = "r (node=n1) met its condition, but was resolved manually at 1970-01-01T00:01:45.000Z: it does not fire again for an hour";
     check(&account(Vec::new(), Some(over)), Outcome::Quiet, text);
 }
+
+fn hold(second: i64, cause: &str, by: &str, until: Option<i64>) -> quorate_notify::hold::Hold {
+    let text = serde_json::json!({"cause": cause, "by": by, "until": until.map(at)});
+    let mut hold: quorate_notify::hold::Hold = serde_json::from_value(text).unwrap();
+    hold.at = at(second);
+    hold
+}
+
+/// The outcome, and the summary after the alert's name, with times as minutes and seconds.
+fn brief(account: &Account<'_>, holds: &[quorate_notify::hold::Hold]) -> String {
+    let explained = diagnosis::explain_with_holds(account, holds);
+    let summary =
+        explained.summary.replace("r (node=n1) ", "").replace("1970-01-01T00:", "").replace(".000Z", "");
+    format!("{}: {summary}", explained.outcome)
+}
+
+#[test]
+fn names_what_holds_a_page_and_until_when() {
+    let routed = step(100, DeliveryEvent::Routed);
+    let waiting = account(vec![routed.clone()], Some(fired()));
+    for (cause, by, expect) in [
+        ("group_wait", "ops", " by `group_wait` of route `ops`"),
+        ("group_interval", "ops", " by `group_interval` of route `ops`"),
+        ("retry", "team", ", when delivery to team is retried"),
+        ("rate_limit", "team", " by the rate limit of team"),
+    ] {
+        let expect = format!("waiting: fired at 01:40, and its page is held until 05:00{expect}");
+        assert_eq!(brief(&waiting, &[hold(100, cause, by, Some(300))]), expect);
+    }
+    let why = Some(MuteReason::TimeInterval("night".into()));
+    let muted = DeliveryLogEntry { muted: why, ..step(100, DeliveryEvent::Muted) };
+    assert_eq!(
+        brief(&account(vec![routed, muted], Some(fired())), &[hold(100, "schedule", "ops", Some(300))]),
+        "muted: fired at 01:40, and no page was sent: route `ops` is muted at this time, by time interval `night`, \
+         until 05:00"
+    );
+    let ack = quorate_alerting::Ack {
+        by: "ada".into(),
+        message: "".into(),
+        is_auto: false,
+        at: at(101),
+        until: None,
+    };
+    let alert = Arc::new(Alert { state: AlertState::Acknowledged, ack: Some(ack), ..fired() });
+    let mut acknowledged = waiting;
+    acknowledged.history.push(Transition { seq: 2, at: at(101), change: Change::Acknowledged, alert });
+    assert_eq!(
+        brief(&acknowledged, &[]),
+        "muted: fired at 01:40, and no page was sent: ada acknowledged it, which holds its pages until it recovers"
+    );
+}
+
+#[test]
+fn a_page_for_an_earlier_failure_does_not_count() {
+    let steps = [(100, DeliveryEvent::Routed), (100, DeliveryEvent::Told), (101, DeliveryEvent::Sent)];
+    let mut account = account(steps.map(|(second, deed)| step(second, deed)).to_vec(), Some(fired()));
+    let flaps = [hold(103, "flap_recovery", "ops", None), hold(105, "flap_recurrence", "ops", Some(165))];
+    assert_eq!(
+        brief(&account, &flaps[..1]),
+        "told: fired at 01:40, and team was notified at 01:41; it recovered at 01:43, and stays open because it is flapping"
+    );
+    assert_eq!(
+        brief(&account, &flaps),
+        "waiting: failed again at 01:45, and its page is held until 02:45, because the alert is flapping"
+    );
+    for (second, change) in [(104, Change::Resolved), (108, Change::Fired)] {
+        account.history.push(Transition { seq: 2, at: at(second), change, alert: Arc::new(fired()) });
+    }
+    account.steps.push(step(108, DeliveryEvent::Routed));
+    assert_eq!(brief(&account, &[]), "waiting: fired at 01:48, and its page is awaiting delivery");
+    assert!(explain(&account).reasons.iter().any(|it| it.text.contains("fired again within its cooldown")));
+    account.at = at(106);
+    account.seen.holds = Some(false);
+    assert_eq!(brief(&account, &[]), "quiet: did not fire: its condition was not met");
+}

@@ -20,7 +20,6 @@ use quorate_alerting::condition::ConditionEvaluator;
 use quorate_alerting::engine::rules::{Rules, is_mass_loss, terms};
 use quorate_alerting::eval::{ClusterContext, EvalContext, template_query, with_kept_name, written};
 use quorate_alerting::health_series::DataSource;
-use quorate_alerting::node_labels;
 use quorate_alerting::render::Expander;
 use quorate_alerting::state::Lifecycle;
 use quorate_alerting::worker::{EvalOptions, RuleOutput, check_limit, evaluate};
@@ -307,10 +306,9 @@ impl<'a> Simulation<'a> {
         let ask = |text: &str| {
             template_query(scene, DataSource::History, text, &mut Budget::new(Limits::default(), stop))
         };
-        let mut expander = Expander::new(rule, &external);
+        let mut expander = Expander::new(rule, &external).with_nodes(&world.snapshot);
         let drafts = rows.iter().map(|(key, value)| {
-            let labels =
-                node_labels::completed_for(rule, &with_kept_name(key.clone(), &rule.expr), &world.snapshot);
+            let labels = with_kept_name(key.clone(), &rule.expr);
             Ok((key.clone(), expander.alert(condition, (&labels, *value), &ask)?))
         });
         let drafts = match drafts.collect::<Result<_, Error>>() {
@@ -375,6 +373,7 @@ impl<'a> Simulation<'a> {
             self.pager.hear(&batch.transitions);
         }
         self.pager.set_lapsed(Arc::new(self.book.lapsed()));
+        self.pager.set_damped(Arc::new(self.book.damped(now)));
         loop {
             self.pager.advance(&self.quiet, now.at);
             self.pager.take();

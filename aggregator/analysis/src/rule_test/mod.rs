@@ -9,6 +9,7 @@
 //! `log_rule_files` and `input_logs` are extensions for log rules.
 
 mod log_input;
+mod node_input;
 mod runner;
 mod series_syntax;
 mod test_file;

@@ -147,8 +147,8 @@ impl<'a> Runner<'a> {
         now: Moment,
     ) -> Result<(), Error> {
         let rule = state.rule;
-        let (mut expander, query) =
-            (Expander::new(rule, &self.test.external), |text: &str| self.query(text, at_ms));
+        let mut expander = Expander::new(rule, &self.test.external).with_nodes(&self.test.nodes);
+        let query = |text: &str| self.query(text, at_ms);
         let mut contents = HashMap::new();
         for ((key, _), (labels, value)) in keyed(rows, rule.is_keyed_by_name())?.into_iter().zip(rows) {
             contents.insert(key, expander.alert(condition, (labels, *value), &query)?);

@@ -1,8 +1,9 @@
 //! Parses test files, which use the keys of `promtool`.
 
-use super::log_input;
 use super::series_syntax::{self, Values};
+use super::{log_input, node_input};
 use quorate_alerting::render::External;
+use quorate_common::model::cluster::Snapshot;
 use quorate_logs::MemorySource;
 use quorate_promql::LabelSet;
 use quorate_rules::document::{Node, Place, Value};
@@ -15,6 +16,7 @@ const TEST: &[&str] = &[
     "interval",
     "input_series",
     "input_logs",
+    "nodes",
     "alert_rule_test",
     "promql_expr_test",
     "external_labels",
@@ -51,6 +53,8 @@ pub(crate) struct Test {
     pub series: Vec<(LabelSet, Values)>,
     /// The input of log rules.
     pub logs: MemorySource,
+    /// The enrolled nodes.
+    pub nodes: Snapshot,
     /// Expected alerts.
     pub alerts: Vec<AlertCase>,
     /// Expected query results.
@@ -115,7 +119,8 @@ fn test(node: &Node, interval_ms: i64, findings: &mut Findings<'_>) -> Option<Te
     let external_labels = labels(table.get("external_labels"), findings);
     let external_url = table.text("external_url", findings).map_or("", |(text, _)| text).to_owned();
     let external = External::new(external_url, external_labels);
-    Some(Test { place: table.place, start_ms, step_ms, series, logs, alerts, queries, external })
+    let nodes = node_input::read(nodes(&table, "nodes", findings), findings);
+    Some(Test { place: table.place, start_ms, step_ms, series, logs, nodes, alerts, queries, external })
 }
 
 fn timestamp_ms(text: &str) -> Option<i64> {
@@ -196,7 +201,7 @@ pub(super) fn noted<T>(
 }
 
 /// Reads a table of strings.
-fn labels(node: Option<&Node>, findings: &mut Findings<'_>) -> LabelSet {
+pub(super) fn labels(node: Option<&Node>, findings: &mut Findings<'_>) -> LabelSet {
     let Some(node) = node else { return LabelSet::default() };
     let Value::Table(pairs) = &node.value else {
         findings.add(node.place, format_args!("expected a table, got {}", node.value.kind()));

@@ -130,3 +130,23 @@ fn rejects_invalid_test_file_with_positions() {
         ]
     );
 }
+
+#[test]
+fn alerts_about_declared_nodes_get_their_labels() {
+    let text = r#"
+tests:
+  - nodes: [{name: b, cluster: db, zone: z, labels: {env: prod}}]
+    input_series:
+      - {series: 'quorate_agent_series_refused_total{node="a"}', values: '1'}
+      - {series: 'quorate_agent_series_refused_total{node="b"}', values: '1'}
+    promql_expr_test:
+      - expr: ALERTS{alertname="AgentSeriesRefused"} * 1
+        exp_samples:
+          - {labels: '{alertname="AgentSeriesRefused", alertstate="firing", severity="warning", node="a"}', value: 1}
+          - labels: >-
+              {alertname="AgentSeriesRefused", alertstate="firing", severity="warning",
+              node="b", instance="b", cluster="db", zone="z", env="prod"}
+            value: 1
+"#;
+    check(text, &[]);
+}
