@@ -1,6 +1,7 @@
 //! Sharding, with two leaders, real agents and the CLI.
 
 mod fleet;
+mod moved_node;
 
 use fleet::{Fleet, column, list};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
@@ -56,9 +57,11 @@ async fn any_leader_serves_the_whole_fleet() {
     fleet.until_cli("nodes edit web2 --cluster db", 0).await;
     let east = PrometheusApi { address: fleet.east.1.http.clone(), token: fleet.token.clone() };
     east.until(r#"quorate_node_up{node="web2"}"#, &[1.0]).await;
-    fleet
-        .until(&fleet.main.doors, NODE_DOWN, |it| column(&it["data"]["alerts"], "/labels/node") == ["db1"])
-        .await;
+    let has_moved = |it: &Value| {
+        let alerts = &it["data"]["alerts"];
+        column(alerts, "/labels/node") == ["web1", "db1"] && column(alerts, "/labels/cluster") == ["db"; 2]
+    };
+    fleet.until(&fleet.main.doors, NODE_DOWN, has_moved).await;
     let in_web = |it: &Value| column(&it["data"]["alerts"], "/labels/cluster").contains(&"web");
     fleet.until(&fleet.main.doors, "/api/v1/alerts", |it| !in_web(it)).await;
     let has_moved = |node: &v1::Node| node.cluster == "db" && node.liveness() == Liveness::Up;

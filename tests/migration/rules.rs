@@ -178,6 +178,7 @@ async fn a_running_aggregator_evaluates_prometheus_rules_and_reports_their_mista
     }
     for output in [checked.stderr, cluster.aggregator.log()] {
         assert_eq!(output.matches("none.yml: no rule file matches this pattern").count(), 1, "{output}");
+        assert!(output.contains("rule `NodeDown` overlaps the built-in rule `TargetDown`"), "{output}");
     }
 
     write(

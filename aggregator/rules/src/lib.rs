@@ -16,6 +16,7 @@ mod load;
 mod log_rule;
 mod manifest;
 mod native_format;
+mod overlap;
 mod overlay;
 mod parser;
 pub mod preset;

@@ -2,6 +2,7 @@
 
 use super::leader::NotifyGate;
 use super::removed_checks::RemovedChecks;
+use super::shards::DepartedNodes;
 use crate::config::Config;
 use quorate_alerting::handle::Alerts;
 use quorate_analysis::evidence::enricher::Enricher;
@@ -11,6 +12,7 @@ use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
+use quorate_db::Pool;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::Registry;
 use quorate_notify::egress::Egress;
@@ -137,6 +139,7 @@ pub(crate) struct NotifyTasks {
     evidence: evidence::Owner,
     owner: Owner,
     registry: Registry,
+    pool: Pool,
     nodes: watch::Sender<Nodes>,
 }
 
@@ -148,6 +151,7 @@ pub(crate) async fn open(
     registry: Registry,
 ) -> Result<(NotifyReloader, NotifyTasks), Failure> {
     let (transitions, clock) = (alerts.transitions(), looking.inquiry.clock.clone());
+    let pool = transitions.database().read_pool().clone();
     let looking = evidence::open(transitions.database().clone(), looking).await;
     let (witness, evidence) = looking.map_err(|error| Failure::failed(&error))?;
     let evidence = evidence.with_rules(rules.clone());
@@ -157,13 +161,19 @@ pub(crate) async fn open(
     let removed = RemovedChecks::default();
     let opened = task::open(witness.before(removed.wrap(gate.wrap(settings))), inputs).await;
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
-    Ok((NotifyReloader { handle, removed, witness, gate }, NotifyTasks { evidence, owner, registry, nodes }))
+    Ok((
+        NotifyReloader { handle, removed, witness, gate },
+        NotifyTasks { evidence, owner, registry, pool, nodes },
+    ))
 }
 
 impl NotifyTasks {
     /// Starts the tasks.
     pub(crate) fn begin(self, shutdown: &Shutdown) {
-        let NotifyTasks { evidence, owner, registry, nodes } = self;
+        let NotifyTasks { evidence, mut owner, registry, pool, nodes } = self;
+        if let Some(departed) = DepartedNodes::start(&registry, pool, shutdown) {
+            owner = owner.with_moved_nodes(departed);
+        }
         shutdown.spawn("evidence", evidence.run(shutdown.clone()));
         shutdown.spawn("pages", owner.run(shutdown.clone()));
         let (mut roster, stop) = (registry.roster(), shutdown.clone());

@@ -1,4 +1,8 @@
-//! Wiring for a sharded fleet: the placement, the links to other shards, their metric, and nodes that move away.
+//! Wiring for a sharded fleet: the placement, the links to other shards, their metric, and nodes that move.
+
+mod moved_nodes;
+
+pub(super) use moved_nodes::DepartedNodes;
 
 use super::listeners::Services;
 use crate::config::Config;
@@ -53,7 +57,8 @@ pub(super) fn external_labels(config: &Config) -> BTreeMap<String, String> {
     labels
 }
 
-/// A warning for each rule that a user may take for fleet-wide, and that is not.
+/// The warnings about rules that depend on the rest of the configuration: each rule that a user may take for
+/// fleet-wide and that is not, and each that overlaps a built-in one.
 pub(super) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
     let local = rules
         .groups
@@ -68,7 +73,7 @@ pub(super) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
             quorate_query::host_job::name()
         )
     };
-    local.map(warning).collect()
+    local.map(warning).chain(rules.overlaps(&config.host_job).iter().map(ToString::to_string)).collect()
 }
 
 /// `[evaluate]` without other shards' clusters, which would be reported as having no voters.
@@ -109,6 +114,11 @@ pub(super) fn start(
     let reads_fleet = reads_recent(&*services.queries.store);
     let shards = Shards::start(parts, reads_fleet, &tls, &clock, shutdown)?;
     shutdown.spawn("moved nodes", release_nodes(services.clusters.clone(), connections, shutdown.clone()));
+    let pool = services.alerts.board.alerts.transitions().database().read_pool().clone();
+    shutdown.spawn(
+        "moved outages",
+        moved_nodes::adopt_outages(services.clusters.clone(), pool, shutdown.clone()),
+    );
     let (peers, stop) = (shards.clone(), shutdown.clone());
     shutdown.spawn("shard metrics", async move {
         while tokio::time::timeout(METRIC_EVERY, stop.asked()).await.is_err() {

@@ -22,6 +22,8 @@ pub struct Fleet {
     /// An operator's API token.
     pub token: String,
     east_host: Peer,
+    /// Further sections of every configuration.
+    sections: String,
     database: TestServer,
 }
 
@@ -35,6 +37,10 @@ fn config(main: &Cluster, east: &Peer, (own, cluster): (&str, &str)) -> String {
 
 impl Fleet {
     pub async fn start() -> Fleet {
+        Fleet::start_with(String::new()).await
+    }
+
+    pub async fn start_with(sections: String) -> Fleet {
         let database = TestServer::start();
         let url = database.url();
         let variables = [("DATABASE_URL", &*url)];
@@ -43,10 +49,11 @@ impl Fleet {
         let operator = v1::HttpDeclaration { name: "robot".into(), role: v1::Role::Operator.into() };
         let token = main.token(Subject::Http(operator)).await.token;
         let east_host = Peer::provision(&main, "east").await;
-        main.configure(&config(&main, &east_host, ("default", "db")));
+        main.configure(&(config(&main, &east_host, ("default", "db")) + &sections));
         let main = main.restart_aggregator().await;
-        let east = east_host.start(&variables, &config(&main, &east_host, ("east", "db"))).await;
-        let fleet = Fleet { main, east, token, east_host, database };
+        let east =
+            east_host.start(&variables, &(config(&main, &east_host, ("east", "db")) + &sections)).await;
+        let fleet = Fleet { main, east, token, east_host, sections, database };
         fleet.until_connected().await;
         fleet
     }
@@ -54,7 +61,7 @@ impl Fleet {
     /// Starts `east` again after it has ended. It believes that it has only this cluster.
     pub async fn revive_east(&mut self, cluster: &str) {
         self.east.0.ended().await;
-        let config = config(&self.main, &self.east_host, ("east", cluster));
+        let config = config(&self.main, &self.east_host, ("east", cluster)) + &self.sections;
         self.east = self.east_host.start(&[("DATABASE_URL", &self.database.url())], &config).await;
         self.until_connected().await;
     }
@@ -69,7 +76,7 @@ impl Fleet {
 
     /// Restarts the shard `default` with another cluster on `east`.
     pub async fn reassign(mut self, cluster: &str) -> Fleet {
-        self.main.configure(&config(&self.main, &self.east_host, ("default", cluster)));
+        self.main.configure(&(config(&self.main, &self.east_host, ("default", cluster)) + &self.sections));
         self.main = self.main.restart_aggregator().await;
         self
     }

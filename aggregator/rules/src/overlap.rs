@@ -1,0 +1,182 @@
+//! Finds users' rules that report the same problem as an enabled built-in rule, so that it would be notified twice.
+//!
+//! A rule overlaps if it reads a metric that marks the problem. Thresholds are not compared: both rules fire once the
+//! problem is bad enough.
+
+use crate::preset::{self, DefaultPresets};
+use crate::{Kind, Origin, Rule, RuleSet};
+use promql_parser::parser::Expr;
+use promql_parser::parser::token::{T_EQLC, T_LAND, T_LOR, T_LSS, T_LTE, T_LUNLESS, T_NEQ};
+use quorate_common::config::Problem;
+use quorate_promql::{Query, Selection};
+
+/// Metrics that are 0 during an outage, with the built-in rule that reports it.
+const OUTAGES: [(&str, &str); 3] =
+    [("quorate_node_up", "NodeDown"), ("pg_up", "PostgreSQLDown"), ("redis_up", "RedisDown")];
+/// Other metrics, with the built-in rule that alerts on them.
+const MEASURES: [(&str, &str); 10] = [
+    ("node_memory_MemAvailable_bytes", "HighMemoryUsage"),
+    ("node_memory_MemFree_bytes", "HighMemoryUsage"),
+    ("node_filesystem_avail_bytes", "DiskUsageHigh"),
+    ("node_filesystem_free_bytes", "DiskUsageHigh"),
+    ("node_md_disks_required", "RaidDegraded"),
+    ("node_md_disks", "RaidDiskFailed"),
+    ("node_zfs_zpool_state", "ZfsPoolUnhealthy"),
+    ("node_systemd_unit_state", "SystemdUnitFailed"),
+    ("node_timex_offset_seconds", "ClockSkew"),
+    ("node_cpu_seconds_total", "CpuUsageHigh"),
+];
+
+impl RuleSet {
+    /// A warning for each rule in a file that overlaps enabled built-in rules. `host_job` is the job of agents' series.
+    pub fn overlaps(&self, host_job: &str) -> Vec<Problem> {
+        let mut groups = self.groups.clone();
+        // Every installation has these. Which others `default` enables is stored in the registry.
+        preset::select(&mut groups, &self.config, DefaultPresets::Core);
+        let built_in = groups.iter().filter(|group| group.origin == Origin::Shipped).flat_map(|it| &it.rules);
+        let enabled: Vec<&str> = built_in.map(|rule| &*rule.name).collect();
+        let mut found = Vec::new();
+        for group in &groups {
+            let Origin::File(file) = &group.origin else { continue };
+            for rule in
+                group.rules.iter().filter(|it| matches!(it.kind, Kind::Alert(_)) && it.logql.is_none())
+            {
+                let mut names = overlapped(rule, host_job);
+                names.retain(|name| enabled.contains(name));
+                names.sort_unstable();
+                names.dedup();
+                found.extend((!names.is_empty()).then(|| Problem {
+                    place: format!("{}:{}", file.display(), rule.line),
+                    message: message(&rule.name, &names),
+                }));
+            }
+        }
+        found
+    }
+}
+
+fn message(rule: &str, built_in: &[&str]) -> String {
+    let (plural, names) = (if built_in.len() > 1 { "s" } else { "" }, built_in.join("` and `"));
+    let quoted = built_in.join("\", \"");
+    format!(
+        "rule `{rule}` overlaps the built-in rule{plural} `{names}`, so one problem is notified twice: \
+         add either \"{rule}\" or \"{quoted}\" to `rules.disabled`"
+    )
+}
+
+/// The built-in rules that report what this one does, enabled or not.
+fn overlapped(rule: &Rule, host_job: &str) -> Vec<&'static str> {
+    let (mut found, mut open) = (Vec::new(), vec![rule.expr.expr()]);
+    while let Some(expr) = open.pop() {
+        match expr {
+            Expr::Paren(inner) => open.push(&inner.expr),
+            // The right side only narrows the result.
+            Expr::Binary(binary) if matches!(binary.op.id(), T_LAND | T_LUNLESS) => open.push(&binary.lhs),
+            Expr::Binary(binary) if binary.op.id() == T_LOR => open.extend([&*binary.lhs, &*binary.rhs]),
+            _ => found.extend(outages(&rule.expr, expr, host_job).into_iter().chain(measures(expr))),
+        }
+    }
+    found
+}
+
+/// For a condition such as `up == 0`.
+fn outages(query: &Query, expr: &Expr, host_job: &str) -> Vec<&'static str> {
+    let Expr::Binary(binary) = expr else { return Vec::new() };
+    let (Expr::VectorSelector(selector), Expr::NumberLiteral(number)) = (&*binary.lhs, &*binary.rhs) else {
+        return Vec::new();
+    };
+    let is_outage = match binary.op.id() {
+        T_EQLC | T_LTE => number.val == 0.0,
+        T_LSS | T_NEQ => number.val == 1.0,
+        _ => false,
+    };
+    let selection = query.selection(selector);
+    let selects = |job| may_have(&selection, "job", job);
+    let selects_other =
+        |job| selection.exact().iter().all(|(name, values)| *name != "job" || *values != [job]);
+    let candidates = match selection.metric().filter(|_| is_outage) {
+        Some("up") => vec![("NodeDown", selects(host_job)), ("TargetDown", selects_other(host_job))],
+        Some("probe_success") => {
+            vec![("ServiceDown", selects("check")), ("Critical Service Down", selects_other("check"))]
+        }
+        name => OUTAGES.iter().map(|(metric, rule)| (*rule, name == Some(*metric))).collect(),
+    };
+    candidates.into_iter().filter_map(|(rule, applies)| applies.then_some(rule)).collect()
+}
+
+/// For a condition on the usage or state of a host's resources.
+fn measures(expr: &Expr) -> Vec<&'static str> {
+    let text = expr.to_string();
+    let selections = Query::parse(&text).map(|query| query.selections()).unwrap_or_default();
+    let of_selection = |(selection, _): &(Selection, bool)| {
+        let name = selection.metric()?;
+        let rule = MEASURES.iter().find(|(metric, _)| *metric == name).map(|(_, rule)| *rule);
+        let may_have = |label, value| may_have(selection, label, value);
+        match rule.or(
+            (name == "node_filesystem_readonly" && selections.len() == 1).then_some("FilesystemReadOnly")
+        )? {
+            "DiskUsageHigh" if text.contains("predict_linear(") => Some("DiskFullIn4Hours"),
+            // Time that is stolen or spent waiting for the disk is another problem.
+            "CpuUsageHigh" if !may_have("mode", "idle") && !may_have("mode", "user") => None,
+            // A bare count of CPUs, as in rules on the load.
+            "CpuUsageHigh" if !text.contains("rate(") => None,
+            "RaidDiskFailed" | "SystemdUnitFailed" if !may_have("state", "failed") => None,
+            rule => Some(rule),
+        }
+    };
+    selections.iter().filter_map(of_selection).collect()
+}
+
+fn may_have(selection: &Selection, label: &str, value: &str) -> bool {
+    selection.all(|matcher| matcher.name != label || matcher.is_match(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+    use crate::revise;
+
+    fn warnings(expr: &str, disabled: &[&str]) -> Vec<String> {
+        let off = disabled.iter().map(|name| (*name).to_owned()).collect();
+        let file = ("own.toml".to_owned(), format!("[[rule]]\nname = 'Own'\nexpr = '{expr}'"));
+        let rules = revise(&Config { files: Vec::new(), off, ..Config::default() }, &[file]).unwrap();
+        rules.overlaps("node").iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn names_the_built_in_rules_that_report_the_same_problem() {
+        for (expr, expect) in [
+            ("up == 0", "NodeDown TargetDown"),
+            (r#"up{job="node"} < 1"#, "NodeDown"),
+            (r#"up{job=~"nginx|redis"} != 1"#, "TargetDown"),
+            ("probe_success == 0", "ServiceDown"),
+            (r#"probe_success{job="blackbox"} == 0"#, ""),
+            ("pg_up == 0 or redis_up == 0", "PostgreSQLDown RedisDown"),
+            (
+                r#"100 - avg by (instance) (irate(node_cpu_seconds_total{mode="idle"}[5m])) * 100 > 80"#,
+                "CpuUsageHigh",
+            ),
+            (r#"rate(node_cpu_seconds_total{mode="steal"}[5m]) > 0.1"#, ""),
+            (r#"node_load5 > count without (cpu, mode) (node_cpu_seconds_total{mode="idle"})"#, ""),
+            ("node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.1", "HighMemoryUsage"),
+            ("node_filesystem_avail_bytes < 1e9 and node_filesystem_readonly == 0", "DiskUsageHigh"),
+            ("predict_linear(node_filesystem_free_bytes[1h], 3600) < 0", "DiskFullIn4Hours"),
+            ("node_filesystem_readonly == 1", "FilesystemReadOnly"),
+            ("queue_depth > 5 unless on (node) up == 0", ""),
+            ("sum(up) < 3", ""),
+        ] {
+            let warning = warnings(expr, &[]).concat();
+            let names: Vec<&str> = warning.split('"').skip(3).step_by(2).collect();
+            assert_eq!(names.join(" "), expect, "{expr}: {warning}");
+        }
+    }
+
+    #[test]
+    fn disabling_either_rule_ends_the_warning() {
+        let expect = "own.toml:1: rule `Own` overlaps the built-in rule `NodeDown`, so one problem is notified twice: \
+                      add either \"Own\" or \"NodeDown\" to `rules.disabled`";
+        assert_eq!(warnings("up == 0", &["TargetDown"]), [expect]);
+        assert_eq!(warnings("up == 0", &["TargetDown", "NodeDown"]), [""; 0]);
+        assert_eq!(warnings("up == 0", &["Own"]), [""; 0]);
+    }
+}
