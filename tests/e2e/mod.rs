@@ -11,6 +11,7 @@ mod demo;
 mod doctor;
 mod evidence;
 mod explain;
+mod flapping;
 mod fleet;
 mod gap;
 mod host_paths;
