@@ -35,6 +35,14 @@ pub trait Disk: Send + Sync + 'static {
     /// Replaces the file atomically: a power cut leaves either the old or the new content. Durable.
     fn write_atomic(&self, path: &Path, content: &[u8]) -> io::Result<()>;
 
+    /// Replaces the start of an existing file in place, which needs no free space except on a copy-on-write
+    /// filesystem. Durable, but a power cut during the call may leave a mix of old and new content.
+    fn overwrite(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let mut all = self.read(path, u64::MAX)?;
+        all.splice(..content.len().min(all.len()), content.iter().copied());
+        self.write_atomic(path, &all)
+    }
+
     /// Creates the file; fails with `AlreadyExists` if it exists. Durable.
     fn create_exclusive(&self, path: &Path, content: &[u8]) -> io::Result<()>;
 
@@ -125,6 +133,12 @@ impl Disk for SystemDisk {
 
     fn write_atomic(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         atomic_file::replace(path, content, atomic_file::PRIVATE)
+    }
+
+    fn overwrite(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let file = OpenOptions::new().write(true).open(path)?;
+        file.write_all_at(content, 0)?;
+        file.sync_data()
     }
 
     fn create_exclusive(&self, path: &Path, content: &[u8]) -> io::Result<()> {

@@ -25,7 +25,7 @@ const SCAN_COST_FACTOR: u32 = 100;
 const CHECKPOINT: Duration = Duration::from_secs(10);
 /// During a backlog, this many batches share an fsync.
 const BATCHES_PER_COMMIT: usize = 4;
-/// The most records that wait in memory for a failing disk.
+/// The most records of one step.
 const PENDING_MAX: usize = 64;
 
 /// Reads all log sources.
@@ -95,26 +95,25 @@ impl Collector {
             self.checkpoint_at = now.boot + CHECKPOINT;
         }
         let trimmed = lock(&self.spool).trim(is_due);
-        let may_read = skew_ns.is_some() && self.pending.is_empty() && !self.is_paused(now.boot);
+        let may_read = skew_ns.is_some() && !self.is_paused(now.boot);
         if !may_read {
             self.journal.pause();
         }
         let result = self.collect(may_read).and_then(|has_more| {
             self.pending.extend(self.sink.seal()?);
-            lock(&self.spool).commit(&mut self.pending)?;
-            trimmed.map(|()| has_more)
+            Ok(has_more)
         });
-        match (&result, std::mem::replace(&mut self.is_spool_failing, result.is_err())) {
-            (Err(error), false) => {
-                let advice = "free space in the state directory, or check its disk";
-                tracing::error!(
-                    class = "failure",
-                    error = chain(error),
-                    advice,
-                    "failed to write the log spool, pausing"
-                );
-            }
-            (Ok(_), true) => tracing::info!(class = "success", "the log spool is writable again"),
+        let mut spool = lock(&self.spool);
+        spool.commit(&mut self.pending);
+        let failure = spool.failure().or(result.as_ref().err()).or(trimmed.as_ref().err());
+        match (failure, std::mem::replace(&mut self.is_spool_failing, failure.is_some())) {
+            (Some(error), false) => tracing::error!(
+                class = "failure",
+                error = chain(error),
+                advice = "free space in the state directory, or check its disk",
+                "failed to write the log spool, sending lines from memory"
+            ),
+            (None, true) => tracing::info!(class = "success", "the log spool is writable again"),
             _ => {}
         }
         if result.unwrap_or(false) { Duration::ZERO } else { POLL }

@@ -6,22 +6,26 @@
 //! ```
 //!
 //! A record is synced before it is sent, so a sequence number always means the same batch. A segment is deleted only
-//! after a checkpoint has taken over its positions.
+//! after a checkpoint has taken over its positions. While the disk fails, batches are sent from memory under a spool ID
+//! of their own.
 
+mod memory;
+mod state;
 #[cfg(test)]
 mod tests;
 
+use memory::Memory;
 use quorate_common::disk::Disk;
 use quorate_common::journal::{self, Journal, Piece};
 use quorate_common::rng::{Rng, SystemRng};
 use quorate_logs::{Batch, Gap};
 use serde_json::Value;
+use state::State;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-const CHECKPOINT: &str = "checkpoint.json";
 const KIND: u8 = 1;
 const SEGMENT_BYTES: u64 = 4 << 20;
 const FILE_BYTES_MAX: u64 = 256 << 20;
@@ -52,16 +56,6 @@ pub struct Shipment {
     pub batch: Vec<u8>,
 }
 
-#[derive(Default, serde::Deserialize, serde::Serialize)]
-struct State {
-    id: u64,
-    sequence: u64,
-    acknowledged: u64,
-    /// No unacknowledged batch was written before this time.
-    drained_ns: i64,
-    positions: Positions,
-}
-
 struct Segment {
     path: PathBuf,
     salt: u64,
@@ -86,19 +80,14 @@ pub struct Spool {
     writer: Option<Journal>,
     /// `acknowledged` in the checkpoint.
     saved: u64,
+    /// Present while the disk fails.
+    memory: Option<Memory>,
 }
 
 impl Spool {
     /// Opens or creates the spool in an existing directory.
     pub fn open(disk: Arc<dyn Disk>, directory: &Path, now_ns: i64) -> io::Result<Spool> {
-        let checkpoint = match disk.read(&directory.join(CHECKPOINT), FILE_BYTES_MAX) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            content => serde_json::from_slice::<State>(&content?)
-                .inspect_err(|error| {
-                    tracing::error!(class = "failure", %error, "log positions are corrupt, so lines may be sent twice");
-                })
-                .ok(),
-        };
+        let checkpoint = State::load(&*disk, directory)?;
         let is_new = checkpoint.is_none();
         let state = checkpoint.unwrap_or_else(|| State {
             id: SystemRng.u64(),
@@ -106,18 +95,28 @@ impl Spool {
             ..State::default()
         });
         let (saved, directory) = (state.acknowledged, directory.to_owned());
-        let mut spool = Spool { disk, directory, state, segments: Vec::new(), writer: None, saved };
-        for name in spool.disk.list(&spool.directory)? {
-            let Some((stem, salt)) = journal::parse_name(&name) else { continue };
-            let Some((id, first)) = parse_stem(stem) else { continue };
+        let mut spool =
+            Spool { disk, directory, state, segments: Vec::new(), writer: None, saved, memory: None };
+        let names = spool.disk.list(&spool.directory)?;
+        let files = names.iter().filter_map(|name| {
+            let (stem, salt) = journal::parse_name(name)?;
+            parse_stem(stem).map(|(id, first)| (first, id, name, salt))
+        });
+        let mut files: Vec<_> = files.collect();
+        files.sort();
+        for (first, id, name, salt) in files {
             if is_new && spool.segments.is_empty() {
                 let before = first.saturating_sub(1);
                 (spool.state.id, spool.state.sequence, spool.state.acknowledged) = (id, before, before);
             }
-            spool.replay(spool.directory.join(&name), salt)?;
+            spool.replay(spool.directory.join(name), salt)?;
         }
+        spool.state.end_ranges_at_sequence();
         if is_new {
             spool.checkpoint()?;
+        } else if let Err(error) = spool.checkpoint() {
+            // Numbers must not be written to a segment before a checkpoint has their ID.
+            spool.enter_memory(error);
         }
         Ok(spool)
     }
@@ -132,7 +131,7 @@ impl Spool {
             records.push((sequence, at as u64, payload.len() + FRAMING_BYTES));
             if sequence > self.state.sequence {
                 self.state.sequence = sequence;
-                self.apply(&serde_json::from_slice(positions).unwrap_or_default());
+                self.state.apply(&serde_json::from_slice(positions).unwrap_or_default());
             }
         }
         self.segments.push(Segment { path, salt, bytes: content.len() as u64, records });
@@ -143,22 +142,37 @@ impl Spool {
         &self.state.positions
     }
 
-    fn apply(&mut self, changes: &Positions) {
-        for (key, value) in changes {
-            match value {
-                Value::Null => self.state.positions.remove(key),
-                value => self.state.positions.insert(key.clone(), value.clone()),
-            };
-        }
+    /// Why batches are kept in memory, if they are.
+    pub(crate) fn failure(&self) -> Option<&io::Error> {
+        self.memory.as_ref().map(|memory| &memory.error)
     }
 
-    /// Makes records durable and removes them from the list. After an error, the caller must retry with the same ones
-    /// first, because some may have reached the disk under their sequence numbers.
-    pub(crate) fn commit(&mut self, records: &mut Vec<Record>) -> io::Result<()> {
+    /// Takes all records, to disk if possible.
+    pub(crate) fn commit(&mut self, records: &mut Vec<Record>) {
+        if self.memory.is_none()
+            && let Err(error) = self.write(records)
+        {
+            self.enter_memory(error);
+        }
+        self.keep_in_memory(records);
+    }
+
+    fn enter_memory(&mut self, error: io::Error) {
+        self.state.begin_memory_range();
+        self.memory = Some(Memory { records: Vec::new(), error });
+    }
+
+    fn last_sequence(&self) -> u64 {
+        self.state.sequence + self.memory.as_ref().map_or(0, |memory| memory.records.len() as u64)
+    }
+
+    /// Makes records durable and removes them from the list. After an error, the rest must keep their sequence numbers,
+    /// because some may have reached the disk under them.
+    fn write(&mut self, records: &mut Vec<Record>) -> io::Result<()> {
         while let Some(first) = records.first() {
             let batches = records.iter().take_while(|record| record.batch.is_some()).count();
             if batches == 0 {
-                self.apply(&first.positions);
+                self.state.apply(&first.positions);
                 self.checkpoint()?;
             } else {
                 self.append(&records[..batches])?;
@@ -204,18 +218,21 @@ impl Spool {
             segment.records.append(&mut index);
         }
         self.state.sequence += records.len() as u64;
-        records.iter().for_each(|record| self.apply(&record.positions));
+        records.iter().for_each(|record| self.state.apply(&record.positions));
         self.writer = Some(writer);
         Ok(())
     }
 
     /// The first unacknowledged batch after `sent`. A corrupt one is replaced by a batch that declares its loss.
     pub fn next(&self, sent: u64, now_ns: i64) -> io::Result<Option<Shipment>> {
-        let State { id: spool_id, acknowledged, .. } = self.state;
-        let sequence = sent.max(acknowledged) + 1;
-        if sequence > self.state.sequence {
+        let sequence = sent.max(self.state.acknowledged) + 1;
+        if sequence > self.last_sequence() {
             return Ok(None);
         }
+        let spool_id = self.state.id_of(sequence);
+        // The aggregator would miss the batches of another ID under this one.
+        let acknowledged = Some(self.state.acknowledged).filter(|last| self.state.id_of(*last) == spool_id);
+        let acknowledged = acknowledged.unwrap_or(0);
         let batch = match self.read(sequence)? {
             Some(batch) => batch,
             None => {
@@ -233,12 +250,12 @@ impl Spool {
     /// An empty batch under the last acknowledged number, if no other is waiting. An aggregator that has that number
     /// ignores it. Any other declares a gap for the batches that it lacks, even if the node logs nothing more.
     pub fn marker(&self) -> io::Result<Option<Shipment>> {
-        let State { id: spool_id, sequence, acknowledged, .. } = self.state;
-        if acknowledged == 0 || acknowledged < sequence {
+        let acknowledged = self.state.acknowledged;
+        if acknowledged == 0 || acknowledged < self.last_sequence() {
             return Ok(None);
         }
         Ok(Some(Shipment {
-            spool_id,
+            spool_id: self.state.id_of(acknowledged),
             sequence: acknowledged,
             acknowledged,
             batch: Batch::default().encode()?,
@@ -246,6 +263,11 @@ impl Spool {
     }
 
     fn read(&self, sequence: u64) -> io::Result<Option<Vec<u8>>> {
+        if let Some(memory) = &self.memory
+            && let Some(index) = sequence.checked_sub(self.state.sequence + 1)
+        {
+            return Ok(memory.records.get(index as usize).and_then(|record| record.batch.clone()));
+        }
         for segment in self.segments.iter().rev() {
             let Ok(found) = segment.records.binary_search_by_key(&sequence, |record| record.0) else {
                 continue;
@@ -271,15 +293,27 @@ impl Spool {
     /// Records that the aggregator has stored all batches up to `sequence`.
     pub fn acknowledge(&mut self, sequence: u64, now_ns: i64) {
         self.state.acknowledged =
-            sequence.clamp(self.state.acknowledged, self.state.sequence.max(self.state.acknowledged));
-        if self.state.acknowledged == self.state.sequence {
+            sequence.clamp(self.state.acknowledged, self.last_sequence().max(self.state.acknowledged));
+        self.release_memory();
+        if self.state.acknowledged == self.last_sequence() {
             self.state.drained_ns = now_ns;
         }
     }
 
     /// Saves new acknowledgements and deletes the segments that they cover. Unless `is_due`, only if that frees one.
+    /// If `is_due`, also tries a failing disk again.
     pub(crate) fn trim(&mut self, is_due: bool) -> io::Result<()> {
+        if is_due {
+            self.leave_memory();
+        }
         let acknowledged = self.state.acknowledged;
+        if self.memory.is_some() {
+            // If this fails too, a restart sends the lines since the last checkpoint again.
+            if acknowledged > self.saved && self.state.save_in_reserve(&*self.disk, &self.directory).is_ok() {
+                self.saved = acknowledged;
+            }
+            return Ok(());
+        }
         let frees_one = self.segments.len() > 1 && self.segments[0].is_acknowledged(acknowledged);
         let is_stale =
             acknowledged > self.saved || self.segments.iter().any(|one| one.is_acknowledged(acknowledged));
@@ -298,7 +332,7 @@ impl Spool {
     }
 
     fn checkpoint(&mut self) -> io::Result<()> {
-        self.disk.write_atomic(&self.directory.join(CHECKPOINT), &serde_json::to_vec(&self.state)?)?;
+        self.state.save(&*self.disk, &self.directory)?;
         self.saved = self.state.acknowledged;
         Ok(())
     }
@@ -310,12 +344,16 @@ impl Spool {
                 segment.records.partition_point(|(sequence, ..)| *sequence <= self.state.acknowledged);
             segment.records.get(first).map_or(0, |(_, at, _)| segment.bytes - at)
         };
-        self.segments.iter().map(waiting).sum()
+        let in_memory = self.memory.as_ref().map_or(0, Memory::bytes) as u64;
+        self.segments.iter().map(waiting).sum::<u64>() + in_memory
     }
 
     /// Whether reading should pause.
     pub(crate) fn is_full(&self, bytes_max: u64) -> bool {
         let backlog = self.backlog_bytes();
+        if let Some(memory) = &self.memory {
+            return memory.is_full(bytes_max);
+        }
         backlog >= bytes_max
             || backlog >= SEGMENT_BYTES
                 && self.disk.free(&self.directory).is_ok_and(|free| free < FREE_BYTES_MIN)

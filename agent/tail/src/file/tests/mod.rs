@@ -87,7 +87,7 @@ fn a_flood_does_not_starve_hundreds_of_other_files() {
 }
 
 #[test]
-fn a_full_disk_or_spool_pauses_reading_and_loses_nothing() {
+fn a_full_spool_pauses_reading_in_memory_and_on_disk_and_loses_nothing() {
     use quorate_common::rng::{Rng, SeededRng};
     let mut agent = Fixture::new(&format!("spool_size_max = '1MiB'\n{APP}[redact]\nbuiltin = false"));
     let mut rng = SeededRng::new(1);
@@ -95,14 +95,18 @@ fn a_full_disk_or_spool_pauses_reading_and_loses_nothing() {
         (0..800).map(|_| (0..640).map(|_| format!("{:016x}", rng.u64())).collect()).collect();
     agent.settle();
     agent.disk.limit(Some(0));
-    agent.append("app.log", lines.join("\n") + "\n");
+    agent.append("app.log", lines[..10].join("\n") + "\n");
     agent.settle();
+    agent.is_aggregator_up = false;
+    agent.append("app.log", lines[10..].join("\n") + "\n");
+    agent.settle();
+    assert!(agent.metric("quorate_agent_log_unread_bytes{source=\"app\"}") > 1e6);
     assert_eq!(
         (agent.stored.len(), agent.metric("quorate_agent_log_source_failing{source=\"app\"}")),
-        (0, 1.0)
+        (10, 1.0)
     );
     agent.disk.limit(None);
-    agent.is_aggregator_up = false;
+    agent.step(10 * SECOND);
     agent.settle();
     assert!(agent.metric("quorate_agent_log_unread_bytes{source=\"app\"}") > 1e6);
     std::fs::remove_file(agent.path("app.log")).unwrap();

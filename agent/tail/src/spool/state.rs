@@ -1,0 +1,111 @@
+//! What the spool keeps between runs: the checkpoint, and a copy that can be saved on a full disk.
+
+use super::{FILE_BYTES_MAX, Positions};
+use quorate_common::disk::Disk;
+use quorate_common::rng::{Rng, SystemRng};
+use serde_json::Value;
+use std::io;
+use std::path::Path;
+
+const CHECKPOINT: &str = "checkpoint.json";
+/// Allocated in advance and overwritten in place: a checksum in hexadecimal, the state as JSON, and padding.
+const RESERVE: &str = "checkpoint.reserve";
+const RESERVE_BYTES_MIN: usize = 16 << 10;
+const CHECKSUM_BYTES: usize = 8;
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+pub(super) struct State {
+    /// The spool ID of the batches after `earlier_ids`.
+    pub id: u64,
+    /// The last batch that is on disk or acknowledged.
+    pub sequence: u64,
+    pub acknowledged: u64,
+    /// No unacknowledged batch was written before this time.
+    pub drained_ns: i64,
+    /// The positions after `sequence`.
+    pub positions: Positions,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_ids: Vec<IdRange>,
+}
+
+/// The spool ID of the batches after the previous range, up to `last`.
+#[derive(serde::Deserialize, serde::Serialize)]
+pub(super) struct IdRange {
+    pub id: u64,
+    pub last: u64,
+}
+
+impl State {
+    /// The newest saved state; `None` if there is no valid checkpoint.
+    pub(super) fn load(disk: &dyn Disk, directory: &Path) -> io::Result<Option<State>> {
+        let checkpoint = match disk.read(&directory.join(CHECKPOINT), FILE_BYTES_MAX) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            content => serde_json::from_slice::<State>(&content?)
+                .inspect_err(|error| {
+                    tracing::error!(class = "failure", %error, "log positions are corrupt, so lines may be sent twice");
+                })
+                .ok(),
+        };
+        let Some(checkpoint) = checkpoint else {
+            // It may describe a spool that was deleted.
+            disk.remove(&directory.join(RESERVE)).ok();
+            return Ok(None);
+        };
+        let reserve = disk.read(&directory.join(RESERVE), FILE_BYTES_MAX).ok();
+        let reserve = reserve.and_then(|content| parse_reserve(&content));
+        Ok(Some(reserve.filter(|state| state.acknowledged > checkpoint.acknowledged).unwrap_or(checkpoint)))
+    }
+
+    /// Writes the checkpoint, and keeps the reserve large enough for a state of twice the size.
+    pub(super) fn save(&self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+        let (content, reserve) = (serde_json::to_vec(self)?, directory.join(RESERVE));
+        disk.write_atomic(&directory.join(CHECKPOINT), &content)?;
+        if !disk.length(&reserve).is_ok_and(|bytes| bytes >= 2 * content.len() as u64) {
+            disk.write_atomic(&reserve, &vec![b' '; RESERVE_BYTES_MIN.max(4 * content.len())]).ok();
+        }
+        Ok(())
+    }
+
+    /// Saves the state without using new disk space.
+    pub(super) fn save_in_reserve(&self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+        let (json, reserve) = (serde_json::to_string(self)?, directory.join(RESERVE));
+        let mut content = format!("{:08x}{json}", crc32c::crc32c(json.as_bytes())).into_bytes();
+        let bytes = usize::try_from(disk.length(&reserve)?).map_err(io::Error::other)?;
+        content.resize(bytes.max(content.len()), b' ');
+        disk.overwrite(&reserve, &content)
+    }
+
+    pub(super) fn apply(&mut self, changes: &Positions) {
+        for (key, value) in changes {
+            match value {
+                Value::Null => self.positions.remove(key),
+                value => self.positions.insert(key.clone(), value.clone()),
+            };
+        }
+    }
+
+    /// The spool ID of a batch.
+    pub(super) fn id_of(&self, sequence: u64) -> u64 {
+        self.earlier_ids.iter().find(|range| sequence <= range.last).map_or(self.id, |range| range.id)
+    }
+
+    /// Ends the current ID, and begins a range for batches that are not on disk. After a crash their numbers go to
+    /// other lines, which the aggregator would ignore under the same ID.
+    pub(super) fn begin_memory_range(&mut self) {
+        let (acknowledged, last) = (self.acknowledged, self.sequence);
+        self.earlier_ids.retain(|range| range.last >= acknowledged);
+        self.earlier_ids.extend([IdRange { id: self.id, last }, IdRange { id: SystemRng.u64(), last }]);
+        self.id = SystemRng.u64();
+    }
+
+    /// Takes the numbers of batches that were lost with the process out of their range.
+    pub(super) fn end_ranges_at_sequence(&mut self) {
+        self.earlier_ids.iter_mut().for_each(|range| range.last = range.last.min(self.sequence));
+    }
+}
+
+fn parse_reserve(content: &[u8]) -> Option<State> {
+    let (checksum, json) = content.trim_ascii_end().split_at_checked(CHECKSUM_BYTES)?;
+    let is_whole = checksum == format!("{:08x}", crc32c::crc32c(json)).as_bytes();
+    serde_json::from_slice(json).ok().filter(|_| is_whole)
+}
