@@ -36,6 +36,7 @@ mod full_disk;
 mod hung_disk;
 mod journal;
 mod kill;
+mod logs;
 mod node_disk;
 mod pause;
 mod power_cut;

@@ -68,14 +68,14 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    fn new(Part { batch, label_bytes }: Part, first_order: u64) -> Segment {
+    pub(crate) fn new(Part { batch, label_bytes }: Part, first_order: u64) -> Segment {
         let times = batch.entries().map(|(_, entry)| entry.at_ns);
         let (min_ns, max_ns) = times.fold((i64::MAX, i64::MIN), |(min, max), at| (min.min(at), max.max(at)));
         let levels = batch.entries().map(|(_, entry)| entry.level).collect();
         Segment { batch: Arc::new(batch), first_order, min_ns, max_ns, levels, label_bytes }
     }
 
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.batch.bytes() + self.label_bytes
     }
 }

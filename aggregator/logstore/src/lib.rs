@@ -4,7 +4,7 @@
 //!   append ─► queue ─► writer thread: admission ─► WAL, fsync ─► head ─► acknowledgement, subscribers
 //!                                                                 │ full or old
 //!                      sealer thread: retention ◄─ block ◄─ frozen head
-//!   snapshot = blocks + frozen head + head
+//!   snapshot = blocks + frozen head + head + the lines that a failing disk has not taken
 //! ```
 //!
 //! The directory holds WAL files, blocks and one checkpoint. Sealing writes the checkpoint, then the block, and then
@@ -29,6 +29,7 @@ mod shared;
 mod snapshot;
 mod store;
 mod streams;
+mod unstored;
 mod wal;
 mod writer;
 

@@ -6,6 +6,7 @@ use crate::config::Config;
 use crate::cursor::Cursor;
 use crate::delivery::Deliveries;
 use crate::head::Segment;
+use crate::unstored::Unstored;
 use quorate_common::clock::Clock;
 use quorate_common::disk::Disk;
 use quorate_logs::Batch;
@@ -37,7 +38,7 @@ pub struct Stats {
 /// The sizes at which data moves on. Tests use small ones.
 #[derive(Clone, Copy)]
 pub(crate) struct Sizes {
-    /// The head is sealed at this size. Memory holds at most two heads.
+    /// The head is sealed at this size. Memory holds at most two heads, and as much as one in unstored lines.
     pub head_bytes: usize,
     /// The uncompressed size of a chunk. Larger ones compress better, and smaller ones make searches read less.
     pub chunk_bytes: usize,
@@ -71,6 +72,7 @@ pub(crate) struct State {
     pub blocks: Arc<Vec<Arc<Block>>>,
     pub frozen: Option<Arc<FrozenHead>>,
     pub head: Vec<Arc<Segment>>,
+    pub unstored: Unstored,
     pub wal: BTreeMap<u64, WalFile>,
     /// The newest line that was deleted for lack of space.
     pub evicted_ns: Option<i64>,

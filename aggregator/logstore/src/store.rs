@@ -1,12 +1,15 @@
 //! The store's handle, its queue and its two threads.
 
+use crate::admission::admit;
 use crate::backup::{self, BackupFile};
 use crate::config::Config;
+use crate::delivery::BatchId;
 use crate::recovery::recover;
 use crate::request::{AppendError, Appended, Origin, Payload, Request};
 use crate::sealer::Sealer;
 use crate::shared::{Shared, Sizes, Stats};
 use crate::snapshot::{Follower, Snapshot};
+use crate::streams::ActiveStreams;
 use crate::writer::{Group, Writer};
 use quorate_common::clock::Clock;
 use quorate_common::disk::Disk;
@@ -87,14 +90,33 @@ impl LogStore {
         outcome.await.unwrap_or(Err(AppendError::Closed))
     }
 
-    /// The lines stored so far. While it exists, the disk space of its blocks is not freed.
+    /// Shows an agent's batch to queries and rules until it is appended. It is for a batch that cannot be appended
+    /// now, and never waits for the disk. A spool's batches must be held in order. Blocks while it decodes the batch.
+    pub fn hold(&self, batch: &[u8], Origin { node, spool_id, sequence, .. }: Origin) {
+        let id = BatchId::Agent { node: node.clone(), spool_id, sequence };
+        if self.shared.state().unstored.has_seen(&id) {
+            return;
+        }
+        // The append declares a corrupt batch, and the lines that are rejected.
+        let Ok(batch) = Batch::decode(batch) else { return };
+        let limits = self.shared.limits();
+        let parts = admit(&batch, &Some(node), &limits, &mut ActiveStreams::default()).parts;
+        self.shared.state().unstored.hold(id, parts, limits.now_ns, self.shared.sizes.head_bytes);
+    }
+
+    /// Whether the directory could be opened. Until then, queries fail.
+    pub fn is_open(&self) -> bool {
+        self.shared.state().open_failure.is_none()
+    }
+
+    /// The lines received so far. While it exists, the disk space of its blocks is not freed.
     pub fn snapshot(&self) -> Snapshot {
-        Snapshot::take(&self.shared, || ()).0
+        Snapshot::with_unstored(&self.shared)
     }
 
     /// A snapshot and every batch committed after it: no entry is in both, and none in neither.
     pub fn subscribe(&self) -> (Snapshot, broadcast::Receiver<Arc<Batch>>) {
-        Snapshot::take(&self.shared, || self.shared.subscribers.subscribe())
+        Snapshot::take(&self.shared, |_| self.shared.subscribers.subscribe())
     }
 
     /// The reader for the export.

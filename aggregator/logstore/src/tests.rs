@@ -6,6 +6,7 @@ mod follow;
 mod retention;
 mod search;
 mod threads;
+mod unstored;
 
 use crate::recovery::recover;
 use crate::request::{Payload, Request};
@@ -110,7 +111,7 @@ impl Fixture {
     }
 
     fn snapshot(&self) -> Snapshot {
-        Snapshot::take(&self.shared, || ()).0
+        Snapshot::take(&self.shared, |_| ()).0
     }
 
     fn lines(&self) -> Vec<String> {

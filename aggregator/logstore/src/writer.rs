@@ -39,7 +39,8 @@ pub(crate) struct Group {
     records: Vec<(u8, Vec<u8>)>,
     /// Each batch, and the time of its oldest line.
     ids: Vec<(BatchId, i64)>,
-    parts: Vec<Part>,
+    /// The lines of each batch.
+    parts: Vec<Vec<Part>>,
     losses: Vec<Loss>,
     rejected: Vec<(&'static str, u64)>,
     /// The memory that the group uses.
@@ -99,7 +100,7 @@ impl Writer {
         group.bytes += payload.len() + parts.iter().map(|part| part.batch.bytes()).sum::<usize>();
         group.records.push((kind, payload));
         group.ids.push((record.id, oldest_ns(&parts, limits.now_ns)));
-        group.parts.extend(parts);
+        group.parts.push(parts);
         group.losses.extend(record.losses);
         group.rejected.extend(rejected.iter().map(|rejection| (rejection.reason, rejection.lines)));
         Ok(Appended { stored, rejected })
@@ -151,21 +152,34 @@ impl Writer {
         }
         let written = self.make_room().and_then(|()| self.wal.write(&self.shared, &group.records));
         self.report(written.as_ref().err());
-        written?;
+        if written.is_err() {
+            self.hold_pushes(group);
+            return written;
+        }
         let (now_ns, mut declared) = (self.shared.clock.now().wall.0, Batch::default());
         self.head.since_ns.get_or_insert(now_ns);
         group.ids.iter().for_each(|(id, at_ns)| self.deliveries.insert(id, *at_ns));
         group.losses.into_iter().for_each(|loss| self.gaps.add(loss, now_ns, &mut declared));
         {
             let stats = &mut self.shared.state().stats;
-            stats.lines += group.parts.iter().map(|part| part.batch.len() as u64).sum::<u64>();
+            stats.lines += group.parts.iter().flatten().map(|part| part.batch.len() as u64).sum::<u64>();
             group
                 .rejected
                 .iter()
                 .for_each(|(reason, lines)| *stats.rejected.entry(reason).or_default() += lines);
         }
-        self.publish(group.parts, &declared);
+        self.publish(group.parts.into_iter().flatten().collect(), &declared);
         Ok(())
+    }
+
+    /// Shows the pushes of a failed group until their clients retry them. An agent's stream holds its own batches.
+    fn hold_pushes(&self, group: Group) {
+        let (now_ns, mut state) = (self.shared.clock.now().wall.0, self.shared.state());
+        for ((id, _), parts) in group.ids.into_iter().zip(group.parts) {
+            if matches!(id, BatchId::Push { .. }) {
+                state.unstored.hold(id, parts, now_ns, self.shared.sizes.head_bytes);
+            }
+        }
     }
 
     /// The WAL can outgrow the head, because it also records rejections.
@@ -216,6 +230,7 @@ impl Writer {
         causes.into_iter().for_each(|cause| count_gap(&mut state.stats, cause));
         state.stats.streams = self.streams.count() as u64;
         state.head.clone_from(&self.head.segments);
+        state.unstored.release(&self.deliveries);
         for batch in added {
             // This fails if there are no subscribers.
             self.shared.subscribers.send(batch).ok();
@@ -228,6 +243,10 @@ impl Writer {
         if now_ns.saturating_sub(self.streams_expired_ns) >= EXPIRE_STREAMS_EVERY_NS {
             self.streams_expired_ns = now_ns;
             self.streams.expire(now_ns);
+            let mut state = self.shared.state();
+            if state.stats.failure.is_none() {
+                state.unstored.expire(now_ns);
+            }
         }
         self.flush_gaps(now_ns);
         let retention_ns = i64::try_from(config.retention.duration().as_nanos()).unwrap_or(i64::MAX);

@@ -1,16 +1,22 @@
 //! `LogIngestService`: stores an agent's log batches, and acknowledges each once it is durable.
 //!
-//! A batch is stored before the next is read, so a failure never leaves a hole below an acknowledged number. If the
-//! store fails, the stream ends and the agent keeps the batch in its spool.
+//! A batch is stored before the next is read, so a failure never leaves a hole below an acknowledged number. While the
+//! disk fails or hangs, batches are held in memory for rules, and answered with the last durable number: the agent keeps
+//! them in its spool, and goes on sending. When the disk recovers, the stream ends and the agent sends them again.
 
+use bytes::Bytes;
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
 use quorate_identity::close_reason::Ending;
 use quorate_logstore::{AppendError, LogStore, Origin};
 use quorate_proto::v1::log_ingest_service_server::{LogIngestService, LogIngestServiceServer};
 use quorate_proto::v1::{ShipLogsRequest, ShipLogsResponse};
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -18,6 +24,9 @@ use tonic::{Request, Response, Status, Streaming};
 const MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// Capacity of an agent's reply queue.
 const REPLIES_MAX: usize = 16;
+/// An append that takes longer has met a hung disk.
+const APPEND_PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 type Reply = Result<ShipLogsResponse, Status>;
 
@@ -54,7 +63,7 @@ impl LogIngestService for LogIngest {
                 biased;
                 reason = ending.told() => Err(Status::unauthenticated(&*reason)),
                 () = shutdown.asked() => Err(Status::unavailable("the aggregator is stopping")),
-                ended = receive(&store, node, requests, &replies) => ended,
+                ended = receive(&store, Batches { node, requests }, &replies) => ended,
             };
             if let Err(status) = ended {
                 // The agent may have disconnected or stopped reading.
@@ -66,24 +75,77 @@ impl LogIngestService for LogIngest {
 }
 
 async fn receive(
-    store: &LogStore,
-    node: Arc<str>,
-    mut requests: Streaming<ShipLogsRequest>,
+    store: &Arc<LogStore>,
+    mut batches: Batches,
     replies: &mpsc::Sender<Reply>,
 ) -> Result<(), Status> {
-    while let Some(ShipLogsRequest { spool_id, sequence, acknowledged, batch }) = requests.message().await? {
+    let mut durable = 0;
+    while let Some((batch, origin)) = batches.next().await? {
+        let mut append = pin!(store.append_encoded(batch.to_vec(), origin.clone()));
+        let failed = match timeout(APPEND_PATIENCE, &mut append).await {
+            Ok(Ok(appended)) => {
+                durable = origin.sequence;
+                let warnings = appended.rejected.into_iter().map(|rejection| rejection.message).collect();
+                // If the agent has gone, so have its requests.
+                replies.send(Ok(ShipLogsResponse { sequence: durable, warnings })).await.ok();
+                continue;
+            }
+            Ok(Err(error)) => Some(error),
+            Err(_) => None,
+        };
+        let stored = async {
+            let mut outcome = match failed {
+                Some(error) => Err(error),
+                None => append.await,
+            };
+            while let Err(error) = outcome {
+                check_retryable(store, &error)?;
+                tokio::time::sleep(RETRY_INTERVAL).await;
+                outcome = store.append_encoded(batch.to_vec(), origin.clone()).await;
+            }
+            Err(Status::unavailable("log storage has recovered, and needs the unacknowledged batches again"))
+        };
+        let held = async {
+            let mut next = Some((batch.clone(), origin.clone()));
+            while let Some((batch, origin)) = next {
+                let store = store.clone();
+                spawn_blocking(move || store.hold(&batch, origin)).await.ok();
+                replies.send(Ok(ShipLogsResponse { sequence: durable, warnings: Vec::new() })).await.ok();
+                next = batches.next().await?;
+            }
+            Ok(())
+        };
+        return tokio::select! {
+            biased;
+            ended = stored => ended,
+            ended = held => ended,
+        };
+    }
+    Ok(())
+}
+
+/// Fails unless the batch can wait in memory for the disk.
+fn check_retryable(store: &LogStore, error: &AppendError) -> Result<(), Status> {
+    match error {
+        AppendError::DiskFull { .. } | AppendError::Storage(_) if store.is_open() => Ok(()),
+        AppendError::NewerFormat(_) => Err(Status::failed_precondition(error.to_string())),
+        _ => Err(Status::unavailable(error.to_string())),
+    }
+}
+
+/// The requests of one agent.
+struct Batches {
+    node: Arc<str>,
+    requests: Streaming<ShipLogsRequest>,
+}
+
+impl Batches {
+    async fn next(&mut self) -> Result<Option<(Bytes, Origin)>, Status> {
+        let Some(request) = self.requests.message().await? else { return Ok(None) };
+        let ShipLogsRequest { spool_id, sequence, acknowledged, batch } = request;
         if sequence == 0 {
             return Err(Status::invalid_argument("field `sequence` is missing"));
         }
-        let origin = Origin { node: node.clone(), spool_id, sequence, acknowledged };
-        let appended = store.append_encoded(batch.into(), origin).await.map_err(|error| match error {
-            AppendError::NewerFormat(_) => Status::failed_precondition(error.to_string()),
-            _ => Status::unavailable(error.to_string()),
-        })?;
-        let warnings = appended.rejected.into_iter().map(|rejection| rejection.message).collect();
-        if replies.send(Ok(ShipLogsResponse { sequence, warnings })).await.is_err() {
-            break;
-        }
+        Ok(Some((batch, Origin { node: self.node.clone(), spool_id, sequence, acknowledged })))
     }
-    Ok(())
 }

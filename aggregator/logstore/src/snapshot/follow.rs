@@ -72,7 +72,7 @@ impl Follower {
     }
 
     fn snapshot(&self) -> io::Result<Snapshot> {
-        let (snapshot, ()) = Snapshot::take(&self.0, || ());
+        let (snapshot, ()) = Snapshot::take(&self.0, |_| ());
         snapshot.retained(&(0..0)).map(|_| snapshot)
     }
 }

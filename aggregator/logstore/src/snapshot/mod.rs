@@ -8,7 +8,7 @@ pub use follow::{Follower, Page};
 
 use crate::block::{Block, BlockFile, Run};
 use crate::head::Segment;
-use crate::shared::Shared;
+use crate::shared::{Shared, State};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_logs::{LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
@@ -33,7 +33,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Takes a snapshot, and calls `meanwhile` before anything else is committed.
-    pub(crate) fn take<T>(shared: &Arc<Shared>, meanwhile: impl FnOnce() -> T) -> (Snapshot, T) {
+    pub(crate) fn take<T>(shared: &Arc<Shared>, meanwhile: impl FnOnce(&State) -> T) -> (Snapshot, T) {
         let cutoff_ns = shared.limits().cutoff_ns;
         let state = shared.state();
         let frozen = state.frozen.iter().flat_map(|frozen| &frozen.segments);
@@ -45,7 +45,15 @@ impl Snapshot {
             evicted_ns: state.evicted_ns,
             failure: state.open_failure.clone(),
         };
-        (snapshot, meanwhile())
+        (snapshot, meanwhile(&state))
+    }
+
+    /// Takes a snapshot that also has the lines that are not durable yet.
+    pub(crate) fn with_unstored(shared: &Arc<Shared>) -> Snapshot {
+        let (mut snapshot, unstored) =
+            Snapshot::take(shared, |state| state.unstored.segments().cloned().collect::<Vec<_>>());
+        snapshot.segments.extend(unstored);
+        snapshot
     }
 
     /// The part of a range that has not expired, or why nothing can be read.
