@@ -20,6 +20,7 @@ pub mod notify;
 pub mod query;
 pub mod range;
 pub mod renew;
+mod replacement;
 pub mod rule;
 pub(crate) mod silence;
 pub(crate) mod user;

@@ -69,7 +69,7 @@ pub struct Create {
     /// A label for the node's series and alerts; repeat for several
     #[arg(long = "label", value_name = "NAME=VALUE", conflicts_with_all = ["user", "http"], value_parser = parse_label)]
     pub labels: Vec<(String, String)>,
-    /// Re-enrol an existing node name with a new key; the old key is then rejected
+    /// Re-enrol an existing node name with a new key; the old key is then rejected, and omitted settings are kept
     #[arg(long, conflicts_with_all = ["join", "user", "http"])]
     pub replace: bool,
     /// How many nodes can join [default: no limit]
@@ -174,7 +174,8 @@ impl TryFrom<&Create> for NewToken {
             (None, Some(name)) => Subject::Http { name: name.clone(), role: person(create.role)? },
             (None, None) => match &create.node {
                 Some(name) => {
-                    let settings = create.settings(MemberRole::Voter)?;
+                    let mut settings = create.settings(MemberRole::Voter)?;
+                    settings.role.take_if(|_| create.replace && create.role.is_none());
                     Subject::Node { name: name.clone(), settings, replace: create.replace }
                 }
                 None => Subject::Join {
@@ -302,6 +303,8 @@ mod tests {
         let all = "quorate token create --node n1 --cluster c --role observer --zone z --weight 3 --replace --lifetime 1h";
         let call = "create node n1 cluster=c role=2 zone=z weight=3 replace=true lifetime=Some(3600)";
         check(all, line, until, &[call]).await;
+        let call = "create node n1 cluster= role=0 zone= weight=0 replace=true lifetime=None";
+        check("quorate token create --node n1 --replace", line, until, &[call]).await;
         let call = "create user ann role=3 lifetime=None";
         check("quorate token create --user ann --role operator", line, until, &[call]).await;
         let until = "quorate: token 0123 is valid until 2026-11-20T19:06:05.000Z\n";

@@ -130,7 +130,8 @@ impl From<Subject> for create_token_request::Subject {
                 role: settings.role_number(),
                 cluster: settings.cluster.unwrap_or_default(),
                 zone: settings.zone.unwrap_or_default(),
-                weight: settings.weight.unwrap_or(1),
+                // Zero keeps the weight of a node that is replaced.
+                weight: settings.weight.unwrap_or(u32::from(!replace)),
                 labels: settings.labels.into_iter().collect(),
                 replace,
             }),

@@ -1,7 +1,7 @@
 //! `CreateToken` and `ListTokens` for the tokens that enrol: single-use tokens and join tokens.
 
 use super::admin::{Admin, refused};
-use super::user;
+use super::{replacement, user};
 use quorate_common::error::Kind;
 use quorate_common::model::identity::Role;
 use quorate_common::model::label::Labels;
@@ -27,7 +27,7 @@ const CLUSTER_DEFAULT: &str = "default";
 pub(super) async fn create(
     admin: &Admin,
     actor: &str,
-    (wanted, lifetime): (Option<Wanted>, Option<Duration>),
+    (mut wanted, lifetime): (Option<Wanted>, Option<Duration>),
     now: WallTime,
 ) -> Result<v1::CreateTokenResponse, Status> {
     let registry = &admin.registry;
@@ -38,10 +38,19 @@ pub(super) async fn create(
         let new = new.map_err(|error| refused(&error))?;
         (new.expires, new.into_join_token(root, addresses), Vec::new())
     } else {
+        let mut changes = None;
+        if let Some(Wanted::Node(node)) = &mut wanted
+            && node.replace
+        {
+            let nodes = registry.list_nodes().await.map_err(|error| refused(&error))?;
+            let current = nodes.iter().find(|row| row.member.name.as_str() == node.name);
+            changes = current.and_then(|row| replacement::complete(node, &row.member));
+        }
         let (subject, labels) = subject(wanted)?;
         let new = registry.create_labelled_token(actor, (&subject, &labels), lifetime, now).await;
         let new = new.map_err(|error| refused(&error))?;
-        let warnings = user::enrolment_warnings(&registry.roster().borrow(), &subject, now);
+        let mut warnings = user::enrolment_warnings(&registry.roster().borrow(), &subject, now);
+        warnings.extend(changes);
         (new.expires, new.into_token(&subject, root, addresses), warnings)
     };
     let failed = |error| status::of(Kind::Internal, &error);

@@ -232,7 +232,7 @@ impl Registry {
         let mut change = self.begin().await?;
         let row = db::query("SELECT * FROM tokens WHERE id = $1 AND name <> $2").bind(id).bind(ANY_NAME);
         let row = row.fetch_optional(&mut change);
-        let token = StoredToken::read(&row.await?.ok_or(RedeemError::Unknown)?)?;
+        let mut token = StoredToken::read(&row.await?.ok_or(RedeemError::Unknown)?)?;
         let name = token.name.clone();
         if !token.has_secret(secret) {
             return Err(RedeemError::Secret(name));
@@ -254,6 +254,10 @@ impl Registry {
         let mut generation = None;
         match token.kind {
             Role::Agent => {
+                // A replaced node stays ephemeral.
+                let expiry =
+                    db::query_scalar("SELECT expire_after_ms FROM nodes WHERE name = $1").bind(&name);
+                token.expire_after_ms = expiry.fetch_optional(&mut change).await?.flatten();
                 let enrolment = node::enrol(&mut change, &token, spki_sha256, now).await?;
                 generation = Some(Generation { enrolment, number: 1 });
             }

@@ -27,7 +27,7 @@ pub(crate) enum TokenRequest {
         /// Labels for the node's series and alerts.
         #[serde(default)]
         labels: HashMap<String, String>,
-        /// Enrols an existing node with a new key; the old key is then rejected.
+        /// Enrols an existing node with a new key; the old key is then rejected. Omitted settings and labels are kept.
         #[serde(default)]
         replace: bool,
         /// Default: `15m`. At most `24h`.
