@@ -2,6 +2,7 @@
 
 mod fleet;
 mod join;
+mod replace;
 
 use quorate_agent::enrol::{EnrolError, Enrolled, IdentityPaths, enrol};
 use quorate_api::grpc::cert_issuer::Issuer;

@@ -14,10 +14,11 @@ use quorate_common::telemetry;
 use quorate_db::Postgres;
 use quorate_db::transfer::{self, Existing, Files};
 use quorate_identity::init::StatePaths;
+use quorate_identity::registry::{Registry, Revocations};
 use quorate_identity::restore::{Staged, check_opened};
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// How often progress is shown.
@@ -65,13 +66,20 @@ fn unpack(flags: &Restore, file: File, dir: &Path, postgres: Option<&Postgres>) 
         // Before unpacking, which can take long.
         runtime()?.block_on(check_database(flags, postgres))?;
     }
+    // Before the directory is listed, because SQLite may add files beside the registry.
+    let replaced = StatePaths::below(dir).registry;
+    let is_replaced = flags.force && postgres.is_none() && replaced.try_exists().unwrap_or(true);
+    let revocations =
+        is_replaced.then(|| runtime().map(|it| it.block_on(Revocations::read(&replaced)))).transpose()?;
     let all = file.metadata().map_or(0, |metadata| metadata.len());
     let mut progress = Progress { all, shown: None, live: io::stderr().is_terminal() };
     let staged = Staged::unpack((&flags.from, file), dir, flags.force, &mut |bytes| progress.show(bytes));
     progress.end();
     let staged = staged.map_err(|error| Failure::failed(&error))?;
-    if let Some(postgres) = postgres {
-        runtime()?.block_on(load(flags, postgres, &StatePaths::below(staged.path()), dir))?;
+    let paths = StatePaths::below(staged.path());
+    match postgres {
+        Some(postgres) => runtime()?.block_on(load(flags, postgres, &paths, dir))?,
+        None => runtime()?.block_on(keep_revocations(revocations, &paths.registry))?,
     }
     let summary = staged.finish().map_err(|error| Failure::failed(&error))?;
     let only = if flags.keep_database { ", without the database" } else { "" };
@@ -105,9 +113,11 @@ async fn load(flags: &Restore, postgres: &Postgres, staged: &StatePaths, dir: &P
     let is_initialised = database::belongs(postgres, &check_database(flags, postgres).await?, staged)?;
     if !flags.keep_database {
         database::prepare(postgres).await?;
-        if is_initialised {
-            save_database(postgres, dir).await?;
-        }
+        let revocations = match is_initialised {
+            true => Some(Revocations::read(&save_database(postgres, dir).await?).await),
+            false => None,
+        };
+        keep_revocations(revocations, &staged.registry).await?;
         let files = Files { registry: &staged.registry, alerts: &staged.alerts };
         let existing = if is_initialised { Existing::Replace } else { Existing::Refuse };
         let counts = transfer::import(postgres, files, &database::roots(staged)?, existing).await;
@@ -121,8 +131,25 @@ async fn load(flags: &Restore, postgres: &Postgres, staged: &StatePaths, dir: &P
     database::mark(postgres, staged)
 }
 
-/// Writes what a restore replaces to SQLite files, so that no old state is deleted.
-async fn save_database(postgres: &Postgres, dir: &Path) -> Result<(), Failure> {
+/// Repeats the revocations of the replaced registry, if there is one, in the staged registry.
+async fn keep_revocations(revocations: Option<Revocations>, staged: &Path) -> Result<(), Failure> {
+    if revocations.as_ref().is_none_or(|found| found.error().is_some()) {
+        let error = revocations.as_ref().and_then(Revocations::error).map(ToString::to_string);
+        let advice = "revoke again the nodes, users and tokens that were revoked since then";
+        tracing::warn!(class = "action", error, advice, "revocations after the backup may be missing");
+    }
+    let Some(revocations) = revocations.filter(|found| !found.is_empty()) else { return Ok(()) };
+    let registry = Registry::open(staged, "local").await.map_err(|error| Failure::failed(&error))?;
+    let kept = registry.keep_revocations(&revocations, SystemClock.now().wall).await;
+    registry.close().await;
+    for what in kept.map_err(|error| Failure::failed(&error))? {
+        tracing::warn!(class = "action", what, "lost its access after the backup, and stays revoked");
+    }
+    Ok(())
+}
+
+/// Writes what a restore replaces to SQLite files, so that no old state is deleted. Returns the registry's file.
+async fn save_database(postgres: &Postgres, dir: &Path) -> Result<PathBuf, Failure> {
     let mut names = (1..u32::MAX).map(|number| dir.join(format!("before-restore-database-{number}")));
     let aside = names.find(|path| path.symlink_metadata().is_err()).unwrap_or_default();
     atomic_file::create_directory(&aside)
@@ -131,7 +158,7 @@ async fn save_database(postgres: &Postgres, dir: &Path) -> Result<(), Failure> {
     let saved = transfer::export(postgres, Files { registry: &registry, alerts: &alerts }).await;
     saved.map_err(|error| Failure::failed(&error))?;
     tracing::info!(directory = %aside.display(), "saved the database's previous contents");
-    Ok(())
+    Ok(registry)
 }
 
 fn tell(summary: &Summary, what: &str) {
