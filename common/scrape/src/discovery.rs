@@ -4,7 +4,7 @@ use crate::config::fields::{Fields, list, text};
 use crate::config::node::{Invalid, Node};
 use crate::relabel::LabelMap;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// Addresses that share labels.
@@ -51,6 +51,32 @@ pub(crate) fn matching_files(dir: &Path, pattern: &str) -> Result<Vec<PathBuf>, 
     paths.collect::<Result<_, _>>().map_err(|error| error.to_string())
 }
 
+/// The error for a pattern without files. Only wildcards in an existing directory may match nothing.
+fn missing(dir: &Path, pattern: &str) -> Option<String> {
+    let is_literal = |part: &Component<'_>| !part.as_os_str().to_string_lossy().contains(['*', '?', '[']);
+    let fixed = dir.join(Path::new(pattern).components().take_while(is_literal).collect::<PathBuf>());
+    let error = fixed.metadata().err()?;
+    Some(format!("{}: failed to read targets: {error}; create it, or correct `files`", fixed.display()))
+}
+
+/// What `check-config` reports of a job's target files. Blocks.
+pub(crate) fn file_warnings(sources: &[FileDiscovery]) -> Vec<String> {
+    let mut files = TargetFiles::default();
+    files.refresh(sources);
+    let mut warnings: Vec<String> = files.errors().map(String::from).collect();
+    for FileDiscovery { dir, patterns, .. } in sources {
+        let is_unmatched = |pattern: &&String| {
+            matching_files(dir, pattern).is_ok_and(|paths| paths.is_empty())
+                && missing(dir, pattern).is_none()
+        };
+        let unmatched = patterns.iter().filter(is_unmatched);
+        warnings.extend(
+            unmatched.map(|pattern| format!("{}: no target file matches", dir.join(pattern).display())),
+        );
+    }
+    warnings
+}
+
 impl TargetGroup {
     pub(crate) fn read(node: &Node) -> Result<TargetGroup, Invalid> {
         let mut fields = Fields::of(node, "a target group")?;
@@ -87,13 +113,18 @@ impl TargetFiles {
         for (dir, pattern) in
             sources.iter().flat_map(|source| source.patterns.iter().map(|p| (&source.dir, p)))
         {
-            let paths = matching_files(dir, pattern).unwrap_or_else(|error| {
-                is_complete = false;
-                let error = Some(error);
+            let (paths, error) = match matching_files(dir, pattern) {
+                Ok(paths) if paths.is_empty() => (paths, missing(dir, pattern)),
+                Ok(paths) => (paths, None),
+                Err(error) => {
+                    is_complete = false;
+                    (Vec::new(), Some(error))
+                }
+            };
+            if error.is_some() && !self.0.contains_key(&dir.join(pattern)) {
                 is_changed |= old.remove(&dir.join(pattern)).is_none_or(|file| file.error != error);
                 self.0.insert(dir.join(pattern), TargetFile { error, ..TargetFile::default() });
-                Vec::new()
-            });
+            }
             for path in paths {
                 let file =
                     self.0.entry(path.clone()).or_insert_with(|| old.remove(&path).unwrap_or_default());
@@ -183,6 +214,20 @@ mod tests {
         check("a.json", Some(""), ("a:1 b:1", 1));
         check("a.json", Some("[{\"targets\": [\"a:2\"]}]"), ("a:2 b:1", 0));
         check("b.yml", Some("# none\n"), ("a:2", 0));
-        check("a.json", None, ("", 0));
+        check("a.json", None, ("", 1));
+        check("a.json", Some("[]"), ("", 0));
+    }
+
+    #[test]
+    fn names_missing_files_and_directories() {
+        let dir = tempfile::tempdir().unwrap();
+        let source = Node::from_yaml("files: ['a.json', 'gone/*.yml', '*.yml']").unwrap();
+        let warnings = file_warnings(&[FileDiscovery::read(&source, dir.path()).unwrap()]);
+        let expect =
+            ["a.json: failed to read targets", "gone: failed to read", "*.yml: no target file matches"];
+        assert_eq!(warnings.len(), 3, "{warnings:?}");
+        for (warning, expect) in warnings.iter().zip(expect) {
+            assert!(warning.starts_with(&format!("{}/{expect}", dir.path().display())), "{warning}");
+        }
     }
 }

@@ -120,7 +120,10 @@ impl Jobs {
             print(&format!("scrape jobs: {}", names.join(", ").escape_debug()));
         }
         self.notes().for_each(|note| print(&format!("note: {note}")));
-        for warning in self.warnings().chain(self.valid.iter().flat_map(crate::pool::static_errors)) {
+        let of_files = self.valid.iter().flat_map(|job| crate::discovery::file_warnings(&job.files));
+        for warning in
+            self.warnings().chain(self.valid.iter().flat_map(crate::pool::static_errors)).chain(of_files)
+        {
             writeln!(std::io::stderr(), "warning: {warning}").ok();
         }
     }
@@ -131,7 +134,12 @@ impl Jobs {
         let dir = path.parent().unwrap_or(Path::new(""));
         for pattern in patterns {
             let files = matching_files(dir, &pattern);
-            for file in files.map_err(|message| problem(path, Invalid { line: 0, message }))? {
+            let files = files.map_err(|message| problem(path, Invalid { line: 0, message }))?;
+            if files.is_empty() {
+                let message = format!("no file matches `{pattern}` of `scrape_config_files`");
+                self.notes.push(problem(path, Invalid { line: 0, message }));
+            }
+            for file in files {
                 self.read_job_file(&file, &defaults).map_err(|error| problem(&file, error))?;
             }
         }
