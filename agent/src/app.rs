@@ -106,6 +106,7 @@ fn start(run: &Run) -> Result<(), Failure> {
             publish,
             telling,
             notifier: notifier.clone(),
+            samples: agent.samples.clone(),
         };
         shutdown.spawn("reload", reload.run(hangups, shutdown.clone()));
         shutdown.ask_on_signal().map_err(|error| Failure::failed(&error))?;
@@ -247,6 +248,7 @@ struct Agent {
     renewer: Renewer,
     progress: Progress,
     standing: watch::Receiver<SendStatus>,
+    samples: sample::Inbox,
     _lock: StateLock,
 }
 
@@ -263,12 +265,9 @@ fn build(
     let lock = StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))?;
     let renewer = renewer(&config, clock.clone())?;
     let epoch = epoch::begin(&config.state_dir, &mut SystemRng).map_err(|error| Failure::failed(&error))?;
-    let me = AgentInfo {
-        epoch,
-        boot_id: epoch::boot_id_at(&config.path.procfs).map_err(|error| Failure::failed(&error))?,
-        interval_ms: config.sample.interval_ms,
-        facts: sample::host_facts_at(&config.path),
-    };
+    let boot_id = epoch::boot_id_at(&config.path.procfs).map_err(|error| Failure::failed(&error))?;
+    let facts = sample::host_facts_at(&config.path);
+    let me = AgentInfo { epoch, boot_id, interval_ms: config.sample.interval_ms, facts };
     let keeper = keeper(&config, (me.epoch, me.boot_id), shutdown);
     let (rounds, inbox) = mpsc::channel(ROUNDS_MAX);
     let (pulse, (standing, shown)) = (Pulse::default(), watch::channel(SendStatus::default()));
@@ -320,7 +319,15 @@ fn build(
         pulse,
         standing,
     };
-    Ok(Agent { sender, backfiller, renewer, progress, standing: shown, _lock: lock })
+    Ok(Agent {
+        sender,
+        backfiller,
+        renewer,
+        progress,
+        standing: shown,
+        samples: sources.samples,
+        _lock: lock,
+    })
 }
 
 /// Starts the disk spool, unless it is disabled.
@@ -351,7 +358,7 @@ fn renewer(config: &Config, clock: Arc<dyn Clock>) -> Result<Renewer, Failure> {
 
 impl Agent {
     async fn run(self, notifier: Notifier, shutdown: Shutdown) -> Result<(), Failure> {
-        let Agent { sender, backfiller, renewer, progress, standing, _lock } = self;
+        let Agent { sender, backfiller, renewer, progress, standing, _lock, .. } = self;
         tracing::info!(
             class = "success",
             aggregators = sender.aggregators.borrow().join(", "),

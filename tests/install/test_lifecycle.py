@@ -86,8 +86,10 @@ def test_invalid_config_fails_the_reload_and_keeps_the_service(installed):
         valid, process = config.read_text(), host.unit(name, "MainPID")
         config.write_text("garbage = =\n")
         assert host.run(f"systemctl reload {name}", check=False).returncode != 0
+        wait_for("ReloadFailed", lambda: "ReloadFailed" in installed[0].run("quorate alerts").stdout)
         config.write_text(valid)
         host.run(f"systemctl reload {name}")
+        wait_for("its end", lambda: "ReloadFailed" not in installed[0].run("quorate alerts").stdout)
         assert host.unit(name, "MainPID") == process
 
 

@@ -1,5 +1,7 @@
 //! SIGHUP on a real aggregator applies valid changes on disk and ignores invalid ones.
 
+mod agent;
+
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
 use quorate_common::tls::{self, Credential, peer_identity};

@@ -58,13 +58,13 @@ fn units_have_required_settings() {
 }
 
 #[test]
-fn reload_checks_the_configuration_before_it_signals() {
+fn reload_signals_before_a_failed_check_can_end_it() {
     for program in PROGRAMS {
         let text = fs::read_to_string(deploy().join(format!("systemd/{program}.service"))).unwrap();
         let commands: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("ExecReload=")).collect();
         let short = program.strip_prefix("quorate-").unwrap();
         let check = format!("/usr/bin/{program} check-config --config /etc/quorate/{short}.toml");
-        assert_eq!(commands, [check.as_str(), "/bin/kill -HUP $MAINPID"]);
+        assert_eq!(commands, ["/bin/kill -HUP $MAINPID", check.as_str()]);
     }
 }
 

@@ -1,21 +1,29 @@
 //! Reloads the configuration on SIGHUP.
 //!
 //! The log level, log collection and the application sources take effect. Other changes are logged and need a restart,
-//! which loses no acknowledged sample. An invalid configuration is logged and the previous one stays in force.
+//! which loses no acknowledged sample. An invalid configuration is logged and reported in a metric, and the previous one
+//! stays in force.
 
 use super::configure;
 use crate::cli::Common;
 use crate::config::Config;
-use crate::sample::Sampling;
+use crate::sample::{Inbox, Sampling};
+use quorate_common::appender::{Appendable, SeriesList, series};
+use quorate_common::catalog::RELOAD_SUCCESS;
 use quorate_common::clock::monotonic_us;
+use quorate_common::model::label::Labels;
 use quorate_common::program::Failure;
 use quorate_common::service::Service;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, State};
 use quorate_common::telemetry::LogLevelHandle;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
+
+/// How often the outcome of the last reload is reported.
+const REPORT_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The configuration reload task.
 pub(crate) struct Reload {
@@ -29,34 +37,47 @@ pub(crate) struct Reload {
     pub telling: LogLevelHandle,
     /// Notifies systemd when a reload starts and ends.
     pub notifier: Notifier,
+    /// Takes the outcome of the last reload.
+    pub samples: Inbox,
 }
 
 impl Reload {
     /// Reloads on each signal until shutdown.
     pub(crate) async fn run(mut self, mut signals: Signal, shutdown: Shutdown) {
+        let list: SeriesList = [series(RELOAD_SUCCESS.name.into(), Labels::default())].into();
+        let (mut appender, mut succeeded) = (None, None);
         loop {
             tokio::select! {
                 () = shutdown.asked() => return,
                 Some(()) = signals.recv() => {
                     self.notifier.tell(&[State::Reloading { at_us: monotonic_us() }]);
-                    self.once();
+                    succeeded = Some(self.once());
                     self.notifier.tell(&[State::Ready]);
                 }
+                () = tokio::time::sleep(REPORT_INTERVAL), if succeeded.is_some() => {}
             }
+            let appender = appender.get_or_insert_with(|| self.samples.appender(REPORT_INTERVAL));
+            // The series quota has its own message and metric.
+            appender.append(&list, &[f64::from(u8::from(succeeded == Some(true)))]).ok();
         }
     }
 
-    fn once(&mut self) {
+    /// Returns whether the configuration is valid.
+    fn once(&mut self) -> bool {
         // The default file may have been created since the start.
         self.common.config = Service::AGENT.config(self.common.config.as_deref(), self.common.dir.as_deref());
         match configure(&self.common) {
-            Ok(new) => self.apply(&new),
+            Ok(new) => {
+                self.apply(&new);
+                return true;
+            }
             Err(Failure::Configuration(error) | Failure::Failed(error)) => {
                 tracing::error!(class = "failure", error, "reload failed, keeping previous config");
             }
             // Only `doctor` returns this, after printing its findings.
             Err(Failure::Verdict(_)) => {}
         }
+        false
     }
 
     fn apply(&mut self, new: &Config) {
