@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// The window for rates.
 const RATE_SPAN: Duration = Duration::from_secs(15);
+/// Has two samples at the longest sampling interval, a minute, even if one is late.
+const SLOW_RATE_SPAN: Duration = Duration::from_secs(180);
 /// A total needs every series. The node's quota bounds them.
 const SERIES_MAX: usize = usize::MAX;
 
@@ -91,17 +93,15 @@ fn disk(source: Source<'_>) -> Option<Used> {
 
 /// Bytes per second in both directions, on all interfaces except loopback and stacked ones. The capacity is unknown.
 fn network(source: Source<'_>) -> Option<Used> {
+    let names = [catalog::NETWORK_RECEIVE_BYTES.name, catalog::NETWORK_TRANSMIT_BYTES.name];
+    let mut series: Vec<(Found<'_>, f64)> = names.into_iter().flat_map(|name| rates(source, name)).collect();
     // Over the span of the rates, which includes interfaces that have just gone.
-    let stacked =
-        recent(source, &Selector::parse(catalog::NETWORK_STACKED.name).ok()?, RATE_SPAN, SERIES_MAX);
+    let oldest = series.iter().filter_map(|(found, _)| Some(found.samples.first()?.at)).min()?;
+    let span = Duration::from_nanos(source.now.0.abs_diff(oldest.0)).max(RATE_SPAN);
+    let stacked = recent(source, &Selector::parse(catalog::NETWORK_STACKED.name).ok()?, span, SERIES_MAX);
     let skipped: HashSet<&str> =
         stacked.series.iter().map(|found| found.label("device")).chain(["lo"]).collect();
-    let series: Vec<(Found<'_>, f64)> =
-        [catalog::NETWORK_RECEIVE_BYTES.name, catalog::NETWORK_TRANSMIT_BYTES.name]
-            .into_iter()
-            .flat_map(|name| rates(source, name))
-            .filter(|(found, _)| !skipped.contains(found.label("device")))
-            .collect();
+    series.retain(|(found, _)| !skipped.contains(found.label("device")));
     let at = newest(&series)?;
     let used = series.iter().map(|(_, rate)| rate).sum();
     Some(Used { resource_type: ResourceType::Network, used, total: None, at })
@@ -170,9 +170,12 @@ fn current<'a>(source: Source<'a>, metric: &str) -> Vec<Found<'a>> {
 /// The per-second rate of each series of a counter, skipping those that decreased.
 pub(super) fn rates<'a>(source: Source<'a>, metric: &str) -> Vec<(Found<'a>, f64)> {
     let Ok(selector) = Selector::parse(metric) else { return Vec::new() };
-    let answer = recent(source, &selector, RATE_SPAN, SERIES_MAX);
-    answer
-        .series
+    let mut series = recent(source, &selector, RATE_SPAN, SERIES_MAX).series;
+    if series.iter().all(|found| found.samples.len() < 2) {
+        series = recent(source, &selector, SLOW_RATE_SPAN, SERIES_MAX).series;
+        series.retain_mut(|found| keep_last_two(found, source.now));
+    }
+    series
         .into_iter()
         .filter_map(|found| {
             let (first, last) = (found.samples.first()?, found.samples.last()?);
@@ -181,6 +184,14 @@ pub(super) fn rates<'a>(source: Source<'a>, metric: &str) -> Vec<(Found<'a>, f64
             (seconds > 0.0 && growth >= 0.0).then(|| (found, growth / seconds))
         })
         .collect()
+}
+
+/// Reduces a series to its last two samples, and returns whether the next one is not overdue.
+fn keep_last_two(found: &mut Found<'_>, now: WallTime) -> bool {
+    found.samples.drain(..found.samples.len().saturating_sub(2));
+    let [before, last] = found.samples[..] else { return false };
+    let interval = Duration::from_nanos(last.at.0.abs_diff(before.at.0));
+    Duration::from_nanos(now.0.abs_diff(last.at.0)) < interval + RATE_SPAN
 }
 
 fn newest(series: &[(Found<'_>, f64)]) -> Option<WallTime> {
@@ -195,22 +206,48 @@ mod tests {
     use quorate_common::model::series::{CellForm, Metric, SeriesClass, SeriesSpec, Window};
     use quorate_tsdb::db::Db;
     use quorate_tsdb::latest::Live;
-    use quorate_tsdb::{Append, Column, NewColumns};
+    use quorate_tsdb::{Append, Column, NewColumns, UnframedSample};
+
+    fn member() -> Member {
+        let (name, cluster, role) = ("n1".parse().unwrap(), "c".into(), MemberRole::Voter);
+        Member { id: NodeId(1), name, cluster, role, zone: None, weight: 1, maintenance: None, barred: None }
+    }
+
+    #[test]
+    fn has_rates_at_every_sampling_interval_until_a_sample_is_overdue() {
+        let second = |second: i64| WallTime(second * 1_000_000_000);
+        for interval_s in [1, 10, 15, 30, 45, 60] {
+            let (store, live, member) = (Db::default(), Live::default(), member());
+            for (def, labels, rate) in [
+                (&catalog::CPU_SECONDS, [("cpu", "0"), ("mode", "idle")], 0.25),
+                (&catalog::CPU_SECONDS, [("cpu", "0"), ("mode", "user")], 0.75),
+                (&catalog::NETWORK_RECEIVE_BYTES, [("device", "eth0"), ("kind", "a")], 8.0),
+                (&catalog::NETWORK_RECEIVE_BYTES, [("device", "bond0"), ("kind", "a")], 8.0),
+                (&catalog::NETWORK_STACKED, [("device", "bond0"), ("kind", "a")], 0.0),
+            ] {
+                let spec = quorate_tsdb::owner::series(def.name.into(), Labels::new(labels).unwrap());
+                let id = store.intern(member.id, &spec);
+                let sample = |at: i64| quorate_tsdb::Sample { at: second(at), value: rate * at as f64 };
+                let samples =
+                    (720..=900).step_by(interval_s).map(|at| UnframedSample { id, sample: sample(at) });
+                store.put(member.id, SeriesClass::System, &samples.collect::<Vec<_>>());
+            }
+            let used = |age: i64| {
+                let members = std::slice::from_ref(&member);
+                let source = Source { members, live: &live, store: &store, now: second(900 + age) };
+                usage(source, &member).iter().filter_map(|it| it.current_used).collect::<Vec<_>>()
+            };
+            for age in 0..=interval_s as i64 {
+                assert_eq!(used(age), [0.75, 8.0], "{age} s after a sample, every {interval_s} s");
+            }
+            assert_eq!(used(interval_s as i64 + 16), [0.0; 0], "every {interval_s} s");
+        }
+    }
 
     #[test]
     fn counts_each_device_once() {
         let (store, live, now) = (Db::default(), Live::default(), WallTime(1_000_000_000_000));
-        let (name, cluster, role) = ("n1".parse().unwrap(), "c".into(), MemberRole::Voter);
-        let member = Member {
-            id: NodeId(1),
-            name,
-            cluster,
-            role,
-            zone: None,
-            weight: 1,
-            maintenance: None,
-            barred: None,
-        };
+        let member = member();
         let (mut columns, mut cells) = (Vec::new(), Vec::new());
         for (device, mountpoint, size) in
             [("/dev/a", "/", 1_000), ("/dev/a", "/bind", 1_000), ("tmpfs", "/run", 10), ("tmpfs", "/tmp", 10)]

@@ -110,6 +110,8 @@ pub(crate) const SYSTEM_MEASURES: &[Measure] = &[
     },
 ];
 
+/// A window that has two samples at the longest sampling interval, a minute, even if one is late.
+const SAMPLED_MINUTES: u64 = 3;
 const READ_ONLY: &str = "node_filesystem_readonly == 1";
 const PROCESS_WITNESS: &str = "namedprocess_namegroup_num_procs{groupname=~$p} offset $w";
 
@@ -204,7 +206,7 @@ impl MetricCondition<'_> {
         // `python` also matches `python3` and `python3.11`.
         let pattern = quoted(&format!("{}[0-9.]*", regex::escape(program)));
         let fill = |text: &str| text.replace("$w", &format!("{minutes}m")).replace("$p", &pattern);
-        let (number, witness) = (fill(measure.value), fill(measure.witness));
+        let (number, witness) = (fill(&for_any_interval(measure.value, *minutes)), fill(measure.witness));
         let of = if program.is_empty() { "" } else { " of {{ $labels.groupname }}" };
         let shown = "{{ $value | printf \"%.1f\" }}";
         let (witness, exempt) = match measure.name {
@@ -223,6 +225,24 @@ impl MetricCondition<'_> {
             threshold: value.to_string(),
         }
     }
+}
+
+/// Gives each range function a fallback if the window can be too short for the longest sampling interval.
+fn for_any_interval(expr: &str, minutes: u64) -> String {
+    if minutes >= SAMPLED_MINUTES {
+        return expr.to_owned();
+    }
+    let rewrite = |part: &str| {
+        let (before, selector) = part.strip_suffix("[$w])")?.rsplit_once('(')?;
+        let head = before.trim_end_matches(|c: char| c.is_ascii_lowercase() || c == '_');
+        // The instant selector ends with the series, as when a process exits.
+        let fallback = match &before[head.len()..] {
+            "rate" => format!("irate({selector}[{SAMPLED_MINUTES}m]) and {selector}"),
+            _ => selector.to_owned(),
+        };
+        Some(format!("{head}({} or {fallback})", &part[head.len()..]))
+    };
+    expr.split_inclusive("[$w])").map(|part| rewrite(part).unwrap_or_else(|| part.to_owned())).collect()
 }
 
 /// Compiles a service rule, which fires when a probe fails or takes too long.

@@ -12,7 +12,8 @@ datasources:
     jsonData:
       httpMethod: POST
       prometheusType: Prometheus
-      # The agents' sampling interval (`sample.interval_ms`). Queries of slower metrics set their own minimum step.
+      # The agents' sampling interval (`sample.interval_ms`). Quorate's dashboards work at any interval, but
+      # imported ones show no rates if this is too short.
       timeInterval: 1s
       httpHeaderName1: Authorization
     secureJsonData:

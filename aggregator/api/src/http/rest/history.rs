@@ -70,6 +70,9 @@ pub(crate) struct Point {
 /// step, and the newest point could come from a rollup that is an hour old.
 const READINGS_MIN: i64 = 60;
 
+/// The longest sampling interval, and some delay.
+const SAMPLE_AGE_MAX_S: f64 = 65.0;
+
 /// Values by step.
 type Steps = BTreeMap<u32, f64>;
 
@@ -218,14 +221,12 @@ impl Reader<'_> {
     /// Sums the per-second rates of counters that have values at a step and the previous one, and did not reset.
     /// A step of the result is the mean of its parts that have a rate.
     fn growth(&mut self, metric: &str, wanted: &dyn Fn(&SeriesSpec) -> bool) -> Result<Steps, RangeError> {
-        let (mut steps, seconds) = (Steps::new(), self.grid.step_ms as f64 / 1000.0);
+        let times = self.points(catalog::TIME.name, &|_| true)?.into_iter().flat_map(|(_, points)| points);
+        let times: Steps = times.map(|point| (point.step, point.value)).collect();
+        let mut steps = Steps::new();
         for (_, series) in self.points(metric, wanted)? {
-            for pair in series.windows(2) {
-                let [before, after] = pair else { continue };
-                let growth = after.value - before.value;
-                if after.step == before.step + 1 && growth >= 0.0 {
-                    *steps.entry(after.step).or_default() += growth / seconds;
-                }
+            for (step, rate) in rates(&series, &times, self.grid.step_ms as f64 / 1000.0) {
+                *steps.entry(step).or_default() += rate;
             }
         }
         let mut sums: BTreeMap<u32, (f64, f64)> = BTreeMap::new();
@@ -235,6 +236,28 @@ impl Reader<'_> {
         }
         Ok(sums.into_iter().map(|(step, (sum, count))| (step, sum / count)).collect())
     }
+}
+
+/// The per-second rate of a counter at each step. A step has the latest sample, which can be a sampling interval old,
+/// so the time between two values comes from the node's clock in `times`. A step without a new sample repeats the rate.
+fn rates(series: &[range::Point], times: &Steps, step_seconds: f64) -> Vec<(u32, f64)> {
+    let (mut rates, mut rate) = (Vec::new(), None);
+    for pair in series.windows(2) {
+        let [before, after] = pair else { continue };
+        let growth = after.value - before.value;
+        let elapsed = times.get(&after.step).zip(times.get(&before.step)).map(|(to, from)| to - from);
+        rate = match elapsed {
+            _ if after.step != before.step + 1 || growth < 0.0 => None,
+            Some(0.0) if growth == 0.0 => rate,
+            Some(seconds) if seconds > 0.0 && seconds < step_seconds + SAMPLE_AGE_MAX_S => {
+                Some(growth / seconds)
+            }
+            // The clock is not collected, or has jumped.
+            _ => Some(growth / step_seconds),
+        };
+        rates.extend(rate.map(|rate| (after.step, rate)));
+    }
+    rates
 }
 
 fn minus(all: &Steps, part: &Steps) -> Steps {
@@ -247,4 +270,21 @@ fn percent(part: &Steps, all: &Steps) -> Steps {
         Some((*step, (100.0 * part / all).clamp(0.0, 100.0)))
     };
     part.iter().filter_map(share).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_steady_counter_has_a_steady_rate_at_any_step() {
+        for (interval_s, step_s) in [(1, 5), (60, 5), (45, 60), (60, 60)] {
+            let sampled_at = |step: u32| f64::from(step * step_s / interval_s * interval_s);
+            let series: Vec<_> =
+                (0..40).map(|step| range::Point { step, value: 8.0 * sampled_at(step) }).collect();
+            let times = (0..40).map(|step| (step, sampled_at(step))).collect();
+            let expect: Vec<_> = (interval_s.div_ceil(step_s)..40).map(|step| (step, 8.0)).collect();
+            assert_eq!(rates(&series, &times, f64::from(step_s)), expect, "{interval_s} {step_s}");
+        }
+    }
 }
