@@ -1,16 +1,22 @@
 //! Heartbeats of jobs. Their token is valid for one check and for nothing else, because it sits in a crontab.
 
+mod outcome;
+
 use super::error_schemas::{CommonErrors, MutationErrors};
 use super::extract::{Path, Query};
 use super::service::{ServiceChecks, refused};
 use crate::http::envelope::{Failure, FailureKind, Success};
 use axum::Extension;
-use axum::body::Bytes;
+use axum::body::Body;
 use axum::http::HeaderMap;
-use axum::http::header::AUTHORIZATION;
-use quorate_checks::JobRun;
+use axum::http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
+use http_body_util::BodyExt;
+use outcome::{Outcome, Payload};
 use quorate_identity::auth_cache::Principal;
 use serde::{Deserialize, Serialize};
+
+/// How much of a body is searched for the outcome. The rest is discarded.
+const BODY_BYTES_MAX: usize = 256 * 1024;
 
 /// How a job ended.
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
@@ -35,6 +41,8 @@ pub(crate) struct HeartbeatToken {
 }
 
 /// Records a run of a job. Takes the check's heartbeat token as the bearer token, and no API token.
+///
+/// The body can have any size. If it is a form or a JSON object, it can have the same fields as the URL.
 #[utoipa::path(post, path = "/heartbeat/{name}", tag = "services", operation_id = "send_heartbeat",
     params(("name" = String, Path, description = "Check name"), HeartbeatParams),
     responses((status = 200, body = Success<Option<String>>), CommonErrors))]
@@ -43,7 +51,7 @@ pub(crate) async fn send(
     Path(name): Path,
     headers: HeaderMap,
     params: Result<Query<HeartbeatParams>, Failure>,
-    body: Bytes,
+    body: Body,
 ) -> Result<Success<Option<String>>, Failure> {
     let credential = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
     let token =
@@ -56,13 +64,34 @@ pub(crate) async fn send(
     };
     let Query(HeartbeatParams { status, exit_code, message }) = params?;
     let has_failed = match status.as_deref() {
-        None | Some("success") => false,
-        Some("failure") => true,
+        None => exit_code.map(|code| code != 0),
+        Some("success") => Some(false),
+        Some("failure") => Some(true),
         Some(_) => return Err(Failure::bad("parameter `status`: expected `success` or `failure`")),
     };
-    let message = message.unwrap_or_else(|| String::from_utf8_lossy(&body).into_owned());
-    checks.heartbeat(&name, &JobRun::new(has_failed, exit_code, &message)).await.map_err(refused)?;
+    let (start, is_whole) = read_start(body).await;
+    let payload = Payload {
+        text: &String::from_utf8_lossy(quorate_common::text::strip_bom(&start)),
+        content_type: headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default(),
+        is_whole,
+        is_encoded: headers.get(CONTENT_ENCODING).is_some_and(|value| value != "identity"),
+    };
+    let run = Outcome { has_failed, exit_code, message }.with_body(&payload).map_err(Failure::bad)?;
+    checks.heartbeat(&name, &run).await.map_err(refused)?;
     Ok(Success::of(None))
+}
+
+/// The start of a body, and whether that is all of it. The rest is read too, or the client could miss the response.
+async fn read_start(mut body: Body) -> (Vec<u8>, bool) {
+    let (mut start, mut is_whole) = (Vec::new(), true);
+    while let Some(frame) = body.frame().await {
+        let Ok(frame) = frame else { return (start, false) };
+        let data = frame.into_data().unwrap_or_default();
+        let room = BODY_BYTES_MAX - start.len();
+        is_whole &= data.len() <= room;
+        start.extend_from_slice(&data[..data.len().min(room)]);
+    }
+    (start, is_whole)
 }
 
 /// Creates the token that can send one check's heartbeats, and revokes the previous one.

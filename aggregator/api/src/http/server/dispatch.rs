@@ -163,10 +163,12 @@ impl HttpServer {
         passed: &AuthorizedAs,
     ) -> Result<(Request, BodyLimitFlag), RejectedRequest> {
         let limits = self.gate.limits.borrow().http;
-        let max = u64::from(match passed {
-            AuthorizedAs::Nobody => limits.body_bytes_max.min(STRANGER_BYTES_MAX),
-            AuthorizedAs::Caller(..) => limits.body_bytes_max,
-        });
+        let max = match passed {
+            // The handler checks the token before it reads the body, and keeps only its start.
+            AuthorizedAs::Nobody if request.uri().path().starts_with("/heartbeat/") => u64::MAX,
+            AuthorizedAs::Nobody => limits.body_bytes_max.min(STRANGER_BYTES_MAX).into(),
+            AuthorizedAs::Caller(..) => limits.body_bytes_max.into(),
+        };
         let announced = http_body::Body::size_hint(request.body()).lower();
         if announced > max {
             return Err(RejectedRequest::breach(BodyLimitError::Large(max)));
