@@ -174,8 +174,8 @@ fn check(target: &Target, probes: &Probes) -> Option<Check> {
             timeout: Some(CONNECT_TIMEOUT),
             ..Check::new("peer probe", format!("tcp://{endpoint}"))
         }),
-        Target::Service { cluster, endpoint, is_leader_check, .. } => {
-            probes.definitions.get(&**cluster)?.check(endpoint, *is_leader_check)
+        Target::Service { cluster, endpoint, is_leader_check, is_fallback, .. } => {
+            probes.definitions.get(&**cluster)?.check(endpoint, *is_leader_check, *is_fallback)
         }
         Target::AgentCheck(_) => None,
     }

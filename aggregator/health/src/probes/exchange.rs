@@ -25,7 +25,13 @@ pub(crate) enum Target {
     /// The host of another voter, by TCP.
     Link(Endpoint),
     /// A member's service, with its cluster's quorum check or leader check.
-    Service { cluster: Arc<str>, fingerprint: Arc<str>, endpoint: Endpoint, is_leader_check: bool },
+    Service {
+        cluster: Arc<str>,
+        fingerprint: Arc<str>,
+        endpoint: Endpoint,
+        is_leader_check: bool,
+        is_fallback: bool,
+    },
     /// A check that the agent's own configuration defines.
     AgentCheck(String),
 }

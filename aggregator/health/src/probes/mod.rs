@@ -8,6 +8,7 @@ mod evidence;
 mod exchange;
 mod host;
 mod link;
+mod patroni;
 mod quorum_check;
 mod reason;
 mod side;

@@ -1,8 +1,9 @@
 //! The check that a cluster's votes follow: `[health.quorum.CLUSTER]`, and its presets.
 
 use super::address::{Endpoint, Host};
+use super::patroni;
 use quorate_common::model::node::NodeName;
-use quorate_common::quantity::Period;
+use quorate_common::quantity::{Period, Size};
 use quorate_probe::{Check, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -34,6 +35,8 @@ pub struct QuorumCheck {
     #[serde(rename = "for")]
     grace: Option<Period>,
     probe_port: Option<NonZeroU16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    maximum_lag_on_failover: Option<Size>,
     username: Option<String>,
     password_file: Option<PathBuf>,
     bearer_token_file: Option<PathBuf>,
@@ -54,7 +57,7 @@ pub struct QuorumCheck {
 enum Preset {
     /// `/health` reads through Raft, so it passes only on a member that is part of a quorum.
     Etcd,
-    /// `/health` passes while PostgreSQL runs, and `/primary` on the member that holds the leader lock.
+    /// `/primary` passes on the member that holds the leader lock. See [`patroni`] for the others.
     Patroni,
     /// `/v1/status/leader` returns the leader's address, or an empty string. It needs no ACL token.
     Consul,
@@ -131,6 +134,10 @@ impl QuorumCheck {
                 "`scheme` applies only to the URL of a preset",
             ),
             (
+                self.maximum_lag_on_failover.is_some() && self.patroni_lag().is_none(),
+                "`maximum_lag_on_failover` applies only to the URL of the preset `patroni`",
+            ),
+            (
                 self.agent_leader_check.is_some() && self.agent_check.is_none(),
                 "`agent_leader_check` needs `agent_check`",
             ),
@@ -149,6 +156,12 @@ impl QuorumCheck {
             .into_iter()
             .try_for_each(|check| check.validate().and_then(|()| check.verify_files()))
             .map_err(|error| error.message)
+    }
+
+    /// The lag that a replica may have, if the members are checked as Patroni's.
+    fn patroni_lag(&self) -> Option<Size> {
+        let is_patroni = self.preset == Some(Preset::Patroni) && self.url.is_none();
+        is_patroni.then(|| self.maximum_lag_on_failover.unwrap_or(patroni::LAG_DEFAULT))
     }
 
     fn has_leader(&self) -> bool {
@@ -228,16 +241,34 @@ impl Definition {
         (host, port.flatten().unwrap_or_else(|| self.config.port()))
     }
 
-    /// The quorum check or the leader check of one member.
-    pub(super) fn check(&self, Endpoint { host, port }: &Endpoint, is_leader_check: bool) -> Option<Check> {
+    /// Whether a member that fails the quorum check can pass a second one instead.
+    pub(super) fn has_fallback(&self) -> bool {
+        self.config.patroni_lag().is_some()
+    }
+
+    /// The error of a member's quorum check in the service's terms, if the preset knows it.
+    pub(super) fn explain(&self, error: &str) -> Option<String> {
+        patroni::explain(error, self.config.patroni_lag()?)
+    }
+
+    /// The quorum check, its fallback or the leader check of one member.
+    pub(super) fn check(
+        &self,
+        Endpoint { host, port }: &Endpoint,
+        is_leader_check: bool,
+        is_fallback: bool,
+    ) -> Option<Check> {
         let url = self.config.template(is_leader_check)?;
-        let url = url.replace(ADDRESS, &host.to_string()).replace(PORT, &port.to_string());
+        let mut url = url.replace(ADDRESS, &host.to_string()).replace(PORT, &port.to_string());
         let QuorumCheck { interval, timeout, username, password, password_file, .. } = self.config.clone();
         let QuorumCheck { bearer_token, bearer_token_file, tls, mut http, tcp, .. } = self.config.clone();
         match self.config.preset.filter(|_| self.config.url.is_none() && !is_leader_check) {
             Some(Preset::Etcd) => http.json.push(JsonCondition::equals("$.health", "true")),
             Some(Preset::Consul) => http.body_matches.push(":[0-9]+".to_owned()),
             Some(Preset::Patroni) | None => {}
+        }
+        if let Some(lag) = self.config.patroni_lag().filter(|_| !is_leader_check) {
+            patroni::require_promotable(&mut url, &mut http, lag, is_fallback);
         }
         Some(Check {
             interval: interval.unwrap_or(Period::from_secs(1)),
@@ -256,7 +287,7 @@ impl Definition {
 
     /// The check for some member, to inspect and never to run.
     fn example(&self, is_leader_check: bool) -> Option<Check> {
-        self.check(&Endpoint { host: Host::LOOPBACK, port: self.config.port() }, is_leader_check)
+        self.check(&Endpoint { host: Host::LOOPBACK, port: self.config.port() }, is_leader_check, false)
     }
 }
 
@@ -292,7 +323,7 @@ mod tests {
             let definition = Definition::new(&config);
             let (host, port) = definition.address_of(&"n1".parse().unwrap());
             let endpoint = Endpoint { host: host.unwrap_or(Host::Name("h".into())), port };
-            assert_eq!(definition.check(&endpoint, is_leader_check).unwrap().url.unwrap(), expect);
+            assert_eq!(definition.check(&endpoint, is_leader_check, false).unwrap().url.unwrap(), expect);
         };
         check(json!({"preset": "etcd"}), false, "http://h:2379/health");
         check(
@@ -310,6 +341,12 @@ mod tests {
             false,
             "https://h:8501/v1/status/leader",
         );
+        check(json!({"preset": "patroni"}), false, "http://h:8008/read-only?lag=1048576");
+        check(
+            json!({"preset": "patroni", "maximum_lag_on_failover": "2KiB"}),
+            false,
+            "http://h:8008/read-only?lag=2048",
+        );
         check(json!({"preset": "patroni"}), true, "http://h:8008/primary");
         check(
             json!({"preset": "patroni", "leader_url": "http://{address}:{port}/leader"}),
@@ -326,6 +363,7 @@ mod tests {
             (json!({"url": "http://db/ready"}), "must contain {address}"),
             (json!({"url": "http://{address}:{port}/"}), "set `port`"),
             (json!({"url": "http://{address}/", "port": 1}), "{port} in `url`"),
+            (json!({"preset": "etcd", "maximum_lag_on_failover": "1MiB"}), "of the preset `patroni`"),
             (json!({"url": "tcp://{address}"}), "the port is missing"),
             (json!({"preset": "etcd", "addresses": {"n1": "a/b"}}), "the address of `n1`"),
             (json!({"preset": "etcd", "interval": "10ms"}), "`interval` is 10ms"),

@@ -1,0 +1,46 @@
+//! What a Patroni member must report to have a vote: it is the leader, or Patroni would promote it.
+//!
+//! `/health` passes however far a replica lags. `/read-only?lag=` does not, but it also fails on a replica with the tag
+//! `noloadbalance`, which can be promoted. Such a replica passes a second check instead, while it is streaming.
+
+use quorate_common::quantity::Size;
+use quorate_probe::{HttpOptions, JsonCondition};
+
+/// The default of Patroni's `maximum_lag_on_failover`.
+pub(super) const LAG_DEFAULT: Size = Size::from_bytes(1 << 20);
+
+/// JSONPaths that select something if a replica may not be promoted, and why. `nofailover` overrides the priority.
+const BARS: [(&str, &str); 3] = [
+    ("$[?$.role=='replica' && @.nofailover && @.nofailover!=false]", "it has the tag `nofailover`"),
+    (
+        "$[?$.role=='replica' && !@.nofailover && @.failover_priority<=0]",
+        "its `failover_priority` is not positive",
+    ),
+    ("$[?$.role=='replica' && $.watchdog_failed==true]", "its watchdog has failed"),
+];
+
+/// Turns a check of `/health` into the check of a member, or into the one for `noloadbalance`.
+pub(super) fn require_promotable(url: &mut String, http: &mut HttpOptions, lag: Size, is_fallback: bool) {
+    http.json.push(JsonCondition::equals("$.state", "running"));
+    let absent = |(path, _): (&str, &str)| JsonCondition {
+        path: path.to_owned(),
+        exists: Some(false),
+        ..JsonCondition::default()
+    };
+    http.json.extend(BARS.map(absent));
+    if is_fallback {
+        http.json.push(JsonCondition::equals("$.tags.noloadbalance", "true"));
+        http.json.push(JsonCondition::equals("$.replication_state", "streaming"));
+    } else {
+        *url = format!("{}/read-only?lag={}", url.trim_end_matches("/health"), lag.bytes());
+    }
+}
+
+/// Rewords the error of a member's check.
+pub(super) fn explain(error: &str, lag: Size) -> Option<String> {
+    if error.starts_with("HTTP 503") {
+        return Some(format!("cannot be promoted: PostgreSQL is not running, or lags by more than {lag}"));
+    }
+    let (_, why) = BARS.iter().find(|(path, _)| error.contains(path))?;
+    Some(format!("cannot be promoted: {why}"))
+}
