@@ -1,23 +1,33 @@
 //! Uptime and response-time history of services, from their stored series. May block; reads no clock.
 
+mod earlier;
+mod outage;
+mod slice;
+mod uptime;
+#[cfg(test)]
+mod uptime_tests;
+
+pub(crate) use earlier::EarlierHistory;
+pub(crate) use outage::{OutageReport, outages};
+pub(crate) use uptime::{Uptime, Uptimes, uptimes};
+
 use quorate_checks::SERVICE_WRITER;
 use quorate_common::catalog;
 use quorate_common::model::time::WallTime;
+use quorate_promql::{Budget, Limits, Stop};
 use quorate_tsdb::bucket::{Bucket, Resolution};
 use quorate_tsdb::owner::Writer;
 use quorate_tsdb::{Select, SeriesId};
-use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
-
-/// The percentage of time that a service was not down in the last 24 hours, 7 days and 30 days.
-pub(crate) type Uptime = [Option<f64>; 3];
 
 /// The history that is returned unless the caller asks for another.
 pub(crate) const HISTORY_DEFAULT: Duration = Duration::from_secs(3_600);
 /// The longest history: the default retention of hourly rollups.
 pub(crate) const HISTORY_MAX: Duration = Duration::from_secs(730 * 86_400);
 
-const UPTIME_DAYS: [u64; 3] = [1, 7, 30];
+/// The limits of one read of samples. Long periods take several.
+const READ_LIMITS: Limits = Limits { samples_max: 10_000_000, series_max: 100_000, bytes_max: 256 << 20 };
 /// The most points in a history.
 const POINTS_MAX: u64 = 240;
 /// The series are written at least this often.
@@ -30,15 +40,17 @@ pub(crate) struct ResponseHistory {
     pub points: Vec<(WallTime, f64)>,
 }
 
-/// The uptime of one service or of all, by name. The periods start at a full hour.
-pub(crate) fn uptimes(store: &dyn Select, only: Option<&str>, now: WallTime) -> HashMap<String, Uptime> {
-    let (names, ids) = find(store, catalog::SERVICE_UP.name, only);
-    let starts = UPTIME_DAYS.map(|days| before(now, Duration::from_secs(days * 86_400)));
-    let hours = store.rolled(Writer::local(SERVICE_WRITER).id(), &ids, Resolution::Hour, starts[2], now);
-    let uptime = |hours: Vec<Bucket>| {
-        starts.map(|start| mean(hours.iter().filter(|hour| hour.at >= start)).map(|share| 100.0 * share))
-    };
-    names.into_iter().zip(hours.into_iter().map(uptime)).collect()
+/// Runs a read on the blocking pool. Its budget ends when the future is dropped. `None` if the runtime is stopping.
+pub(crate) async fn blocking<T: Send + 'static>(
+    read: impl FnOnce(&Budget<'_>) -> T + Send + 'static,
+) -> Option<T> {
+    let awaited = Arc::new(());
+    let weak = Arc::downgrade(&awaited);
+    let task = tokio::task::spawn_blocking(move || {
+        let stop = || (weak.strong_count() == 0).then_some(Stop::Cancelled);
+        read(&Budget::new(READ_LIMITS, &stop))
+    });
+    task.await.ok()
 }
 
 /// A service's response times in the last `span`.
@@ -107,16 +119,6 @@ mod tests {
         };
         db.put(writer.id(), writer.class(), &samples.iter().map(sample).collect::<Vec<_>>());
         db
-    }
-
-    #[test]
-    fn uptime_counts_only_known_time_within_each_period() {
-        let stale = quorate_promql::cell::STALE;
-        let samples = [(40 * 24, 0.0), (20 * 24, 1.0), (3 * 24, 0.0), (5, 1.0), (4, stale), (1, 1.0)];
-        let db = store(catalog::SERVICE_UP.name, &samples.map(|(hours, value)| (hours * HOUR_S, value)));
-        let uptime = uptimes(&db, None, NOW)["web"].map(|percent| percent.map(f64::round));
-        assert_eq!(uptime, [Some(100.0), Some(67.0), Some(75.0)]);
-        assert!(uptimes(&db, Some("other"), NOW).is_empty());
     }
 
     #[test]

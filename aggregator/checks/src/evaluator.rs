@@ -48,6 +48,10 @@ impl Evaluator {
     fn service(&self, name: &str, tallies: &[(&Group<'_>, Tally)], now: WallTime) -> Option<Service> {
         let (first, _) = tallies.first()?;
         let (worst, Tally { status, .. }) = *tallies.iter().max_by_key(|(_, tally)| tally.status)?;
+        // Between two failures it would otherwise be UP beside its alert.
+        let intermittent = self.problems.intermittent(name).filter(|_| status == Status::Up);
+        let status = intermittent.map_or(status, |_| Status::Degraded);
+        let own_reason = || reason(&worst.locations.iter().collect::<Vec<&Location<'_>>>(), status);
         let locations = || tallies.iter().flat_map(|(group, _)| &group.locations);
         let results = locations().flat_map(|at| at.readings.iter().map(move |reading| reading.result(at)));
         let results: Vec<_> = results.collect();
@@ -63,7 +67,7 @@ impl Evaluator {
         Some(Service {
             name: name.to_owned(),
             status,
-            reason: reason(&worst.locations.iter().collect::<Vec<&Location<'_>>>(), status),
+            reason: intermittent.map_or_else(own_reason, str::to_owned),
             since: before.map_or(now, |service| service.since),
             response_seconds: (count > 0).then(|| sum / f64::from(count)),
             origin: first.origin,

@@ -17,6 +17,7 @@ mod handle;
 mod heartbeat;
 mod host_wait;
 mod hosts;
+mod intermittent;
 mod problem;
 mod reading;
 mod removal;
@@ -35,7 +36,7 @@ pub use config::{ApiConfig, Settings};
 pub use evaluator::RequiredDown;
 pub use handle::{CheckError, Checks};
 pub use heartbeat::JobRun;
-pub use series::SERVICE_WRITER;
+pub use series::{SERVICE_WRITER, STATE_EVERY, STATE_HOLD_MAX};
 pub use service::{EndpointResult, Origin, Service, Status};
 pub use task::{Inputs, ServiceTask};
 
@@ -45,6 +46,10 @@ use std::time::Duration;
 
 fn after(time: WallTime, span: Duration) -> WallTime {
     WallTime(time.0.saturating_add(i64::try_from(span.as_nanos()).unwrap_or(i64::MAX)))
+}
+
+fn between(from: WallTime, to: WallTime) -> Duration {
+    Duration::from_nanos(u64::try_from(to.0.saturating_sub(from.0)).unwrap_or(0))
 }
 
 /// Text from another host, made safe to show and at most about `bytes_max` long.

@@ -4,13 +4,17 @@
 //!   (none) ── holds ─► pending ── for its delay, and the host wait ─► open ── clear, or its check is gone ─► (none)
 //! ```
 //!
+//! Failures that keep ending while they are pending open a `degraded` problem, which must stay clear for a while to close.
+//!
 //! Only evidence closes a problem. Open problems are stored, so a restart, a reload or a lost agent resolves nothing.
 
 use crate::after;
 use crate::finding::{Finding, Host, Instance, InstanceKey, Kind};
 use crate::host_wait::{Neighbours, Stage, WAIT_MAX, is_in_doubt};
 use crate::hosts::Hosts;
+use crate::intermittent::Failures;
 use crate::removal::Removals;
+use crate::series::INFO_LABELS;
 use crate::service::Origin;
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::node::Liveness;
@@ -47,6 +51,10 @@ pub(crate) struct Problem {
     pub cause: String,
     /// How long the check can take to confirm that the service is still down.
     pub recheck_seconds: u64,
+    /// Counts the edits of the check's labels that its series lacks, so that they too replace the alert.
+    pub edits: u32,
+    /// If the service fails intermittently, how long it must pass to have recovered; otherwise 0.
+    pub quiet_seconds: u64,
     reason_since: WallTime,
     /// The agents whose own checks found it, and how long they may stay without a report.
     reporters: Vec<String>,
@@ -65,6 +73,8 @@ pub(crate) struct Problems {
     pending: BTreeMap<Key, WallTime>,
     /// Since when an open one has seemed to be over.
     ending: BTreeMap<Key, WallTime>,
+    /// The recent failures that opened no problem.
+    failures: BTreeMap<InstanceKey, Failures>,
 }
 
 /// What one update reads.
@@ -83,11 +93,15 @@ impl Problems {
 
     pub(crate) fn update<'a>(&mut self, scene: &Scene<'a, '_>) {
         let (was_pending, mut due) = (std::mem::take(&mut self.pending), Vec::new());
+        self.failures.retain(|name, it| it.is_current(scene.now) && scene.instances.contains_key(name));
         for (name, instance) in scene.instances {
             for kind in Kind::ALL {
                 let Finding::Holds(reason) = instance.finding(*kind, scene.now) else { continue };
                 let key = (name.clone(), *kind);
                 if let Some(problem) = self.open.get_mut(&key) {
+                    if problem.follow_edit((instance, *kind), &reason, scene) {
+                        self.removals.record(key, true, scene.now);
+                    }
                     problem.refresh((instance, *kind), reason, scene);
                     continue;
                 }
@@ -95,6 +109,8 @@ impl Problems {
                 self.pending.insert(key.clone(), since);
                 if after(since, instance.delay(*kind)) <= scene.now {
                     due.push((key, instance, since, reason));
+                } else if matches!(kind, Kind::Down | Kind::Degraded) && !was_pending.contains_key(&key) {
+                    self.count_failure((name, instance), &reason, scene);
                 }
             }
         }
@@ -124,6 +140,7 @@ impl Problems {
         for (key, _) in over {
             self.open.remove(&key);
             self.ending.remove(&key);
+            self.removals.forget(&key);
             if !scene.instances.contains_key(&key.0) {
                 let first = InstanceKey { instance: String::new(), location: String::new(), ..key.0.clone() };
                 let others = scene.instances.range(first..).map(|(other, _)| other);
@@ -135,8 +152,42 @@ impl Problems {
         for (key, instance, _, reason) in due {
             self.pending.remove(&key);
             self.removals.forget(&key);
+            if matches!(key.1, Kind::Down | Kind::Degraded) {
+                self.failures.remove(&key.0);
+            }
             self.open.insert(key.clone(), Problem::new((instance, key.1), reason, scene));
         }
+    }
+
+    /// The reason of a service's open problem with intermittent failures.
+    pub(crate) fn intermittent(&self, service: &str) -> Option<&str> {
+        let first =
+            InstanceKey { service: service.to_owned(), instance: String::new(), location: String::new() };
+        let later = self.open.range((first, Kind::ALL[0])..);
+        let mut own = later.take_while(|((key, _), _)| key.service == service).map(|(_, problem)| problem);
+        own.find(|problem| problem.quiet_seconds > 0).map(|problem| &*problem.reason)
+    }
+
+    /// Counts a failure that has just begun, and opens a problem if such failures have lasted.
+    fn count_failure<'a>(
+        &mut self,
+        (name, instance): (&InstanceKey, &Instance<'a>),
+        reason: &str,
+        scene: &Scene<'a, '_>,
+    ) {
+        let (key, before) = ((name.clone(), Kind::Degraded), self.failures.remove(name));
+        if self.open.contains_key(&key) {
+            return;
+        }
+        let failures = Failures::record(before, instance.settings.interval.duration(), scene.now);
+        if !failures.has_lasted(instance.delay(Kind::Degraded)) {
+            self.failures.insert(name.clone(), failures);
+            return;
+        }
+        let reason = format!("it has failed intermittently since {}: {reason}", failures.first);
+        let problem = Problem::new((instance, Kind::Degraded), reason, scene);
+        self.removals.forget(&key);
+        self.open.insert(key, Problem { quiet_seconds: failures.quiet().as_secs(), ..problem });
     }
 
     /// The open problems that are over, and since when.
@@ -163,7 +214,9 @@ impl Problems {
             }
             let since = was_ending.get(key).copied().unwrap_or(scene.now);
             self.ending.insert(key.clone(), since);
-            if missing.is_empty() || after(since, Duration::from_secs(problem.return_seconds)) <= scene.now {
+            let quiet_seconds = if instance.is_some() { problem.quiet_seconds } else { 0 };
+            let return_seconds = if missing.is_empty() { 0 } else { problem.return_seconds };
+            if after(since, Duration::from_secs(quiet_seconds.max(return_seconds))) <= scene.now {
                 over.push((key.clone(), since));
             }
         }
@@ -221,6 +274,19 @@ impl Problem {
         problem
     }
 
+    /// Starts anew if the check names another node or cluster. Returns whether an edit of its labels or severity
+    /// replaces the alert.
+    fn follow_edit<'a>(&mut self, found: (&Instance<'a>, Kind), reason: &str, scene: &Scene<'a, '_>) -> bool {
+        let (instance, kind) = found;
+        let labels = &instance.settings.labels;
+        let is_edited = *labels != self.labels || instance.severity(kind).as_str() != self.severity;
+        if INFO_LABELS.iter().any(|name| labels.get(*name) != self.labels.get(*name)) {
+            let (edits, quiet_seconds) = (self.edits.saturating_add(1), self.quiet_seconds);
+            *self = Problem { edits, quiet_seconds, ..Problem::new(found, reason.to_owned(), scene) };
+        }
+        is_edited
+    }
+
     /// Updates a problem that still holds.
     fn refresh<'a>(
         &mut self,
@@ -229,7 +295,8 @@ impl Problem {
         scene: &Scene<'a, '_>,
     ) {
         let words = |text: &str| text.chars().filter(|c| !c.is_ascii_digit()).collect::<String>();
-        if after(self.reason_since, REASON_EVERY) <= scene.now && words(&reason) != words(&self.reason) {
+        let is_due = self.quiet_seconds == 0 && after(self.reason_since, REASON_EVERY) <= scene.now;
+        if is_due && words(&reason) != words(&self.reason) {
             (self.reason, self.reason_since) = (reason, scene.now);
         }
         let settings = instance.settings;

@@ -3,7 +3,7 @@
 use crate::finding::{InstanceKey, Kind};
 use crate::problem::Problem;
 use crate::service::{Service, Status};
-use crate::{after, bounded};
+use crate::{after, between, bounded};
 use quorate_common::appender::{AppendError, Appendable, Appender, SeriesList, series};
 use quorate_common::catalog;
 use quorate_common::model::label::Labels;
@@ -17,11 +17,14 @@ use std::time::Duration;
 pub const SERVICE_WRITER: &str = "services";
 
 /// The interval between samples of a service whose status does not change.
-const STATE_EVERY: Duration = Duration::from_secs(15);
+pub const STATE_EVERY: Duration = Duration::from_secs(15);
+/// The longest time that a sample stands for. After that the aggregator was not running, and the status is unknown.
+pub const STATE_HOLD_MAX: Duration = Duration::from_secs(20);
 /// A `node` label would make rule evaluation wait for that node, so the rules add these from the info series.
-const INFO_LABELS: [&str; 3] = ["node", "cluster", "cause"];
+pub(crate) const INFO_LABELS: [&str; 3] = ["node", "cluster", "cause"];
 
-/// Writes the status and response time of each service.
+/// Writes the status and response time of each service, and the time that it has spent up and down. Rollups keep sums
+/// but not timestamps, so uptime needs those times once the samples are gone.
 pub(crate) struct StateSeries {
     destination: Arc<dyn Appendable>,
     services: BTreeMap<String, Written>,
@@ -40,7 +43,7 @@ struct Written {
     list: SeriesList,
     /// The status and whether there was a response time, which together determine the list.
     shape: Option<(Status, bool)>,
-    due: WallTime,
+    at: WallTime,
 }
 
 impl StateSeries {
@@ -56,25 +59,41 @@ impl StateSeries {
             if self
                 .services
                 .get(&service.name)
-                .is_some_and(|written| written.shape == shape && now < written.due)
+                .is_some_and(|written| written.shape == shape && now < after(written.at, STATE_EVERY))
             {
                 continue;
             }
             let written = self.services.entry(service.name.clone()).or_insert_with(|| {
                 let appender = self.destination.appender(STATE_EVERY);
-                Written { appender, list: SeriesList::default(), shape: None, due: now }
+                Written { appender, list: SeriesList::default(), shape: None, at: now }
             });
+            let samples = service.samples().chain(written.times_until(now));
+            let samples: Vec<_> = samples.collect();
             if written.shape != shape {
                 let spec = |(def, status, _): (&catalog::MetricDef, Option<Status>, f64)| {
                     let labels = [("service", &*service.name), ("status", status.map_or("", Status::as_str))];
                     series(def.name.into(), Labels::new(labels).unwrap_or_default())
                 };
-                written.list = service.samples().map(spec).collect();
+                written.list = samples.iter().copied().map(spec).collect();
             }
-            (written.shape, written.due) = (shape, after(now, STATE_EVERY));
-            let values: Vec<f64> = service.samples().map(|(.., value)| value).collect();
+            (written.shape, written.at) = (shape, now);
+            let values: Vec<f64> = samples.iter().map(|(.., value)| *value).collect();
             log_once(written.appender.append(&written.list, &values), &mut self.is_refused);
         }
+    }
+}
+
+impl Written {
+    /// The seconds since the last write in which the status was known, and in which it was down.
+    fn times_until(&self, now: WallTime) -> [(&'static catalog::MetricDef, Option<Status>, f64); 2] {
+        let status = self.shape.map_or(Status::Unknown, |(status, _)| status);
+        // Hundredths compress well, and the rounding errors cancel.
+        let seconds = (between(self.at, now).min(STATE_HOLD_MAX).as_secs_f64() * 100.0).round() / 100.0;
+        [
+            (&catalog::SERVICE_OBSERVED, status != Status::Unknown),
+            (&catalog::SERVICE_DOWN, status == Status::Down),
+        ]
+        .map(|(def, counts)| (def, None, if counts { seconds } else { 0.0 }))
     }
 }
 
@@ -116,7 +135,9 @@ fn specs(key: &InstanceKey, kind: Kind, problem: &Problem) -> [SeriesSpec; 2] {
     let details =
         [("reason", &*problem.reason), ("node", &node), ("cluster", &cluster), ("cause", &problem.cause)];
     let info = Labels::new(identity.into_iter().chain(details).chain([("recheck_seconds", &*recheck)]));
-    let own = || identity.into_iter().chain([("severity", &*problem.severity)]);
+    let edit = if problem.edits > 0 { problem.edits.to_string() } else { String::new() };
+    let edit = Some(("check_edit", &*edit)).filter(|(_, count)| !count.is_empty());
+    let own = || identity.into_iter().chain([("severity", &*problem.severity)]).chain(edit);
     let custom = problem.node_labels.iter().chain(&problem.labels).map(|(name, value)| (&**name, &**value));
     let custom = custom.filter(|(name, _)| !INFO_LABELS.contains(name));
     // Later labels replace earlier ones. Invalid labels from an agent must not cost the alert.

@@ -12,7 +12,7 @@ words! {
         Unknown = "UNKNOWN",
         /// It passes in time.
         Up = "UP",
-        /// It is slow, or runs on only some of its endpoints.
+        /// It is slow, fails intermittently, or runs on only some of its endpoints.
         Degraded = "DEGRADED",
         /// It fails at some locations, but at fewer than `min_failing`.
         Partial = "PARTIAL",

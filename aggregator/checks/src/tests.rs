@@ -13,6 +13,8 @@ use quorate_probe::{Check, CheckReport, RunResult, State, reason};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+mod intermittent;
+
 const SECOND: i64 = 1_000_000_000;
 const PASS: &str = "";
 const ALL_NODES: &str = "locations = 'cluster=\"main\"'";

@@ -177,7 +177,7 @@ impl Selector {
     }
 
     /// Its name and matchers.
-    pub(crate) fn selection(&self) -> &Selection {
+    pub fn selection(&self) -> &Selection {
         &self.0
     }
 

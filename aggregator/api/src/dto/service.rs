@@ -1,6 +1,6 @@
 //! Services as the HTTP API and the exports show them.
 
-use crate::service_history::Uptime;
+use crate::service_history::{Uptime, Uptimes};
 use quorate_checks::{EndpointResult, Service, Status};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -28,12 +28,31 @@ pub(crate) struct ServiceRecord {
     /// The same for 30 days.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uptime_30d: Option<f64>,
+    /// The same figures with the time that they cover, by period: `24h`, `7d` and `30d`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(required = false)]
+    pub uptime: BTreeMap<String, UptimeRecord>,
     /// Where its check is defined: `config`, `api` or `agent`.
     pub origin: &'static str,
     /// Whether its cluster is unhealthy while it is down.
     pub required: bool,
     /// The labels of its check.
     pub labels: BTreeMap<String, String>,
+}
+
+/// A service's uptime in one period.
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
+pub(crate) struct UptimeRecord {
+    /// The percentage of the observed time in which it was not down.
+    pub percent: f64,
+    /// When it was first observed in the period.
+    pub since: String,
+    /// The time in which its status was known.
+    pub observed_seconds: f64,
+    /// The time in which it was down.
+    pub down_seconds: f64,
+    /// Whether less than 99 % of the period was observed.
+    pub partial: bool,
 }
 
 /// The last run against one endpoint from one location.
@@ -71,7 +90,9 @@ pub(crate) struct ServiceCounts {
 }
 
 impl ServiceRecord {
-    pub(crate) fn new(service: &Service, [uptime_24h, uptime_7d, uptime_30d]: Uptime) -> ServiceRecord {
+    pub(crate) fn new(service: &Service, uptimes: Uptimes) -> ServiceRecord {
+        let [uptime_24h, uptime_7d, uptime_30d] = uptimes.map(|uptime| Some(uptime?.percent));
+        let periods = ["24h", "7d", "30d"].into_iter().zip(uptimes);
         ServiceRecord {
             name: service.name.clone(),
             status: service.status.as_str(),
@@ -81,6 +102,7 @@ impl ServiceRecord {
             uptime_24h,
             uptime_7d,
             uptime_30d,
+            uptime: periods.filter_map(|(name, uptime)| Some((name.to_owned(), uptime?.into()))).collect(),
             origin: service.origin.as_str(),
             required: service.is_required,
             labels: service.labels.clone(),
@@ -89,7 +111,19 @@ impl ServiceRecord {
 
     /// The records of all services, without their uptime.
     pub(crate) fn all(services: &[Service]) -> Vec<ServiceRecord> {
-        services.iter().map(|service| ServiceRecord::new(service, Uptime::default())).collect()
+        services.iter().map(|service| ServiceRecord::new(service, Uptimes::default())).collect()
+    }
+}
+
+impl From<Uptime> for UptimeRecord {
+    fn from(Uptime { percent, since, observed_seconds, down_seconds, is_partial }: Uptime) -> UptimeRecord {
+        UptimeRecord {
+            percent,
+            since: since.to_string(),
+            observed_seconds,
+            down_seconds,
+            partial: is_partial,
+        }
     }
 }
 

@@ -1,11 +1,16 @@
 //! `CheckService`: the state of services, API-created checks and heartbeats.
 
+mod uptime;
+
 use super::admin::actor;
-use crate::service_history::{self, HISTORY_DEFAULT, HISTORY_MAX, ResponseHistory, Uptime};
+use crate::service_history::{
+    self, EarlierHistory, HISTORY_DEFAULT, HISTORY_MAX, OutageReport, ResponseHistory, Uptimes,
+};
 use quorate_checks::{CheckError, Checks, Definition, EndpointResult, JobRun, Service, Status as State};
 use quorate_common::clock::Clock;
 use quorate_common::model::time::WallTime;
 use quorate_limits::Slots;
+use quorate_promql::Budget;
 use quorate_proto::convert::{json, timestamp};
 use quorate_proto::v1::check_service_server::CheckService;
 use quorate_proto::{status, v1};
@@ -16,8 +21,10 @@ use tonic::{Request, Response, Status};
 
 /// Maximum number of concurrent reads of stored series.
 const READS_MAX: u32 = 16;
+/// The period of a list of outages, unless the caller asks for another.
+const OUTAGES_DEFAULT_NS: i64 = 30 * 86_400 * 1_000_000_000;
 
-/// Implements `CheckService`, and backs the same routes of the HTTP API.
+/// Implements `CheckService` and `UptimeService`, and backs the same routes of the HTTP API.
 #[derive(Clone)]
 pub struct CheckHandler {
     pub(crate) checks: Checks,
@@ -26,6 +33,7 @@ pub struct CheckHandler {
     /// The URL of the HTTP listener.
     url: tokio::sync::watch::Sender<Arc<str>>,
     reads: Slots,
+    earlier: EarlierHistory,
 }
 
 impl CheckHandler {
@@ -37,6 +45,7 @@ impl CheckHandler {
             clock,
             url: tokio::sync::watch::Sender::new(url),
             reads: Slots::default(),
+            earlier: EarlierHistory::default(),
         }
     }
 
@@ -50,33 +59,70 @@ impl CheckHandler {
         &self.checks
     }
 
-    /// All services with their uptime.
-    pub(crate) async fn list(&self) -> Result<Vec<(Service, Uptime)>, CheckError> {
-        let services = self.checks.services();
+    /// One service or all, with their uptime, and why a part of the history is missing.
+    pub(crate) async fn list(
+        &self,
+        only: Option<&str>,
+    ) -> Result<(Vec<(Service, Uptimes)>, Option<String>), CheckError> {
+        let all = self.checks.services();
+        let services =
+            only.map_or_else(|| Ok(all.clone()), |name| self.checks.service(name).map(|it| [it].into()))?;
         if services.is_empty() {
-            return Ok(Vec::new());
+            return Ok((Vec::new(), None));
         }
-        let mut uptimes = self.read(|store, now| service_history::uptimes(store, None, now)).await?;
-        Ok(services.iter().map(|one| (one.clone(), uptimes.remove(&one.name).unwrap_or_default())).collect())
+        self.earlier.refresh(&self.store, all.len(), self.clock.now().wall).await;
+        let earlier = self.earlier.clone();
+        self.read(move |store, now, _| {
+            let (names, earlier): (Vec<&str>, _) =
+                (services.iter().map(|it| &*it.name).collect(), earlier.hours());
+            let uptimes = service_history::uptimes(store, &names, &earlier, now);
+            (services.iter().cloned().zip(uptimes).collect(), earlier.warning(store, now))
+        })
+        .await
     }
 
-    /// One service with its uptime and response times.
+    /// One service with its uptime and response times, and why a part of the history is missing.
     pub(crate) async fn get(
         &self,
         name: &str,
         span: Option<Duration>,
-    ) -> Result<(Service, Uptime, ResponseHistory), CheckError> {
+    ) -> Result<(Service, Uptimes, ResponseHistory, Option<String>), CheckError> {
         let span = span.unwrap_or(HISTORY_DEFAULT);
         if span.is_zero() || span > HISTORY_MAX {
             return Err(CheckError::Invalid("`history` must be between 1 second and 730 days".to_owned()));
         }
-        let service = self.checks.service(name)?;
-        self.read(move |store, now| {
-            let uptime = service_history::uptimes(store, Some(&service.name), now).into_values().next();
+        let (mut found, warning) = self.list(Some(name)).await?;
+        let (service, uptimes) = found.pop().ok_or(CheckError::Stopped)?;
+        self.read(move |store, now, _| {
             let history = service_history::response_times(store, &service.name, span, now);
-            (service, uptime.unwrap_or_default(), history)
+            (service, uptimes, history, warning)
         })
         .await
+    }
+
+    /// The outages of a service in a period. Its check may have been removed since.
+    pub(crate) async fn outages(
+        &self,
+        name: &str,
+        (start, end): (Option<WallTime>, Option<WallTime>),
+    ) -> Result<OutageReport, CheckError> {
+        let now = self.clock.now().wall;
+        let end = end.map_or(now, |end| end.min(now));
+        let start = start.unwrap_or(WallTime(end.0.saturating_sub(OUTAGES_DEFAULT_NS)));
+        // A client derives the start from an earlier reading of the clock.
+        let length_max = HISTORY_MAX + Duration::from_secs(60);
+        if start >= end || Duration::from_nanos(end.0.abs_diff(start.0)) > length_max {
+            let text = "the period must start in the past and before its end, and last at most 730 days";
+            return Err(CheckError::Invalid(text.to_owned()));
+        }
+        let own = name.to_owned();
+        let report = self
+            .read(move |store, _, budget| service_history::outages(store, &own, (start, end), (now, budget)));
+        let report = report.await?;
+        if report.uptime.is_none() {
+            self.checks.service(name)?;
+        }
+        Ok(report)
     }
 
     /// The URL that takes a check's heartbeats.
@@ -91,15 +137,15 @@ impl CheckHandler {
     /// Runs a read on the blocking pool while holding a permit.
     async fn read<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&dyn Select, WallTime) -> T + Send + 'static,
+        read: impl FnOnce(&dyn Select, WallTime, &Budget<'_>) -> T + Send + 'static,
     ) -> Result<T, CheckError> {
         let slot = self.reads.take(READS_MAX).ok_or(CheckError::Busy)?;
         let (store, now) = (self.store.clone(), self.clock.now().wall);
-        let task = tokio::task::spawn_blocking(move || {
+        let task = service_history::blocking(move |budget| {
             let _slot = slot;
-            read(&*store, now)
+            read(&*store, now, budget)
         });
-        task.await.map_err(|_| CheckError::Stopped)
+        task.await.ok_or(CheckError::Stopped)
     }
 }
 
@@ -110,8 +156,10 @@ impl CheckService for CheckHandler {
         request: Request<v1::ListServicesRequest>,
     ) -> Result<Response<v1::ListServicesResponse>, Status> {
         let services = match request.into_inner().without_uptime {
-            true => self.checks.services().iter().map(|one| service(one, Uptime::default())).collect(),
-            false => self.list().await.map_err(refused)?.iter().map(|(one, up)| service(one, *up)).collect(),
+            true => self.checks.services().iter().map(|one| service(one, Uptimes::default())).collect(),
+            false => {
+                self.list(None).await.map_err(refused)?.0.iter().map(|(one, up)| service(one, *up)).collect()
+            }
         };
         Ok(Response::new(v1::ListServicesResponse {
             services,
@@ -125,7 +173,7 @@ impl CheckService for CheckHandler {
     ) -> Result<Response<v1::GetServiceResponse>, Status> {
         let v1::GetServiceRequest { name, history } = request.into_inner();
         let span = history.map(|span| Duration::try_from(span).unwrap_or_default());
-        let (found, uptime, history) = self.get(&name, span).await.map_err(refused)?;
+        let (found, uptime, history, _) = self.get(&name, span).await.map_err(refused)?;
         let results = found.results.iter().map(endpoint).collect();
         let point = |(at, seconds)| v1::ResponseTime { timestamp: Some(timestamp(at)), seconds };
         Ok(Response::new(v1::GetServiceResponse {
@@ -186,7 +234,8 @@ fn refused(error: CheckError) -> Status {
     status::of(error.kind(), &error)
 }
 
-fn service(service: &Service, [uptime_24h, uptime_7d, uptime_30d]: Uptime) -> v1::Service {
+fn service(service: &Service, uptimes: Uptimes) -> v1::Service {
+    let [uptime_24h, uptime_7d, uptime_30d] = uptimes.map(|uptime| Some(uptime?.percent));
     v1::Service {
         name: service.name.clone(),
         status: state(service.status).into(),

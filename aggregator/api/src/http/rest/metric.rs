@@ -40,7 +40,7 @@ pub(crate) struct HistoryParams {
     pub limit: Option<u32>,
 }
 
-fn moment(field: &str, value: Option<f64>, default: f64) -> Result<f64, Failure> {
+pub(super) fn moment(field: &str, value: Option<f64>, default: f64) -> Result<f64, Failure> {
     let value = value.unwrap_or(default);
     if (0.0..=SECONDS_MAX).contains(&value) {
         return Ok(value);

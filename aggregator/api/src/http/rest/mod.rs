@@ -27,6 +27,7 @@ mod metric;
 pub(crate) mod node;
 mod node_usage;
 pub mod openapi;
+mod outage;
 mod plan;
 mod process;
 mod receiver;
@@ -182,6 +183,7 @@ fn routes() -> Routes {
         .delete("/api/v1/alert-rules/{*rule_id}", alert_rule::delete)
         .get("/api/v1/services", service::list)
         .get("/api/v1/services/{name}", service::get)
+        .get("/api/v1/services/{name}/outages", outage::list)
         .get("/api/v1/checks", service::list_checks)
         .post("/api/v1/checks", service::create_check)
         .put("/api/v1/checks/{name}", service::put_check)

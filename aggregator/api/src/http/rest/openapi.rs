@@ -5,8 +5,8 @@ use super::error_schemas::CommonErrors;
 use super::extract::Query;
 use super::{
     alert, alert_rule, cluster, collect, dashboard, diagnostic, explain, fleet, gap, health, heartbeat,
-    membership, metric, node, plan, process, receiver, reload, rule, service, shard, status, system, token,
-    user,
+    membership, metric, node, outage, plan, process, receiver, reload, rule, service, shard, status, system,
+    token, user,
 };
 use crate::http::envelope::{Failure, FailureKind};
 use crate::http::{alertmanager, loki, openapi as beside, prometheus};
@@ -63,6 +63,7 @@ use utoipa::openapi::OpenApi as Document;
         alert_rule::delete,
         service::list,
         service::get,
+        outage::list,
         service::list_checks,
         service::create_check,
         service::put_check,

@@ -107,8 +107,9 @@ pub(crate) async fn list(
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<ServiceRecord>>, Failure> {
     let Some(handler) = checks.0 else { return Ok(Success::of(Vec::new())) };
-    let all = handler.list().await.map_err(refused)?;
-    Ok(Success::of(all.iter().map(|(service, uptime)| ServiceRecord::new(service, *uptime)).collect()))
+    let (all, warning) = handler.list(None).await.map_err(refused)?;
+    let records = all.iter().map(|(service, uptime)| ServiceRecord::new(service, *uptime)).collect();
+    Ok(Success { warnings: Vec::from_iter(warning), ..Success::of(records) })
 }
 
 /// Gets a service with its results and response-time history.
@@ -121,14 +122,15 @@ pub(crate) async fn get(
     Query(DetailParams { history }): Query<DetailParams>,
 ) -> Result<Success<ServiceDetail>, Failure> {
     let found = checks.handler()?.get(&name, history.map(Duration::from_secs)).await;
-    let (service, uptime, history) = found.map_err(refused)?;
+    let (service, uptime, history, warning) = found.map_err(refused)?;
     let points = history.points.iter();
-    Ok(Success::of(ServiceDetail {
+    let detail = ServiceDetail {
         service: ServiceRecord::new(&service, uptime),
         results: service.results.iter().map(EndpointRecord::from).collect(),
         step_seconds: history.step.as_secs(),
         history: points.map(|&(at, seconds)| ResponseTime { timestamp: at.to_string(), seconds }).collect(),
-    }))
+    };
+    Ok(Success { warnings: Vec::from_iter(warning), ..Success::of(detail) })
 }
 
 /// Lists the checks that are defined on the aggregator.

@@ -34,7 +34,7 @@ async fn lists_acknowledges_and_resolves_alert() {
     let alert = &list["alerts"][0];
     assert_eq!(
         alert["labels"],
-        json!({"alertname": "Gone", "cluster": "c", "node": "b", "severity": "error"})
+        json!({"alertname": "Gone", "cluster": "c", "instance": "b", "node": "b", "severity": "error"})
     );
     assert_eq!(alert["annotations"], json!({"summary": "b is gone"}));
     let words = ["state", "status", "severity", "value"].map(|key| alert[key].as_str().unwrap());

@@ -1,0 +1,56 @@
+//! `UptimeService`: uptime with the time that it covers, and outages.
+
+use super::{CheckHandler, refused};
+use crate::service_history::Uptime;
+use quorate_proto::convert::{timestamp, wall_time};
+use quorate_proto::v1;
+use quorate_proto::v1::uptime_service_server::UptimeService;
+use tonic::{Request, Response, Status};
+
+#[tonic::async_trait]
+impl UptimeService for CheckHandler {
+    async fn list_uptimes(
+        &self,
+        request: Request<v1::ListUptimesRequest>,
+    ) -> Result<Response<v1::ListUptimesResponse>, Status> {
+        let only = Some(&*request.get_ref().name).filter(|name| !name.is_empty());
+        let (services, warning) = self.list(only).await.map_err(refused)?;
+        let mut response = v1::ListUptimesResponse::default();
+        response.warnings.extend(warning);
+        for (service, uptimes) in services {
+            let mut one = v1::ServiceUptime::default();
+            one.name = service.name;
+            [one.day, one.week, one.month] = uptimes.map(|period| period.map(uptime));
+            response.services.push(one);
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn list_outages(
+        &self,
+        request: Request<v1::ListOutagesRequest>,
+    ) -> Result<Response<v1::ListOutagesResponse>, Status> {
+        let request = request.into_inner();
+        let period = (request.start.as_ref().map(wall_time), request.end.as_ref().map(wall_time));
+        let report = self.outages(&request.name, period).await.map_err(refused)?;
+        let mut response = v1::ListOutagesResponse::default();
+        (response.start, response.end) = (Some(timestamp(report.start)), Some(timestamp(report.end)));
+        (response.uptime, response.left_out) = (report.uptime.map(uptime), report.left_out);
+        response.warnings.extend(report.warning);
+        for outage in report.outages {
+            let mut one = v1::Outage::default();
+            (one.start, one.end) = (Some(timestamp(outage.start)), outage.end.map(timestamp));
+            one.down_seconds = outage.down_seconds;
+            response.outages.push(one);
+        }
+        Ok(Response::new(response))
+    }
+}
+
+fn uptime(uptime: Uptime) -> v1::Uptime {
+    let mut message = v1::Uptime::default();
+    (message.percent, message.partial) = (uptime.percent, uptime.is_partial);
+    (message.observed_seconds, message.down_seconds) = (uptime.observed_seconds, uptime.down_seconds);
+    message.since = Some(timestamp(uptime.since));
+    message
+}
