@@ -11,6 +11,8 @@ use std::marker::PhantomData;
 
 /// Go's zero time, which stands for an unset timestamp.
 const NEVER: &str = "0001-01-01T00:00:00";
+/// Far above the limit on an alert's labels, which has the clearer message.
+const PAIRS_MAX: usize = 10_000;
 
 /// Parses a body; `what` names it in errors.
 pub(crate) fn read<T: DeserializeOwned>(
@@ -88,6 +90,9 @@ impl<'de> Visitor<'de> for PairsVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Pairs, A::Error> {
         let mut all = Vec::new();
         while let Some((name, value)) = map.next_entry::<String, Option<String>>()? {
+            if all.len() >= PAIRS_MAX {
+                return Err(A::Error::custom(format_args!("a map has more than {PAIRS_MAX} entries")));
+            }
             all.extend(value.filter(|value| !value.is_empty()).map(|value| (name, value)));
         }
         Ok(Pairs(all))

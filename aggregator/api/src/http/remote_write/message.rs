@@ -19,6 +19,8 @@ const BYTES_MAX: usize = 64 << 20;
 const GROWTH_MAX: usize = 32;
 /// Maximum number of symbols in a 2.0 request.
 const SYMBOLS_MAX: usize = 1 << 20;
+/// Maximum number of series in a request. Senders batch a few thousand, and empty ones would fit by the million.
+const SERIES_MAX: usize = 1 << 20;
 /// Samples per batch passed to ingest.
 const TOGETHER: usize = 10_000;
 
@@ -46,8 +48,8 @@ pub(crate) enum ReadError {
     /// A field extends past the end of its message.
     #[error("the body is truncated")]
     Short,
-    /// The symbol table or the labels that refer to it exceed their limit.
-    #[error("the request has too many {0}")]
+    /// A count or the size of the labels exceeds its limit.
+    #[error("the request has too many {0}: send smaller batches")]
     Much(&'static str),
 }
 
@@ -76,7 +78,7 @@ pub(crate) fn read(
     };
     let (batch, waiting, label_bytes, taken, refused) = Default::default();
     let mut decoder =
-        RequestDecoder { take, format: Format::One, batch, waiting, label_bytes, taken, refused };
+        RequestDecoder { take, format: Format::One, batch, waiting, label_bytes, series: 0, taken, refused };
     let done = match protocol {
         Protocol::One => decoder.one(&bytes),
         Protocol::Two => decoder.two(&bytes),
@@ -109,6 +111,7 @@ struct RequestDecoder<'a, 'b> {
     waiting: Vec<&'a [u8]>,
     /// Size of all labels so far. With symbols, it can far exceed the size of the request.
     label_bytes: usize,
+    series: usize,
     taken: Outcome,
     refused: Outcome,
 }
@@ -146,6 +149,10 @@ impl<'a> RequestDecoder<'a, '_> {
 
     /// Adds one series to the batch, or counts its samples as rejected.
     fn series(&mut self, message: &'a [u8]) -> Result<(), ReadError> {
+        self.series += 1;
+        if self.series > SERIES_MAX {
+            return Err(ReadError::Much("series"));
+        }
         let scanned = self.format.scan(message, &mut self.batch, (&mut self.label_bytes, BYTES_MAX));
         let (key, histograms) = match scanned {
             Ok(scanned) => scanned,

@@ -296,6 +296,12 @@ async fn limits_the_expansion_of_symbols() {
 }
 
 #[tokio::test]
+async fn limits_the_number_of_empty_series() {
+    let body = snap::raw::Encoder::new().compress_vec(&[0x2a, 0].repeat(3 << 20)).unwrap();
+    World::new().check(TWO, body, (400, 0, "too many series")).await;
+}
+
+#[tokio::test]
 async fn accepts_retry_after_failed_commit() {
     let (disk, dice) =
         (MemoryDisk::default(), [1, 2].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>));

@@ -8,6 +8,8 @@ use std::borrow::Cow;
 
 /// Maximum memory for the batches of one push.
 pub(super) const DECODED_BYTES_MAX: usize = 128 << 20;
+/// Maximum number of streams and entries of one push. Empty ones take no memory, but time.
+const ITEMS_MAX: usize = 1 << 20;
 /// Maximum size of a stream's encoded labels.
 pub(super) const LABELS_BYTES_MAX: usize = 256 << 10;
 /// Maximum size of an entry's structured metadata, as in Loki.
@@ -64,6 +66,7 @@ pub(super) struct Collector {
     batch: Batch,
     /// The memory of the labels in `batch`.
     label_bytes: usize,
+    items: usize,
     rejected: Rejections,
     /// Reused for each entry.
     metadata: String,
@@ -104,6 +107,18 @@ impl PushedStream {
 }
 
 impl Collector {
+    /// Counts a stream or an entry before it is decoded. After `false`, the push is refused and decoding should stop.
+    pub(crate) fn count_item(&mut self) -> bool {
+        self.items += 1;
+        self.items <= ITEMS_MAX
+    }
+
+    /// The error for a push with too many items.
+    pub(crate) fn excess(&self) -> Option<String> {
+        (self.items > ITEMS_MAX)
+            .then(|| format!("the push has more than {ITEMS_MAX} streams and entries: send smaller batches"))
+    }
+
     /// Adds an entry, or counts it as rejected. All entries of a stream must be added before those of the next.
     pub(crate) fn add(&mut self, stream: &mut PushedStream, entry: Result<PushedEntry<'_>, String>) {
         // The push will be refused as a whole.

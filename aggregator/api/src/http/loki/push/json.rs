@@ -46,7 +46,9 @@ pub(super) fn decode(body: &[u8], collector: &mut Collector) -> Result<(), LokiE
     let body = String::from_utf8_lossy(body);
     let push: Push<'_> = serde_json::from_str(&body).map_err(invalid)?;
     let decoded = for_each(push.streams, |stream| {
-        if let Err(error) = decode_stream(stream, collector) {
+        if collector.count_item()
+            && let Err(error) = decode_stream(stream, collector)
+        {
             let cause = format!(r#"a stream must be {{"stream": {{…}}, "values": […]}}: {error}"#);
             collector.add(&mut PushedStream::malformed(cause), Err(String::new()));
         }
@@ -63,7 +65,11 @@ fn decode_stream(stream: &RawValue, collector: &mut Collector) -> serde_json::Re
         Some(labels) => pairs(labels),
         None => Ok(Vec::new()),
     });
-    for_each(values, |value| collector.add(&mut stream, entry(value)))
+    for_each(values, |value| {
+        if collector.count_item() {
+            collector.add(&mut stream, entry(value));
+        }
+    })
 }
 
 fn entry(value: &RawValue) -> Result<PushedEntry<'_>, String> {

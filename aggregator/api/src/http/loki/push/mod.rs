@@ -164,6 +164,9 @@ fn decode(headers: &HeaderMap, body: &[u8]) -> Result<Collector, LokiError> {
         true => json::decode(&body, &mut collector)?,
         false => protobuf::decode(&body, &mut collector)?,
     }
+    if let Some(text) = collector.excess() {
+        return Err(LokiError::bad(text));
+    }
     if collector.bytes() > DECODED_BYTES_MAX {
         let text = format!("the lines take more than {DECODED_BYTES_MAX} bytes: send smaller batches");
         return Err(LokiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));

@@ -29,7 +29,9 @@ fn decode_request(body: &[u8], collector: &mut Collector) -> Result<(), ReadErro
     let request = unpacked(body)?;
     let mut rest = request.as_slice();
     while let Some((tag, field)) = next(&mut rest)? {
-        if tag == 1 {
+        if !collector.count_item() {
+            break;
+        } else if tag == 1 {
             decode_stream(field, collector)?;
         }
     }
@@ -44,7 +46,9 @@ fn decode_stream(message: &[u8], collector: &mut Collector) -> Result<(), ReadEr
     });
     let mut rest = message;
     while let Some((tag, field)) = next(&mut rest)? {
-        if tag == 2 {
+        if !collector.count_item() {
+            break;
+        } else if tag == 2 {
             collector.add(&mut stream, entry(field));
         }
     }
