@@ -5,6 +5,7 @@ mod alertmanager;
 mod api;
 mod bad_requests;
 mod browser;
+mod database;
 mod grafana;
 mod keep_alive;
 mod links;

@@ -8,6 +8,7 @@ mod cli;
 mod client;
 mod collection;
 mod flood;
+mod limits;
 mod push;
 mod rotation;
 mod storage;

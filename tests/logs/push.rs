@@ -47,7 +47,7 @@ struct Entry {
 }
 
 /// Posts bytes with Basic authentication, as most shippers do. Returns the status and the body.
-async fn post(loki: &Loki, headers: &str, body: &[u8]) -> (u16, String) {
+pub async fn post(loki: &Loki, headers: &str, body: &[u8]) -> (u16, String) {
     let (basic, length) = (STANDARD.encode(format!("promtail:{}", loki.token)), body.len());
     let head = format!(
         "POST /loki/api/v1/push HTTP/1.0\r\nHost: localhost\r\nAuthorization: Basic {basic}\r\n{headers}\r\n\

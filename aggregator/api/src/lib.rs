@@ -9,6 +9,7 @@
 //! - [`logs`]: log queries and live tail, for both gRPC and HTTP.
 //! - [`shard`]: fleet-wide responses in a sharded fleet.
 //! - [`dto`]: views and JSON records that these share. `scheduler`: limits concurrent queries.
+//! - [`response_memory`]: counts unsent responses towards the memory limit of queries.
 
 pub mod dto;
 pub mod export;
@@ -16,6 +17,7 @@ pub mod grpc;
 pub mod http;
 pub mod live;
 pub mod logs;
+pub mod response_memory;
 mod scheduler;
 pub mod server;
 mod service_history;

@@ -254,11 +254,12 @@ impl Listeners {
         };
         let port = http_door::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
         let updates = live::updates(&services, shutdown);
-        let (router, logs) = web::router(&mut services, &diagnostics, updates.clone(), shutdown);
+        let (router, logs, memory) = web::router(&mut services, &diagnostics, updates.clone(), shutdown);
         let shards =
             super::shards::start(&services, self.certificate.authority(), grpc.connections(), shutdown);
         let shards = shards.map(|shards| (shards, router.clone()));
         let router = shards.as_ref().map_or(router, |(shards, local)| shards.http(local.clone()));
+        let router = memory.count_responses(router);
         http_door::serve(port, router, http_gate(self.public_url.hosts, &services), &web, shutdown);
         let issuer = Issuer {
             authority: self.certificate.authority(),

@@ -2,7 +2,8 @@
 
 use super::listeners::Services;
 use quorate_api::live::{
-    AlertReporter, EscalationReporter, Feed, Performance, Reporter, Updates, publish_services,
+    AlertReporter, EscalationReporter, Feed, Performance, Reporter, Updates, publish_database,
+    publish_services,
 };
 use quorate_common::shutdown::Shutdown;
 use quorate_limits::Slots;
@@ -39,6 +40,10 @@ pub(crate) fn updates(services: &Services, shutdown: &Shutdown) -> Updates {
     shutdown.spawn("live escalations", escalations.run(shutdown.clone()));
     let (checks, clock) = (services.checks.checks().clone(), queries.clock.clone());
     shutdown.spawn("live services", publish_services(feed.clone(), checks, clock, shutdown.clone()));
+    if let Some(lease) = services.lease.clone() {
+        let task = publish_database(feed.clone(), lease, queries.clock.clone(), shutdown.clone());
+        shutdown.spawn("live database", task);
+    }
     Updates {
         feed,
         limits: services.limits.clone(),

@@ -13,19 +13,21 @@ use quorate_api::http::rest::{self, Rest};
 use quorate_api::http::{loki, ui};
 use quorate_api::live::Updates;
 use quorate_api::logs::Logs;
+use quorate_api::response_memory::ResponseMemory;
 use quorate_common::shutdown::Shutdown;
 use quorate_limits::Slots;
 use std::sync::Arc;
 
 /// Builds the router and spawns its background tasks.
 ///
-/// Also gives the gRPC query service the PromQL engine of the HTTP API, and returns the log API, which gRPC serves too.
+/// Also gives the gRPC query service the PromQL engine of the HTTP API, and returns the log API, which gRPC serves too,
+/// and the memory that responses count towards.
 pub(crate) fn router(
     services: &mut Services,
     own: &Diagnostics,
     updates: Updates,
     shutdown: &Shutdown,
-) -> (Router, Logs) {
+) -> (Router, Logs, ResponseMemory) {
     let prometheus = prometheus(services);
     services.queries.ranges = services.queries.ranges.clone().with_promql(prometheus.clone());
     let logs = Logs::new(
@@ -34,6 +36,7 @@ pub(crate) fn router(
         (services.limits.clone(), services.refusals.clone()),
         shutdown.clone(),
     );
+    let memory = prometheus.response_memory();
     let login = Login {
         sessions: services.sessions.clone(),
         limits: services.limits.clone(),
@@ -52,6 +55,7 @@ pub(crate) fn router(
     let rest = rest
         .router()
         .layer(Extension(services.checks.clone()))
+        .layer(Extension(services.lease.clone()))
         .layer(Extension(Arc::new(services.admin.clone())))
         .layer(Extension(Arc::new(services.notify.clone())));
     let mut durations = Durations::default();
@@ -61,12 +65,12 @@ pub(crate) fn router(
         .merge(durations.measure("prometheus", prometheus.router()))
         .merge(durations.measure("loki", loki::router(logs.clone())))
         .merge(durations.measure("rest", rest))
-        .merge(alertmanager(services).router())
+        .merge(memory.clone().count_requests(alertmanager(services).router()))
         .merge(metrics.router().layer(Extension(services.checks.clone())))
         .merge(durations.measure("remote_write", writes(services).router()))
         .merge(updates.router());
     durations.export(services, shutdown);
-    (rest::close(all), logs)
+    (rest::close(all), logs, memory)
 }
 
 fn prometheus(services: &Services) -> Prometheus {

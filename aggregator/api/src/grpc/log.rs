@@ -15,7 +15,7 @@ use quorate_identity::close_reason::Ending;
 use quorate_limits::{Reason, counted};
 use quorate_logql::{MetricQuery, Query};
 use quorate_logs::Direction;
-use quorate_promql::{Grid, Options};
+use quorate_promql::{Data, Grid, Options};
 use quorate_proto::convert::wall_time;
 use quorate_proto::status;
 use quorate_proto::v1::log_service_server::LogService;
@@ -133,10 +133,16 @@ impl Logs {
 
     /// Evaluates a metric query. Its series are converted as the client reads them.
     async fn series(&self, query: MetricQuery, options: Options) -> Result<Messages, Status> {
-        let evaluated = self.evaluate(query, options, |answer, stats| Ok((answer.data, stats.warnings)));
+        let evaluated = self.evaluate(query, options, |answer, stats, _| Ok((answer.data, stats.warnings)));
         let (data, warnings) = evaluated.await.map_err(status_of)?;
+        let series = if let Data::Vector(series) = &data { series.as_slice() } else { &[] };
+        let bytes = series.iter().map(|series| series.labels.bytes() + size_of_val(&*series.values)).sum();
+        let reservation = self.reserve(bytes).map_err(status_of)?;
         let messages = split(convert::series(data, options.grid), Message::encoded_len);
-        let messages = messages.map(|series| QueryLogsResponse { series, ..QueryLogsResponse::default() });
+        let messages = messages.map(move |series| {
+            let _until_sent = &reservation;
+            QueryLogsResponse { series, ..QueryLogsResponse::default() }
+        });
         let last = QueryLogsResponse { warnings, is_metric: true, ..QueryLogsResponse::default() };
         Ok(stream::iter(messages.chain([last])).map(Ok).boxed())
     }

@@ -66,7 +66,7 @@ impl QueryService for Queries {
         request: Request<v1::EvaluateRequest>,
     ) -> Result<Response<v1::EvaluateResponse>, Status> {
         let engine = self.ranges.promql().ok_or_else(|| Status::unimplemented("PromQL is not enabled"))?;
-        evaluate::run(engine, request.into_inner(), self.clock.now().wall).await.map(Response::new)
+        evaluate::respond(engine, evaluate::run(engine, request.into_inner(), self.clock.now().wall).await?)
     }
 
     async fn query_latest(

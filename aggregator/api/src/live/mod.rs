@@ -10,6 +10,7 @@
 
 mod alert;
 mod component;
+mod database;
 mod escalation;
 mod feed;
 mod health_check;
@@ -24,6 +25,8 @@ mod update;
 
 pub use alert::AlertReporter;
 pub use component::ComponentReporter;
+pub(crate) use database::DATABASE_LOST;
+pub use database::publish_database;
 pub use escalation::EscalationReporter;
 pub use feed::{Feed, FeedBacklog, Message, Subject};
 pub use health_check::publish_services;

@@ -18,6 +18,7 @@ pub(crate) use tail::{TailEnd, TailRequest, TailUpdate};
 
 use crate::http::envelope::{Failure, FailureKind};
 use crate::http::prometheus::Prometheus;
+use crate::response_memory::Reservation;
 use crate::scheduler::{Scheduler, Weight};
 use quorate_common::clock::Clock;
 use quorate_common::shutdown::Shutdown;
@@ -95,6 +96,11 @@ impl Logs {
         self.scheduler.run(weight, None, job).await
     }
 
+    /// Counts a result that waits for its client towards the memory limit.
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, Failure> {
+        self.metrics.response_memory().reserve(bytes)
+    }
+
     /// Parses a query on a worker thread.
     pub(crate) async fn parse(&self, text: String) -> Result<Query, Failure> {
         self.run(Weight::Light, move |_| parse(&text)).await
@@ -115,7 +121,7 @@ impl Logs {
         &self,
         query: MetricQuery,
         options: Options,
-        encode: impl FnOnce(Answer, ScanStats) -> Result<T, Error> + Send + 'static,
+        encode: impl FnOnce(Answer, ScanStats, &mut Budget<'_>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
         let [start_ns, end_ns] =
             [options.grid.start_ms, options.grid.end_ms()].map(|ms| ms.saturating_mul(MILLI_NS));
@@ -124,7 +130,7 @@ impl Logs {
         self.read(weight, move |source, budget| {
             let (answer, mut stats) = query.evaluate(source, options, budget)?;
             stats.warnings.extend(gap_warnings(&query.selectors(), source, range));
-            encode(answer, stats)
+            encode(answer, stats, budget)
         })
         .await
     }

@@ -2,6 +2,7 @@
 
 use super::Logs;
 use crate::http::envelope::{Failure, FailureKind};
+use crate::response_memory::Reservation;
 use crate::scheduler::Weight;
 use quorate_logql::{Line, Lines, LogQuery, Page, gap_warnings};
 use quorate_logs::Direction;
@@ -28,6 +29,8 @@ pub(crate) struct Pager {
     /// The number of lines that may still be returned.
     remaining: usize,
     is_done: bool,
+    /// For the last page, which the client reads before it asks for the next.
+    reservation: Reservation,
     /// Whether more lines match than the limit.
     pub is_limit_reached: bool,
     /// Declared gaps and damaged blocks, each once.
@@ -51,6 +54,7 @@ impl Pager {
             page_lines: FIRST_PAGE_LINES,
             remaining: limit,
             is_done: limit == 0,
+            reservation: Reservation::default(),
             is_limit_reached: false,
             warnings: Vec::new(),
         }
@@ -58,6 +62,7 @@ impl Pager {
 
     /// Reads the next page, which may be empty. Returns `None` after the last one.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<Line>>, Failure> {
+        self.reservation = Reservation::default();
         if self.is_done {
             return Ok(None);
         }
@@ -83,7 +88,9 @@ impl Pager {
         lines.truncate(self.remaining);
         self.remaining -= lines.len();
         self.after = lines.last().map(|line| (line.at_ns, line.order));
-        let mean_bytes = lines.iter().map(line_bytes).sum::<usize>() / lines.len().max(1);
+        let bytes = lines.iter().map(line_bytes).sum();
+        self.reservation = self.logs.reserve(bytes)?;
+        let mean_bytes = bytes / lines.len().max(1);
         self.page_lines = (PAGE_BYTES / mean_bytes.max(1)).max(1);
         Ok(Some(lines))
     }

@@ -10,6 +10,7 @@
 
 use super::{Logs, MESSAGE_BYTES, Pager, line_bytes, split};
 use crate::http::envelope::{Failure, FailureKind};
+use crate::response_memory::Reservation;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use quorate_identity::close_reason::Ending;
 use quorate_limits::{Reason, Slot};
@@ -66,6 +67,8 @@ struct Tail {
     batches: Receiver<Arc<Batch>>,
     is_skipped: bool,
     ready: VecDeque<TailUpdate>,
+    /// For the lines in `ready`.
+    reservation: Reservation,
     _slot: Slot,
 }
 
@@ -89,7 +92,9 @@ impl Logs {
         let range = (request.start_ns..i64::MAX, Direction::Backward);
         let ready = history(Pager::new(self, (query.clone(), snapshot), range, request.limit)).await?;
         let (logs, delay) = (self.clone(), request.delay);
-        let tail = Tail { logs, query, delay, batches, is_skipped: false, ready, _slot: slot };
+        let reservation =
+            self.reserve(ready.iter().flat_map(|update| &update.lines).map(line_bytes).sum())?;
+        let tail = Tail { logs, query, delay, batches, is_skipped: false, ready, reservation, _slot: slot };
         let updates = stream::unfold(Some((tail, ending)), |state| async move {
             let (mut tail, ending) = state?;
             let shutdown = tail.logs.shutdown.clone();
@@ -136,7 +141,13 @@ fn updates(mut first: TailUpdate) -> VecDeque<TailUpdate> {
 impl Tail {
     async fn next(&mut self) -> Result<TailUpdate, TailEnd> {
         if self.ready.is_empty() {
-            self.ready = updates(self.collect().await?);
+            self.reservation = Reservation::default();
+            let mut update = self.collect().await?;
+            match self.logs.reserve(update.lines.iter().map(line_bytes).sum()) {
+                Ok(reservation) => self.reservation = reservation,
+                Err(_) => update = TailUpdate { is_skipped: true, ..TailUpdate::default() },
+            }
+            self.ready = updates(update);
         }
         Ok(self.ready.pop_front().unwrap_or_default())
     }

@@ -10,6 +10,7 @@
 //! start, and are limited by the service that serves them.
 
 use super::read_timeout::TimedBody;
+use crate::response_memory::Reservation;
 use quorate_identity::auth_cache::Principal;
 use quorate_limits::peer::{Peer, network};
 use quorate_limits::{CallLimits, Reason, millis};
@@ -115,7 +116,12 @@ where
             let late = |_| {
                 *refuse(Reason::Deadline, Code::DeadlineExceeded, format!("no answer within {allowed:?}"))
             };
-            tokio::time::timeout(allowed, answer).await.unwrap_or_else(|elapsed| Ok(late(elapsed)))
+            let Ok(mut response) =
+                tokio::time::timeout(allowed, answer).await.unwrap_or_else(|elapsed| Ok(late(elapsed)));
+            Ok(match response.extensions_mut().remove::<Reservation>() {
+                Some(reservation) => response.map(|body| Body::new(reservation.attach(body))),
+                None => response,
+            })
         })
     }
 }

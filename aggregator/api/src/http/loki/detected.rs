@@ -75,7 +75,7 @@ async fn respond(
                 }
             }
         }
-        JsonBody::of(&encode(fields))
+        JsonBody::of(&encode(fields), budget)
     });
     Ok(body.await?)
 }

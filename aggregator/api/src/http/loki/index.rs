@@ -7,7 +7,7 @@ use crate::logs::{HOUR_NS, Logs, StreamSet};
 use crate::scheduler::Weight;
 use axum::extract::{Path, State};
 use quorate_logs::StreamVolume;
-use quorate_promql::Error;
+use quorate_promql::{Budget, Error};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const LABELS_SINCE_NS: i64 = 6 * HOUR_NS;
 
 pub(super) async fn names(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, LABELS_SINCE_NS, |streams| {
-        JsonBody::success(values_by_name(streams).into_keys().collect::<Vec<_>>())
+    respond(&logs, &params, LABELS_SINCE_NS, |streams, budget| {
+        JsonBody::success(values_by_name(streams).into_keys().collect::<Vec<_>>(), budget)
     })
     .await
 }
@@ -26,9 +26,9 @@ pub(super) async fn values(
     Path(name): Path<String>,
     params: Params,
 ) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, LABELS_SINCE_NS, move |streams| {
+    respond(&logs, &params, LABELS_SINCE_NS, move |streams, budget| {
         let values = streams.iter().filter_map(|stream| stream.labels.get(&name));
-        JsonBody::success(values.collect::<BTreeSet<_>>())
+        JsonBody::success(values.collect::<BTreeSet<_>>(), budget)
     })
     .await
 }
@@ -49,30 +49,33 @@ pub(super) async fn series(State(logs): State<Logs>, params: Params) -> Result<J
             streams.extend(selected.into_iter().map(|stream| stream.labels));
         }
         let labels = streams.iter().map(|labels| labels.iter().collect::<BTreeMap<_, _>>());
-        JsonBody::success(labels.collect::<Vec<_>>())
+        JsonBody::success(labels.collect::<Vec<_>>(), budget)
     });
     Ok(body.await?)
 }
 
 pub(super) async fn stats(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, HOUR_NS, |streams| {
+    respond(&logs, &params, HOUR_NS, |streams, budget| {
         let sum = |count: fn(&StreamVolume) -> u64| streams.iter().map(count).sum::<u64>();
-        JsonBody::of(&json!({
-            "streams": streams.len(),
-            "chunks": sum(|stream| stream.chunks),
-            "entries": sum(|stream| stream.lines),
-            "bytes": sum(|stream| stream.bytes),
-        }))
+        JsonBody::of(
+            &json!({
+                "streams": streams.len(),
+                "chunks": sum(|stream| stream.chunks),
+                "entries": sum(|stream| stream.lines),
+                "bytes": sum(|stream| stream.bytes),
+            }),
+            budget,
+        )
     })
     .await
 }
 
 /// `detected_labels`: each label with its number of values.
 pub(super) async fn cardinalities(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, HOUR_NS, |streams| {
+    respond(&logs, &params, HOUR_NS, |streams, budget| {
         let labels = values_by_name(streams).into_iter();
         let labels = labels.map(|(name, values)| json!({"label": name, "cardinality": values.len()}));
-        JsonBody::of(&json!({"detectedLabels": labels.collect::<Value>()}))
+        JsonBody::of(&json!({"detectedLabels": labels.collect::<Value>()}), budget)
     })
     .await
 }
@@ -82,11 +85,13 @@ async fn respond(
     logs: &Logs,
     params: &Params,
     since_ns: i64,
-    encode: impl FnOnce(&[StreamVolume]) -> Result<JsonBody, Error> + Send + 'static,
+    encode: impl FnOnce(&[StreamVolume], &mut Budget<'_>) -> Result<JsonBody, Error> + Send + 'static,
 ) -> Result<JsonBody, LokiError> {
     let (text, range) = (params.query(), params.range(since_ns)?);
     Ok(logs
-        .read(Weight::Light, move |source, _| encode(&StreamSet::parse(&text)?.read(source, range)?))
+        .read(Weight::Light, move |source, budget| {
+            encode(&StreamSet::parse(&text)?.read(source, range)?, budget)
+        })
         .await?)
 }
 

@@ -2,7 +2,7 @@
 
 use super::error::LokiError;
 use super::params::Params;
-use super::response::{Envelope, JsonBody, QueryData, stats, unserializable};
+use super::response::{Envelope, JsonBody, QueryData, stats};
 use crate::http::prometheus::ResultEncoder;
 use crate::logs::{HOUR_NS, LIMIT_DEFAULT, Logs, MILLI_NS, line_bytes};
 use crate::scheduler::Weight;
@@ -47,11 +47,11 @@ pub(super) async fn format(State(logs): State<Logs>, params: Params) -> (StatusC
 
 async fn series(logs: &Logs, query: MetricQuery, options: Options) -> Result<JsonBody, LokiError> {
     let elapsed = stopwatch(logs);
-    let body = logs.evaluate(query, options, move |answer, scan| {
+    let body = logs.evaluate(query, options, move |answer, scan, budget| {
         let (values, _) = ResultEncoder::of(answer, options.grid, options.is_instant, usize::MAX);
         let mut body = Vec::with_capacity(values.room());
         body.extend_from_slice(br#"{"status":"success","data":"#);
-        values.write(&mut body).map_err(unserializable)?;
+        values.write(&mut body, budget)?;
         // Reopens the object: Loki's `data` is Prometheus' with one more key.
         body.pop();
         body.extend(format!(r#","stats":{}}}"#, stats(&scan, 0, elapsed())).bytes());
@@ -88,7 +88,7 @@ async fn lines(
             result: layout.streams(&lines),
             stats: stats(&scan, lines.len(), elapsed()),
         };
-        JsonBody::of(&Envelope { warnings: &scan.warnings, data })
+        JsonBody::of(&Envelope { warnings: &scan.warnings, data }, budget)
     });
     Ok(body.await?)
 }

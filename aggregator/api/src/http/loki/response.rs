@@ -8,12 +8,13 @@
 //! Grafana reads a response in one pass, so the order of keys matters: `resultType` and `encodingFlags` precede
 //! `result`, and `stream` precedes `values`.
 
+use crate::response_memory::to_json;
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use quorate_logql::Line;
 use quorate_logs::ScanStats;
-use quorate_promql::Error;
+use quorate_promql::{Budget, Error};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -133,18 +134,14 @@ pub(super) fn stats(scan: &ScanStats, entries: usize, elapsed: Duration) -> Valu
 }
 
 impl JsonBody {
-    pub(crate) fn of(value: &impl Serialize) -> Result<JsonBody, Error> {
-        serde_json::to_vec(value).map(JsonBody).map_err(unserializable)
+    pub(crate) fn of(value: &impl Serialize, budget: &mut Budget<'_>) -> Result<JsonBody, Error> {
+        to_json(value, budget).map(JsonBody)
     }
 
     /// A successful response without warnings.
-    pub(crate) fn success(data: impl Serialize) -> Result<JsonBody, Error> {
-        JsonBody::of(&Envelope { warnings: &[], data })
+    pub(crate) fn success(data: impl Serialize, budget: &mut Budget<'_>) -> Result<JsonBody, Error> {
+        JsonBody::of(&Envelope { warnings: &[], data }, budget)
     }
-}
-
-pub(super) fn unserializable(error: serde_json::Error) -> Error {
-    Error::Evaluate(format!("failed to serialize the response: {error}"))
 }
 
 impl IntoResponse for JsonBody {

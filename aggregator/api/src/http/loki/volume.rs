@@ -61,7 +61,7 @@ async fn respond(
             }
         });
         let (result, stats) = (series.collect::<Value>(), stats(&ScanStats::default(), 0, Duration::ZERO));
-        JsonBody::success(QueryData { result_type, encoding_flags: None, result, stats })
+        JsonBody::success(QueryData { result_type, encoding_flags: None, result, stats }, budget)
     });
     Ok(body.await?)
 }

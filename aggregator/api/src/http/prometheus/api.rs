@@ -6,7 +6,8 @@ use super::parse_cache::ParseCache;
 use super::scrape_reports::ScrapeReports;
 use super::{alertmanagers, exemplar, failure, format, label, metadata, query, series, status, target};
 use crate::grpc::diagnostic::Configuration;
-use crate::http::envelope::{Failure, FailureKind, Success};
+use crate::http::envelope::{Failure, Success};
+use crate::response_memory::{ResponseMemory, to_json};
 use crate::scheduler::{Scheduler, Weight};
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
@@ -200,7 +201,7 @@ impl Prometheus {
             let unread = own.stored.store.unread();
             let mut success = work(own)?;
             success.warnings.extend(unread_since(own.stored.store, unread));
-            serde_json::to_vec(&success).map(JsonResponse).map_err(|error| unwritten(&error))
+            to_json(&success, &mut own.budget).map(JsonResponse).map_err(|error| own.fail(&error, "match[]"))
         };
         self.work(weight, parameters.duration("timeout")?, write).await
     }
@@ -261,6 +262,15 @@ impl Prometheus {
     /// Creates a query's share of the global memory budget.
     pub(crate) fn share(&self) -> Share {
         self.memory.share(self.limits.borrow().query.together_bytes_max as usize)
+    }
+
+    /// The same budget, for responses that wait to be sent.
+    pub fn response_memory(&self) -> ResponseMemory {
+        ResponseMemory {
+            memory: self.memory.clone(),
+            limits: self.limits.clone(),
+            refusals: self.desk.refusals(),
+        }
     }
 
     fn means(&self) -> QuerySources {
@@ -325,11 +335,6 @@ fn facts() -> Routes {
         ("/api/v1/status/runtimeinfo", get(status::runtime)),
         ("/api/v1/status/tsdb", get(status::store)),
     ]
-}
-
-/// The error for a response that could not be serialized.
-pub(crate) fn unwritten(error: &serde_json::Error) -> Failure {
-    Failure::new(FailureKind::Internal, format!("failed to serialize the response: {error}"))
 }
 
 impl IntoResponse for JsonResponse {

@@ -1,17 +1,18 @@
 //! Instant and range queries. `QueryService/Evaluate` runs its queries here too.
 
-use super::api::{JsonResponse, Prometheus, Work, unwritten};
+use super::api::{JsonResponse, Prometheus, Work};
 use super::failure::{self, invalid};
 use super::gap_warnings::{Gaps, sentences};
 use super::parameter::Parameters;
 use super::parse_cache::CachedQuery;
 use super::result::ResultEncoder;
 use crate::http::envelope::Failure;
+use crate::response_memory::unserializable;
 use crate::scheduler::Weight;
 use axum::extract::State;
 use promql_parser::parser::value::ValueType;
 use quorate_common::model::node::Member;
-use quorate_promql::{Grid, Notes, Options, Query, evaluate};
+use quorate_promql::{Budget, Error, Grid, Notes, Options, Query, evaluate};
 use quorate_query::resolution::{RequestedResolution, ResolutionSource};
 use quorate_query::selector::Selector;
 use quorate_query::tsdb_source::{TsdbSource, unread_since};
@@ -73,7 +74,9 @@ pub(crate) async fn range(
 }
 
 async fn ask(api: &Prometheus, parameters: &Parameters, options: Options) -> Result<JsonResponse, Failure> {
-    let encode = |result| written(result).map_err(|error| unwritten(&error));
+    let encode = |result, work: &mut Work<'_>| {
+        written(result, &mut work.budget).map_err(|error| work.fail(&error, "query"))
+    };
     api.evaluate(PromQueryRequest::read(parameters, options)?, encode).await
 }
 
@@ -82,7 +85,7 @@ impl Prometheus {
     pub(crate) async fn evaluate<T: Send + 'static>(
         &self,
         question: PromQueryRequest,
-        encode: impl Fn(QueryResult) -> Result<T, Failure> + Send + 'static,
+        encode: impl Fn(QueryResult, &mut Work<'_>) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let (options, timeout) = (question.options, question.timeout);
         let gaps = match options.is_instant {
@@ -93,8 +96,9 @@ impl Prometheus {
         let known = self.queries.parse(&question.text)?;
         let weight = question.weight(&known)?;
         let most = self.limits.borrow().query.samples_max as usize;
-        let run =
-            move |query: &Query, work: &mut Work<'_>| encode(answer(query, &question, (&gaps, most), work)?);
+        let run = move |query: &Query, work: &mut Work<'_>| {
+            encode(answer(query, &question, (&gaps, most), work)?, work)
+        };
         if weight == Weight::Light && known.is_tried() {
             let answered = self.at_once(|work| run(&known.query, work));
             known.was_tried(answered.is_some());
@@ -143,14 +147,15 @@ fn lacks(query: &Query, gaps: &Gaps, grid: Grid, stored: &TsdbSource<'_>) -> Vec
 }
 
 /// Wraps a result in the envelope, omitting empty lists.
-fn written(QueryResult { values, warnings, infos }: QueryResult) -> Result<JsonResponse, serde_json::Error> {
+fn written(result: QueryResult, budget: &mut Budget<'_>) -> Result<JsonResponse, Error> {
+    let QueryResult { values, warnings, infos } = result;
     let lists = [("warnings", warnings), ("infos", infos)];
     let mut out = Vec::with_capacity(values.room());
     out.extend_from_slice(br#"{"status":"success","data":"#);
-    values.write(&mut out)?;
+    values.write(&mut out, budget)?;
     for (name, list) in lists.iter().filter(|(_, list)| !list.is_empty()) {
         out.extend_from_slice(format!(",\"{name}\":").as_bytes());
-        serde_json::to_writer(&mut out, list)?;
+        serde_json::to_writer(&mut out, list).map_err(unserializable)?;
     }
     out.push(b'}');
     Ok(JsonResponse(out))

@@ -2,8 +2,9 @@
 //! because a result can have millions of points and all series share the same step timestamps.
 
 use super::value::{Histogram, put_number, put_time};
+use crate::response_memory::{BufferCharge, unserializable};
 use quorate_promql::cell::is_absent;
-use quorate_promql::{Answer, Data, Grid, Histograms, LabelSet, Series};
+use quorate_promql::{Answer, Budget, Data, Error, Grid, Histograms, LabelSet, Series};
 use serde::Serialize;
 use serde::ser::Serializer;
 
@@ -53,8 +54,20 @@ impl ResultEncoder {
             }
     }
 
-    /// Appends the result as JSON.
-    pub(crate) fn write(&self, out: &mut Vec<u8>) -> EncodeResult {
+    /// Appends the result as JSON, and charges it to `budget` after each series.
+    pub(crate) fn write(&self, out: &mut Vec<u8>, budget: &mut Budget<'_>) -> Result<(), Error> {
+        let (mut charge, mut charged) = (BufferCharge::new(budget), Ok(()));
+        let written = self.write_while(out, |out| {
+            charged = charge.grow(out.len());
+            charged.is_ok()
+        });
+        charged?;
+        written.map_err(unserializable)
+    }
+
+    fn write_while(&self, out: &mut Vec<u8>, mut fits: impl FnMut(&[u8]) -> bool) -> EncodeResult {
+        let mut check =
+            |out: &[u8]| if fits(out) { Ok(()) } else { Err(serde::ser::Error::custom("too large")) };
         out.extend_from_slice(b"{\"resultType\":\"");
         out.extend_from_slice(self.kind().as_bytes());
         out.extend_from_slice(b"\",\"result\":");
@@ -74,11 +87,13 @@ impl ResultEncoder {
                 let points = || values.iter().enumerate().map(|(step, value)| (times.at(step), *value));
                 list(out, std::iter::once(()), |out, ()| self.line(out, &LabelSet::default(), points))?;
             }
-            Data::Vector(series) => list(out, series.iter(), |out, own| self.series(out, own, &times))?,
+            Data::Vector(series) => {
+                list(out, series.iter(), |out, own| self.series(out, own, &times).and_then(|()| check(out)))?
+            }
             Data::Ranges(series) => list(out, series.iter(), |out, (labels, samples)| {
                 let times: Vec<Vec<u8>> = samples.iter().map(|sample| begin(sample.at_ms)).collect();
                 let points = || times.iter().zip(samples).map(|(time, sample)| (&**time, sample.value));
-                self.line(out, labels, points)
+                self.line(out, labels, points).and_then(|()| check(out))
             })?,
         }
         out.push(b'}');

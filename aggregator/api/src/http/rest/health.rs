@@ -5,10 +5,12 @@ use super::cluster::{ClusterHealth, NoParams};
 use super::error_schemas::{CommonErrors, UnavailableErrors};
 use super::extract::Query;
 use super::service::ServiceChecks;
+use crate::grpc::diagnostic::LeaseSource;
 use crate::http::envelope::{Failure, FailureKind};
-use axum::Json;
+use crate::live::DATABASE_LOST;
 use axum::extract::State;
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use quorate_checks::Service;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -16,6 +18,9 @@ use std::time::Duration;
 
 /// A snapshot older than this means that health evaluation has stalled.
 const JUDGED_MAX: Duration = Duration::from_secs(5);
+
+/// Extracts the lease of an aggregator on PostgreSQL.
+pub(crate) type Lease = Option<Extension<Option<LeaseSource>>>;
 
 /// Summary of a cluster.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
@@ -51,9 +56,11 @@ pub(crate) struct Health {
 
 impl Health {
     /// Returns the current health.
-    pub(crate) fn of(rest: &Rest, services: &[Service]) -> Health {
+    pub(crate) fn of(rest: &Rest, services: &[Service], lease: &Lease) -> Health {
         let now = rest.clock.now();
-        let reasons = reasons(rest);
+        let mut reasons = reasons(rest);
+        let lease = lease.as_ref().and_then(|Extension(lease)| lease.as_ref());
+        reasons.extend(lease.filter(|lease| !lease().is_held).map(|_| DATABASE_LOST.to_owned()));
         let short = |it: ClusterHealth| ClusterShort {
             status: it.status,
             quorum_status: it.quorum_status,
@@ -111,9 +118,10 @@ pub(crate) async fn ready(
     (status = 503, body = Health, description = "Unhealthy; see `reasons`"), CommonErrors))]
 pub(crate) async fn get(
     State(rest): State<Rest>,
+    lease: Lease,
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<(StatusCode, Json<Health>), Failure> {
-    let health = Health::of(&rest, &checks.services());
+    let health = Health::of(&rest, &checks.services(), &lease);
     Ok((health.code(), Json(health)))
 }

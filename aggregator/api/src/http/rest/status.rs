@@ -59,10 +59,11 @@ impl System {
     (status = 503, body = Status, description = "Unhealthy; see `reasons`"), CommonErrors))]
 pub(crate) async fn get(
     State(rest): State<Rest>,
+    lease: super::health::Lease,
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<(StatusCode, Json<Status>), Failure> {
-    let health = Health::of(&rest, &checks.services());
+    let health = Health::of(&rest, &checks.services(), &lease);
     let code = health.code();
     let (clusters, system) = (ClusterHealth::all(&rest), System::own());
     Ok((code, Json(Status { health, clusters, system })))

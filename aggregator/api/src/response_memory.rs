@@ -1,0 +1,161 @@
+//! Counts responses towards the memory limit of queries, from their encoding until the client has received them.
+//! Otherwise clients that read slowly could each hold a large result.
+
+use crate::http::envelope::{Failure, FailureKind};
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use http_body::Body as _;
+use http_body_util::BodyExt;
+use quorate_limits::{Current, Reason, Refusals};
+use quorate_promql::{Budget, Error, Memory, Overrun, Share};
+use serde::Serialize;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+/// Smaller bodies are bounded by the limit on concurrent requests. They are never refused, so that alerts can be listed
+/// and acknowledged while queries use all the memory.
+const COUNTED_BYTES_MIN: usize = 256 << 10;
+
+/// The memory that queries and unsent responses share.
+#[derive(Clone)]
+pub struct ResponseMemory {
+    pub(crate) memory: Memory,
+    pub(crate) limits: Current,
+    pub(crate) refusals: Refusals,
+}
+
+/// Reserved memory, released when the last clone is dropped.
+#[derive(Clone, Default)]
+pub(crate) struct Reservation {
+    _share: Option<Arc<Mutex<Share>>>,
+}
+
+/// A part of a body. The HTTP library keeps it after it has dropped the body, until it is written.
+struct Chunk {
+    data: Bytes,
+    _reservation: Reservation,
+}
+
+impl ResponseMemory {
+    /// Counts the responses of all routes, and refuses one that does not fit.
+    pub fn count_responses(self, router: Router) -> Router {
+        router.layer(from_fn_with_state(self, count_response))
+    }
+
+    /// Counts the request bodies of routes that buffer them without a limit of their own.
+    pub fn count_requests(self, router: Router) -> Router {
+        router.layer(from_fn_with_state(self, count_request))
+    }
+
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, Failure> {
+        if bytes < COUNTED_BYTES_MIN {
+            return Ok(Reservation::default());
+        }
+        let share = self.memory.share(self.limits.borrow().query.together_bytes_max as usize);
+        share.hold(bytes).map_err(|overrun| {
+            self.refusals.count(Reason::QuerySize, 1);
+            Failure::new(FailureKind::Unavailable, overrun.to_string())
+        })?;
+        Ok(Reservation { _share: Some(Arc::new(Mutex::new(share))) })
+    }
+}
+
+impl Reservation {
+    /// Keeps the reservation until all of `body` has been written.
+    pub(crate) fn attach<B: http_body::Body<Data = Bytes>>(
+        self,
+        body: B,
+    ) -> impl http_body::Body<Data = Bytes, Error = B::Error> {
+        body.map_frame(move |frame| {
+            frame.map_data(|data| Bytes::from_owner(Chunk { data, _reservation: self.clone() }))
+        })
+    }
+}
+
+impl AsRef<[u8]> for Chunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+async fn count_response(State(memory): State<ResponseMemory>, request: Request, next: Next) -> Response {
+    let mut response = next.run(request).await;
+    let bytes = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX);
+    if bytes < COUNTED_BYTES_MIN {
+        return response;
+    }
+    // The wrapped body no longer tells its length.
+    if let Some(length) = response.body().size_hint().exact() {
+        response.headers_mut().insert(http::header::CONTENT_LENGTH, length.into());
+    }
+    match memory.reserve(bytes) {
+        Ok(reservation) => response.map(|body| Body::new(reservation.attach(body))),
+        Err(failure) => failure.into_response(),
+    }
+}
+
+async fn count_request(State(memory): State<ResponseMemory>, request: Request, next: Next) -> Response {
+    let max = u64::from(memory.limits.borrow().http.body_bytes_max);
+    let bytes = request.body().size_hint().upper().unwrap_or(max).min(max);
+    match memory.reserve(bytes as usize) {
+        Ok(_reservation) => next.run(request).await,
+        Err(failure) => failure.into_response(),
+    }
+}
+
+/// Charges a growing buffer to a query's budget.
+pub(crate) struct BufferCharge<'a, 'b> {
+    budget: &'a mut Budget<'b>,
+    charged: usize,
+}
+
+impl<'a, 'b> BufferCharge<'a, 'b> {
+    pub(crate) fn new(budget: &'a mut Budget<'b>) -> BufferCharge<'a, 'b> {
+        BufferCharge { budget, charged: 0 }
+    }
+
+    /// Charges the growth up to `bytes`, in steps that are large enough to cost nothing.
+    pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), Overrun> {
+        if bytes < self.charged + COUNTED_BYTES_MIN {
+            return Ok(());
+        }
+        self.budget.take(bytes - std::mem::replace(&mut self.charged, bytes))
+    }
+}
+
+/// Serializes a response within a query's budget. Escapes can make JSON six times as large as its text.
+pub(crate) fn to_json(value: &impl Serialize, budget: &mut Budget<'_>) -> Result<Vec<u8>, Error> {
+    let mut writer = ChargedWriter { out: Vec::new(), charge: BufferCharge::new(budget), overrun: None };
+    match serde_json::to_writer(&mut writer, value) {
+        Ok(()) => Ok(writer.out),
+        Err(error) => Err(writer.overrun.map_or_else(|| unserializable(error), Error::Overrun)),
+    }
+}
+
+pub(crate) fn unserializable(error: serde_json::Error) -> Error {
+    Error::Evaluate(format!("failed to serialize the response: {error}"))
+}
+
+struct ChargedWriter<'a, 'b> {
+    out: Vec<u8>,
+    charge: BufferCharge<'a, 'b>,
+    overrun: Option<Overrun>,
+}
+
+impl io::Write for ChargedWriter<'_, '_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if let Err(overrun) = self.charge.grow(self.out.len() + bytes.len()) {
+            self.overrun = Some(overrun);
+            return Err(io::ErrorKind::OutOfMemory.into());
+        }
+        self.out.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
