@@ -10,7 +10,7 @@ use tokio::net::TcpSocket;
 
 /// Reserves a port so that no other test gets it while the aggregator is down. The socket never listens, so the
 /// aggregator can bind the port, and connections are refused when it is not running.
-pub(crate) fn reserve(address: &str) -> TcpSocket {
+pub fn reserve(address: &str) -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
     socket.bind(format!("{address}:0").parse().unwrap()).unwrap();
@@ -18,7 +18,7 @@ pub(crate) fn reserve(address: &str) -> TcpSocket {
 }
 
 /// Starts the aggregator and waits until it listens.
-pub(crate) async fn listen(
+pub async fn listen(
     programs: &Programs,
     dir: &Path,
     (grpc, enrol): (&str, &str),

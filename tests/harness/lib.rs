@@ -27,7 +27,7 @@ pub mod door;
 pub mod exporter;
 pub mod figure;
 pub mod http;
-mod launch;
+pub mod launch;
 pub mod measure;
 pub mod netns;
 pub mod pair;

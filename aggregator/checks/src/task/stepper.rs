@@ -18,14 +18,20 @@ impl ServiceTask {
         self.central.iter().flat_map(|central| &central.endpoints)
     }
 
-    /// Takes the place of one second of [`ServiceTask::run`], and waits for the registry.
+    /// Applies changes of the checks and nodes, and evaluates. Call it while a request waits for that.
     #[doc(hidden)]
-    pub async fn step(&mut self) {
+    pub fn apply_changes(&mut self) {
         if self.roster.has_changed().unwrap_or(false) || self.defined.has_changed().unwrap_or(false) {
             self.place();
             self.runner.set([]);
         }
         self.evaluate();
+    }
+
+    /// Takes the place of one second of [`ServiceTask::run`], and waits for the registry.
+    #[doc(hidden)]
+    pub async fn step(&mut self) {
+        self.apply_changes();
         self.write();
         self.shared.store.flush().await.ok();
     }

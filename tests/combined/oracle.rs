@@ -1,0 +1,239 @@
+//! Compares what the receiver got and what the API answered with what the injected events require.
+
+mod tests;
+
+use crate::conditions::{Condition, SLACK_S, conditions, extended};
+use crate::run::{Membership, Notification, Record};
+use crate::scenario::{JOB, Kind, NODES, Name, SERVICES, TEAMS, cluster_of, is_voter};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An alert that changes four times within this time stays open until it has been stable for as long.
+const FLAP_WINDOW_S: u32 = 300;
+/// Flap damping may take this much longer to report a new failure of an acknowledged alert.
+const REPEAT_S: u32 = 120;
+const UPTIME_POINTS_MAX: f64 = 1.0;
+/// The longest time for which the last stored status of a service counts.
+const LAST_STATUS_S: usize = 20;
+
+#[derive(Default)]
+pub struct Verdict {
+    /// The expectations that failed, each with the first time at which it did.
+    violations: BTreeMap<String, u32>,
+    /// The alerts that were due at some time.
+    pub due: BTreeSet<Name>,
+}
+
+/// One condition, second by second. The durations leave out the time in which the aggregator cannot see it.
+#[derive(Default)]
+struct Tracker<'a> {
+    failing_s: u32,
+    healthy_s: u32,
+    unmuted_s: u32,
+    muted_s: u32,
+    /// When each period of the condition ended.
+    ends: Vec<u32>,
+    /// When the receiver last learnt of a recovery.
+    resolved: Option<u32>,
+    /// The alert fired again soon after that.
+    has_recurred: bool,
+    /// The current failure was acknowledged, not only an earlier one.
+    is_acknowledged: bool,
+    /// The last notification of each alert that the receiver takes to be firing.
+    open: BTreeMap<&'a str, &'a Notification>,
+}
+
+pub fn check(record: &Record) -> Verdict {
+    let (conditions, mut verdict) = (conditions(record), Verdict::default());
+    conditions.iter().for_each(|condition| verdict.check_pages(record, condition));
+    for it in record.notifications.iter().filter(|it| !conditions.iter().any(|one| one.matches(it))) {
+        verdict.fail(it.at, format!("false page: {} {}", it.label("alertname"), it.subject()));
+    }
+    SERVICES.into_iter().chain([JOB]).for_each(|service| verdict.check_uptime(record, service));
+    NODES.into_iter().for_each(|node| verdict.check_membership(record, node));
+    verdict
+}
+
+impl Condition {
+    fn matches(&self, notification: &Notification) -> bool {
+        self.subject == notification.subject() && self.alerts.contains(&notification.label("alertname"))
+    }
+}
+
+impl Verdict {
+    /// One line for each violation, in order of time.
+    pub fn violations(&self) -> Vec<String> {
+        let by_time: BTreeSet<_> = self.violations.iter().map(|(text, at)| (at, text)).collect();
+        by_time.into_iter().map(|(at, text)| format!("{text}, at {at} s")).collect()
+    }
+
+    fn fail(&mut self, at: u32, text: String) {
+        self.violations.entry(text).or_insert(at);
+    }
+
+    fn check_pages(&mut self, record: &Record, condition: &Condition) {
+        let (muted, blind) = (condition.muted(record), extended(&record.downtime(), condition.restart_s));
+        let acknowledged = record.during(Kind::Acknowledge(condition.subject));
+        let mut notifications = record.notifications.iter().filter(|it| condition.matches(it)).peekable();
+        let mut tracker = Tracker { healthy_s: u32::MAX / 2, ..Tracker::default() };
+        for (at, second) in (0..record.length_s).zip(0..) {
+            tracker.advance(condition, at, muted[second], blind[second]);
+            tracker.is_acknowledged |= acknowledged[second];
+            while let Some(notification) = notifications.next_if(|it| it.at <= at) {
+                self.check_labels(record, condition, notification);
+                if let Err(what) = tracker.receive(record, condition, notification) {
+                    self.fail(
+                        at,
+                        format!("{what}: {} {}", notification.label("alertname"), condition.subject),
+                    );
+                }
+            }
+            if !blind[second] && tracker.is_due(record, condition) {
+                self.due.insert(condition.alerts[0]);
+                if let Err(what) = tracker.check_paged(record, condition) {
+                    self.fail(at, format!("{what}: {} {}", condition.alerts.join(" or "), condition.subject));
+                }
+            }
+            let is_over = at + 1 == record.length_s || tracker.healthy_s > tracker.resolve_s(condition);
+            for open in tracker.open.values().filter(|_| is_over) {
+                self.fail(at, format!("unresolved page: {} {}", open.label("alertname"), condition.subject));
+            }
+        }
+    }
+
+    /// Routes, groups and silences need the same labels on every alert about a node.
+    fn check_labels(&mut self, record: &Record, condition: &Condition, notification: &Notification) {
+        let (node, at) = (condition.subject, notification.at);
+        if !NODES.contains(&node) {
+            return;
+        }
+        // An alert may keep the labels that it began with.
+        let began = condition.possible.iter().position(|holds| *holds).unwrap_or_default() as u32;
+        let teams = [team(record, node, began.saturating_sub(SLACK_S)), team(record, node, at)];
+        for (name, allowed) in [("instance", [node; 2]), ("cluster", [cluster_of(node); 2]), ("team", teams)]
+        {
+            let (alert, value) = (notification.label("alertname"), notification.label(name));
+            if !allowed.contains(&value) {
+                self.fail(at, format!("wrong label: {alert} {node} has {name}={value:?}"));
+            }
+        }
+    }
+
+    fn check_uptime(&mut self, record: &Record, service: Name) {
+        let down = record.when(|kind| match kind {
+            Kind::JobFails(_) => service == JOB,
+            kind => kind == Kind::ServiceDown(service),
+        });
+        let flaky = record.during(Kind::ServiceFlaky(service));
+        let percent = |at: usize| {
+            if down[at] {
+                0.0
+            } else if flaky[at] {
+                50.0
+            } else {
+                100.0
+            }
+        };
+        let (seconds, unclear) = observed(record);
+        let mean = |more: &dyn Fn(f64) -> bool| {
+            let unclear = unclear.iter().map(|at| percent(*at)).filter(|percent| more(*percent));
+            let all: Vec<f64> = seconds.iter().map(|at| percent(*at)).chain(unclear).collect();
+            all.iter().sum::<f64>() / all.len() as f64
+        };
+        let truth = mean(&|_| false);
+        let (least, most) = (mean(&|percent| percent < truth), mean(&|percent| percent > truth));
+        let shown = record.answers.uptime.get(service);
+        if !shown.is_some_and(|shown| (least - UPTIME_POINTS_MAX..=most + UPTIME_POINTS_MAX).contains(shown))
+        {
+            self.fail(
+                record.length_s,
+                format!("wrong uptime: {service} shows {shown:.1?} % for {truth:.1} %"),
+            );
+        }
+    }
+
+    fn check_membership(&mut self, record: &Record, node: Name) {
+        let (cluster, team) = (cluster_of(node).to_owned(), team(record, node, record.length_s).to_owned());
+        let shown = record.answers.nodes.get(node);
+        if shown != Some(&Membership { cluster, is_voter: is_voter(node), team }) {
+            self.fail(record.length_s, format!("wrong membership: {node} is {shown:?}"));
+        }
+    }
+}
+
+impl<'a> Tracker<'a> {
+    fn advance(&mut self, condition: &Condition, at: u32, is_muted: bool, is_blind: bool) {
+        let count = |seconds: u32, holds: bool| if holds { seconds + u32::from(!is_blind) } else { 0 };
+        let second = at as usize;
+        if second > 0 && condition.possible[second - 1] && !condition.possible[second] {
+            self.ends.push(at);
+        }
+        self.failing_s = count(self.failing_s, condition.failing[second]);
+        self.healthy_s = count(self.healthy_s, !condition.possible[second]);
+        self.unmuted_s = count(self.unmuted_s, !is_muted);
+        self.muted_s = if is_muted { self.muted_s + 1 } else { 0 };
+        self.is_acknowledged &= self.healthy_s <= condition.clear_s;
+    }
+
+    fn receive(&mut self, record: &Record, condition: &Condition, it: &'a Notification) -> Result<(), Name> {
+        if !it.is_firing {
+            self.open.remove(&*it.id);
+            self.resolved = Some(it.at);
+            let is_early = self.open.is_empty() && self.failing_s > condition.detect_s + SLACK_S;
+            return if is_early { Err("resolved during the failure") } else { Ok(()) };
+        }
+        if self.open.is_empty() {
+            self.has_recurred = self.resolved.is_some_and(|at| it.at - at <= FLAP_WINDOW_S);
+        }
+        match self.open.insert(&it.id, it) {
+            Some(_) => Ok(()),
+            None if self.healthy_s > condition.clear_s + record.setup.group_wait_s() + SLACK_S => {
+                Err("false page")
+            }
+            None if self.muted_s > SLACK_S => Err("page while muted"),
+            None => Ok(()),
+        }
+    }
+
+    fn is_due(&self, record: &Record, condition: &Condition) -> bool {
+        let wait_s = record.setup.group_wait_s() + SLACK_S;
+        self.failing_s > condition.detect_s + wait_s && self.unmuted_s > wait_s
+    }
+
+    fn check_paged(&self, record: &Record, condition: &Condition) -> Result<(), Name> {
+        let is_attended = self.is_acknowledged || self.open.values().any(|it| !it.is_acknowledged);
+        let repeat_s = condition.detect_s + record.setup.group_wait_s() + SLACK_S + REPEAT_S;
+        match () {
+            () if self.open.is_empty() => Err("missed page"),
+            () if !is_attended && self.failing_s > repeat_s => Err("missed page after an acknowledgement"),
+            () => Ok(()),
+        }
+    }
+
+    /// The time within which a recovery must be notified.
+    fn resolve_s(&self, condition: &Condition) -> u32 {
+        let may_flap =
+            self.ends.windows(2).any(|ends| ends[1] - ends[0] <= FLAP_WINDOW_S + condition.clear_s);
+        condition.clear_s + SLACK_S + if may_flap || self.has_recurred { FLAP_WINDOW_S } else { 0 }
+    }
+}
+
+/// The value of a node's label `team`.
+fn team(record: &Record, node: Name, at: u32) -> Name {
+    TEAMS
+        [usize::from(record.events.iter().any(|it| it.kind == Kind::EditNode(node) && it.during.start <= at))]
+}
+
+/// The seconds that the last leader has in its history, and those that it may count as well because a crash leaves no
+/// record of its time. Without an export, each host of a pair has only its own terms.
+fn observed(record: &Record) -> (Vec<usize>, Vec<usize>) {
+    let down = record.downtime();
+    let failovers = record.events.iter().filter(|it| matches!(it.kind, Kind::AggregatorDown { .. }));
+    let is_own = |at: usize| {
+        !record.setup.is_pair || failovers.clone().filter(|it| it.during.start as usize > at).count() % 2 == 0
+    };
+    let is_observed = |at: usize| !down[at] && is_own(at);
+    let crashes = failovers.clone().filter(|it| it.kind == Kind::AggregatorDown { is_crash: true });
+    let crashes = crashes.map(|it| it.during.start as usize).filter(|at| is_observed(at - 1));
+    let unclear = crashes.flat_map(|at| at..at + LAST_STATUS_S).filter(|at| !is_observed(*at));
+    ((0..down.len()).filter(|at| is_observed(*at)).collect(), unclear.collect())
+}

@@ -1,0 +1,102 @@
+use super::*;
+use crate::run::Answers;
+use crate::scenario::{Event, Setup};
+
+fn notification(at: u32, alert: &str, node: Name, is_firing: bool) -> Notification {
+    let labels =
+        [("alertname", alert), ("node", node), ("instance", node), ("cluster", "web"), ("team", "blue")];
+    let labels = labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    Notification { at, id: format!("{alert} {node}"), labels, is_firing, is_acknowledged: false }
+}
+
+/// A node dies twice and a service fails for 12 s, and the product does everything right.
+fn correct() -> Record {
+    let events = [
+        (Kind::NodeDead("web-1"), 100..200),
+        (Kind::Acknowledge("web-1"), 150..151),
+        (Kind::ServiceDown("shop"), 300..312),
+        (Kind::NodeDead("web-1"), 400..700),
+    ];
+    let down = |at, is_firing| notification(at, "NodeDown", "web-1", is_firing);
+    let acknowledged = Notification { is_acknowledged: true, ..down(151, true) };
+    let member = |node: Name| Membership {
+        cluster: cluster_of(node).into(),
+        is_voter: is_voter(node),
+        team: "blue".into(),
+    };
+    Record {
+        seed: 0,
+        setup: Setup { is_pair: false, sampling_s: 1, is_imported: false },
+        length_s: 1_200,
+        events: events.map(|(kind, during)| Event { kind, during }).into(),
+        notifications: vec![
+            down(103, true),
+            acknowledged,
+            down(206, false),
+            down(403, true),
+            down(706, false),
+        ],
+        answers: Answers {
+            uptime: [("shop", 99.0), ("cart", 100.0), ("backup", 100.0)]
+                .map(|(name, up)| (name.into(), up))
+                .into(),
+            nodes: NODES.map(|node| (node.into(), member(node))).into(),
+        },
+    }
+}
+
+#[track_caller]
+fn expect(mistake: impl FnOnce(&mut Record), violations: &[&str]) {
+    let mut record = correct();
+    mistake(&mut record);
+    record.notifications.sort_by_key(|it| it.at);
+    assert_eq!(check(&record).violations(), violations);
+}
+
+#[test]
+fn accepts_a_correct_run() {
+    expect(|_| {}, &[]);
+}
+
+#[test]
+fn notices_missed_pages() {
+    expect(|it| it.notifications.truncate(3), &["missed page: NodeDown web-1, at 422 s"]);
+    expect(|it| it.notifications[0].at = 130, &["missed page: NodeDown web-1, at 122 s"]);
+    let hidden = "missed page after an acknowledgement: NodeDown web-1, at 542 s";
+    expect(|it| drop(it.notifications.drain(2..4)), &["unresolved page: NodeDown web-1, at 228 s", hidden]);
+    let early =
+        ["missed page: NodeDown web-1, at 600 s", "resolved during the failure: NodeDown web-1, at 600 s"];
+    expect(|it| it.notifications[4].at = 600, &early);
+}
+
+#[test]
+fn notices_false_pages() {
+    for (alert, node) in [("NodeDown", "web-2"), ("CpuUsageHigh", "web-1"), ("ClockSkew", "web-1")] {
+        let pages = [true, false].map(|is_firing| notification(800, alert, node, is_firing));
+        expect(|it| it.notifications.extend(pages), &[&format!("false page: {alert} {node}, at 800 s")]);
+    }
+    for kind in
+        [Kind::Silence("instance", "web-1"), Kind::Silence("cluster", "web"), Kind::Maintenance("web-1")]
+    {
+        expect(
+            |it| it.events.push(Event { kind, during: 350..450 }),
+            &["page while muted: NodeDown web-1, at 403 s"],
+        );
+    }
+}
+
+#[test]
+fn notices_unresolved_pages() {
+    // The second failure came soon after the first, so the alert may be flapping.
+    expect(|it| it.notifications.truncate(4), &["unresolved page: NodeDown web-1, at 1028 s"]);
+    expect(|it| it.notifications[2].at = 300, &["unresolved page: NodeDown web-1, at 228 s"]);
+}
+
+#[test]
+fn notices_wrong_answers_and_labels() {
+    let uptime = "wrong uptime: shop shows Some(97.9) % for 99.0 %, at 1200 s";
+    expect(|it| it.answers.uptime.extend([("shop".into(), 97.9)]), &[uptime]);
+    expect(|it| drop(it.answers.nodes.remove("db-3")), &["wrong membership: db-3 is None, at 1200 s"]);
+    let label = r#"wrong label: NodeDown web-1 has instance="", at 103 s"#;
+    expect(|it| drop(it.notifications[0].labels.remove("instance")), &[label]);
+}

@@ -1,0 +1,217 @@
+//! The driver for real time: the three programs on loopback, with PostgreSQL for a pair. The operator uses the CLI.
+
+mod aggregators;
+mod disk;
+mod node;
+mod service;
+
+use crate::run::{Answers, Driver, Membership, Record, run};
+use crate::scenario::{
+    CHECK_INTERVAL_S, JOB, JobReport, Kind, NODES, Name, QUIET_S, ROUND_S, SERVICES, Scenario, Setup, TEAMS,
+    cluster_of, is_voter,
+};
+use aggregators::Aggregators;
+use disk::Disk;
+use node::Node;
+use quorate_common::config::environment_path;
+use quorate_common::model::time::BootTime;
+use quorate_proto::v1;
+use quorate_proto::v1::check_service_client::CheckServiceClient;
+use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
+use quorate_tests::cluster::now;
+use quorate_tests::sink::{Sink, Turn, always};
+use quorate_tests::wait::{eventually, require};
+use quorate_tests::{Programs, http, programs};
+use service::Service;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+/// Deployments that run side by side. They have each value of each setting between them.
+const RUNS: u64 = 4;
+
+#[test]
+fn long_failures_are_paged_and_resolved_and_uptime_is_true() {
+    let length_s = crate::variable("QUORATE_TEST_MINUTES").map_or(ROUND_S, |minutes| 60 * minutes as u32);
+    assert!(length_s > QUIET_S, "QUORATE_TEST_MINUTES must be more than {}", QUIET_S / 60);
+    let programs = environment_path("QUORATE_TEST_PROGRAMS").map_or(programs!(), |dir| Programs {
+        agent: dir.join("quorate-agent"),
+        aggregator: dir.join("quorate-aggregator"),
+        client: dir.join("quorate"),
+    });
+    // Each has its own thread, and so its own mount namespace.
+    let start = |seed| {
+        let (scenario, programs) = (Scenario::new(seed, length_s), programs.clone());
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        std::thread::spawn(move || runtime.block_on(deploy_and_run(scenario, programs)))
+    };
+    let threads: Vec<_> = crate::seeds(RUNS).map(start).collect();
+    let (count, records) =
+        (threads.len(), threads.into_iter().filter_map(|it| it.join().ok()).collect::<Vec<_>>());
+    crate::assert_correct(&records);
+    assert_eq!(records.len(), count, "a run ended early");
+}
+
+#[allow(clippy::print_stdout, reason = "a test that skips a part says so")]
+async fn deploy_and_run(mut scenario: Scenario, programs: Programs) -> Record {
+    if let Err(error) = Disk::check_support() {
+        println!("SKIPPED combined-full-disks: {error}");
+        scenario.events.retain(|it| !matches!(it.kind, Kind::AgentDiskFull(_) | Kind::AggregatorDiskFull));
+    }
+    let mut dir = tempfile::Builder::new().prefix("quorate-combined-").tempdir().unwrap();
+    let receiver = Sink::web(None, always(Turn::status(200))).await;
+    let mut deployment = Deployment::start(dir.path(), (scenario.setup, &receiver), programs).await;
+    let record = run(scenario, &mut deployment, &receiver).await;
+    if !crate::oracle::check(&record).violations().is_empty() {
+        println!("the logs of seed {} are in {}", record.seed, dir.path().display());
+        dir.disable_cleanup(true);
+    }
+    record
+}
+
+struct Deployment {
+    began: BootTime,
+    nodes: BTreeMap<Name, Node>,
+    aggregators: Aggregators,
+    services: BTreeMap<Name, Service>,
+    heartbeat_token: String,
+    /// IDs by matcher.
+    silences: BTreeMap<String, String>,
+}
+
+impl Deployment {
+    async fn start(dir: &Path, (setup, receiver): (Setup, &Sink), programs: Programs) -> Deployment {
+        let aggregators = Aggregators::start(dir, (setup, receiver), &programs).await;
+        let (nodes, services, heartbeat_token, silences) = Default::default();
+        let mut this = Deployment { began: now(), nodes, aggregators, services, heartbeat_token, silences };
+        for name in NODES {
+            this.nodes.insert(name, Node::new(&dir.join(name), setup.sampling_s, &programs.agent));
+            let role = if is_voter(name) { "voter" } else { "observer" };
+            let flags = format!("--cluster {} --role {role} --label team={}", cluster_of(name), TEAMS[0]);
+            this.enrol(name, &flags).await.unwrap();
+            this.node(name).set_running(true).await;
+        }
+        let is_up = |nodes: &Vec<v1::Node>| nodes.iter().all(|node| node.liveness() == v1::Liveness::Up);
+        eventually("all nodes to be up", async || require(this.list_nodes().await, is_up)).await;
+        for name in SERVICES {
+            this.services.insert(name, Service::start().await);
+            this.put_check(name, TEAMS[0]).await.unwrap();
+        }
+        this.aggregators.cli(&format!("services add {JOB} push: --interval 1h")).await.unwrap();
+        let printed = this.aggregators.cli(&format!("services token {JOB} -o json")).await.unwrap();
+        this.heartbeat_token = text_at(&printed, "/token");
+        this.report_job(None).await.unwrap();
+        Deployment { began: now(), ..this }
+    }
+
+    fn node(&mut self, name: Name) -> &mut Node {
+        self.nodes.get_mut(name).unwrap()
+    }
+
+    async fn enrol(&mut self, name: Name, flags: &str) -> Result<(), String> {
+        let printed = self.aggregators.cli(&format!("token create --node {name} {flags} -o json")).await?;
+        self.node(name).rebuild(&text_at(&printed, "/token")).await
+    }
+
+    async fn put_check(&self, name: Name, team: Name) -> Result<(), String> {
+        let (url, every) = (self.services[name].url(), CHECK_INTERVAL_S);
+        let command = format!("services add {name} {url} --interval {every}s --label team={team} --replace");
+        self.aggregators.cli(&command).await.map(drop)
+    }
+
+    /// A job does not look at the response, so a refused heartbeat is the oracle's business.
+    async fn report_job(&self, failure: Option<JobReport>) -> Result<(), String> {
+        let (query, kind, body) = match failure {
+            None => ("?exit_code=0", "text/plain", String::new()),
+            Some(JobReport::ExitCode) => ("?exit_code=1", "text/plain", String::new()),
+            Some(JobReport::LongOutput) => ("?exit_code=1", "text/plain", "cannot read a file\n".repeat(600)),
+            Some(JobReport::FormBody) => ("", "application/x-www-form-urlencoded", "exit_code=1".into()),
+            Some(JobReport::JsonBody) => ("", "application/json", r#"{"status":"failure"}"#.into()),
+        };
+        let (address, path) = (self.aggregators.http(), format!("/heartbeat/{JOB}{query}"));
+        let answer = http::post(address, &path, &self.heartbeat_token, (kind, &body)).await;
+        require(answer, |answer| answer.status < 500).map(drop)
+    }
+
+    async fn silence(&mut self, matcher: String, is_on: bool) -> Result<(), String> {
+        if !is_on {
+            return self.aggregators.cli(&format!("silence end {}", self.silences[&matcher])).await.map(drop);
+        }
+        let printed = self.aggregators.cli(&format!("silence add {matcher} --for 1h -o json")).await?;
+        self.silences.insert(matcher, text_at(&printed, "/silences/0/id"));
+        Ok(())
+    }
+
+    async fn list_nodes(&self) -> Vec<v1::Node> {
+        let mut client = ClusterServiceClient::new(self.aggregators.channel().await);
+        client.list_nodes(v1::ListNodesRequest::default()).await.unwrap().into_inner().nodes
+    }
+}
+
+impl Driver for Deployment {
+    fn now(&self) -> u32 {
+        now().since(self.began).as_secs() as u32
+    }
+
+    async fn advance(&mut self) {
+        self.nodes.values_mut().for_each(Node::tick);
+        self.aggregators.tick();
+        tokio::time::sleep(Duration::from_millis((1_000 - now().since(self.began).subsec_millis()).into()))
+            .await;
+    }
+
+    async fn apply(&mut self, kind: Kind, is_on: bool) -> Result<(), String> {
+        match kind {
+            Kind::NodeDead(name) => self.node(name).set_running(!is_on).await,
+            Kind::CpuHigh(name) => self.node(name).set_busy(is_on),
+            Kind::LogErrors(name) => self.node(name).logs_errors = is_on,
+            Kind::AgentDiskFull(name) => self.node(name).disk.set_full(is_on),
+            Kind::AggregatorDiskFull => self.aggregators.set_disks_full(is_on),
+            Kind::ServiceDown(name) => self.services[name].fail_every(is_on.then_some(1)),
+            Kind::ServiceFlaky(name) => self.services[name].fail_every(is_on.then_some(2)),
+            Kind::JobFails(report) => self.report_job(is_on.then_some(report)).await?,
+            Kind::AggregatorDown { is_crash } if is_on => self.aggregators.stop_leader(is_crash).await,
+            Kind::AggregatorDown { .. } => self.aggregators.recover().await,
+            Kind::Silence(label, value) => self.silence(format!("{label}={value}"), is_on).await?,
+            Kind::Maintenance(name) => {
+                let state = if is_on { "on" } else { "off" };
+                self.aggregators.cli(&format!("nodes maintenance {name} {state}")).await?;
+            }
+            Kind::BadReload => self.aggregators.reload(is_on),
+            Kind::EditCheck(name) => self.put_check(name, TEAMS[1]).await?,
+            Kind::EditNode(name) => {
+                self.aggregators.cli(&format!("nodes edit {name} --label team={}", TEAMS[1])).await?;
+            }
+            Kind::Replace(name) => self.enrol(name, "--replace").await?,
+            Kind::Acknowledge(_) => unreachable!("it has its own method"),
+        }
+        Ok(())
+    }
+
+    async fn acknowledge(&mut self, alert_id: &str) -> Result<(), String> {
+        self.aggregators.cli(&format!("ack {alert_id}")).await.map(drop)
+    }
+
+    async fn answers(&mut self) -> Answers {
+        let mut client = CheckServiceClient::new(self.aggregators.channel().await);
+        let services =
+            client.list_services(v1::ListServicesRequest::default()).await.unwrap().into_inner().services;
+        let membership = |node: v1::Node| {
+            let (is_voter, team) = (node.role() == v1::MemberRole::Voter, node.labels.get("team").cloned());
+            (node.name, Membership { cluster: node.cluster, is_voter, team: team.unwrap_or_default() })
+        };
+        Answers {
+            uptime: services.into_iter().filter_map(|it| Some((it.name, it.uptime_24h?))).collect(),
+            nodes: self.list_nodes().await.into_iter().map(membership).collect(),
+        }
+    }
+}
+
+/// The string at a JSON pointer in the CLI's output.
+fn text_at(printed: &str, pointer: &str) -> String {
+    let json: serde_json::Value = serde_json::from_str(printed).unwrap();
+    json.pointer(pointer)
+        .and_then(|value| value.as_str())
+        .unwrap_or_else(|| panic!("no {pointer} in {json}"))
+        .into()
+}

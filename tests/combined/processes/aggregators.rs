@@ -1,0 +1,153 @@
+//! One aggregator on SQLite, or a pair on PostgreSQL, and the CLI that knows their addresses.
+
+use super::disk::Disk;
+use crate::scenario::Setup;
+use quorate_common::atomic_file;
+use quorate_db::testing::TestServer;
+use quorate_tests::Programs;
+use quorate_tests::cluster::Doors;
+use quorate_tests::door::Files;
+use quorate_tests::launch::{listen, reserve};
+use quorate_tests::pair::until_leading;
+use quorate_tests::process::Process;
+use quorate_tests::sink::Sink;
+use rustix::process::Signal;
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use tokio::net::TcpSocket;
+use tonic::transport::Channel;
+
+const LOOPBACK: &str = "127.0.0.1";
+const TYPO: &str = "[history]\nretension = '30d'\n";
+
+pub struct Aggregators {
+    /// The first one leads, or will next.
+    hosts: Vec<Host>,
+    programs: Programs,
+    admin: Files,
+    dir: PathBuf,
+    _database: Option<TestServer>,
+    /// Where the aggregator probes the hosts of dead nodes.
+    _probe_port: TcpSocket,
+}
+
+struct Host {
+    running: Option<(Process, Doors)>,
+    disk: Disk,
+    dir: PathBuf,
+    /// For gRPC and enrolment.
+    ports: [TcpSocket; 2],
+}
+
+impl Aggregators {
+    pub async fn start(dir: &Path, (setup, receiver): (Setup, &Sink), programs: &Programs) -> Aggregators {
+        let names = if setup.is_pair { &["a", "b"][..] } else { &["a"] };
+        let mut hosts: Vec<Host> = names.iter().map(|name| Host::new(&dir.join(name))).collect();
+        let (database, probe_port) = (setup.is_pair.then(TestServer::start), reserve(LOOPBACK));
+        let [grpc, enrol] =
+            [0, 1].map(|port| hosts.iter().map(|host| host.address(port)).collect::<Vec<_>>());
+        let port = probe_port.local_addr().unwrap().port();
+        let mut more =
+            format!("advertise = {{ grpc = {grpc:?}, enrol = {enrol:?} }}\nevaluate.probe_port = {port}\n");
+        if let Some(database) = &database {
+            let file = dir.join("database-url");
+            atomic_file::create(&file, database.url().as_bytes(), atomic_file::PRIVATE).unwrap();
+            more += &format!("database.url_file = {file:?}\n");
+        }
+        for host in &hosts {
+            crate::configuration::write(&host.dir, (setup, receiver), &programs.aggregator, &more).await;
+        }
+        hosts[0].run(programs, &format!("init --no-token --name a --address {LOOPBACK}")).await;
+        hosts[0].start(programs).await;
+        let admin = Files::below(&hosts[0].dir.join("aggregator/admin"), "admin");
+        until_leading(&admin, &hosts[0].address(0)).await;
+        if let [leader, standby] = &mut hosts[..] {
+            let bundle = dir.join("ca.json").display().to_string();
+            leader.run(programs, &format!("ca export {bundle}")).await;
+            standby.run(programs, &format!("ca import {bundle} --name b --address {LOOPBACK}")).await;
+            standby.start(programs).await;
+        }
+        let (programs, dir) = (programs.clone(), dir.into());
+        Aggregators { hosts, programs, admin, dir, _database: database, _probe_port: probe_port }
+    }
+
+    /// Runs a command of the CLI as the admin, and returns its output.
+    pub async fn cli(&self, command: &str) -> Result<String, String> {
+        let Files { ca, cert, key } = &self.admin;
+        let (address, [ca, cert, key]) =
+            (self.hosts[0].address(0), [ca, cert, key].map(|path| path.display()));
+        let line = format!("{command} --address {address} --ca {ca} --cert {cert} --key {key}");
+        let args: Vec<&OsStr> = line.split(' ').map(OsStr::new).collect();
+        let ended = Process::run(&self.dir, "client", &self.programs.client, &args).await;
+        if ended.code == Some(0) { Ok(ended.stdout) } else { Err(ended.stderr) }
+    }
+
+    /// Waits until there is a leader.
+    pub async fn channel(&self) -> Channel {
+        until_leading(&self.admin, &self.hosts[0].address(0)).await
+    }
+
+    /// The leader's HTTP address.
+    pub fn http(&self) -> &str {
+        &self.hosts[0].running.as_ref().unwrap().1.http
+    }
+
+    pub async fn stop_leader(&mut self, is_crash: bool) {
+        let (mut leader, _) = self.hosts[0].running.take().unwrap();
+        leader.signal(if is_crash { Signal::KILL } else { Signal::TERM });
+        leader.ended().await;
+        self.hosts.rotate_left(1);
+    }
+
+    /// Starts the stopped aggregator; in a pair, as the standby of the one that took over.
+    pub async fn recover(&mut self) {
+        if self.hosts.len() > 1 {
+            self.channel().await;
+        }
+        self.hosts.last_mut().unwrap().start(&self.programs).await;
+        self.channel().await;
+    }
+
+    /// Adds a misspelt key to the leader's file, or removes it, and sends SIGHUP.
+    pub fn reload(&self, is_invalid: bool) {
+        let file = self.hosts[0].dir.join("aggregator.toml");
+        let valid = std::fs::read_to_string(&file).unwrap().replace(TYPO, "");
+        std::fs::write(&file, valid + if is_invalid { TYPO } else { "" }).unwrap();
+        self.hosts[0].running.as_ref().unwrap().0.signal(Signal::HUP);
+    }
+
+    pub fn set_disks_full(&mut self, is_full: bool) {
+        self.hosts.iter_mut().for_each(|host| host.disk.set_full(is_full));
+    }
+
+    pub fn tick(&mut self) {
+        self.hosts.iter_mut().for_each(|host| host.disk.refill());
+    }
+}
+
+impl Host {
+    fn new(dir: &Path) -> Host {
+        std::fs::create_dir(dir).unwrap();
+        Host {
+            running: None,
+            disk: Disk::new(&dir.join("aggregator")),
+            dir: dir.into(),
+            ports: [LOOPBACK; 2].map(reserve),
+        }
+    }
+
+    fn address(&self, port: usize) -> String {
+        self.ports[port].local_addr().unwrap().to_string()
+    }
+
+    async fn run(&self, programs: &Programs, command: &str) {
+        let line = format!("{command} --config {0}/aggregator.toml --dir {0}/aggregator", self.dir.display());
+        let args: Vec<&OsStr> = line.split(' ').map(OsStr::new).collect();
+        let ended = Process::run(&self.dir, "command", &programs.aggregator, &args).await;
+        assert_eq!(ended.code, Some(0), "{command}: {}", ended.stderr);
+    }
+
+    async fn start(&mut self, programs: &Programs) {
+        self.running = Some(listen(programs, &self.dir, (&self.address(0), &self.address(1)), &[]).await);
+    }
+}

@@ -1,0 +1,38 @@
+//! A state directory on a small file system that can be filled.
+
+use crate::volume::Volume;
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+const OPTIONS: &str = "size=96m,mode=700";
+
+pub struct Disk {
+    /// `None` without root.
+    volume: Option<Volume>,
+    /// Has no name, so closing it frees its space.
+    filler: Option<File>,
+}
+
+impl Disk {
+    pub fn check_support() -> Result<(), String> {
+        Volume::tmpfs(OPTIONS).map(drop)
+    }
+
+    /// Makes `state` a link to a directory on a new file system.
+    pub fn new(state: &Path) -> Disk {
+        let volume = Volume::tmpfs(OPTIONS).ok();
+        volume.iter().for_each(|volume| std::os::unix::fs::symlink(volume.state(), state).unwrap());
+        Disk { volume, filler: None }
+    }
+
+    pub fn set_full(&mut self, is_full: bool) {
+        self.filler = is_full.then(|| tempfile::tempfile_in(self.volume.as_ref().unwrap().place()).unwrap());
+        self.refill();
+    }
+
+    /// Takes the space that has become free, as the program that filled the disk would.
+    pub fn refill(&mut self) {
+        while self.filler.as_mut().is_some_and(|file| file.write_all(&[0; 1 << 16]).is_ok()) {}
+    }
+}

@@ -1,0 +1,97 @@
+//! A simulated agent: what the aggregator receives from a host with one CPU and one log.
+
+use super::TICK_MS;
+use super::aggregator::Aggregator;
+use crate::configuration::{ERROR_LINE, LOG_JOB};
+use crate::scenario::{Kind, Name};
+use quorate_alerting::test_util::feed::Feed;
+use quorate_common::model::label::Labels;
+use quorate_common::model::node::NodeId;
+use quorate_common::model::series::{CellForm, Metric, MetricKind, SeriesSpec, Window};
+use quorate_common::model::stream::{StreamEnd, StreamEvent};
+use quorate_common::model::time::Now;
+use quorate_health::NodeFacts;
+use quorate_logs::{Batch, Entry, Level};
+use quorate_logstore::Origin;
+use quorate_tsdb::Lane;
+
+const MODES: [&str; 2] = ["user", "idle"];
+const LINE_EVERY_MS: u64 = 2_000;
+
+pub struct Agent {
+    pub id: NodeId,
+    pub facts: NodeFacts,
+    name: Name,
+    interval_ms: u64,
+    session: Option<Feed>,
+    /// When it samples next; `None` while it is dead.
+    round_ms: Option<u64>,
+    /// The CPU's time in each mode, in milliseconds.
+    cpu_ms: [u64; 2],
+    batches: u64,
+}
+
+impl Agent {
+    pub fn new(id: NodeId, name: Name, sampling_s: u32) -> Agent {
+        let (facts, interval_ms) = (NodeFacts::default(), u64::from(sampling_s) * 1_000);
+        Agent { id, facts, name, interval_ms, session: None, round_ms: None, cpu_ms: [0; 2], batches: 0 }
+    }
+
+    /// The aggregator has stopped, and the next one knows nothing of the session.
+    pub fn disconnect(&mut self) {
+        (self.session, self.facts) = (None, NodeFacts::default());
+    }
+
+    pub async fn tick(
+        &mut self,
+        active: &[Kind],
+        aggregator: Option<&mut Aggregator>,
+        (ms, now): (u64, Now),
+    ) {
+        let busy_ms = if active.contains(&Kind::CpuHigh(self.name)) { TICK_MS - 10 } else { 20 };
+        self.cpu_ms = [self.cpu_ms[0] + busy_ms, self.cpu_ms[1] + TICK_MS - busy_ms];
+        let is_dead = active.contains(&Kind::NodeDead(self.name));
+        let is_due = !is_dead && self.round_ms.is_none_or(|round_ms| round_ms <= ms);
+        self.round_ms = if is_due { Some(ms + self.interval_ms) } else { self.round_ms.filter(|_| !is_dead) };
+        let Some(aggregator) = aggregator else { return };
+        if is_dead {
+            if self.session.take().is_some() {
+                aggregator.health.observe(self.id, StreamEvent::Ended(StreamEnd::Lost), now);
+            }
+            return;
+        }
+        let feed = self.session.get_or_insert_with(|| {
+            self.facts.next_due_ms = self.interval_ms as u32;
+            connect(self.id, aggregator, now)
+        });
+        if is_due {
+            feed.row = self.cpu_ms.map(|ms| (ms / 10).cast_signed()).into();
+            feed.frame(&aggregator.store, now.wall.as_millis(), (Window::Short, &[0]));
+            (self.facts.last_frame, self.facts.frames) = (Some(now), self.facts.frames + 1);
+        }
+        if active.contains(&Kind::LogErrors(self.name)) && ms.is_multiple_of(LINE_EVERY_MS) {
+            self.send_line(aggregator, now).await;
+        }
+    }
+
+    async fn send_line(&mut self, aggregator: &Aggregator, now: Now) {
+        let mut batch = Batch::default();
+        let stream = batch.stream(&Labels::new([("job", LOG_JOB)]).unwrap());
+        batch.push(stream, Entry::new(now.wall.0, Level::Error, ERROR_LINE));
+        self.batches += 1;
+        let origin = Origin { node: self.name.into(), spool_id: 1, sequence: self.batches, acknowledged: 0 };
+        aggregator.receive_logs(batch.encode().unwrap(), origin).await;
+    }
+}
+
+fn connect(id: NodeId, aggregator: &mut Aggregator, now: Now) -> Feed {
+    aggregator.health.observe(id, StreamEvent::Opened { boot_id: [1; 16], facts: Default::default() }, now);
+    let series = |mode| {
+        let form = CellForm::Integer { scale: 2, unit: 1 };
+        let metric = Metric { name: "node_cpu_seconds_total".into(), kind: MetricKind::Counter, form };
+        SeriesSpec { metric, labels: Labels::new([("cpu", "0"), ("mode", mode)]).unwrap() }
+    };
+    let mut feed = Feed::begin(&aggregator.store, (id, Lane::Live));
+    feed.register(&aggregator.store, 0, MODES.map(series).into());
+    feed
+}
