@@ -14,6 +14,7 @@ mod command;
 pub mod config;
 mod confirm;
 mod conn;
+mod firing;
 mod logs;
 mod output;
 mod quantity;

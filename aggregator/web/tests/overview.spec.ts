@@ -1,5 +1,9 @@
 // The overview follows the cluster without a reload.
-import { expect, expectUsable, HOSTILE, test } from "./fixture";
+import { expect, expectUsable, HOSTILE, test as shared } from "./fixture";
+
+// A fixture of its own gives this file a cluster of its own. After the kills of other files, `NodeDown` would flap and
+// stay open, and its node would be `alerting`.
+const test = shared.extend<object, { ownCluster: true }>({ ownCluster: [true, { scope: "worker", auto: true }] });
 
 test("a killed node turns red, and green again once it is back", async ({ cluster, open }) => {
   const page = await open("#/", "viewer");

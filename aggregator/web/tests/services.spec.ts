@@ -1,4 +1,5 @@
 // The list of services and the page of one.
+import { readFileSync } from "node:fs";
 import { expect, expectUsable, test } from "./fixture";
 
 test("a failing service shows its reason, alerts and history at each location", async ({ cluster, open }) => {
@@ -14,6 +15,20 @@ test("a failing service shows its reason, alerts and history at each location", 
   await expect(page.getByRole("region", { name: "Active alerts" })).toContainText("ServiceDown");
   await expect(page.getByRole("region", { name: "Check", exact: true })).toContainText("aggregator's configuration");
   await expect(page.getByRole("link", { name: "Manage checks" })).toHaveCount(0);
+  await expect(page.locator(".statistics")).toContainText(/Uptime, 30d[\d.]+% since [\d-]+ [\d:]+, .* observed/);
+  const outages = page.getByRole("region", { name: "Outages" });
+  await expect(outages).toContainText("ongoing");
+  const download = page.waitForEvent("download");
+  await outages.getByRole("button", { name: "Download CSV" }).click();
+  expect(readFileSync(await (await download).path(), "utf8")).toMatch(/^start,end,down_seconds\n[^]*Z,,[\d.]+\n$/);
+
+  const overview = await open("#/", "viewer");
+  const card = overview.getByRole("region", { name: "Nodes" }).getByRole("link", { name: /^db-1/ });
+  await expect(card.locator(".status.bad")).toHaveText("alerting");
+  await expect(overview.getByRole("region", { name: "Cluster main" })).toContainText("alerting");
+  await card.click();
+  await expect(overview.locator(".status.bad", { hasText: "alerting" })).toHaveCount(1);
+  await expect(overview.getByText("healthy")).toHaveCount(0);
   cluster.shopStatus = 200;
   await expectUsable(page);
   await expect(rows).toHaveText([/healthup/, /healthup/]);

@@ -6,6 +6,8 @@
 use crate::config::local::NoCredential;
 use crate::config::{ConfigError, Target, Targets};
 use crate::conn::{CallError, Connection};
+use crate::firing::Firing;
+use crate::mark::Verdict;
 use crate::output::Output;
 use crate::view::{ClusterHealth, Node, NodeDetail};
 use quorate_common::clock::{Clock, SystemClock};
@@ -114,11 +116,12 @@ async fn ask(conn: &Connection) -> Vec<Finding> {
         // Admin only. A denial is reported, but is not a problem.
         allowed("administer", tokens.as_ref().err(), Level::Ok),
     ];
-    findings.extend(health.iter().flat_map(|report| &report.clusters).map(cluster));
+    let firing = Firing::read(conn).await;
+    findings.extend(health.iter().flat_map(|report| &report.clusters).map(|one| cluster(one, &firing)));
     let nodes = nodes.map(|list| list.nodes).unwrap_or_default();
     for (number, one) in nodes.iter().enumerate() {
         let detail = if number < ASKED_MAX { conn.node(&one.name).await.ok() } else { None };
-        findings.push(node(one, detail.as_ref()));
+        findings.push(node(one, detail.as_ref(), &firing));
     }
     findings
 }
@@ -131,14 +134,14 @@ fn allowed(call: &str, refused: Option<&CallError>, level: Level) -> Finding {
     }
 }
 
-fn cluster(cluster: &ClusterHealth) -> Finding {
-    let text = format!("{}, quorum {}", cluster.status, cluster.quorum_status);
+fn cluster(cluster: &ClusterHealth, firing: &Firing) -> Finding {
+    let text = format!("{}, quorum {}", firing.cluster(cluster).word(), cluster.quorum_status);
     let text = std::iter::once(text).chain(cluster.reasons.iter().cloned()).collect::<Vec<_>>().join("; ");
     Finding { level: of_health(cluster.status), ..Finding::ok(format!("cluster {}", cluster.cluster), text) }
 }
 
 /// One finding per node: its state, reasons, failing collectors and missing permissions.
-fn node(node: &Node, detail: Option<&NodeDetail>) -> Finding {
+fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
     let rights = node.facts.iter().flat_map(|facts| &facts.missing_rights);
     let rights: Vec<String> = rights.map(|right| format!("cannot read {right}")).collect();
     let components = detail.iter().flat_map(|detail| &detail.components);
@@ -149,7 +152,7 @@ fn node(node: &Node, detail: Option<&NodeDetail>) -> Finding {
     if !(rights.is_empty() && failing.is_empty()) {
         level = level.max(Level::Warning);
     }
-    let head = format!("{}, {}", node.liveness_detail, node.health);
+    let head = format!("{}, {}", node.liveness_detail, firing.node(node).word());
     let all = std::iter::once(head).chain(node.reasons.iter().cloned()).chain(failing).chain(rights);
     let text = all.collect::<Vec<_>>().join("; ");
     let finding = Finding { level, ..Finding::ok(format!("node {}", node.name), text) };

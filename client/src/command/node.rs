@@ -4,6 +4,7 @@ use super::nodes::{heard, label_list, role, until_and_why};
 use super::status::field;
 use crate::cli::Format;
 use crate::conn::Connection;
+use crate::firing::{Condition, Firing};
 use crate::mark::Marks;
 use crate::output::Output;
 use crate::quantity::{bytes, parse_duration, span};
@@ -64,12 +65,13 @@ async fn picture(args: &Args, conn: &Connection, output: &mut Output) -> anyhow:
         return Ok(0);
     }
     let health = conn.health(&node.node.cluster).await?;
-    output.show(&node, |node, marks| draw(node, health.timestamp, marks))?;
+    let condition = Firing::read(conn).await.node(&node.node);
+    output.show(&node, |node, marks| draw(node, condition, health.timestamp, marks))?;
     Ok(0)
 }
 
-fn draw(detail: &NodeDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
-    let mut lines = head(detail, now, marks);
+fn draw(detail: &NodeDetail, condition: Condition, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
+    let mut lines = head(detail, condition, now, marks);
     if let Some(facts) = &detail.node.facts {
         lines.extend(host(facts));
     }
@@ -92,11 +94,11 @@ fn draw(detail: &NodeDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
     lines
 }
 
-fn head(detail: &NodeDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
+fn head(detail: &NodeDetail, condition: Condition, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
     let node = &detail.node;
     let zone = node.zone.as_ref().map(|zone| format!(", zone {zone}")).unwrap_or_default();
     let mut lines = vec![
-        Text::new().with(Style::Bold, &node.name).with(Style::Plain, "  ").then(marks.word(node.health)),
+        Text::new().with(Style::Bold, &node.name).with(Style::Plain, "  ").then(marks.word(condition)),
         field("liveness")
             .then(marks.word(node.liveness_detail))
             .with(Style::Plain, format!(", last seen {}", heard(node, now))),
@@ -113,6 +115,14 @@ fn head(detail: &NodeDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
         if set {
             lines.push(field("note").with(Style::Warn, what));
         }
+    }
+    if let Condition::Alerting(severity) = condition {
+        lines.push(
+            field("why").with(
+                Style::Plain,
+                format!("an alert of severity {severity} is firing, see `quorate alerts`"),
+            ),
+        );
     }
     lines.extend(node.reasons.iter().map(|reason| field("why").with(Style::Plain, reason)));
     lines

@@ -3,6 +3,7 @@
 use super::admin;
 use crate::confirm::Consent;
 use crate::conn::Connection;
+use crate::firing::Firing;
 use crate::mark::Marks;
 use crate::output::Output;
 use crate::quantity::{age, bytes, span};
@@ -57,6 +58,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     let cluster = filter.cluster.as_deref().unwrap_or_default();
     // Ages use the aggregator's clock, which produced the timestamps.
     let (health, mut list) = tokio::try_join!(conn.health(cluster), conn.nodes(cluster))?;
+    let firing = Firing::read(conn).await;
     let has_nodes = !list.nodes.is_empty();
     list.nodes.retain(|node| {
         filter.labels.iter().all(|(name, value)| node.labels.get(name).map_or("", String::as_str) == value)
@@ -64,7 +66,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     output.show(&list, |list, marks| match list.nodes.is_empty() {
         true if has_nodes => vec![Text::plain("No node has these labels.")],
         true => vec![Text::plain("No nodes. Enrol one: quorate token create --join")],
-        false => draw(list, health.timestamp, marks),
+        false => draw(list, &firing, health.timestamp, marks),
     })?;
     Ok(0)
 }
@@ -87,7 +89,7 @@ pub(crate) fn label_list(labels: &BTreeMap<String, String>) -> String {
     labels.iter().map(pair).collect::<Vec<_>>().join(",")
 }
 
-fn draw(list: &NodeList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
+fn draw(list: &NodeList, firing: &Firing, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
     let mut table = Table::new(&[
         left("NODE"),
         left("CLUSTER"),
@@ -110,7 +112,7 @@ fn draw(list: &NodeList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
             Text::plain(role(node)),
             Text::plain(node.zone.as_deref().unwrap_or("-")),
             marks.word(node.liveness_detail),
-            marks.word(node.health),
+            marks.word(firing.node(node)),
             Text::plain(heard(node, now)),
             Text::plain(facts.map_or_else(|| "-".to_owned(), |facts| facts.cpu_count.to_string())),
             Text::plain(facts.map_or_else(|| "-".to_owned(), |facts| bytes(facts.memory_bytes))),
@@ -177,7 +179,7 @@ mod tests {
             results.text(),
             "\
 NODE  CLUSTER  ROLE      ZONE    LIVENESS   HEALTH            LAST SEEN  CPUS    MEMORY  AGENT  LABELS  NOTES
-n1    prod     voter     rack-a  ✔ up       ✔ healthy               now     8  16.0 GiB  0.1.0  -
+n1    prod     voter     rack-a  ✔ up       ▲ alerting              now     8  16.0 GiB  0.1.0  -
 n2    prod     voter x2  rack-a  ✔ up       ▲ degraded              now     8  16.0 GiB  0.1.0  -       maintenance until 2026-11-20T19:06:05.000Z: new disk; clock is 3 s off
 n3    prod     voter     rack-b  ✖ down     ✖ unhealthy  1 min 40 s ago     8  16.0 GiB  0.1.0  -       flapping; no heartbeat
 n4    prod     observer  -       ? unknown  ? unknown             never     -         -  -      -

@@ -1,12 +1,14 @@
 //! `quorate services`: the state of services, the checks on the aggregator, and heartbeats.
 
 pub(super) mod draw;
+mod outages;
 
 pub(crate) use draw::summary;
 
 use crate::conn::Connection;
 use crate::output::Output;
 use crate::quantity::parse_duration;
+use crate::text::Text;
 use crate::view::CheckList;
 use anyhow::{Context, bail};
 use serde_json::{Map, Value};
@@ -27,7 +29,7 @@ pub(crate) struct Args {
 pub(crate) enum Action {
     /// List services with their status, response time and uptime
     List,
-    /// Show a service's endpoints, locations and response-time history
+    /// Show a service's endpoints, locations, response times and latest outages
     Show {
         /// Service name
         name: String,
@@ -35,6 +37,8 @@ pub(crate) enum Action {
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         last: Option<Duration>,
     },
+    /// List a service's outages in a period, with its uptime
+    Outages(outages::Args),
     /// List the checks that are defined on the aggregator, without their secrets
     Checks,
     /// Add a check; it alerts without a rule
@@ -97,6 +101,10 @@ pub(crate) struct Add {
 }
 
 const HISTORY_DEFAULT: Duration = Duration::from_secs(3_600);
+/// The outages that `show` lists.
+const OUTAGES_SHOWN: usize = 5;
+/// The aggregator keeps less, and limits the size of a request.
+const MESSAGE_CHARS_MAX: usize = 4_096;
 
 /// Runs the subcommand.
 pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
@@ -106,12 +114,13 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
         (action, None) => action.unwrap_or(Action::List),
     };
     match action {
-        Action::List => output.show(&conn.services(true).await?, draw::list)?,
-        Action::Show { name, last } => {
-            let last = last.unwrap_or(HISTORY_DEFAULT);
-            output
-                .show(&conn.service(&name, last).await?, |detail, marks| draw::detail(detail, last, marks))?;
+        Action::List => {
+            let list = conn.services(true).await?;
+            output.show(&list, draw::list)?;
+            warn(&list.warnings, output);
         }
+        Action::Show { name, last } => show(&name, last.unwrap_or(HISTORY_DEFAULT), conn, output).await?,
+        Action::Outages(args) => outages::run(&args, conn, output).await?,
         Action::Checks => output.show(&conn.checks().await?, draw::checks)?,
         Action::Add(add) => {
             let check = conn.put_check(&add.keys()?, add.replace).await?;
@@ -128,11 +137,36 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
             output.message(&format!("check {name} removed"));
         }
         Action::Heartbeat { name, failed, exit_code, message } => {
+            let message = message.trim_start().chars().take(MESSAGE_CHARS_MAX).collect();
             conn.heartbeat(name, (failed, exit_code), message).await?;
         }
         Action::Token { name } => output.show(&conn.heartbeat_token(&name).await?, draw::token)?,
     }
     Ok(0)
+}
+
+async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output) -> anyhow::Result<()> {
+    let detail = conn.service(name, last).await?;
+    let period = detail.timestamp.map(|now| (now.before(last), now.after(Duration::from_secs(60))));
+    let outages = match period {
+        Some(period) => conn.outages(name, period).await.map(Some),
+        None => Ok(None),
+    };
+    let outages = outages.or_else(|error| if error.is_unimplemented() { Ok(None) } else { Err(error) })?;
+    output.show(&detail, |detail, marks| {
+        let mut lines = draw::detail(detail, last, marks);
+        if let Some(list) = &outages {
+            lines.push(Text::new());
+            lines.extend(outages::draw(list, OUTAGES_SHOWN, marks));
+        }
+        lines
+    })?;
+    outages.iter().for_each(|list| warn(&list.warnings, output));
+    Ok(())
+}
+
+fn warn(warnings: &[String], output: &mut Output) {
+    warnings.iter().for_each(|warning| output.message(&format!("warning: {warning}")));
 }
 
 impl Add {

@@ -1,6 +1,7 @@
 //! `quorate status`: quorum and health of each cluster, with reasons.
 
 use crate::conn::Connection;
+use crate::firing::{Condition, Firing};
 use crate::mark::{Marks, Verdict};
 use crate::output::Output;
 use crate::quantity::{age, span};
@@ -29,8 +30,9 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     }
     // An older aggregator has no services, and the state of the clusters is worth showing without them.
     let services = conn.services(false).await.unwrap_or_default();
+    let firing = Firing::read(conn).await;
     output.show(&report, |report, marks| {
-        [draw(report, marks), super::services::summary(&services, marks)].concat()
+        [draw(report, &firing, marks), super::services::summary(&services, marks)].concat()
     })?;
     Ok(if args.exit_code { exit_code(&report) } else { 0 })
 }
@@ -54,7 +56,7 @@ fn exit_code(report: &HealthReport) -> u8 {
 }
 
 /// Renders one paragraph per cluster.
-pub(crate) fn draw(report: &HealthReport, marks: Marks) -> Vec<Text> {
+pub(crate) fn draw(report: &HealthReport, firing: &Firing, marks: Marks) -> Vec<Text> {
     if report.clusters.is_empty() {
         return vec![Text::plain("No node has enrolled yet. To add nodes: quorate token create --join")];
     }
@@ -63,7 +65,11 @@ pub(crate) fn draw(report: &HealthReport, marks: Marks) -> Vec<Text> {
         if !lines.is_empty() {
             lines.push(Text::new());
         }
-        lines.extend(paragraph(cluster, report.timestamp.or(cluster.timestamp), marks));
+        lines.extend(paragraph(
+            (cluster, firing.cluster(cluster)),
+            report.timestamp.or(cluster.timestamp),
+            marks,
+        ));
     }
     for shard in &report.unreachable_shards {
         let line = format!("{} shard {shard} is unreachable", marks.of(Style::Bad));
@@ -72,8 +78,12 @@ pub(crate) fn draw(report: &HealthReport, marks: Marks) -> Vec<Text> {
     lines
 }
 
-fn paragraph(cluster: &ClusterHealth, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
-    let mut lines = vec![heading(cluster, now, marks), quorum(cluster, marks)];
+fn paragraph(
+    (cluster, condition): (&ClusterHealth, Condition),
+    now: Option<Stamp>,
+    marks: Marks,
+) -> Vec<Text> {
+    let mut lines = vec![heading(cluster, condition, now, marks), quorum(cluster, marks)];
     let zones = cluster.quorum.iter().flat_map(|quorum| &quorum.zones).filter(|zone| zone.decides);
     for zone in zones {
         let name = if zone.zone.is_empty() { "without a zone" } else { &zone.zone };
@@ -102,14 +112,15 @@ fn paragraph(cluster: &ClusterHealth, now: Option<Stamp>, marks: Marks) -> Vec<T
     lines
 }
 
-fn heading(cluster: &ClusterHealth, now: Option<Stamp>, marks: Marks) -> Text {
-    let style = cluster.status.style();
+fn heading(cluster: &ClusterHealth, condition: Condition, now: Option<Stamp>, marks: Marks) -> Text {
+    let style = condition.style();
     let line = Text::new()
         .with(style, format!("{} ", marks.of(style)))
         .with(Style::Bold, &cluster.cluster)
         .with(Style::Plain, "  ")
-        .with(style, cluster.status.word());
+        .with(style, condition.word());
     match (now, cluster.since) {
+        _ if matches!(condition, Condition::Alerting(_)) => line.with(Style::Dim, ", see `quorate alerts`"),
         (Some(now), Some(since)) => line.with(Style::Dim, format!(" for {}", span(age(now, since)))),
         _ => line,
     }
@@ -157,7 +168,7 @@ mod tests {
     use crate::output::tests::captured;
 
     fn painted(report: &HealthReport, unicode: bool, color: bool) -> String {
-        let lines = draw(report, Marks { unicode, width: None });
+        let lines = draw(report, &Firing::default(), Marks { unicode, width: None });
         lines.iter().map(|line| line.paint(color) + "\n").collect()
     }
 

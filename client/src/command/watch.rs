@@ -10,6 +10,7 @@ use super::nodes::notes;
 use super::{alerts, status};
 use crate::cli::Format;
 use crate::conn::{CallError, Connection, OpenError, Watch};
+use crate::firing::Firing;
 use crate::mark::{Marks, Verdict};
 use crate::output::Output;
 use crate::text::{Style, Text};
@@ -45,12 +46,13 @@ pub(crate) async fn run(
         Format::Csv | Format::Yaml => anyhow::bail!("watch supports only table and json output"),
     };
     let cluster = args.cluster.as_deref().unwrap_or_default();
-    let mut watch = open(connect, cluster).await?;
     let mut known = WatchState::default();
+    let mut watch;
+    (watch, known.firing) = open(connect, cluster).await?;
     loop {
         let end = follow(&mut watch, &mut known, json, output).await?;
         output.message(&format!("disconnected from the aggregator: {end}"));
-        watch = reopen(connect, cluster, output).await?;
+        (watch, known.firing) = reopen(connect, cluster, output).await?;
         output.message("reconnected");
     }
 }
@@ -58,8 +60,9 @@ pub(crate) async fn run(
 async fn open(
     connect: &impl AsyncFn() -> anyhow::Result<Connection>,
     cluster: &str,
-) -> anyhow::Result<Watch> {
-    Ok(connect().await?.watch(cluster).await?)
+) -> anyhow::Result<(Watch, Firing)> {
+    let conn = connect().await?;
+    Ok((conn.watch(cluster).await?, Firing::read(&conn).await))
 }
 
 /// Retries until it succeeds or fails permanently. Uses full jitter, because all watchers of an aggregator disconnect
@@ -68,7 +71,7 @@ async fn reopen(
     connect: &impl AsyncFn() -> anyhow::Result<Connection>,
     cluster: &str,
     output: &mut Output,
-) -> anyhow::Result<Watch> {
+) -> anyhow::Result<(Watch, Firing)> {
     for attempt in 0.. {
         tokio::time::sleep(pause(attempt, RandomState::new().hash_one(attempt))).await;
         match open(connect, cluster).await {
@@ -137,6 +140,8 @@ struct WatchState {
     nodes: BTreeMap<String, (Health, bool, bool)>,
     /// Names of unresolved alerts, by ID.
     alerts: BTreeMap<String, String>,
+    /// The alerts when the stream opened, for its first state.
+    firing: Firing,
 }
 
 impl WatchState {
@@ -147,7 +152,7 @@ impl WatchState {
             timestamp: None,
             unreachable_shards: full.unreachable_shards.clone(),
         };
-        let mut lines = status::draw(&report, marks);
+        let mut lines = status::draw(&report, &std::mem::take(&mut self.firing), marks);
         if full.missed > 0 {
             lines.push(
                 Text::new().with(Style::Warn, format!("fell behind: {} updates were skipped", full.missed)),

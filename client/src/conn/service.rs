@@ -3,18 +3,63 @@
 use super::convert::{all, stamp};
 use super::{CallError, Connection};
 use crate::view;
-use quorate_proto::convert::json;
+use quorate_proto::convert::{json, timestamp};
+use quorate_proto::v1::uptime_service_client::UptimeServiceClient;
 use quorate_proto::v1::{self, check_service_client::CheckServiceClient};
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tonic::transport::Channel;
 
 impl Connection {
     /// Lists all services.
     pub(crate) async fn services(&self, with_uptime: bool) -> Result<view::ServiceList, CallError> {
-        let request = self.request(v1::ListServicesRequest { without_uptime: !with_uptime });
+        let uptimes = if with_uptime { self.uptimes("").await? } else { None };
+        let request =
+            self.request(v1::ListServicesRequest { without_uptime: !with_uptime || uptimes.is_some() });
         let answer = self.call("list services", self.check_service().list_services(request)).await?;
-        Ok(view::ServiceList { services: all(answer.services), timestamp: stamp(answer.timestamp) })
+        let (mut services, uptimes): (Vec<view::Service>, _) =
+            (all(answer.services), uptimes.unwrap_or_default());
+        let by_name: BTreeMap<&str, _> = uptimes.services.iter().map(|it| (&*it.name, it)).collect();
+        for service in &mut services {
+            by_name.get(&*service.name).into_iter().for_each(|uptime| set_uptime(service, uptime));
+        }
+        Ok(view::ServiceList { services, timestamp: stamp(answer.timestamp), warnings: uptimes.warnings })
+    }
+
+    /// Lists a service's outages from `start` to `end`.
+    pub(crate) async fn outages(
+        &self,
+        name: &str,
+        (start, end): (view::Stamp, view::Stamp),
+    ) -> Result<view::OutageList, CallError> {
+        let mut request = v1::ListOutagesRequest::default();
+        (request.start, request.end) = (Some(timestamp(start.0)), Some(timestamp(end.0)));
+        request.name = name.to_owned();
+        let answer =
+            self.call("list outages", self.uptime_service().list_outages(self.request(request))).await?;
+        let outage = |it: v1::Outage| {
+            Some(view::Outage { start: stamp(it.start)?, end: stamp(it.end), down_seconds: it.down_seconds })
+        };
+        Ok(view::OutageList {
+            service: name.to_owned(),
+            from: stamp(answer.start).unwrap_or(start),
+            to: stamp(answer.end).unwrap_or(end),
+            uptime: answer.uptime.and_then(uptime),
+            outages: answer.outages.into_iter().filter_map(outage).collect(),
+            left_out: answer.left_out,
+            warnings: answer.warnings,
+        })
+    }
+
+    /// The uptime of one service or, without a name, of all. `None` from an older aggregator.
+    async fn uptimes(&self, name: &str) -> Result<Option<v1::ListUptimesResponse>, CallError> {
+        let mut request = v1::ListUptimesRequest::default();
+        request.name = name.to_owned();
+        match self.call("read the uptime", self.uptime_service().list_uptimes(self.request(request))).await {
+            Err(error) if error.is_unimplemented() => Ok(None),
+            answer => answer.map(Some),
+        }
     }
 
     /// Fetches a service with the response times of the last `history`.
@@ -30,9 +75,13 @@ impl Connection {
         let point = |point: v1::ResponseTime| {
             Some(view::ResponseTime { timestamp: stamp(point.timestamp)?, seconds: point.seconds })
         };
+        let (results, mut service) =
+            (all(std::mem::take(&mut service.results)), view::Service::from(service));
+        let uptimes = self.uptimes(name).await?.unwrap_or_default();
+        uptimes.services.iter().for_each(|uptime| set_uptime(&mut service, uptime));
         Ok(view::ServiceDetail {
-            results: all(std::mem::take(&mut service.results)),
-            service: service.into(),
+            results,
+            service,
             history: answer.history.into_iter().filter_map(point).collect(),
             step: answer.step.and_then(|step| step.try_into().ok()).unwrap_or_default(),
             timestamp: stamp(answer.timestamp),
@@ -84,9 +133,25 @@ impl Connection {
         Ok(view::HeartbeatToken { token: answer.token, url: answer.url })
     }
 
+    fn uptime_service(&self) -> UptimeServiceClient<Channel> {
+        UptimeServiceClient::new(self.channel.clone()).max_decoding_message_size(super::MESSAGE_BYTES_MAX)
+    }
+
     fn check_service(&self) -> CheckServiceClient<Channel> {
         CheckServiceClient::new(self.channel.clone()).max_decoding_message_size(super::MESSAGE_BYTES_MAX)
     }
+}
+
+fn set_uptime(service: &mut view::Service, message: &v1::ServiceUptime) {
+    let periods = [message.day, message.week, message.month].map(|period| period.and_then(uptime));
+    [service.uptime_24h, service.uptime_7d, service.uptime_30d] = periods.map(|it| Some(it?.percent));
+    let named = view::Service::PERIODS.into_iter().zip(periods);
+    service.uptime = named.filter_map(|(name, uptime)| Some((name, uptime?))).collect();
+}
+
+fn uptime(message: v1::Uptime) -> Option<view::Uptime> {
+    let v1::Uptime { percent, since, observed_seconds, down_seconds, partial, .. } = message;
+    Some(view::Uptime { percent, since: stamp(since)?, observed_seconds, down_seconds, partial })
 }
 
 fn word(status: v1::ServiceStatus) -> &'static str {
@@ -113,6 +178,7 @@ impl From<v1::Service> for view::Service {
             origin: message.origin,
             required: message.required,
             labels: message.labels.into_iter().collect(),
+            uptime: BTreeMap::new(),
         }
     }
 }

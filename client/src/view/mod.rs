@@ -47,8 +47,8 @@ pub(crate) use range::{RangeResult, RangeSeries};
 pub(crate) use rule::{Rule, RuleDetail, RuleList};
 pub(crate) use series::{LatestList, LatestSeries, Number, RecentList, RecentSeries, Sample, series_name};
 pub(crate) use service::{
-    CheckDefinition, CheckList, EndpointResult, HeartbeatToken, ResponseTime, Service, ServiceDetail,
-    ServiceList,
+    CheckDefinition, CheckList, EndpointResult, HeartbeatToken, Outage, OutageList, ResponseTime, Service,
+    ServiceDetail, ServiceList, Uptime,
 };
 pub(crate) use token::{CreatedToken, Join, Token, TokenList, WebLink};
 pub(crate) use user::{Revocation, User, UserList};

@@ -14,6 +14,9 @@ pub(crate) struct ServiceList {
     /// The aggregator's time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Stamp>,
+    /// Why the uptime lacks a part of the history.
+    #[serde(skip)]
+    pub warnings: Vec<String>,
 }
 
 /// The state of a service.
@@ -46,6 +49,66 @@ pub(crate) struct Service {
     pub required: bool,
     /// The labels of its check.
     pub labels: BTreeMap<String, String>,
+    /// The uptimes with the time that they cover, by period. An older aggregator has none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub uptime: BTreeMap<&'static str, Uptime>,
+}
+
+impl Service {
+    /// The keys of `uptime`.
+    pub(crate) const PERIODS: [&str; 3] = ["24h", "7d", "30d"];
+
+    /// Whether a period was observed only in part.
+    pub(crate) fn has_partial_uptime(&self) -> bool {
+        self.uptime.values().any(|uptime| uptime.partial)
+    }
+}
+
+/// A service's uptime in one period.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub(crate) struct Uptime {
+    /// Of the observed time.
+    pub percent: f64,
+    /// When the service was first observed in the period.
+    pub since: Stamp,
+    /// The time in which its status was known.
+    pub observed_seconds: f64,
+    /// The time in which it was down.
+    pub down_seconds: f64,
+    /// Whether a part of the period was not observed.
+    pub partial: bool,
+}
+
+/// A service's outages in a period.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct OutageList {
+    /// The name of the service.
+    pub service: String,
+    /// The start of the period.
+    pub from: Stamp,
+    /// Its end.
+    pub to: Stamp,
+    /// Absent if the service was not observed in it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uptime: Option<Uptime>,
+    /// Oldest first.
+    pub outages: Vec<Outage>,
+    /// The number of older outages beyond the aggregator's limit.
+    pub left_out: u64,
+    /// Why a part of the history is missing.
+    #[serde(skip)]
+    pub warnings: Vec<String>,
+}
+
+/// One outage.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub(crate) struct Outage {
+    /// When the service went down.
+    pub start: Stamp,
+    /// Null while it is still down, so that CSV always has the column.
+    pub end: Option<Stamp>,
+    /// Without the time in which its status was unknown.
+    pub down_seconds: f64,
 }
 
 /// A service with its results and history.

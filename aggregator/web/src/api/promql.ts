@@ -40,6 +40,14 @@ export function quote(text: string): string {
   return JSON.stringify(text);
 }
 
+/** A range that has two samples at the longest sampling interval, a minute, even if one is late. */
+export const SLOW_RANGE = "3m";
+
+/** The rate of a counter over a window, or between its last two samples if the window has fewer. */
+export function rateOf(selector: string, window: string): string {
+  return `(rate(${selector}[${window}]) or irate(${selector}[${SLOW_RANGE}]) and ${selector})`;
+}
+
 /** A round step that divides the interval into at most `points` steps. */
 export function stepOf({ from, to }: Interval, points = 400): number {
   const least = (to - from) / points;

@@ -2,12 +2,13 @@
 import "./service-cards.css";
 import type { JSX } from "preact";
 import type { Service } from "../api/state";
-import { formatUptime, formatValue } from "../format";
+import { formatDuration, formatUptime, formatValue } from "../format";
 import { href } from "../route";
 import { Status, toneOf } from "./status";
 import { StatusBar, useStatusHistory } from "./status-bar";
 import { rankOf } from "./status-counts";
 import { compareNames } from "./table";
+import { coverageOf } from "./uptime";
 
 const PERIODS = 30;
 
@@ -22,7 +23,7 @@ export function ServiceCards({ services }: { services: Service[] }): JSX.Element
   );
   return (
     <div class="grid services">
-      {services.map(({ name, status, reason, response_seconds: response, uptime_24h: uptime }) => (
+      {services.map(({ name, status, reason, response_seconds: response, uptime: { "24h": day } = {} }) => (
         <a key={name} class={`card ${toneOf(status)}`} href={href(["services", name])}>
           <span class="title">
             <strong class="truncate">{name}</strong>
@@ -31,7 +32,9 @@ export function ServiceCards({ services }: { services: Service[] }): JSX.Element
           <StatusBar periods={periodsOf(name)} />
           <small class="title muted">
             <span>{formatValue(response, "seconds")}</span>
-            <span>{formatUptime(uptime)} up in 24h</span>
+            <span title={coverageOf(day)}>
+              {formatUptime(day?.percent)} up in {day?.partial ? formatDuration(day.observed_seconds) : "24h"}
+            </span>
           </small>
           {reason && (
             <small class="reason" title={reason}>

@@ -5,8 +5,8 @@ import { toneOf, type Tone } from "./status";
 const ORDER: Tone[] = ["bad", "warn", "neutral", "info", "good"];
 
 /** Orders statuses from the worst to the best. */
-export function rankOf(status: string): number {
-  return ORDER.indexOf(toneOf(status));
+export function rankOf(status: string, tone = toneOf(status)): number {
+  return ORDER.indexOf(tone);
 }
 
 export function StatusCounts({

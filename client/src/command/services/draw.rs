@@ -6,7 +6,7 @@ use crate::mark::Marks;
 use crate::quantity::{age, span};
 use crate::table::{Table, left, right};
 use crate::text::{Style, Text};
-use crate::view::{CheckList, HeartbeatToken, Service, ServiceDetail, ServiceList, Stamp};
+use crate::view::{CheckList, HeartbeatToken, Service, ServiceDetail, ServiceList, Stamp, Uptime};
 use std::time::Duration;
 
 pub(crate) const WORST_FIRST: [(&str, Style); 5] = [
@@ -18,6 +18,7 @@ pub(crate) const WORST_FIRST: [(&str, Style); 5] = [
 ];
 /// Services named per status in the summary line.
 const NAMED_MAX: usize = 5;
+pub(crate) const PARTIAL_NOTE: &str = "* covers only a part of the period";
 const CHART_WIDTH: usize = 80;
 const CHART_HEIGHT: usize = 6;
 pub(crate) const NO_SERVICES: &str = "No services are checked. To add one: quorate services add NAME URL";
@@ -38,18 +39,61 @@ pub(crate) fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
         left("REASON"),
     ]);
     for service in WORST_FIRST.iter().flat_map(|(status, _)| with_status(list, status)) {
+        let [day, week, month] = uptime_cells(service).map(Text::plain);
         table.row([
             Text::new().with(Style::Bold, &service.name),
             status(service.status, marks),
             Text::plain(elapsed(list.timestamp, service.since)),
             Text::plain(response(service.response_seconds)),
-            Text::plain(percent(service.uptime_24h)),
-            Text::plain(percent(service.uptime_7d)),
-            Text::plain(percent(service.uptime_30d)),
+            day,
+            week,
+            month,
             Text::plain(&service.reason),
         ]);
     }
-    table.lines(marks)
+    let mut lines = table.lines(marks);
+    if list.services.iter().any(Service::has_partial_uptime) {
+        let note = format!("{PARTIAL_NOTE}; `quorate services NAME` says since when");
+        lines.extend([Text::new(), Text::new().with(Style::Dim, note)]);
+    }
+    lines
+}
+
+/// The uptime in 24 hours, 7 days and 30 days, each marked if it covers only a part of its period.
+pub(crate) fn uptime_cells(service: &Service) -> [String; 3] {
+    let [day, week, month] = Service::PERIODS;
+    [(day, service.uptime_24h), (week, service.uptime_7d), (month, service.uptime_30d)].map(
+        |(period, value)| {
+            let is_partial = service.uptime.get(period).is_some_and(|uptime| uptime.partial);
+            percent(value) + if is_partial { "*" } else { "" }
+        },
+    )
+}
+
+/// The uptime of each period. Periods that cover the same time are one line.
+pub(crate) fn uptime_lines(service: &Service) -> Vec<String> {
+    if service.uptime.is_empty() {
+        let [day, week, month] = uptime_cells(service);
+        return vec![format!("{day} in 24 h, {week} in 7 d, {month} in 30 d")];
+    }
+    let periods = Service::PERIODS.into_iter().zip(["in 24 h", "in 7 d", "in 30 d"]);
+    let lines = periods.filter_map(|(period, whole)| Some(uptime(service.uptime.get(period)?, whole)));
+    let mut lines: Vec<String> = lines.collect();
+    lines.dedup();
+    lines
+}
+
+/// `99.50% in 24 h, down for 7 min`. `whole` names the period, if all of it was observed.
+pub(crate) fn uptime(uptime: &Uptime, whole: &str) -> String {
+    let observed = || format!("since {} ({} observed)", uptime.since, seconds(uptime.observed_seconds));
+    let period = if uptime.partial { observed() } else { whole.to_owned() };
+    let down =
+        Some(uptime.down_seconds).filter(|it| *it > 0.0).map(|it| format!(", down for {}", seconds(it)));
+    format!("{} {period}{}", percent(Some(uptime.percent)), down.unwrap_or_default())
+}
+
+pub(crate) fn seconds(seconds: f64) -> String {
+    span(Duration::try_from_secs_f64(seconds).unwrap_or_default())
 }
 
 /// `services  ✖ 1 DOWN (web), ✔ 4 UP`, after an empty line; nothing without services.
@@ -76,17 +120,16 @@ pub(crate) fn detail(detail: &ServiceDetail, history: Duration, marks: Marks) ->
     let heading =
         Text::new().with(Style::Bold, format!("{}  ", service.name)).then(status(service.status, marks));
     let mut lines = vec![heading.with(Style::Dim, format!(" for {}", elapsed(*now, service.since)))];
-    let [day, week, month] = [service.uptime_24h, service.uptime_7d, service.uptime_30d].map(percent);
+    let uptimes = uptime_lines(service).into_iter().zip(["uptime", "", ""]).map(|(text, name)| (name, text));
     let labels: Vec<String> = service.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let expiry = detail.results.iter().filter_map(|result| result.certificate_expiry).min();
     let fields = [
-        ("why", service.reason.clone()),
-        ("uptime", format!("{day} in 24 h, {week} in 7 d, {month} in 30 d")),
         ("origin", format!("{}{}", service.origin, if service.required { ", required" } else { "" })),
         ("labels", labels.join(", ")),
         ("cert", expiry.map(|at| format!("expires {at}")).unwrap_or_default()),
     ];
-    let fields = fields.into_iter().filter(|(_, text)| !text.is_empty());
+    let fields = [("why", service.reason.clone())].into_iter().chain(uptimes).chain(fields);
+    let fields = fields.filter(|(_, text)| !text.is_empty());
     lines.extend(fields.map(|(name, text)| field(name).with(Style::Plain, text)));
     if !detail.results.is_empty() {
         lines.push(Text::new());
@@ -173,13 +216,27 @@ pub(crate) fn response(seconds: Option<f64>) -> String {
 }
 
 /// Rounded down, so that a service that was down never shows 100 %.
-pub(crate) fn percent(percent: Option<f64>) -> String {
+fn percent(percent: Option<f64>) -> String {
     percent.map_or_else(|| "-".to_owned(), |percent| format!("{:.2}%", (percent * 100.0).floor() / 100.0))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn states_the_period_that_an_uptime_covers() {
+        let since = Stamp::from_secs(86_400);
+        let new = Uptime { percent: 80.0, since, observed_seconds: 60.0, down_seconds: 12.0, partial: true };
+        let day = Uptime { percent: 100.0, down_seconds: 0.0, partial: false, ..new };
+        let uptime = [("24h", day), ("7d", new), ("30d", new)].into();
+        let service =
+            Service { uptime, uptime_24h: Some(100.0), uptime_7d: Some(80.0), ..Service::default() };
+        let expect =
+            ["100.00% in 24 h", "80.00% since 1970-01-02T00:00:00.000Z (1 min observed), down for 12 s"];
+        assert_eq!(uptime_lines(&service), expect);
+        assert_eq!(uptime_cells(&service)[..2], ["100.00%", "80.00%*"]);
+    }
 
     #[test]
     fn lists_the_worst_service_first() {
@@ -193,7 +250,7 @@ mod tests {
         };
         let api = Service { response_seconds: Some(0.0423), ..service("api", "UP", "") };
         let services = vec![api, service("web", "DOWN", "status 503")];
-        let all = ServiceList { services, timestamp: Some(Stamp::from_secs(90)) };
+        let all = ServiceList { services, timestamp: Some(Stamp::from_secs(90)), warnings: Vec::new() };
         let marks = Marks { unicode: true, width: None };
         let text = |lines: Vec<Text>| lines.iter().map(|line| line.paint(false)).collect::<Vec<_>>();
         let expect = [

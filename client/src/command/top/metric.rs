@@ -24,6 +24,8 @@ pub(crate) const COLUMNS: [usize; 5] = [CPU, MEMORY, DISK, CONNECTIONS, CHANNELS
 
 /// The matcher that selects the current node.
 const NODE: &str = r#"node="$node""#;
+/// Has two samples at the longest sampling interval, a minute, even if one is late.
+pub(crate) const RATE_RANGE: &str = "3m";
 /// A value is yellow from this share of its threshold.
 const WARNING_SHARE: f64 = 0.8;
 const NO_SAMPLES: &str = "no samples";
@@ -122,7 +124,7 @@ fn metric(name: &str, expr: &str, unit: Unit, threshold: Option<f64>) -> Metric 
 
 fn host(settings: &Settings) -> Vec<Metric> {
     let high = &settings.thresholds;
-    let idle = format!(r#"irate(node_cpu_seconds_total{{{NODE},mode=~"idle|iowait"}}[35s])"#);
+    let idle = format!(r#"irate(node_cpu_seconds_total{{{NODE},mode=~"idle|iowait"}}[{RATE_RANGE}])"#);
     let cpu = format!("clamp(100 * (1 - avg by (node) (sum by (node, cpu) ({idle}))), 0, 100)");
     let [available, total] = ["Available", "Total"].map(|it| format!("node_memory_Mem{it}_bytes{{{NODE}}}"));
     let [arc, arc_min] = ["size", "c_min"].map(|it| format!("node_zfs_arc_{it}{{{NODE}}}"));
@@ -134,10 +136,10 @@ fn host(settings: &Settings) -> Vec<Metric> {
         "max by (node) (100 * (1 - {avail} / ({size} - {free} + {avail})) \
          unless node_filesystem_readonly{{{NODE}}} == 1)"
     );
-    let stacked = format!("last_over_time(quorate_network_stacked{{{NODE}}}[35s])");
+    let stacked = format!("last_over_time(quorate_network_stacked{{{NODE}}}[{RATE_RANGE}])");
     let network = |what| {
         format!(
-            r#"sum by (node) (irate(node_network_{what}_total{{{NODE},device!="lo"}}[35s]) unless {stacked})"#
+            r#"sum by (node) (irate(node_network_{what}_total{{{NODE},device!="lo"}}[{RATE_RANGE}]) unless {stacked})"#
         )
     };
     vec![
@@ -156,10 +158,13 @@ fn application(settings: &Settings) -> Vec<Metric> {
     const OTEL: &str = "http_server_request_duration_seconds";
     let high = &settings.thresholds;
     let sum = |name: &str| format!("sum by (node) ({name}{{{NODE}}})");
-    let rate = |name: &str, filter: &str| format!("sum by (node) (rate({name}{{{NODE}{filter}}}[1m]))");
+    let rates = |series: String| format!("rate({series}[1m]) or irate({series}[{RATE_RANGE}])");
+    let rate =
+        |name: &str, filter: &str| format!("sum by (node) ({})", rates(format!("{name}{{{NODE}{filter}}}")));
     let detail = |name: &str| format!(r#"quorate_component_detail{{{NODE},detail=~"{name}"}}"#);
     let p95 = |name: &str| {
-        format!("1000 * histogram_quantile(0.95, sum by (node, le) (rate({name}_bucket{{{NODE}}}[1m]))) >= 0")
+        let buckets = rates(format!("{name}_bucket{{{NODE}}}"));
+        format!("1000 * histogram_quantile(0.95, sum by (node, le) ({buckets})) >= 0")
     };
     let response = [
         p95("http_request_duration_seconds"),

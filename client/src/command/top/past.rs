@@ -1,7 +1,7 @@
 //! Reconstructs a past moment from stored series and the alert history: the queries, and what their results mean.
 
 use super::log::Log;
-use super::metric::escaped;
+use super::metric::{RATE_RANGE, escaped};
 use super::request::Call;
 use super::state::Snapshot;
 use crate::command::services::draw::WORST_FIRST;
@@ -98,8 +98,9 @@ pub(crate) fn log_events(log: &mut Log, result: &PromqlResult) {
 pub(crate) fn processes_call(node: &str, at: Stamp) -> Call {
     let node = format!(r#"node="{}""#, escaped(node));
     let memory = format!(r#"namedprocess_namegroup_memory_bytes{{{node},memtype="resident"}}"#);
+    let cpu = format!("namedprocess_namegroup_cpu_seconds_total{{{node}}}");
     let fields = [
-        ("cpu", format!("100 * irate(namedprocess_namegroup_cpu_seconds_total{{{node}}}[1m])")),
+        ("cpu", format!("100 * irate({cpu}[{RATE_RANGE}]) and {cpu}")),
         ("share", format!("100 * {memory} / scalar(node_memory_MemTotal_bytes{{{node}}})")),
         ("memory", memory),
         ("threads", format!("namedprocess_namegroup_num_threads{{{node}}}")),

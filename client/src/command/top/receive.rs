@@ -89,9 +89,7 @@ impl State {
             Response::Series(result) => self.store_series(request, result),
             Response::Processes(list) => self.processes = Some(list.processes),
             Response::Services(list) if request.slot == Slot::Uptime => {
-                let uptimes = list.services.into_iter();
-                self.uptimes =
-                    uptimes.map(|it| (it.name, [it.uptime_24h, it.uptime_7d, it.uptime_30d])).collect();
+                self.uptimes = list.services.into_iter().map(|it| (it.name.clone(), it)).collect();
             }
             Response::Services(list) => self.set_services(list),
             Response::Service(detail) => self.service = Some(detail),

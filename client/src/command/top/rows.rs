@@ -3,6 +3,7 @@
 use super::metric::{CHANNELS, CONNECTIONS, CPU, DISK, MEMORY};
 use super::state::{ListState, State, View};
 use crate::command::services::draw::WORST_FIRST;
+use crate::firing::Firing;
 use crate::mark::Verdict;
 use crate::text::Style;
 use crate::view::{Alert, ClusterHealth, Node, Process, Service};
@@ -53,10 +54,10 @@ pub(crate) fn rank(style: Style) -> u8 {
     }
 }
 
-/// A node's state in one word: its liveness or, while it is up, its health.
-pub(crate) fn node_status(node: &Node) -> (Style, &'static str) {
+/// A node's state in one word: its liveness or, while it is up, its condition.
+pub(crate) fn node_status(node: &Node, firing: &Firing) -> (Style, &'static str) {
     match node.liveness {
-        Liveness::Up => (node.health.style(), node.health.word()),
+        Liveness::Up => (firing.node(node).style(), firing.node(node).word()),
         _ => (node.liveness_detail.style(), node.liveness_detail.word()),
     }
 }
@@ -84,6 +85,11 @@ impl ListState {
 }
 
 impl State {
+    /// The alerts that the view has, by node and cluster.
+    pub(crate) fn firing(&self) -> Firing {
+        Firing::of(self.shown().alerts.values())
+    }
+
     /// Worst first.
     pub(crate) fn clusters(&self) -> Vec<&ClusterHealth> {
         let mut clusters: Vec<_> = self.shown().clusters.values().collect();
@@ -96,14 +102,19 @@ impl State {
         let mut nodes = self.matching_nodes(View::Dashboard);
         let clusters: BTreeMap<&str, usize> =
             self.clusters().iter().map(|it| it.cluster.as_str()).zip(0..).collect();
-        let mut zones = BTreeMap::new();
+        let (mut zones, firing) = (BTreeMap::new(), self.firing());
         for node in &nodes {
             let worst = zones.entry((&node.cluster, &node.zone)).or_insert(u8::MAX);
-            *worst = rank(node_status(node).0).min(*worst);
+            *worst = rank(node_status(node, &firing).0).min(*worst);
         }
         nodes.sort_by_cached_key(|&node| {
             let zone = (zones.get(&(&node.cluster, &node.zone)).copied(), &node.zone);
-            (clusters.get(node.cluster.as_str()).copied(), &node.cluster, zone, rank(node_status(node).0))
+            (
+                clusters.get(node.cluster.as_str()).copied(),
+                &node.cluster,
+                zone,
+                rank(node_status(node, &firing).0),
+            )
         });
         nodes
     }
@@ -111,7 +122,10 @@ impl State {
     pub(crate) fn table_nodes(&self) -> Vec<&Node> {
         let (list, mut nodes) = (&self.ui.lists[View::Cluster as usize], self.matching_nodes(View::Cluster));
         match list.sort {
-            0 => nodes.sort_by_key(|node| rank(node_status(node).0)),
+            0 => {
+                let firing = self.firing();
+                nodes.sort_by_cached_key(|node| rank(node_status(node, &firing).0));
+            }
             1 => {}
             order => {
                 let row = [CPU, MEMORY, DISK, CONNECTIONS, CHANNELS][order - 2];
@@ -209,12 +223,12 @@ impl State {
 
     /// By name.
     fn matching_nodes(&self, view: View) -> Vec<&Node> {
-        let (_, search) = self.list_of(view);
+        let ((_, search), firing) = (self.list_of(view), self.firing());
         let matches = |node: &&Node| {
             let zone = node.zone.as_deref().unwrap_or_default();
             let role = node.role.map_or("", |role| role.as_str());
             // `down` also finds the more specific `agent_dead` and `isolated`.
-            let (status, liveness) = (node_status(node).1, node.liveness.as_str());
+            let (status, liveness) = (node_status(node, &firing).1, node.liveness.as_str());
             let place = format!("node={} cluster={} zone={zone} status={status}", node.name, node.cluster);
             search.matches(&[&place, role, liveness], &node.labels)
         };

@@ -182,7 +182,7 @@ pub(crate) struct State {
     /// Processes when live, process groups in the past.
     pub processes: Option<Vec<Process>>,
     /// By service: 24 hours, 7 days and 30 days.
-    pub uptimes: BTreeMap<String, [Option<f64>; 3]>,
+    pub uptimes: BTreeMap<String, Service>,
     pub service: Option<Box<ServiceDetail>>,
     pub alert: Option<Box<AlertDetail>>,
     pub lines: Lines,

@@ -18,8 +18,26 @@ const USED = { cpu: "CPU", memory: "Memory", disk: "Disk" };
 const UNITS = [["d", 86400], ["h", 3600], ["min", 60], ["s", 1]];
 
 const worse = (one, other) => (WORST_FIRST.indexOf(one) < WORST_FIRST.indexOf(other) ? one : other);
-const markOfCluster = (cluster) => worse(QUORUM[cluster.quorum_status][0], HEALTH[cluster.status]);
+const markOfCluster = (cluster) => worse(QUORUM[cluster.quorum_status][0], cluster.mark ?? HEALTH[cluster.status]);
 const many = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+
+const isFiring = ({ status }) => status === "firing" || status === "acknowledged";
+
+/** Turns the `healthy` nodes or clusters that have a firing alert into `alerting`, with the mark of the worst. */
+export function withAlerts(items, label, alerts) {
+  const marks = new Map();
+  for (const { labels, annotations, severity } of alerts.filter(isFiring)) {
+    const name = labels[label] ?? annotations[label];
+    marks.set(name, worse(marks.get(name) ?? "warn", SEVERITY[severity] === "bad" ? "bad" : "warn"));
+  }
+  return items.map((item) => {
+    const mark = item.status === "healthy" && marks.get(item.node ?? item.name);
+    return mark ? { ...item, status: "alerting", mark } : item;
+  });
+}
+
+/** A state with its duration. That of the alerts is in their own list. */
+const lasting = (state, from) => (state === "alerting" ? state : `${state} for ${since(from)}`);
 
 /** Elapsed time, in its largest unit. */
 function since(text) {
@@ -72,7 +90,7 @@ function detailOf(cluster) {
   const parts = [`${cluster.healthy_nodes} of ${many(cluster.total_nodes, "node")} respond`];
   if (total > 0) parts.push(`${alive} of ${many(total, "vote")} available, ${needed} needed`);
   if (margin > 0) parts.push(`tolerates ${many(margin, "more failure")}`);
-  parts.push(`${cluster.status} for ${since(cluster.since)}`);
+  parts.push(lasting(cluster.status, cluster.since));
   return parts.join(" · ");
 }
 
@@ -101,7 +119,7 @@ function order(one, other) {
 
 /** Renders the alerts that have fired and are not resolved. */
 export function drawAlerts(section, alerts) {
-  const active = alerts.filter(({ status }) => status === "firing" || status === "acknowledged");
+  const active = alerts.filter(isFiring);
   const one = ({ annotations, name, severity, activeAt, ack, stale }) => {
     const parts = [severity, `for ${since(activeAt)}`];
     if (ack) parts.push(`acknowledged by ${ack.acknowledged_by}`);
@@ -113,11 +131,12 @@ export function drawAlerts(section, alerts) {
   show(section.querySelector("ul"), active.length > 0 ? active.map(one) : [none]);
 }
 
-function aboutService({ status, since: from, response_seconds: seconds, uptime_24h: uptime }) {
+function aboutService({ status, since: from, response_seconds: seconds, uptime: { "24h": day } = {} }) {
   const parts = [`${status} for ${since(from)}`];
   if (seconds !== undefined) parts.push(seconds < 1 ? `${Math.ceil(seconds * 1000)} ms` : `${seconds.toFixed(1)} s`);
+  const period = day?.partial ? `since ${new Date(day.since).toLocaleString()}` : "in 24 h";
   // Rounded down, so that a service that was down never shows 100 %.
-  if (uptime !== undefined) parts.push(`${Math.floor(uptime * 100) / 100} % up in 24 h`);
+  if (day) parts.push(`${Math.floor(day.percent * 100) / 100} % up ${period}`);
   return parts.join(" · ");
 }
 
@@ -133,14 +152,14 @@ export function drawServices(section, services) {
   show(section.querySelector("ul"), sorted.map(one));
 }
 
-function markOfNode({ liveness, status }) {
-  if (liveness === "up") return HEALTH[status];
+function markOfNode({ liveness, status, mark }) {
+  if (liveness === "up") return mark ?? HEALTH[status];
   return { unknown: "unknown", suspect: "warn" }[liveness] ?? "bad";
 }
 
 function aboutNode({ liveness_detail: liveness, status, role, zone, cluster, maintenance, since: from }) {
   const state = liveness === "up" ? status : liveness.replace("_", " ");
-  const parts = [`${state} for ${since(from)}`, cluster];
+  const parts = [lasting(state, from), cluster];
   if (role === "observer") parts.push("has no vote");
   if (zone) parts.push(`zone ${zone}`);
   if (maintenance) parts.push("in maintenance");
@@ -153,6 +172,7 @@ export function drawNodes(section, nodes, usage) {
   const one = (node) => {
     const element = fill("node", markOfNode(node), node.node, aboutNode(node));
     element.dataset.node = node.node;
+    element.classList.toggle("alerting", node.status === "alerting");
     element.querySelector(".reasons").append(...node.reasons.map(line));
     return element;
   };
@@ -165,7 +185,7 @@ export function drawUsage(section, usage) {
   for (const element of section.querySelectorAll("[data-node]")) {
     const rows = Object.entries(USED).flatMap(([kind, name]) => {
       const percent = usage.get(`${element.dataset.node} ${kind}`);
-      return typeof percent === "number" && !element.classList.contains("bad") ? bar(name, percent) : [];
+      return typeof percent === "number" && element.matches(".alerting, :not(.bad)") ? bar(name, percent) : [];
     });
     element.querySelector("dl").replaceChildren(...rows);
   }

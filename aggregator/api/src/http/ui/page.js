@@ -7,7 +7,7 @@
 //     └─ no session ─→ show login instructions
 
 import { LoggedOut, ask, enter, forget, leave, listen } from "./session.js";
-import { drawAlerts, drawClusters, drawNodes, drawServices, drawUsage, titleOf } from "./draw.js";
+import { drawAlerts, drawClusters, drawNodes, drawServices, drawUsage, titleOf, withAlerts } from "./draw.js";
 
 const AGAIN_MS = 2000;
 // Polling detects a connection that died silently, and refreshes the displayed times.
@@ -43,11 +43,12 @@ function showDoor(title, why) {
 
 async function read() {
   const paths = ["/api/v1/clusters", "/api/v1/nodes", "/api/v1/alerts", "/api/v1/services"];
-  const [clusters, nodes, { alerts }, services] = await Promise.all(paths.map((path) => ask("GET", path)));
+  const [allClusters, nodes, { alerts }, services] = await Promise.all(paths.map((path) => ask("GET", path)));
+  const clusters = withAlerts(allClusters, "cluster", alerts);
   drawClusters(byId("clusters"), clusters);
   drawAlerts(byId("alerts"), alerts);
   drawServices(byId("services"), services);
-  drawNodes(byId("nodes"), nodes, usage);
+  drawNodes(byId("nodes"), withAlerts(nodes, "node", alerts), usage);
   document.title = titleOf(clusters);
   byId("state").hidden = false;
 }

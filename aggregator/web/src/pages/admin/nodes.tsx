@@ -1,5 +1,6 @@
 // The Nodes tab: the members of all clusters.
 import type { JSX } from "preact";
+import { useCondition } from "../../api/firing";
 import { stateOf, useFleet, type FleetNode } from "../../api/fleet";
 import type { Labels } from "../../api/promql";
 import { Empty } from "../../components/feedback";
@@ -25,7 +26,7 @@ const COLUMNS: Column<FleetNode>[] = [
   {
     title: "Status",
     sortBy: (node) => rankOf(stateOf(node)),
-    cell: (node) => <Status value={statusOf(node)} tone={node.revoked ? "bad" : undefined} />,
+    cell: (node) => <NodeStatus node={node} />,
   },
   ...(["Cluster", "Zone"] as const).map((title): Column<FleetNode> => {
     const text = (node: FleetNode): string => (title === "Zone" ? (node.zone ?? "") : node.cluster);
@@ -62,6 +63,11 @@ export function Nodes(): JSX.Element {
       }
     />
   );
+}
+
+function NodeStatus({ node }: { node: FleetNode }): JSX.Element {
+  const condition = useCondition("node")(node.node, statusOf(node));
+  return <Status {...condition} tone={node.revoked ? "bad" : condition.tone} />;
 }
 
 function statusOf(node: FleetNode): string {

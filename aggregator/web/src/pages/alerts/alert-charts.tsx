@@ -16,7 +16,7 @@ import { rangeAround, type AlertDetail, type AlertRule } from "./detail";
 import type { Tree } from "./expression";
 
 const MARKERS: Record<string, string> = { fired: "Fired", acknowledged: "Acknowledged", resolved: "Resolved" };
-// Agents sample every second, so a short window shows the moments before an outage.
+// A short window shows the moments before an outage. The queries have a fallback for nodes that sample less often.
 const WINDOW_S_MIN = 15;
 
 export function AlertCharts({ alert, rule }: { alert: AlertDetail; rule: AlertRule | null }): JSX.Element {

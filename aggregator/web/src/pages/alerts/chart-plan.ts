@@ -1,5 +1,5 @@
 // Chooses the charts that explain an alert.
-import { quote, type Labels } from "../../api/promql";
+import { quote, SLOW_RANGE, type Labels } from "../../api/promql";
 import type { Alert } from "../../api/state";
 import type { ChartStyle } from "../../chart/model";
 import type { Query } from "../../chart/query-chart";
@@ -50,7 +50,7 @@ function usage(node: string): ChartPlan {
   // Without this, the last sample would be drawn for minutes after the node has died.
   const whileUp = `unless on () quorate_node_up{${own}} == 0`;
   const queries = [
-    { expr: `${cpuPercent(own)} ${whileUp}`, legend: "CPU" },
+    { expr: `(${cpuPercent(own)} or ${cpuPercent(own, undefined, SLOW_RANGE)}) ${whileUp}`, legend: "CPU" },
     { expr: `100 * (1 - ${free}) ${whileUp}`, legend: "Memory" },
   ];
   return { label: "CPU and memory of the node", queries, unit: "percent", max: 100 };

@@ -4,11 +4,11 @@ import { href } from "../../route";
 
 const EXAMPLES = {
   "Which nodes are up": "quorate_node_up",
-  "Busiest CPUs, in percent": 'topk(5, 100 * (1 - avg by (node) (rate(node_cpu_seconds_total{mode="idle"}[1m]))))',
+  "Busiest CPUs, in percent": 'topk(5, 100 * (1 - avg by (node) (rate(node_cpu_seconds_total{mode="idle"}[3m]))))',
   "Memory in use, in percent": "100 * (1 - node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes)",
   "Fullest file systems, in percent": "topk(5, 100 * (1 - node_filesystem_avail_bytes / node_filesystem_size_bytes))",
   "Network bytes received per second":
-    'sum by (node) (rate(node_network_receive_bytes_total{device!="lo"}[1m]) unless quorate_network_stacked)',
+    'sum by (node) (rate(node_network_receive_bytes_total{device!="lo"}[3m]) unless quorate_network_stacked)',
   "Failures that each quorum survives": "quorate_quorum_margin",
 };
 

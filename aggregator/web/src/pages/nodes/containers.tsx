@@ -1,6 +1,6 @@
 // A node's containers, with charts of the busiest.
 import type { JSX } from "preact";
-import type { Labels } from "../../api/promql";
+import { rateOf, type Labels } from "../../api/promql";
 import { anyOf, useVectors, valuesBy } from "../../api/vectors";
 import { ChartPanel } from "../../chart/chart-panel";
 import { Empty } from "../../components/feedback";
@@ -33,7 +33,7 @@ const COLUMNS: Column<Row>[] = [
 
 export function Containers({ node }: { node: Node }): JSX.Element {
   const all = `{${matcherOf(node)}, name!=""}`;
-  const rate = (name: string): string => `rate(container_cpu_${name}_total${all}[1m])`;
+  const rate = (name: string): string => rateOf(`container_cpu_${name}_total${all}`, "1m");
   const { data, error } = useVectors(
     {
       seen: `container_last_seen${all}`,
@@ -87,7 +87,7 @@ function Charts({ node, rows }: { node: Node; rows: Row[] }): JSX.Element {
     return `{${matcherOf(node)}, name=~${anyOf(largest.map(({ labels }) => labels.name ?? "").sort())}}`;
   };
   const suffix = rows.length > CHARTED_MAX ? `, top ${CHARTED_MAX}` : "";
-  const cpu = { expr: `100 * rate(container_cpu_usage_seconds_total${top("cpu")}[$window])`, legend: nameOf };
+  const cpu = { expr: `100 * ${rateOf(`container_cpu_usage_seconds_total${top("cpu")}`, "$window")}`, legend: nameOf };
   const memory = { expr: `container_memory_working_set_bytes${top("memory")}`, legend: nameOf };
   return (
     <>

@@ -18,8 +18,8 @@ export function availableMemory(node: string): string {
 }
 
 /** A share of all CPU time. Unlike a plain rate, it is right when the window reaches into a gap. */
-export function cpuPercent(node: string, mode = 'mode!~"idle|iowait"'): string {
-  const seconds = (matchers: string): string => `sum(rate(node_cpu_seconds_total{${matchers}}[$window]))`;
+export function cpuPercent(node: string, mode = 'mode!~"idle|iowait"', window = "$window"): string {
+  const seconds = (matchers: string): string => `sum(rate(node_cpu_seconds_total{${matchers}}[${window}]))`;
   return `100 * ${seconds(`${node}, ${mode}`)} / ${seconds(node)}`;
 }
 

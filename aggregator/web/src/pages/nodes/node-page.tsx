@@ -1,6 +1,7 @@
 // A node: its status and alerts, and tabs for its charts and for what runs on it.
 import "./nodes.css";
 import type { JSX } from "preact";
+import { useCondition } from "../../api/firing";
 import { Empty, Loaded, Notice } from "../../components/feedback";
 import { Page, Tabs } from "../../components/layout";
 import { RelatedAlerts } from "../../components/related-alerts";
@@ -38,6 +39,7 @@ const MEANINGS: Record<string, string> = {
 export function NodePage({ name }: { name: string }): JSX.Element {
   const resource = useNode(name);
   const { data: node, error } = resource;
+  const conditionOf = useCondition("node");
   if (!node && error) {
     return (
       <Page title={name}>
@@ -50,7 +52,7 @@ export function NodePage({ name }: { name: string }): JSX.Element {
   }
   const badge = node && (
     <>
-      <Status value={stateOf(node)} />
+      <Status {...conditionOf(node.node, stateOf(node))} />
       {node.flapping && <Status value="flapping" />}
       {node.maintenance && <Status value="maintenance" />}
     </>

@@ -1,5 +1,6 @@
 // A node's systemd units, failed ones first, with the resource usage of their cgroups.
 import type { JSX } from "preact";
+import { rateOf } from "../../api/promql";
 import { useVectors, valuesBy, type Sample } from "../../api/vectors";
 import { Empty } from "../../components/feedback";
 import { Status, toneOf } from "../../components/status";
@@ -35,7 +36,7 @@ export function Units({ node }: { node: Node }): JSX.Element {
     {
       states: `max by (name, state) (node_systemd_unit_state${own}) == 1`,
       restarts: `node_systemd_service_restart_total${own}`,
-      cpu: `100 * rate(container_cpu_usage_seconds_total${cgroups}[1m])`,
+      cpu: `100 * ${rateOf(`container_cpu_usage_seconds_total${cgroups}`, "1m")}`,
       memory: `container_memory_working_set_bytes${cgroups}`,
     },
     lastKnownAt(node),

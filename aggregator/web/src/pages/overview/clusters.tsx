@@ -1,6 +1,7 @@
 // Each cluster's quorum: the votes, the margin, the zones and the sides of a partition.
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { useCondition } from "../../api/firing";
 import type { Cluster } from "../../api/state";
 import { Empty } from "../../components/feedback";
 import { Panel } from "../../components/layout";
@@ -42,6 +43,7 @@ export function Clusters({ clusters }: { clusters: Cluster[] }): JSX.Element {
 
 function ClusterPanel({ cluster }: { cluster: Cluster }): JSX.Element {
   const { name, status, quorum_status: quorum, sides = [], zones } = cluster;
+  const condition = useCondition("cluster")(name, status);
   const reasons = [...new Set([cluster.mass_loss ?? [], cluster.reasons].flat())];
   const leaders = cluster.votes?.filter(({ leader }) => leader).map(({ node }) => node) ?? [];
   const members = (
@@ -49,11 +51,17 @@ function ClusterPanel({ cluster }: { cluster: Cluster }): JSX.Element {
       <a href={href([], { filter: `cluster="${name}"` })}>
         {cluster.healthy_nodes.toLocaleString("en")} of {count(cluster.total_nodes, "node")}
       </a>{" "}
-      responding · for <Age time={cluster.since} bare />
+      responding
+      {condition.value === status && (
+        <>
+          {" "}
+          · for <Age time={cluster.since} bare />
+        </>
+      )}
     </span>
   );
   return (
-    <Panel title={`Cluster ${name}`} badge={<Status value={status} />} actions={members}>
+    <Panel title={`Cluster ${name}`} badge={<Status {...condition} />} actions={members}>
       {quorum !== "not_applicable" && (
         <>
           <p class="quorum-line">

@@ -1,22 +1,25 @@
 // All nodes, the worst first. A large fleet also gets a map with one square per node.
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { useCondition, type Condition } from "../../api/firing";
 import { stateOf, useFleet, type FleetNode } from "../../api/fleet";
 import type { Labels } from "../../api/promql";
 import { can } from "../../api/session";
 import { Empty, Loaded } from "../../components/feedback";
 import { FilterInput } from "../../components/form";
 import { Panel } from "../../components/layout";
-import { Age, Meter, Status, toneOf } from "../../components/status";
+import { Age, Meter, Status } from "../../components/status";
 import { rankOf, StatusCounts } from "../../components/status-counts";
 import { compareNames, ShowMore } from "../../components/table";
 import { parseFilter } from "../../filter";
 import { href, param, setParams } from "../../route";
 
+type ShownNode = FleetNode & { condition: Condition };
+
 const CARDS_MAX = 30;
 
-const ORDERS = new Map<string, (node: FleetNode) => number>([
-  ["status", (node) => rankOf(stateOf(node))],
+const ORDERS = new Map<string, (node: ShownNode) => number>([
+  ["status", ({ condition }) => rankOf(condition.value, condition.tone)],
   ["name", () => 0],
   ["CPU", (node) => -(node.cpu_percent ?? -1)],
   ["memory", (node) => -(node.memory_percent ?? -1)],
@@ -26,11 +29,13 @@ const ORDERS = new Map<string, (node: FleetNode) => number>([
 export function NodeGrid(): JSX.Element {
   const fleet = useFleet();
   const filter = parseFilter(param("filter"));
-  const nodes = (fleet.data ?? []).filter((node) => filter.matches(labelsOf(node), node.hostname));
+  const conditionOf = useCondition("node");
+  const shown = (fleet.data ?? []).map((node) => ({ ...node, condition: conditionOf(node.node, stateOf(node)) }));
+  const nodes = shown.filter((node) => filter.matches(labelsOf(node), node.hostname));
   const others = param("filter").replace(/\s*\bstatus=\S*/g, "");
   const counts = (
     <StatusCounts
-      statuses={nodes.map(stateOf)}
+      statuses={nodes.map(({ condition }) => condition.value)}
       link={(state) => href([], { filter: `${others} status=${state}`.trim() })}
     />
   );
@@ -59,8 +64,14 @@ export function NodeGrid(): JSX.Element {
   );
 }
 
-function labelsOf(node: FleetNode): Labels {
-  return { ...node.labels, node: node.node, cluster: node.cluster, zone: node.zone ?? "", status: stateOf(node) };
+function labelsOf(node: ShownNode): Labels {
+  return {
+    ...node.labels,
+    node: node.node,
+    cluster: node.cluster,
+    zone: node.zone ?? "",
+    status: node.condition.value,
+  };
 }
 
 function NoNodes({ total }: { total: number }): JSX.Element {
@@ -78,7 +89,7 @@ function NoNodes({ total }: { total: number }): JSX.Element {
   );
 }
 
-function Nodes({ nodes }: { nodes: FleetNode[] }): JSX.Element {
+function Nodes({ nodes }: { nodes: ShownNode[] }): JSX.Element {
   const [limit, setLimit] = useState(CARDS_MAX);
   const rank = ORDERS.get(param("sort") || "status") ?? (() => 0);
   const byName = nodes.toSorted((a, b) => compareNames(a.node, b.node));
@@ -97,15 +108,15 @@ function Nodes({ nodes }: { nodes: FleetNode[] }): JSX.Element {
 }
 
 /** The cards and the filter offer the same by keyboard, without a thousand tab stops. */
-function NodeMap({ nodes }: { nodes: FleetNode[] }): JSX.Element {
+function NodeMap({ nodes }: { nodes: ShownNode[] }): JSX.Element {
   return (
     <div class="panel node-map" aria-hidden="true">
       {nodes.map((node) => (
         <a
           key={node.node}
-          class={toneOf(stateOf(node))}
+          class={node.condition.tone}
           href={href(["nodes", node.node])}
-          title={`${node.node}: ${stateOf(node)}`}
+          title={`${node.node}: ${node.condition.value}`}
           tabIndex={-1}
         />
       ))}
@@ -113,8 +124,7 @@ function NodeMap({ nodes }: { nodes: FleetNode[] }): JSX.Element {
   );
 }
 
-function NodeCard({ node }: { node: FleetNode }): JSX.Element {
-  const state = stateOf(node);
+function NodeCard({ node }: { node: ShownNode }): JSX.Element {
   const about = [
     node.cluster,
     node.zone && `zone ${node.zone}`,
@@ -122,12 +132,12 @@ function NodeCard({ node }: { node: FleetNode }): JSX.Element {
   ];
   const [where, why] = [about.filter(Boolean).join(" · "), node.reasons.join("; ")];
   return (
-    <a class={`card ${toneOf(state)}`} href={href(["nodes", node.node])}>
+    <a class={`card ${node.condition.tone}`} href={href(["nodes", node.node])}>
       <span class="title">
         <strong class="truncate" title={node.node}>
           {node.node}
         </strong>
-        <Status value={state} />
+        <Status {...node.condition} />
       </span>
       <small class="muted truncate" title={where}>
         {where}

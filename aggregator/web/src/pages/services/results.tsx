@@ -1,4 +1,4 @@
-// The last result, the history and the uptime of each endpoint at each location.
+// The last result, the history and the share of passed runs of each endpoint at each location.
 import type { JSX } from "preact";
 import type { Labels } from "../../api/promql";
 import { useResource } from "../../api/resource";
@@ -50,7 +50,7 @@ export function Results({ service }: { service: ServiceDetail }): JSX.Element {
       class: "history wide-only",
     },
     hasProbes && {
-      title: "last" in range ? `Uptime, ${range.last}` : "Uptime",
+      title: "last" in range ? `Runs passed, ${range.last}` : "Runs passed",
       class: "number",
       cell: (row) => formatUptime(uptimeOf(row)),
       sortBy: (row) => uptimeOf(row) ?? -1,
@@ -118,15 +118,15 @@ async function loadHistory(service: ServiceDetail, signal: AbortSignal): Promise
   const { from, to } = resolve(range);
   const keyOfSeries = ({ node, instance = "" }: Labels): string =>
     keyOf({ location: isCentral(service) ? AGGREGATOR : (node ?? AGGREGATOR), endpoint: instance });
+  const identity = isCentral(service) ? "instance" : "node, instance";
   const passed = (step: number): string =>
-    `min by (node, instance) (${meanPerStep("probe_success", service, `${step}s`)})`;
+    `min by (${identity}) (${meanPerStep("probe_success", service, `${step}s`)})`;
+  // An edit of the check's labels starts another series.
+  const total = (over: string): string =>
+    `sum by (${identity}) ` + `(${over}_over_time(${probes("probe_success", service)}[${Math.ceil(to - from)}s]))`;
   const [{ times, series }, uptimes] = await Promise.all([
     queryPeriods(passed, range, PERIODS, signal),
-    vector(
-      `100 * avg by (node, instance) (avg_over_time(${probes("probe_success", service)}[${Math.ceil(to - from)}s]))`,
-      signal,
-      to,
-    ),
+    vector(`100 * ${total("sum")} / ${total("count")}`, signal, to),
   ]);
   const statusOf = (share?: number | null): string => (typeof share !== "number" ? "" : share < 1 ? "DOWN" : "UP");
   return {

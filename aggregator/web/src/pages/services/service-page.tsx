@@ -10,9 +10,11 @@ import { Facts, LabelList, Page, Panel } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
 import { RelatedAlerts } from "../../components/related-alerts";
 import { Age, Status, toneOf } from "../../components/status";
+import { coverageOf } from "../../components/uptime";
 import { formatUptime, formatValue } from "../../format";
 import { href } from "../../route";
 import { ResponseTimes, StatusHistory } from "./history";
+import { Outages } from "./outages";
 import { Expiry, Results } from "./results";
 import { isPush, useService, type ServiceDetail } from "./service";
 import { Statistics } from "./statistics";
@@ -53,11 +55,13 @@ export function ServicePage({ name }: { name: string }): JSX.Element {
 
 function Content({ service }: { service: ServiceDetail }): JSX.Element {
   const [expiry] = service.results.flatMap((result) => result.certificate_expiry ?? []).sort();
-  const figures: [string, ComponentChildren][] = [
-    ["Uptime, 24h", formatUptime(service.uptime_24h)],
-    ["Uptime, 7d", formatUptime(service.uptime_7d)],
-    ["Uptime, 30d", formatUptime(service.uptime_30d)],
-  ];
+  const figures = ["24h", "7d", "30d"].map((period): [string, ComponentChildren] => [
+    `Uptime, ${period}`,
+    <>
+      {formatUptime(service.uptime?.[period]?.percent)}{" "}
+      <small class="muted">{coverageOf(service.uptime?.[period])}</small>
+    </>,
+  ]);
   if (!isPush(service)) figures.unshift(["Response time", formatValue(service.response_seconds, "seconds")]);
   if (expiry) figures.push(["Certificate", <Expiry key="expiry" time={expiry} />]);
   return (
@@ -71,6 +75,7 @@ function Content({ service }: { service: ServiceDetail }): JSX.Element {
       </div>
       {!isPush(service) && <ResponseTimes service={service} />}
       <Results service={service} />
+      <Outages name={service.name} />
     </>
   );
 }

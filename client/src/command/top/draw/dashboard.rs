@@ -9,6 +9,7 @@ use crate::command::status_votes::side;
 use crate::command::top::metric::{CHANNELS, CONNECTIONS, CPU, MEMORY};
 use crate::command::top::rows::node_status;
 use crate::command::top::state::State;
+use crate::firing::Firing;
 use crate::mark::Verdict;
 use crate::text::{Style, Text};
 use crate::view::{ClusterHealth, Node, ServiceList};
@@ -61,8 +62,9 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
     if nodes.is_empty() {
         return canvas.message(area, &nodes::why_empty(state));
     }
-    let lines = tree(state, &nodes, theme);
-    let (columns, name_width) = fit(&lines, &nodes, area.width);
+    let firing = state.firing();
+    let lines = tree((state, &firing), &nodes, theme);
+    let (columns, name_width) = fit(&lines, (&nodes, &firing), area.width);
     let cell = |row: Rect, index: usize| Rect {
         x: row.right() - width(&columns[index..]),
         width: columns[index].2,
@@ -87,7 +89,7 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
         match line {
             Line::Heading(text) => canvas.put(row, text),
             Line::Node(branch, node) => {
-                let (style, word) = node_status(node);
+                let (style, word) = node_status(node, &firing);
                 let room = name_width.saturating_sub(branch.chars().count() + 2);
                 let name = format!(" {:room$} ", clip(&node.name, room, theme));
                 canvas.put(
@@ -115,13 +117,13 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
 }
 
 /// The columns that fit into `room`, and the width of a node's name with its branch.
-fn fit(lines: &[Line], nodes: &[&Node], room: u16) -> (&'static [Column], usize) {
+fn fit(lines: &[Line], (nodes, firing): (&[&Node], &Firing), room: u16) -> (&'static [Column], usize) {
     let label_width = |line: &Line| match line {
         Line::Node(branch, node) => branch.chars().count() + 2 + node.name.len(),
         Line::Heading(_) => 0,
     };
     let longest = lines.iter().map(label_width).max().unwrap_or(0);
-    let status_width = 1 + nodes.iter().map(|node| node_status(node).1.len()).max().unwrap_or(0);
+    let status_width = 1 + nodes.iter().map(|node| node_status(node, firing).1.len()).max().unwrap_or(0);
     let name_room = |count: usize| {
         usize::from(room.saturating_sub(width(&COLUMNS[..count]))).saturating_sub(status_width)
     };
@@ -135,12 +137,14 @@ fn width(columns: &[Column]) -> u16 {
 }
 
 /// Clusters, their zones and their nodes. `nodes` is grouped that way.
-fn tree<'a>(state: &State, nodes: &[&'a Node], theme: &Theme) -> Vec<Line<'a>> {
+fn tree<'a>((state, firing): (&State, &Firing), nodes: &[&'a Node], theme: &Theme) -> Vec<Line<'a>> {
     let branch = |is_last| if is_last { theme.pick("└ ", "` ") } else { theme.pick("├ ", "| ") };
     let mut lines = Vec::new();
     for members in nodes.chunk_by(|a, b| a.cluster == b.cluster) {
         let cluster = state.shown().clusters.get(&members[0].cluster);
-        lines.extend(cluster.into_iter().flat_map(|cluster| headings(cluster, theme)).map(Line::Heading));
+        lines.extend(
+            cluster.into_iter().flat_map(|cluster| headings(cluster, firing, theme)).map(Line::Heading),
+        );
         let zones: Vec<_> = members.chunk_by(|a, b| a.zone == b.zone).collect();
         let has_zones = members.iter().any(|node| node.zone.is_some());
         for (index, zone) in zones.iter().enumerate() {
@@ -159,11 +163,12 @@ fn tree<'a>(state: &State, nodes: &[&'a Node], theme: &Theme) -> Vec<Line<'a>> {
     lines
 }
 
-fn headings(cluster: &ClusterHealth, theme: &Theme) -> Vec<Text> {
-    let (style, trunk) = (cluster.status.style(), || dim(theme.pick("│ ", "| ")));
+fn headings(cluster: &ClusterHealth, firing: &Firing, theme: &Theme) -> Vec<Text> {
+    let condition = firing.cluster(cluster);
+    let (style, trunk) = (condition.style(), || dim(theme.pick("│ ", "| ")));
     let name = Text::new().with(style, theme.marks.of(style)).then(bold(format!(" {} ", cluster.cluster)));
     let up = format!(", {}/{} up", cluster.healthy_nodes, cluster.total_nodes);
-    let mut lines = vec![name.with(style, cluster.status.word()).with(Style::Plain, up)];
+    let mut lines = vec![name.with(style, condition.word()).with(Style::Plain, up)];
     if cluster.quorum_status != QuorumStatus::NotApplicable {
         lines.push(trunk().then(dim("quorum ")).then(quorum(cluster)));
     }
@@ -185,5 +190,5 @@ fn zone_heading(cluster: Option<&ClusterHealth>, member: &Node) -> Text {
 
 fn services_line(state: &State, theme: &Theme) -> Option<Text> {
     let services = state.shown().services.as_ref()?.values().cloned().collect();
-    summary(&ServiceList { services, timestamp: None }, theme.marks).pop()
+    summary(&ServiceList { services, ..ServiceList::default() }, theme.marks).pop()
 }

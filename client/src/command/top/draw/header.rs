@@ -89,7 +89,8 @@ fn status_fields(state: &State, theme: &Theme) -> [Text; 4] {
     let is_known = state.outage().is_none() || state.at.is_some();
     let clusters = state.clusters();
     let worst = clusters.first().filter(|_| is_known);
-    let (style, word) = worst.map_or((Style::Unsure, "unknown"), |it| (it.status.style(), it.status.word()));
+    let condition = worst.map(|cluster| state.firing().overall(cluster.status));
+    let (style, word) = condition.map_or((Style::Unsure, "unknown"), |it| (it.style(), it.word()));
     let status = theme.status((style, &format!("Status: {}", word.to_uppercase())));
     // A cluster without voters must not hide another cluster's quorum.
     let weakest = clusters.iter().filter(|_| is_known).min_by_key(|cluster| {

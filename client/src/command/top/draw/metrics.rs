@@ -21,7 +21,7 @@ pub(crate) const CHART_HEIGHT_MIN: u16 = 6;
 pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
     let title = if state.at.is_some() { "Metrics" } else { "Live Metrics" };
     let note = match state.current_node().filter(|node| is_stopped(node)) {
-        Some(node) => format!("{} is {}", node.name, node_status(node).1),
+        Some(node) => format!("{} is {}", node.name, node_status(node, &state.firing()).1),
         None => state.node.as_ref().map(|node| format!("{node}, 5 min")).unwrap_or_default(),
     };
     let area = canvas.panel(panel, title, &note);

@@ -43,7 +43,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     canvas.page(one, &node.name, &node_lines(state, node, canvas), 0);
     let clusters = state.shown().clusters.get(&node.cluster).cloned().into_iter().collect();
     let report = HealthReport { clusters, timestamp: Some(state.time()), unreachable_shards: Vec::new() };
-    canvas.page(all, "Quorum", &status::draw(&report, canvas.theme.marks), 0);
+    canvas.page(all, "Quorum", &status::draw(&report, &state.firing(), canvas.theme.marks), 0);
 }
 
 pub(crate) fn summary(state: &State, shown: usize) -> String {
@@ -92,11 +92,12 @@ fn draw_table(canvas: &mut Canvas, area: Rect, state: &State, rows: Rows<&Node>)
         right("CHAN", 4),
         left("NOTES", 0).only_from(90),
     ];
+    let firing = state.firing();
     table::draw(canvas, area, (columns, rows), |node| {
         let name = clip(&node.name, usize::from(area.width / 3), theme);
         [
             if state.node.as_ref() == Some(&node.name) { bold(name) } else { Text::plain(name) },
-            theme.status(node_status(node)),
+            theme.status(node_status(node, &firing)),
             elapsed(state.time(), node.since).into(),
             Text::plain(&node.cluster),
             node.zone.as_deref().unwrap_or("-").into(),
@@ -126,7 +127,9 @@ fn node_lines(state: &State, node: &Node, canvas: &Canvas) -> Vec<Text> {
         ("system", facts.map(|it| format!("{}, {}", it.os, it.kernel)).unwrap_or_default()),
     ];
     let fields = fields.into_iter().filter(|(_, text)| !text.is_empty());
-    let heading = canvas.theme.status(node_status(node)).then(dim(since.unwrap_or_default()));
+    let status = node_status(node, &state.firing());
+    let heading =
+        canvas.theme.status(status).then(dim(since.filter(|_| status.1 != "alerting").unwrap_or_default()));
     std::iter::once(heading)
         .chain(fields.map(|(name, text)| status::field(name).with(Style::Plain, text)))
         .collect()

@@ -58,7 +58,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
 /// Why no table is shown. A table that can no longer be refreshed is withdrawn.
 fn why_none(state: &State, is_empty: bool) -> Option<String> {
     if let Some(node) = state.current_node().filter(|node| is_stopped(node)) {
-        let status = node_status(node).1;
+        let status = node_status(node, &state.firing()).1;
         return Some(format!("{} is {status}. Press [ to go back to when it was running.", node.name));
     }
     match state.error(Slot::Processes).filter(|_| state.outage().is_none()) {

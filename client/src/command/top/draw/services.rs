@@ -5,13 +5,16 @@ use super::metrics::chart_lines;
 use super::table::{self, Rows, fitted, left, right};
 use super::{Theme, bold, dim, elapsed};
 use crate::chart;
-use crate::command::services::draw::{NO_SERVICES, percent, response, results, status};
+use crate::command::services::draw::{
+    NO_SERVICES, PARTIAL_NOTE, response, results, status, uptime_cells, uptime_lines,
+};
 use crate::command::top::past::RECENT;
 use crate::command::top::request::Slot;
 use crate::command::top::rows::Search;
 use crate::command::top::state::State;
 use crate::mark::Marks;
 use crate::text::{Style, Text};
+use crate::view::Service;
 use ratatui::layout::{Constraint, Layout, Rect};
 
 pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
@@ -37,14 +40,14 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         left("STATUS", 10),
         right("FOR", 6).only_if(is_live),
         right("RESPONSE", 8),
-        right("UP 24H", 7).only_if(is_live),
-        right("UP 7D", 7).only_from(100).only_if(is_live),
-        right("UP 30D", 7).only_from(100).only_if(is_live),
+        right("UP 24H", 8).only_if(is_live),
+        right("UP 7D", 8).only_from(100).only_if(is_live),
+        right("UP 30D", 8).only_from(100).only_if(is_live),
         left("REASON", 0),
     ];
     let search = &Search::new(&state.list().filter);
     table::draw(canvas, inner, (columns, Rows { rows: &rows, selected, search }), |service| {
-        let [day, week, month] = state.uptimes.get(&service.name).copied().unwrap_or_default().map(percent);
+        let [day, week, month] = uptime_cells(state.uptimes.get(&service.name).unwrap_or(service));
         [
             Text::plain(&service.name),
             status(service.status, theme.marks),
@@ -58,7 +61,11 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     });
     match state.error(Slot::Services).filter(|_| is_live && state.outage().is_none()) {
         Some(error) => canvas.footnote(top, &format!("NOT CURRENT: {error}")),
-        None => canvas.footnote(top, &format!("{} of {}", selected + 1, rows.len())),
+        None => {
+            let is_partial = is_live && state.uptimes.values().any(Service::has_partial_uptime);
+            let note = if is_partial { format!("{PARTIAL_NOTE}; ") } else { String::new() };
+            canvas.footnote(top, &format!("{note}{} of {}", selected + 1, rows.len()));
+        }
     }
     canvas.page(bottom, "Service", &page(state, theme, bottom), 0);
 }
@@ -80,7 +87,13 @@ pub(crate) fn page(state: &State, theme: &Theme, area: Rect) -> Vec<Text> {
         None if detail.results.is_empty() => Vec::new(),
         None => results(detail, Marks { width: Some(width), ..theme.marks }),
     };
-    let height = usize::from(area.height).saturating_sub(results.len() + 8).clamp(3, 16);
+    lines.extend(
+        uptime_lines(&detail.service)
+            .pop()
+            .filter(|_| state.at.is_none())
+            .map(|it| dim(format!("Uptime: {it}"))),
+    );
+    let height = usize::from(area.height).saturating_sub(results.len() + lines.len() + 7).clamp(3, 16);
     let (end, unicode) = (state.time(), theme.marks.unicode);
     let frame = chart::Frame { start: end.before(RECENT), end, step: detail.step, width, height, unicode };
     let points: Vec<_> =

@@ -26,7 +26,7 @@ fn outage(nodes: usize, text: &str) -> Top {
     let service = Service { name: text.into(), status: "DOWN", reason: text.into(), ..Service::default() };
     top.answer(
         Slot::Services,
-        Ok(Response::Services(ServiceList { services: vec![service], timestamp: None })),
+        Ok(Response::Services(ServiceList { services: vec![service], ..ServiceList::default() })),
     );
     top
 }
@@ -145,4 +145,18 @@ fn widest_rate_is_not_clipped() {
     let end = top.state.time();
     top.state.histories[0].merge((end, end), [(end, 1023.5 * 1024.0)].into_iter());
     top.assert_shows(SMALL, &["1023.5 KiB/s"]);
+}
+
+#[test]
+fn nothing_is_healthy_beside_its_own_alert() {
+    let mut top = Top::new(1, "");
+    let mut firing = alert("DiskUsageHigh", "full");
+    firing.labels.insert("cluster".into(), "prod".into());
+    top.set_alerts(vec![firing]);
+    for view in ["1", "2"] {
+        top.keys(view);
+        top.assert_shows(SIZES[1], &["Status: ALERTING", "prod", "alerting"]);
+        let screen = top.screen(SIZES[1]);
+        assert!(!screen.to_lowercase().contains("healthy"), "{screen}");
+    }
 }

@@ -1,0 +1,86 @@
+//! Combines health with alerts for display, so that nothing is called healthy while one of its alerts fires.
+
+use crate::conn::{AlertFilter, Connection};
+use crate::mark::Verdict;
+use crate::text::Style;
+use crate::view::{Alert, ClusterHealth, Node};
+use quorate_common::model::alert::{AlertState, Severity};
+use quorate_common::model::node::Health;
+use std::collections::BTreeMap;
+
+/// The most alerts that are read.
+const ALERTS_MAX: u32 = 10_000;
+const STATES: [AlertState; 2] = [AlertState::Firing, AlertState::Acknowledged];
+
+/// The highest severity of the firing and acknowledged alerts: of all, by node and by cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Firing {
+    any: Option<Severity>,
+    nodes: BTreeMap<String, Severity>,
+    clusters: BTreeMap<String, Severity>,
+}
+
+/// Health as it is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Condition {
+    Health(Health),
+    /// Healthy, but with an alert of this severity.
+    Alerting(Severity),
+}
+
+impl Firing {
+    pub(crate) fn of<'a>(alerts: impl IntoIterator<Item = &'a Alert>) -> Firing {
+        let mut firing = Firing::default();
+        for alert in alerts.into_iter().filter(|it| it.state.is_some_and(|state| STATES.contains(&state))) {
+            let severity = alert.severity.unwrap_or(Severity::Warning);
+            firing.any = firing.any.max(Some(severity));
+            for (label, worst) in [("node", &mut firing.nodes), ("cluster", &mut firing.clusters)] {
+                if let Some(name) = alert.labels.get(label).or_else(|| alert.annotations.get(label)) {
+                    worst.entry(name.clone()).and_modify(|it| *it = severity.max(*it)).or_insert(severity);
+                }
+            }
+        }
+        firing
+    }
+
+    /// Reads the alerts. Health is worth showing without them, so a failure gives none.
+    pub(crate) async fn read(conn: &Connection) -> Firing {
+        let filter = AlertFilter { states: STATES.to_vec(), limit: ALERTS_MAX, ..AlertFilter::default() };
+        conn.alerts(&filter).await.map(|list| Firing::of(&list.alerts)).unwrap_or_default()
+    }
+
+    pub(crate) fn node(&self, node: &Node) -> Condition {
+        Condition::new(node.health, self.nodes.get(&node.name).copied())
+    }
+
+    pub(crate) fn cluster(&self, cluster: &ClusterHealth) -> Condition {
+        Condition::new(cluster.status, self.clusters.get(&cluster.cluster).copied())
+    }
+
+    /// The condition of everything, given the worst health.
+    pub(crate) fn overall(&self, health: Health) -> Condition {
+        Condition::new(health, self.any)
+    }
+}
+
+impl Condition {
+    fn new(health: Health, worst: Option<Severity>) -> Condition {
+        worst.filter(|_| health == Health::Healthy).map_or(Condition::Health(health), Condition::Alerting)
+    }
+}
+
+impl Verdict for Condition {
+    fn word(self) -> &'static str {
+        match self {
+            Condition::Health(health) => health.word(),
+            Condition::Alerting(_) => "alerting",
+        }
+    }
+
+    fn style(self) -> Style {
+        match self {
+            Condition::Health(health) => health.style(),
+            Condition::Alerting(severity) => severity.max(Severity::Warning).style(),
+        }
+    }
+}
