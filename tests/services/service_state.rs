@@ -38,7 +38,7 @@ pub async fn until_pages(sink: &Sink, status: &str, count: usize) -> Vec<Vec<Val
     pages(&sink.until(|heard| pages(heard, status).len() >= count).await, status)
 }
 
-async fn until_status(cluster: &Cluster, name: &str, status: ServiceStatus, reason: &str) -> v1::Service {
+pub async fn until_status(cluster: &Cluster, name: &str, status: ServiceStatus, reason: &str) -> v1::Service {
     let is_it = |it: &&v1::Service| it.name == name && it.status() == status && it.reason.contains(reason);
     eventually(&format!("{name} {status:?} {reason}"), async || {
         let all = services(cluster).await;
@@ -48,7 +48,7 @@ async fn until_status(cluster: &Cluster, name: &str, status: ServiceStatus, reas
 }
 
 /// A server that answers with the status that the test sets.
-async fn server(status: u16) -> (Sink, Arc<AtomicU16>) {
+pub async fn server(status: u16) -> (Sink, Arc<AtomicU16>) {
     let status = Arc::new(AtomicU16::new(status));
     let shared = status.clone();
     (Sink::web(None, Box::new(move || Turn::status(shared.load(Ordering::Relaxed)))).await, status)
@@ -59,7 +59,7 @@ async fn api_token(cluster: &Cluster, role: v1::Role) -> String {
     cluster.token(Subject::Http(declaration)).await.token
 }
 
-async fn cli(cluster: &Cluster, line: &str) -> String {
+pub async fn cli(cluster: &Cluster, line: &str) -> String {
     let ended = cluster.run_client(&line.split(' ').collect::<Vec<_>>()).await;
     assert_eq!(ended.code, Some(0), "{line}: {}", ended.stderr);
     ended.stdout
