@@ -7,24 +7,25 @@ use crate::preset::{self, DefaultPresets};
 use crate::{Kind, Origin, Rule, RuleSet};
 use promql_parser::parser::Expr;
 use promql_parser::parser::token::{T_EQLC, T_LAND, T_LOR, T_LSS, T_LTE, T_LUNLESS, T_NEQ};
+use quorate_common::catalog;
 use quorate_common::config::Problem;
 use quorate_promql::{Query, Selection};
 
 /// Metrics that are 0 during an outage, with the built-in rule that reports it.
 const OUTAGES: [(&str, &str); 3] =
-    [("quorate_node_up", "NodeDown"), ("pg_up", "PostgreSQLDown"), ("redis_up", "RedisDown")];
+    [(catalog::NODE_UP.name, "NodeDown"), ("pg_up", "PostgreSQLDown"), ("redis_up", "RedisDown")];
 /// Other metrics, with the built-in rule that alerts on them.
 const MEASURES: [(&str, &str); 10] = [
-    ("node_memory_MemAvailable_bytes", "HighMemoryUsage"),
-    ("node_memory_MemFree_bytes", "HighMemoryUsage"),
-    ("node_filesystem_avail_bytes", "DiskUsageHigh"),
-    ("node_filesystem_free_bytes", "DiskUsageHigh"),
-    ("node_md_disks_required", "RaidDegraded"),
-    ("node_md_disks", "RaidDiskFailed"),
-    ("node_zfs_zpool_state", "ZfsPoolUnhealthy"),
-    ("node_systemd_unit_state", "SystemdUnitFailed"),
-    ("node_timex_offset_seconds", "ClockSkew"),
-    ("node_cpu_seconds_total", "CpuUsageHigh"),
+    (catalog::MEMORY_MEM_AVAILABLE.name, "HighMemoryUsage"),
+    (catalog::MEMORY_MEM_FREE.name, "HighMemoryUsage"),
+    (catalog::FILESYSTEM_AVAIL.name, "DiskUsageHigh"),
+    (catalog::FILESYSTEM_FREE.name, "DiskUsageHigh"),
+    (catalog::MD_DISKS_REQUIRED.name, "RaidDegraded"),
+    (catalog::MD_DISKS.name, "RaidDiskFailed"),
+    (catalog::ZFS_ZPOOL_STATE.name, "ZfsPoolUnhealthy"),
+    (catalog::SYSTEMD_UNIT_STATE.name, "SystemdUnitFailed"),
+    (catalog::TIMEX_OFFSET_SECONDS.name, "ClockSkew"),
+    (catalog::CPU_SECONDS.name, "CpuUsageHigh"),
 ];
 
 impl RuleSet {
@@ -112,9 +113,9 @@ fn measures(expr: &Expr) -> Vec<&'static str> {
         let name = selection.metric()?;
         let rule = MEASURES.iter().find(|(metric, _)| *metric == name).map(|(_, rule)| *rule);
         let may_have = |label, value| may_have(selection, label, value);
-        match rule.or(
-            (name == "node_filesystem_readonly" && selections.len() == 1).then_some("FilesystemReadOnly")
-        )? {
+        match rule.or((name == catalog::FILESYSTEM_READONLY.name && selections.len() == 1)
+            .then_some("FilesystemReadOnly"))?
+        {
             "DiskUsageHigh" if text.contains("predict_linear(") => Some("DiskFullIn4Hours"),
             // Time that is stolen or spent waiting for the disk is another problem.
             "CpuUsageHigh" if !may_have("mode", "idle") && !may_have("mode", "user") => None,

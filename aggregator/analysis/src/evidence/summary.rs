@@ -51,11 +51,7 @@ fn host(evidence: &Evidence) -> Vec<String> {
         share(Vital::MemoryUsed, "memory used"),
         share(Vital::DiskBusy, "disk busy"),
     ];
-    let mut signs: Vec<String> = signs.into_iter().flatten().collect();
-    if let Some(last) = signs.last_mut() {
-        *last = format!("{last} ({NOW_SECONDS} s means at {})", evidence.at);
-    }
-    signs.into_iter().chain(evidence.mounts.iter().take(NAMED).map(mount)).collect()
+    signs.into_iter().flatten().chain(evidence.mounts.iter().take(NAMED).map(mount)).collect()
 }
 
 /// `/var 97 % full`.
@@ -88,7 +84,7 @@ mod tests {
         let expect = [
             "CPU: burner (7) 199 %, java (8) 3 %",
             "memory: java (8) 3.0 GiB, burner (7) 1.0 MiB",
-            "host: CPU busy 99 %, memory used 25 % (10 s means at 2026-11-20T19:06:00.000Z), /var 97 % full",
+            "host: CPU busy 99 %, memory used 25 %, /var 97 % full",
         ];
         assert_eq!(lines(&live), expect);
         let known = EvidenceSnapshot { reason: Some("is down".into()), ..live };

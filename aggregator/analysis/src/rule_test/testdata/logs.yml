@@ -14,8 +14,8 @@ tests:
         exp_alerts:
           - exp_labels: {node: a, source: chat, severity: warning}
             exp_annotations:
-              summary: The agent on a cannot read the log source chat
-              description: Run `quorate-agent doctor` on the node. It names the cause, which is usually a file that the agent's user may not read.
+              summary: The agent on a cannot collect the log source chat
+              description: Run `quorate-agent doctor` on the node. It names the cause, such as a file that the agent's user may not read, or a full disk under the agent's log spool.
       - {eval_time: 2m, alertname: LogStoreFailing}
       - {eval_time: 1m, alertname: LogLinesRejected}
       - eval_time: 2m
