@@ -10,6 +10,8 @@ pub const SLACK_S: u32 = 10;
 /// The default evaluation interval, which is also that of the aggregator's own series.
 const INTERVAL_S: u32 = 15;
 const START_GRACE_S: u32 = 15;
+/// The range of an instant selector.
+const LOOKBACK_S: u32 = 300;
 /// The range of the log rule.
 pub const LOG_RANGE_S: u32 = 60;
 
@@ -59,17 +61,17 @@ fn of_node(record: &Record, node: Name) -> [Condition; 4] {
         let failing = record.timeline(|at| holds[at] && !away[at]);
         Condition { possible, ..Condition::required(alerts, node, failing).within(detect_s, clear_s) }
     };
-    // The range of a rate holds at least a minute and two samples. The rule is evaluated once a minute.
-    let cpu_window_s = 60 + 2 * sampling_s;
+    // A rate needs a minute and the next sample. The rule is evaluated once a minute.
+    let cpu_window_s = 60 + sampling_s;
     let cpu = measured(&["CpuUsageHigh"], Kind::CpuHigh(node), cpu_window_s, (300 + cpu_window_s + 60, 180));
     let logs =
         measured(&["ErrorLines"], Kind::LogErrors(node), LOG_RANGE_S, (INTERVAL_S + 5, INTERVAL_S + 5));
     let full = record.when(|kind| kind == Kind::AgentDiskFull(node) || kind == Kind::AggregatorDiskFull);
     [
         Condition::required(&["NodeDown"], node, dead).within(2, recovery_s),
-        // A new leader has no earlier samples.
+        // A new leader has no earlier samples, and the rule reads a minute further back than the lookback.
         Condition {
-            restart_s: START_GRACE_S + if record.setup.is_pair { cpu_window_s } else { sampling_s },
+            restart_s: START_GRACE_S + if record.setup.is_pair { LOOKBACK_S + 60 } else { sampling_s },
             ..cpu
         },
         Condition { restart_s: START_GRACE_S + sampling_s, ..logs },
@@ -87,10 +89,10 @@ fn of_service(record: &Record, service: Name) -> Vec<Condition> {
         Condition { possible: possible.clone(), ..Condition::required(alerts, service, failing) }
     };
     if flaky.contains(&true) {
-        return vec![
-            required(&["ServiceDegraded", "ServiceDown"], &flaky)
-                .within(60 + INTERVAL_S + 10, 60 + INTERVAL_S),
-        ];
+        let intermittent = required(&["ServiceDegraded", "ServiceDown"], &flaky);
+        // Failures must recur for a minute, and a restart begins the count again.
+        let intermittent = intermittent.within(60 + INTERVAL_S + 10, 60 + INTERVAL_S);
+        return vec![Condition { restart_s: 60 + START_GRACE_S, ..intermittent }];
     }
     // Short failures that recur are reported until three of the gaps between them have passed.
     let recurring = Condition::permitted(&["ServiceDegraded"], service, down.clone());
@@ -138,6 +140,20 @@ impl Condition {
 
     fn within(self, detect_s: u32, clear_s: u32) -> Condition {
         Condition { detect_s, clear_s, ..self }
+    }
+
+    /// The time after a restart or failover in which it need not resolve. A restart waits for series to be written
+    /// again. A new leader without a remote store waits until the range of a rule on stored series is in its own history.
+    pub fn stale_s(&self, record: &Record) -> u32 {
+        let reads_health = ["NodeDown", "QuorumLost", "QuorumAtRisk"].contains(&self.alerts[0]);
+        let stale_s = if reads_health {
+            0
+        } else if record.setup.is_pair {
+            LOOKBACK_S
+        } else {
+            75
+        };
+        self.restart_s.max(stale_s)
     }
 
     /// When a silence or maintenance covers it.

@@ -28,6 +28,8 @@ pub struct Verdict {
 struct Tracker<'a> {
     failing_s: u32,
     healthy_s: u32,
+    /// As `healthy_s`, without the time in which a restart may keep an alert open.
+    recovered_s: u32,
     unmuted_s: u32,
     muted_s: u32,
     /// When each period of the condition ended.
@@ -72,11 +74,12 @@ impl Verdict {
 
     fn check_pages(&mut self, record: &Record, condition: &Condition) {
         let (muted, blind) = (condition.muted(record), extended(&record.downtime(), condition.restart_s));
+        let stale = extended(&record.downtime(), condition.stale_s(record));
         let acknowledged = record.during(Kind::Acknowledge(condition.subject));
         let mut notifications = record.notifications.iter().filter(|it| condition.matches(it)).peekable();
         let mut tracker = Tracker { healthy_s: u32::MAX / 2, ..Tracker::default() };
         for (at, second) in (0..record.length_s).zip(0..) {
-            tracker.advance(condition, at, muted[second], blind[second]);
+            tracker.advance(condition, at, muted[second], (blind[second], stale[second]));
             tracker.is_acknowledged |= acknowledged[second];
             while let Some(notification) = notifications.next_if(|it| it.at <= at) {
                 self.check_labels(record, condition, notification);
@@ -93,7 +96,7 @@ impl Verdict {
                     self.fail(at, format!("{what}: {} {}", condition.alerts.join(" or "), condition.subject));
                 }
             }
-            let is_over = at + 1 == record.length_s || tracker.healthy_s > tracker.resolve_s(condition);
+            let is_over = at + 1 == record.length_s || tracker.recovered_s > tracker.resolve_s(condition);
             for open in tracker.open.values().filter(|_| is_over) {
                 self.fail(at, format!("unresolved page: {} {}", open.label("alertname"), condition.subject));
             }
@@ -161,7 +164,13 @@ impl Verdict {
 }
 
 impl<'a> Tracker<'a> {
-    fn advance(&mut self, condition: &Condition, at: u32, is_muted: bool, is_blind: bool) {
+    fn advance(
+        &mut self,
+        condition: &Condition,
+        at: u32,
+        is_muted: bool,
+        (is_blind, is_stale): (bool, bool),
+    ) {
         let count = |seconds: u32, holds: bool| if holds { seconds + u32::from(!is_blind) } else { 0 };
         let second = at as usize;
         if second > 0 && condition.possible[second - 1] && !condition.possible[second] {
@@ -169,6 +178,8 @@ impl<'a> Tracker<'a> {
         }
         self.failing_s = count(self.failing_s, condition.failing[second]);
         self.healthy_s = count(self.healthy_s, !condition.possible[second]);
+        self.recovered_s =
+            if condition.possible[second] { 0 } else { self.recovered_s + u32::from(!is_stale) };
         self.unmuted_s = count(self.unmuted_s, !is_muted);
         self.muted_s = if is_muted { self.muted_s + 1 } else { 0 };
         self.is_acknowledged &= self.healthy_s <= condition.clear_s;
@@ -223,8 +234,9 @@ fn team(record: &Record, node: Name, at: u32) -> Name {
         [usize::from(record.events.iter().any(|it| it.kind == Kind::EditNode(node) && it.during.start <= at))]
 }
 
-/// The seconds that the last leader has in its history, and those that it may count as well because a crash leaves no
-/// record of its time. Without an export, each host of a pair has only its own terms.
+/// The seconds that the last leader has in its history, and those that it may or may not count: a crash leaves no record
+/// of its time, and a process that ends on a full disk none of what it saw since the disk filled. Without an export, each
+/// host of a pair has only its own terms.
 fn observed(record: &Record) -> (Vec<usize>, Vec<usize>) {
     let down = record.downtime();
     let failovers = record.events.iter().filter(|it| matches!(it.kind, Kind::AggregatorDown { .. }));
@@ -234,6 +246,14 @@ fn observed(record: &Record) -> (Vec<usize>, Vec<usize>) {
     let is_observed = |at: usize| !down[at] && is_own(at);
     let crashes = failovers.clone().filter(|it| it.kind == Kind::AggregatorDown { is_crash: true });
     let crashes = crashes.map(|it| it.during.start as usize).filter(|at| is_observed(at - 1));
-    let unclear = crashes.flat_map(|at| at..at + LAST_STATUS_S).filter(|at| !is_observed(*at));
-    ((0..down.len()).filter(|at| is_observed(*at)).collect(), unclear.collect())
+    let after_crash = crashes.flat_map(|at| at..at + LAST_STATUS_S).filter(|at| !is_observed(*at));
+    let is_unwritten = |at: &usize| {
+        let mut full = record.events.iter().filter(|it| it.kind == Kind::AggregatorDiskFull);
+        let full = full.find(|it| it.during.contains(&(*at as u32)));
+        full.is_some_and(|it| down[*at..it.during.end as usize].contains(&true))
+    };
+    let (mut unclear, seconds): (Vec<usize>, _) =
+        (0..down.len()).filter(|at| is_observed(*at)).partition(is_unwritten);
+    unclear.extend(after_crash);
+    (seconds, unclear)
 }

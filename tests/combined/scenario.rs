@@ -99,7 +99,7 @@ impl Setup {
     /// Twelve consecutive seeds have every combination, and three have every value.
     pub fn new(seed: u64) -> Setup {
         let sampling_s = [1, 15, 60][(seed % 3) as usize];
-        Setup { is_pair: seed % 4 >= 2, sampling_s, is_imported: seed % 2 == 1 }
+        Setup { is_pair: seed % 2 == 1, sampling_s, is_imported: matches!(seed % 4, 1 | 2) }
     }
 
     /// The time in which a restarted agent sends the three heartbeats that make its node `up`.
@@ -148,7 +148,7 @@ impl Generator {
         let [flapping, first, second, busy, idle] = nodes;
         self.flap(flapping);
         self.deaths(first, second);
-        self.add(Kind::CpuHigh(busy), 10..40, 700..740);
+        self.add(Kind::CpuHigh(busy), 5..20, 740..760);
         let logging = self.pick(&[flapping, second, busy, idle, idle]);
         self.logs_and_disks(logging);
         self.services();
@@ -210,8 +210,9 @@ impl Generator {
         let (node, service) = (self.pick(&nodes), self.pick(&SERVICES));
         self.add(Kind::EditNode(node), 10..700, 1..2);
         self.add(Kind::EditCheck(service), 10..700, 1..2);
-        self.add(Kind::BadReload, 10..600, 90..120);
-        for start in [60..330, 400..680].into_iter().skip(self.within(0..2) as usize) {
+        self.add(Kind::BadReload, 10..480, 90..120);
+        // A new leader needs minutes of history before the last alerts can resolve.
+        for start in [60..330, 400..600].into_iter().skip(self.within(0..2) as usize) {
             let is_crash = self.pick(&[false, true]);
             let length = match (self.setup.is_pair, is_crash) {
                 (false, _) => 2..40,

@@ -46,6 +46,9 @@ async fn failures_are_paged_and_resolved_and_uptime_is_true() {
         records.push(run(scenario, &mut simulation, &receiver).await);
     }
     let due = crate::assert_correct(&records);
+    let mut slowest = records.iter().filter(|record| record.setup.sampling_s == 60);
+    let requires_cpu = slowest.any(|record| crate::oracle::check(record).due.contains("CpuUsageHigh"));
+    assert!(records.len() < 3 || requires_cpu, "no scenario required CpuUsageHigh at 60 s sampling");
     for alert in ["NodeDown", "CpuUsageHigh", "ErrorLines", "ServiceDown", "ReloadFailed"] {
         assert!(records.len() < 3 || due.contains(alert), "no scenario required {alert}");
     }

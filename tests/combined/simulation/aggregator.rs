@@ -1,6 +1,6 @@
 //! The aggregator's real components, from health evaluation to the webhook, stepped in turn instead of run as tasks.
 //!
-//! The registry and the alerts are in SQLite, and a start loads them as the program does.
+//! The registry and the alerts are in SQLite, and the stores on disks in memory. A start loads them as the program does.
 
 use super::agent::Agent;
 use crate::scenario::Name;
@@ -20,6 +20,7 @@ use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::Member;
 use quorate_common::records::{FleetRecords, Records};
+use quorate_common::rng::{Rng, SeededRng};
 use quorate_common::shutdown::Shutdown;
 use quorate_health::{HealthEvaluator, previous_states};
 use quorate_identity::auth_cache::AuthCache;
@@ -33,6 +34,7 @@ use quorate_notify::task::{self, Owner, Settings};
 use quorate_probe::CheckReport;
 use quorate_proto::v1::ListServicesRequest;
 use quorate_proto::v1::check_service_server::CheckService;
+use quorate_query::remote::Coverage;
 use quorate_rules::RuleSet;
 use quorate_rules::preset::{self, DefaultPresets};
 use quorate_tsdb::db::Db;
@@ -47,8 +49,8 @@ const GAUGES_EVERY: Duration = Duration::from_secs(15);
 /// What outlasts the process.
 #[derive(Default)]
 pub struct Host {
-    store: Arc<Db>,
-    disk: MemoryDisk,
+    samples: MemoryDisk,
+    logs: MemoryDisk,
     /// The last health snapshot of the previous leader.
     pub previous: Option<Arc<Snapshot>>,
 }
@@ -77,6 +79,24 @@ pub struct Aggregator {
     dispatcher: Owner,
 }
 
+impl Host {
+    fn open_store(&self, config: &Config, clock: &Arc<dyn Clock>, is_takeover: bool) -> Arc<Db> {
+        let dice = [0, 1].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
+        let (store, _) = Db::open_on(
+            Arc::new(self.samples.clone()),
+            &config.state_dir,
+            config.history,
+            clock.clone(),
+            dice,
+        )
+        .unwrap();
+        if is_takeover {
+            store.attach(Coverage { since: Some(clock.now().wall), remote: None });
+        }
+        Arc::new(store)
+    }
+}
+
 impl Aggregator {
     /// `takeover` is the time that agents have to find a new leader.
     pub async fn start(
@@ -85,7 +105,8 @@ impl Aggregator {
         clock: Arc<dyn Clock>,
         takeover: Option<Duration>,
     ) -> Aggregator {
-        let (store, disk, dir) = (host.store.clone(), host.disk.clone(), &config.state_dir);
+        let store = host.open_store(config, &clock, takeover.is_some());
+        let (disk, dir) = (host.logs.clone(), &config.state_dir);
         let registry = Registry::open(&dir.join("registry.db"), "test").await.unwrap();
         let logs = Arc::new(LogStore::open(Arc::new(disk.clone()), dir, config.logs, clock.clone()).unwrap());
         let previous =
@@ -154,6 +175,7 @@ impl Aggregator {
 
     /// Returns the last health snapshot.
     pub async fn stop(self, is_crash: bool) -> Arc<Snapshot> {
+        drop(self.gauges);
         if is_crash {
             // Dropping it would end its series, which a killed process cannot do.
             std::mem::forget(self.services);
@@ -162,6 +184,7 @@ impl Aggregator {
             shutdown.ask();
             self.services.run(shutdown).await;
         }
+        self.store.commit().unwrap();
         self.logs.close();
         self.snapshots.borrow().clone()
     }
