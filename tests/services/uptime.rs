@@ -79,6 +79,11 @@ async fn uptime_survives_an_edit_and_a_restart() {
     // Rollups and Grafana read the same time from these series.
     let stored = api.query("sum_over_time(quorate_service_down_seconds[1h])").await[0].1;
     assert!((stored - first - second).abs() < 1.0, "{stored}");
+    let csv = cli(&cluster, "services outages shop --last 1h -o csv").await;
+    assert!(csv.lines().count() == 3 && csv.lines().next().unwrap().contains("down_seconds"), "{csv}");
+    let shown = cli(&cluster, "services show shop --last 30d").await;
+    assert!(shown.contains("2 outages of shop") && shown.contains("% since "), "{shown}");
+    assert!(cli(&cluster, "services").await.contains("%*"));
     cli(&cluster, "services remove shop").await;
     assert_eq!(api.get("services/shop/outages").await["outages"].as_array().unwrap().len(), 2);
     assert_eq!(api.get("services/other/outages").await, Value::Null);

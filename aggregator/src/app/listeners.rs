@@ -53,6 +53,7 @@ use quorate_proto::v1::query_service_server::QueryServiceServer;
 use quorate_proto::v1::renewal_service_server::RenewalServiceServer;
 use quorate_proto::v1::rule_service_server::RuleServiceServer;
 use quorate_proto::v1::silence_service_server::SilenceServiceServer;
+use quorate_proto::v1::uptime_service_server::UptimeServiceServer;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -340,6 +341,7 @@ fn api(
             .add_service(SilenceServiceServer::new(notify.clone()).max_decoding_message_size(small))
             .add_service(NotifyServiceServer::new(notify.clone()).max_decoding_message_size(small))
             .add_service(CheckServiceServer::new(checks.clone()).max_decoding_message_size(small))
+            .add_service(UptimeServiceServer::new(checks.clone()).max_decoding_message_size(small))
             .add_service(LiveServiceServer::new(updates.clone()).max_decoding_message_size(small))
             .add_service(LogServiceServer::new(logs.clone()).max_decoding_message_size(small))
             .add_service(DiagnosticServiceServer::new(diagnostics.clone()).max_decoding_message_size(small))

@@ -84,6 +84,8 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.CheckService/ListServices", VIEWER),
     ("/quorate.v1.CheckService/GetService", VIEWER),
     ("/quorate.v1.CheckService/ListChecks", VIEWER),
+    ("/quorate.v1.UptimeService/ListUptimes", VIEWER),
+    ("/quorate.v1.UptimeService/ListOutages", VIEWER),
     ("/quorate.v1.CheckService/PutCheck", OPERATOR),
     ("/quorate.v1.CheckService/DeleteCheck", OPERATOR),
     ("/quorate.v1.CheckService/SendHeartbeat", OPERATOR),

@@ -134,7 +134,8 @@ fn simple_rules_require_full_window() {
         r#""process_name": "a\"b", "metric_field": "threads", "operator": "<", "threshold": 100"#,
     );
     let found = show("a.json", &format!("[{threads}]"));
-    let value = r#"avg_over_time(namedprocess_namegroup_num_threads{groupname=~"a\"b[0-9.]*"}[1m])"#;
+    let threads = r#"namedprocess_namegroup_num_threads{groupname=~"a\"b[0-9.]*"}"#;
+    let value = format!("(avg_over_time({threads}[1m]) or {threads})");
     assert!(found[0].contains(&format!("{value} < 100 and namedprocess")), "{found:?}");
     assert!(found[0].ends_with(">= 105 for 60000"), "{found:?}");
     let service = rule("service_health", r#""service_name": "chat-service", "max_response_time_ms": 5000"#);
