@@ -13,7 +13,8 @@ async fn reload_failed_fires_for_an_agent_until_a_reload_succeeds() {
     cluster.enrol("n1", MemberRole::Observer, "").await;
     let agent = scraping::start_agent(&cluster, Path::new(env!("CARGO_BIN_EXE_agent")), "n1", "");
     cluster.until_all("is up", &["n1"], Liveness::Up, WAIT_MAX).await;
-    for (config, is_firing) in [("nonsense = 1", true), ("", false)] {
+    let missing_file = "[[check]]\nname = 'a'\nurl = 'http://127.0.0.1:1'\nbearer_token_file = '/missing'";
+    for (config, is_firing) in [("nonsense = 1", true), ("", false), (missing_file, true)] {
         std::fs::write(cluster.dir().join("n1.toml"), config).unwrap();
         agent.signal(Signal::HUP);
         eventually("the alert", async || {

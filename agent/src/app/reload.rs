@@ -66,7 +66,11 @@ impl Reload {
     fn once(&mut self) -> bool {
         // The default file may have been created since the start.
         self.common.config = Service::AGENT.config(self.common.config.as_deref(), self.common.dir.as_deref());
-        match configure(&self.common) {
+        // As `check-config` does, whose verdict `systemctl reload` reports.
+        let verify = |new: Config| crate::check::verify_files(&new.check).map(|()| new);
+        match configure(&self.common)
+            .and_then(|new| verify(new).map_err(|error| Failure::configuration(&error)))
+        {
             Ok(new) => {
                 self.apply(&new);
                 return true;

@@ -159,12 +159,7 @@ fn check_files(common: &Common) -> Result<(), Failure> {
     let (loaded, mut problems) = read(common);
     let dir = common.dir.as_ref().or(loaded.as_ref().map(|loaded| &loaded.value.state_dir));
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
-    problems.extend(loaded.iter().flat_map(checks::file_problems));
-    if let Some(loaded) = &loaded {
-        let files =
-            loaded.value.export.file_problems().into_iter().chain(loaded.value.remote_read.file_problems());
-        problems.extend(files.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
-    }
+    problems.extend(loaded.iter().flat_map(file_problems));
     match loaded.as_ref().map(|loaded| (loaded, made(loaded, None))) {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
             describe(loaded, &rules).iter().for_each(|line| print(line));
@@ -183,6 +178,14 @@ fn check_files(common: &Common) -> Result<(), Failure> {
         _ => {}
     }
     Err(Failure::configuration(&ConfigError { problems }))
+}
+
+/// The files of checks, the export and remote read that cannot be used. A start tolerates them, so that monitoring runs.
+pub(super) fn file_problems(loaded: &Loaded<Config>) -> Vec<Problem> {
+    let files =
+        loaded.value.export.file_problems().into_iter().chain(loaded.value.remote_read.file_problems());
+    let files = files.map(|(key, message)| loaded.problem("aggregator", &key, &message));
+    checks::file_problems(loaded).chain(files).collect()
 }
 
 fn show_rule_warnings(rules: &RuleSet) {

@@ -13,13 +13,13 @@
 use super::advertised::Advertised;
 use super::certificate::Certificate;
 use super::config_diff::changes;
-use super::configuration::{ConfigSource, configure, made};
+use super::configuration::{ConfigSource, configure, file_problems, made};
 use super::pages::NotifyReloader;
 use super::public_url::PublicUrlReloader;
 use crate::config::Config;
 use quorate_api::grpc::diagnostic::{Configuration, ReloadOutcome};
 use quorate_common::clock::{Clock, monotonic_us};
-use quorate_common::config::Loaded;
+use quorate_common::config::{ConfigError, Loaded};
 use quorate_common::error::chain;
 use quorate_common::program::Failure;
 use quorate_common::service::Service;
@@ -123,6 +123,11 @@ impl Reload {
         let common = &mut self.loading.common;
         common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
         let mut loaded = configure(&self.loading).map_err(|failure| ("configuration", text(failure)))?;
+        // As `check-config` does, whose verdict `systemctl reload` reports.
+        let problems = file_problems(&loaded);
+        if !problems.is_empty() {
+            return Err(("configuration", ConfigError { problems }.to_string()));
+        }
         let dashboard = self.live.public_url.url.complete(&mut loaded.value);
         let (rules, pages) =
             made(&loaded, dashboard.as_ref()).map_err(|error| ("configuration", error.to_string()))?;
