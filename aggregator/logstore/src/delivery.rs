@@ -5,7 +5,8 @@ use crate::encoding::{put, put_bytes, put_signed, take, take_list, take_signed, 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Spools remembered for each node. An agent only starts a new one when its state is deleted.
+/// Spools remembered for each node. An agent takes new IDs when its state is deleted or its disk fails, and only
+/// resends under the last few.
 const SPOOLS_MAX: usize = 8;
 /// Nodes remembered. Beyond this, the node with the oldest lines is forgotten.
 const NODES_MAX: usize = 100_000;

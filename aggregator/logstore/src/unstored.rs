@@ -50,6 +50,7 @@ impl Unstored {
         if self.has_seen(&id) {
             return;
         }
+        self.drop_superseded(&id);
         self.seen.insert(&id, now_ns);
         let segments: Vec<_> = parts.into_iter().map(|part| self.segment(part)).collect();
         let bytes = BATCH_OVERHEAD_BYTES + segments.iter().map(|segment| segment.bytes()).sum::<usize>();
@@ -74,6 +75,23 @@ impl Unstored {
         let segment = Segment::new(part, FIRST_ORDER + self.lines);
         self.lines += segment.batch.len() as u64;
         Arc::new(segment)
+    }
+
+    /// An agent that lost batches with its memory reads their lines again, and reuses their numbers under a new ID.
+    pub(crate) fn drop_superseded(&mut self, id: &BatchId) {
+        let BatchId::Agent { node, spool_id, sequence } = id else { return };
+        if self.queues.is_empty() || self.seen.watermark(node, *spool_id).is_some() {
+            return;
+        }
+        let is_superseded = |batch: &mut HeldBatch| matches!(batch.id, BatchId::Agent { sequence: held, .. } if held >= *sequence);
+        let own =
+            self.queues.iter_mut().filter(|(source, _)| source.as_ref().is_some_and(|it| it.0 == *node));
+        for (_, queue) in own {
+            while let Some(batch) = queue.batches.pop_back_if(is_superseded) {
+                queue.bytes -= batch.bytes;
+                self.bytes -= batch.bytes;
+            }
+        }
     }
 
     /// Drops the batches that are now stored.

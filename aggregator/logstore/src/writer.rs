@@ -161,7 +161,9 @@ impl Writer {
         group.ids.iter().for_each(|(id, at_ns)| self.deliveries.insert(id, *at_ns));
         group.losses.into_iter().for_each(|loss| self.gaps.add(loss, now_ns, &mut declared));
         {
-            let stats = &mut self.shared.state().stats;
+            let mut state = self.shared.state();
+            group.ids.iter().for_each(|(id, _)| state.unstored.drop_superseded(id));
+            let stats = &mut state.stats;
             stats.lines += group.parts.iter().flatten().map(|part| part.batch.len() as u64).sum::<u64>();
             group
                 .rejected

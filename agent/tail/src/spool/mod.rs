@@ -247,11 +247,13 @@ impl Spool {
         Ok(Some(Shipment { spool_id, sequence, acknowledged, batch }))
     }
 
-    /// An empty batch under the last acknowledged number, if no other is waiting. An aggregator that has that number
+    /// An empty batch under the last acknowledged number, if no other of its spool ID is waiting. An aggregator that has that number
     /// ignores it. Any other declares a gap for the batches that it lacks, even if the node logs nothing more.
     pub fn marker(&self) -> io::Result<Option<Shipment>> {
         let acknowledged = self.state.acknowledged;
-        if acknowledged == 0 || acknowledged < self.last_sequence() {
+        let is_continued = acknowledged < self.last_sequence()
+            && self.state.id_of(acknowledged + 1) == self.state.id_of(acknowledged);
+        if acknowledged == 0 || is_continued {
             return Ok(None);
         }
         Ok(Some(Shipment {

@@ -35,6 +35,20 @@ async fn queries_see_each_line_once_before_and_after_it_is_stored() {
     assert_eq!(lines(&open(&disk, &clock).snapshot()), ["pushed", "first"]);
 }
 
+#[tokio::test]
+async fn lines_that_a_restarted_agent_reads_again_replace_their_copies() {
+    let store = open(&MemoryDisk::default(), &Arc::default());
+    let under = |spool_id, sequence| Origin { spool_id, acknowledged: 0, ..origin("n1", sequence) };
+    for (spool_id, sequence, line) in [(1, 1, "on disk"), (2, 2, "lost"), (3, 2, "lost")] {
+        store.hold(&encoded(line), under(spool_id, sequence));
+    }
+    assert_eq!(lines(&store.snapshot()), ["on disk", "lost"]);
+    store.append_encoded(encoded("on disk"), under(1, 1)).await.unwrap();
+    assert_eq!(lines(&store.snapshot()), ["on disk", "lost"]);
+    store.append_encoded(encoded("lost"), under(4, 2)).await.unwrap();
+    assert_eq!(lines(&store.snapshot()), ["on disk", "lost"]);
+}
+
 #[test]
 fn a_flood_evicts_only_its_own_oldest_lines() {
     let store = open(&MemoryDisk::default(), &Arc::default());
