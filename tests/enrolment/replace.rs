@@ -66,7 +66,6 @@ async fn a_restore_keeps_the_revocations_of_the_registry_that_it_replaces() {
     let [leaked_id, join_id] = [&leaked, &join].map(|token| token["token_id"].as_str().unwrap());
     for words in [
         "nodes revoke revoked --yes",
-        "nodes revoke forgotten --yes",
         "nodes forget forgotten --yes",
         "users revoke ann --yes",
         &format!("token revoke {leaked_id}"),

@@ -79,7 +79,10 @@ fn unpack(flags: &Restore, file: File, dir: &Path, postgres: Option<&Postgres>) 
     let paths = StatePaths::below(staged.path());
     match postgres {
         Some(postgres) => runtime()?.block_on(load(flags, postgres, &paths, dir))?,
-        None => runtime()?.block_on(keep_revocations(revocations, &paths.registry))?,
+        None => {
+            let revocations = revocations.filter(|_| !is_other_installation(&StatePaths::below(dir), &paths));
+            runtime()?.block_on(keep_revocations(revocations, &paths.registry))?;
+        }
     }
     let summary = staged.finish().map_err(|error| Failure::failed(&error))?;
     let only = if flags.keep_database { ", without the database" } else { "" };
@@ -129,6 +132,12 @@ async fn load(flags: &Restore, postgres: &Postgres, staged: &StatePaths, dir: &P
         std::fs::remove_file(file).ok();
     }
     database::mark(postgres, staged)
+}
+
+/// Whether two states have different CAs, so that equal names mean different nodes. A damaged CA proves nothing.
+fn is_other_installation(one: &StatePaths, other: &StatePaths) -> bool {
+    let roots = database::roots(one).ok().zip(database::roots(other).ok());
+    roots.is_some_and(|(one, other)| !one.is_empty() && one.iter().all(|root| !other.contains(root)))
 }
 
 /// Repeats the revocations of the replaced registry, if there is one, in the staged registry.

@@ -19,14 +19,15 @@ struct Kind {
 const REVOKE_NODE: &str = "UPDATE nodes SET state = 'revoked', revoked_ms = $2, revoke_reason = $3 \
      WHERE $1 IN (name, name || ' ' || created_ms) AND enrolled_ms < $2 AND revoked_ms IS NULL RETURNING name";
 
-/// A node's creation time tells it from a node of the same name in another installation. Only the audit log knows of a
-/// node that was revoked and then forgotten.
+/// A node's creation time tells it from a node that had its name later. Only the audit log knows of a
+/// node that was forgotten.
 const KINDS: [Kind; 6] = [
     Kind {
         what: "node",
         select: "SELECT name || ' ' || created_ms, revoked_ms, COALESCE(revoke_reason, '') FROM nodes \
                  WHERE revoked_ms IS NOT NULL \
                  UNION ALL SELECT subject, at_ms, detail FROM audit WHERE action = 'revoke_node' \
+                 UNION ALL SELECT subject, at_ms, 'forgotten after the backup' FROM audit WHERE action = 'forget_node' \
                  UNION ALL SELECT name || ' ' || created_ms, enrolled_ms, 'its key was replaced after the backup' \
                  FROM nodes WHERE enrolled_ms > created_ms",
         update: REVOKE_NODE,

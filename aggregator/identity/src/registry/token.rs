@@ -254,10 +254,11 @@ impl Registry {
         let mut generation = None;
         match token.kind {
             Role::Agent => {
-                // A replaced node stays ephemeral.
+                // A replaced node stays ephemeral, unless it becomes a voter.
                 let expiry =
                     db::query_scalar("SELECT expire_after_ms FROM nodes WHERE name = $1").bind(&name);
                 token.expire_after_ms = expiry.fetch_optional(&mut change).await?.flatten();
+                token.expire_after_ms.take_if(|_| token.role == MemberRole::Voter.as_str());
                 let enrolment = node::enrol(&mut change, &token, spki_sha256, now).await?;
                 generation = Some(Generation { enrolment, number: 1 });
             }
