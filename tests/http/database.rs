@@ -5,7 +5,7 @@ use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{HttpDeclaration, Role};
 use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use quorate_tests::{http, programs};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -39,7 +39,8 @@ async fn health_and_the_topic_show_a_lost_database() {
         .await;
         let mut received = Vec::new();
         while !String::from_utf8_lossy(&received).contains(message) {
-            assert_ne!(topic.read_buf(&mut received).await.unwrap(), 0, "{message}");
+            let read = tokio::time::timeout(WAIT_MAX, topic.read_buf(&mut received)).await;
+            assert_ne!(read.expect(message).unwrap(), 0, "{message}");
         }
     }
 }

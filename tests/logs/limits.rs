@@ -5,6 +5,7 @@ use crate::logs::push::post;
 use crate::logs::storage::start;
 use quorate_tests::http;
 use quorate_tests::wait::{eventually, require};
+use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -33,8 +34,18 @@ async fn a_response_counts_towards_the_memory_limit_until_it_is_sent() {
 
     let (status, unread) = slow_query(&loki, "13").await;
     assert_eq!((&*status, &*slow_query(&loki, "13").await.0), ("200", "503"));
-    assert_eq!(http::get(&loki.address, "/api/v2/alerts", &loki.token).await.status, 200);
-    drop(unread);
+    let (second, third) = (slow_query(&loki, "6").await, slow_query(&loki, "2").await);
+    assert_eq!((&*second.0, &*third.0), ("200", "200"));
+    // Alerts are still taken and listed, although they exceed what is left of the limit.
+    let note = "x".repeat(4_000);
+    let alerts: Value = (0..1_000)
+        .map(|n| json!({"labels": {"alertname": n.to_string()}, "annotations": {"note": note}}))
+        .collect();
+    let body = ("application/json", &*alerts.to_string());
+    assert_eq!(http::post(&loki.address, "/api/v2/alerts", &loki.token, body).await.status, 200);
+    let listed = http::get(&loki.address, "/api/v2/alerts", &loki.token).await;
+    assert!(listed.status == 200 && listed.body.len() > 4_000_000, "{}", listed.status);
+    drop((unread, second, third));
     eventually("free memory", async || require(slow_query(&loki, "13").await.0, |status| status == "200"))
         .await;
 }

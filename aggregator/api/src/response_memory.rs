@@ -15,9 +15,10 @@ use serde::Serialize;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-/// Smaller bodies are bounded by the limit on concurrent requests. They are never refused, so that alerts can be listed
-/// and acknowledged while queries use all the memory.
-const COUNTED_BYTES_MIN: usize = 256 << 10;
+/// Smaller bodies are bounded by the limit on concurrent requests, and are never refused.
+pub(crate) const COUNTED_BYTES_MIN: usize = 256 << 10;
+/// Beyond the limit, for the routes that must work while queries use all of it.
+const HEADROOM_BYTES: usize = 128 << 20;
 
 /// The memory that queries and unsent responses share.
 #[derive(Clone)]
@@ -45,16 +46,15 @@ impl ResponseMemory {
         router.layer(from_fn_with_state(self, count_response))
     }
 
-    /// Counts the request bodies of routes that buffer them without a limit of their own.
-    pub fn count_requests(self, router: Router) -> Router {
-        router.layer(from_fn_with_state(self, count_request))
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, Failure> {
+        self.reserve_with(bytes, 0)
     }
 
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation, Failure> {
+    fn reserve_with(&self, bytes: usize, headroom: usize) -> Result<Reservation, Failure> {
         if bytes < COUNTED_BYTES_MIN {
             return Ok(Reservation::default());
         }
-        let share = self.memory.share(self.limits.borrow().query.together_bytes_max as usize);
+        let share = self.memory.share(self.limits.borrow().query.together_bytes_max as usize + headroom);
         share.hold(bytes).map_err(|overrun| {
             self.refusals.count(Reason::QuerySize, 1);
             Failure::new(FailureKind::Unavailable, overrun.to_string())
@@ -82,6 +82,9 @@ impl AsRef<[u8]> for Chunk {
 }
 
 async fn count_response(State(memory): State<ResponseMemory>, request: Request, next: Next) -> Response {
+    let path = request.uri().path();
+    let is_vital = path == "/metrics"
+        || ["/alerts", "/alerts/groups", "/silences"].iter().any(|end| path.ends_with(end));
     let mut response = next.run(request).await;
     let bytes = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX);
     if bytes < COUNTED_BYTES_MIN {
@@ -91,17 +94,8 @@ async fn count_response(State(memory): State<ResponseMemory>, request: Request, 
     if let Some(length) = response.body().size_hint().exact() {
         response.headers_mut().insert(http::header::CONTENT_LENGTH, length.into());
     }
-    match memory.reserve(bytes) {
+    match memory.reserve_with(bytes, if is_vital { HEADROOM_BYTES } else { 0 }) {
         Ok(reservation) => response.map(|body| Body::new(reservation.attach(body))),
-        Err(failure) => failure.into_response(),
-    }
-}
-
-async fn count_request(State(memory): State<ResponseMemory>, request: Request, next: Next) -> Response {
-    let max = u64::from(memory.limits.borrow().http.body_bytes_max);
-    let bytes = request.body().size_hint().upper().unwrap_or(max).min(max);
-    match memory.reserve(bytes as usize) {
-        Ok(_reservation) => next.run(request).await,
         Err(failure) => failure.into_response(),
     }
 }

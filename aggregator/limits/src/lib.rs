@@ -155,7 +155,7 @@ pub struct QueryLimits {
     pub series_max: u32,
     /// Maximum bytes of samples and values that a query may allocate.
     pub bytes_max: u32,
-    /// Maximum bytes for all running queries together. A query that would exceed it is rejected and can be retried.
+    /// Maximum bytes for all running queries and unsent responses together. A query that would exceed it is rejected and can be retried.
     #[serde(alias = "total_bytes_max")]
     pub together_bytes_max: u32,
 }

@@ -65,7 +65,7 @@ pub(crate) fn router(
         .merge(durations.measure("prometheus", prometheus.router()))
         .merge(durations.measure("loki", loki::router(logs.clone())))
         .merge(durations.measure("rest", rest))
-        .merge(memory.clone().count_requests(alertmanager(services).router()))
+        .merge(alertmanager(services).router())
         .merge(metrics.router().layer(Extension(services.checks.clone())))
         .merge(durations.measure("remote_write", writes(services).router()))
         .merge(updates.router());

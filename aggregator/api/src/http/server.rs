@@ -35,6 +35,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::registry::Registry;
 use quorate_limits::{Current, Refusals, Slots};
+use quorate_promql::Memory;
 use rustls::ServerConfig;
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -83,6 +84,9 @@ struct HttpServer {
     tls: Option<watch::Receiver<Arc<ServerConfig>>>,
     router: Router,
     calls: InFlightRequests,
+    /// The memory of request bodies. Viewers have their own, so that they cannot keep alerts and samples out.
+    viewer_bodies: Memory,
+    writer_bodies: Memory,
     used: Mutex<HashMap<[u8; 32], WallTime>>,
     shutdown: Shutdown,
     connections: Arc<Connections>,
@@ -114,6 +118,8 @@ pub fn serve(port: Port, router: Router, gate: AuthContext, served: &HttpServerS
         router: router.layer(CompressionLayer::new().compress_when(predicate)),
         tls: port.tls,
         calls: InFlightRequests::default(),
+        viewer_bodies: Memory::default(),
+        writer_bodies: Memory::default(),
         used: Mutex::default(),
         shutdown: shutdown.clone(),
         connections: served.connections.clone(),

@@ -8,6 +8,7 @@ use crate::http::prometheus::parameter::Parameters;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use quorate_alerting::Alert;
 use quorate_notify::matcher::{Matcher, all_match};
 use quorate_promql::LabelSet;
@@ -52,7 +53,7 @@ impl ListFilter {
 pub(crate) async fn alerts(
     State(api): State<Alertmanager>,
     parameters: Parameters,
-) -> Result<Json<Vec<Value>>, AlertmanagerError> {
+) -> Result<Response, AlertmanagerError> {
     let asked = ListFilter::read(&parameters)?;
     look(api, move |scene| {
         let mutes = scene.mutes();
@@ -70,7 +71,7 @@ pub(crate) async fn alerts(
 pub(crate) async fn groups(
     State(api): State<Alertmanager>,
     parameters: Parameters,
-) -> Result<Json<Vec<Value>>, AlertmanagerError> {
+) -> Result<Response, AlertmanagerError> {
     let asked = ListFilter::read(&parameters)?;
     look(api, move |scene| {
         let mutes = scene.mutes();
@@ -95,13 +96,16 @@ pub(crate) async fn groups(
     .await
 }
 
-/// Runs on the blocking pool, because every alert is matched against every silence.
+/// Runs on the blocking pool, because every alert is matched against every silence. Few run at once, because a list
+/// takes many times the memory of its JSON.
 async fn look(
     api: Alertmanager,
     work: impl FnOnce(&AlertmanagerView) -> Vec<Value> + Send + 'static,
-) -> Result<Json<Vec<Value>>, AlertmanagerError> {
-    let looked = tokio::task::spawn_blocking(move || work(&AlertmanagerView::of(&api))).await;
-    looked
-        .map(Json)
-        .map_err(|error| AlertmanagerError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+) -> Result<Response, AlertmanagerError> {
+    let permit = api.lists.clone().acquire_owned().await;
+    let looked = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        Json(work(&AlertmanagerView::of(&api))).into_response()
+    });
+    looked.await.map_err(|error| AlertmanagerError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
 }

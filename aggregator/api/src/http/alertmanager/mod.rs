@@ -30,7 +30,7 @@ use quorate_alerting::handle::Alerts;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use std::sync::{Arc, Mutex};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 /// State shared by the Alertmanager API handlers.
 #[derive(Clone)]
@@ -40,6 +40,8 @@ pub struct Alertmanager {
     snapshots: watch::Receiver<Arc<Snapshot>>,
     started: WallTime,
     senders: Arc<Mutex<Senders>>,
+    /// One permit for each list of alerts that is being built.
+    lists: Arc<Semaphore>,
 }
 
 impl Alertmanager {
@@ -50,7 +52,14 @@ impl Alertmanager {
         snapshots: watch::Receiver<Arc<Snapshot>>,
     ) -> Alertmanager {
         let started = pages.now();
-        Alertmanager { alerts, pages, snapshots, started, senders: Arc::default() }
+        Alertmanager {
+            alerts,
+            pages,
+            snapshots,
+            started,
+            senders: Arc::default(),
+            lists: Arc::new(Semaphore::new(2)),
+        }
     }
 
     /// Builds the router. It relies on the HTTP server for authorization.

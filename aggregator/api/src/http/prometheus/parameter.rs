@@ -32,7 +32,7 @@ impl<S: Sync> FromRequest<S> for Parameters {
         }
         pairs.extend(parse(query.as_bytes())?);
         if pairs.len() > COUNT_MAX {
-            return Err(Failure::bad(format!("{} parameters, limit {COUNT_MAX}", pairs.len())));
+            return Err(Failure::bad(format!("too many parameters, limit {COUNT_MAX}")));
         }
         Ok(Parameters(pairs))
     }
@@ -130,6 +130,7 @@ fn selector(text: &str, budget: &mut PatternBudget) -> Result<Selector, Failure>
 fn parse(form: &[u8]) -> Result<Vec<(String, String)>, Failure> {
     let pairs = form.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty());
     pairs
+        .take(COUNT_MAX + 1)
         .map(|pair| {
             let mut halves = pair.splitn(2, |byte| *byte == b'=');
             let name = text(halves.next().unwrap_or_default(), "parameter name")?;

@@ -2,14 +2,19 @@
 //! invalid.
 
 use super::in_flight::InFlightGuard;
+use crate::response_memory::COUNTED_BYTES_MIN;
 use axum::body::{Body, Bytes};
 use http_body::{Frame, SizeHint};
+use quorate_promql::{Memory, Share};
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::Sleep;
 use tokio_util::sync::WaitForCancellationFutureOwned;
+
+/// The limit of a pool of request bodies. It exceeds what pushes and remote writes reserve for themselves.
+const BODIES_BYTES_MAX: usize = 256 << 20;
 
 /// Why a body was not transferred completely.
 #[derive(Debug, thiserror::Error)]
@@ -34,19 +39,31 @@ pub(super) enum BodyLimitError {
     /// The deadline.
     #[error("the body was not sent within {0:?}")]
     Slow(Duration),
+    /// The memory for all bodies.
+    #[error("too many large requests are in progress: retry later")]
+    Crowded,
 }
 
 /// Reports an exceeded limit to the server. The handler sees only a read error and would report a malformed body.
-#[derive(Clone, Default)]
-pub(super) struct BodyLimitFlag(Arc<OnceLock<BodyLimitError>>);
+#[derive(Clone)]
+pub(super) struct BodyLimitFlag {
+    breach: Arc<OnceLock<BodyLimitError>>,
+    /// The body's memory. The server keeps the flag for as long as the handler may keep the body.
+    share: Arc<Mutex<Share>>,
+}
 
 impl BodyLimitFlag {
     pub(super) fn breach(&self) -> Option<BodyLimitError> {
-        self.0.get().copied()
+        self.breach.get().copied()
+    }
+
+    /// Counts the bytes that have arrived. An announced length would let a client reserve memory by sending nothing.
+    fn fits(&self, bytes: usize) -> bool {
+        bytes < COUNTED_BYTES_MIN || self.share.lock().is_ok_and(|share| share.hold(bytes).is_ok())
     }
 
     fn broken(&self, breach: BodyLimitError) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        Poll::Ready(Some(Err(self.0.get_or_init(|| breach).to_owned().into())))
+        Poll::Ready(Some(Err(self.breach.get_or_init(|| breach).to_owned().into())))
     }
 }
 
@@ -61,8 +78,15 @@ pub(super) struct LimitedBody {
 }
 
 impl LimitedBody {
-    pub(super) fn new(body: Body, max: u64, deadline: Duration) -> (LimitedBody, BodyLimitFlag) {
-        let (timer, watched) = (Box::pin(tokio::time::sleep(deadline)), BodyLimitFlag::default());
+    pub(super) fn new(
+        body: Body,
+        max: u64,
+        deadline: Duration,
+        memory: &Memory,
+    ) -> (LimitedBody, BodyLimitFlag) {
+        let timer = Box::pin(tokio::time::sleep(deadline));
+        let share = Arc::new(Mutex::new(memory.share(BODIES_BYTES_MAX)));
+        let watched = BodyLimitFlag { breach: Arc::default(), share };
         (LimitedBody { body, max, left: max, deadline, timer, watched: watched.clone() }, watched)
     }
 }
@@ -84,6 +108,9 @@ impl http_body::Body for LimitedBody {
         match self.left.checked_sub(bytes.unwrap_or_default() as u64) {
             Some(left) => self.left = left,
             None => return self.watched.broken(BodyLimitError::Large(self.max)),
+        }
+        if !self.watched.fits((self.max - self.left) as usize) {
+            return self.watched.broken(BodyLimitError::Crowded);
         }
         Poll::Ready(frame.map(|frame| frame.map_err(BodyError::Inner)))
     }

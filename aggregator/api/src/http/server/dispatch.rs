@@ -19,6 +19,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use quorate_common::model::identity::Role;
 use quorate_identity::auth_cache::Principal;
 use quorate_limits::{Reason, millis};
 use std::panic::AssertUnwindSafe;
@@ -174,7 +175,11 @@ impl HttpServer {
             return Err(RejectedRequest::breach(BodyLimitError::Large(max)));
         }
         let (parts, body) = request.into_parts();
-        let (body, watched) = LimitedBody::new(body, max, millis(limits.body_deadline_ms));
+        let memory = match passed {
+            AuthorizedAs::Caller(_, principal) if principal.role != Role::Viewer => &self.writer_bodies,
+            _ => &self.viewer_bodies,
+        };
+        let (body, watched) = LimitedBody::new(body, max, millis(limits.body_deadline_ms), memory);
         let mut request = Request::from_parts(parts, Body::new(body));
         // Axum's default body limit would conflict with the configured one.
         DefaultBodyLimit::disable().apply(&mut request);
@@ -286,6 +291,7 @@ impl RejectedRequest {
             BodyLimitError::Large(_) => {
                 RejectedRequest::of(Reason::MessageBytes, FailureKind::TooLarge, text)
             }
+            BodyLimitError::Crowded => RejectedRequest::of(Reason::Calls, FailureKind::Unavailable, text),
             BodyLimitError::Slow(_) => {
                 let turned = RejectedRequest::of(Reason::RequestTimeout, FailureKind::Timeout, text);
                 RejectedRequest { status: StatusCode::REQUEST_TIMEOUT, ..turned }

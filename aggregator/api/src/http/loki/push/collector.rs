@@ -20,6 +20,8 @@ const BATCH_BYTES: usize = BATCH_BYTES_MAX / 4;
 const LABEL_OVERHEAD_BYTES: usize = 96;
 /// Maximum number of different causes in a response.
 const CAUSES_MAX: usize = 5;
+/// Only this many rejections are described, because each description formats a stream's labels.
+const DESCRIBED_MAX: usize = 200;
 const CAUSE_CHARS_MAX: usize = 400;
 
 /// The labels that `service_name` is taken from, in Loki's order.
@@ -56,6 +58,7 @@ pub(super) struct PushedEntry<'a> {
 pub(super) struct Rejections {
     pub lines: u64,
     pub causes: Vec<String>,
+    count: usize,
 }
 
 /// The valid entries of one push, and the rejected ones.
@@ -84,7 +87,8 @@ pub(super) struct PushedStream {
 impl Rejections {
     pub(crate) fn add(&mut self, lines: u64, cause: impl FnOnce() -> String) {
         self.lines += lines;
-        if self.causes.len() < CAUSES_MAX {
+        self.count += 1;
+        if self.causes.len() < CAUSES_MAX && self.count <= DESCRIBED_MAX {
             let cause: String = cause().chars().take(CAUSE_CHARS_MAX).collect();
             if !self.causes.contains(&cause) {
                 self.causes.push(cause);
