@@ -118,8 +118,8 @@ pub(crate) fn made(
 ) -> Result<(Arc<RuleSet>, Settings), ConfigError> {
     match (quorate_rules::load_with_warnings(&loaded.value.rules), pages::settings(loaded, dashboard)) {
         (Ok((rules, warnings)), Ok(pages)) => {
-            let of_shards = super::shards::rule_warnings(&loaded.value, &rules);
-            for warning in warnings.iter().map(ToString::to_string).chain(of_shards) {
+            let of_config = rule_warnings(&loaded.value, &rules);
+            for warning in warnings.iter().map(ToString::to_string).chain(of_config) {
                 tracing::warn!(class = "health", %warning, "rule files have a likely mistake");
             }
             Ok((Arc::new(rules), pages))
@@ -169,7 +169,7 @@ fn check_files(common: &Common) -> Result<(), Failure> {
             if let Some(warning) = quorate_rules::preset::warning(&loaded.value.rules) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
-            for warning in super::shards::rule_warnings(&loaded.value, &rules) {
+            for warning in rule_warnings(&loaded.value, &rules) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
             return pages::show_windows(&settings, SystemClock.now().wall);
@@ -186,6 +186,13 @@ pub(super) fn file_problems(loaded: &Loaded<Config>) -> Vec<Problem> {
         loaded.value.export.file_problems().into_iter().chain(loaded.value.remote_read.file_problems());
     let files = files.map(|(key, message)| loaded.problem("aggregator", &key, &message));
     checks::file_problems(loaded).chain(files).collect()
+}
+
+/// The warnings about rules that depend on the rest of the configuration.
+fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
+    let mut warnings = super::shards::rule_warnings(config, rules);
+    warnings.extend(rules.overlaps(&config.host_job).iter().map(ToString::to_string));
+    warnings
 }
 
 fn show_rule_warnings(rules: &RuleSet) {

@@ -57,8 +57,7 @@ pub(super) fn external_labels(config: &Config) -> BTreeMap<String, String> {
     labels
 }
 
-/// The warnings about rules that depend on the rest of the configuration: each rule that a user may take for
-/// fleet-wide and that is not, and each that overlaps a built-in one.
+/// A warning for each rule that a user may take for fleet-wide and that is not.
 pub(super) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
     let local = rules
         .groups
@@ -73,7 +72,7 @@ pub(super) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
             quorate_query::host_job::name()
         )
     };
-    local.map(warning).chain(rules.overlaps(&config.host_job).iter().map(ToString::to_string)).collect()
+    local.map(warning).collect()
 }
 
 /// `[evaluate]` without other shards' clusters, which would be reported as having no voters.

@@ -189,6 +189,7 @@ impl Ready {
                     "curl {service}/break; sleep 12; {program} services; {program} alerts; curl {service}/repair"
                 ),
             ),
+            ("List its outages", format!("{program} services outages {} --last 1h", super::service::NAME)),
             (
                 "Chart the metrics that n1 scrapes from it",
                 format!(

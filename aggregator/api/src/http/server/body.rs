@@ -49,7 +49,7 @@ pub(super) enum BodyLimitError {
 pub(super) struct BodyLimitFlag {
     breach: Arc<OnceLock<BodyLimitError>>,
     /// The body's memory. The server keeps the flag for as long as the handler may keep the body.
-    share: Arc<Mutex<Share>>,
+    share: Option<Arc<Mutex<Share>>>,
 }
 
 impl BodyLimitFlag {
@@ -59,7 +59,8 @@ impl BodyLimitFlag {
 
     /// Counts the bytes that have arrived. An announced length would let a client reserve memory by sending nothing.
     fn fits(&self, bytes: usize) -> bool {
-        bytes < COUNTED_BYTES_MIN || self.share.lock().is_ok_and(|share| share.hold(bytes).is_ok())
+        let share = self.share.as_ref().filter(|_| bytes >= COUNTED_BYTES_MIN);
+        share.is_none_or(|share| share.lock().is_ok_and(|share| share.hold(bytes).is_ok()))
     }
 
     fn broken(&self, breach: BodyLimitError) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
@@ -82,10 +83,10 @@ impl LimitedBody {
         body: Body,
         max: u64,
         deadline: Duration,
-        memory: &Memory,
+        memory: Option<&Memory>,
     ) -> (LimitedBody, BodyLimitFlag) {
         let timer = Box::pin(tokio::time::sleep(deadline));
-        let share = Arc::new(Mutex::new(memory.share(BODIES_BYTES_MAX)));
+        let share = memory.map(|memory| Arc::new(Mutex::new(memory.share(BODIES_BYTES_MAX))));
         let watched = BodyLimitFlag { breach: Arc::default(), share };
         (LimitedBody { body, max, left: max, deadline, timer, watched: watched.clone() }, watched)
     }

@@ -176,8 +176,9 @@ impl HttpServer {
         }
         let (parts, body) = request.into_parts();
         let memory = match passed {
-            AuthorizedAs::Caller(_, principal) if principal.role != Role::Viewer => &self.writer_bodies,
-            _ => &self.viewer_bodies,
+            AuthorizedAs::Nobody => None,
+            AuthorizedAs::Caller(_, principal) if principal.role == Role::Viewer => Some(&self.viewer_bodies),
+            AuthorizedAs::Caller(..) => Some(&self.writer_bodies),
         };
         let (body, watched) = LimitedBody::new(body, max, millis(limits.body_deadline_ms), memory);
         let mut request = Request::from_parts(parts, Body::new(body));
