@@ -9,12 +9,13 @@ use quorate_common::catalog;
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
+use quorate_ingest::samples::Writer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The name of the writer that owns the `quorate_service_*` series.
-pub const SERVICE_WRITER: &str = "services";
+pub const SERVICE_WRITER: &str = Writer::SERVICES;
 
 /// The interval between samples of a service whose status does not change.
 pub const STATE_EVERY: Duration = Duration::from_secs(15);
@@ -115,6 +116,11 @@ impl ProblemSeries {
     /// fixed interval: rule evaluation infers staleness from the spacing of samples.
     pub(crate) fn write(&mut self) {
         log_once(self.appender.append(&self.list, &vec![1.0; self.list.len()]), &mut self.is_refused);
+    }
+
+    /// The series of the problems that were last set.
+    pub(crate) fn list(&self) -> &[SeriesSpec] {
+        &self.list
     }
 
     /// Ends without staleness markers, which would resolve the alerts.

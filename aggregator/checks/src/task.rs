@@ -22,7 +22,7 @@ use quorate_common::records::{FleetRecords, FleetView, RecordView, Records};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
-use quorate_ingest::samples::{Intake, LocalAppendable};
+use quorate_ingest::samples::{Intake, LocalAppendable, Writer};
 use quorate_probe::{AssignedCheck, Check, CheckReport, Dialer, HostPaths, Runner};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -32,6 +32,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
+/// The name of the writer of the samples of checks that the aggregator runs.
+const CHECK_WRITER: &str = "checks";
 const EVERY: Duration = Duration::from_secs(1);
 /// A longer pause between evaluations counts as downtime.
 const STALL_MIN: Duration = Duration::from_secs(5);
@@ -123,7 +125,12 @@ impl ServiceTask {
             snapshots,
             views: (own.view(), records.view()),
             records,
-            runner: Runner::new(Arc::new(destination("checks", 3)), own, clock.clone(), HostPaths::default()),
+            runner: Runner::new(
+                Arc::new(destination(CHECK_WRITER, 3)),
+                own,
+                clock.clone(),
+                HostPaths::default(),
+            ),
             central: Vec::new(),
             revision: 0,
             reports: Reports::default(),
@@ -137,9 +144,11 @@ impl ServiceTask {
             evaluated_at: clock.now().wall,
             shared: shared.clone(),
         };
+        task.series.1.set(&task.stored);
+        intake.end_previous_run(&Writer::local(SERVICE_WRITER), task.series.1.list(), task.evaluated_at);
+        intake.end_previous_run(&Writer::local(CHECK_WRITER), &[], task.evaluated_at);
         task.place();
         task.excuse(&(stopped.unwrap_or(task.evaluated_at)..task.evaluated_at));
-        task.series.1.set(&task.stored);
         task.series.1.write();
         Ok((Checks(shared), task))
     }

@@ -17,7 +17,7 @@ pub(super) fn start(services: &Services, config: &Config, shutdown: &Shutdown) -
     let current = quota.clone();
     let destination = Destination {
         samples: Arc::new(LocalAppendable::new(
-            "scrape",
+            quorate_tsdb::owner::Writer::SCRAPE,
             services.intake.clone(),
             quota.clone(),
             clock.clone(),

@@ -252,6 +252,7 @@ impl Monitor {
         }
         self.pager.hear_unkept(&self.alerts.journal.news(now).unkept);
         self.pager.set_lapsed(Arc::new(self.alerts.lapsed()));
+        self.pager.set_damped(Arc::new(self.alerts.damped(now)));
         let (quiet, mut received) = (self.quiet(state), Vec::new());
         loop {
             self.pager.advance(&quiet, now.at);

@@ -254,6 +254,10 @@ pub trait Append: Send + Sync + 'static {
     fn put(&self, _writer: NodeId, _class: SeriesClass, samples: &[UnframedSample]) -> Vec<AppendOutcome> {
         vec![AppendOutcome::Full; samples.len()]
     }
+    /// A writer's series whose newest unframed sample from `from` to `to` is not a staleness marker.
+    fn unended(&self, _writer: NodeId, _from: WallTime, _to: WallTime) -> Vec<SeriesSpec> {
+        Vec::new()
+    }
     /// Records a frame without samples in the ledger once durable. Returns as [`Append::keep`] does.
     fn beat(&self, node: NodeId, seq: u64, origin: Origin) -> bool;
     /// Marks frames as lost in the ledger once durable. Returns as [`Append::keep`] does.

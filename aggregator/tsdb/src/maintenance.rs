@@ -11,6 +11,7 @@ use crate::block_writer::Writing;
 use crate::compaction::Schedule;
 use crate::db::Nodes;
 use crate::engine::{Engine, SealError, all};
+use crate::owner::Writer;
 use crate::period::Period;
 use crate::reserve::is_full;
 use crate::retention::{self, Reason};
@@ -34,6 +35,8 @@ const LATE_MAX: Duration = Duration::from_secs(3_600);
 const LATE_BYTES_MAX: u64 = 64 << 20;
 /// Data that is not in the WAL is dropped after this long.
 const UNLOGGED_MAX: Duration = Duration::from_secs(15 * 60);
+/// The same for the series of services, which are few and have no other copy.
+const SERVICES_UNLOGGED_MAX: Duration = Duration::from_secs(6 * 3_600);
 /// Interval between dictionary rewrites, which persist last-seen times.
 const NAMES_EVERY: Duration = Duration::from_secs(86_400);
 /// A period is rolled up after this long without new blocks.
@@ -166,8 +169,9 @@ impl Engine {
     }
 
     /// Drops old data that is not in the WAL. It is held briefly for queries only; agents still have it.
+    /// Uptime needs the series of services, so those are written again once commits succeed.
     fn let_go(&self, nodes: &Nodes, now: Now) {
-        let before = now.wall.0.saturating_sub(UNLOGGED_MAX.as_nanos() as i64);
+        let (services, is_failing) = (Writer::local(Writer::SERVICES).id(), self.commits.borrow().is_failing);
         let (mut kept, next) = {
             // Holding the writer lock ensures that no file is between the buffer and the writer.
             let writer = self.writer();
@@ -178,7 +182,13 @@ impl Engine {
         let is_unlogged = |number: FileNumber| number < next && !kept.contains(&number);
         for history in all(nodes) {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
-            history.let_go(WallTime(before), &is_unlogged);
+            let is_services = history.node() == services;
+            if is_services && !is_failing {
+                history.piles.now = now.wall;
+                history.piles.rewrite(services, &self.log);
+            }
+            let held = if is_services { SERVICES_UNLOGGED_MAX } else { UNLOGGED_MAX };
+            history.let_go(WallTime(now.wall.0.saturating_sub(held.as_nanos() as i64)), &is_unlogged);
         }
     }
 

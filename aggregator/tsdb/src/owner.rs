@@ -22,6 +22,11 @@ pub struct Writer {
 }
 
 impl Writer {
+    /// The name of the local writer of the `quorate_service_*` series.
+    pub const SERVICES: &str = "services";
+    /// The name of the local writer of the aggregator's scrape jobs.
+    pub const SCRAPE: &str = "scrape";
+
     /// The aggregator itself.
     pub fn own() -> Writer {
         Writer::of("self", SeriesClass::System)

@@ -1,4 +1,4 @@
-//! Staleness markers for the series that an agent retires.
+//! Staleness markers for the series that an agent retires, and the search for series that lack one.
 //!
 //! ```text
 //!   retire ─► pending ─ next frame ─┬─ registered again, in any group ─► continues
@@ -8,10 +8,11 @@
 //! Integer cells cannot hold a marker, so it is stored as an unframed sample, which reads merge with the frames.
 
 use crate::layout::Layout;
-use crate::{Sample, SeriesId, UnframedSample};
+use crate::{Sample, Select, SeriesId, UnframedSample};
 use quorate_common::appender::STALE_BITS;
 use quorate_common::cell::{Decoder, Index};
-use quorate_common::model::series::CellForm;
+use quorate_common::model::node::NodeId;
+use quorate_common::model::series::{CellForm, SeriesSpec};
 use quorate_common::model::time::WallTime;
 use std::collections::BTreeSet;
 
@@ -38,4 +39,13 @@ pub(crate) fn markers(
     }
     let sample = Sample { at, value: f64::from_bits(STALE_BITS) };
     ended.into_iter().map(|id| UnframedSample { id, sample }).collect()
+}
+
+/// See [`crate::Append::unended`].
+pub(crate) fn unended(store: &dyn Select, writer: NodeId, from: WallTime, to: WallTime) -> Vec<SeriesSpec> {
+    let found = store.find(writer, &|_| true);
+    let ids: Vec<SeriesId> = found.iter().map(|(id, _)| *id).collect();
+    let is_unended = |samples: &[Sample]| samples.last().is_some_and(|it| it.value.to_bits() != STALE_BITS);
+    let series = found.into_iter().zip(store.samples(writer, &ids, from, to));
+    series.filter(|(_, samples)| is_unended(samples)).map(|((_, spec), _)| spec).collect()
 }

@@ -7,6 +7,7 @@
 //! Samples may arrive in any order. If a series gets two values for one timestamp, the first wins, even after sealing.
 //! Series with identical timestamps share a chunk and its time column.
 
+mod rewrite;
 mod runs;
 mod seal;
 mod series_buffers;
@@ -312,8 +313,8 @@ impl UnframedBuffers {
         all.filter(move |(first, last)| *first <= to && *last >= from)
     }
 
-    /// Handles a failed commit; the sender is notified and resends. Like frames, the samples stay readable, because
-    /// rules must see the metric that reports the disk failure.
+    /// Handles a failed commit; a remote sender is notified and resends. Like frames, the samples stay readable,
+    /// because rules must see the metric that reports the disk failure.
     pub(crate) fn fail(&mut self, files: &[FileNumber], batch: CommitId) {
         let hit = self.piles.iter_mut().filter(|pile| files.contains(&pile.number));
         let failed: Vec<_> =

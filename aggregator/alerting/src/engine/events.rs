@@ -202,8 +202,10 @@ impl Engine {
             match found {
                 Ok(RuleOutput::Series(series)) => made.extend(series),
                 Ok(RuleOutput::Alerts(drafts, mut sight)) => {
-                    if sight.ground == DataSource::History && sight.inputs.partial.is_none() {
-                        sight.inputs.partial = PartialData::after_start(rule, self.started, now);
+                    if sight.ground == DataSource::History
+                        && let Some(starting) = PartialData::after_start(rule, self.started, now)
+                    {
+                        sight.inputs.partial = Some(starting.with_takeover(sight.inputs.partial.take()));
                     }
                     let terms = self.rules.timings(&job, rule);
                     // Use the current health state for rules on stored series: a node may have failed meanwhile.

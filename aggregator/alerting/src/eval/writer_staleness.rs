@@ -7,6 +7,8 @@
 //! ```
 //!
 //! The aggregator's own series have ended when they are missing, since it writes them as long as it evaluates rules.
+//! So have those of its services and scrape jobs, whose markers may be in another leader's store. Its checks may run
+//! less often than the lookback, so they count as a writer that can stop.
 
 use super::{AGE_MAX, EvalContext, EvalResult, age};
 use crate::health_series::DataSource;
@@ -41,9 +43,10 @@ pub fn written(
     if over.is_empty() || sight.ground != DataSource::History {
         return traces;
     }
-    let own = Writer::own().id();
+    let own =
+        [Writer::own(), Writer::local(Writer::SERVICES), Writer::local(Writer::SCRAPE)].map(|it| it.id());
     for selector in query.selections().into_iter().map(|(selection, _)| Selector::from(selection)) {
-        for writer in owners(&[], scene.store).filter(|writer| writer.id() != own) {
+        for writer in owners(&[], scene.store).filter(|writer| !own.contains(&writer.id())) {
             let found = selector.select(scene.store, writer);
             for alert in &over {
                 let behind = found.iter().filter(|(_, spec)| is_behind((writer, spec), alert));

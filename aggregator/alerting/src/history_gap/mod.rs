@@ -108,6 +108,18 @@ impl PartialData {
         (!names.is_empty() && !names.iter().any(is_event)).then_some(partial)
     }
 
+    /// Combines the result of [`PartialData::after_start`] with what a takeover has left incomplete. The latter asks for
+    /// more proof, except of metrics that a start resets.
+    pub(crate) fn with_takeover(self, takeover: Option<PartialData>) -> PartialData {
+        match takeover {
+            Some(takeover) if self.proof.is_some() => takeover,
+            Some(PartialData { since, is_early, .. }) => {
+                PartialData { since: since.max(self.since), is_early, ..self }
+            }
+            None => self,
+        }
+    }
+
     /// Whether an alert without a result keeps its state. `is_forgotten` says that its `node` is not enrolled.
     pub(crate) fn keeps(
         &self,

@@ -66,8 +66,10 @@ impl Metrics {
 
     fn leftovers(&self) -> Leftovers {
         let families = self.families(&[]);
-        let is_scraped =
-            |name: &str| name == health_series::UP || families.iter().any(|it| *it.name == *name);
+        let is_scraped = |name: &str| {
+            [health_series::UP, catalog::RELOAD_SUCCESS.name].contains(&name)
+                || families.iter().any(|it| *it.name == *name)
+        };
         Leftovers::find(&*self.store, &is_scraped, self.clock.now().wall)
     }
 

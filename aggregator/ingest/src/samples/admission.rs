@@ -138,7 +138,7 @@ pub struct WriterStats {
 
 /// Checks and stores the samples of all writers.
 pub struct Intake {
-    store: Arc<dyn Append>,
+    pub(super) store: Arc<dyn Append>,
     writers: Mutex<HashMap<Writer, Arc<Mutex<WriterState>>>>,
 }
 

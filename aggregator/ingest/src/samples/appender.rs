@@ -4,6 +4,8 @@ use super::admission::{Incoming, Intake, WriteSettings};
 use quorate_common::appender::{AppendError, Appendable, Appender, SeriesList, SeriesQuota};
 use quorate_common::clock::Clock;
 use quorate_common::model::series::SeriesSpec;
+use quorate_common::model::time::WallTime;
+use quorate_promql::Options;
 use quorate_promql::cell::STALE;
 use quorate_tsdb::Sample;
 use quorate_tsdb::owner::Writer;
@@ -31,6 +33,25 @@ impl LocalAppendable {
         clock: Arc<dyn Clock>,
     ) -> LocalAppendable {
         LocalAppendable(Arc::new(Destination { writer: Writer::local(name), intake, quota, clock }))
+    }
+}
+
+impl Intake {
+    /// Marks stale the series of a local writer that queries still return, except `continued`. Call it before this run
+    /// writes any: an appender ends only its own series, and a crash ends none.
+    pub fn end_previous_run(&self, writer: &Writer, continued: &[SeriesSpec], now: WallTime) {
+        const MS: i64 = 1_000_000;
+        // The first value for a timestamp wins, and this run may write one at `now`.
+        let at = WallTime(now.0 - MS);
+        let from = WallTime(now.0 - Options::instant(0).lookback_ms * MS);
+        let continued: HashSet<&SeriesSpec> = continued.iter().collect();
+        let ended =
+            self.store.unended(writer.id(), from, at).into_iter().filter(|it| !continued.contains(it));
+        let markers: Vec<_> =
+            ended.map(|spec| Incoming { spec, samples: vec![Sample { at, value: STALE }] }).collect();
+        if !markers.is_empty() {
+            self.take(writer, &markers, WriteSettings { series_max: usize::MAX, now });
+        }
     }
 }
 

@@ -211,3 +211,19 @@ fn logs_rejections_once_a_minute_per_writer() {
     assert!(!is_logged("a", 59, 0));
     assert!(is_logged("a", 60, 0));
 }
+
+#[test]
+fn new_run_ends_the_series_that_it_does_not_continue() {
+    let (store, writer, now) = (Arc::new(Db::default()), Writer::local("a"), WallTime(NOW_S * SECOND));
+    let settings = WriteSettings { series_max: 9, now };
+    let [left, continued] = [0, 1].map(|n| incoming(n, &[(NOW_S - 20, 1.0)]));
+    let ended = incoming(2, &[(NOW_S - 20, 1.0), (NOW_S - 10, STALE)]);
+    Intake::new(store.clone()).take(&writer, &[left, continued.clone(), ended], settings);
+    let intake = Intake::new(store.clone());
+    intake.end_previous_run(&writer, &[continued.spec], now);
+    assert_eq!(intake.take(&writer, &[incoming(0, &[(NOW_S, 2.0)])], settings).kept, 1);
+    let mut markers: Vec<Vec<bool>> =
+        values(&store, &writer).iter().map(|list| list.iter().map(|it| it.1.is_nan()).collect()).collect();
+    markers.sort();
+    assert_eq!(markers, [vec![false], vec![false, true], vec![false, true, false]]);
+}

@@ -236,6 +236,10 @@ impl Append for Db {
         })
     }
 
+    fn unended(&self, writer: NodeId, from: WallTime, to: WallTime) -> Vec<SeriesSpec> {
+        crate::staleness::unended(self, writer, from, to)
+    }
+
     fn beat(&self, node: NodeId, seq: u64, origin: Origin) -> bool {
         self.note(&Record::Beat { node, seq, origin }, LedgerUpdate::Frame(node, seq, origin))
     }

@@ -95,6 +95,15 @@ async fn hung_remote_store_delays_only_the_rules_that_need_it() {
 
 #[tokio::test]
 async fn restart_resolves_an_alert_only_on_series_that_prove_a_recovery() {
+    resolves_only_on_proof(Arc::default).await;
+}
+
+#[tokio::test]
+async fn failover_resolves_an_alert_only_on_series_that_prove_a_recovery() {
+    resolves_only_on_proof(|| new_leader(None)).await;
+}
+
+async fn resolves_only_on_proof(next_store: fn() -> Arc<Db>) {
     let (reset, rules) =
         ("quorate_history_commit_failing == 1", ["quorate_history_commit_failing == 1", "x > 5"]);
     let write = |store: &Db, name: &str, value| {
@@ -112,7 +121,7 @@ async fn restart_resolves_an_alert_only_on_series_that_prove_a_recovery() {
     }
     running.stop().await;
     // The samples were lost with a full disk, and the new process has not tried to write yet.
-    let store = Arc::new(Db::default());
+    let store = next_store();
     write(&store, "quorate_history_commit_failing", 0.0);
     let running = start_rules(&dir, store.clone(), &rules).await;
     assert_eq!(settled(&running, &rules).await, rules);

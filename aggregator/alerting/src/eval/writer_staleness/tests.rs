@@ -92,9 +92,11 @@ fn alert_stays_firing_when_writer_stops() {
 
 #[test]
 fn missing_internal_series_resolves_alert() {
-    let mut tale = WriterFixture::new(Writer::own(), &[("subject", "s")]);
-    tale.fire();
-    assert_eq!(tale.judge(400, "x > 5"), "resolved");
+    for writer in [Writer::own(), Writer::local(Writer::SERVICES), Writer::local(Writer::SCRAPE)] {
+        let mut tale = WriterFixture::new(writer, &[("subject", "s")]);
+        tale.fire();
+        assert_eq!(tale.judge(400, "x > 5"), "resolved");
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
-//! Per-node series from the aggregator's previous run. The writer marks a series stale only if it wrote it in this run,
-//! so a node that is edited around a restart would have two `up` series for the lookback period.
+//! Series from the aggregator's previous run. The writer marks a series stale only if it wrote it in this run,
+//! so a node that is edited around a restart would have two `up` series for the lookback period, and a failed
+//! reload would outlast its process.
 
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::Labels;
@@ -18,11 +19,10 @@ use std::collections::HashSet;
 pub(super) struct Leftovers(Vec<SeriesSpec>);
 
 impl Leftovers {
-    /// Finds the per-node series of these metrics that queries still return.
+    /// Finds the series of these metrics that queries still return.
     pub(super) fn find(store: &dyn Select, is_scraped: &dyn Fn(&str) -> bool, now: WallTime) -> Leftovers {
         let own = Writer::own().id();
-        let found =
-            store.find(own, &|spec| spec.labels.get("node").is_some() && is_scraped(&spec.metric.name));
+        let found = store.find(own, &|spec| is_scraped(&spec.metric.name));
         let ids: Vec<_> = found.iter().map(|(id, _)| *id).collect();
         let since = WallTime(now.0 - Options::instant(0).lookback_ms * 1_000_000);
         let series = found.into_iter().zip(store.samples(own, &ids, since, now));

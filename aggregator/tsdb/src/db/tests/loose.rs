@@ -146,6 +146,31 @@ fn uncommitted_samples_are_readable_and_can_be_resent() {
     assert_eq!(values(&world.store, id), [(2_000, 3.0)]);
 }
 
+#[test]
+fn samples_of_services_are_written_again_after_failed_commits() {
+    let (world, writer) = (World::new(3), crate::owner::Writer::local(crate::owner::Writer::SERVICES).id());
+    let id = world.store.intern(writer, &spec(1));
+    let read = |world: &World| world.store.samples(writer, &[id], ALL.0, ALL.1).remove(0);
+    let samples = [loose(id, 1_000, 0.0), loose(id, 700_000, 0.0), loose(id, 2_000_000, 1.0)];
+    let fail = || {
+        world.disk.fail(Fault { operation: Operation::Sync, after: 0, error: io::ErrorKind::Other });
+        assert!(!world.commit());
+    };
+    world.store.put(writer, SeriesClass::Other, &samples[..2]);
+    fail();
+    world.keep_up(2_000);
+    world.store.put(writer, SeriesClass::Other, &samples[2..]);
+    assert!(world.commit() && world.keep_up(2_001));
+    // The first attempt to write them again fails too.
+    fail();
+    put(&world.store, &[loose(world.store.intern(WRITER, &spec(1)), 2_002_000, 1.0)]);
+    for second in 2_002..2_006 {
+        assert!(world.commit() && world.keep_up(second));
+        assert_eq!(read(&world), samples.map(|it| it.sample));
+    }
+    assert_eq!(read(&world.restart()), samples.map(|it| it.sample));
+}
+
 /// Every durable sample keeps its first value.
 #[test]
 fn durable_samples_survive_any_failure() {
