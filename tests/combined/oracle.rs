@@ -136,9 +136,16 @@ impl Verdict {
                 100.0
             }
         };
-        let (seconds, unclear) = observed(record);
+        let (seconds, unwritten, after_crash) = observed(record);
+        // What counts after a crash is the last status, not the truth. That of a flaky service is up or down.
+        let last_status = |crash: usize| match flaky[crash - 1] {
+            true => vec![0.0, 100.0],
+            false => vec![percent(crash - 1)],
+        };
+        let unclear: Vec<f64> =
+            unwritten.into_iter().map(percent).chain(after_crash.into_iter().flat_map(last_status)).collect();
         let mean = |more: &dyn Fn(f64) -> bool| {
-            let unclear = unclear.iter().map(|at| percent(*at)).filter(|percent| more(*percent));
+            let unclear = unclear.iter().copied().filter(|percent| more(*percent));
             let all: Vec<f64> = seconds.iter().map(|at| percent(*at)).chain(unclear).collect();
             all.iter().sum::<f64>() / all.len() as f64
         };
@@ -234,10 +241,10 @@ fn team(record: &Record, node: Name, at: u32) -> Name {
         [usize::from(record.events.iter().any(|it| it.kind == Kind::EditNode(node) && it.during.start <= at))]
 }
 
-/// The seconds that the last leader has in its history, and those that it may or may not count: a crash leaves no record
-/// of its time, and a process that ends on a full disk none of what it saw since the disk filled. Without an export, each
-/// host of a pair has only its own terms.
-fn observed(record: &Record) -> (Vec<usize>, Vec<usize>) {
+/// The seconds that the last leader has in its history, and two kinds that it may or may not count. A process that ends on
+/// a full disk leaves no record of the seconds since the disk filled. A crash leaves none of its time, which the third list
+/// has once for each second that may count after it. Without an export, each host of a pair has only its own terms.
+fn observed(record: &Record) -> (Vec<usize>, Vec<usize>, Vec<usize>) {
     let down = record.downtime();
     let failovers = record.events.iter().filter(|it| matches!(it.kind, Kind::AggregatorDown { .. }));
     let is_own = |at: usize| {
@@ -246,14 +253,14 @@ fn observed(record: &Record) -> (Vec<usize>, Vec<usize>) {
     let is_observed = |at: usize| !down[at] && is_own(at);
     let crashes = failovers.clone().filter(|it| it.kind == Kind::AggregatorDown { is_crash: true });
     let crashes = crashes.map(|it| it.during.start as usize).filter(|at| is_observed(at - 1));
-    let after_crash = crashes.flat_map(|at| at..at + LAST_STATUS_S).filter(|at| !is_observed(*at));
+    let after_crash = crashes
+        .flat_map(|crash| (crash..crash + LAST_STATUS_S).filter(|at| !is_observed(*at)).map(move |_| crash));
     let is_unwritten = |at: &usize| {
         let mut full = record.events.iter().filter(|it| it.kind == Kind::AggregatorDiskFull);
         let full = full.find(|it| it.during.contains(&(*at as u32)));
         full.is_some_and(|it| down[*at..it.during.end as usize].contains(&true))
     };
-    let (mut unclear, seconds): (Vec<usize>, _) =
+    let (unwritten, seconds): (Vec<usize>, _) =
         (0..down.len()).filter(|at| is_observed(*at)).partition(is_unwritten);
-    unclear.extend(after_crash);
-    (seconds, unclear)
+    (seconds, unwritten, after_crash.collect())
 }

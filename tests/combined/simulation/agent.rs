@@ -14,6 +14,7 @@ use quorate_health::NodeFacts;
 use quorate_logs::{Batch, Entry, Level};
 use quorate_logstore::Origin;
 use quorate_tsdb::Lane;
+use std::collections::VecDeque;
 
 const MODES: [&str; 2] = ["user", "idle"];
 const LINE_EVERY_MS: u64 = 2_000;
@@ -29,12 +30,15 @@ pub struct Agent {
     /// The CPU's time in each mode, in milliseconds.
     cpu_ms: [u64; 2],
     batches: u64,
+    /// The log batches that the aggregator has not acknowledged.
+    spool: VecDeque<(Vec<u8>, Origin)>,
 }
 
 impl Agent {
     pub fn new(id: NodeId, name: Name, sampling_s: u32) -> Agent {
         let (facts, interval_ms) = (NodeFacts::default(), u64::from(sampling_s) * 1_000);
-        Agent { id, facts, name, interval_ms, session: None, round_ms: None, cpu_ms: [0; 2], batches: 0 }
+        let (session, round_ms, cpu_ms, batches, spool) = Default::default();
+        Agent { id, facts, name, interval_ms, session, round_ms, cpu_ms, batches, spool }
     }
 
     /// The aggregator has stopped, and the next one knows nothing of the session.
@@ -69,18 +73,21 @@ impl Agent {
             feed.frame(&aggregator.store, now.wall.as_millis(), (Window::Short, &[0]));
             (self.facts.last_frame, self.facts.frames) = (Some(now), self.facts.frames + 1);
         }
-        if active.contains(&Kind::LogErrors(self.name)) && ms.is_multiple_of(LINE_EVERY_MS) {
-            self.send_line(aggregator, now).await;
+        if ms.is_multiple_of(LINE_EVERY_MS) {
+            if active.contains(&Kind::LogErrors(self.name)) {
+                self.spool_line(now);
+            }
+            aggregator.receive_logs(&mut self.spool).await;
         }
     }
 
-    async fn send_line(&mut self, aggregator: &Aggregator, now: Now) {
+    fn spool_line(&mut self, now: Now) {
         let mut batch = Batch::default();
         let stream = batch.stream(&Labels::new([("job", LOG_JOB)]).unwrap());
         batch.push(stream, Entry::new(now.wall.0, Level::Error, ERROR_LINE));
         self.batches += 1;
         let origin = Origin { node: self.name.into(), spool_id: 1, sequence: self.batches, acknowledged: 0 };
-        aggregator.receive_logs(batch.encode().unwrap(), origin).await;
+        self.spool.push_back((batch.encode().unwrap(), origin));
     }
 }
 

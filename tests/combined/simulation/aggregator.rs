@@ -25,7 +25,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_health::{HealthEvaluator, previous_states};
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::Registry;
-use quorate_ingest::samples::{Intake, LocalAppendable};
+use quorate_ingest::samples::{Intake, LocalAppendable, Writer};
 use quorate_logstore::{LogStore, Origin};
 use quorate_notify::egress::Egress;
 use quorate_notify::handle::Notify;
@@ -38,7 +38,7 @@ use quorate_query::remote::Coverage;
 use quorate_rules::RuleSet;
 use quorate_rules::preset::{self, DefaultPresets};
 use quorate_tsdb::db::Db;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -135,8 +135,8 @@ impl Aggregator {
         let (notify, dispatcher) = task::open(notify_settings(&config.notify), inputs).await.unwrap();
         let (intake, reports) = (Arc::new(Intake::new(store.clone())), Records::default());
         let quota = Arc::new(SeriesQuota::new(SERIES_MAX as usize, "the limit"));
-        let gauges =
-            LocalAppendable::new("gauges", intake.clone(), quota, clock.clone()).appender(GAUGES_EVERY);
+        let gauges = LocalAppendable::new(Writer::own().name(), intake.clone(), quota, clock.clone())
+            .appender(GAUGES_EVERY);
         let inputs = quorate_checks::Inputs {
             settings: Default::default(),
             registry: registry.clone(),
@@ -175,6 +175,7 @@ impl Aggregator {
 
     /// Returns the last health snapshot.
     pub async fn stop(self, is_crash: bool) -> Arc<Snapshot> {
+        // Stands for the markers that the self-scrape of the next run writes.
         drop(self.gauges);
         if is_crash {
             // Dropping it would end its series, which a killed process cannot do.
@@ -202,9 +203,15 @@ impl Aggregator {
         self.disk.limit(is_full.then_some(0));
     }
 
-    pub async fn receive_logs(&self, batch: Vec<u8>, origin: Origin) {
-        if self.logs.append_encoded(batch.clone(), origin.clone()).await.is_err() {
-            self.logs.hold(&batch, origin);
+    /// Stores an agent's batches in order and removes them from its spool. From the first failure on, they are held.
+    pub async fn receive_logs(&self, spool: &mut VecDeque<(Vec<u8>, Origin)>) {
+        while let Some((batch, origin)) = spool.front()
+            && self.logs.append_encoded(batch.clone(), origin.clone()).await.is_ok()
+        {
+            spool.pop_front();
+        }
+        for (batch, origin) in spool {
+            self.logs.hold(batch, origin.clone());
         }
     }
 
