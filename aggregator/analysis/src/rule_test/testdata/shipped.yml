@@ -376,7 +376,9 @@ tests:
         alertname: ReloadFailed
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "Config reload failed; the previous config is still in use"}
+            exp_annotations:
+              summary: "Config reload failed on the aggregator; the previous config is still in use"
+              description: "The program may not start again with this config. Its log and `check-config` show the error."
       - eval_time: 10m
         alertname: QueueFull
         exp_alerts:
