@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 const ALERTS_MAX: u32 = 10_000;
 const STATES: [AlertState; 2] = [AlertState::Firing, AlertState::Acknowledged];
 
+/// The usual names of an alert that always fires, to prove that notifications work.
+const ALWAYS_FIRING: [&str; 2] = ["Watchdog", "DeadMansSwitch"];
+
 /// The highest severity of the firing and acknowledged alerts: of all, by node and by cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Firing {
@@ -33,6 +36,9 @@ impl Firing {
         let mut firing = Firing::default();
         for alert in alerts.into_iter().filter(|it| it.state.is_some_and(|state| STATES.contains(&state))) {
             let severity = alert.severity.unwrap_or(Severity::Warning);
+            if severity == Severity::Info || ALWAYS_FIRING.contains(&&*alert.name) {
+                continue;
+            }
             firing.any = firing.any.max(Some(severity));
             for (label, worst) in [("node", &mut firing.nodes), ("cluster", &mut firing.clusters)] {
                 if let Some(name) = alert.labels.get(label).or_else(|| alert.annotations.get(label)) {
@@ -80,7 +86,7 @@ impl Verdict for Condition {
     fn style(self) -> Style {
         match self {
             Condition::Health(health) => health.style(),
-            Condition::Alerting(severity) => severity.max(Severity::Warning).style(),
+            Condition::Alerting(severity) => severity.style(),
         }
     }
 }

@@ -5,8 +5,9 @@ use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::dashboard::{Choice, Wanted, assert_data, filled, panels, sampled_every_s, values};
+use quorate_tests::http::post;
 use quorate_tests::programs;
-use quorate_tests::wait::until_some;
+use quorate_tests::wait::{eventually, until_some};
 
 /// Queries that cover the series, labels and functions of dashboard 1860's open rows.
 const EXPORTER: &[&str] = &[
@@ -58,4 +59,29 @@ async fn every_dashboard_panel_has_data() {
         panels(&["cluster", "node", "process"], &chosen).into_iter().chain(of_others).collect();
     assert!(wanted.len() > 60, "the dashboards were found");
     assert_data(&cluster.doors.http, &token, wanted).await;
+}
+
+#[tokio::test]
+async fn the_rates_of_a_dead_node_end() {
+    let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
+    let token = token(&cluster, "grafana", v1::Role::Viewer).await.token;
+    let board = include_str!("../../deploy/grafana/dashboards/quorate-cluster.json");
+    let board: serde_json::Value = serde_json::from_str(board).unwrap();
+    let panels = board["panels"].as_array().unwrap().iter();
+    let mut queries = panels.filter_map(|panel| panel["targets"][0]["expr"].as_str());
+    let cpu = queries.find(|query| query.contains("irate(node_cpu")).unwrap();
+    let query = filled(cpu, &[("$cluster", "default".to_owned()), ("$__rate_interval", "4s".to_owned())]);
+    let form = format!("query={}", query.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>());
+    let until_lines = async |count: usize| {
+        eventually("the CPU lines", async || {
+            let body = ("application/x-www-form-urlencoded", &*form);
+            let answer = post(&cluster.doors.http, "/api/v1/query", &token, body).await.json();
+            let lines = answer["data"]["result"].as_array().unwrap().len();
+            (lines == count).then_some(()).ok_or_else(|| answer.to_string())
+        })
+        .await;
+    };
+    until_lines(3).await;
+    agents[0].kill();
+    until_lines(2).await;
 }

@@ -6,6 +6,10 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::http::ask;
 use quorate_tests::programs;
 
+/// The agents sample the real host, whose state must not raise alerts.
+const WITHOUT_HOST_RULES: &str = "[rules]\ndisabled = ['CpuUsageHigh', 'High CPU Usage', 'HighMemoryUsage', \
+    'High Python Memory Usage', 'DiskUsageHigh', 'DiskFullIn4Hours', 'FilesystemReadOnly', 'SystemdUnitFailed']";
+
 /// What `quorate web` prints, redirected to the status page, which every build has.
 async fn link(cluster: &Cluster) -> String {
     let ended = cluster.run_client(&["web"]).await;
@@ -17,7 +21,12 @@ async fn link(cluster: &Cluster) -> String {
 
 #[tokio::test]
 async fn login_link_works_once_and_ui_updates_live() {
-    let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
+    let cluster = Cluster::configured(programs!(), &[], Some(WITHOUT_HOST_RULES)).await;
+    let mut agents = Vec::new();
+    for name in ["n1", "n2", "n3"] {
+        cluster.enrol(name, v1::MemberRole::Voter, "").await;
+        agents.push(cluster.start_agent(name));
+    }
     let browser = Browser::start(cluster.dir()).await;
     let link = link(&cluster).await;
     // The status page ignores dashboard routes.

@@ -52,7 +52,12 @@ async fn a_replica_that_cannot_be_promoted_is_no_margin() {
         (json!({"tags": {"failover_priority": 0}}), "`failover_priority`"),
         (json!({"watchdog_failed": true}), "watchdog"),
         (json!({"tags": {"noloadbalance": true}, "replication_state": "streaming"}), ""),
-        (json!({"tags": {"noloadbalance": true}}), "cannot be promoted"),
+        (json!({"tags": {"noloadbalance": true}, "patroni": {"version": "3.0.4"}}), "cannot be promoted"),
+        (json!({"tags": {"noloadbalance": true}, "patroni": {"version": "3.0.2"}}), ""),
+        (
+            json!({"tags": {"noloadbalance": true}, "replication_state": "in archive recovery"}),
+            "cannot be promoted",
+        ),
         (json!({"tags": {"failover_priority": 2}}), ""),
         (json!({"lag": 19_000_000, "replication_state": "streaming"}), "lags by more than 1MiB"),
     ] {

@@ -81,6 +81,10 @@ async fn uptime_survives_an_edit_and_a_restart() {
     assert!((stored - first - second).abs() < 1.0, "{stored}");
     let csv = cli(&cluster, "services outages shop --last 1h -o csv").await;
     assert!(csv.lines().count() == 3 && csv.lines().next().unwrap().contains("down_seconds"), "{csv}");
+    let none = cli(&cluster, "services outages shop --from -2d --to -1d -o csv").await;
+    assert_eq!(none.lines().collect::<Vec<_>>(), csv.lines().take(1).collect::<Vec<_>>());
+    let csv = cli(&cluster, "services show shop -o csv").await;
+    assert!(csv.contains(",results,history,timestamp,uptime.24h.percent,"), "{csv}");
     let shown = cli(&cluster, "services show shop --last 30d").await;
     assert!(shown.contains("2 outages of shop") && shown.contains("% since "), "{shown}");
     assert!(cli(&cluster, "services").await.contains("%*"));
@@ -132,6 +136,10 @@ async fn an_edit_of_the_node_replaces_the_alert_and_the_node_is_not_healthy_besi
     let nodes = cli(&cluster, "nodes").await;
     assert!(nodes.lines().any(|line| line.starts_with("n1") && line.contains("alerting")), "{nodes}");
     assert!(!cli(&cluster, "status -o json").await.contains("alerting"));
+    let doctor = cluster.run_client(&["doctor", "-o", "json"]).await.stdout;
+    assert!(doctor.contains("up, healthy") && !doctor.contains("alert"), "{doctor}");
+    let doctor = cluster.run_client(&["doctor"]).await.stdout;
+    assert!(doctor.contains("up, healthy; an alert is firing"), "{doctor}");
 
     cli(&cluster, &format!("{add} --label node=n2")).await;
     let new = until_pages(&sink, "firing", 2).await.remove(1).remove(0);

@@ -94,14 +94,12 @@ impl Problems {
     pub(crate) fn update<'a>(&mut self, scene: &Scene<'a, '_>) {
         let (was_pending, mut due) = (std::mem::take(&mut self.pending), Vec::new());
         self.failures.retain(|name, it| it.is_current(scene.now) && scene.instances.contains_key(name));
+        self.follow_edits(scene);
         for (name, instance) in scene.instances {
             for kind in Kind::ALL {
                 let Finding::Holds(reason) = instance.finding(*kind, scene.now) else { continue };
                 let key = (name.clone(), *kind);
                 if let Some(problem) = self.open.get_mut(&key) {
-                    if problem.follow_edit((instance, *kind), &reason, scene) {
-                        self.removals.record(key, true, scene.now);
-                    }
                     problem.refresh((instance, *kind), reason, scene);
                     continue;
                 }
@@ -109,8 +107,12 @@ impl Problems {
                 self.pending.insert(key.clone(), since);
                 if after(since, instance.delay(*kind)) <= scene.now {
                     due.push((key, instance, since, reason));
-                } else if matches!(kind, Kind::Down | Kind::Degraded) && !was_pending.contains_key(&key) {
-                    self.count_failure((name, instance), &reason, scene);
+                } else if matches!(kind, Kind::Down | Kind::Degraded) {
+                    if !was_pending.contains_key(&key) {
+                        self.count_failure((name, instance, *kind), &reason, scene);
+                    } else if let Some(failures) = self.failures.get_mut(name) {
+                        failures.extend(*kind, scene.now);
+                    }
                 }
             }
         }
@@ -168,10 +170,19 @@ impl Problems {
         own.find(|problem| problem.quiet_seconds > 0).map(|problem| &*problem.reason)
     }
 
+    /// Applies edits of checks to their open problems, whether or not those hold at the moment.
+    fn follow_edits(&mut self, scene: &Scene<'_, '_>) {
+        for (key, problem) in &mut self.open {
+            if scene.instances.get(&key.0).is_some_and(|it| problem.follow_edit((it, key.1), scene)) {
+                self.removals.record(key.clone(), true, scene.now);
+            }
+        }
+    }
+
     /// Counts a failure that has just begun, and opens a problem if such failures have lasted.
     fn count_failure<'a>(
         &mut self,
-        (name, instance): (&InstanceKey, &Instance<'a>),
+        (name, instance, kind): (&InstanceKey, &Instance<'a>, Kind),
         reason: &str,
         scene: &Scene<'a, '_>,
     ) {
@@ -179,7 +190,7 @@ impl Problems {
         if self.open.contains_key(&key) {
             return;
         }
-        let failures = Failures::record(before, instance.settings.interval.duration(), scene.now);
+        let failures = Failures::record(before, kind, instance.settings.interval.duration(), scene.now);
         if !failures.has_lasted(instance.delay(Kind::Degraded)) {
             self.failures.insert(name.clone(), failures);
             return;
@@ -265,6 +276,8 @@ impl Problem {
         });
         let mut problem = Problem {
             node_labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+            severity: instance.severity(kind).as_str().to_owned(),
+            labels: instance.settings.labels.clone(),
             reason: reason.clone(),
             reason_since: scene.now,
             is_grouped: kind == Kind::Down && instance.is_silent(),
@@ -276,13 +289,21 @@ impl Problem {
 
     /// Starts anew if the check names another node or cluster. Returns whether an edit of its labels or severity
     /// replaces the alert.
-    fn follow_edit<'a>(&mut self, found: (&Instance<'a>, Kind), reason: &str, scene: &Scene<'a, '_>) -> bool {
+    fn follow_edit<'a>(&mut self, found: (&Instance<'a>, Kind), scene: &Scene<'a, '_>) -> bool {
         let (instance, kind) = found;
         let labels = &instance.settings.labels;
         let is_edited = *labels != self.labels || instance.severity(kind).as_str() != self.severity;
         if INFO_LABELS.iter().any(|name| labels.get(*name) != self.labels.get(*name)) {
             let (edits, quiet_seconds) = (self.edits.saturating_add(1), self.quiet_seconds);
-            *self = Problem { edits, quiet_seconds, ..Problem::new(found, reason.to_owned(), scene) };
+            let reason = match instance.finding(kind, scene.now) {
+                Finding::Holds(reason) if quiet_seconds == 0 => reason,
+                _ => std::mem::take(&mut self.reason),
+            };
+            let reporters = std::mem::take(&mut self.reporters);
+            *self = Problem { edits, quiet_seconds, reporters, ..Problem::new(found, reason, scene) };
+        } else if is_edited {
+            self.labels.clone_from(labels);
+            self.severity = instance.severity(kind).as_str().to_owned();
         }
         is_edited
     }
@@ -318,8 +339,6 @@ impl Problem {
             explaining.is_none_or(|it| it.liveness == Liveness::Up && it.member.maintenance.is_none());
         let recheck = instance.period().saturating_add(instance.delay(kind));
         self.recheck_seconds = recheck.as_secs().saturating_add(RECHECK_SLACK_S);
-        self.severity = instance.severity(kind).as_str().to_owned();
-        self.labels.clone_from(&settings.labels);
         let is_reporter =
             |state| instance.origin == Origin::Agent && (kind != Kind::Down || state == Some(State::Down));
         let reporters = instance.locations.iter().filter(|location| is_reporter(location.state()));

@@ -45,6 +45,15 @@ test("an alert's page explains it, and an acknowledgement appears in a second wi
   await expect(page.getByRole("region", { name: "Notifications" })).toContainText("firing delivered to hook");
   await expectUsable(page);
 
+  // A statistic is the mean of the last 10 values, as in the notification.
+  const path = `api/v1/alerts/${/alerts\/(\w+)/.exec(page.url())?.[1]}`;
+  const detail = await cluster.http("GET", path);
+  for (const { curves } of detail.data.evidence) curves.cpu_busy_percent = [0, ...Array(8).fill(50), null, 95];
+  const other = await open("#/silences", "viewer");
+  await other.route(`**/${path}`, (route) => route.fulfill({ json: detail }));
+  await other.goto(page.url());
+  await expect(other.getByRole("region", { name: "Evidence" })).toContainText(/CPU busy55(\.0)?%/);
+
   await expect(viewer.getByRole("heading", { name: "Timeline" })).toBeVisible();
   await expect(viewer.getByRole("button", { name: /Acknowledge|Silence|Resolve/ })).toHaveCount(0);
   await viewer.evaluate("window.loadedOnce = true");

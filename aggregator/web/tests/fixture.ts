@@ -15,13 +15,13 @@ interface Fixtures {
 }
 
 /** Tests share their worker's cluster, so each one leaves it healthy. */
-export const test = base.extend<Fixtures, { cluster: Cluster }>({
+export const test = base.extend<Fixtures, { cluster: Cluster; config: string }>({
+  config: ["", { scope: "worker", option: true }],
   cluster: [
-    // eslint-disable-next-line no-empty-pattern -- Playwright reads the dependencies from the pattern
-    async ({}, use) => {
+    async ({ config }, use) => {
       const cluster = new Cluster();
       try {
-        await cluster.start();
+        await cluster.start(config);
         await use(cluster);
       } finally {
         await cluster.stop();

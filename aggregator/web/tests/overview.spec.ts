@@ -1,9 +1,25 @@
 // The overview follows the cluster without a reload.
-import { expect, expectUsable, HOSTILE, test as shared } from "./fixture";
+import { expect, expectUsable, HOSTILE, test } from "./fixture";
 
-// A fixture of its own gives this file a cluster of its own. After the kills of other files, `NodeDown` would flap and
-// stay open, and its node would be `alerting`.
-const test = shared.extend<object, { ownCluster: true }>({ ownCluster: [true, { scope: "worker", auto: true }] });
+// The agents sample the real host, whose state must not raise alerts. The option also gives this file a cluster of its
+// own: after the kills of other files, `NodeDown` would flap and stay open, and its node would be `alerting`.
+test.use({
+  config: `[rules]
+disabled = ["CpuUsageHigh", "High CPU Usage", "HighMemoryUsage", "High Python Memory Usage", "DiskUsageHigh",
+  "DiskFullIn4Hours", "FilesystemReadOnly", "SystemdUnitFailed"]
+`,
+});
+
+test("an informational alert leaves its node healthy", async ({ cluster, open }) => {
+  const alert = { name: "Deployed", severity: "info", message: "a new version", labels: { node: "db-2" } };
+  const { data } = await cluster.http("POST", "api/v1/alerts", alert);
+  const page = await open("#/", "viewer");
+  await expect(page.getByRole("region", { name: "Firing alerts" })).toContainText("Deployed");
+  await expect(page.getByRole("region", { name: "Nodes" }).getByRole("link", { name: /^db-2/ })).toContainText(
+    "healthy",
+  );
+  await cluster.http("PATCH", `api/v1/alerts/${data.id}`, { status: "resolved" });
+});
 
 test("a killed node turns red, and green again once it is back", async ({ cluster, open }) => {
   const page = await open("#/", "viewer");

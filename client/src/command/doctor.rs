@@ -3,11 +3,11 @@
 //!
 //! It is read-only. A check that cannot run is reported as a finding, not an error.
 
+use crate::cli::Format;
 use crate::config::local::NoCredential;
 use crate::config::{ConfigError, Target, Targets};
 use crate::conn::{CallError, Connection};
-use crate::firing::Firing;
-use crate::mark::Verdict;
+use crate::firing::{Condition, Firing};
 use crate::output::Output;
 use crate::view::{ClusterHealth, Node, NodeDetail};
 use quorate_common::clock::{Clock, SystemClock};
@@ -30,7 +30,7 @@ const ROLL: &str = "run `quorate-aggregator ca roll` on the aggregator's host";
 pub(crate) async fn run(target: anyhow::Result<Targets>, output: &mut Output) -> anyhow::Result<u8> {
     let mut report = Report::default();
     match target {
-        Ok(target) => examine(&target, &mut report.findings).await,
+        Ok(target) => examine(&target, output.format(), &mut report.findings).await,
         Err(error) => report.findings.extend(configuration(&error)),
     }
     output.show(&report, |report, marks| report.lines(marks))?;
@@ -47,7 +47,7 @@ fn configuration(error: &anyhow::Error) -> Vec<Finding> {
     }
 }
 
-async fn examine(targets: &Targets, findings: &mut Vec<Finding>) {
+async fn examine(targets: &Targets, format: Format, findings: &mut Vec<Finding>) {
     let target = &targets.first;
     findings.push(Finding::ok(
         "configuration",
@@ -78,7 +78,7 @@ async fn examine(targets: &Targets, findings: &mut Vec<Finding>) {
         return findings.extend(failed);
     }
     match Connection::open_any(targets).await {
-        Ok(conn) => findings.extend(ask(&conn).await),
+        Ok(conn) => findings.extend(ask(&conn, format).await),
         Err(error) => findings.push(Finding::failed("aggregator", chain(&error))),
     }
 }
@@ -108,7 +108,7 @@ fn credential(target: &Target, now: WallTime) -> Vec<Finding> {
 }
 
 /// Checks API permissions, then the health of clusters and nodes.
-async fn ask(conn: &Connection) -> Vec<Finding> {
+async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
     let (health, nodes, tokens) = (conn.health("").await, conn.nodes("").await, conn.tokens().await);
     let mut findings = vec![
         allowed("read health", health.as_ref().err(), Level::Failed),
@@ -116,7 +116,8 @@ async fn ask(conn: &Connection) -> Vec<Finding> {
         // Admin only. A denial is reported, but is not a problem.
         allowed("administer", tokens.as_ref().err(), Level::Ok),
     ];
-    let firing = Firing::read(conn).await;
+    // Scripts read the text in the other formats.
+    let firing = if format == Format::Table { Firing::read(conn).await } else { Firing::default() };
     findings.extend(health.iter().flat_map(|report| &report.clusters).map(|one| cluster(one, &firing)));
     let nodes = nodes.map(|list| list.nodes).unwrap_or_default();
     for (number, one) in nodes.iter().enumerate() {
@@ -135,7 +136,8 @@ fn allowed(call: &str, refused: Option<&CallError>, level: Level) -> Finding {
 }
 
 fn cluster(cluster: &ClusterHealth, firing: &Firing) -> Finding {
-    let text = format!("{}, quorum {}", firing.cluster(cluster).word(), cluster.quorum_status);
+    let text =
+        format!("{}, quorum {}", cluster.status, cluster.quorum_status) + alert_note(firing.cluster(cluster));
     let text = std::iter::once(text).chain(cluster.reasons.iter().cloned()).collect::<Vec<_>>().join("; ");
     Finding { level: of_health(cluster.status), ..Finding::ok(format!("cluster {}", cluster.cluster), text) }
 }
@@ -152,7 +154,7 @@ fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
     if !(rights.is_empty() && failing.is_empty()) {
         level = level.max(Level::Warning);
     }
-    let head = format!("{}, {}", node.liveness_detail, firing.node(node).word());
+    let head = format!("{}, {}", node.liveness_detail, node.health) + alert_note(firing.node(node));
     let all = std::iter::once(head).chain(node.reasons.iter().cloned()).chain(failing).chain(rights);
     let text = all.collect::<Vec<_>>().join("; ");
     let finding = Finding { level, ..Finding::ok(format!("node {}", node.name), text) };
@@ -160,6 +162,10 @@ fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
         Level::Ok => finding,
         _ => finding.advise(format!("run `quorate-agent doctor` on {}", node.name)),
     }
+}
+
+fn alert_note(condition: Condition) -> &'static str {
+    if matches!(condition, Condition::Alerting(_)) { "; an alert is firing" } else { "" }
 }
 
 fn of_health(health: Health) -> Level {
@@ -181,7 +187,6 @@ fn of_liveness(liveness: Liveness) -> Level {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::Format;
     use crate::command::fake::Fake;
     use crate::output::tests::captured;
     use std::path::Path;
@@ -199,7 +204,7 @@ mod tests {
 
     #[tokio::test]
     async fn reports_node_problems() {
-        let findings = ask(&Fake::default().serve().await).await;
+        let findings = ask(&Fake::default().serve().await, Format::Table).await;
         let shape: Vec<(Level, &str, &str)> =
             findings.iter().map(|one| (one.level, one.check.as_str(), one.text.as_str())).collect();
         assert_eq!(shape[0], (Level::Ok, "api, read health", "allowed"));

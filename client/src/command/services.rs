@@ -5,6 +5,7 @@ mod outages;
 
 pub(crate) use draw::summary;
 
+use crate::cli::Format;
 use crate::conn::Connection;
 use crate::output::Output;
 use crate::quantity::parse_duration;
@@ -147,6 +148,13 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
 
 async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output) -> anyhow::Result<()> {
     let detail = conn.service(name, last).await?;
+    if output.format() == Format::Csv {
+        // Scripts read the released columns by position.
+        let mut fields: Map<String, Value> = serde_json::from_value(serde_json::to_value(&detail)?)?;
+        let uptime = fields.shift_remove_entry("uptime");
+        fields.extend(uptime);
+        return Ok(output.show(&fields, |_, _| Vec::new())?);
+    }
     let period = detail.timestamp.map(|now| (now.before(last), now.after(Duration::from_secs(60))));
     let outages = match period {
         Some(period) => conn.outages(name, period).await.map(Some),

@@ -115,9 +115,10 @@ impl CheckHandler {
             let text = "the period must start in the past and before its end, and last at most 730 days";
             return Err(CheckError::Invalid(text.to_owned()));
         }
-        let own = name.to_owned();
-        let report = self
-            .read(move |store, _, budget| service_history::outages(store, &own, (start, end), (now, budget)));
+        let (own, has_check) = (name.to_owned(), self.checks.service(name).is_ok());
+        let report = self.read(move |store, _, budget| {
+            service_history::outages(store, (&own, has_check), (start, end), (now, budget))
+        });
         let report = report.await?;
         if report.uptime.is_none() {
             self.checks.service(name)?;

@@ -15,7 +15,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// How long a request waits for the task. It is then answered from the hours that have been read.
+/// How long the request that starts the task waits for it. It is then answered from the hours that have been read.
 const WAIT: Duration = Duration::from_secs(2);
 /// The least time between two reads.
 const AGAIN_MS_MIN: i64 = 5_000;
@@ -46,7 +46,7 @@ pub(crate) struct Hours {
 }
 
 impl EarlierHistory {
-    /// Starts a read if one is due, and waits briefly for a running one.
+    /// Starts a read if one is due, and waits briefly for it.
     pub(crate) async fn refresh(&self, store: &Arc<dyn Select>, services: usize, now: WallTime) {
         let now_ms = now.as_millis();
         let Some(takeover_ms) = takeover_ms(&**store, now_ms) else {
@@ -55,18 +55,23 @@ impl EarlierHistory {
             }
             return;
         };
-        if let Some(mut due_ms) =
-            self.due_ms.clone().try_lock_owned().ok().filter(|due_ms| **due_ms <= now_ms)
-        {
-            let (history, store) = (self.clone(), store.clone());
-            drop(tokio::spawn(super::blocking(move |budget| {
-                let read = history.read(&*store, (takeover_ms, now_ms), services, budget);
-                let age_ms = (now_ms - takeover_ms).clamp(AGAIN_MS_MIN, HOUR_MS);
-                *due_ms = now_ms + if read.is_ok() { age_ms } else { age_ms.min(RETRY_MS) };
-                history.write().error = read.err().map(|error| chain(&error));
-            })));
-        }
-        drop(tokio::time::timeout(WAIT, self.due_ms.lock()).await);
+        let (history, store) = (self.clone(), store.clone());
+        self.run_if_due(now_ms, move |budget| {
+            let read = history.read(&*store, (takeover_ms, now_ms), services, budget);
+            let age_ms = (now_ms - takeover_ms).clamp(AGAIN_MS_MIN, HOUR_MS);
+            let due_ms = now_ms + if read.is_ok() { age_ms } else { age_ms.min(RETRY_MS) };
+            history.write().error = read.err().map(|error| chain(&error));
+            due_ms
+        })
+        .await;
+    }
+
+    /// `read` returns when the next one is due. Other callers do not wait for it, because the remote store may hang.
+    async fn run_if_due(&self, now_ms: i64, read: impl FnOnce(&Budget<'_>) -> i64 + Send + 'static) {
+        let due_ms = self.due_ms.clone().try_lock_owned().ok().filter(|due_ms| **due_ms <= now_ms);
+        let Some(mut due_ms) = due_ms else { return };
+        let task = tokio::spawn(super::blocking(move |budget| *due_ms = read(budget)));
+        drop(tokio::time::timeout(WAIT, task).await);
     }
 
     /// The sums. May block.
@@ -128,4 +133,17 @@ fn takeover_ms(store: &dyn Select, now_ms: i64) -> Option<i64> {
 
 fn oldest_ms(now_ms: i64) -> i64 {
     hour(now_ms - DAYS[2] * DAY_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_request_does_not_wait_for_the_read_of_another() {
+        let history = EarlierHistory::default();
+        let _running = history.due_ms.lock().await;
+        let request = history.run_if_due(1, |_| panic!("a second read"));
+        assert!(tokio::time::timeout(WAIT / 2, request).await.is_ok());
+    }
 }

@@ -18,7 +18,7 @@ const OUTAGES_MAX: usize = 10_000;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Outage {
     pub start: WallTime,
-    /// `None` if it is still down.
+    /// `None` if it has not recovered.
     pub end: Option<WallTime>,
     /// Without the time in which the status was unknown.
     pub down_seconds: f64,
@@ -47,10 +47,10 @@ pub(super) struct Outages {
     left_out: u64,
 }
 
-/// Reads a period that ends by `now`.
+/// Reads a period that ends by `now`. While the service has a check, only a recovery ends its last outage.
 pub(crate) fn outages(
     store: &dyn Select,
-    name: &str,
+    (name, has_check): (&str, bool),
     (start, end): (WallTime, WallTime),
     (now, budget): (WallTime, &Budget<'_>),
 ) -> OutageReport {
@@ -76,12 +76,16 @@ pub(crate) fn outages(
         end: (slice.to_ms < now.as_millis()).then(|| time(slice.to_ms)),
         down_seconds: slice.down_ms as f64 / 1e3,
     };
+    let mut listed: Vec<Outage> = outages.all.iter().map(outage).collect();
+    if let Some(last) = listed.last_mut().filter(|_| outages.is_open && has_check && end >= now) {
+        last.end = None;
+    }
     let has_remote = Coverage::of(store).is_some_and(|coverage| coverage.remote.is_some());
     OutageReport {
         start,
         end,
         uptime: total.map(|total| Uptime::of(total, period)),
-        outages: outages.all.iter().map(outage).collect(),
+        outages: listed,
         left_out: outages.left_out,
         warning: if has_remote { failure } else { failure.or_else(|| takeover_warning(store, period.0)) },
     }

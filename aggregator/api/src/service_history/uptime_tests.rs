@@ -46,7 +46,7 @@ fn uptime(db: &Db, now_s: i64) -> Uptimes {
 }
 
 fn report(db: &Db, period: (i64, i64), now_s: i64) -> OutageReport {
-    outages(db, "web", (at(period.0), at(period.1)), (at(now_s), &Budget::new(READ_LIMITS, &|| None)))
+    outages(db, ("web", true), (at(period.0), at(period.1)), (at(now_s), &Budget::new(READ_LIMITS, &|| None)))
 }
 
 #[test]
@@ -109,4 +109,15 @@ fn minutes_have_the_durations_once_the_samples_are_gone() {
     slices.into_iter().for_each(|slice| outages.add(slice));
     assert_eq!(outages.all.iter().map(|it| it.down_ms).collect::<Vec<_>>(), [130_000, 4_000]);
     assert!(outages.all[0].from_ms.abs_diff(at(200).as_millis()) < 60_000);
+}
+
+#[test]
+fn an_outage_without_a_recovery_has_no_end_while_its_check_exists() {
+    let db = Db::default();
+    store(&db, 0, &[(UP, 100), (DOWN, 40), (STALE, 30)], 3);
+    let end = |has_check, until_s| {
+        let budget = Budget::new(READ_LIMITS, &|| None);
+        outages(&db, ("web", has_check), (at(0), at(until_s)), (at(900), &budget)).outages[0].end
+    };
+    assert_eq!([end(true, 900), end(false, 900), end(true, 500)], [None, Some(at(140)), Some(at(140))]);
 }

@@ -80,3 +80,38 @@ fn naming_another_node_replaces_the_alert() {
     assert_eq!(state(&mut world), (String::new(), 1));
     assert_eq!(state(&mut world), (String::new(), 1));
 }
+
+#[test]
+fn a_pattern_needs_a_share_of_the_runs() {
+    for (failure, runs, expect) in [
+        ("s", 590, &[][..]),
+        ("x", 590, &[]),
+        ("s", 20, &[]),
+        ("x", 20, &[61]),
+        ("s", 4, &[61]),
+        ("ssssssssss", 40, &[81]),
+    ] {
+        let pattern = format!("{failure:.<runs$}");
+        assert_eq!(repeat(&mut world("interval = '1s'"), &pattern, 1, 1800), expect, "{pattern}");
+    }
+    // Rare failures do not delay the alert about frequent ones.
+    let mut world = world("interval = '1s'");
+    assert_eq!(repeat(&mut world, &format!("{:.<300}", "x"), 1, 1200), [0; 0]);
+    assert_eq!(repeat(&mut world, "x...", 1, 120), [1261]);
+}
+
+#[test]
+fn an_edit_replaces_an_alert_whose_failure_is_not_current() {
+    for (pattern, kind) in [("x.", Kind::Degraded), ("x", Kind::Down)] {
+        let mut world = world("interval = '3s'\nlabels = { node = 'n1' }");
+        repeat(&mut world, pattern, 3, 120);
+        if kind == Kind::Down {
+            world.run(0, (0, 0), reason::NOT_ALLOWED);
+        }
+        world.central = self::world("interval = '3s'\nlabels = { node = 'n2' }").central;
+        assert_ne!(world.pass(3), Status::Down);
+        let open = world.evaluator.problems.open.iter();
+        let open: Vec<_> = open.map(|((_, kind), it)| (*kind, &*it.node, it.edits)).collect();
+        assert_eq!(open, [(kind, "n2", 1)]);
+    }
+}

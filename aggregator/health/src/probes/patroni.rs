@@ -19,18 +19,19 @@ const BARS: [(&str, &str); 3] = [
     ("$[?$.role=='replica' && $.watchdog_failed==true]", "its watchdog has failed"),
 ];
 
+/// Selects something if a replica is not streaming. Since 3.0.4, Patroni omits `replication_state` only in that case.
+const NOT_STREAMING: &str =
+    "$[?$.replication_state!='streaming' && ($.replication_state || $.patroni.version>='3.0.4')]";
+
 /// Turns a check of `/health` into the check of a member, or into the one for `noloadbalance`.
 pub(super) fn require_promotable(url: &mut String, http: &mut HttpOptions, lag: Size, is_fallback: bool) {
     http.json.push(JsonCondition::equals("$.state", "running"));
-    let absent = |(path, _): (&str, &str)| JsonCondition {
-        path: path.to_owned(),
-        exists: Some(false),
-        ..JsonCondition::default()
-    };
-    http.json.extend(BARS.map(absent));
+    let absent =
+        |path: &str| JsonCondition { path: path.to_owned(), exists: Some(false), ..JsonCondition::default() };
+    http.json.extend(BARS.map(|(path, _)| absent(path)));
     if is_fallback {
         http.json.push(JsonCondition::equals("$.tags.noloadbalance", "true"));
-        http.json.push(JsonCondition::equals("$.replication_state", "streaming"));
+        http.json.push(absent(NOT_STREAMING));
     } else {
         *url = format!("{}/read-only?lag={}", url.trim_end_matches("/health"), lag.bytes());
     }

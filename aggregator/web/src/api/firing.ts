@@ -2,6 +2,9 @@
 import { toneOf, type Tone } from "../components/status";
 import { useActiveAlerts } from "./state";
 
+/** The usual names of an alert that always fires, to prove that notifications work. */
+const ALWAYS_FIRING = ["Watchdog", "DeadMansSwitch"];
+
 /** A state as it is shown. */
 export interface Condition {
   value: string;
@@ -11,7 +14,8 @@ export interface Condition {
 /** Returns a function that turns a `healthy` node or cluster into `alerting`, in the colour of its worst alert. */
 export function useCondition(label: "node" | "cluster"): (name: string, state: string) => Condition {
   const tones = new Map<string | undefined, Tone>();
-  for (const { status, severity, labels, annotations } of useActiveAlerts().data ?? []) {
+  for (const { name: alert, status, severity, labels, annotations } of useActiveAlerts().data ?? []) {
+    if (severity === "info" || ALWAYS_FIRING.includes(alert)) continue;
     const name = labels[label] ?? annotations[label];
     if (status === "pending" || tones.get(name) === "bad") continue;
     tones.set(name, toneOf(severity) === "bad" ? "bad" : "warn");

@@ -40,7 +40,7 @@ pub(super) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     let end = if end == now { now.after(Duration::from_secs(60)) } else { end };
     let list = conn.outages(&args.name, (start, end)).await?;
     match output.format() {
-        // Without an outage, the other fields would become the columns.
+        Format::Csv if list.outages.is_empty() => output.raw(b"start,end,down_seconds\n")?,
         Format::Csv => output.show(&list.outages, |_, _| Vec::new())?,
         _ => output.show(&list, |list, marks| draw(list, usize::MAX, marks))?,
     }

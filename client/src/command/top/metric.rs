@@ -122,9 +122,14 @@ fn metric(name: &str, expr: &str, unit: Unit, threshold: Option<f64>) -> Metric 
     Metric { name: name.into(), expr: expr.into(), unit, threshold, hint: NO_SAMPLES, is_built_in: true }
 }
 
+/// The rate between the last two samples. It ends when the node is down, although the samples are still in range.
+fn latest_rate(series: &str) -> String {
+    format!("(irate({series}[{RATE_RANGE}]) unless on (node) quorate_node_up{{{NODE}}} == 0)")
+}
+
 fn host(settings: &Settings) -> Vec<Metric> {
     let high = &settings.thresholds;
-    let idle = format!(r#"irate(node_cpu_seconds_total{{{NODE},mode=~"idle|iowait"}}[{RATE_RANGE}])"#);
+    let idle = latest_rate(&format!(r#"node_cpu_seconds_total{{{NODE},mode=~"idle|iowait"}}"#));
     let cpu = format!("clamp(100 * (1 - avg by (node) (sum by (node, cpu) ({idle}))), 0, 100)");
     let [available, total] = ["Available", "Total"].map(|it| format!("node_memory_Mem{it}_bytes{{{NODE}}}"));
     let [arc, arc_min] = ["size", "c_min"].map(|it| format!("node_zfs_arc_{it}{{{NODE}}}"));
@@ -138,9 +143,8 @@ fn host(settings: &Settings) -> Vec<Metric> {
     );
     let stacked = format!("last_over_time(quorate_network_stacked{{{NODE}}}[{RATE_RANGE}])");
     let network = |what| {
-        format!(
-            r#"sum by (node) (irate(node_network_{what}_total{{{NODE},device!="lo"}}[{RATE_RANGE}]) unless {stacked})"#
-        )
+        let rate = latest_rate(&format!(r#"node_network_{what}_total{{{NODE},device!="lo"}}"#));
+        format!("sum by (node) ({rate} unless {stacked})")
     };
     vec![
         metric("CPU Usage", &cpu, Unit::Percent, Some(high.cpu_high)),
@@ -158,7 +162,7 @@ fn application(settings: &Settings) -> Vec<Metric> {
     const OTEL: &str = "http_server_request_duration_seconds";
     let high = &settings.thresholds;
     let sum = |name: &str| format!("sum by (node) ({name}{{{NODE}}})");
-    let rates = |series: String| format!("rate({series}[1m]) or irate({series}[{RATE_RANGE}])");
+    let rates = |series: String| format!("rate({series}[1m]) or {}", latest_rate(&series));
     let rate =
         |name: &str, filter: &str| format!("sum by (node) ({})", rates(format!("{name}{{{NODE}{filter}}}")));
     let detail = |name: &str| format!(r#"quorate_component_detail{{{NODE},detail=~"{name}"}}"#);

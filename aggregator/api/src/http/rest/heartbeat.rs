@@ -15,8 +15,10 @@ use outcome::{Outcome, Payload};
 use quorate_identity::auth_cache::Principal;
 use serde::{Deserialize, Serialize};
 
-/// How much of a body is searched for the outcome. The rest is discarded.
+/// How much of a body is searched for the outcome.
 const BODY_BYTES_MAX: usize = 256 * 1024;
+/// How much of the end of a longer body is searched for appended fields.
+const END_BYTES_MAX: usize = 4 * 1024;
 
 /// How a job ended.
 #[derive(Debug, Deserialize, utoipa::IntoParams)]
@@ -69,9 +71,10 @@ pub(crate) async fn send(
         Some("failure") => Some(true),
         Some(_) => return Err(Failure::bad("parameter `status`: expected `success` or `failure`")),
     };
-    let (start, is_whole) = read_start(body).await;
+    let (start, end, is_whole) = read_ends(body).await;
     let payload = Payload {
         text: &String::from_utf8_lossy(quorate_common::text::strip_bom(&start)),
+        end: &String::from_utf8_lossy(&end),
         content_type: headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default(),
         is_whole,
         is_encoded: headers.get(CONTENT_ENCODING).is_some_and(|value| value != "identity"),
@@ -81,17 +84,19 @@ pub(crate) async fn send(
     Ok(Success::of(None))
 }
 
-/// The start of a body, and whether that is all of it. The rest is read too, or the client could miss the response.
-async fn read_start(mut body: Body) -> (Vec<u8>, bool) {
-    let (mut start, mut is_whole) = (Vec::new(), true);
+/// The start and the end of a body, and whether the start is all of it.
+async fn read_ends(mut body: Body) -> (Vec<u8>, Vec<u8>, bool) {
+    let (mut start, mut end, mut is_whole) = (Vec::new(), Vec::new(), true);
     while let Some(frame) = body.frame().await {
-        let Ok(frame) = frame else { return (start, false) };
+        let Ok(frame) = frame else { return (start, Vec::new(), false) };
         let data = frame.into_data().unwrap_or_default();
         let room = BODY_BYTES_MAX - start.len();
         is_whole &= data.len() <= room;
         start.extend_from_slice(&data[..data.len().min(room)]);
+        end.extend_from_slice(&data[data.len().saturating_sub(END_BYTES_MAX)..]);
+        end.drain(..end.len().saturating_sub(END_BYTES_MAX));
     }
-    (start, is_whole)
+    (start, end, is_whole)
 }
 
 /// Creates the token that can send one check's heartbeats, and revokes the previous one.

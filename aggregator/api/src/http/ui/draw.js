@@ -23,10 +23,13 @@ const many = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 const isFiring = ({ status }) => status === "firing" || status === "acknowledged";
 
+/** `Watchdog` and `DeadMansSwitch` always fire, to prove that notifications work. */
+const isProblem = ({ name, severity }) => severity !== "info" && name !== "Watchdog" && name !== "DeadMansSwitch";
+
 /** Turns the `healthy` nodes or clusters that have a firing alert into `alerting`, with the mark of the worst. */
 export function withAlerts(items, label, alerts) {
   const marks = new Map();
-  for (const { labels, annotations, severity } of alerts.filter(isFiring)) {
+  for (const { labels, annotations, severity } of alerts.filter(isFiring).filter(isProblem)) {
     const name = labels[label] ?? annotations[label];
     marks.set(name, worse(marks.get(name) ?? "warn", SEVERITY[severity] === "bad" ? "bad" : "warn"));
   }

@@ -13,6 +13,8 @@ type Snapshot = AlertDetail["evidence"][number];
 type Program = Snapshot["programs"][number];
 
 const LOG_MARGIN_S = 60;
+/** A statistic is the mean of this many last values, as in notifications and bottlenecks. */
+const MEAN_VALUES = 10;
 
 const STATISTICS: Record<string, string> = {
   cpu_busy_percent: "CPU busy",
@@ -96,8 +98,9 @@ function HostState({ snapshot }: { snapshot: Snapshot }): JSX.Element {
   const { bottlenecks, recommendations, performance_score: score } = snapshot.performance_analysis.results;
   const time = formatTime(secondsOf(snapshot.sampled));
   const statistics = Object.entries(STATISTICS).map(([name, label]) => {
-    const value = curves[name]?.findLast((value) => value !== null);
-    return [label, value !== undefined && formatValue(value, unitOf(name))] as const;
+    const values = (curves[name] ?? []).slice(-MEAN_VALUES).filter((value) => value !== null);
+    const sum = values.reduce((total, value) => total + value, 0);
+    return [label, values.length > 0 && formatValue(sum / values.length, unitOf(name))] as const;
   });
   const findings = bottlenecks.map(({ measure, value, threshold }) => {
     const name = measure.replace(/_percent$/, "").replaceAll("_", " ");

@@ -148,6 +148,15 @@ fn widest_rate_is_not_clipped() {
 }
 
 #[test]
+fn informational_and_always_firing_alerts_leave_the_header_healthy() {
+    let mut top = Top::new(1, "");
+    let mut info = alert("Deployed", "");
+    info.severity = Some(quorate_common::model::alert::Severity::Info);
+    top.set_alerts(vec![info, alert("Watchdog", "")]);
+    top.assert_shows(SIZES[1], &["Status: HEALTHY"]);
+}
+
+#[test]
 fn nothing_is_healthy_beside_its_own_alert() {
     let mut top = Top::new(1, "");
     let mut firing = alert("DiskUsageHigh", "full");

@@ -7,8 +7,21 @@ use quorate_checks::JobRun;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 
-const SUCCESSES: [&str; 5] = ["success", "succeeded", "ok", "up", "pass"];
-const FAILURES: [&str; 5] = ["failure", "failed", "fail", "error", "down"];
+const SUCCESSES: &[&str] = &[
+    "success",
+    "successful",
+    "succeeded",
+    "ok",
+    "up",
+    "pass",
+    "passed",
+    "complete",
+    "completed",
+    "done",
+    "finished",
+    "healthy",
+];
+const FAILURES: &[&str] = &["failure", "failed", "fail", "error", "down"];
 /// More than a reason can show.
 const MESSAGE_CHARS_MAX: usize = 4_096;
 
@@ -24,6 +37,8 @@ pub(super) struct Outcome {
 /// The start of a body.
 pub(super) struct Payload<'a> {
     pub text: &'a str,
+    /// The last bytes, if `text` is not the whole body.
+    pub end: &'a str,
     pub content_type: &'a str,
     pub is_whole: bool,
     /// It is compressed.
@@ -46,53 +61,122 @@ impl Outcome {
     /// # Errors
     /// Neither says clearly how the job ended.
     pub(super) fn with_body(self, payload: &Payload<'_>) -> Result<JobRun, String> {
-        let Reader { outcome: body, doubt, has_output } = Reader::read(payload);
-        let exit_code = [self.exit_code, body.exit_code].into_iter().flatten().find(|code| *code != 0);
-        let has_failed = [self.has_failed, body.has_failed].contains(&Some(true));
-        if let Some(doubt) = doubt.filter(|_| !has_failed && self.has_failed.is_none()) {
+        let is_stated = self.has_failed.is_some();
+        let (Reader { outcome: body, doubt, has_output }, text) = Reader::read(payload, is_stated);
+        let Outcome { has_failed, exit_code, message } = self.or(body);
+        let has_failed = has_failed == Some(true);
+        if let Some(doubt) = doubt.filter(|_| !has_failed && !is_stated) {
             return Err(format!(
                 "the run was not recorded, because {doubt}: put `exit_code` or `status` in the URL"
             ));
         }
-        let message = self.message.or(body.message);
-        let message = message.as_deref().unwrap_or(if has_output { payload.text } else { "" });
+        let message = message.as_deref().unwrap_or(if has_output { text } else { "" });
         let start: String = message.trim_start().chars().take(MESSAGE_CHARS_MAX).collect();
         Ok(JobRun::new(has_failed, exit_code, &start))
+    }
+
+    /// A failure in either is a failure. This one's exit code and message come first.
+    fn or(self, other: Outcome) -> Outcome {
+        Outcome {
+            has_failed: self.has_failed.max(other.has_failed),
+            exit_code: [self.exit_code, other.exit_code].into_iter().flatten().find(|code| *code != 0),
+            message: self.message.or(other.message),
+        }
     }
 }
 
 impl Reader {
-    fn read(payload: &Payload<'_>) -> Reader {
-        let (mut reader, text) = (Reader::default(), payload.text.trim());
+    /// Also returns the body without the fields that were appended to it. `is_stated`: the URL has an outcome.
+    fn read<'a>(payload: &Payload<'a>, is_stated: bool) -> (Reader, &'a str) {
+        let (mut reader, mut text) = (Reader::default(), payload.text.trim());
         let content_type = payload.content_type.to_ascii_lowercase();
-        let is_name =
-            |name: &str| name.bytes().all(|it| it.is_ascii_alphanumeric() || b"_-.%[]".contains(&it));
-        match text.split_once('=') {
-            _ if text.is_empty() && payload.is_whole => {}
-            _ if payload.is_encoded => reader.doubt("the body is compressed"),
-            _ if text.starts_with('{') || content_type.contains("json") => reader.json(text),
-            _ if content_type.starts_with("multipart/form-data") => reader.multipart(text),
-            Some((name, _)) if !name.is_empty() && is_name(name) => reader.form(text),
-            _ if text.is_empty() => {}
-            _ => return Reader { has_output: true, ..reader },
+        let is_multipart = content_type.starts_with("multipart/form-data");
+        let is_form = text.split_once('=').is_some_and(|(name, _)| is_name(name));
+        let first_line = text.split_once('\n').map(|(line, _)| line);
+        let is_array = text.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with('{'));
+        let is_log = first_line.is_some_and(|line| is_form || (line.starts_with('{') && is_json(line)));
+        let last_line = if payload.is_whole { text } else { payload.end.trim() }.lines().last();
+        let may_append = |line: &&str| match is_form {
+            true => !payload.is_whole || line.starts_with('&'),
+            false => !is_multipart && !payload.is_encoded,
+        };
+        let appended = last_line.filter(may_append).map_or("", |line| reader.appended(line));
+        text = text.strip_suffix(appended).unwrap_or(text);
+        let is_stated = is_stated || reader.outcome.has_failed.is_some();
+        let mut body = Reader::default();
+        let is_output = match text {
+            "" if payload.is_whole => false,
+            _ if payload.is_encoded => {
+                body.doubt("the body is compressed");
+                false
+            }
+            _ if is_log && is_stated => true,
+            _ if is_array => {
+                body.array(text);
+                false
+            }
+            _ if text.starts_with('{') || content_type.contains("json") => body.json(text) > 1 && is_stated,
+            _ if is_multipart => {
+                body.multipart(text);
+                false
+            }
+            _ if is_form => {
+                body.form(text);
+                false
+            }
+            _ => !text.is_empty(),
+        };
+        if is_output {
+            return (Reader { has_output: true, ..reader }, text);
         }
         if !payload.is_whole {
-            reader.doubt("the body is too long to search for an outcome, or incomplete");
+            body.doubt("the body is too long to search for an outcome, or incomplete");
         }
-        reader
+        // The lines of a log have fields such as `status` for their own purposes.
+        let doubt = reader.doubt.or(body.doubt.filter(|_| !is_log && !is_stated));
+        let outcome = reader.outcome.or(body.outcome);
+        (Reader { outcome, doubt, has_output: body.has_output }, text)
     }
 
-    /// Fields before an error count, since shell scripts often fail to escape a job's output.
-    fn json(&mut self, text: &str) {
-        let mut documents = serde_json::Deserializer::from_str(text);
+    /// Reads the fields that `curl --data-binary @log -d exit_code=1` appends to the last line, and returns them.
+    fn appended<'a>(&mut self, line: &'a str) -> &'a str {
+        let mut start = line.len();
+        for (at, _) in line.match_indices('&').filter(|_| !line.ends_with(['}', ']'])) {
+            let pair = line[at + 1..].split('&').next().and_then(|pair| pair.split_once('='));
+            let Some((name, value)) = pair else { continue };
+            let is_code = name.to_ascii_lowercase().starts_with("exit");
+            let is_in_url = line[..at].rsplit(' ').next().is_some_and(|word| word.contains('?'));
+            let mut one = Reader::default();
+            if one.field(name, &decoded(value)) && (is_code || (!is_in_url && one.doubt.is_none())) {
+                self.field(name, &decoded(value));
+                start = start.min(at);
+            }
+        }
+        &line[start..]
+    }
+
+    /// Returns the number of documents. Fields before an error count, since shell scripts often fail to escape a
+    /// job's output.
+    fn json(&mut self, text: &str) -> usize {
+        let (mut documents, mut count) = (serde_json::Deserializer::from_str(text), 0);
         loop {
+            count += 1;
             if documents.deserialize_map(&mut *self).is_err() {
                 self.has_output = true;
-                return self.doubt("the body is not a valid JSON object");
+                self.doubt("the body is not a valid JSON object");
+                return count;
             }
             if documents.end().is_ok() {
-                return;
+                return count;
             }
+        }
+    }
+
+    fn array(&mut self, text: &str) {
+        self.has_output = true;
+        match serde_json::from_str(text) {
+            Ok(items) => self.nested("", &items),
+            Err(_) => self.doubt("the body is not a valid JSON array"),
         }
     }
 
@@ -121,7 +205,7 @@ impl Reader {
     /// Returns whether the field is a known one.
     fn field(&mut self, name: &str, value: &str) -> bool {
         let (key, value) = (name.trim().to_ascii_lowercase().replace(['_', '-'], ""), value.trim());
-        let is_any = |words: [&str; 5]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
+        let is_any = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
         let has_failed = match key.as_str() {
             "exitcode" | "exitstatus" => value.parse().ok().map(|code: i32| {
                 self.outcome.exit_code = self.outcome.exit_code.filter(|code| *code != 0).or(Some(code));
@@ -179,12 +263,20 @@ impl<'de> Visitor<'de> for &mut Reader {
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
         while let Some((name, value)) = fields.next_entry::<String, Value>()? {
-            if !self.field(&name, &scalar_text(&value)) {
+            if !value.is_null() && !self.field(&name, &scalar_text(&value)) {
                 self.nested(&name, &value);
             }
         }
         Ok(())
     }
+}
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"_-.%[]".contains(&it))
+}
+
+fn is_json(text: &str) -> bool {
+    serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
 }
 
 fn scalar_text(value: &Value) -> String {
@@ -205,64 +297,4 @@ fn decoded(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn run(in_url: Option<i32>, text: &str, is_whole: bool) -> Result<JobRun, String> {
-        let content_type = if text.starts_with("--") { "multipart/form-data; boundary=b" } else { "" };
-        let url = Outcome { has_failed: in_url.map(|code| code != 0), exit_code: in_url, message: None };
-        url.with_body(&Payload { text, content_type, is_whole, is_encoded: false })
-    }
-
-    #[test]
-    fn finds_a_failure_in_any_body() {
-        let multipart = "--b\r\nContent-Disposition: form-data; name=\"exit_code\"\r\n\r\n4\r\n\
-                         --b\r\nContent-Disposition: form-data; name=\"log\"; filename=\"a\"\r\n\r\nfull\r\n--b--\r\n";
-        for (in_url, text, exit_code, message) in [
-            (Some(3), "disk full", Some(3), "disk full"),
-            (Some(3), "exit_code=0", Some(3), ""),
-            (None, "exit_code=1", Some(1), ""),
-            (None, "message=100%25+full, 5%&exit_code=-1\n", Some(-1), "100% full, 5%"),
-            (None, "exit_code=2&exit_code=0", Some(2), ""),
-            (Some(0), "status=failure", None, ""),
-            (None, r#"{"status":"FAILED","message":"full"}"#, None, "full"),
-            (None, r#"{"status":"success","exitCode":"7"}"#, Some(7), ""),
-            (None, r#"{"success":false}"#, None, ""),
-            (None, r#"{"ok":true} {"ok":false}"#, None, ""),
-            (None, r#"{"exit_code":1,"log":"a"b"}"#, Some(1), r#"{"exit_code":1,"log":"a"b"}"#),
-            (None, multipart, Some(4), "full"),
-        ] {
-            for is_whole in [true, false] {
-                assert_eq!(run(in_url, text, is_whole), Ok(JobRun::new(true, exit_code, message)), "{text}");
-            }
-        }
-    }
-
-    #[test]
-    fn a_doubtful_body_needs_an_outcome_in_the_url() {
-        for (text, is_whole, expect) in [
-            ("exit_code=", true, "`exit_code` in the body is ``"),
-            ("status=maybe", true, "`status` in the body is `maybe`"),
-            ("job=a exit_code=1", true, "inside another field"),
-            ("exit_code=0&log=a", false, "too long"),
-            (r#"{"exit_code":null}"#, true, "is `null`"),
-            (r#"{"status":1}"#, true, "is `1`"),
-            (r#"{"result":{"status":"failure"}}"#, true, "inside another field"),
-            (r#"{"log":"a"b","exit_code":1}"#, true, "not a valid JSON object"),
-            ("{status:failure}", true, "not a valid JSON object"),
-        ] {
-            let error = run(None, text, is_whole).unwrap_err();
-            assert!(error.contains(expect), "{text}: {error}");
-            assert_eq!(run(Some(0), text, is_whole), Ok(JobRun::default()), "{text}");
-        }
-    }
-
-    #[test]
-    fn other_bodies_are_a_success() {
-        for text in ["", "exit_code=0", "rows=3", r#"{"status":"ok","failed":0}"#, "GET /?a=1&status=failed"]
-        {
-            assert_eq!(run(None, text, true), Ok(JobRun::default()), "{text}");
-        }
-        assert_eq!(run(None, "a long log", false), Ok(JobRun::default()));
-    }
-}
+mod tests;
