@@ -327,16 +327,17 @@ mod tests {
         let curl = "curl -H 'Authorization: Bearer qrt_1' 'http://127.0.0.1:3/api/v1/query?query=node_load1'";
         assert_eq!(lines[25], curl);
         assert!(lines[31].starts_with("curl http://127.0.0.1:4/break; "), "{text}");
-        assert!(lines[37].ends_with(" logs -f"), "{text}");
+        assert!(lines[34].ends_with(" services outages shop --last 1h"), "{text}");
+        assert!(lines[40].ends_with(" logs -f"), "{text}");
         assert!(
-            lines[43].starts_with("kill -STOP 7; ") && lines[43].ends_with(" alerts; kill -CONT 7"),
+            lines[46].starts_with("kill -STOP 7; ") && lines[46].ends_with(" alerts; kill -CONT 7"),
             "{text}"
         );
-        assert_eq!(lines[49], "cat '/tmp/my demo/pages.log'");
-        assert!(lines[52].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
-        assert_eq!(lines[61], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
-        assert!(lines[64].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
-        assert_eq!(lines[69], "Ctrl-C stops everything.");
-        assert_eq!(lines[70], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
+        assert_eq!(lines[52], "cat '/tmp/my demo/pages.log'");
+        assert!(lines[55].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
+        assert_eq!(lines[64], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
+        assert!(lines[67].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
+        assert_eq!(lines[72], "Ctrl-C stops everything.");
+        assert_eq!(lines[73], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
     }
 }
