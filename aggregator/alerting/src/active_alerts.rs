@@ -9,7 +9,7 @@ mod alert;
 pub use alert::{AlertContent, BackfilledAlert};
 
 use crate::database::{AlertRuntimeState, Checkpoint, StoredAlert};
-use crate::state::{Damping, Event, Lifecycle, Moment, RuleTimings, step};
+use crate::state::{Damping, Event, Finding, Lifecycle, Moment, RuleTimings, step};
 use crate::write_buffer::WriteBuffer;
 use crate::{Ack, Alert, Change, Transition};
 use quorate_common::model::alert::Ending;
@@ -134,7 +134,7 @@ impl ActiveAlerts {
         }
     }
 
-    /// Runs timers: expires acknowledgements and drops alerts that are no longer needed.
+    /// Runs timers: expires acknowledgements, drops alerts that are no longer needed, and fires posted alerts again.
     pub fn pass(&mut self, now: Moment) {
         let is_useless = |one: &Instance| one.terms.is_some_and(|terms| one.life.is_forgettable(&terms, now));
         let of_rule = |(rule, all): (&Arc<str>, &HashMap<LabelSet, Instance>)| {
@@ -148,6 +148,13 @@ impl ActiveAlerts {
             if self.instance(rule, labels).is_some_and(|one| is_useless(one)) {
                 self.forget(place);
             }
+        }
+        // No evaluation revisits a posted alert, and its sender need not repeat it before it ends.
+        let posted = self.rules.get(BY_CALL).into_iter().flatten();
+        let recurring = posted.filter(|(_, one)| one.life.is_recurrence_due(&RuleTimings::default(), now));
+        for labels in &recurring.map(|(labels, _)| labels.clone()).collect::<Vec<_>>() {
+            let place = Place { rule: &BY_CALL.into(), labels, now, start: None };
+            self.happen(place, Event::Seen(Finding::Holds), None);
         }
     }
 

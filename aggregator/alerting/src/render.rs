@@ -114,10 +114,16 @@ impl<'a> Expander<'a> {
     ) -> Result<AlertContent, Error> {
         self.begin(result.0)?;
         let labels = self.nodes.map(|nodes| completed(result.0, nodes));
-        let result = (labels.as_ref().unwrap_or(result.0), result.1);
-        let mut draft = expand(self.rule, condition, &scene(result, self.external, ask), &mut self.budget);
+        let scene = scene((labels.as_ref().unwrap_or(result.0), result.1), self.external, ask);
+        let mut draft = expand(self.rule, condition, &scene, &mut self.budget);
         // The rule's own labels may name the node, as those of service alerts do. An empty one removes a label.
         if let Some(nodes) = self.nodes.filter(|_| !self.rule.labels.is_empty()) {
+            // What was added for the templates may describe another node than the one that the rule names.
+            draft.labels = draft.labels.only(|name| {
+                ["alertname", "severity"].contains(&name)
+                    || !result.0.get(name).is_empty()
+                    || self.rule.labels.iter().any(|(own, _)| **own == *name)
+            });
             let is_removed = |name: &str| {
                 self.rule.labels.iter().any(|(own, value)| **own == *name && value.text().is_empty())
             };

@@ -118,7 +118,9 @@ pub(super) fn mute_duplicates(
         let mut sources: HashMap<Vec<String>, Vec<&RoutedAlert>> = HashMap::new();
         for (key, case) in named(overlap.source).filter(|(_, case)| !lapsed.contains(&case.alert.id)) {
             let is_next = !case.is_called && !case.is_acked() && !muted.contains_key(key);
-            if !case.told.is_empty() || queued.contains(key) || is_next {
+            // Earlier notifications do not report a new failure, and none follows while it is muted.
+            let is_withheld = case.has_risen() && muted.contains_key(key);
+            if !is_withheld && (!case.told.is_empty() || queued.contains(key) || is_next) {
                 sources.entry(shared(case)).or_default().push(case);
             }
         }

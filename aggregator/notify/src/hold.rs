@@ -5,6 +5,7 @@
 
 use crate::incidents::Incidents;
 use crate::mute::MuteReason;
+use crate::outbox::QueuedPage;
 use crate::routing::{Route, RoutingConfig};
 use crate::timers::later;
 use quorate_alerting::state_history::Kind;
@@ -77,6 +78,32 @@ impl Holds {
         until: Option<WallTime>,
     ) {
         self.0.insert((of.clone(), cause, by.clone()), until);
+    }
+
+    /// Adds the hold of a queued page. Each attempt at a receiver postpones all its pages, so one that is postponed
+    /// again without an attempt of its own loses its end, instead of being recorded each time.
+    pub(crate) fn add_page(
+        &mut self,
+        queued: &QueuedPage,
+        hold: Option<(HoldCause, WallTime)>,
+        before: &Holds,
+        now: WallTime,
+    ) {
+        for cause in [HoldCause::Retry, HoldCause::RateLimit] {
+            let key = (queued.page.key.clone(), cause, queued.page.receiver.clone());
+            let until = hold.filter(|(own, _)| *own == cause).map(|(_, until)| until);
+            let until = match (before.0.get(&key).copied(), until) {
+                (None, None) => continue,
+                (None, until) => until,
+                // The hold only pauses while another page is being sent.
+                (Some(known), None) => known,
+                (Some(known), until) if queued.not_before > now => {
+                    known.filter(|known| *known >= queued.not_before).or(until)
+                }
+                (Some(known), until) => known.filter(|_| known == until),
+            };
+            self.0.insert(key, until);
+        }
     }
 
     /// Forgets the holds of an alert that has fired again, so that those that continue are recorded for this failure.

@@ -27,6 +27,8 @@ const MEASURES: [(&str, &str); 10] = [
     (catalog::TIMEX_OFFSET_SECONDS.name, "ClockSkew"),
     (catalog::CPU_SECONDS.name, "CpuUsageHigh"),
 ];
+/// Labels by which a rule selects a part of what a built-in rule covers.
+const SCOPES: [&str; 7] = ["node", "instance", "cluster", "zone", "mountpoint", "device", "name"];
 
 impl RuleSet {
     /// A warning for each rule in a file that overlaps enabled built-in rules. `host_job` is the job of agents' series.
@@ -48,7 +50,7 @@ impl RuleSet {
                 names.dedup();
                 found.extend((!names.is_empty()).then(|| Problem {
                     place: format!("{}:{}", file.display(), rule.line),
-                    message: message(&rule.name, &names),
+                    message: message(rule, &names),
                 }));
             }
         }
@@ -56,13 +58,30 @@ impl RuleSet {
     }
 }
 
-fn message(rule: &str, built_in: &[&str]) -> String {
+fn message(rule: &Rule, built_in: &[&str]) -> String {
     let (plural, names) = (if built_in.len() > 1 { "s" } else { "" }, built_in.join("` and `"));
-    let quoted = built_in.join("\", \"");
+    let (name, quoted) = (&rule.name, built_in.join("\", \""));
+    let advice = match scope(&rule.expr) {
+        Some(label) => format!(
+            "it selects by `{label}`, so keep the built-in rule{plural} for the rest, \
+             and either write an inhibit rule or add \"{name}\" to `rules.disabled`"
+        ),
+        None => format!("add either \"{name}\" or \"{quoted}\" to `rules.disabled`"),
+    };
     format!(
-        "rule `{rule}` overlaps the built-in rule{plural} `{names}`, so one problem is notified twice: \
-         add either \"{rule}\" or \"{quoted}\" to `rules.disabled`"
+        "rule `{name}` overlaps the built-in rule{plural} `{names}`, so one problem is notified twice: {advice}"
     )
+}
+
+/// A label that restricts a query to some nodes, filesystems or units. A matcher that only excludes some does not.
+fn scope(query: &Query) -> Option<&'static str> {
+    let selections = query.selections();
+    let is_restricted = |label: &&str| {
+        selections
+            .iter()
+            .any(|(selection, _)| !may_have(selection, label, "") && !may_have(selection, label, "?"))
+    };
+    SCOPES.into_iter().find(is_restricted)
 }
 
 /// The built-in rules that report what this one does, enabled or not.
@@ -169,6 +188,20 @@ mod tests {
             let warning = warnings(expr, &[]).concat();
             let names: Vec<&str> = warning.split('"').skip(3).step_by(2).collect();
             assert_eq!(names.join(" "), expect, "{expr}: {warning}");
+        }
+    }
+
+    #[test]
+    fn a_narrow_rule_is_no_reason_to_disable_the_built_in_one() {
+        for (matcher, is_narrow) in [
+            (r#"mountpoint="/data""#, true),
+            (r#"node=~"db.*""#, true),
+            (r#"mountpoint!="/boot""#, false),
+            (r#"node=~".+""#, false),
+        ] {
+            let warning = warnings(&format!("node_filesystem_avail_bytes{{{matcher}}} < 1e9"), &[]).concat();
+            assert_eq!(warning.contains("keep the built-in rule"), is_narrow, "{warning}");
+            assert_eq!(warning.contains("\"DiskUsageHigh\""), !is_narrow, "{warning}");
         }
     }
 

@@ -234,3 +234,22 @@ fn severity_rise_does_not_fire_pending_alert() {
     assert_eq!((tale.rate(1, Severity::Warning), tale.rate(2, Severity::Critical)), (vec![], vec![]));
     assert_eq!(tale.rate(11, Severity::Critical), [(Change::Fired, Severity::Critical, AlertState::Firing)]);
 }
+
+#[test]
+fn lasting_failure_of_a_flapping_posted_alert_fires_without_another_post() {
+    for (lasts_ms, expect) in
+        [(3_600_000, vec![(64, Change::Fired)]), (30_000, vec![(334, Change::Resolved)])]
+    {
+        let mut book = ActiveAlerts::restore(Checkpoint::default(), Vec::new());
+        for (second, lasts_ms) in (0..).zip([lasts_ms, 0, lasts_ms, 0, lasts_ms]) {
+            book.say(&draft("a", 1.0, "x"), Event::Repeated(lasts_ms), at(second));
+        }
+        assert_eq!(book.journal.take_told().len(), 3);
+        let mut changes = Vec::new();
+        for second in 5..900 {
+            book.pass(at(second));
+            changes.extend(book.journal.take_told().iter().map(|one| (second, one.change)));
+        }
+        assert_eq!(changes, expect);
+    }
+}

@@ -155,6 +155,8 @@ fn every_alert_about_a_node_has_the_same_labels() {
     assert_eq!(labels("sum(load)", "node = 'a', instance = 'http://a'"), ["a", "http://a", "c", "prod"]);
     assert_eq!(labels("sum by (node) (load)", "env = ''"), ["a", "a", "c", ""]);
     assert_eq!(labels("sum(load)", "node = 'other', instance = 'a'"), ["other", "a", "", ""]);
+    assert_eq!(labels("sum by (node) (load)", "node = 'other'"), ["other", "", "", ""]);
+    assert_eq!(labels("sum by (node) (load)", "env = '{{ $labels.cluster }}'"), ["a", "a", "c", "c"]);
     assert_eq!(labels("sum(load)", "instance = 'a:9187'"), ["", "a:9187", "", ""]);
 }
 

@@ -100,6 +100,12 @@ impl Lifecycle {
         })
     }
 
+    /// Whether a withheld failure has lasted long enough, so that it is notified when it is next seen to hold.
+    pub(crate) fn is_recurrence_due(&self, terms: &RuleTimings, now: Moment) -> bool {
+        let holds = self.is_open() && self.quiet_from.is_none() && !self.is_stale();
+        holds && self.recurrence.recovery == Recovery::Complete && now.own_ms >= self.recurrence_due_ms(terms)
+    }
+
     /// What flap damping withholds, if anything.
     pub(crate) fn damping(&self, terms: &RuleTimings, now: Moment) -> Option<Damping> {
         if !self.is_open() || !self.is_flapping || self.recurrence.recovery != Recovery::Complete {

@@ -38,8 +38,15 @@ impl<'a> Failure<'a> {
         let since = |from: WallTime, at: WallTime| {
             from.as_millis() <= at.as_millis() && next.is_none_or(|next| at.as_millis() < next.as_millis())
         };
-        let recurrences = holds.iter().filter(|hold| hold.cause == HoldCause::FlapRecurrence);
-        let recurred = recurrences.map(|hold| hold.at).filter(|at| since(fired, *at)).max();
+        let is_flap = |hold: &Hold| matches!(hold.cause, HoldCause::FlapRecovery | HoldCause::FlapRecurrence);
+        let mut flaps: Vec<&Hold> =
+            holds.iter().filter(|hold| is_flap(hold) && since(fired, hold.at)).collect();
+        // A reload or restart logs the current holds again, so only the first of a run has the time of the change.
+        flaps.dedup_by_key(|hold| hold.cause);
+        let recurred = flaps.iter().rfind(|hold| hold.cause == HoldCause::FlapRecurrence).map(|hold| hold.at);
+        let is_repeated = |hold: &Hold| {
+            hold.cause == HoldCause::FlapRecovery && flaps.iter().all(|flap| flap.at != hold.at)
+        };
         let start = recurred.unwrap_or(fired);
         let queued = account.steps.iter().filter(|step| {
             let is_firing = matches!(step.kind, Some(Kind::Firing | Kind::Reminder | Kind::Escalation));
@@ -53,7 +60,7 @@ impl<'a> Failure<'a> {
             _ => pages.contains(&&step.page),
         });
         let mut latest: Vec<&Hold> = Vec::new();
-        for hold in holds.iter().filter(|hold| since(start, hold.at)) {
+        for hold in holds.iter().filter(|hold| since(start, hold.at) && !is_repeated(hold)) {
             latest.retain(|other| (other.cause, &other.by) != (hold.cause, &hold.by));
             latest.push(hold);
         }
@@ -149,8 +156,11 @@ fn reason(Hold { cause, by, until, .. }: &Hold) -> Reason {
         HoldCause::Schedule => {
             wait(Stage::Mute, format!("{held} by a window or time interval, on route `{by}`"))
         }
-        HoldCause::Retry => wait(Stage::Page, format!("{held}, when delivery to {by} is retried"))
-            .change(format!("quorate notify test {by}")),
+        HoldCause::Retry => {
+            let held = if until.is_some() { format!("{held}, when") } else { "held until".to_owned() };
+            wait(Stage::Page, format!("{held} delivery to {by} is retried"))
+                .change(format!("quorate notify test {by}"))
+        }
         HoldCause::RateLimit => wait(Stage::Page, format!("{held} by the rate limit of {by}"))
             .change(format!("[notify.receiver.{by}] pages_per_minute_max")),
         _ => wait(Stage::Page, held),

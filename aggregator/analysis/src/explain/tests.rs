@@ -230,6 +230,10 @@ fn a_page_for_an_earlier_failure_does_not_count() {
         brief(&account, &flaps),
         "waiting: failed again at 01:45, and its page is held until 02:45, because the alert is flapping"
     );
+    let reloaded = [flaps[0].clone(), hold(104, "flap_recovery", "ops", None)];
+    assert_eq!(brief(&account, &reloaded), brief(&account, &flaps[..1]));
+    let reloaded = [&flaps[..], &[hold(107, "flap_recurrence", "ops", Some(165))]].concat();
+    assert_eq!(brief(&account, &reloaded), brief(&account, &flaps));
     for (second, change) in [(104, Change::Resolved), (108, Change::Fired)] {
         account.history.push(Transition { seq: 2, at: at(second), change, alert: Arc::new(fired()) });
     }

@@ -203,3 +203,38 @@ fn a_short_node_outage_sends_no_reminder_for_alerts_that_were_notified() {
         assert_eq!(kinds, ["firing", "resolved"], "{name}");
     }
 }
+
+#[test]
+fn a_silenced_recurrence_of_node_down_does_not_suppress_the_quorum_risk() {
+    for (silenced, expect) in [("none", "NodeDown"), ("NodeDown", "QuorumAtRisk")] {
+        let silence = Silence {
+            id: "s".into(),
+            matchers: vec![format!("alertname={silenced:?}").parse().unwrap()],
+            from: WallTime(60 * SECOND),
+            until: WallTime(i64::MAX),
+            by: "test".into(),
+            comment: "".into(),
+        };
+        let quiet = MuteInputs { silences: [silence].into(), ..MuteInputs::default() };
+        let mut pager = Dispatcher::new(Default::default(), Arc::new(terms("")), WallTime(0));
+        let node = firing("NodeDown", 0, &[("cluster", "a"), ("@quorum", "at_risk")]);
+        let events = [(0, &node), (90, &node), (90, &firing("QuorumAtRisk", 90, &[("cluster", "a")]))];
+        let mut names = BTreeSet::new();
+        for second in 0..180 {
+            let now = WallTime(second * SECOND);
+            for ((_, alert), seq) in events.iter().zip(1..).filter(|((at, _), _)| *at == second) {
+                let alert = Arc::new((*alert).clone());
+                pager.hear(&[Transition { seq, at: now, change: Change::Fired, alert }]);
+            }
+            pager.advance(&quiet, now);
+            pager.take();
+            pager.settle(true);
+            for (number, page) in pager.send(now) {
+                let alerts = page.alerts.iter().filter(|_| second >= 90);
+                names.extend(alerts.map(|alert| alert.labels.get("alertname").to_owned()));
+                pager.answer(number, Ok(Receipt::default()), now);
+            }
+        }
+        assert_eq!(Vec::from_iter(names), [expect]);
+    }
+}

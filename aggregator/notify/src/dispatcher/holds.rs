@@ -24,9 +24,8 @@ impl Dispatcher {
         }
         for (_, letter) in self.outbox.waiting().filter(|(_, letter)| letter.tells()) {
             let policy = self.terms.receivers.get(&letter.page.receiver);
-            if let Some((cause, until)) = policy.and_then(|policy| self.outbox.hold(letter, policy, now)) {
-                holds.add((&letter.page.key, &letter.page.receiver), cause, Some(until));
-            }
+            let hold = policy.and_then(|policy| self.outbox.hold(letter, policy, now));
+            holds.add_page(letter, hold, &self.holds, now);
         }
         holds.new_since(&self.holds, now).for_each(|(subject, hold)| self.trail.hold(subject, hold));
         self.holds = holds;

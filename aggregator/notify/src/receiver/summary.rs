@@ -93,8 +93,12 @@ pub(crate) fn is_past(alert: &Alert) -> bool {
 
 /// Whether a message has a number that is not part of a label. One without only names the problem, as a title does.
 fn has_figure(alert: &Alert, message: &str) -> bool {
-    let names = alert.labels.iter().map(|(_, value)| value).filter(|value| value.parse::<f64>().is_err());
-    names.fold(message.to_owned(), |text, name| text.replace(name, "")).contains(|c: char| c.is_ascii_digit())
+    let values = alert.labels.iter().map(|(_, value)| value);
+    let mut names: Vec<&str> = values.filter(|value| value.parse::<f64>().is_err()).collect();
+    // Longest first, or removing `db` would leave the digit of `db-1`.
+    names.sort_by_key(|name| Reverse(name.len()));
+    let rest = names.iter().fold(message.to_owned(), |text, name| text.replace(name, ""));
+    rest.contains(|c: char| c.is_ascii_digit())
 }
 
 /// The message of a resolved alert, which was rendered while it fired. Only built-in texts are safe to reword.
@@ -241,10 +245,13 @@ mod tests {
             ),
             ("Own", "5 left, which is few", Ending::Recovered, "While firing: 5 left, which is few"),
             ("NodeDown", "Node n1 is down", Ending::Recovered, "Node n1 is down"),
+            ("NodeDown", "Node db-1 is down", Ending::Recovered, "Node db-1 is down"),
             ("ServiceDown", "Check 7 was removed", Ending::RuleGone, "Check 7 was removed"),
         ] {
             let mut alert = Alert { resolved: Some((WallTime(1), ending)), ..alert("n1") };
             alert.labels.set("alertname", name);
+            alert.labels.set("cluster", "db");
+            alert.labels.set("instance", "db-1");
             alert.annotations = vec![("summary".into(), summary.into())];
             assert_eq!(Gist::of_alert(&alert).message, expect);
         }

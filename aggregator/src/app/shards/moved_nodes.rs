@@ -15,18 +15,22 @@ use quorate_db::{self as db, Pool};
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::Registry;
 use quorate_notify::incidents::MovedNodes;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// How long a node that has just moved has to connect.
-const RECONNECT_MS: i64 = 5_000;
-/// A node has stopped sending if its stored last frame is this much older than three of its intervals. The time is
-/// stored every few seconds, and the node's agent may be on its way here.
-const STORED_LAG_MS: i64 = 15_000;
+/// The most polls between two reads for nodes that no shard has received data from.
+const IDLE_POLLS_MAX: u32 = 30;
+/// How long an overdue node has to connect. A shard that has just restarted looks as if it had missed its nodes'
+/// frames, until their agents have come back to it or have been redirected here.
+const RECONNECT_MS: i64 = 10_000;
+/// How far the stored time of a last frame may lag.
+const STORED_LAG_MS: i64 = 5_000;
+/// Consecutive failed reads after which a warning is logged.
+const FAILURES_MAX: u32 = 3;
 /// Nodes per statement.
 const IDS_MAX: usize = 1_000;
 
@@ -35,6 +39,8 @@ const IDS_MAX: usize = 1_000;
 struct LastFrame {
     at_ms: i64,
     interval_ms: i64,
+    /// Until when that shard is known to have run.
+    shard_ran_ms: i64,
 }
 
 /// The nodes that have left this shard while they had alerts.
@@ -58,9 +64,10 @@ impl DepartedNodes {
         let departed = Arc::new(DepartedNodes { roster: AssertUnwindSafe(roster), state: Mutex::default() });
         let (own, stop) = (departed.clone(), shutdown.clone());
         shutdown.spawn("departed nodes", async move {
+            let mut reader = Reader { pool, failures: 0 };
             while tokio::time::timeout(POLL_EVERY, stop.asked()).await.is_err() {
                 let wanted = std::mem::take(&mut own.state().wanted);
-                let frames = last_frames(&pool, wanted, &stop).await;
+                let frames = reader.last_frames(&wanted, &stop).await;
                 own.state().frames.extend(frames);
             }
         });
@@ -93,48 +100,137 @@ impl std::fmt::Debug for DepartedNodes {
 
 /// Gives the nodes that have only ever connected to another shard, and have stopped sending, their last frame there.
 pub(super) async fn adopt_outages(clusters: Clusters, pool: Pool, shutdown: Shutdown) {
+    let (mut reader, mut adoption) = (Reader { pool, failures: 0 }, Adoption::default());
     while tokio::time::timeout(POLL_EVERY, shutdown.asked()).await.is_err() {
         let snapshot = clusters.snapshots.borrow().clone();
-        let unseen = snapshot.nodes.iter().filter(|node| {
-            node.never_connected() && snapshot.at.as_millis() - node.since.as_millis() >= RECONNECT_MS
-        });
+        let unseen = snapshot.nodes.iter().filter(|node| node.never_connected());
         let unseen: Vec<&Member> = unseen.map(|node| &node.member).collect();
-        let frames = last_frames(&pool, unseen.iter().map(|member| member.id).collect(), &shutdown).await;
-        for (member, frame) in unseen.iter().filter_map(|member| Some((member, frames.get(&member.id)?))) {
-            let Some(at) = frame.if_overdue(clusters.clock.now()) else { continue };
+        let ids: Vec<NodeId> = unseen.iter().map(|member| member.id).collect();
+        if !adoption.should_read(&ids) {
+            continue;
+        }
+        let frames = reader.last_frames(&ids, &shutdown).await;
+        let now = clusters.clock.now();
+        let down = adoption.down(frames, now.wall.as_millis());
+        for (member, frame) in unseen.iter().filter_map(|member| Some((member, down.get(&member.id)?))) {
             let row = clusters.live.row(member.id, &member.name);
             if row.facts().last_frame.is_none() {
-                row.heard(at, u32::try_from(frame.interval_ms).unwrap_or(u32::MAX), 0);
+                row.heard(frame.local_time(now), u32::try_from(frame.interval_ms).unwrap_or(u32::MAX), 0);
             }
         }
+    }
+}
+
+/// Decides when to read the last frames of the nodes that have never connected here, and which of them are down.
+#[derive(Default)]
+struct Adoption {
+    unseen: HashSet<NodeId>,
+    /// Polls since a node was added or a read found a frame.
+    idle_polls: u32,
+    /// When each node was first found overdue.
+    overdue_from_ms: HashMap<NodeId, i64>,
+}
+
+impl Adoption {
+    /// Called at each poll. Backs off while reads find nothing.
+    fn should_read(&mut self, unseen: &[NodeId]) -> bool {
+        let has_new = unseen.iter().any(|id| !self.unseen.contains(id));
+        self.unseen = unseen.iter().copied().collect();
+        self.idle_polls = if has_new { 0 } else { self.idle_polls.wrapping_add(1) };
+        let is_early = self.idle_polls < IDLE_POLLS_MAX && self.idle_polls.is_power_of_two();
+        is_early || self.idle_polls.is_multiple_of(IDLE_POLLS_MAX)
+    }
+
+    /// The frames of the nodes that have been overdue for [`RECONNECT_MS`].
+    fn down(&mut self, mut frames: HashMap<NodeId, LastFrame>, now_ms: i64) -> HashMap<NodeId, LastFrame> {
+        if !frames.is_empty() {
+            self.idle_polls = 0;
+        }
+        frames.retain(|_, frame| frame.is_overdue());
+        self.overdue_from_ms.retain(|id, _| frames.contains_key(id));
+        frames.retain(|id, _| now_ms - *self.overdue_from_ms.entry(*id).or_insert(now_ms) >= RECONNECT_MS);
+        frames
     }
 }
 
 impl LastFrame {
-    /// Its time on this host's clocks, if the next frame is overdue.
-    fn if_overdue(self, now: Now) -> Option<Now> {
-        let wall = WallTime(self.at_ms.saturating_mul(1_000_000));
-        let boot = BootTime(now.boot.0.saturating_sub(now.wall.0.abs_diff(wall.0)));
-        let due_ms = self.at_ms.saturating_add(self.interval_ms.saturating_mul(3) + STORED_LAG_MS);
-        (now.wall.as_millis() > due_ms).then_some(Now { boot, wall })
+    /// Whether its shard ran past the time for the next frame. A shard that is away says nothing about its nodes.
+    fn is_overdue(self) -> bool {
+        let allowed_ms = self.interval_ms.saturating_mul(3).saturating_add(STORED_LAG_MS);
+        self.shard_ran_ms > self.at_ms.saturating_add(allowed_ms)
+    }
+
+    /// Its time on this host's clocks.
+    fn local_time(self, now: Now) -> Now {
+        let wall = WallTime(self.at_ms.saturating_mul(1_000_000)).min(now.wall);
+        Now { boot: BootTime(now.boot.0.saturating_sub(now.wall.0.abs_diff(wall.0))), wall }
     }
 }
 
-/// The newest frame of each node on any other shard. After a failure there are none, and the caller's next poll retries.
-async fn last_frames(pool: &Pool, nodes: Vec<NodeId>, shutdown: &Shutdown) -> HashMap<NodeId, LastFrame> {
-    let mut frames = HashMap::new();
-    let read = async {
-        for some in nodes.chunks(IDS_MAX) {
-            let ids: Vec<i64> = some.iter().map(|id| id.0).collect();
-            for (id, at_ms, interval_ms) in db::last_frames_on_other_shards(pool, &ids).await? {
-                let frame = LastFrame { at_ms, interval_ms };
-                frames.entry(NodeId(id)).and_modify(|known| *known = frame.max(*known)).or_insert(frame);
+/// Reads from the other shards' schemas.
+struct Reader {
+    pool: Pool,
+    /// Consecutive failed reads.
+    failures: u32,
+}
+
+impl Reader {
+    /// The newest frame of each node on any other shard. After a failure there are none, and the caller retries.
+    async fn last_frames(&mut self, nodes: &[NodeId], shutdown: &Shutdown) -> HashMap<NodeId, LastFrame> {
+        let mut frames = HashMap::new();
+        let read = async {
+            for some in nodes.chunks(IDS_MAX) {
+                let ids: Vec<i64> = some.iter().map(|id| id.0).collect();
+                let rows = db::last_frames_on_other_shards(&self.pool, &ids).await?;
+                for (id, at_ms, interval_ms, shard_ran_ms) in rows {
+                    let frame = LastFrame { at_ms, interval_ms, shard_ran_ms };
+                    frames.entry(NodeId(id)).and_modify(|known| *known = frame.max(*known)).or_insert(frame);
+                }
             }
+            Ok::<(), DatabaseError>(())
+        };
+        let result = tokio::select! { result = read => result, () = shutdown.asked() => Ok(()) };
+        self.failures = if result.is_ok() { 0 } else { self.failures.saturating_add(1) };
+        if let Err(error) = result
+            && self.failures == FAILURES_MAX
+        {
+            tracing::warn!(
+                error = chain(&error),
+                "cannot read the other shards' schemas, so outages of moved nodes are not followed"
+            );
         }
-        Ok::<(), DatabaseError>(())
-    };
-    if let Err(error) = tokio::select! { result = read => result, () = shutdown.asked() => Ok(()) } {
-        tracing::debug!(error = chain(&error), "failed to read the last frames of moved nodes");
+        frames
     }
-    frames
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first second at which a node is down, given its last frame and its old shard's last run at each second.
+    fn down_at(stored: impl Fn(i64) -> (i64, i64)) -> Option<i64> {
+        let mut adoption = Adoption::default();
+        (0..300).find(|second| {
+            let (at, ran) = stored(*second);
+            let frame = LastFrame { at_ms: at * 1_000, interval_ms: 1_000, shard_ran_ms: ran * 1_000 };
+            !adoption.down([(NodeId(1), frame)].into(), second * 1_000).is_empty()
+        })
+    }
+
+    #[test]
+    fn a_node_is_down_only_if_its_old_shard_ran_without_hearing_it() {
+        assert_eq!(down_at(|now| (0, now)), Some(19));
+        assert_eq!(down_at(|_| (0, 1)), None, "the old shard is away");
+        let returns = |now| if now < 100 { 1 } else { now };
+        assert_eq!(down_at(|now| (0, returns(now))), Some(110));
+        assert_eq!(down_at(|now| (if now < 106 { 0 } else { now }, returns(now))), None, "the agent is back");
+    }
+
+    #[test]
+    fn reads_back_off_until_a_node_is_added() {
+        let mut adoption = Adoption::default();
+        let reads: Vec<u32> = (0..70).filter(|_| adoption.should_read(&[NodeId(1)])).collect();
+        assert_eq!(reads, [0, 1, 2, 4, 8, 16, 30, 60]);
+        assert!(adoption.should_read(&[NodeId(1), NodeId(2)]));
+    }
 }

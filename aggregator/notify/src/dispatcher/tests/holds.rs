@@ -66,6 +66,17 @@ fn records_retries_and_the_rate_limit() {
     check(&limited, &[(RateLimit, "e", 60)]);
 }
 
+#[test]
+fn a_retry_does_not_record_every_queued_page_again() {
+    let mut rig = rig(&format!("{ROUTE}group_by = ['node']"));
+    rig.failing.insert("a", (Class::Retry { after: None }, false));
+    for node in 0..20 {
+        rig.fire(&format!("n{node}"), Critical);
+    }
+    rig.run(130);
+    assert!((20..=60).contains(&rig.holds.len()), "{}", rig.holds.len());
+}
+
 #[derive(Debug)]
 struct Missing;
 
