@@ -48,6 +48,11 @@ export function rateOf(selector: string, window: string): string {
   return `(rate(${selector}[${window}]) or irate(${selector}[${SLOW_RANGE}]) and ${selector})`;
 }
 
+/** Ends the series of the node that `matcher` selects when it is down. Its last samples would last five minutes. */
+export function whileUp(expr: string, matcher: string): string {
+  return `${expr} unless on () quorate_node_up{${matcher}} == 0`;
+}
+
 /** A round step that divides the interval into at most `points` steps. */
 export function stepOf({ from, to }: Interval, points = 400): number {
   const least = (to - from) / points;

@@ -1,5 +1,5 @@
 // Chooses the charts that explain an alert.
-import { quote, SLOW_RANGE, type Labels } from "../../api/promql";
+import { quote, SLOW_RANGE, whileUp, type Labels } from "../../api/promql";
 import type { Alert } from "../../api/state";
 import type { ChartStyle } from "../../chart/model";
 import type { Query } from "../../chart/query-chart";
@@ -47,11 +47,9 @@ function nodeUp(node: string): ChartPlan {
 function usage(node: string): ChartPlan {
   const own = `node=${quote(node)}`;
   const free = `${availableMemory(own)} / node_memory_MemTotal_bytes{${own}}`;
-  // Without this, the last sample would be drawn for minutes after the node has died.
-  const whileUp = `unless on () quorate_node_up{${own}} == 0`;
   const queries = [
-    { expr: `(${cpuPercent(own)} or ${cpuPercent(own, undefined, SLOW_RANGE)}) ${whileUp}`, legend: "CPU" },
-    { expr: `100 * (1 - ${free}) ${whileUp}`, legend: "Memory" },
+    { expr: whileUp(`(${cpuPercent(own)} or ${cpuPercent(own, undefined, SLOW_RANGE)})`, own), legend: "CPU" },
+    { expr: whileUp(`100 * (1 - ${free})`, own), legend: "Memory" },
   ];
   return { label: "CPU and memory of the node", queries, unit: "percent", max: 100 };
 }

@@ -1,6 +1,6 @@
 // A node's containers, with charts of the busiest.
 import type { JSX } from "preact";
-import { rateOf, type Labels } from "../../api/promql";
+import { rateOf, whileUp, type Labels } from "../../api/promql";
 import { anyOf, useVectors, valuesBy } from "../../api/vectors";
 import { ChartPanel } from "../../chart/chart-panel";
 import { Empty } from "../../components/feedback";
@@ -87,8 +87,12 @@ function Charts({ node, rows }: { node: Node; rows: Row[] }): JSX.Element {
     return `{${matcherOf(node)}, name=~${anyOf(largest.map(({ labels }) => labels.name ?? "").sort())}}`;
   };
   const suffix = rows.length > CHARTED_MAX ? `, top ${CHARTED_MAX}` : "";
-  const cpu = { expr: `100 * ${rateOf(`container_cpu_usage_seconds_total${top("cpu")}`, "$window")}`, legend: nameOf };
-  const memory = { expr: `container_memory_working_set_bytes${top("memory")}`, legend: nameOf };
+  const rate = rateOf(`container_cpu_usage_seconds_total${top("cpu")}`, "$window");
+  const cpu = { expr: whileUp(`100 * ${rate}`, matcherOf(node)), legend: nameOf };
+  const memory = {
+    expr: whileUp(`container_memory_working_set_bytes${top("memory")}`, matcherOf(node)),
+    legend: nameOf,
+  };
   return (
     <>
       <div class="heading">
