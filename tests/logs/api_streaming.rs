@@ -17,10 +17,10 @@ use tonic::{Code, Streaming};
 type Client = LogServiceClient<Channel>;
 
 /// The receiving side of a WebSocket.
-struct Socket(BufReader<TcpStream>);
+pub struct Socket(BufReader<TcpStream>);
 
 impl Socket {
-    async fn open(address: &str, params: &[(&str, &str)], (ticket, headers): (&str, &str)) -> Socket {
+    pub async fn open(address: &str, params: &[(&str, &str)], (ticket, headers): (&str, &str)) -> Socket {
         let head = format!(
             "GET /loki/api/v1/tail?{}{ticket} HTTP/1.1\r\nHost: {address}\r\nConnection: Upgrade\r\n\
              Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\
@@ -36,7 +36,7 @@ impl Socket {
     }
 
     /// The next text message, or the code of the close frame.
-    async fn next(&mut self) -> Result<Value, u16> {
+    pub async fn next(&mut self) -> Result<Value, u16> {
         loop {
             let opcode = self.0.read_u8().await.unwrap() & 0x0f;
             let length = match self.0.read_u8().await.unwrap() {
@@ -67,7 +67,7 @@ fn numbers(range: std::ops::Range<usize>) -> Vec<String> {
     range.map(|number| number.to_string()).collect()
 }
 
-fn bearer(token: &str) -> String {
+pub fn bearer(token: &str) -> String {
     format!("Authorization: Bearer {token}")
 }
 

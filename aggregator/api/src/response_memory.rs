@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 /// Smaller bodies are bounded by the limit on concurrent requests, and are never refused.
 pub(crate) const COUNTED_BYTES_MIN: usize = 256 << 10;
 /// Beyond the limit, for the routes that must work while queries use all of it.
-const HEADROOM_BYTES: usize = 128 << 20;
+pub(crate) const HEADROOM_BYTES: usize = 128 << 20;
 
 /// The memory that queries and unsent responses share.
 #[derive(Clone)]
@@ -54,24 +54,27 @@ impl ResponseMemory {
         if bytes < COUNTED_BYTES_MIN {
             return Ok(Reservation::default());
         }
-        let share = self.memory.share(self.limits.borrow().query.together_bytes_max as usize + headroom);
-        share.hold(bytes).map_err(|overrun| {
+        Reservation::new(self.share(headroom), bytes).map_err(|overrun| {
             self.refusals.count(Reason::QuerySize, 1);
             Failure::new(FailureKind::Unavailable, overrun.to_string())
-        })?;
-        Ok(Reservation { _share: Some(Arc::new(Mutex::new(share))) })
+        })
+    }
+
+    /// An empty share, which may exceed the limit by `headroom`.
+    pub(crate) fn share(&self, headroom: usize) -> Share {
+        self.memory.share(self.limits.borrow().query.together_bytes_max as usize + headroom)
     }
 }
 
 impl Reservation {
-    /// Keeps the reservation until all of `body` has been written.
-    pub(crate) fn attach<B: http_body::Body<Data = Bytes>>(
-        self,
-        body: B,
-    ) -> impl http_body::Body<Data = Bytes, Error = B::Error> {
-        body.map_frame(move |frame| {
-            frame.map_data(|data| Bytes::from_owner(Chunk { data, _reservation: self.clone() }))
-        })
+    pub(crate) fn new(share: Share, bytes: usize) -> Result<Reservation, Overrun> {
+        share.hold(bytes)?;
+        Ok(Reservation { _share: Some(Arc::new(Mutex::new(share))) })
+    }
+
+    /// Keeps the reservation until all of `data` has been written.
+    pub(crate) fn attach(&self, data: Bytes) -> Bytes {
+        Bytes::from_owner(Chunk { data, _reservation: self.clone() })
     }
 }
 
@@ -95,7 +98,9 @@ async fn count_response(State(memory): State<ResponseMemory>, request: Request, 
         response.headers_mut().insert(http::header::CONTENT_LENGTH, length.into());
     }
     match memory.reserve_with(bytes, if is_vital { HEADROOM_BYTES } else { 0 }) {
-        Ok(reservation) => response.map(|body| Body::new(reservation.attach(body))),
+        Ok(reservation) => response.map(|body| {
+            Body::new(body.map_frame(move |frame| frame.map_data(|data| reservation.attach(data))))
+        }),
         Err(failure) => failure.into_response(),
     }
 }

@@ -5,3 +5,4 @@ pub mod call_limits;
 pub mod denial_audit;
 pub mod listener;
 pub(crate) mod read_timeout;
+pub mod unsent_replies;

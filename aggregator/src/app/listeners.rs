@@ -26,6 +26,7 @@ use quorate_api::server::auth::{Auth, AuthLayer, Gate, METHODS, enforce};
 use quorate_api::server::call_limits::{Calls, Guard, GuardLayer};
 use quorate_api::server::denial_audit;
 use quorate_api::server::listener::{Listener, serve};
+use quorate_api::server::unsent_replies::UnsentReplies;
 use quorate_api::shard::Shards;
 use quorate_common::clock::Clock;
 use quorate_common::model::identity::Role;
@@ -260,7 +261,7 @@ impl Listeners {
             super::shards::start(&services, self.certificate.authority(), grpc.connections(), shutdown);
         let shards = shards.map(|shards| (shards, router.clone()));
         let router = shards.as_ref().map_or(router, |(shards, local)| shards.http(local.clone()));
-        let router = memory.count_responses(router);
+        let router = memory.clone().count_responses(router);
         http_door::serve(port, router, http_gate(self.public_url.hosts, &services), &web, shutdown);
         let issuer = Issuer {
             authority: self.certificate.authority(),
@@ -274,7 +275,8 @@ impl Listeners {
         let own = (Arc::new(Renewal { registry, issuer, clock }), diagnostics, updates, logs);
         let stop = || shutdown.clone();
         shutdown.spawn("enrol", serve(enrol.start(shutdown), enrolment, stop()));
-        shutdown.spawn("grpc", serve(grpc.start(shutdown), api(services, gate, own, shards)?, stop()));
+        let api = api(services, (gate, UnsentReplies::new(memory)), own, shards)?;
+        shutdown.spawn("grpc", serve(grpc.start(shutdown), api, stop()));
         Ok((self.certificate, self.advertised))
     }
 }
@@ -318,7 +320,7 @@ fn enrolment(
 /// against the registry.
 fn api(
     services: Services,
-    gate: Gate,
+    (gate, replies): (Gate, UnsentReplies),
     (renewal, diagnostics, updates, logs): (Arc<Renewal>, Diagnostics, Updates, Logs),
     shards: Option<(Arc<Shards>, axum::Router)>,
 ) -> Result<impl Fn(&Limits) -> Auth<Guard<Routes>>, DoorError> {
@@ -354,7 +356,7 @@ fn api(
             Some((shards, http)) => shards.grpc(routes, http.clone(), small),
             None => routes,
         };
-        AuthLayer::new(gate.clone()).layer(guard(limits.call, &calls).layer(routes.prepare()))
+        AuthLayer::new(gate.clone()).layer(guard(limits.call, &calls).layer(replies.count(routes).prepare()))
     })
 }
 

@@ -6,18 +6,15 @@ mod response;
 
 use crate::http::envelope::{Failure, FailureKind};
 use crate::http::prometheus::Prometheus;
-use prost::Message;
 use quorate_common::model::time::WallTime;
 use quorate_limits::{Reason, counted};
 use quorate_proto::{status, v1};
-use tonic::{Code, Response, Status};
+use tonic::{Code, Status};
 
 /// The message size that gRPC clients accept by default.
 const RESPONSE_BYTES_DEFAULT: u32 = 4 << 20;
 /// Bounds the memory of a response, which takes several times its encoded size.
 const RESPONSE_BYTES_MAX: u32 = 64 << 20;
-/// The memory of a response for each encoded byte.
-const MEMORY_PER_BYTE: usize = 3;
 
 /// Evaluates a request. Dropping the future cancels the query.
 pub(super) async fn run(
@@ -29,17 +26,6 @@ pub(super) async fn run(
     let bytes_max = super::query::within(field, given, RESPONSE_BYTES_DEFAULT, RESPONSE_BYTES_MAX)? as usize;
     let query = request::parse(request, now.as_millis())?;
     engine.evaluate(query, move |result, _| response::encode(result, bytes_max)).await.map_err(status_of)
-}
-
-/// Counts a response towards the memory limit until it is sent.
-pub(super) fn respond(
-    engine: &Prometheus,
-    message: v1::EvaluateResponse,
-) -> Result<Response<v1::EvaluateResponse>, Status> {
-    let reservation = engine.response_memory().reserve(message.encoded_len() * MEMORY_PER_BYTE);
-    let mut response = Response::new(message);
-    response.extensions_mut().insert(reservation.map_err(status_of)?);
-    Ok(response)
 }
 
 pub(super) fn status_of(Failure { kind, error, .. }: Failure) -> Status {

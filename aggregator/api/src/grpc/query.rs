@@ -66,7 +66,7 @@ impl QueryService for Queries {
         request: Request<v1::EvaluateRequest>,
     ) -> Result<Response<v1::EvaluateResponse>, Status> {
         let engine = self.ranges.promql().ok_or_else(|| Status::unimplemented("PromQL is not enabled"))?;
-        evaluate::respond(engine, evaluate::run(engine, request.into_inner(), self.clock.now().wall).await?)
+        evaluate::run(engine, request.into_inner(), self.clock.now().wall).await.map(Response::new)
     }
 
     async fn query_latest(

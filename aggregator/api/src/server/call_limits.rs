@@ -10,7 +10,6 @@
 //! start, and are limited by the service that serves them.
 
 use super::read_timeout::TimedBody;
-use crate::response_memory::Reservation;
 use quorate_identity::auth_cache::Principal;
 use quorate_limits::peer::{Peer, network};
 use quorate_limits::{CallLimits, Reason, millis};
@@ -116,12 +115,7 @@ where
             let late = |_| {
                 *refuse(Reason::Deadline, Code::DeadlineExceeded, format!("no answer within {allowed:?}"))
             };
-            let Ok(mut response) =
-                tokio::time::timeout(allowed, answer).await.unwrap_or_else(|elapsed| Ok(late(elapsed)));
-            Ok(match response.extensions_mut().remove::<Reservation>() {
-                Some(reservation) => response.map(|body| Body::new(reservation.attach(body))),
-                None => response,
-            })
+            tokio::time::timeout(allowed, answer).await.unwrap_or_else(|elapsed| Ok(late(elapsed)))
         })
     }
 }

@@ -4,6 +4,7 @@ use super::error::LokiError;
 use super::params::Params;
 use super::response::{Layout, Stream};
 use crate::logs::{HOUR_NS, LIMIT_DEFAULT, Logs, TailEnd, TailRequest, TailUpdate};
+use crate::response_memory::Reservation;
 use axum::Extension;
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
@@ -32,6 +33,13 @@ struct TailMessage<'a> {
     encoding_flags: Option<[&'static str; 1]>,
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     warnings: &'a [String],
+}
+
+/// The memory of a socket's write buffer, which keeps the size of its largest message until the socket closes.
+#[derive(Default)]
+struct WriteBuffer {
+    bytes: usize,
+    _reservation: Reservation,
 }
 
 /// Subscribes before it upgrades the connection, so a client gets every line that is stored after the handshake.
@@ -65,6 +73,7 @@ async fn serve(
 ) {
     let mut ping = tokio::time::interval(PING_EVERY);
     ping.reset();
+    let mut buffer = WriteBuffer::default();
     let end = loop {
         let message = tokio::select! {
             incoming = socket.recv() => match incoming {
@@ -75,7 +84,7 @@ async fn serve(
             _ = ping.tick() => Message::Ping(Vec::new().into()),
             update = updates.next() => match update.unwrap_or(Err(TailEnd::Shutdown)) {
                 Ok(update) if update.lines.is_empty() && update.warnings.is_empty() && !update.is_skipped => continue,
-                Ok(update) => encode(&update, layout, logs.now_ns()),
+                Ok(update) => Message::Text(buffer.admit(update, layout, &logs).into()),
                 Err(end) => break end,
             },
         };
@@ -92,7 +101,22 @@ async fn serve(
     tokio::time::timeout(CLOSE_TIMEOUT, socket.send(close)).await.ok();
 }
 
-fn encode(update: &TailUpdate, layout: Layout, now_ns: i64) -> Message {
+impl WriteBuffer {
+    /// Encodes an update, and skips its lines if their JSON does not fit the memory limit.
+    fn admit(&mut self, update: TailUpdate, layout: Layout, logs: &Logs) -> String {
+        let text = encode(&update, layout, logs.now_ns());
+        if text.len() > self.bytes {
+            let Ok(reservation) = logs.reserve(text.len()) else {
+                let skipped = TailUpdate { lines: Vec::new(), is_skipped: true, ..update };
+                return encode(&skipped, layout, logs.now_ns());
+            };
+            *self = WriteBuffer { bytes: text.len(), _reservation: reservation };
+        }
+        text
+    }
+}
+
+fn encode(update: &TailUpdate, layout: Layout, now_ns: i64) -> String {
     // Skipped batches are not read, so one entry without labels stands for all their lines.
     let dropped = || json!([{"labels": {}, "timestamp": now_ns.to_string()}]);
     let message = TailMessage {
@@ -102,5 +126,5 @@ fn encode(update: &TailUpdate, layout: Layout, now_ns: i64) -> Message {
         warnings: &update.warnings,
     };
     // Serializing cannot fail, because all keys are strings.
-    Message::Text(serde_json::to_string(&message).unwrap_or_default().into())
+    serde_json::to_string(&message).unwrap_or_default()
 }
