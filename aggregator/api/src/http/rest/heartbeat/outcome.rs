@@ -24,6 +24,8 @@ const SUCCESSES: &[&str] = &[
 const FAILURES: &[&str] = &["failure", "failed", "fail", "error", "down"];
 /// More than a reason can show.
 const MESSAGE_CHARS_MAX: usize = 4_096;
+/// How much of a body's end is searched for appended fields.
+pub(super) const END_BYTES_MAX: usize = 4_096;
 
 /// What is known about a run.
 #[derive(Default)]
@@ -92,16 +94,21 @@ impl Reader {
         let content_type = payload.content_type.to_ascii_lowercase();
         let is_multipart = content_type.starts_with("multipart/form-data");
         let is_form = text.split_once('=').is_some_and(|(name, _)| is_name(name));
-        let first_line = text.split_once('\n').map(|(line, _)| line);
         let is_array = text.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with('{'));
-        let is_log = first_line.is_some_and(|line| is_form || (line.starts_with('{') && is_json(line)));
-        let last_line = if payload.is_whole { text } else { payload.end.trim() }.lines().last();
-        let may_append = |line: &&str| match is_form {
-            true => !payload.is_whole || line.starts_with('&'),
-            false => !is_multipart && !payload.is_encoded,
+        let first_line = text.split_once('\n').map(|(line, _)| line);
+        let end = if payload.is_whole { text } else { payload.end.trim() };
+        let end = &end[end.ceil_char_boundary(end.len().saturating_sub(END_BYTES_MAX))..];
+        let last_line = end.lines().last().unwrap_or_default();
+        let may_append = match is_form {
+            true => !payload.is_whole || last_line.starts_with('&'),
+            false => !is_multipart && !payload.is_encoded && !is_json(text),
         };
-        let appended = last_line.filter(may_append).map_or("", |line| reader.appended(line));
-        text = text.strip_suffix(appended).unwrap_or(text);
+        if may_append {
+            let appended = reader.appended(end);
+            text = text.strip_suffix(appended).unwrap_or(text);
+        }
+        let is_log = first_line
+            .is_some_and(|line| (is_form && !joins_fields(text)) || (line.starts_with('{') && is_json(line)));
         let is_stated = is_stated || reader.outcome.has_failed.is_some();
         let mut body = Reader::default();
         let is_output = match text {
@@ -138,21 +145,30 @@ impl Reader {
         (Reader { outcome, doubt, has_output: body.has_output }, text)
     }
 
-    /// Reads the fields that `curl --data-binary @log -d exit_code=1` appends to the last line, and returns them.
-    fn appended<'a>(&mut self, line: &'a str) -> &'a str {
-        let mut start = line.len();
-        for (at, _) in line.match_indices('&').filter(|_| !line.ends_with(['}', ']'])) {
-            let pair = line[at + 1..].split('&').next().and_then(|pair| pair.split_once('='));
+    /// Reads the fields that `curl --data-binary @log -d exit_code=1` appends to a log, and returns them.
+    fn appended<'a>(&mut self, end: &'a str) -> &'a str {
+        let mut start = end.len();
+        for (at, _) in end.match_indices('&') {
+            let (before, rest) = (&end[..at], &end[at + 1..]);
+            let pair = rest.split('&').next().and_then(|pair| pair.split_once('='));
             let Some((name, value)) = pair else { continue };
+            let line = end[before.rfind('\n').map_or(0, |at| at + 1)..].lines().next().unwrap_or_default();
             let is_code = name.to_ascii_lowercase().starts_with("exit");
-            let is_in_url = line[..at].rsplit(' ').next().is_some_and(|word| word.contains('?'));
+            let is_in_url = before.rsplit(char::is_whitespace).next().is_some_and(has_query);
             let mut one = Reader::default();
-            if one.field(name, &decoded(value)) && (is_code || (!is_in_url && one.doubt.is_none())) {
+            let is_known = one.field(name, &decoded(value));
+            let is_field = if rest.contains('\n') {
+                // Before the last line, a field counts if another follows it, whose value may have several lines.
+                !is_in_url && (start < at || !value.contains('\n')) && (is_code || one.doubt.is_none())
+            } else {
+                is_code || (!is_in_url && one.doubt.is_none())
+            };
+            if is_known && is_field && !is_json(line) {
                 self.field(name, &decoded(value));
                 start = start.min(at);
             }
         }
-        &line[start..]
+        &end[start..]
     }
 
     /// Returns the number of documents. Fields before an error count, since shell scripts often fail to escape a
@@ -262,13 +278,32 @@ impl<'de> Visitor<'de> for &mut Reader {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
+        let mut nulls = Reader::default();
         while let Some((name, value)) = fields.next_entry::<String, Value>()? {
-            if !value.is_null() && !self.field(&name, &scalar_text(&value)) {
+            if value.is_null() {
+                nulls.field(&name, "null");
+            } else if !self.field(&name, &scalar_text(&value)) {
                 self.nested(&name, &value);
             }
         }
+        // The exit code of a process that a signal killed is often `null`.
+        if let Some(doubt) = nulls.doubt.filter(|_| self.outcome.has_failed.is_none()) {
+            self.doubt(&doubt);
+        }
         Ok(())
     }
+}
+
+/// Whether `&` joins a known field to another, as in a form and not in a log of `name=value` lines.
+fn joins_fields(text: &str) -> bool {
+    let is_known =
+        |pair: &str| pair.split_once('=').is_some_and(|(name, _)| Reader::default().field(name, ""));
+    let mut words = text.split_whitespace().filter(|word| word.contains('&') && !has_query(word));
+    words.any(|word| word.split('&').any(is_known))
+}
+
+fn has_query(word: &str) -> bool {
+    word.split_once('?').and_then(|(_, query)| query.split_once('=')).is_some_and(|(name, _)| is_name(name))
 }
 
 fn is_name(text: &str) -> bool {

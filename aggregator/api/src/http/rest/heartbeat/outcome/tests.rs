@@ -46,6 +46,9 @@ fn a_doubtful_body_needs_an_outcome_in_the_url() {
         (r#"{"result":{"status":"failure"}}"#, true, "inside another field"),
         (r#"{"log":"a"b","exit_code":1}"#, true, "not a valid JSON object"),
         ("{status:failure}", true, "not a valid JSON object"),
+        (r#"{"exit_code":null}"#, true, "`exit_code` in the body is `null`"),
+        ("message=a\nb&status=timeout", true, "is `timeout`"),
+        ("exit_code=&log=a\nb", true, "`exit_code` in the body is ``"),
     ] {
         let error = run(None, text, is_whole).unwrap_err();
         assert!(error.contains(expect), "{text}: {error}");
@@ -90,6 +93,19 @@ fn reads_the_fields_that_curl_appends_to_a_log() {
 }
 
 #[test]
+fn reads_appended_fields_whatever_the_text_around_them() {
+    for (text, exit_code, message) in [
+        ("accepting connections?&status=failure", None, "accepting connections?"),
+        ("tar: full&exit_code=1&message=failed [rc 1]", Some(1), "failed [rc 1]"),
+        ("tar: full\n&exit_code=1&message=a\nb", Some(1), "a\nb"),
+    ] {
+        assert_eq!(run(None, text, true), Ok(JobRun::new(true, exit_code, message)), "{text}");
+    }
+    let long = format!("a b{}&exit_code=1", "&=".repeat(131_000));
+    assert_eq!(run(None, &long, true).map(|run| run == JobRun::default()), Ok(false));
+}
+
+#[test]
 fn a_log_is_only_output_beside_a_stated_outcome() {
     for log in [
         "{\"status\":\"failed\"}\n{\"status\":\"ok\"}\n",
@@ -111,6 +127,9 @@ fn accepts_the_usual_bodies_of_a_successful_job() {
         (r#"{"url":"/a&exit_code=1"}"#, true),
         (r#"[{"status":"ok"}]"#, true),
         ("status=Done", true),
+        ("level=info url=/a?b=1&status=200\nlevel=info", true),
+        ("GET /a?b=1&exit_code=1&c=2\ndone", true),
+        ("{\"a\":1}\n{\"q\":\"a&exit_code=1&b=2\"}\n{}", true),
         ("level=info status=200\nlevel=info msg=b", false),
         ("{\"status\":200}\n{\"stat", false),
     ] {
