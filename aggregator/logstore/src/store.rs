@@ -92,9 +92,10 @@ impl LogStore {
 
     /// Shows an agent's batch to queries and rules until it is appended. It is for a batch that cannot be appended
     /// now, and never waits for the disk. A spool's batches must be held in order. Blocks while it decodes the batch.
-    pub fn hold(&self, batch: &[u8], Origin { node, spool_id, sequence, .. }: Origin) {
+    pub fn hold(&self, batch: &[u8], Origin { node, spool_id, sequence, acknowledged, .. }: Origin) {
         let id = BatchId::Agent { node: node.clone(), spool_id, sequence };
-        if self.shared.state().unstored.has_seen(&id) {
+        // A batch that was acknowledged only marks the end of an earlier spool, and must not supersede the held ones.
+        if sequence <= acknowledged || self.shared.state().unstored.has_seen(&id) {
             return;
         }
         // The append declares a corrupt batch, and the lines that are rejected.

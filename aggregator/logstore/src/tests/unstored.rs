@@ -50,6 +50,14 @@ async fn lines_that_a_restarted_agent_reads_again_replace_their_copies() {
 }
 
 #[test]
+fn the_marker_of_an_earlier_spool_keeps_the_held_lines() {
+    let store = open(&MemoryDisk::default(), &Arc::default());
+    store.hold(&encoded("held"), Origin { spool_id: 2, acknowledged: 0, ..origin("n1", 6) });
+    store.hold(&batch(&[]).encode().unwrap(), Origin { spool_id: 1, acknowledged: 5, ..origin("n1", 5) });
+    assert_eq!(lines(&store.snapshot()), ["held"]);
+}
+
+#[test]
 fn a_flood_evicts_only_its_own_oldest_lines() {
     let store = open(&MemoryDisk::default(), &Arc::default());
     store.hold(&encoded("quiet"), origin("n1", 1));
