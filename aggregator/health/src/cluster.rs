@@ -7,7 +7,7 @@
 //! from when the voters' own states change, so that the two delays overlap instead of adding up.
 
 use crate::EvaluatedNode;
-use crate::hysteresis::Streak;
+use crate::hysteresis::{BEATS, Streak};
 use crate::quorum::{Vote, quorum};
 use quorate_common::model::cluster::{ClusterVerdict, Quorum, QuorumStatus, Transition};
 use quorate_common::model::node::{Health, Liveness, MemberRole, NodeName};
@@ -77,7 +77,7 @@ impl Cluster {
         let mut found = tally(view, EvaluatedNode::vote);
         let heard = tally(view, EvaluatedNode::heard);
         let lasted = if is_there(heard.status) {
-            self.back.good(now.boot, self.sweeps)
+            self.back.good(now.boot, self.sweeps, BEATS)
         } else {
             self.back.miss();
             false

@@ -4,7 +4,7 @@ use quorate_common::model::time::BootTime;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Heartbeats needed to recover.
+/// Heartbeats needed to recover, if that many fit into [`LASTING`].
 pub(super) const BEATS: u64 = 3;
 /// Minimum time that those heartbeats must span.
 pub(super) const LASTING: Duration = Duration::from_secs(5);
@@ -12,6 +12,12 @@ pub(super) const LASTING: Duration = Duration::from_secs(5);
 const FLAPS: usize = 4;
 /// The window for those transitions, and the quiet time that ends flapping.
 const FLAP_WINDOW: Duration = Duration::from_secs(300);
+
+/// The heartbeats that a node with this interval needs to recover. Waiting longer than [`LASTING`] for them would
+/// report a healthy node as down, and merge its next failure with the acknowledged one.
+pub(super) fn beats_needed(interval: Duration) -> u64 {
+    (1..BEATS).find(|beats| interval.saturating_mul(*beats as u32) > LASTING).unwrap_or(BEATS)
+}
 
 /// An unbroken run of good observations.
 #[derive(Clone, Copy, Debug, Default)]
@@ -21,10 +27,10 @@ pub(super) struct Streak {
 
 impl Streak {
     /// Records a good observation; `beats` is the running heartbeat total. Returns whether the run is long enough.
-    pub(super) fn good(&mut self, now: BootTime, beats: u64) -> bool {
+    pub(super) fn good(&mut self, now: BootTime, beats: u64, needed: u64) -> bool {
         self.began.get_or_insert((now, beats));
         let (lasted, counted) = self.so_far(now, beats);
-        lasted >= LASTING && counted >= BEATS
+        lasted >= LASTING && counted >= needed
     }
 
     /// Records a bad observation, which ends the run.
@@ -79,7 +85,7 @@ mod tests {
     fn a_streak_needs_both_time_and_beats() {
         let check = |news: &[(u64, u64)], expect| {
             let mut streak = Streak::default();
-            let last = news.iter().fold(false, |_, (now, beats)| streak.good(at(*now), *beats));
+            let last = news.iter().fold(false, |_, (now, beats)| streak.good(at(*now), *beats, BEATS));
             assert_eq!(last, expect, "{news:?}");
         };
         check(&[(0, 9)], false);
@@ -90,12 +96,18 @@ mod tests {
     }
 
     #[test]
+    fn needs_only_the_beats_that_fit() {
+        let needed = [100, 2_500, 2_501, 5_000, 5_001, 60_000].map(Duration::from_millis).map(beats_needed);
+        assert_eq!(needed, [3, 3, 2, 2, 1, 1]);
+    }
+
+    #[test]
     fn miss_resets_streak() {
         let mut streak = Streak::default();
-        assert!(!streak.good(at(0), 1));
+        assert!(!streak.good(at(0), 1, BEATS));
         streak.miss();
-        assert!(!streak.good(at(5), 9));
-        assert!(streak.good(at(10), 11));
+        assert!(!streak.good(at(5), 9, BEATS));
+        assert!(streak.good(at(10), 11, BEATS));
     }
 
     #[test]

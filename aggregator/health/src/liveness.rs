@@ -8,7 +8,7 @@
 //!   unknown ───────────────→ up ←──────────  or the stream ended
 //!      │                     ↑ └───────────────→ suspect
 //!      │ start grace over    │   next frame ────────┘ │ no frame for 3 I + 0.5 s,
-//!      ▼                     │ 3 beats and 5 s        ▼ or 2 s after the end of the stream
+//!      ▼                     │ 5 s of timely frames   ▼ or 2 s after the end of the stream
 //!    down ───────────────────┴───────────────────── down        … which was a Bye: left ── a frame → up
 //! ```
 //!

@@ -1,7 +1,7 @@
 //! One declared node: its liveness across sweeps, and its health checks beyond liveness.
 
 use crate::config::Config;
-use crate::hysteresis::{Flapping, Streak};
+use crate::hysteresis::{Flapping, Streak, beats_needed};
 use crate::liveness::{self, Finding, Grace, LivenessInputs};
 use crate::reason::{Age, Cause};
 use crate::restored_state::PreviousState;
@@ -148,9 +148,10 @@ impl Node {
 
     /// Applies a finding. Returns the cause of the state, and the transition if it changed.
     pub(super) fn settle(&mut self, finding: &Finding, now: Now) -> (Cause, Option<Transition>) {
+        let needed = beats_needed(self.interval);
         let lasted = if finding.liveness == Liveness::Up {
             // The node may have recovered long ago, while the aggregator was not running.
-            self.streak.good(now.boot, self.beats) || std::mem::take(&mut self.is_restored)
+            self.streak.good(now.boot, self.beats, needed) || std::mem::take(&mut self.is_restored)
         } else {
             self.streak.miss();
             false
@@ -158,7 +159,7 @@ impl Node {
         let to = liveness::settle(self.liveness, finding.liveness, lasted);
         let cause = if finding.liveness == Liveness::Up && to != Liveness::Up {
             let (lasted, beats) = self.streak.so_far(now.boot, self.beats);
-            Cause::Recovering { lasted, beats }
+            Cause::Recovering { lasted, beats, needed }
         } else {
             finding.cause
         };

@@ -3,7 +3,6 @@
 //! Ages get coarser as they grow (`3.6 s`, `20 s`, `4 min`, `2 h`), so that an old failure does not produce a new
 //! snapshot four times a second.
 
-use crate::hysteresis::BEATS;
 use quorate_common::model::session::ByeReason;
 use std::fmt;
 use std::time::Duration;
@@ -32,7 +31,7 @@ pub(super) enum Cause {
     /// Went silent in a mass loss.
     MassLoss,
     /// Frames arrive again, but not yet for long enough.
-    Recovering { lasted: Duration, beats: u64 },
+    Recovering { lasted: Duration, beats: u64, needed: u64 },
 }
 
 impl fmt::Display for Cause {
@@ -52,8 +51,8 @@ impl fmt::Display for Cause {
             Cause::Silent { age } => write!(f, "connection timed out {} ago", Age(*age)),
             Cause::Bye { reason, age } => write!(f, "agent stopped {} ago ({reason})", Age(*age)),
             Cause::MassLoss => f.write_str("heartbeats stopped along with other nodes: down or unreachable"),
-            Cause::Recovering { lasted, beats } => {
-                write!(f, "recovering ({beats} heartbeats in {}; needs {BEATS} over 5 s)", Age(*lasted))
+            Cause::Recovering { lasted, beats, needed } => {
+                write!(f, "recovering ({beats} heartbeats in {}; needs {needed} over 5 s)", Age(*lasted))
             }
         }
     }
@@ -104,7 +103,7 @@ mod tests {
             (Cause::Lost { age }, "connection closed 1.2 s ago"),
             (Cause::Bye { reason: ByeReason::HostShutdown, age }, "agent stopped 1.2 s ago (host_shutdown)"),
             (
-                Cause::Recovering { lasted: age, beats: 2 },
+                Cause::Recovering { lasted: age, beats: 2, needed: 3 },
                 "recovering (2 heartbeats in 1.2 s; needs 3 over 5 s)",
             ),
         ] {
