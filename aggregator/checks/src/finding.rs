@@ -175,6 +175,11 @@ impl<'a> Instance<'a> {
         self.own_node().or_else(|| hosts.labelled(self.settings)).or_else(found)
     }
 
+    /// Whether none of those endpoints has an address, as when its name does not resolve.
+    pub(crate) fn lacks_address(&self) -> bool {
+        self.relevant().all(|run| run.report.address.is_none())
+    }
+
     fn failed(&self) -> impl Iterator<Item = Run<'a>> + Clone {
         self.runs().filter(|run| run.state == State::Down)
     }

@@ -321,8 +321,10 @@ impl Problem {
             (self.reason, self.reason_since) = (reason, scene.now);
         }
         let settings = instance.settings;
-        // The address of a node that is down is not known after a restart.
-        let known = || scene.snapshot.node(&self.node).filter(|node| node.liveness != Liveness::Up);
+        // Only an address can show that the service has left its node. That of a node that is down is not known after a
+        // restart.
+        let may_be_host = |node: &&NodeVerdict| node.liveness != Liveness::Up || instance.lacks_address();
+        let known = || scene.snapshot.node(&self.node).filter(may_be_host);
         let node = instance.node(scene.hosts).or_else(known);
         let label = |name: &str| settings.labels.get(name).map(String::as_str);
         self.node =

@@ -32,8 +32,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
-/// The name of the writer of the samples of checks that the aggregator runs.
-const CHECK_WRITER: &str = "checks";
 const EVERY: Duration = Duration::from_secs(1);
 /// A longer pause between evaluations counts as downtime.
 const STALL_MIN: Duration = Duration::from_secs(5);
@@ -126,7 +124,7 @@ impl ServiceTask {
             views: (own.view(), records.view()),
             records,
             runner: Runner::new(
-                Arc::new(destination(CHECK_WRITER, 3)),
+                Arc::new(destination(Writer::CHECKS, 3)),
                 own,
                 clock.clone(),
                 HostPaths::default(),
@@ -146,7 +144,7 @@ impl ServiceTask {
         };
         task.series.1.set(&task.stored);
         intake.end_previous_run(&Writer::local(SERVICE_WRITER), task.series.1.list(), task.evaluated_at);
-        intake.end_previous_run(&Writer::local(CHECK_WRITER), &[], task.evaluated_at);
+        intake.end_previous_run(&Writer::local(Writer::CHECKS), &[], task.evaluated_at);
         task.place();
         task.excuse(&(stopped.unwrap_or(task.evaluated_at)..task.evaluated_at));
         task.series.1.write();

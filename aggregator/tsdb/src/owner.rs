@@ -24,6 +24,8 @@ pub struct Writer {
 impl Writer {
     /// The name of the local writer of the `quorate_service_*` series.
     pub const SERVICES: &str = "services";
+    /// The name of the local writer of the checks that the aggregator runs.
+    pub const CHECKS: &str = "checks";
     /// The name of the local writer of the aggregator's scrape jobs.
     pub const SCRAPE: &str = "scrape";
 

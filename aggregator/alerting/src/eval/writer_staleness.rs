@@ -7,11 +7,13 @@
 //! ```
 //!
 //! The aggregator's own series have ended when they are missing, since it writes them as long as it evaluates rules.
-//! So have those of its services and scrape jobs, whose markers may be in another leader's store. Its checks may run
-//! less often than the lookback, so they count as a writer that can stop.
+//! So have those of its services, whose markers may be in another leader's store. Its checks and scrape jobs may run
+//! less often than the lookback, so they count as a writer that can stop: a check for as long as its service exists,
+//! and a target until its next scrape is overdue.
 
 use super::{AGE_MAX, EvalContext, EvalResult, age};
 use crate::health_series::DataSource;
+use quorate_common::catalog;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::{LabelSet, Options, Query, Sample};
@@ -22,6 +24,8 @@ use std::collections::{HashMap, HashSet};
 
 /// Series read per batch.
 const TOGETHER: usize = 64;
+/// How far back the scrapes of a slow job are looked for.
+const SLOW_SCRAPE_LOOKBACK_MS: i64 = 24 * 3_600_000;
 
 /// The state of an externally written series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,20 +47,23 @@ pub fn written(
     if over.is_empty() || sight.ground != DataSource::History {
         return traces;
     }
-    let own =
-        [Writer::own(), Writer::local(Writer::SERVICES), Writer::local(Writer::SCRAPE)].map(|it| it.id());
+    let own = [Writer::own(), Writer::local(Writer::SERVICES)].map(|it| it.id());
+    let [checks, scrape] = [Writer::CHECKS, Writer::SCRAPE].map(|name| Writer::local(name).id());
     for selector in query.selections().into_iter().map(|(selection, _)| Selector::from(selection)) {
         for writer in owners(&[], scene.store).filter(|writer| !own.contains(&writer.id())) {
             let found = selector.select(scene.store, writer);
             for alert in &over {
                 let behind = found.iter().filter(|(_, spec)| is_behind((writer, spec), alert));
-                let behind: Vec<SeriesId> = behind.map(|(id, _)| *id).collect();
+                let (behind, specs): (Vec<SeriesId>, Vec<_>) = behind.map(|(id, spec)| (*id, spec)).unzip();
                 if behind.is_empty() {
                     continue;
                 }
                 let trace = traces.entry((*alert).clone()).or_insert(WriterActivity::Lost);
                 let was_read = || sight.inputs.behind(alert).any(|input| !input.is_past);
-                if is_there(scene, (writer, &behind)).unwrap_or_else(was_read) {
+                if is_there(scene, (writer, &behind)).unwrap_or_else(was_read)
+                    || writer.id() == checks && !has_service(scene, &specs)
+                    || writer.id() == scrape && !is_between_scrapes(scene, &behind)
+                {
                     *trace = WriterActivity::There;
                 }
             }
@@ -77,16 +84,43 @@ fn is_behind((writer, spec): (Owner<'_>, &SeriesSpec), alert: &LabelSet) -> bool
 /// Whether any of these series is fresh or has a staleness marker; `None` if none has a sample in the lookback period.
 /// A short range selector runs empty long before that.
 fn is_there(scene: EvalContext<'_>, (writer, series): (Owner<'_>, &[SeriesId])) -> Option<bool> {
-    let at = |ms: i64| WallTime(ms.saturating_mul(1_000_000));
-    let (from, to) = (at(scene.at_ms - Options::instant(0).lookback_ms), at(scene.at_ms));
+    let (from, to) = lookback(scene);
     let lists = series.chunks(TOGETHER).flat_map(|some| scene.store.samples(writer.id(), some, from, to));
     let mut lists = lists.filter(|list| !list.is_empty()).peekable();
     lists.peek()?;
-    Some(lists.any(|list| {
-        let list: Vec<_> =
-            list.iter().map(|one| Sample { at_ms: one.at.as_millis(), value: one.value }).collect();
-        age(&list, scene.at_ms).is_none_or(|age| age <= AGE_MAX)
-    }))
+    Some(lists.any(|list| age_at(&list, scene.at_ms).is_none_or(|age| age <= AGE_MAX)))
+}
+
+/// Whether any of these scraped series has not ended, and its next sample is not yet overdue.
+fn is_between_scrapes(scene: EvalContext<'_>, series: &[SeriesId]) -> bool {
+    let (writer, (_, to)) = (Writer::local(Writer::SCRAPE).id(), lookback(scene));
+    let from = WallTime(to.0.saturating_sub(SLOW_SCRAPE_LOOKBACK_MS * 1_000_000));
+    let mut lists = series.chunks(TOGETHER).flat_map(|some| scene.store.samples(writer, some, from, to));
+    lists.any(|list| age_at(&list, scene.at_ms).is_some_and(|age| age <= AGE_MAX))
+}
+
+fn age_at(samples: &[quorate_tsdb::Sample], at_ms: i64) -> Option<f64> {
+    let newest = &samples[samples.len().saturating_sub(2)..];
+    let newest: Vec<_> =
+        newest.iter().map(|one| Sample { at_ms: one.at.as_millis(), value: one.value }).collect();
+    age(&newest, at_ms)
+}
+
+/// Whether the service of any of these series of checks still has a status. The marker that ended the series of a removed
+/// check may be older than the lookback, or in another leader's store.
+fn has_service(scene: EvalContext<'_>, series: &[&SeriesSpec]) -> bool {
+    let services: HashSet<Option<&str>> = series.iter().map(|spec| spec.labels.get("service")).collect();
+    let is_status = |spec: &SeriesSpec| {
+        *spec.metric.name == *catalog::SERVICE_STATUS.name && services.contains(&spec.labels.get("service"))
+    };
+    let (writer, (from, to)) = (Writer::local(Writer::SERVICES).id(), lookback(scene));
+    let ids: Vec<SeriesId> = scene.store.find(writer, &is_status).iter().map(|(id, _)| *id).collect();
+    scene.store.samples(writer, &ids, from, to).iter().any(|samples| !samples.is_empty())
+}
+
+fn lookback(scene: EvalContext<'_>) -> (WallTime, WallTime) {
+    let at = |ms: i64| WallTime(ms.saturating_mul(1_000_000));
+    (at(scene.at_ms - Options::instant(0).lookback_ms), at(scene.at_ms))
 }
 
 #[cfg(test)]

@@ -115,3 +115,16 @@ fn an_edit_replaces_an_alert_whose_failure_is_not_current() {
         assert_eq!(open, [(kind, "n2", 1)]);
     }
 }
+
+#[test]
+fn a_problem_keeps_its_node_while_the_address_comes_and_goes() {
+    let mut world = World::new(&[check("web", "http://shop.test/", "for = '0s'")]);
+    for (address, node) in [("10.0.0.2:80", "n2"), ("", "n2"), ("10.0.0.3:80", "n3"), ("10.9.9.9:80", "")] {
+        world.run(0, (0, 0), reason::STATUS);
+        let reports = world.sent.values_mut().flat_map(BTreeMap::values_mut);
+        reports.for_each(|report| report.address = address.parse().ok());
+        world.pass(2);
+        let open = world.evaluator.problems.open.values().map(|it| (&*it.node, it.edits));
+        assert_eq!(open.collect::<Vec<_>>(), [(node, 0)], "{address}");
+    }
+}

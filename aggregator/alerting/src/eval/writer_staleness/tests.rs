@@ -100,6 +100,29 @@ fn missing_internal_series_resolves_alert() {
 }
 
 #[test]
+fn alert_on_a_check_stays_between_its_runs_and_resolves_without_its_service() {
+    let mut tale = WriterFixture::new(Writer::local(Writer::CHECKS), &[("service", "shop")]);
+    tale.fire();
+    for (second, service, expect) in [(400, "shop", "firing stale"), (800, "cart", "resolved")] {
+        let (writer, labels) =
+            (Writer::local(Writer::SERVICES), Labels::new([("service", service)]).unwrap());
+        let id = tale.store.intern(writer.id(), &series("quorate_service_status".into(), labels));
+        let sample = Sample { at: at(second - 10), value: 1.0 };
+        tale.store.put(writer.id(), SeriesClass::Other, &[UnframedSample { id, sample }]);
+        assert_eq!(tale.judge(second, "x > 5"), expect);
+    }
+}
+
+#[test]
+fn alert_on_a_slow_scrape_job_stays_between_its_scrapes() {
+    let mut job = WriterFixture::new(Writer::local(Writer::SCRAPE), &[("instance", "i")]);
+    [0, 600].into_iter().for_each(|second| job.write(second, 9.0));
+    for (second, expect) in [(600, "firing"), (1_100, "firing stale"), (2_200, "resolved")] {
+        assert_eq!(job.judge(second, "x > 5"), expect, "after {second} s");
+    }
+}
+
+#[test]
 fn empty_range_is_not_recovery() {
     let (mut tale, rule) =
         (WriterFixture::new(Writer::caller("token:prometheus"), &[("instance", "i")]), "rate(x[1m]) > 1");
