@@ -49,15 +49,16 @@ const OVERLAPS: &[Overlap] = &[
         applies: |_, target| has_annotation(&target.alert, MASS_LOSS_ANNOTATION),
         ..overlap("MassLoss", &["NodeDown", "QuorumLost", "QuorumAtRisk", "QuorumUnknown"], &["cluster"])
     },
+    // An alert that was notified before the outage stays as it is. Unmuting it later would send a reminder.
     Overlap {
         // A notification from before the risk began described an earlier one.
         applies: |source, target| {
-            has_annotation(&source.alert, QUORUM_ANNOTATION)
+            (!target.is_called || target.has_risen())
+                && has_annotation(&source.alert, QUORUM_ANNOTATION)
                 && (source.has_risen() || source.due >= target.alert.since)
         },
         ..overlap("NodeDown", &["QuorumAtRisk"], &["cluster"])
     },
-    // An alert that was notified before the outage stays as it is. Unmuting it later would send a reminder.
     Overlap {
         applies: |_, target| !target.is_called && target.alert.labels.get(CAUSE_LABEL) == "mass_loss",
         ..overlap("MassLoss", &[SERVICE_DOWN], &["cluster"])

@@ -13,6 +13,8 @@
 
 use crate::routing::Route;
 use quorate_common::model::time::WallTime;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The timers of one incident.
@@ -27,6 +29,12 @@ pub struct Clock {
     /// Reminders since the timers last started.
     rung: usize,
     reminder_due: Option<WallTime>,
+    /// The next reminder has been postponed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_postponed: bool,
+    /// The cases that were notified during a failure for which flap damping has yet to fire them again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) notified_early: BTreeSet<Arc<str>>,
 }
 
 /// A notification that is due.
@@ -40,7 +48,16 @@ pub enum Due {
 
 impl Default for Clock {
     fn default() -> Clock {
-        Clock { is_resting: true, steps: 0, step_due: None, reminders: 0, rung: 0, reminder_due: None }
+        Clock {
+            is_resting: true,
+            steps: 0,
+            step_due: None,
+            reminders: 0,
+            rung: 0,
+            reminder_due: None,
+            is_postponed: false,
+            notified_early: BTreeSet::new(),
+        }
     }
 }
 
@@ -67,6 +84,16 @@ impl Clock {
         self.is_resting && self.steps == 0
     }
 
+    /// Postpones a reminder that is due, but each only once.
+    pub(super) fn postpone_reminder(&mut self, route: &Route, until: WallTime, now: WallTime) {
+        if self.is_resting {
+            self.run(route, now);
+        } else if self.is_postponed || self.reminder_due.is_none_or(|due| due > now) {
+            return;
+        }
+        (self.reminder_due, self.is_postponed) = (Some(until), true);
+    }
+
     /// Advances the timers of a notified, unacknowledged incident and returns what is due.
     pub fn turn(&mut self, route: &Route, now: WallTime) -> Vec<Due> {
         let mut due = Vec::new();
@@ -89,13 +116,14 @@ impl Clock {
     }
 
     fn run(&mut self, route: &Route, now: WallTime) {
-        self.is_resting = false;
+        (self.is_resting, self.is_postponed) = (false, false);
         self.rung = 0;
         self.reminder_due = route.reminders.first().map(|wait| later(now, *wait));
         self.step_due = self.next_step(route, now);
     }
 
     fn remind(&mut self) -> Due {
+        self.is_postponed = false;
         self.reminders += 1;
         Due::Reminder(self.reminders)
     }

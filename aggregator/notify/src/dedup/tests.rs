@@ -173,11 +173,11 @@ fn a_service_is_notified_once_it_could_be_checked_after_its_node_returned() {
 
 #[test]
 fn a_short_node_outage_sends_no_reminder_for_alerts_that_were_notified() {
-    for name in ["TargetDown", SERVICE_DOWN] {
+    for name in ["TargetDown", SERVICE_DOWN, "QuorumAtRisk"] {
         let mut pager = Dispatcher::new(Default::default(), Arc::new(terms("")), WallTime(0));
         let (target, node) = (
             firing(name, 0, &[("node", "a"), ("cause", "unreachable")]),
-            firing("NodeDown", 60, &[("node", "a")]),
+            firing("NodeDown", 60, &[("node", "a"), ("@quorum", "at_risk")]),
         );
         let events =
             [(0, Change::Fired, &target), (60, Change::Fired, &node), (120, Change::Resolved, &node)];

@@ -31,6 +31,12 @@ impl AlertContext {
         self.damped.get(&case.alert.id) == Some(&Damping::Recovered)
     }
 
+    /// When the new failure of a flapping alert will be notified, if it lasts.
+    pub(super) fn recurs_at(&self, case: &RoutedAlert) -> Option<WallTime> {
+        let Damping::Recurring(at) = self.damped.get(&case.alert.id)? else { return None };
+        Some(*at)
+    }
+
     /// Whether an alert ended only because its node moved to another shard, where it has not been seen yet.
     pub(super) fn awaits_node(&self, case: &RoutedAlert) -> bool {
         let (Some(moved), Some((at, Ending::NodeGone))) = (&self.moved, case.alert.resolved) else {

@@ -10,6 +10,10 @@ use crate::timers::{Due, later};
 use quorate_common::model::time::WallTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A reminder yields to the `firing` of a flapping alert that is due within this time, and gives it as long to arrive.
+const RECURRENCE_WAIT: Duration = Duration::from_secs(90);
 
 /// One flush of one incident.
 pub(super) struct Turn<'a> {
@@ -36,10 +40,19 @@ impl Turn<'_> {
         let failing: Vec<_> = called.iter().copied().filter(is_failing).collect();
         new.retain(is_failing);
         let mut clock = incident.clock.clone();
+        clock.notified_early.retain(|key| {
+            self.book.cases.get(key).is_some_and(|case| case.is_open() && !self.context.has_recovered(case))
+        });
         let mut drafts = Vec::new();
         if called.is_empty() {
             clock.rest();
         } else if !failing.is_empty() {
+            let soon = later(self.now, RECURRENCE_WAIT);
+            let is_near =
+                |(_, case): &(_, &RoutedAlert)| self.context.recurs_at(case).is_some_and(|at| at <= soon);
+            if failing.iter().all(is_near) {
+                clock.postpone_reminder(route, later(soon, RECURRENCE_WAIT), self.now);
+            }
             for due in clock.turn(route, self.now) {
                 drafts.extend(self.again(key, &failing, (route, due)));
             }
@@ -54,6 +67,10 @@ impl Turn<'_> {
             Some(_) => {
                 clock.told(route, self.now);
                 drafts.extend(self.announce(key, &new, &route.audience(clock.steps)));
+                // The snapshot may still show the recurrence that a risen case is being notified of.
+                let early =
+                    new.iter().filter(|(_, case)| !case.is_called && self.context.recurs_at(case).is_some());
+                clock.notified_early.extend(early.map(|(key, _)| (*key).clone()));
                 fresh.extend(new.iter().map(|(key, _)| (*key).clone()));
             }
             None => {}

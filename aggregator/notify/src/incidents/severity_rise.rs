@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   case not notified yet            ─► dropped; the alert enters its routes as if it had just fired
+//!   notified during this failure     ─► stays as it is, unless its severity has risen
 //!   notified, route still matches    ─► stays, and is notified again
 //!   notified, route does not match   ─► moves to a route that does, with its delivery records, and is notified again
 //! ```
@@ -50,6 +51,11 @@ impl Incidents {
             let Some(case) = self.cases.change(key) else { continue };
             if !case.is_called {
                 self.cases.remove(key);
+                continue;
+            }
+            let incident = self.incidents.change(&case.incident);
+            let is_notified = incident.is_some_and(|incident| incident.clock.notified_early.remove(key));
+            if is_notified && case.is_open() && alert.severity <= case.alert.severity {
                 continue;
             }
             for (receiver, told) in &mut case.told {

@@ -21,8 +21,55 @@ fn reminders_and_escalation_wait_for_the_next_failure() {
     assert_eq!(rig.run(10), ["firing a x:critical"]);
     damp(&mut rig, "x", Damping::Recovered);
     assert_eq!(rig.run(200), NONE);
-    damp(&mut rig, "x", Damping::Recurring(super::at(270)));
+    damp(&mut rig, "x", Damping::Recurring(super::at(510)));
     assert_eq!(rig.run(1), ["escalation b x:critical", "reminder a x:critical"]);
+}
+
+/// An alert that fails again while its reminder is overdue, as after a restore.
+fn failing_with_overdue_reminder() -> Rig {
+    let mut rig = Rig::new("[[route]]\nname = 'r'\nreceivers = ['a']\nreminders = ['15m']");
+    rig.fire("x", Critical);
+    assert_eq!(rig.run(1), ["firing a x:critical"]);
+    rig.second = 1_000;
+    damp(&mut rig, "x", Damping::Recurring(super::at(1_060)));
+    assert_eq!(rig.run(59), NONE);
+    rig
+}
+
+#[test]
+fn a_failure_that_lasts_is_notified_instead_of_the_reminder() {
+    let mut rig = failing_with_overdue_reminder();
+    rig.context.damped = Arc::default();
+    rig.change("x", Change::Fired);
+    assert_eq!(rig.run(300), ["firing a x:critical"]);
+}
+
+#[test]
+fn short_failures_postpone_a_reminder_only_once() {
+    let mut rig = failing_with_overdue_reminder();
+    damp(&mut rig, "x", Damping::Recovered);
+    assert_eq!(rig.run(141), NONE);
+    damp(&mut rig, "x", Damping::Recurring(super::at(1_260)));
+    assert_eq!(rig.run(1), ["reminder a x:critical"]);
+}
+
+#[test]
+fn a_first_notification_during_a_new_failure_stands_only_for_that_one() {
+    for (recovers, expect) in [(false, &NONE[..]), (true, &["firing a x:critical"])] {
+        let mut rig = Rig::new("[[route]]\nname = 'r'\nreceivers = ['a']");
+        rig.fire("x", Critical);
+        damp(&mut rig, "x", Damping::Recurring(super::at(60)));
+        assert_eq!(rig.run(30), ["firing a x:critical"]);
+        if recovers {
+            damp(&mut rig, "x", Damping::Recovered);
+        }
+        assert_eq!(rig.run(30), NONE);
+        rig.context.damped = Arc::default();
+        rig.change("x", Change::Fired);
+        assert_eq!(rig.run(30), expect);
+        rig.change("x", Change::Fired);
+        assert_eq!(rig.run(1), ["firing a x:critical"]);
+    }
 }
 
 #[test]
