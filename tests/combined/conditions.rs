@@ -3,7 +3,9 @@
 //! The times are those that the docs state, plus [`SLACK_S`].
 
 use crate::run::Record;
-use crate::scenario::{BLIP_EVERY_S, JOB, Kind, NODES, Name, SERVICES, cluster_of, is_voter};
+use crate::scenario::{
+    BLIP_EVERY_S, JOB, Kind, NODE_RECOVERY_S, NODES, Name, SERVICES, cluster_of, is_voter,
+};
 
 /// For the steps between a rule and the receiver, on a busy machine.
 pub const SLACK_S: u32 = 10;
@@ -28,6 +30,8 @@ pub struct Condition {
     pub failing: Timeline,
     /// When it may be reported. It includes `failing`, and must be resolved `clear_s` after it ends.
     pub possible: Timeline,
+    /// When it holds, if one period of `possible` can span several that count towards flapping.
+    pub holds: Option<Timeline>,
     pub detect_s: u32,
     pub clear_s: u32,
     /// The time after a restart or failover that counts towards neither.
@@ -46,10 +50,10 @@ pub fn conditions(record: &Record) -> Vec<Condition> {
 }
 
 fn of_node(record: &Record, node: Name) -> [Condition; 4] {
-    let (sampling_s, recovery_s) = (record.setup.sampling_s, record.setup.node_recovery_s());
+    let (sampling_s, recovery_s) = (record.setup.sampling_s, NODE_RECOVERY_S);
     let dead = record.during(Kind::NodeDead(node));
     // Alerts on a node's own data neither start nor resolve while it is not up.
-    let away = extended(&dead, recovery_s);
+    let away = extended(&dead, recovery_s + sampling_s);
     let measured = |alerts, kind, window_s, (detect_s, clear_s): (u32, u32)| {
         let holds = record.during(kind);
         let (seen, mut over_s) = (extended(&holds, window_s), u32::MAX);
@@ -109,11 +113,13 @@ fn of_quorum(record: &Record) -> [Condition; 2] {
             voters.map(|node| extended(&record.during(Kind::NodeDead(node)), recovery_s)).collect();
         record.timeline(|at| out.iter().filter(|node| node[at]).count() >= count)
     };
-    let (cluster, recovery_s) = (cluster_of(NODES[0]), record.setup.node_recovery_s());
+    let (cluster, recovery_s) = (cluster_of(NODES[0]), NODE_RECOVERY_S);
     let lost = Condition::required(&["QuorumLost"], cluster, voters_out(2, 0)).within(2, 0);
     // `NodeDown` mentions the risk, and then stands for this alert.
     let at_risk = Condition::permitted(&["QuorumAtRisk"], cluster, voters_out(1, recovery_s));
-    [Condition { possible: voters_out(2, recovery_s), ..lost }, at_risk]
+    let one_out = voters_out(1, 0);
+    let holds = Some(record.timeline(|at| one_out[at] && !lost.failing[at]));
+    [Condition { possible: voters_out(2, recovery_s), ..lost }, Condition { holds, ..at_risk }]
 }
 
 fn of_aggregator(record: &Record) -> [Condition; 3] {
@@ -135,7 +141,16 @@ impl Condition {
 
     fn permitted(alerts: &'static [Name], subject: Name, possible: Timeline) -> Condition {
         let failing = vec![false; possible.len()];
-        Condition { alerts, subject, failing, possible, detect_s: 0, clear_s: 0, restart_s: START_GRACE_S }
+        Condition {
+            alerts,
+            subject,
+            failing,
+            possible,
+            holds: None,
+            detect_s: 0,
+            clear_s: 0,
+            restart_s: START_GRACE_S,
+        }
     }
 
     fn within(self, detect_s: u32, clear_s: u32) -> Condition {
@@ -147,7 +162,8 @@ impl Condition {
     pub fn stale_s(&self, record: &Record) -> u32 {
         let reads_health = ["NodeDown", "QuorumLost", "QuorumAtRisk"].contains(&self.alerts[0]);
         let stale_s = if reads_health {
-            0
+            // An agent that reconnects sends its first heartbeat with its next round.
+            START_GRACE_S + record.setup.sampling_s
         } else if record.setup.is_pair {
             LOOKBACK_S
         } else {

@@ -23,6 +23,7 @@ mod volume;
 
 use quorate_common::config::Environment;
 use run::Record;
+use scenario::Name;
 use std::collections::BTreeSet;
 
 /// A number from the environment.
@@ -37,8 +38,8 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
     variable("QUORATE_TEST_SEED").map_or(0..count, |seed| seed..seed + 1)
 }
 
-/// Fails with the violations and the timeline of each run that has any. Returns the alerts that were due.
-fn assert_correct(records: &[Record]) -> BTreeSet<&'static str> {
+/// Fails with the violations and the timeline of each run that has any. Returns the alerts that were due, with their subjects.
+fn assert_correct(records: &[Record]) -> BTreeSet<(Name, Name)> {
     let (mut failures, mut due) = (Vec::new(), BTreeSet::new());
     for record in records {
         let verdict = oracle::check(record);

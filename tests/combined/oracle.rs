@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// An alert that changes four times within this time stays open until it has been stable for as long.
 const FLAP_WINDOW_S: u32 = 300;
-/// Flap damping may take this much longer to report a new failure of an acknowledged alert.
+/// Flap damping may take this much longer to report a new failure of an alert that stayed open.
 const REPEAT_S: u32 = 120;
 const UPTIME_POINTS_MAX: f64 = 1.0;
 /// The longest time for which the last stored status of a service counts.
@@ -19,8 +19,12 @@ const LAST_STATUS_S: usize = 20;
 pub struct Verdict {
     /// The expectations that failed, each with the first time at which it did.
     violations: BTreeMap<String, u32>,
-    /// The alerts that were due at some time.
-    pub due: BTreeSet<Name>,
+    /// The alerts that were due at some time, with their subjects.
+    pub due: BTreeSet<(Name, Name)>,
+    /// The bodies in which an alert had a reason to page. The others in them only show the rest of the group.
+    justified: BTreeSet<usize>,
+    /// The alerts in pages that they gave no reason for: the body, its time and the violation.
+    unjustified: Vec<(usize, u32, String)>,
 }
 
 /// One condition, second by second. The durations leave out the time in which the aggregator cannot see it.
@@ -40,6 +44,12 @@ struct Tracker<'a> {
     has_recurred: bool,
     /// The current failure was acknowledged, not only an earlier one.
     is_acknowledged: bool,
+    /// Since the last page: it was muted, it may have recovered, and the aggregator must have seen it recover.
+    was_muted: bool,
+    may_have_recovered: bool,
+    has_recovered: bool,
+    /// The open alert has paged for a second failure, so the next one may wait until the flapping ends.
+    was_repeated: bool,
     /// The last notification of each alert that the receiver takes to be firing.
     open: BTreeMap<&'a str, &'a Notification>,
 }
@@ -49,6 +59,11 @@ pub fn check(record: &Record) -> Verdict {
     conditions.iter().for_each(|condition| verdict.check_pages(record, condition));
     for it in record.notifications.iter().filter(|it| !conditions.iter().any(|one| one.matches(it))) {
         verdict.fail(it.at, format!("false page: {} {}", it.label("alertname"), it.subject()));
+    }
+    for (body, at, text) in std::mem::take(&mut verdict.unjustified) {
+        if !verdict.justified.contains(&body) {
+            verdict.fail(at, text);
+        }
     }
     SERVICES.into_iter().chain([JOB]).for_each(|service| verdict.check_uptime(record, service));
     NODES.into_iter().for_each(|node| verdict.check_membership(record, node));
@@ -83,6 +98,7 @@ impl Verdict {
             tracker.is_acknowledged |= acknowledged[second];
             while let Some(notification) = notifications.next_if(|it| it.at <= at) {
                 self.check_labels(record, condition, notification);
+                self.check_reason(&mut tracker, notification);
                 if let Err(what) = tracker.receive(record, condition, notification) {
                     self.fail(
                         at,
@@ -91,7 +107,7 @@ impl Verdict {
                 }
             }
             if !blind[second] && tracker.is_due(record, condition) {
-                self.due.insert(condition.alerts[0]);
+                self.due.insert((condition.alerts[0], condition.subject));
                 if let Err(what) = tracker.check_paged(record, condition) {
                     self.fail(at, format!("{what}: {} {}", condition.alerts.join(" or "), condition.subject));
                 }
@@ -100,6 +116,21 @@ impl Verdict {
             for open in tracker.open.values().filter(|_| is_over) {
                 self.fail(at, format!("unresolved page: {} {}", open.label("alertname"), condition.subject));
             }
+        }
+    }
+
+    fn check_reason(&mut self, tracker: &mut Tracker<'_>, it: &Notification) {
+        if !it.is_page() {
+            return;
+        }
+        if let Err(what) = tracker.page(it) {
+            self.unjustified.push((
+                it.body,
+                it.at,
+                format!("{what}: {} {}", it.label("alertname"), it.subject()),
+            ));
+        } else {
+            self.justified.insert(it.body);
         }
     }
 
@@ -180,7 +211,8 @@ impl<'a> Tracker<'a> {
     ) {
         let count = |seconds: u32, holds: bool| if holds { seconds + u32::from(!is_blind) } else { 0 };
         let second = at as usize;
-        if second > 0 && condition.possible[second - 1] && !condition.possible[second] {
+        let holds = condition.holds.as_ref().unwrap_or(&condition.possible);
+        if second > 0 && holds[second - 1] && !holds[second] {
             self.ends.push(at);
         }
         self.failing_s = count(self.failing_s, condition.failing[second]);
@@ -189,7 +221,28 @@ impl<'a> Tracker<'a> {
             if condition.possible[second] { 0 } else { self.recovered_s + u32::from(!is_stale) };
         self.unmuted_s = count(self.unmuted_s, !is_muted);
         self.muted_s = if is_muted { self.muted_s + 1 } else { 0 };
-        self.is_acknowledged &= self.healthy_s <= condition.clear_s;
+        self.is_acknowledged &= self.recovered_s <= condition.clear_s;
+        self.was_muted |= is_muted;
+        self.may_have_recovered |= !condition.failing[second];
+        self.has_recovered |= self.recovered_s > condition.clear_s;
+    }
+
+    /// Records a page, and checks that this alert is a reason for it. No failure lasts until its first regular reminder.
+    fn page(&mut self, it: &Notification) -> Result<(), Name> {
+        let is_repeat = self.open.contains_key(&*it.id);
+        match &*it.kind {
+            _ if !is_repeat => {}
+            _ if self.muted_s > SLACK_S => return Err("repeated page while muted"),
+            "reminder" if !self.was_muted || it.is_acknowledged => return Err("needless reminder"),
+            "firing" if !self.may_have_recovered => return Err("duplicate page"),
+            _ => {}
+        }
+        // The reminder at the end of a mute does not replace the page for a new failure.
+        if it.kind == "firing" {
+            (self.may_have_recovered, self.has_recovered, self.was_repeated) = (false, false, is_repeat);
+        }
+        self.was_muted = false;
+        Ok(())
     }
 
     fn receive(&mut self, record: &Record, condition: &Condition, it: &'a Notification) -> Result<(), Name> {
@@ -220,9 +273,13 @@ impl<'a> Tracker<'a> {
     fn check_paged(&self, record: &Record, condition: &Condition) -> Result<(), Name> {
         let is_attended = self.is_acknowledged || self.open.values().any(|it| !it.is_acknowledged);
         let repeat_s = condition.detect_s + record.setup.group_wait_s() + SLACK_S + REPEAT_S;
+        let flapping_s = if self.was_repeated { FLAP_WINDOW_S } else { 0 };
         match () {
             () if self.open.is_empty() => Err("missed page"),
             () if !is_attended && self.failing_s > repeat_s => Err("missed page after an acknowledgement"),
+            () if self.has_recovered && !self.is_acknowledged && self.failing_s > repeat_s + flapping_s => {
+                Err("missed page after a flap")
+            }
             () => Ok(()),
         }
     }

@@ -45,6 +45,10 @@ pub struct Notification {
     pub labels: BTreeMap<String, String>,
     pub is_firing: bool,
     pub is_acknowledged: bool,
+    /// The number of its body, which also lists the other open alerts of the group.
+    pub body: usize,
+    /// The `kind` of that body.
+    pub kind: String,
 }
 
 /// The oracle's only input.
@@ -82,7 +86,7 @@ pub async fn run(scenario: Scenario, driver: &mut impl Driver, receiver: &Sink) 
         }
         driver.advance().await;
         for body in &receiver.heard()[bodies..] {
-            record.notifications.extend(parse(body, driver.now().min(length_s - 1)));
+            record.notifications.extend(parse(body, bodies, driver.now().min(length_s - 1)));
             bodies += 1;
         }
     }
@@ -152,6 +156,11 @@ impl Notification {
         self.labels.get(name).map_or("", String::as_str)
     }
 
+    /// Whether its body calls for attention.
+    pub fn is_page(&self) -> bool {
+        self.is_firing && ["firing", "reminder"].contains(&&*self.kind)
+    }
+
     /// The service, node or cluster that the alert is about; empty for the aggregator.
     pub fn subject(&self) -> &str {
         let values = ["service", "node", "cluster"].map(|name| self.label(name));
@@ -159,18 +168,21 @@ impl Notification {
     }
 }
 
-fn parse(body: &Heard, at: u32) -> Vec<Notification> {
+fn parse(body: &Heard, number: usize, at: u32) -> Vec<Notification> {
+    let body = body.json();
     let notification = |alert: &Value| Notification {
         at,
         id: alert["fingerprint"].as_str().unwrap().to_owned(),
         labels: serde_json::from_value(alert["labels"].clone()).unwrap(),
         is_firing: alert["status"] == "firing",
         is_acknowledged: alert.get("acknowledgedBy").is_some(),
+        body: number,
+        kind: body["kind"].as_str().unwrap().to_owned(),
     };
-    body.json()["alerts"].as_array().unwrap().iter().map(notification).collect()
+    body["alerts"].as_array().unwrap().iter().map(notification).collect()
 }
 
-/// The events, and the notifications that changed something, in order of time.
+/// The events, and the notifications that changed something or paged, in order of time.
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let event = |it: &Event| (it.during.start, format!("{:?} until {}", it.kind, it.during.end));
@@ -182,8 +194,10 @@ impl fmt::Display for Record {
                 (true, true) => "acknowledged",
                 (true, false) => "firing",
             };
-            if states.insert(&it.id, state) != Some(state) {
-                lines.push((it.at, format!("    -> {state} {} {}", it.label("alertname"), it.subject())));
+            let is_change = states.insert(&it.id, state) != Some(state);
+            if is_change || it.is_page() {
+                let what = if is_change { state.to_owned() } else { format!("again ({})", it.kind) };
+                lines.push((it.at, format!("    -> {what} {} {}", it.label("alertname"), it.subject())));
             }
         }
         lines.sort_by_key(|(at, _)| *at);

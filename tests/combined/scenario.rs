@@ -16,6 +16,8 @@ pub const JOB: Name = "backup";
 pub const CHECK_INTERVAL_S: u32 = 2;
 /// The time between the single failed runs of a service.
 pub const BLIP_EVERY_S: u32 = 70;
+/// The time in which a restarted agent connects and its node is `up`, at any sampling interval.
+pub const NODE_RECOVERY_S: u32 = 15;
 /// The values of the label `team`, before and after an edit.
 pub const TEAMS: [Name; 2] = ["blue", "green"];
 
@@ -81,6 +83,7 @@ pub struct Scenario {
 }
 
 struct Generator {
+    seed: u64,
     rng: SeededRng,
     setup: Setup,
     round_start_s: u32,
@@ -102,11 +105,6 @@ impl Setup {
         Setup { is_pair: seed % 2 == 1, sampling_s, is_imported: matches!(seed % 4, 1 | 2) }
     }
 
-    /// The time in which a restarted agent sends the three heartbeats that make its node `up`.
-    pub fn node_recovery_s(self) -> u32 {
-        3 * self.sampling_s + 15
-    }
-
     pub fn group_wait_s(self) -> u32 {
         if self.is_imported { 30 } else { 10 }
     }
@@ -123,7 +121,7 @@ impl Scenario {
     pub fn new(seed: u64, length_s: u32) -> Scenario {
         let setup = Setup::new(seed);
         let mut generator =
-            Generator { rng: SeededRng::new(seed), setup, round_start_s: 0, events: Vec::new() };
+            Generator { seed, rng: SeededRng::new(seed), setup, round_start_s: 0, events: Vec::new() };
         let mut events = Vec::new();
         for round_start_s in (0..length_s).step_by(ROUND_S as usize) {
             generator.round_start_s = round_start_s;
@@ -145,6 +143,10 @@ impl Generator {
         for at in 1..nodes.len() {
             nodes.swap(at, self.within(0..at as u32 + 1) as usize);
         }
+        // Some runs must lose the quorum.
+        if self.seed % 5 < 2 {
+            nodes[1..].sort_by_key(|node| !is_voter(node));
+        }
         let [flapping, first, second, busy, idle] = nodes;
         self.flap(flapping);
         self.deaths(first, second);
@@ -156,13 +158,15 @@ impl Generator {
         self.operations(nodes);
     }
 
-    /// Two short failures, each acknowledged, and then one that lasts.
+    /// Two short failures, and then one that lasts. In four of five runs, the short ones are acknowledged.
     fn flap(&mut self, node: Name) {
         let (mut at, wait_s) = (self.within(10..40), self.setup.group_wait_s());
         for _ in 0..2 {
             let dead = self.add(Kind::NodeDead(node), at..at + 1, wait_s + 15..wait_s + 25);
-            self.push(Kind::Acknowledge(node), dead.start + 5..dead.end);
-            at = dead.end + self.setup.node_recovery_s() + self.within(2..10);
+            if !self.seed.is_multiple_of(5) {
+                self.push(Kind::Acknowledge(node), dead.start + 5..dead.end);
+            }
+            at = dead.end + NODE_RECOVERY_S + self.within(2..10);
         }
         self.add(Kind::NodeDead(node), at..at + 1, 240..360);
     }
@@ -180,7 +184,11 @@ impl Generator {
     fn logs_and_disks(&mut self, node: Name) {
         self.add(Kind::LogErrors(node), 20..150, 80..120);
         let disk = self.pick(&[Kind::AgentDiskFull(node), Kind::AggregatorDiskFull]);
-        let full = self.add(disk, 340..480, 130..160);
+        let full = match self.seed % 5 {
+            // Long enough for its page, even with a restart in between.
+            0 => self.add(Kind::AggregatorDiskFull, 340..480, 230..260),
+            _ => self.add(disk, 340..480, 130..160),
+        };
         self.add(Kind::LogErrors(node), full.start + 15..full.start + 30, 90..140);
     }
 

@@ -46,12 +46,27 @@ async fn failures_are_paged_and_resolved_and_uptime_is_true() {
         records.push(run(scenario, &mut simulation, &receiver).await);
     }
     let due = crate::assert_correct(&records);
-    let mut slowest = records.iter().filter(|record| record.setup.sampling_s == 60);
-    let requires_cpu = slowest.any(|record| crate::oracle::check(record).due.contains("CpuUsageHigh"));
-    assert!(records.len() < 3 || requires_cpu, "no scenario required CpuUsageHigh at 60 s sampling");
-    for alert in ["NodeDown", "CpuUsageHigh", "ErrorLines", "ServiceDown", "ReloadFailed"] {
-        assert!(records.len() < 3 || due.contains(alert), "no scenario required {alert}");
+    if records.len() < 3 {
+        return;
     }
+    let slowest = records.iter().filter(|record| record.setup.sampling_s == 60);
+    let due_at_60_s: Vec<_> = slowest.flat_map(|record| crate::oracle::check(record).due).collect();
+    for alert in ["NodeDown", "CpuUsageHigh"] {
+        let is_due = NODES.iter().any(|node| due_at_60_s.contains(&(alert, node)));
+        assert!(is_due, "no scenario required {alert} at 60 s sampling");
+    }
+    assert!(NODES.iter().any(|node| due.contains(&("ErrorLines", node))), "no scenario required ErrorLines");
+    let [shop, cart] = SERVICES;
+    let required = [
+        ("ServiceDown", shop),
+        ("ServiceDown", JOB),
+        ("ServiceDegraded", cart),
+        ("QuorumLost", "db"),
+        ("ReloadFailed", ""),
+        ("HistoryNotDurable", ""),
+    ];
+    let missing: Vec<_> = required.iter().filter(|pair| !due.contains(pair)).collect();
+    assert!(missing.is_empty(), "no scenario required {missing:?}");
 }
 
 /// Milliseconds since the start.

@@ -6,7 +6,8 @@ fn notification(at: u32, alert: &str, node: Name, is_firing: bool) -> Notificati
     let labels =
         [("alertname", alert), ("node", node), ("instance", node), ("cluster", "web"), ("team", "blue")];
     let labels = labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    Notification { at, id: format!("{alert} {node}"), labels, is_firing, is_acknowledged: false }
+    let (id, kind) = (format!("{alert} {node}"), if is_firing { "firing" } else { "resolved" }.into());
+    Notification { at, id, labels, is_firing, is_acknowledged: false, body: at as usize, kind }
 }
 
 /// A node dies twice and a service fails for 12 s, and the product does everything right.
@@ -18,7 +19,7 @@ fn correct() -> Record {
         (Kind::NodeDead("web-1"), 400..700),
     ];
     let down = |at, is_firing| notification(at, "NodeDown", "web-1", is_firing);
-    let acknowledged = Notification { is_acknowledged: true, ..down(151, true) };
+    let acknowledged = Notification { is_acknowledged: true, kind: "acknowledged".into(), ..down(151, true) };
     let member = |node: Name| Membership {
         cluster: cluster_of(node).into(),
         is_voter: is_voter(node),
@@ -63,7 +64,7 @@ fn notices_missed_pages() {
     expect(|it| it.notifications.truncate(3), &["missed page: NodeDown web-1, at 422 s"]);
     expect(|it| it.notifications[0].at = 130, &["missed page: NodeDown web-1, at 122 s"]);
     let hidden = "missed page after an acknowledgement: NodeDown web-1, at 542 s";
-    expect(|it| drop(it.notifications.drain(2..4)), &["unresolved page: NodeDown web-1, at 228 s", hidden]);
+    expect(|it| drop(it.notifications.drain(2..4)), &["unresolved page: NodeDown web-1, at 225 s", hidden]);
     let early =
         ["missed page: NodeDown web-1, at 600 s", "resolved during the failure: NodeDown web-1, at 600 s"];
     expect(|it| it.notifications[4].at = 600, &early);
@@ -86,10 +87,44 @@ fn notices_false_pages() {
 }
 
 #[test]
+fn notices_repeated_pages() {
+    let again =
+        |at, kind: &str| Notification { kind: kind.into(), ..notification(at, "NodeDown", "web-1", true) };
+    expect(|it| it.notifications.push(again(500, "firing")), &["duplicate page: NodeDown web-1, at 500 s"]);
+    let reminders = |times: &[u32], violations: &[&str]| {
+        let silenced = |it: &mut Record| {
+            it.events.push(Event { kind: Kind::Silence("instance", "web-1"), during: 450..500 });
+            it.notifications.extend(times.iter().map(|at| again(*at, "reminder")));
+        };
+        expect(silenced, violations);
+    };
+    reminders(&[501], &[]);
+    reminders(&[420], &["needless reminder: NodeDown web-1, at 420 s"]);
+    reminders(&[480], &["repeated page while muted: NodeDown web-1, at 480 s"]);
+    reminders(&[501, 502], &["needless reminder: NodeDown web-1, at 502 s"]);
+}
+
+#[test]
+fn requires_a_page_when_a_flap_becomes_a_lasting_failure() {
+    let flapping = |it: &mut Record| {
+        it.events[0].during = 100..130;
+        it.events[1] = Event { kind: Kind::NodeDead("web-1"), during: 150..380 };
+        let down = |(at, is_firing)| notification(at, "NodeDown", "web-1", is_firing);
+        it.notifications = [(103, true), (136, false), (153, true), (706, false)].map(down).into();
+    };
+    expect(flapping, &["missed page after a flap: NodeDown web-1, at 542 s"]);
+    let paged = |it: &mut Record| {
+        flapping(it);
+        it.notifications.push(notification(463, "NodeDown", "web-1", true));
+    };
+    expect(paged, &[]);
+}
+
+#[test]
 fn notices_unresolved_pages() {
     // The second failure came soon after the first, so the alert may be flapping.
-    expect(|it| it.notifications.truncate(4), &["unresolved page: NodeDown web-1, at 1028 s"]);
-    expect(|it| it.notifications[2].at = 300, &["unresolved page: NodeDown web-1, at 228 s"]);
+    expect(|it| it.notifications.truncate(4), &["unresolved page: NodeDown web-1, at 1025 s"]);
+    expect(|it| it.notifications[2].at = 300, &["unresolved page: NodeDown web-1, at 225 s"]);
 }
 
 #[test]
