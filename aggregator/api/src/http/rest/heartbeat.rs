@@ -11,12 +11,14 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 use axum::http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
 use http_body_util::BodyExt;
-use outcome::{END_BYTES_MAX, Outcome, Payload};
+use outcome::{Outcome, Payload};
 use quorate_identity::auth_cache::Principal;
 use serde::{Deserialize, Serialize};
 
 /// How much of a body is searched for the outcome.
 const BODY_BYTES_MAX: usize = 256 * 1024;
+/// How much of the end of a longer body is searched for appended fields.
+const END_BYTES_MAX: usize = 4 * 1024;
 
 /// How a job ended.
 #[derive(Debug, Deserialize, utoipa::IntoParams)]

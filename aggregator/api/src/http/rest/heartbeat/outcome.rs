@@ -24,8 +24,6 @@ const SUCCESSES: &[&str] = &[
 const FAILURES: &[&str] = &["failure", "failed", "fail", "error", "down"];
 /// More than a reason can show.
 const MESSAGE_CHARS_MAX: usize = 4_096;
-/// How much of a body's end is searched for appended fields.
-pub(super) const END_BYTES_MAX: usize = 4_096;
 
 /// What is known about a run.
 #[derive(Default)]
@@ -97,14 +95,13 @@ impl Reader {
         let is_array = text.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with('{'));
         let first_line = text.split_once('\n').map(|(line, _)| line);
         let end = if payload.is_whole { text } else { payload.end.trim() };
-        let end = &end[end.ceil_char_boundary(end.len().saturating_sub(END_BYTES_MAX))..];
         let last_line = end.lines().last().unwrap_or_default();
         let may_append = match is_form {
             true => !payload.is_whole || last_line.starts_with('&'),
             false => !is_multipart && !payload.is_encoded && !is_json(text),
         };
         if may_append {
-            let appended = reader.appended(end);
+            let appended = reader.appended(end, is_stated);
             text = text.strip_suffix(appended).unwrap_or(text);
         }
         let is_log = first_line
@@ -146,29 +143,42 @@ impl Reader {
     }
 
     /// Reads the fields that `curl --data-binary @log -d exit_code=1` appends to a log, and returns them.
-    fn appended<'a>(&mut self, end: &'a str) -> &'a str {
-        let mut start = end.len();
-        for (at, _) in end.match_indices('&') {
-            let (before, rest) = (&end[..at], &end[at + 1..]);
-            let pair = rest.split('&').next().and_then(|pair| pair.split_once('='));
-            let Some((name, value)) = pair else { continue };
-            let line = end[before.rfind('\n').map_or(0, |at| at + 1)..].lines().next().unwrap_or_default();
-            let is_code = name.to_ascii_lowercase().starts_with("exit");
-            let is_in_url = before.rsplit(char::is_whitespace).next().is_some_and(has_query);
-            let mut one = Reader::default();
-            let is_known = one.field(name, &decoded(value));
-            let is_field = if rest.contains('\n') {
-                // Before the last line, a field counts if another follows it, whose value may have several lines.
-                !is_in_url && (start < at || !value.contains('\n')) && (is_code || one.doubt.is_none())
-            } else {
-                is_code || (!is_in_url && one.doubt.is_none())
-            };
-            if is_known && is_field && !is_json(line) {
-                self.field(name, &decoded(value));
-                start = start.min(at);
-            }
+    /// An appended `message` may have several lines. That is also how a line inside a log can look, so it counts only
+    /// if nothing else states the outcome.
+    fn appended<'a>(&mut self, end: &'a str, is_stated: bool) -> &'a str {
+        let line_start = |at: usize| end[..at].rfind('\n').map_or(0, |at| at + 1);
+        let last = line_start(end.len());
+        let mut start = self.appended_in_line(end, last, true);
+        if let Some(message) = end[..last].rfind("&message=")
+            && !is_stated
+            && self.outcome.has_failed.is_none()
+        {
+            start = start.min(self.appended_in_line(end, line_start(message), false));
         }
         &end[start..]
+    }
+
+    /// Reads the fields in the line that starts at `at`, in linear time. Returns where the first one is.
+    fn appended_in_line(&mut self, text: &str, mut at: usize, is_last: bool) -> usize {
+        let (mut start, line) = (text.len(), text[at..].lines().next().filter(|line| !is_json(line)));
+        for word in line.unwrap_or_default().split_inclusive(char::is_whitespace) {
+            let query = word.find('?').filter(|_| has_query(word));
+            for (offset, _) in word.match_indices('&') {
+                let pair = text[at + offset + 1..].split('&').next().and_then(|pair| pair.split_once('='));
+                let Some((name, value)) = pair else { continue };
+                let is_code = name.to_ascii_lowercase().starts_with("exit");
+                let is_in_url = query.is_some_and(|query| query < offset);
+                let mut one = Reader::default();
+                if one.field(name, &decoded(value))
+                    && if is_code { is_last || !is_in_url } else { !is_in_url && one.doubt.is_none() }
+                {
+                    self.field(name, &decoded(value));
+                    start = start.min(at + offset);
+                }
+            }
+            at += word.len();
+        }
+        start
     }
 
     /// Returns the number of documents. Fields before an error count, since shell scripts often fail to escape a

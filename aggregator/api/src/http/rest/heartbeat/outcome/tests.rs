@@ -101,8 +101,10 @@ fn reads_appended_fields_whatever_the_text_around_them() {
     ] {
         assert_eq!(run(None, text, true), Ok(JobRun::new(true, exit_code, message)), "{text}");
     }
-    let long = format!("a b{}&exit_code=1", "&=".repeat(131_000));
-    assert_eq!(run(None, &long, true).map(|run| run == JobRun::default()), Ok(false));
+    let long = format!("a b&exit_code=1&message=x{}", "&=".repeat(131_000));
+    assert_eq!(run(None, &long, true), Ok(JobRun::new(true, Some(1), "x")));
+    assert_eq!(run(None, "POST a&status=error&id=7\ndone", true), Ok(JobRun::default()));
+    assert_eq!(run(Some(0), "POST a&status=error&message=b\ndone", true), Ok(JobRun::default()));
 }
 
 #[test]
