@@ -29,9 +29,9 @@ pub struct Clock {
     /// Reminders since the timers last started.
     rung: usize,
     reminder_due: Option<WallTime>,
-    /// The next reminder has been postponed.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_postponed: bool,
+    /// If the next reminder has been postponed, the value of `rung` after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    postponed_rung: Option<usize>,
     /// The cases that were notified during a failure for which flap damping has yet to fire them again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) notified_early: BTreeSet<Arc<str>>,
@@ -55,7 +55,7 @@ impl Default for Clock {
             reminders: 0,
             rung: 0,
             reminder_due: None,
-            is_postponed: false,
+            postponed_rung: None,
             notified_early: BTreeSet::new(),
         }
     }
@@ -86,12 +86,15 @@ impl Clock {
 
     /// Postpones a reminder that is due, but each only once.
     pub(super) fn postpone_reminder(&mut self, route: &Route, until: WallTime, now: WallTime) {
-        if self.is_resting {
+        let rung = if self.is_resting {
             self.run(route, now);
-        } else if self.is_postponed || self.reminder_due.is_none_or(|due| due > now) {
+            0
+        } else if self.postponed_rung.is_none() && self.reminder_due.is_some_and(|due| due <= now) {
+            self.rung + 1
+        } else {
             return;
-        }
-        (self.reminder_due, self.is_postponed) = (Some(until), true);
+        };
+        (self.reminder_due, self.postponed_rung) = (Some(until), Some(rung));
     }
 
     /// Advances the timers of a notified, unacknowledged incident and returns what is due.
@@ -103,7 +106,7 @@ impl Clock {
             due.push(self.remind());
         } else if is_due(self.reminder_due) {
             due.push(self.remind());
-            self.rung += 1;
+            self.rung = self.postponed_rung.take().unwrap_or(self.rung + 1);
             let wait = route.reminders.get(self.rung).or(route.reminders.last());
             self.reminder_due = wait.map(|wait| later(now, *wait));
         }
@@ -116,14 +119,13 @@ impl Clock {
     }
 
     fn run(&mut self, route: &Route, now: WallTime) {
-        (self.is_resting, self.is_postponed) = (false, false);
+        (self.is_resting, self.postponed_rung) = (false, None);
         self.rung = 0;
         self.reminder_due = route.reminders.first().map(|wait| later(now, *wait));
         self.step_due = self.next_step(route, now);
     }
 
     fn remind(&mut self) -> Due {
-        self.is_postponed = false;
         self.reminders += 1;
         Due::Reminder(self.reminders)
     }
@@ -143,6 +145,17 @@ pub fn later(at: WallTime, by: Duration) -> WallTime {
 mod tests {
     use super::*;
     use crate::test_util::terms;
+
+    #[test]
+    fn a_reminder_postponed_at_the_end_of_a_mute_keeps_the_first_interval() {
+        let terms = terms("[[route]]\nname = 'r'\nreceivers = ['a']\nreminders = ['15m', '4h']");
+        let (route, mut clock) = (terms.route("r").unwrap(), Clock::default());
+        let at = |minute: i64| WallTime(minute * 60_000_000_000);
+        clock.postpone_reminder(route, at(3), at(0));
+        let minutes: Vec<i64> =
+            (0..300).filter(|minute| !clock.turn(route, at(*minute)).is_empty()).collect();
+        assert_eq!(minutes, [3, 18, 258]);
+    }
 
     #[test]
     fn escalation_resumes_where_it_stopped() {

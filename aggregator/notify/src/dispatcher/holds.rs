@@ -9,11 +9,13 @@ impl Dispatcher {
     /// `holds` has those that the flush found.
     pub(super) fn log_holds(&mut self, mut holds: Holds, now: WallTime) {
         holds.add_schedules((&self.book, &self.terms), &self.holds, now);
-        for case in self.book.cases.all().values().filter(|case| !case.is_over()) {
+        for (key, case) in self.book.cases.all().iter().filter(|(_, case)| !case.is_over()) {
             let (id, Some(route)) = (&case.alert.id, self.book.route_of(case)) else { continue };
+            let incident = self.book.incidents.get(&case.incident);
+            let is_notified = incident.is_some_and(|incident| incident.clock.notified_early.contains(key));
             match self.context.damped.get(id) {
                 Some(Damping::Recovered) => holds.add((id, route), HoldCause::FlapRecovery, None),
-                Some(Damping::Recurring(until)) if case.is_called => {
+                Some(Damping::Recurring(until)) if case.is_called && !is_notified => {
                     holds.add((id, route), HoldCause::FlapRecurrence, Some(*until));
                 }
                 _ if !case.is_called && self.context.lapsed.contains(id) => {

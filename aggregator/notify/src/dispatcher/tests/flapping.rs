@@ -60,6 +60,7 @@ fn a_first_notification_during_a_new_failure_stands_only_for_that_one() {
         rig.fire("x", Critical);
         damp(&mut rig, "x", Damping::Recurring(super::at(60)));
         assert_eq!(rig.run(30), ["firing a x:critical"]);
+        assert!(!format!("{:?}", rig.holds).contains("FlapRecurrence"), "{:?}", rig.holds);
         if recovers {
             damp(&mut rig, "x", Damping::Recovered);
         }
