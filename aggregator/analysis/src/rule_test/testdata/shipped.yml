@@ -438,3 +438,16 @@ tests:
             exp_annotations:
               summary: No standby aggregator is ready to take over
               description: If the leader fails now, alerting stops. Check the other aggregator and its connection to PostgreSQL.
+  # After an edit of the node's labels, the range has its counter twice.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_samples_open{node="a"}', values: '100x6'}
+      - {series: 'quorate_node_series{node="a"}', values: '10x6'}
+      - {series: 'quorate_samples_collected_total{node="a",team="blue"}', values: '0+10x3 stale'}
+      - {series: 'quorate_samples_collected_total{node="a",team="green"}', values: '_ _ _ 30+10x3'}
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: JournalBacklog
+        exp_alerts:
+          - exp_labels: {node: a, severity: warning}
+            exp_annotations: {summary: a has a backlog of more than a minute of samples}
