@@ -86,7 +86,7 @@ fn start(run: &Run) -> Result<(), Failure> {
         return print_once(&config, run.format);
     }
     let environment = Environment::capture();
-    let telling = telemetry::start(config.log, &environment).map_err(|error| Failure::failed(&error))?;
+    let log_level = telemetry::start(config.log, &environment).map_err(|error| Failure::failed(&error))?;
     let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
     // Before any other thread starts, so that all of them inherit the user.
     if let Some(owner) = Service::AGENT.account(&config.state_dir) {
@@ -104,7 +104,7 @@ fn start(run: &Run) -> Result<(), Failure> {
             common: run.common.clone(),
             config,
             publish,
-            telling,
+            log_level,
             notifier: notifier.clone(),
             samples: agent.samples.clone(),
         };
@@ -268,7 +268,7 @@ fn build(
     let boot_id = epoch::boot_id_at(&config.path.procfs).map_err(|error| Failure::failed(&error))?;
     let facts = sample::host_facts_at(&config.path);
     let me = AgentInfo { epoch, boot_id, interval_ms: config.sample.interval_ms, facts };
-    let keeper = keeper(&config, (me.epoch, me.boot_id), shutdown);
+    let worker = spool_worker(&config, (me.epoch, me.boot_id), shutdown);
     let (rounds, inbox) = mpsc::channel(ROUNDS_MAX);
     let (pulse, (standing, shown)) = (Pulse::default(), watch::channel(SendStatus::default()));
     let recorder = recorder::Shared::begin(config.recorder);
@@ -279,8 +279,8 @@ fn build(
     let round_max = Duration::from_millis(config.sample.interval_ms.into()) + HANG_MIN;
     let progress =
         Progress::default().with("sampling", sampling.pulse(), round_max).with("sending", &pulse, round_max);
-    let backfiller = keeper.clone().map(|keeper| Backfiller {
-        keeper,
+    let backfiller = worker.clone().map(|spool_worker| Backfiller {
+        keeper: spool_worker,
         standing: shown.clone(),
         tls: renewer.identity.shown(),
         clock: clock.clone(),
@@ -309,7 +309,7 @@ fn build(
         rounds: inbox,
         answerer: answerer.with_paths(config.path),
         spool: Spool::new(config.spool),
-        keeper,
+        keeper: worker,
         kept: 0,
         clock,
         rng: Box::new(SystemRng),
@@ -331,7 +331,7 @@ fn build(
 }
 
 /// Starts the disk spool, unless it is disabled.
-fn keeper(config: &Config, me: (Epoch, [u8; 16]), shutdown: &Shutdown) -> Option<SpoolWorker> {
+fn spool_worker(config: &Config, me: (Epoch, [u8; 16]), shutdown: &Shutdown) -> Option<SpoolWorker> {
     let size_max = config.spool.size_max.bytes();
     let directory = config.state_dir.join("spool");
     if let Err(error) = enrol::discard_stale_spool(&config.state_dir, &directory) {

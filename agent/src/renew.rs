@@ -187,7 +187,7 @@ impl Renewer {
             match self.ask(&address, rejoining).await {
                 Ok(()) => return Ok(()),
                 // The aggregator's clock decides whether the certificate has expired.
-                Err(NotRenewed::Asked(error)) if !rejoining && error.says_expired() => {
+                Err(NotRenewed::Asked(error)) if !rejoining && error.is_certificate_expired() => {
                     return Box::pin(self.take(Step::Rejoin, None)).await;
                 }
                 Err(error) => {

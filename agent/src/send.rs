@@ -71,7 +71,7 @@ enum Next {
 
 impl Ended {
     /// Whether the aggregator rejected the certificate as expired.
-    fn says_expired(&self) -> bool {
+    fn is_certificate_expired(&self) -> bool {
         match self {
             Ended::Connect(error) => is_expired(error),
             Ended::Status(status) => is_expired(status),
@@ -152,7 +152,7 @@ impl Sender {
                 }
             };
             let next = match opened {
-                Ok(stream) => self.session((stream, before.take()), &mut route, &shutdown).await,
+                Ok(stream) => self.session(stream, before.take(), &mut route, &shutdown).await,
                 Err(ended) => Next::Again(ended),
             };
             self.answerer.session_ended();
@@ -201,7 +201,7 @@ impl Sender {
     fn rest(&mut self, route: &mut Route, answered: Option<&str>, ended: &Ended) -> Duration {
         let address = answered.map_or_else(|| route.first(), str::to_owned);
         self.standing.send_modify(|standing| standing.peer = None);
-        if ended.says_expired() {
+        if ended.is_certificate_expired() {
             self.expired.notify_one();
         }
         if matches!(ended, Ended::Status(status) if status.message().ends_with("is not enrolled")) {
@@ -236,14 +236,14 @@ impl Sender {
     /// Passes new ticks to the disk spool. If its queue is full the rest follow later; if they have left memory by
     /// then, the disk spool restarts after the hole.
     fn keep(&mut self) {
-        let Some(keeper) = &self.keeper else { return };
+        let Some(spool_worker) = &self.keeper else { return };
         let gone = self.spool.bounds().is_some_and(|(first, _)| first > self.kept + 1);
-        if gone && !keeper.rebase(self.spool.base().clone()) {
+        if gone && !spool_worker.rebase(self.spool.base().clone()) {
             return;
         }
         let is_live = self.standing.borrow().peer.is_some();
         for tick in self.spool.after(self.kept) {
-            if !keeper.push(tick.clone(), is_live) {
+            if !spool_worker.push(tick.clone(), is_live) {
                 return;
             }
             self.kept = tick.seq;
@@ -252,7 +252,7 @@ impl Sender {
 }
 
 /// Waits until the disk spool has loaded earlier epochs, which the first Hello must list.
-async fn looked(keeper: Option<SpoolWorker>) {
-    let Some(keeper) = keeper else { return };
-    keeper.shown().wait_for(|shown| shown.is_open).await.ok();
+async fn looked(spool_worker: Option<SpoolWorker>) {
+    let Some(spool_worker) = spool_worker else { return };
+    spool_worker.shown().wait_for(|shown| shown.is_open).await.ok();
 }

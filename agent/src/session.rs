@@ -408,7 +408,7 @@ mod tests {
         }
         let mut session = live(&mut spool, 0);
         let messages = session.due(&spool, at(1)).unwrap();
-        let said = |message: &AgentMessage| match message {
+        let describe = |message: &AgentMessage| match message {
             AgentMessage::Register(register) => {
                 let begun = register.groups.iter().map(|group| (group.first_index, group.series.len()));
                 format!("{:?} {:?}", begun.collect::<Vec<_>>(), register.retire)
@@ -416,9 +416,9 @@ mod tests {
             AgentMessage::Frame(frame) => format!("{:?}", &frame.cells[..]),
             other => panic!("{other:?}"),
         };
-        let said: Vec<String> = messages.iter().map(said).collect();
+        let lines: Vec<String> = messages.iter().map(describe).collect();
         let expect = ["[(0, 1)] []", "[0, 2]", "[] [0]", "[]", "[(1, 1)] []", "[1, 6]", "[1, 2]"];
-        assert_eq!(said, expect);
+        assert_eq!(lines, expect);
     }
 
     #[test]
@@ -439,8 +439,8 @@ mod tests {
         spool.push(tick(1));
         spool.acknowledge(1, &[]);
         spool.push(tick(2));
-        let said = session.due(&spool, at(2)).unwrap();
-        assert!(matches!(said[0], AgentMessage::Register(_)), "{said:?}");
+        let messages = session.due(&spool, at(2)).unwrap();
+        assert!(matches!(messages[0], AgentMessage::Register(_)), "{said:?}");
     }
 
     #[test]
@@ -482,19 +482,19 @@ mod tests {
     #[test]
     fn fails_after_snapshot_restore() {
         let is_set_back =
-            |told: Result<Effect, SessionError>| matches!(told, Err(SessionError::SetBack { newest: 5 }));
+            |result: Result<Effect, SessionError>| matches!(result, Err(SessionError::SetBack { newest: 5 }));
         let mut spool = spool(5);
         let (mut session, _) = Session::begin(&me(), HeldFrames::of(me().epoch, &spool), at(0));
         assert!(is_set_back(session.receive(welcome(6), &mut spool, at(0))));
         assert_eq!(spool.bounds(), Some((1, 5)), "nothing was acknowledged");
         let mut session = live(&mut spool, 5);
-        let mut heard = |durable, above| {
+        let mut received = |durable, above| {
             let ack = Ack { echo: 1, received: 5, durable, above };
             session.receive(AggregatorMessage::Ack(ack), &mut spool, at(1))
         };
-        assert!(heard(5, Vec::new()).is_ok(), "all that there is, and of it nothing waits any more");
-        assert!(is_set_back(heard(6, Vec::new())));
-        assert!(is_set_back(heard(2, vec![SeqRange { first: 4, last: 9 }])));
+        assert!(received(5, Vec::new()).is_ok(), "all that there is, and of it nothing waits any more");
+        assert!(is_set_back(received(6, Vec::new())));
+        assert!(is_set_back(received(2, vec![SeqRange { first: 4, last: 9 }])));
     }
 
     #[test]

@@ -77,8 +77,8 @@ mod tests {
         let at = |seconds: i64| WallTime(seconds * 1_000_000_000);
         let own = ValidityPeriod { begins: at(1000), ends: at(2000) };
         let error = io::Error::new(io::ErrorKind::InvalidData, fault);
-        let told = SkewHint::of(&error, own, at(now_s)).map(|doubt| doubt.to_string());
-        assert_eq!(told.as_deref(), expect);
+        let reported = SkewHint::of(&error, own, at(now_s)).map(|doubt| doubt.to_string());
+        assert_eq!(reported.as_deref(), expect);
     }
 
     #[test]

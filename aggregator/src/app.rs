@@ -121,9 +121,9 @@ pub(crate) fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
 
 /// An aggregator that has bound its ports and is ready to run.
 struct Aggregator {
-    doors: Listeners,
+    listeners: Listeners,
     services: Services,
-    judge: (task::Inputs, watch::Sender<Arc<Snapshot>>),
+    health_task: (task::Inputs, watch::Sender<Arc<Snapshot>>),
     settings: Settings,
     agents: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>,
     history: History,
@@ -142,7 +142,7 @@ struct Aggregator {
 /// Settings that a reload can change.
 struct Settings {
     config: Config,
-    telling: LogLevelHandle,
+    log_level: LogLevelHandle,
     limits: watch::Sender<Arc<Limits>>,
     evaluate: watch::Sender<quorate_health::Config>,
     rules: watch::Sender<Arc<RuleSet>>,
@@ -154,9 +154,10 @@ struct Settings {
 
 impl Settings {
     fn new(
-        (mut loaded, compiled): (Loaded<Config>, Option<Compiled>),
+        mut loaded: Loaded<Config>,
+        compiled: Option<Compiled>,
         url: &PublicUrl,
-        telling: LogLevelHandle,
+        log_level: LogLevelHandle,
         now: WallTime,
     ) -> Result<Settings, Failure> {
         let dashboard = url.complete(&mut loaded.value);
@@ -168,14 +169,14 @@ impl Settings {
         let rule_files = watch::Sender::new(config.rules.clone());
         let shown = Configuration { revision: 1, since: now, files, ..Configuration::default() };
         let shown = watch::Sender::new(shown);
-        Ok(Settings { config, telling, limits, evaluate, rules, rule_files, pages, shown })
+        Ok(Settings { config, log_level, limits, evaluate, rules, rule_files, pages, shown })
     }
 }
 
 /// Opens the on-disk state and binds the ports, without accepting connections yet.
 async fn build(
     loaded: Loaded<Config>,
-    telling: LogLevelHandle,
+    log_level: LogLevelHandle,
     wall: Arc<dyn Clock>,
     Promotion { leader, lock, listeners, compiled }: Promotion,
     shutdown: &Shutdown,
@@ -186,17 +187,17 @@ async fn build(
     let (own, last) = clock::resume(&registry, wall.clone()).await?;
     let clock: Arc<dyn Clock> = own.clone();
     let started = wall.now().wall;
-    let doors = open_listeners(&loaded.value, &paths, listeners, started).await?;
-    let settings = Settings::new((loaded, compiled), &doors.public_url, telling, started)?;
+    let bound = open_listeners(&loaded.value, &paths, listeners, started).await?;
+    let settings = Settings::new(loaded, compiled, &bound.public_url, log_level, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
     remote_read::attach(&settings.config, &history.store, leader.as_ref(), clock.now().wall)?;
-    let export = export::start(&settings.config, (&history.store, &registry), &clock, shutdown).await?;
+    let export = export::start(&settings.config, &history.store, &registry, &clock, shutdown).await?;
     let checkpoints = checkpoint::resume(leader.as_ref(), &history.store, export.as_ref()).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
     let agents = agents.with_leadership(checkpoints.as_ref().map(|task| task.leadership()));
     let verdicts = watch::Sender::new(Arc::new(Snapshot::empty()));
-    let (intake, keeper) = history.writers(verdicts.subscribe())?;
+    let (intake, writer) = history.writers(verdicts.subscribe())?;
     let rules = RuleManager::open(registry.clone(), settings.rules.subscribe(), wall.clone()).await;
     let rules = rules.map_err(|error| Failure::failed(&error))?.with_logs(alert::logs(&history.logs));
     let sources = alert::Sources {
@@ -205,13 +206,13 @@ async fn build(
         store: history.store.clone(),
         clock: clock.clone(),
         logs: rules.logs().clone(),
-        record: Arc::new(alert::RuleWriter(keeper.clone())),
+        record: Arc::new(alert::RuleWriter(writer.clone())),
     };
     let (alerts, alerting) = alert::open(&Location::new(postgres, &paths.alerts), sources).await?;
     let asked = (agents.clone(), history.store.clone(), clock.clone());
     let looking = evidence::looking(&alerts, verdicts.subscribe(), asked);
     let pages = (settings.pages.clone(), NotifyGate::new(leader.as_ref()));
-    let (notify, paging) = pages::open(pages, (&alerts, rules.in_force()), looking, registry.clone()).await?;
+    let (notify, paging) = pages::open(pages, &alerts, rules.in_force(), looking, registry.clone()).await?;
     let parts = Parts {
         paths,
         registry,
@@ -221,12 +222,12 @@ async fn build(
         own: clock,
         wall: wall.clone(),
         verdicts,
-        written: (intake, keeper),
+        written: (intake, writer),
         alerts: alerts.clone(),
         rules,
         notify: notify.handle.clone(),
     };
-    let (mut services, judge) = checks::wire((parts, &doors), &settings, last, shutdown).await?;
+    let (mut services, health_task) = checks::wire(parts, &bound, &settings, last, shutdown).await?;
     services.lease = leader.as_ref().map(Leader::status);
     notify.removed.connect(services.checks.checks());
     config_series::start(&services, settings.evaluate.subscribe(), shutdown);
@@ -234,9 +235,9 @@ async fn build(
     export.iter().for_each(|export| export.report(&services, shutdown));
     tracing::info!(limits = %status::limits(&settings.config.limits), "limits");
     Ok(Aggregator {
-        doors,
+        listeners: bound,
         services,
-        judge,
+        health_task,
         settings,
         agents: Box::pin(agents_task),
         history,
@@ -263,7 +264,7 @@ fn start_upkeep(services: &Services, config: &Config, wall: &Arc<dyn Clock>, shu
     remote_read::report(services, shutdown);
     let expiry = node_expiry::NodeExpiry::new(services, &config.history);
     shutdown.spawn("node expiry", expiry.run(shutdown.clone()));
-    let writer = (services.keeper.clone(), Duration::from_secs(config.identity.node_leaf_s.into()));
+    let writer = (services.internal_writer.clone(), Duration::from_secs(config.identity.node_leaf_s.into()));
     shutdown
         .spawn("certificates", cert_metrics::run(registry.clone(), writer, clock.clone(), shutdown.clone()));
 }
@@ -271,19 +272,21 @@ fn start_upkeep(services: &Services, config: &Config, wall: &Arc<dyn Clock>, shu
 impl Aggregator {
     async fn run(
         self,
-        (run, loading): (&Run, ConfigSource),
-        (notifier, hangups): (Notifier, Signal),
+        run: &Run,
+        loading: ConfigSource,
+        notifier: Notifier,
+        hangups: Signal,
         shutdown: Shutdown,
     ) -> Result<(), Failure> {
         let alerts = self.alerts.transitions().database().clone();
         let pools = [self.services.registry.write_pool(), alerts.write_pool()];
         let reserves = reserve::Reserves::begin(pools, &shutdown).await;
-        let (inputs, publish) = self.judge;
+        let (inputs, publish) = self.health_task;
         let progress = Progress::default().with("judge", &inputs.pulse, HANG_MIN);
         let snapshots = publish.subscribe();
         let leader = self.leader.as_ref();
         leader.inspect(|leader| leader.begin(&self.settings.config.state_dir, &self.services, &shutdown));
-        health::start((inputs, publish), (self.alerting.stored(), leader), &self.services, &shutdown);
+        health::start((inputs, publish), self.alerting.stored(), leader, &self.services, &shutdown);
         self.alerting.begin(self.services.registry.clone(), &shutdown);
         shutdown.spawn("rules", self.services.rules.book.clone().run(shutdown.clone()));
         let (checks, notify) = (self.services.checks.checks().clone(), self.notify);
@@ -299,16 +302,16 @@ impl Aggregator {
         log_export::start(&self.settings.config, &self.services, &shutdown).await?;
         // Ends when the last handle is dropped, so shutdown does not wait for it.
         shutdown.watch("agents", self.agents);
-        let ready = self.doors.ready();
+        let ready = self.listeners.ready();
         let registry = self.services.registry.clone();
         let scrape = scrape::start(&self.services, &self.settings.config.scrape, &shutdown);
-        let public_url = self.doors.public_url.reloader(&self.services);
-        let served = self.doors.serve(self.services, &shutdown);
+        let public_url = self.listeners.public_url.reloader(&self.services);
+        let served = self.listeners.serve(self.services, &shutdown);
         let (certificate, advertised) = served.map_err(|error| Failure::failed(&error))?;
-        let Settings { config, telling, limits, evaluate, rules, rule_files, pages: _, shown } =
+        let Settings { config, log_level, limits, evaluate, rules, rule_files, pages: _, shown } =
             self.settings;
         let live = ReloadTargets {
-            telling,
+            log_level,
             limits,
             evaluate,
             rules,

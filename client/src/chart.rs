@@ -44,11 +44,11 @@ pub(crate) fn draw(points: &[(Stamp, f64)], frame: Frame) -> Vec<Text> {
     if points.is_empty() {
         return vec![Text::new().with(Style::Dim, "no values")];
     }
-    let labels = labels((low, high), frame.height);
+    let labels = labels(low, high, frame.height);
     let margin = labels.iter().map(|label| label.width()).max().unwrap_or(0);
     let columns = frame.width.saturating_sub(margin + 3).max(WIDTH_MIN);
     let mut canvas = Canvas::new(columns, frame.height);
-    canvas.plot(&points, (low, high), frame);
+    canvas.plot(&points, low, high, frame);
     let (tick, corner, line) = if frame.unicode { ("┤", "└", "─") } else { ("|", "+", "-") };
     let mut lines: Vec<Text> = labels
         .iter()
@@ -60,13 +60,13 @@ pub(crate) fn draw(points: &[(Stamp, f64)], frame: Frame) -> Vec<Text> {
         })
         .collect();
     lines.push(Text::new().with(Style::Dim, format!("{:margin$} {corner}{}", "", line.repeat(columns))));
-    let times = times((frame.start, frame.end), columns);
+    let times = times(frame.start, frame.end, columns);
     lines.push(Text::new().with(Style::Dim, format!("{:margin$}  {times}", "")));
     lines
 }
 
 /// Y-axis labels by row: the maximum and minimum, or a constant value in the middle.
-fn labels((low, high): (f64, f64), height: usize) -> Vec<String> {
+fn labels(low: f64, high: f64, height: usize) -> Vec<String> {
     let mut labels = vec![String::new(); height];
     let ends = if low < high { [(0, high), (height.saturating_sub(1), low)] } else { [(height / 2, low); 2] };
     for (row, value) in ends {
@@ -78,7 +78,7 @@ fn labels((low, high): (f64, f64), height: usize) -> Vec<String> {
 }
 
 /// X-axis labels: the start, the end, and the midpoint if it fits.
-fn times((start, end): (Stamp, Stamp), columns: usize) -> String {
+fn times(start: Stamp, end: Stamp, columns: usize) -> String {
     let span = Duration::from_nanos(end.0.0.saturating_sub(start.0.0).max(0).cast_unsigned());
     let shown = |stamp: Stamp| {
         let text = stamp.to_string();
@@ -109,7 +109,7 @@ impl Canvas {
         Canvas { columns, height, cells: vec![0; columns * height] }
     }
 
-    fn plot(&mut self, points: &[(Stamp, f64)], (low, high): (f64, f64), frame: Frame) {
+    fn plot(&mut self, points: &[(Stamp, f64)], low: f64, high: f64, frame: Frame) {
         let (across, down) = (self.columns * DOTS.0 - 1, self.height * DOTS.1 - 1);
         let span = frame.end.0.0.saturating_sub(frame.start.0.0).max(1) as f64;
         let place = |(at, value): (Stamp, f64)| {
@@ -166,7 +166,7 @@ fn is_next(before: Stamp, at: Stamp, step: Duration) -> bool {
 mod tests {
     use super::*;
 
-    fn shown(points: &[(i64, f64)], (width, height): (usize, usize), unicode: bool) -> String {
+    fn shown(points: &[(i64, f64)], width: usize, height: usize, unicode: bool) -> String {
         let points: Vec<_> = points.iter().map(|(at, value)| (Stamp::from_secs(*at), *value)).collect();
         let (start, end, step) = (Stamp::from_secs(0), Stamp::from_secs(40), Duration::from_secs(1));
         let lines = draw(&points, Frame { start, end, step, width, height, unicode });
@@ -178,7 +178,7 @@ mod tests {
         let rising: Vec<(i64, f64)> =
             (0..=40).filter(|at| !(13..=27).contains(at)).map(|at| (at, at as f64)).collect();
         assert_eq!(
-            shown(&rising, (25, 3), false),
+            shown(&rising, 25, 3, false),
             "\
 40 |             *******
    |
@@ -188,7 +188,7 @@ mod tests {
 "
         );
         assert_eq!(
-            shown(&rising, (45, 3), true),
+            shown(&rising, 45, 3, true),
             "\
 40 ┤                           ⢀⣀⣀⣠⠤⠤⠤⠴⠒⠒⠒⠚⠉
    ┤
@@ -202,17 +202,17 @@ mod tests {
     #[test]
     fn handles_constant_missing_and_extreme_values() {
         let flat: Vec<(i64, f64)> = (0..=40).map(|at| (at, 5.0)).collect();
-        let text = shown(&flat, (25, 3), false);
+        let text = shown(&flat, 25, 3, false);
         assert!(text.contains("\n5 |*********************\n"), "{text}");
-        assert_eq!(shown(&[(1, f64::NAN)], (25, 3), true), "no values\n");
-        let far = shown(&[(0, f64::MAX), (1, f64::MIN)], (30, 3), false);
+        assert_eq!(shown(&[(1, f64::NAN)], 25, 3, true), "no values\n");
+        let far = shown(&[(0, f64::MAX), (1, f64::MIN)], 30, 3, false);
         assert!(far.contains('*'), "{far}");
     }
 
     #[test]
     fn does_not_connect_distant_points() {
         let canvas = |step: i64| {
-            let text = shown(&[(0, 0.0), (step, 1.0)], (25, 3), false);
+            let text = shown(&[(0, 0.0), (step, 1.0)], 25, 3, false);
             text.matches('*').count()
         };
         assert_eq!((canvas(1), canvas(2)), (3, 2), "steep within a column, and two dots");
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn labels_long_ranges_with_dates() {
-        let label = times((Stamp::from_secs(0), Stamp::from_secs(4 * 86_400)), 60);
+        let label = times(Stamp::from_secs(0), Stamp::from_secs(4 * 86_400), 60);
         assert_eq!(label.len(), 60);
         assert!(label.starts_with("01-01 00:00 ") && label.contains(" 01-03 00:00 "), "{label}");
         assert!(label.ends_with(" 01-05 00:00"), "{label}");

@@ -77,12 +77,12 @@ mod tests {
     #[test]
     fn only_explicit_yes_confirms() {
         let question = "quorate: forget node n1? [y/N]\n";
-        let said = |text: &'static str| Consent::Ask(Box::new(text.as_bytes()));
+        let describe = |text: &'static str| Consent::Ask(Box::new(text.as_bytes()));
         for yes in ["y\n", "Yes\r\n", " YES "] {
-            check(said(yes), Ok(()), question);
+            check(describe(yes), Ok(()), question);
         }
         for no in ["", "\n", "n\n", "yess\n", "yes please\n", "\0y\n"] {
-            check(said(no), Err("nothing was changed"), question);
+            check(describe(no), Err("nothing was changed"), question);
         }
         check(Consent::Given, Ok(()), "");
         check(Consent::Nobody, Err("forget node n1: pass --yes to confirm without a terminal"), "");

@@ -64,7 +64,7 @@ impl Table {
         let width = |shown: &[usize]| shown.iter().map(|at| widths[*at] + GAP).sum::<usize>();
         let fits = |shown: &[usize]| room.is_none_or(|room| width(shown) <= room + GAP);
         if !fits(&shown) {
-            shown.retain(|at| self.says_something(*at));
+            shown.retain(|at| self.has_content(*at));
         }
         while !fits(&shown)
             && let Some(last) = shown.iter().rposition(|at| self.columns[*at].extra)
@@ -74,7 +74,7 @@ impl Table {
         shown
     }
 
-    fn says_something(&self, index: usize) -> bool {
+    fn has_content(&self, index: usize) -> bool {
         let cells = self.rows.iter().skip(1).filter_map(|row| row.get(index));
         cells.map(|cell| cell.paint(false)).any(|cell| !matches!(&*cell, "" | "-"))
     }

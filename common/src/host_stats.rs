@@ -413,13 +413,13 @@ mod tests {
         for def in [&catalog::FILESYSTEM_DEVICE_ERROR, &catalog::FILESYSTEM_INACCESSIBLE] {
             all.push(series(def, &[("mountpoint", "/private")], &[1.0]));
         }
-        let told: Vec<String> = evidence(&all, 1)
+        let lines: Vec<String> = evidence(&all, 1)
             .mounts
             .iter()
             .map(|it| format!("{} {:?} {} {}", it.path, it.used_percent, it.is_read_only, it.is_failing))
             .collect();
         assert_eq!(
-            told,
+            lines,
             ["/full Some(97.0) false false", "/ro Some(10.0) true false", "/dead None false true"]
         );
     }

@@ -215,15 +215,15 @@ impl<'a> Pieces<'a> {
 
 fn record(place: Place, bytes: &[u8]) -> Option<(u8, &[u8])> {
     let (head, rest) = bytes.split_first_chunk::<HEAD_BYTES>()?;
-    let &[kind, a, b, c, d, ref told @ ..] = head;
+    let &[kind, a, b, c, d, ref reported @ ..] = head;
     let length = u32::from_le_bytes([a, b, c, d]);
-    if u32::from_le_bytes(*told) != check_head(place, (kind, length)) {
+    if u32::from_le_bytes(*reported) != check_head(place, (kind, length)) {
         return None;
     }
     let (payload, rest) = rest.split_at_checked(length as usize)?;
-    let told = rest.first_chunk::<CHECK_BYTES>()?;
+    let reported = rest.first_chunk::<CHECK_BYTES>()?;
     let (_, end) = checks(place, (kind, length), payload);
-    (u32::from_le_bytes(*told) == end).then_some((kind, payload))
+    (u32::from_le_bytes(*reported) == end).then_some((kind, payload))
 }
 
 type Place = (u64, u64);

@@ -248,11 +248,11 @@ impl Ledger {
         for part in self.unknown(first, last) {
             let total = if part.first > top { collected_total } else { 0 };
             // Ignore a total that contradicts the known ones.
-            let told = next.learn(Piece::lost(part, cause, total));
-            if matches!(told, Err(LedgerError::Totals { .. })) {
+            let result = next.learn(Piece::lost(part, cause, total));
+            if matches!(result, Err(LedgerError::Totals { .. })) {
                 next.learn(Piece::lost(part, cause, 0))?;
             } else {
-                told?;
+                result?;
             }
         }
         *self = next;

@@ -87,10 +87,10 @@ mod tests {
         assert!(peer.ip().is_loopback());
         client.write_all(b"ping").await.unwrap();
         server.write_all(b"pong").await.unwrap();
-        let (mut heard, mut answer) = ([0; 4], [0; 4]);
-        server.read_exact(&mut heard).await.unwrap();
+        let (mut received, mut answer) = ([0; 4], [0; 4]);
+        server.read_exact(&mut received).await.unwrap();
         client.read_exact(&mut answer).await.unwrap();
-        assert_eq!((&heard, &answer), (b"ping", b"pong"));
+        assert_eq!((&received, &answer), (b"ping", b"pong"));
     }
 
     #[tokio::test]

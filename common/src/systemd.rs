@@ -33,11 +33,11 @@ use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 
 /// Maximum interval between status updates.
-const TELL_EVERY_MAX: Duration = Duration::from_secs(5);
+const NOTIFY_EVERY_MAX: Duration = Duration::from_secs(5);
 /// Minimum interval, however short the watchdog timeout is.
-const TELL_EVERY_MIN: Duration = Duration::from_millis(10);
+const NOTIFY_EVERY_MIN: Duration = Duration::from_millis(10);
 /// Pings per watchdog timeout, so that one or two can be late.
-const TELLS_PER_WATCHDOG: u32 = 4;
+const PINGS_PER_WATCHDOG: u32 = 4;
 /// How often the status is checked for a change of state between reports.
 const STATE_POLL: Duration = Duration::from_millis(500);
 /// Send timeout. A working service manager drains its queue immediately.
@@ -124,7 +124,7 @@ impl Notifier {
     }
 
     /// Sends one datagram. A failure is logged once and otherwise ignored.
-    pub fn tell(&self, states: &[State<'_>]) {
+    pub fn notify(&self, states: &[State<'_>]) {
         let Some(line) = &self.0 else { return };
         let sent = line.socket.send_to_addr(datagram(states).as_bytes(), &line.address);
         let was_broken = line.is_broken.swap(sent.is_err(), Ordering::Relaxed);
@@ -135,6 +135,11 @@ impl Notifier {
         }
     }
 
+    #[doc(hidden)]
+    pub fn tell(&self, states: &[State<'_>]) {
+        self.notify(states)
+    }
+
     /// Sends READY once all tasks have started, then status updates, and watchdog pings while all tasks make progress.
     /// Returns on shutdown.
     pub async fn report(self, mut progress: Progress, status: impl Fn() -> String, shutdown: Shutdown) {
@@ -142,10 +147,10 @@ impl Notifier {
         tokio::select! {
             biased;
             () = shutdown.asked() => return,
-            () = progress.begun() => self.tell(&[State::Ready, State::Status(&status())]),
+            () = progress.begun() => self.notify(&[State::Ready, State::Status(&status())]),
         }
-        let step = line.watchdog.map_or(TELL_EVERY_MAX, |span| span / TELLS_PER_WATCHDOG);
-        let step = step.clamp(TELL_EVERY_MIN, TELL_EVERY_MAX);
+        let step = line.watchdog.map_or(NOTIFY_EVERY_MAX, |span| span / PINGS_PER_WATCHDOG);
+        let step = step.clamp(NOTIFY_EVERY_MIN, NOTIFY_EVERY_MAX);
         let mut every = tokio::time::interval(step);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut stalled, mut sent) = (None, String::new());
@@ -156,16 +161,16 @@ impl Notifier {
                 _ = every.tick() => {}
                 () = state_changed(&status, &sent), if stalled.is_none() => {
                     sent = status();
-                    self.tell(&[State::Status(&sent)]);
+                    self.notify(&[State::Status(&sent)]);
                     continue;
                 }
             }
             sent = status();
             let was = std::mem::replace(&mut stalled, progress.stalled(step));
             match stalled {
-                None if line.watchdog.is_some() => self.tell(&[State::Status(&sent), State::Watchdog]),
-                None => self.tell(&[State::Status(&sent)]),
-                Some(part) => self.tell(&[State::Status(&format!("{part} is stalled, {sent}"))]),
+                None if line.watchdog.is_some() => self.notify(&[State::Status(&sent), State::Watchdog]),
+                None => self.notify(&[State::Status(&sent)]),
+                Some(part) => self.notify(&[State::Status(&format!("{part} is stalled, {sent}"))]),
             }
             if let Some(part) = stalled.filter(|_| stalled != was) {
                 tracing::error!(class = "failure", part, "task stalled, withholding watchdog pings");
@@ -193,19 +198,19 @@ impl Notifier {
             }
             let now = bytes();
             if now.saturating_sub(std::mem::replace(&mut before, now)) >= START_PROGRESS_BYTES {
-                self.tell(&[State::ExtendTimeout(START_EXTENSION), State::Status("loading stored data")]);
+                self.notify(&[State::ExtendTimeout(START_EXTENSION), State::Status("loading stored data")]);
             }
         }
     }
 
     /// Sends STOPPING and extends the timeout until `finished` completes.
     pub async fn stopping<T>(&self, finished: impl Future<Output = T>) -> T {
-        self.tell(&[State::Stopping, State::Status("stopping")]);
+        self.notify(&[State::Stopping, State::Status("stopping")]);
         tokio::pin!(finished);
         loop {
             match tokio::time::timeout(EXTEND_EVERY, &mut finished).await {
                 Ok(done) => return done,
-                Err(_) => self.tell(&[State::ExtendTimeout(EXTENSION)]),
+                Err(_) => self.notify(&[State::ExtendTimeout(EXTENSION)]),
             }
         }
     }
@@ -309,7 +314,7 @@ mod tests {
         assert_eq!(refused, "`NOTIFY_SOCKET` is `vsock:2:1234`, expected an absolute path or `@` and a name");
         assert!(notifier(&format!("/{}", "a".repeat(200)), "").is_err());
         assert!(notifier("", "").unwrap().0.is_none());
-        Notifier::default().tell(&[State::Ready]);
+        Notifier::default().notify(&[State::Ready]);
 
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notify");
@@ -321,11 +326,11 @@ mod tests {
         ];
         for (socket, name) in sockets {
             socket.set_read_timeout(Some(PATIENCE)).unwrap();
-            notifier(&name, "").unwrap().tell(&[State::Ready]);
+            notifier(&name, "").unwrap().notify(&[State::Ready]);
             assert_eq!(receive(&socket), "READY=1\n", "{name}");
         }
         // The socket has closed; the program continues.
-        notifier(path.to_str().unwrap(), "").unwrap().tell(&[State::Ready]);
+        notifier(path.to_str().unwrap(), "").unwrap().notify(&[State::Ready]);
     }
 
     fn receive(socket: &UnixDatagram) -> String {
@@ -348,9 +353,9 @@ mod tests {
         assert_eq!(receive(&socket), "READY=1\nSTATUS=fine\n");
         assert_eq!(receive(&socket), "STATUS=fine\nWATCHDOG=1\n");
         // The task stalls, so watchdog pings stop after its timeout.
-        let said: Vec<String> = std::iter::repeat_with(|| receive(&socket)).take(8).collect();
-        assert!(said.len() - said.iter().filter(|one| one.contains("WATCHDOG")).count() >= 4, "{said:?}");
-        assert_eq!(said[7], "STATUS=work is stalled, fine\n");
+        let lines: Vec<String> = std::iter::repeat_with(|| receive(&socket)).take(8).collect();
+        assert!(lines.len() - lines.iter().filter(|one| one.contains("WATCHDOG")).count() >= 4, "{said:?}");
+        assert_eq!(lines[7], "STATUS=work is stalled, fine\n");
         pulse.beat();
         while receive(&socket) != "STATUS=fine\nWATCHDOG=1\n" {}
         shutdown.ask();
@@ -382,7 +387,7 @@ mod tests {
             })
         };
         notifier.extend_on_progress(done.notified(), Duration::from_millis(1), bytes).await;
-        notifier.tell(&[State::Ready]);
+        notifier.notify(&[State::Ready]);
         let extend = "EXTEND_TIMEOUT_USEC=90000000\nSTATUS=loading stored data\n";
         assert_eq!([(); 3].map(|()| receive(&socket)), [extend, extend, "READY=1\n"]);
 
@@ -399,10 +404,10 @@ mod tests {
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
         let notifier = notifier(path.to_str().unwrap(), "").unwrap();
         // Over once it has asked twice.
-        let heard = tokio::task::spawn_blocking(move || [(); 3].map(|()| receive(&socket)));
+        let received = tokio::task::spawn_blocking(move || [(); 3].map(|()| receive(&socket)));
         let extend = "EXTEND_TIMEOUT_USEC=5000000\n";
         assert_eq!(
-            notifier.stopping(heard).await.unwrap(),
+            notifier.stopping(received).await.unwrap(),
             ["STOPPING=1\nSTATUS=stopping\n", extend, extend]
         );
     }

@@ -60,23 +60,23 @@ impl Part {
 
     /// What to do when the step failed with this cause.
     fn advice(self, cause: &str) -> &'static str {
-        let says = |words: &[&str]| words.iter().any(|word| cause.contains(word));
+        let reports = |words: &[&str]| words.iter().any(|word| cause.contains(word));
         match self {
             Part::Name => "check the address, and the resolver of this machine",
-            Part::Tcp if says(&["refused"]) => "start the aggregator there, or correct the port",
+            Part::Tcp if reports(&["refused"]) => "start the aggregator there, or correct the port",
             Part::Tcp => "check network and firewalls between here and there",
-            Part::Tls if says(&["Expired", "NotValidYet"]) => {
+            Part::Tls if reports(&["Expired", "NotValidYet"]) => {
                 "check the clocks of both machines; then the aggregator's certificate"
             }
-            Part::Tls if says(&["not valid for name", "NotValidForName"]) => {
+            Part::Tls if reports(&["not valid for name", "NotValidForName"]) => {
                 "use a name listed in the aggregator's certificate"
             }
-            Part::Tls if says(&["UnknownIssuer", "BadSignature"]) => {
+            Part::Tls if reports(&["UnknownIssuer", "BadSignature"]) => {
                 "the server's certificate is from another CA: enrol again, or correct the address"
             }
             Part::Tls => "check that a Quorate aggregator listens there, with no proxy in between",
-            Part::Accepted if says(&["unavailable", "not within"]) => "check the aggregator's log",
-            Part::Accepted if says(&["CertificateExpired", "BadCertificate"]) => {
+            Part::Accepted if reports(&["unavailable", "not within"]) => "check the aggregator's log",
+            Part::Accepted if reports(&["CertificateExpired", "BadCertificate"]) => {
                 "check the clocks of both machines; then when this node's certificate expires"
             }
             Part::Accepted => "the certificate is revoked, expired or from another cluster: enrol again",
@@ -208,13 +208,13 @@ impl Walk<'_> {
         &mut self,
         part: Part,
         work: impl Future<Output = Result<T, E>>,
-        say: impl FnOnce(&T) -> String,
+        report: impl FnOnce(&T) -> String,
     ) -> Option<T> {
         let start = self.clock.now().boot;
         let result = work.await.map_err(|error| error.to_string());
         let took_ms = millis(self.clock.now().boot.since(start));
-        let said = result.as_ref().map(say).map_err(Clone::clone);
-        self.probe.steps.push(Step { part, took_ms, result: said });
+        let outcome = result.as_ref().map(report).map_err(Clone::clone);
+        self.probe.steps.push(Step { part, took_ms, result: outcome });
         result.ok()
     }
 }
@@ -264,11 +264,11 @@ async fn call(address: &str, tls: Arc<ClientConfig>, clock: &dyn Clock) -> Resul
         {
             Ok(skew(status.metadata(), (start.boot, end.boot), end.wall))
         }
-        Err(status) => Err(said(&status)),
+        Err(status) => Err(describe(&status)),
     }
 }
 
-fn said(status: &Status) -> String {
+fn describe(status: &Status) -> String {
     match std::error::Error::source(status) {
         Some(cause) => chain(cause),
         None => format!("{}: {}", status.code(), status.message()),
@@ -354,13 +354,13 @@ mod tests {
 
     #[tokio::test]
     async fn stops_at_first_failure() {
-        let check = async |address: &str, parts: &[Part], says: &str| {
+        let check = async |address: &str, parts: &[Part], reports: &str| {
             let config = Arc::new(tls::pinned_config([0; 32]).unwrap());
             let probe = probe(address, config, &SystemClock).await;
             assert_eq!(probe.steps.iter().map(|step| step.part).collect::<Vec<_>>(), parts, "{probe:?}");
             let last = probe.findings().pop().unwrap();
             assert_eq!(last.level, Level::Failed);
-            assert!(last.text.contains(says) && last.advice.is_some(), "{last:?}");
+            assert!(last.text.contains(reports) && last.advice.is_some(), "{last:?}");
         };
         check("no port", &[Part::Name], "invalid socket address").await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -50,12 +50,17 @@ pub enum RenewError {
 
 impl RenewError {
     /// Whether the server considers the certificate expired, so that the node must rejoin.
-    pub fn says_expired(&self) -> bool {
+    pub fn is_certificate_expired(&self) -> bool {
         match self {
             RenewError::Status(status) => is_expired(&**status),
             RenewError::Connect(error) => is_expired(error),
             _ => false,
         }
+    }
+
+    #[doc(hidden)]
+    pub fn says_expired(&self) -> bool {
+        self.is_certificate_expired()
     }
 
     /// Whether retrying is useless until an operator acts.

@@ -39,7 +39,7 @@ pub struct AlertFlags {
 }
 
 /// Measures the time from a threshold crossing to the page, with real processes.
-pub async fn told(programs: Programs) -> anyhow::Result<Figure> {
+pub async fn time_to_page(programs: Programs) -> anyhow::Result<Figure> {
     let _cores = Cores::all()?;
     let mut spans = crossings(programs, TRIALS).await;
     spans.sort();

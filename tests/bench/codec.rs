@@ -22,7 +22,7 @@ pub struct Cost {
 
 /// Encodes and decodes the hard mix. Generating the data is not timed.
 pub fn measure() -> anyhow::Result<Cost> {
-    let source = Source::new(Arc::new(Layout::new(SERIES)), Mix::Hard, (2, 0));
+    let source = Source::new(Arc::new(Layout::new(SERIES)), Mix::Hard, 2, 0);
     let forms: Vec<Form> = source.layout().specs()?.into_iter().map(|spec| spec.metric.form.into()).collect();
     let rows: Vec<Vec<i64>> = (1..=TICKS as u64)
         .map(|tick| {

@@ -54,14 +54,14 @@ async fn run(programs: &Programs, signal: Signal) -> anyhow::Result<(Duration, u
     victim.kill();
     deployment.follow_standby().await;
     let promoted = now().since(begin);
-    let is_page = |heard: &&_| nodes_down(heard).iter().any(|node| node == VICTIM);
-    let heard = deployment.sink.until(|heard| heard.iter().any(|heard| is_page(&heard))).await;
-    let paged = heard.iter().find(is_page).map_or(Duration::MAX, |page| page.at.boot.since(begin));
+    let is_page = |request: &&_| nodes_down(request).iter().any(|node| node == VICTIM);
+    let received = deployment.sink.until(|received| received.iter().any(|request| is_page(&request))).await;
+    let paged = received.iter().find(is_page).map_or(Duration::MAX, |page| page.at.boot.since(begin));
     tokio::time::sleep(QUIET).await;
     ensure!(swarm.live() == NODES, "only {} agents reached the new leader", swarm.live());
 
     // A mass loss is one notification, so count alerts as well.
-    let mut down: BTreeSet<String> = deployment.sink.heard().iter().flat_map(nodes_down).collect();
+    let mut down: BTreeSet<String> = deployment.sink.received().iter().flat_map(nodes_down).collect();
     let sql = "SELECT label->>1 FROM quorate_shard_default.alerts, json_array_elements(body::json->'labels') label \
                WHERE rule = 'cluster/NodeDown' AND label->>0 = 'node'";
     let stored = deployment.database.sql(sql);

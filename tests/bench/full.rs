@@ -35,7 +35,7 @@ pub fn figures(outcome: &Outcome) -> Vec<Figure> {
         ("swarm.back_after_kill_ms", "ms", millis(outcome.back_in), Some(10_000.0)),
         ("swarm.enrol_s", "s", outcome.enrolled_in.as_secs_f64(), None),
     ]
-    .map(|(name, unit, value, goal)| figure((name, unit, value, goal), COMMAND_SWARM))
+    .map(|(name, unit, value, goal)| figure(name, unit, value, goal, COMMAND_SWARM))
     .into()
 }
 
@@ -53,13 +53,10 @@ pub async fn trials(programs: Programs) -> Vec<Figure> {
 fn longest(name: &'static str, spans: &[Duration], goal: f64) -> Figure {
     println!("{name}: {spans:?}");
     let value = spans.iter().copied().map(millis).fold(0.0, f64::max);
-    figure((name, "ms", value, Some(goal)), COMMAND_DETECT)
+    figure(name, "ms", value, Some(goal), COMMAND_DETECT)
 }
 
-fn figure(
-    (name, unit, value, goal): (&'static str, &'static str, f64, Option<f64>),
-    command: &str,
-) -> Figure {
+fn figure(name: &'static str, unit: &'static str, value: f64, goal: Option<f64>, command: &str) -> Figure {
     Figure { name, value, unit, goal, peer: None, peer_value: None, command: command.to_owned() }
 }
 

@@ -192,7 +192,7 @@ impl<'a> Run<'a> {
             own.stop().await?;
         } else {
             servers.clear()?;
-            costs = load(&servers, &dataset, (Shape::Bulk, rollups)).await?;
+            costs = load(&servers, &dataset, Shape::Bulk, rollups).await?;
             std::fs::write(&marker, dataset.end_s.to_string())?;
         }
         if flags.history_keep.is_some() {
@@ -214,7 +214,7 @@ impl<'a> Run<'a> {
         println!("history, live remote write: {nodes} nodes, {minutes} min, {} samples", dataset.samples());
         let servers = self.servers("live", true);
         servers.clear()?;
-        let costs = load(&servers, &dataset, (Shape::Live, Rollups::Skip)).await?;
+        let costs = load(&servers, &dataset, Shape::Live, Rollups::Skip).await?;
         self.compare("write.live_cpu", "s", 1.0, costs.iter().map(|cost| cost.cpu.as_secs_f64()));
         Ok(())
     }

@@ -46,7 +46,7 @@ pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> any
     let begin = now();
     let identities = try_join_all((0..nodes).map(|node| join(&token, dir.path(), node))).await?;
     let joined = now().since(begin);
-    let (address, profile) = (cluster.doors.grpc.clone(), Profile::new(4, Mix::Quiet, SERIES));
+    let (address, profile) = (cluster.ports.grpc.clone(), Profile::new(4, Mix::Quiet, SERIES));
     let plan = Plan { address, profile, callers: Callers::Together, ramp: Duration::ZERO };
     let swarm = Swarm::start(&plan, identities);
     ensure!(
@@ -58,10 +58,10 @@ pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> any
     let connected = now().since(begin);
 
     tokio::time::sleep(QUIET).await;
-    let notifications = sink.heard();
+    let notifications = sink.received();
     notifications.iter().for_each(|notification| println!("notification: {}", notification.body));
     let test = cluster.run_client(&["notify", "test", "team"]).await;
-    ensure!(sink.heard().len() > notifications.len(), "the receiver does not work: {}", test.stderr);
+    ensure!(sink.received().len() > notifications.len(), "the receiver does not work: {}", test.stderr);
     println!("join: {nodes} nodes enrolled after {joined:.1?} and connected after {connected:.1?}");
     swarm.stop().await;
     let figure = |name, value, unit, goal| {

@@ -110,7 +110,7 @@ impl Bench<'_> {
 
     async fn restart(mut self) -> Self {
         self.cluster = self.cluster.restart_aggregator().await;
-        self.api.address.clone_from(&self.cluster.doors.http);
+        self.api.address.clone_from(&self.cluster.ports.http);
         self
     }
 
@@ -176,7 +176,7 @@ impl Bench<'_> {
         let query: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
         let path = format!("/loki/api/v1/{route}?start={}&query={query}", self.start_ns - ROUND_NS);
         let head = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
-        let response = http::ask_within(PATIENCE, address, (&head, "")).await;
+        let response = http::ask_within(PATIENCE, address, &head, "").await;
         ensure!(response.status == 200, "{route}: {}", response.body);
         Ok(response.json())
     }

@@ -220,7 +220,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     }
     if is_asked(Part::Alert) {
         figures.extend(alert::measure(&flags.alert).await.context("rule benchmark failed")?);
-        figures.push(alert::told(programs).await.context("page benchmark failed")?);
+        figures.push(alert::time_to_page(programs).await.context("page benchmark failed")?);
     }
     if is_asked(Part::Store) {
         figures.extend(

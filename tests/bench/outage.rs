@@ -120,8 +120,8 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     let shutdown = Shutdown::new();
     let before = resident()?;
     let begun = SystemClock.now().boot;
-    let (keeper, feeding) = live(plan, directory.path(), (&server, tls), &shutdown).await?;
-    let mut shown = keeper.shown();
+    let (spool_worker, feeding) = live(plan, directory.path(), &server, tls, &shutdown).await?;
+    let mut shown = spool_worker.shown();
     let mut filled = Box::pin(shown.wait_for(|shown| shown.is_there && !shown.is_due && shown.pieces < 3));
     let (mut stale_max, mut memory_bytes) = (Duration::ZERO, fill_bytes);
     let mut look = tokio::time::interval(LOOK_EVERY);
@@ -176,7 +176,8 @@ fn fill(plan: &Plan, directory: &Path) -> anyhow::Result<(u64, u64)> {
 async fn live(
     plan: &Plan,
     directory: &Path,
-    (server, tls): (&Server, Arc<rustls::ClientConfig>),
+    server: &Server,
+    tls: Arc<rustls::ClientConfig>,
     shutdown: &Shutdown,
 ) -> anyhow::Result<(SpoolWorker, tokio::task::JoinHandle<anyhow::Result<()>>)> {
     let epoch = Epoch { order: 1_000, nonce: 1_000 };
@@ -185,12 +186,12 @@ async fn live(
     let directory = directory.to_owned();
     let open =
         move || Log::open(Arc::new(SystemDisk), &directory, SIZE_MAX, (epoch, BOOT), Box::new(SystemRng));
-    let keeper = SpoolWorker::start(open, shutdown);
+    let spool_worker = SpoolWorker::start(open, shutdown);
     let (rounds, inbox) = mpsc::channel(4);
     let (standing, shown) = watch::channel(SendStatus::default());
     let tls = watch::channel(tls).1;
     let backfiller = Backfiller {
-        keeper: keeper.clone(),
+        keeper: spool_worker.clone(),
         standing: shown,
         tls: tls.clone(),
         clock: Arc::new(Old),
@@ -206,7 +207,7 @@ async fn live(
         rounds: inbox,
         answerer: RequestHandler::new(tls, idle(shutdown)?, Default::default(), shutdown.clone()),
         spool: Spool::new(spool::Config::default()),
-        keeper: Some(keeper.clone()),
+        keeper: Some(spool_worker.clone()),
         kept: 0,
         clock: Arc::new(Old),
         rng: Box::new(SystemRng),
@@ -220,8 +221,8 @@ async fn live(
     shutdown.spawn("backfill", backfiller.run(shutdown.clone()));
     let player = Player::new(Reader::open(&plan.recording)?);
     let begin = Old.now().boot + Duration::from_secs(1);
-    let fed = feed(player, rounds, (begin, Arc::new(Old)), HOUR.as_secs() as u32);
-    Ok((keeper, tokio::spawn(async move { fed.await.map(drop) })))
+    let fed = feed(player, rounds, begin, Arc::new(Old), HOUR.as_secs() as u32);
+    Ok((spool_worker, tokio::spawn(async move { fed.await.map(drop) })))
 }
 
 /// How old the newest value of the node is.

@@ -93,19 +93,19 @@ async fn ours(programs: Programs) -> anyhow::Result<(Vec<Duration>, Duration)> {
         tokio::time::sleep(SystemRng.jitter(Duration::ZERO, Duration::from_secs(1))).await;
         let begin = now();
         agent.kill();
-        spans.push(told(&sink, &agent.name).await?.since(begin));
+        spans.push(paged_at(&sink, &agent.name).await?.since(begin));
     }
     let name = names.get(TRIALS).context("no agent was stopped")?;
-    Ok((spans, told(&sink, name).await?.since(stopped)))
+    Ok((spans, paged_at(&sink, name).await?.since(stopped)))
 }
 
 /// When the first page that mentions `name` arrived.
-async fn told(sink: &Sink, name: &str) -> anyhow::Result<BootTime> {
+async fn paged_at(sink: &Sink, name: &str) -> anyhow::Result<BootTime> {
     let found = async {
         let mut look = tokio::time::interval(Duration::from_millis(20));
         loop {
             look.tick().await;
-            if let Some(page) = sink.heard().iter().find(|page| page.body.contains(name)) {
+            if let Some(page) = sink.received().iter().find(|page| page.body.contains(name)) {
                 return page.at.boot;
             }
         }
@@ -140,7 +140,7 @@ impl Target {
         tokio::time::sleep(SystemRng.jitter(Duration::ZERO, THEIRS)).await;
         let begin = now();
         self.task.abort();
-        Ok(told(sink, &self.address).await?.since(begin))
+        Ok(paged_at(sink, &self.address).await?.since(begin))
     }
 }
 
@@ -169,7 +169,7 @@ async fn theirs() -> anyhow::Result<Option<Vec<Duration>>> {
     let targets = try_join_all((0..TRIALS).map(|_| Target::open())).await?;
     let manager = free_address();
     let own = free_address();
-    write(dir.path(), (&manager.to_string(), &sink.address.to_string()), &targets)?;
+    write(dir.path(), &manager.to_string(), &sink.address.to_string(), &targets)?;
     let at = |name: &str| dir.path().join(name).display().to_string();
     let manager = start(
         "prometheus-alertmanager",
@@ -195,7 +195,7 @@ async fn theirs() -> anyhow::Result<Option<Vec<Duration>>> {
 }
 
 /// Writes the peers' configuration, using their defaults or Debian's settings.
-fn write(dir: &Path, (manager, sink): (&str, &str), targets: &[Target]) -> anyhow::Result<()> {
+fn write(dir: &Path, manager: &str, sink: &str, targets: &[Target]) -> anyhow::Result<()> {
     let targets: Vec<&str> = targets.iter().map(|target| target.address.as_str()).collect();
     let prometheus = format!(
         "global: {{scrape_interval: 15s, evaluation_interval: 15s}}\nrule_files: [rules.yml]\n\

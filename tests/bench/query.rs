@@ -65,7 +65,7 @@ pub async fn measure(flags: &QueryFlags, program: &Path) -> anyhow::Result<Vec<F
         // VictoriaMetrics ends a connection after two minutes.
         let mut all = hosts.iter().map(Asked::connect).collect::<anyhow::Result<Vec<_>>>()?;
         compare(&hour, question, &mut all, flags.query_calls)?;
-        figures.extend(told(question, &all, &command));
+        figures.extend(figures_of(question, &all, &command));
     }
     // A peer's garbage collection would affect the figure more than the heavy queries do.
     for peer in hosts.split_off(1) {
@@ -91,7 +91,7 @@ fn compare(hour: &Hour, question: &Question, all: &mut [Asked], calls: usize) ->
     for turn in 0..WARM {
         let path = hour.path(question, turn)?;
         let answers = all.iter_mut().map(|asked| asked.ask(&path)).collect::<anyhow::Result<Vec<_>>>()?;
-        asked::judge(&path, all, &answers, question.is_rate())?;
+        asked::compare_results(&path, all, &answers, question.is_rate())?;
     }
     all.iter_mut().for_each(Asked::forget);
     // At most one call per node, so that none is queried twice.
@@ -103,13 +103,13 @@ fn compare(hour: &Hour, question: &Question, all: &mut [Asked], calls: usize) ->
         asked::count(&path, &answers)?;
     }
     for asked in &*all {
-        println!("{}: {}", question.p50, asked.told());
+        println!("{}: {}", question.p50, asked.summary());
     }
     Ok(())
 }
 
 /// Two figures, compared with the faster peer. If it needs two milliseconds or more, the goal is to be much faster.
-fn told(question: &Question, all: &[Asked], command: &str) -> Vec<Figure> {
+fn figures_of(question: &Question, all: &[Asked], command: &str) -> Vec<Figure> {
     let figure = |(name, percent, times): (&'static str, usize, f64)| {
         let (ours, peers) = all.split_first()?;
         let fastest = peers.iter().min_by(|one, other| one.share(50).total_cmp(&other.share(50)));

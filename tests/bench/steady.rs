@@ -40,7 +40,7 @@ pub async fn measure(flags: &Flags, program: &Path, core: Option<usize>) -> anyh
     let plan = Plan { series: SERIES, ramp: RAMP, ..crate::full::plan(program, core, NODES) };
     let server = Server::start(program, core).await?;
     let identities = enrol(server.admin(), fleet::declarations(NODES)).await?;
-    let swarm = fleet::start(&plan, &server, (SERIES, &identities)).await?;
+    let swarm = fleet::start(&plan, &server, SERIES, &identities).await?;
     let first_window = wall_s().next_multiple_of(WINDOW_S);
     run_until(&server, first_window + SEALED_AFTER_S).await?;
 

@@ -24,7 +24,7 @@ pub use child::run as run_child;
 use crate::report::Figure;
 use anyhow::ensure;
 use ingest::{OVER, Outcome};
-use keeper::Keeper;
+use keeper::StoreWriter;
 use query::Days;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
@@ -219,7 +219,7 @@ impl Run {
             let dir = tempfile::tempdir()?;
             let fleet = self.fleet(mix, self.flags.store_nodes, self.flags.store_ticks);
             let outcome = ingest::measure(fleet, dir.path()).await?;
-            println!("store, {mix:?}: {}", told(&outcome));
+            println!("store, {mix:?}: {}", describe(&outcome));
             rows.push((kept, "samples/s/core", outcome.samples_per_s_core(), None, None));
             rows.push((sealed, "samples/s/core", outcome.sealed_samples_per_s_core(), None, None));
             if mix == Mix::Hard {
@@ -268,17 +268,17 @@ impl Run {
         words: impl Fn() -> anyhow::Result<I>,
     ) -> anyhow::Result<Vec<Row>> {
         let dir = tempfile::tempdir()?;
-        let mut keeper = Keeper::begin(dir.path(), self.from)?;
+        let mut writer = StoreWriter::begin(dir.path(), self.from)?;
         for word in words()? {
-            keeper.take(&word?).await?;
+            writer.take(&word?).await?;
         }
-        keeper.durable().await?;
-        keeper.seal(WallTime(end.0 + OVER)).await?;
-        let samples = keeper.samples();
-        let ours = keeper.bytes()? as f64 / samples as f64;
-        let (constant, series) = keeper.constant();
+        writer.durable().await?;
+        writer.seal(WallTime(end.0 + OVER)).await?;
+        let samples = writer.samples();
+        let ours = writer.bytes()? as f64 / samples as f64;
+        let (constant, series) = writer.constant();
         println!("{name}: {ours:.4} B of {samples} samples, {constant} of {series} series are constant");
-        keeper.stop();
+        writer.stop();
         let percent = constant as f64 * 100.0 / series as f64;
         let mut rows: Vec<Row> = vec![(name, "B", ours, None, None)];
         rows.push((share, "%", percent, None, None));
@@ -354,7 +354,7 @@ impl Run {
     }
 }
 
-fn told(outcome: &Outcome) -> String {
+fn describe(outcome: &Outcome) -> String {
     let Outcome { series, samples, begin, keep, seal, logged_bytes, sealed_bytes } = outcome;
     format!(
         "{series} new series in {begin:.2?}, {samples} more samples durable in {keep:.2?} ({:.1} ns each) and sealed \

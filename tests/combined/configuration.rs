@@ -25,7 +25,7 @@ receivers:
 ";
 
 /// Writes `aggregator.toml` and the files that it names in `dir`. `more` has further sections.
-pub async fn write(dir: &Path, (setup, receiver): (Setup, &Sink), aggregator: &Path, more: &str) -> PathBuf {
+pub async fn write(dir: &Path, setup: Setup, receiver: &Sink, aggregator: &Path, more: &str) -> PathBuf {
     let [config, rules, routes] =
         ["aggregator.toml", "rules.toml", "alertmanager.yml"].map(|name| dir.join(name));
     let expr =

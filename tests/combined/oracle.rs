@@ -94,7 +94,7 @@ impl Verdict {
         let mut notifications = record.notifications.iter().filter(|it| condition.matches(it)).peekable();
         let mut tracker = Tracker { healthy_s: u32::MAX / 2, ..Tracker::default() };
         for (at, second) in (0..record.length_s).zip(0..) {
-            tracker.advance(condition, at, muted[second], (blind[second], stale[second]));
+            tracker.advance(condition, at, muted[second], blind[second], stale[second]);
             tracker.is_acknowledged |= acknowledged[second];
             while let Some(notification) = notifications.next_if(|it| it.at <= at) {
                 self.check_labels(record, condition, notification);
@@ -202,13 +202,7 @@ impl Verdict {
 }
 
 impl<'a> Tracker<'a> {
-    fn advance(
-        &mut self,
-        condition: &Condition,
-        at: u32,
-        is_muted: bool,
-        (is_blind, is_stale): (bool, bool),
-    ) {
+    fn advance(&mut self, condition: &Condition, at: u32, is_muted: bool, is_blind: bool, is_stale: bool) {
         let count = |seconds: u32, holds: bool| if holds { seconds + u32::from(!is_blind) } else { 0 };
         let second = at as usize;
         let holds = condition.holds.as_ref().unwrap_or(&condition.possible);

@@ -60,7 +60,7 @@ async fn deploy_and_run(mut scenario: Scenario, programs: Programs) -> Record {
     }
     let mut dir = tempfile::Builder::new().prefix("quorate-combined-").tempdir().unwrap();
     let receiver = Sink::web(None, always(Turn::status(200))).await;
-    let mut deployment = Deployment::start(dir.path(), (scenario.setup, &receiver), programs).await;
+    let mut deployment = Deployment::start(dir.path(), scenario.setup, &receiver, programs).await;
     let record = run(scenario, &mut deployment, &receiver).await;
     if !crate::oracle::check(&record).violations().is_empty() {
         println!("the logs of seed {} are in {}", record.seed, dir.path().display());
@@ -80,8 +80,8 @@ struct Deployment {
 }
 
 impl Deployment {
-    async fn start(dir: &Path, (setup, receiver): (Setup, &Sink), programs: Programs) -> Deployment {
-        let aggregators = Aggregators::start(dir, (setup, receiver), &programs).await;
+    async fn start(dir: &Path, setup: Setup, receiver: &Sink, programs: Programs) -> Deployment {
+        let aggregators = Aggregators::start(dir, setup, receiver, &programs).await;
         let (nodes, services, heartbeat_token, silences) = Default::default();
         let mut this = Deployment { began: now(), nodes, aggregators, services, heartbeat_token, silences };
         for name in NODES {

@@ -1,7 +1,7 @@
 //! Injects a scenario's events through a driver, and records what happened and what a user could see.
 
 use crate::scenario::{Event, Kind, Name, Scenario, Setup};
-use quorate_tests::sink::{Heard, Sink};
+use quorate_tests::sink::{Received, Sink};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -85,7 +85,7 @@ pub async fn run(scenario: Scenario, driver: &mut impl Driver, receiver: &Sink) 
             }
         }
         driver.advance().await;
-        for body in &receiver.heard()[bodies..] {
+        for body in &receiver.received()[bodies..] {
             record.notifications.extend(parse(body, bodies, driver.now().min(length_s - 1)));
             bodies += 1;
         }
@@ -168,7 +168,7 @@ impl Notification {
     }
 }
 
-fn parse(body: &Heard, number: usize, at: u32) -> Vec<Notification> {
+fn parse(body: &Received, number: usize, at: u32) -> Vec<Notification> {
     let body = body.json();
     let notification = |alert: &Value| Notification {
         at,

@@ -95,7 +95,7 @@ struct Simulation {
 
 impl Simulation {
     async fn start(dir: &Path, setup: Setup, receiver: &Sink) -> Simulation {
-        let file = crate::configuration::write(dir, (setup, receiver), &programs!().aggregator, "").await;
+        let file = crate::configuration::write(dir, setup, receiver, &programs!().aggregator, "").await;
         let mut config: Config = toml::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
         config.state_dir = dir.into();
         let clock = Arc::<SimulatedClock>::default();
@@ -103,7 +103,7 @@ impl Simulation {
         let mut aggregator = Aggregator::start(&config, &hosts[0], clock.clone(), None).await;
         let mut agents = Vec::new();
         for node in NODES {
-            enrol(&aggregator.registry, (node, TEAMS[0]), false, clock.now().wall).await;
+            enrol(&aggregator.registry, node, TEAMS[0], false, clock.now().wall).await;
             agents.push(Agent::new(aggregator.member(node).id, node, setup.sampling_s));
         }
         for service in SERVICES {
@@ -188,7 +188,7 @@ impl Simulation {
             }
             Kind::Replace(node) => {
                 let member = aggregator.member(node);
-                enrol(registry, (node, member.labels().get("team").unwrap()), true, now).await;
+                enrol(registry, node, member.labels().get("team").unwrap(), true, now).await;
             }
             Kind::EditCheck(service) => put_check(aggregator, service, TEAMS[1]).await,
             Kind::BadReload => aggregator.is_reload_good = Some(!is_on),
@@ -207,7 +207,7 @@ impl Driver for Simulation {
             let ms = (self.clock.0.load(Relaxed) / TICK_MS + 1) * TICK_MS;
             self.clock.0.store(ms, Relaxed);
             for agent in &mut self.agents {
-                agent.tick(&self.active, self.aggregator.as_mut(), (ms, self.clock.now())).await;
+                agent.tick(&self.active, self.aggregator.as_mut(), ms, self.clock.now()).await;
             }
             self.aggregator.iter_mut().for_each(|aggregator| aggregator.sweep(&self.agents));
         }
@@ -250,7 +250,7 @@ impl Driver for Simulation {
     }
 }
 
-async fn enrol(registry: &Registry, (node, team): (Name, &str), replace: bool, now: WallTime) {
+async fn enrol(registry: &Registry, node: Name, team: &str, replace: bool, now: WallTime) {
     let role = if is_voter(node) { MemberRole::Voter } else { MemberRole::Observer };
     let declaration = Declaration { cluster: cluster_of(node).into(), role, zone: None, weight: 1, replace };
     let (subject, labels) = (Subject::Node(node.into(), declaration), Labels::new([("team", team)]).unwrap());

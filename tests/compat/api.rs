@@ -117,7 +117,7 @@ fn grpc_methods_fields_and_enum_values_are_kept() {
 async fn http_routes_parameters_and_schemas_are_kept() {
     let cluster = Cluster::start(programs!()).await;
     let token = api_token(&cluster, v1::Role::Viewer).await;
-    let document = get(&cluster.doors.http, "/api/openapi.json", &token).await.json();
+    let document = get(&cluster.ports.http, "/api/openapi.json", &token).await.json();
     for release in Release::all() {
         let old = serde_json::from_str(&release.text("openapi.json")).unwrap();
         let old = without_duplicate_operation_ids(&openapi_items(&old));

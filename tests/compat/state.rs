@@ -85,10 +85,10 @@ async fn check_state(release: &Release, upgrade: &Upgrade, name: &str) {
     release.assert_kept(&lost.map(str::to_owned).collect::<Vec<_>>());
 
     let id = alert_id(&state, "Undelivered");
-    let heard = upgrade.webhook.until(|heard| heard.iter().any(|one| one.body.contains(&id))).await;
+    let received = upgrade.webhook.until(|received| received.iter().any(|one| one.body.contains(&id))).await;
     // The same key shows that this is the queued notification, not a new one.
-    assert_eq!(heard[0].header("idempotency-key"), Some(release.text("pending-key.txt").trim()));
-    assert_eq!(heard[0].json()["kind"], "firing");
+    assert_eq!(received[0].header("idempotency-key"), Some(release.text("pending-key.txt").trim()));
+    assert_eq!(received[0].json()["kind"], "firing");
 
     let events = |name: &str| -> Vec<Value> {
         let log =
@@ -165,7 +165,7 @@ async fn unsent_samples_and_lines_in_the_spools_are_delivered_once() {
 async fn exports_resume_from_their_cursors() {
     for release in Release::with("export.jsonl") {
         let remote = Upgrade::start(&release, Source::Empty).await;
-        let (dir, http) = (remote.cluster.dir(), &remote.cluster.doors.http);
+        let (dir, http) = (remote.cluster.dir(), &remote.cluster.ports.http);
         std::fs::write(dir.join("remote-token"), api_token(&remote.cluster, Role::Operator).await).unwrap();
         let export = release.text("export.toml").replace("/mnt", dir.to_str().unwrap());
         let export = export.replace("127.0.0.1:8444", http);

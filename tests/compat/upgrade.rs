@@ -80,7 +80,7 @@ impl Upgrade {
             _ => {}
         }
         let register_keys = credentials::issue(&state, &agent).await;
-        cluster.redirect("n1", &cluster.doors.grpc);
+        cluster.redirect("n1", &cluster.ports.grpc);
 
         let webhook = Sink::web(None, always(Turn::status(200))).await;
         std::fs::write(cluster.dir().join("rules.toml"), release.text("rules.toml")).unwrap();
@@ -115,7 +115,7 @@ impl Upgrade {
     pub async fn request(&self, request: &str) -> Value {
         if request.starts_with('/') {
             let token = self.token.get_or_init(|| api_token(&self.cluster, v1::Role::Viewer)).await;
-            return get(&self.cluster.doors.http, request, token).await.json();
+            return get(&self.cluster.ports.http, request, token).await.json();
         }
         let args: Vec<_> = request.split(' ').chain(["-o", "json"]).collect();
         let ended = self.cluster.run_client(&args).await;

@@ -46,7 +46,7 @@ async fn rule_file_alert_is_acknowledged_and_resolved() {
     assert_eq!((&acked["state"], &acked["ack"]["ack_message"]), (&"acknowledged".into(), &"welcome".into()));
 
     let token = Subject::Http(v1::HttpDeclaration { name: "tool".into(), role: v1::Role::Operator.into() });
-    let (address, token) = (&cluster.doors.http, cluster.token(token).await.token);
+    let (address, token) = (&cluster.ports.http, cluster.token(token).await.token);
     let path = format!("/api/v1/alerts/{id}");
     let detail = get(address, &path, &token).await.json();
     assert_eq!(detail["data"]["ack"]["auto_ack"], false, "{detail}");
@@ -81,10 +81,10 @@ async fn rule_file_alert_is_acknowledged_and_resolved() {
     assert_eq!(changes, ["fired", "acknowledged", "resolved"]);
 
     let file = cluster.dir().join("aggregator/alerts.json");
-    let told = async || {
+    let describe = async || {
         let all: Value = serde_json::from_slice(&std::fs::read(&file).ok()?).unwrap();
         let is_its = |alert: &&Value| alert["id"] == id && alert["status"] == "resolved";
         all["alerts"].as_array().unwrap().iter().find(is_its).map(|_| ())
     };
-    until_some("the file for tools", told).await;
+    until_some("the file for tools", describe).await;
 }

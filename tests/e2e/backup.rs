@@ -63,9 +63,9 @@ async fn restored_aggregator_resumes_from_backup() {
     };
     until_some("more history", newer).await;
 
-    let (code, said) = restore(&cluster, &[archive]).await;
+    let (code, text) = restore(&cluster, &[archive]).await;
     let running = format!("is in use by process {}", cluster.aggregator.pid);
-    assert!(code == Some(1) && said.contains(&running), "{said}");
+    assert!(code == Some(1) && text.contains(&running), "{said}");
     assert_eq!(restore(&cluster, &["--check", archive]).await.0, Some(0));
 
     let state = cluster.dir().join("aggregator");
@@ -91,12 +91,12 @@ async fn elsewhere(mut cluster: Cluster, state: &Path, archive: &str) -> Cluster
     cluster.aggregator.ended().await;
     let lost = state.with_extension("lost");
     std::fs::rename(state, &lost).unwrap();
-    let (code, said) = restore(&cluster, &[archive]).await;
+    let (code, text) = restore(&cluster, &[archive]).await;
     assert_eq!(code, Some(0), "{said}");
     // Backups do not contain the admin's credential.
     std::fs::rename(lost.join("admin"), state.join("admin")).unwrap();
-    let (code, said) = restore(&cluster, &[archive]).await;
-    assert!(code == Some(1) && said.contains("is not empty"), "{said}");
+    let (code, text) = restore(&cluster, &[archive]).await;
+    assert!(code == Some(1) && text.contains("is not empty"), "{said}");
     cluster.revive_aggregator().await
 }
 

@@ -6,7 +6,7 @@ use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, each};
+use quorate_tests::sink::{Received, Sink, Turn, each};
 use quorate_tests::wait::until_some;
 use rustix::process::Signal;
 use std::ffi::OsStr;
@@ -22,11 +22,11 @@ fn with_clock(cluster: &Cluster, days: i64, command: &str) -> Process {
     let mut args: Vec<&OsStr> = command.split(' ').map(OsStr::new).collect();
     args.extend(["--dir".as_ref(), state.as_os_str(), "--config".as_ref(), config.as_os_str()]);
     let variables = [("TEST_CLOCK_FILE", clock.to_str().unwrap())];
-    Process::start_with(cluster.dir(), "wrong-clock", &programs!().aggregator, (&args, &variables))
+    Process::start_with(cluster.dir(), "wrong-clock", &programs!().aggregator, &args, &variables)
 }
 
-fn count(heard: &[Heard], kind: &str, name: &str) -> usize {
-    heard.iter().filter(|one| one.json()["kind"] == kind && one.body.contains(name)).count()
+fn count(received: &[Received], kind: &str, name: &str) -> usize {
+    received.iter().filter(|one| one.json()["kind"] == kind && one.body.contains(name)).count()
 }
 
 #[tokio::test]
@@ -58,11 +58,11 @@ async fn one_command_recovers_from_clock_a_year_ahead() {
     assert!(behind.log().contains("correct the system time"), "{}", behind.log());
 
     let ahead = with_clock(&cluster, 365, RUN);
-    sink.until(|heard| count(heard, "firing", "InFuture") > 0).await;
+    sink.until(|received| count(received, "firing", "InFuture") > 0).await;
     ahead.stop().await;
     // A second start must still know of the jump.
     let ahead = with_clock(&cluster, 365, RUN);
-    sink.until(|heard| count(heard, "reminder", "InFuture") > 0).await;
+    sink.until(|received| count(received, "reminder", "InFuture") > 0).await;
     ahead.stop().await;
 
     let reset = cluster.run_aggregator(&["reset-clock"]).await;
@@ -75,7 +75,7 @@ async fn one_command_recovers_from_clock_a_year_ahead() {
     let _agent = cluster.start_agent("n1");
     until_some("new samples", async || times(&cluster).await.get(before.len() + 1).copied()).await;
     assert!(cluster.run_client(&["silence"]).await.stdout.contains("new disk"));
-    sink.until(|heard| count(heard, "resolved", "InFuture") > 0).await;
+    sink.until(|received| count(received, "resolved", "InFuture") > 0).await;
     // One may have been pending at the reset.
-    sink.until(|heard| count(heard, "reminder", "AlwaysOn") > reminders + 1).await;
+    sink.until(|received| count(received, "reminder", "AlwaysOn") > reminders + 1).await;
 }

@@ -6,7 +6,7 @@ use quorate_proto::v1::diagnostic_service_client::DiagnosticServiceClient;
 use quorate_proto::v1::{self, Liveness, MemberRole};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, until_some};
 use serde_json::Value;
 use std::sync::Arc;
@@ -23,17 +23,17 @@ severity = "critical"
 "#;
 
 /// The evidence of the first page about this alert of `n1` that has any, and the alert's id.
-fn told(heard: &[Heard], name: &str) -> Option<(String, String)> {
-    let alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
+fn first_evidence(received: &[Received], name: &str) -> Option<(String, String)> {
+    let alerts = received.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
     let of_name =
         alerts.filter(|alert| alert["labels"]["alertname"] == *name && alert["labels"]["node"] == "n1");
     let text = |value: &Value| value.as_str().map(str::to_owned);
     of_name.filter_map(|it| Some((text(&it["annotations"]["evidence"])?, text(&it["fingerprint"])?))).next()
 }
 
-async fn until_told(sink: &Sink, name: &str) -> (String, String) {
-    let heard = sink.until(|heard| told(heard, name).is_some()).await;
-    told(&heard, name).unwrap()
+async fn until_evidence(sink: &Sink, name: &str) -> (String, String) {
+    let received = sink.until(|received| first_evidence(received, name).is_some()).await;
+    first_evidence(&received, name).unwrap()
 }
 
 #[tokio::test]
@@ -61,7 +61,7 @@ async fn exclusive_evidence_shows_busy_process_and_last_minute_of_dead_node() {
         cluster.enrol(name, MemberRole::Voter, "").await;
         agents.push(cluster.start_agent(name));
     }
-    let (evidence, id) = until_told(&sink, "Burning").await;
+    let (evidence, id) = until_evidence(&sink, "Burning").await;
     stop.store(true, Ordering::Relaxed);
     burner.join().unwrap();
     let busy = evidence.lines().next().unwrap();
@@ -83,13 +83,13 @@ async fn exclusive_evidence_shows_busy_process_and_last_minute_of_dead_node() {
     assert!(busy.values.iter().filter(|value| **value > 0.0).count() >= 5, "{busy:?}");
 
     agents[0].kill();
-    let (evidence, _) = until_told(&sink, "NodeDown").await;
+    let (evidence, _) = until_evidence(&sink, "NodeDown").await;
     assert!(evidence.starts_with("last seen at "), "{evidence}");
     cluster.until_all("down", &["n1"], Liveness::Down, WAIT_MAX).await;
     let mut diagnostics = DiagnosticServiceClient::new(cluster.channel.clone());
     let request = v1::GetSnapshotRequest { node: "n1".into() };
     let snapshot = diagnostics.get_snapshot(request).await.unwrap().into_inner().snapshot.unwrap();
-    let told = (snapshot.snapshot_type.as_str(), snapshot.reason.as_str());
-    assert_eq!(told, ("last_known", "node `n1`: its state is `down`"));
+    let reported = (snapshot.snapshot_type.as_str(), snapshot.reason.as_str());
+    assert_eq!(reported, ("last_known", "node `n1`: its state is `down`"));
     assert!(!snapshot.evidence.unwrap().curves.is_empty());
 }

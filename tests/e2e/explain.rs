@@ -4,7 +4,7 @@
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, until_some};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -18,21 +18,21 @@ async fn client(cluster: &Cluster, args: &[&str]) -> Value {
 /// Polls for this outcome, because a page's result is recorded after delivery.
 async fn explained(cluster: &Cluster, node: &str, outcome: &str) -> Value {
     let ask = async || {
-        let said = client(cluster, &["explain", "NodeDown", "--node", node]).await;
-        (said["outcome"] == *outcome).then_some(said)
+        let reported = client(cluster, &["explain", "NodeDown", "--node", node]).await;
+        (reported["outcome"] == *outcome).then_some(reported)
     };
     until_some(&format!("{node} is {outcome}"), ask).await
 }
 
 /// Keys of the pages with this status for a node.
-fn keys(heard: &[Heard], status: &str, node: &str) -> BTreeSet<String> {
-    let tells = |one: &&Heard| {
+fn keys(received: &[Received], status: &str, node: &str) -> BTreeSet<String> {
+    let reports = |one: &&Received| {
         one.json()["alerts"].as_array().unwrap().iter().any(|alert| {
             let labels = &alert["labels"];
             labels["alertname"] == "NodeDown" && labels["node"] == *node && alert["status"] == *status
         })
     };
-    heard.iter().filter(tells).map(|page| page.header("idempotency-key").unwrap().to_owned()).collect()
+    received.iter().filter(reports).map(|page| page.header("idempotency-key").unwrap().to_owned()).collect()
 }
 
 #[tokio::test]
@@ -53,10 +53,10 @@ async fn explain_and_plan_reproduce_node_failure() {
     explained(&cluster, "n1", "quiet").await;
 
     agents[0].kill();
-    sink.until(|heard| !keys(heard, "firing", "n1").is_empty()).await;
-    let told = explained(&cluster, "n1", "told").await;
-    assert!(told["summary"].as_str().unwrap().contains("team was notified"), "{told:#}");
-    assert!(told["reasons"].as_array().unwrap().iter().all(|reason| reason["mark"] != "stop"), "{told:#}");
+    sink.until(|received| !keys(received, "firing", "n1").is_empty()).await;
+    let body = explained(&cluster, "n1", "told").await;
+    assert!(body["summary"].as_str().unwrap().contains("team was notified"), "{told:#}");
+    assert!(body["reasons"].as_array().unwrap().iter().all(|reason| reason["mark"] != "stop"), "{told:#}");
 
     client(&cluster, &["silence", "add", "node=n2", "--for", "1h", "--comment", "new disk"]).await;
     agents[1].kill();
@@ -64,8 +64,8 @@ async fn explain_and_plan_reproduce_node_failure() {
     assert!(muted["summary"].as_str().unwrap().contains("new disk"), "{muted:#}");
 
     let _agent = cluster.start_agent("n1");
-    let heard = sink.until(|heard| !keys(heard, "resolved", "n1").is_empty()).await;
-    let really = [keys(&heard, "firing", "n1").len(), keys(&heard, "resolved", "n1").len()];
+    let received = sink.until(|received| !keys(received, "resolved", "n1").is_empty()).await;
+    let really = [keys(&received, "firing", "n1").len(), keys(&received, "resolved", "n1").len()];
     let rules = cluster.dir().join("shipped.toml");
     std::fs::write(&rules, include_str!("../../aggregator/rules/src/shipped.toml")).unwrap();
     let planned = async || {
@@ -78,7 +78,7 @@ async fn explain_and_plan_reproduce_node_failure() {
     let (plan, after) = until_some("the plan has the end", planned).await;
     assert_eq!((&after["alerts"], &after["pages"]), (&2.into(), &really[0].into()), "{plan:#}");
     assert_eq!((really, &plan["same"]), ([1, 1], &true.into()), "{plan:#}");
-    assert!(keys(&heard, "firing", "n2").is_empty(), "{heard:#?}");
+    assert!(keys(&received, "firing", "n2").is_empty(), "{heard:#?}");
 }
 
 #[tokio::test]

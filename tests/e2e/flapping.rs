@@ -3,7 +3,7 @@
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, eventually};
 use serde_json::Value;
 
@@ -18,8 +18,8 @@ async fn start(route: &str) -> (Cluster, Sink) {
 }
 
 /// The `NodeDown` alerts in the pages of this kind.
-fn alerts(heard: &[Heard], kind: &str) -> Vec<Value> {
-    let pages = heard.iter().map(Heard::json).filter(|page| page["kind"] == kind);
+fn alerts(received: &[Received], kind: &str) -> Vec<Value> {
+    let pages = received.iter().map(Received::json).filter(|page| page["kind"] == kind);
     let alerts = pages.flat_map(|page| page["alerts"].as_array().unwrap().clone());
     alerts.filter(|alert| alert["labels"]["alertname"] == "NodeDown").collect()
 }
@@ -40,10 +40,10 @@ async fn each_acknowledged_failure_resolves_and_the_next_one_pages() {
     for count in 1..=3 {
         let agent = cluster.start_agent("n1");
         cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
-        sink.until(|heard| alerts(heard, "resolved").len() == count - 1).await;
+        sink.until(|received| alerts(received, "resolved").len() == count - 1).await;
         agent.kill();
-        let heard = sink.until(|heard| alerts(heard, "firing").len() == count).await;
-        let alert = alerts(&heard, "firing").pop().unwrap();
+        let received = sink.until(|received| alerts(received, "firing").len() == count).await;
+        let alert = alerts(&received, "firing").pop().unwrap();
         let acknowledged = cluster.run_client(&["ack", alert["fingerprint"].as_str().unwrap()]).await;
         assert_eq!(acknowledged.code, Some(0), "{}", acknowledged.stderr);
         until_explained(&cluster, "n1", "acknowledged it, which holds its pages until it recovers").await;

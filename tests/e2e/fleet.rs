@@ -4,7 +4,7 @@ use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always, notified_alerts};
+use quorate_tests::sink::{Received, Sink, Turn, always, notified_alerts};
 use quorate_tests::wait::{WAIT_MAX, until};
 use std::ffi::OsStr;
 
@@ -34,8 +34,8 @@ async fn nodes(cluster: &Cluster, query: &str) -> Vec<String> {
 }
 
 /// `name node status` of each notified alert about a node's state.
-fn notified(heard: &[Heard]) -> Vec<String> {
-    let alerts = notified_alerts(heard).into_iter();
+fn notified(received: &[Received]) -> Vec<String> {
+    let alerts = notified_alerts(received).into_iter();
     let lines = alerts.map(|alert| {
         let parts = [&alert["labels"]["alertname"], &alert["labels"]["node"], &alert["status"]];
         parts.map(|part| part.as_str().unwrap_or("-")).join(" ")
@@ -66,7 +66,7 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
     assert!(quorate(&cluster, "audit").await.contains("expire_node"));
 
     db.kill();
-    sink.until(|heard| !notified(heard).is_empty()).await;
+    sink.until(|received| !notified(received).is_empty()).await;
     quorate(&cluster, "nodes edit DB_1.example.net --label team=storage --cluster db --zone b").await;
     let has_label = async || nodes(&cluster, r#"up{team="storage",zone="b"} == 0"#).await.len() == 1;
     until("`up` has the new label", has_label).await;
@@ -79,8 +79,11 @@ async fn labels_route_alerts_and_an_ephemeral_node_expires_quietly_with_its_hist
     let explained = quorate(&cluster, "explain NodeDown --node DB_1.example.net").await;
     assert!(explained.contains("`quorate_node_up` was 0"), "{explained}");
     let _db = cluster.start_agent("DB_1.example.net");
-    let heard = sink.until(|heard| notified(heard).len() > 1).await;
-    assert_eq!(notified(&heard), ["NodeDown DB_1.example.net firing", "NodeDown DB_1.example.net resolved"]);
+    let received = sink.until(|received| notified(received).len() > 1).await;
+    assert_eq!(
+        notified(&received),
+        ["NodeDown DB_1.example.net firing", "NodeDown DB_1.example.net resolved"]
+    );
     assert_eq!(nodes(&cluster, history).await, ["web-1"]);
     // An edit makes the aggregator record `up` without waiting for its interval.
     quorate(&cluster, "nodes edit lab-1 --zone a").await;

@@ -3,7 +3,7 @@
 use crate::e2e::delivery::grown;
 use quorate_proto::v1;
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::chaos::{Chaos, Door, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
@@ -81,7 +81,7 @@ async fn gaps_distinguish_kill_stop_and_aggregator_restart() {
 #[tokio::test]
 async fn broken_link_is_a_gap_until_backfilled() {
     let cluster = Cluster::start(programs!()).await;
-    let chaos = Chaos::start(cluster.doors.grpc.clone(), 3).await.unwrap();
+    let chaos = Chaos::start(cluster.ports.grpc.clone(), 3).await.unwrap();
     cluster.enrol("n1", MemberRole::Voter, "").await;
     cluster.redirect("n1", &chaos.address);
     let _agent = cluster.start_agent("n1");
@@ -91,7 +91,7 @@ async fn broken_link_is_a_gap_until_backfilled() {
         crate::e2e::delivery::times(&cluster).await.get(2).copied()
     })
     .await;
-    chaos.set(Weather { door: Door::Reset, ..Weather::default() });
+    chaos.set(Weather { admission: Admission::Reset, ..Weather::default() });
     chaos.reset();
     let silent = until_gap(&cluster, "unknown", |gap| gap.to.is_none()).await;
     // Samples less than ten seconds old at reconnect are sent in the session and leave no gap.

@@ -36,7 +36,7 @@ async fn each_role_can_call_its_methods() {
         (cluster.person("ada", Role::Admin).await, [Code::Ok, Code::NotFound, Code::Ok, denied]),
         (cluster.admin(), [Code::Ok, Code::NotFound, Code::Ok, denied]),
     ] {
-        let channel = files.open(&cluster.doors.grpc).await.unwrap();
+        let channel = files.open(&cluster.ports.grpc).await.unwrap();
         assert_eq!(codes(&channel).await, expect, "{}", files.cert.display());
     }
 }
@@ -45,7 +45,7 @@ async fn each_role_can_call_its_methods() {
 async fn agent_cannot_read_and_viewer_cannot_write() {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
-    let agent = cluster.node_files("n1").open(&cluster.doors.grpc).await.unwrap();
+    let agent = cluster.node_files("n1").open(&cluster.ports.grpc).await.unwrap();
     let mut look = ClusterServiceClient::new(agent.clone());
     let mut query = QueryServiceClient::new(agent);
     let latest = v1::QueryLatestRequest { selector: "node_load1".into(), limit: 0 };
@@ -55,7 +55,7 @@ async fn agent_cannot_read_and_viewer_cannot_write() {
         look.watch(v1::WatchRequest::default()).await.unwrap_err(),
         query.query_latest(latest).await.unwrap_err(),
     ];
-    let viewer = cluster.person("vera", Role::Viewer).await.open(&cluster.doors.grpc).await.unwrap();
+    let viewer = cluster.person("vera", Role::Viewer).await.open(&cluster.ports.grpc).await.unwrap();
     let mut admin = AdminServiceClient::new(viewer);
     let user = v1::UserDeclaration { name: "mallory".into(), role: Role::Admin.into() };
     let subject = Some(v1::create_token_request::Subject::User(user));
@@ -78,7 +78,7 @@ async fn rejects_callers_without_trusted_certificate() {
     let (cluster, other) = tokio::join!(Cluster::start(programs!()), Cluster::start(programs!()));
     let stranger = Files { ca: cluster.admin().ca, ..other.admin() };
     for opened in
-        [cluster.admin().open_without(&cluster.doors.grpc).await, stranger.open(&cluster.doors.grpc).await]
+        [cluster.admin().open_without(&cluster.ports.grpc).await, stranger.open(&cluster.ports.grpc).await]
     {
         // In TLS 1.3 a client may see the rejection only when it reads.
         let Ok(channel) = opened else { continue };
@@ -88,8 +88,8 @@ async fn rejects_callers_without_trusted_certificate() {
             assert!(closed.contains(&code), "{code:?}");
         }
     }
-    other.admin().open(&cluster.doors.grpc).await.expect_err("nor do we speak to a server of another root");
+    other.admin().open(&cluster.ports.grpc).await.expect_err("nor do we speak to a server of another root");
     // On the enrolment port there is enrolment only.
-    let enrol = cluster.admin().open_without(&cluster.doors.enrol).await.unwrap();
+    let enrol = cluster.admin().open_without(&cluster.ports.enrol).await.unwrap();
     assert_eq!(codes(&enrol).await, [Code::Unimplemented; 4]);
 }

@@ -5,7 +5,7 @@ use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::figure::{at_most, figure};
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use std::time::Duration;
 
@@ -90,12 +90,12 @@ async fn frozen(span: Duration) {
     cluster.aggregator.thaw();
     // The earlier published state shows all nodes up, so only a newer frame is proof.
     let wall = i64::try_from(wall_seconds()).unwrap();
-    let heard = |node: &quorate_proto::v1::Node| node.last_heard.is_some_and(|at| at.seconds > wall);
+    let received = |node: &quorate_proto::v1::Node| node.last_heard.is_some_and(|at| at.seconds > wall);
     eventually("new heartbeats", async || {
         let listed = cluster.list().await;
         assert!(listed.iter().all(|node| node.liveness() != Liveness::Down), "{listed:?}");
         require(listed, |listed| {
-            listed.len() == 4 && listed.iter().all(|node| node.liveness() == Liveness::Up && heard(node))
+            listed.len() == 4 && listed.iter().all(|node| node.liveness() == Liveness::Up && received(node))
         })
     })
     .await;
@@ -104,7 +104,8 @@ async fn frozen(span: Duration) {
     record.assert_never(Liveness::Down, &nodes, begin);
     record.assert_never(Liveness::Left, &nodes, begin);
     assert!(record.all(&nodes, Liveness::Up), "{}", record.story());
-    let lost = record.transitions.iter().find(|told| told.kind == "quorum" && told.to == "lost");
+    let lost =
+        record.transitions.iter().find(|transition| transition.kind == "quorum" && transition.to == "lost");
     assert!(lost.is_none(), "{}", record.story());
     for node in nodes {
         let delivery = cluster.node(node).await.delivery.unwrap();
@@ -113,9 +114,10 @@ async fn frozen(span: Duration) {
     // A marker alert has the same group wait as any other, so earlier alerts are notified no later than it.
     let mark = v1::CreateAlertRequest { name: "Mark".into(), severity: "high".into(), ..Default::default() };
     AlertServiceClient::new(cluster.channel.clone()).create_alert(mark).await.unwrap();
-    let is_mark = |page: &Heard| page.body.contains("\"Mark\"");
-    let heard = sink.until(|heard| heard.iter().any(is_mark)).await;
-    let woken: Vec<&Heard> = heard.iter().filter(|page| page.at.boot >= begin && !is_mark(page)).collect();
+    let is_mark = |page: &Received| page.body.contains("\"Mark\"");
+    let received = sink.until(|received| received.iter().any(is_mark)).await;
+    let woken: Vec<&Received> =
+        received.iter().filter(|page| page.at.boot >= begin && !is_mark(page)).collect();
     assert!(woken.is_empty(), "{woken:#?}");
 }
 

@@ -25,7 +25,7 @@ async fn revoked_node_is_locked_out() {
     let record = cluster.recorder.observe(Duration::from_secs(6)).await;
     assert_eq!(record.became("n2", Liveness::Up, down), None, "{}", record.story());
     assert!(record.all(&["n1", "n3"], Liveness::Up), "{}", record.story());
-    let error = cluster.node_files("n2").open(&cluster.doors.grpc).await;
+    let error = cluster.node_files("n2").open(&cluster.ports.grpc).await;
     if let Ok(channel) = error {
         let mut client = v1::cluster_service_client::ClusterServiceClient::new(channel);
         client.get_health(v1::GetHealthRequest::default()).await.unwrap_err();

@@ -2,10 +2,10 @@
 
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
-use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, until};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,9 +32,9 @@ fn own_rule(dir: &std::path::Path, interval: &str) -> String {
 }
 
 /// `name node status` of each alert about nodes and quorum. Alerts about the load of the test machine are left out.
-fn reported(heard: &[Heard]) -> BTreeSet<String> {
+fn reported(received: &[Received]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    for alert in heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone()) {
+    for alert in received.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone()) {
         let label = |name: &str| alert["labels"][name].as_str().unwrap_or("-").to_owned();
         if ["Node", "Quorum", "MassLoss", "InstanceDown"]
             .iter()
@@ -56,8 +56,8 @@ async fn reported_so_far(cluster: &Cluster, sink: &Sink) -> Vec<String> {
     let request =
         v1::CreateAlertRequest { name: "Marker".into(), severity: "critical".into(), ..Default::default() };
     AlertServiceClient::new(cluster.channel.clone()).create_alert(request).await.unwrap();
-    let heard = sink.until(|heard| heard.iter().any(|page| page.body.contains("Marker"))).await;
-    reported(&heard).into_iter().collect()
+    let received = sink.until(|received| received.iter().any(|page| page.body.contains("Marker"))).await;
+    reported(&received).into_iter().collect()
 }
 
 #[tokio::test]
@@ -74,8 +74,8 @@ async fn a_stopped_node_is_reported_after_its_grace_and_stays_stopped_across_a_r
 
     let stopped = now();
     n2.stop().await;
-    let heard = sink.until(|heard| reported(heard).contains("NodeStopped n2 firing")).await;
-    let page = heard.iter().find(|page| page.body.contains("NodeStopped")).unwrap();
+    let received = sink.until(|received| reported(received).contains("NodeStopped n2 firing")).await;
+    let page = received.iter().find(|page| page.body.contains("NodeStopped")).unwrap();
     assert!(page.at.boot.since(stopped) >= STOP_GRACE);
 
     let cluster = cluster.restart_aggregator().await;
@@ -90,7 +90,8 @@ async fn a_stopped_node_is_reported_after_its_grace_and_stays_stopped_across_a_r
     );
 
     let _n2 = cluster.start_agent("n2");
-    sink.until(|heard| reported(heard).iter().filter(|line| line.ends_with("resolved")).count() == 2).await;
+    sink.until(|received| reported(received).iter().filter(|line| line.ends_with("resolved")).count() == 2)
+        .await;
     let expect = [
         "InstanceDown n2 firing",
         "InstanceDown n2 resolved",
@@ -103,7 +104,7 @@ async fn a_stopped_node_is_reported_after_its_grace_and_stays_stopped_across_a_r
 #[tokio::test]
 async fn a_cut_link_to_a_small_cluster_is_one_notification_and_an_unknown_quorum() {
     let (cluster, sink) = start("").await;
-    let link = Chaos::start(cluster.doors.grpc.clone(), 1).await.unwrap();
+    let link = Chaos::start(cluster.ports.grpc.clone(), 1).await.unwrap();
     let (names, mut agents) = (["n1", "n2", "n3"], Vec::new());
     for name in names {
         cluster.enrol(name, MemberRole::Voter, "").await;
@@ -112,11 +113,14 @@ async fn a_cut_link_to_a_small_cluster_is_one_notification_and_an_unknown_quorum
     }
     cluster.until_all("are up", &names, Liveness::Up, WAIT_MAX).await;
 
-    link.set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Hold, ..Way::default() }) });
-    sink.until(|heard| reported(heard).contains("MassLoss - firing")).await;
+    link.set(Weather {
+        admission: Admission::Swallow,
+        ..Weather::both(Way { flow: Flow::Hold, ..Way::default() })
+    });
+    sink.until(|received| reported(received).contains("MassLoss - firing")).await;
     cluster.until("quorum is unknown", WAIT_MAX, |record| record.quorum() == QuorumStatus::Unknown).await;
     link.set(Weather::default());
-    sink.until(|heard| reported(heard).contains("MassLoss - resolved")).await;
+    sink.until(|received| reported(received).contains("MassLoss - resolved")).await;
     assert_eq!(reported_so_far(&cluster, &sink).await, ["MassLoss - firing", "MassLoss - resolved"]);
 }
 

@@ -7,26 +7,26 @@ use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::crossing::crossings;
 use quorate_tests::figure::figure;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, each};
+use quorate_tests::sink::{Received, Sink, Turn, each};
 use quorate_tests::wait::{WAIT_MAX, until};
 use std::collections::BTreeSet;
 
 /// The pages with this status about the dead node.
-fn pages<'a>(heard: &'a [Heard], status: &str) -> Vec<&'a Heard> {
+fn pages<'a>(received: &'a [Received], status: &str) -> Vec<&'a Received> {
     let is_it = |alert: &serde_json::Value| {
         alert["labels"]["alertname"] == "NodeDown"
             && alert["labels"]["node"] == "n1"
             && alert["status"] == *status
     };
-    let tells = |one: &&Heard| one.json()["alerts"].as_array().unwrap().iter().any(is_it);
-    heard.iter().filter(tells).collect()
+    let reports = |one: &&Received| one.json()["alerts"].as_array().unwrap().iter().any(is_it);
+    received.iter().filter(reports).collect()
 }
 
-fn keys(pages: &[&Heard]) -> BTreeSet<String> {
+fn keys(pages: &[&Received]) -> BTreeSet<String> {
     pages.iter().map(|page| page.header("idempotency-key").unwrap().to_owned()).collect()
 }
 
-fn arrived(pages: &[&Heard]) -> usize {
+fn arrived(pages: &[&Received]) -> usize {
     pages.iter().filter(|page| page.turn == Turn::status(200)).count()
 }
 
@@ -48,24 +48,24 @@ async fn killed_agent_pages_once_and_resolves_once() {
 
     let killed = now();
     agents[0].kill();
-    let heard = sink.until(|heard| !pages(heard, "firing").is_empty()).await;
-    let first = pages(&heard, "firing")[0].at.boot;
+    let received = sink.until(|received| !pages(received, "firing").is_empty()).await;
+    let first = pages(&received, "firing")[0].at.boot;
     figure("alert.kill_to_page_ms", first.since(killed).as_millis());
-    let heard = sink.until(|heard| arrived(&pages(heard, "firing")) > 0).await;
-    assert_eq!(keys(&pages(&heard, "firing")).len(), 1, "{heard:#?}");
+    let received = sink.until(|received| arrived(&pages(received, "firing")) > 0).await;
+    assert_eq!(keys(&pages(&received, "firing")).len(), 1, "{heard:#?}");
 
     cluster.aggregator.kill();
     let cluster = cluster.revive_aggregator().await;
     cluster.until_all("come back", &["n2", "n3"], Liveness::Up, WAIT_MAX).await;
     let _agent = cluster.start_agent("n1");
-    let heard = sink.until(|heard| arrived(&pages(heard, "resolved")) > 0).await;
-    let (fired, resolved) = (pages(&heard, "firing"), pages(&heard, "resolved"));
+    let received = sink.until(|received| arrived(&pages(received, "resolved")) > 0).await;
+    let (fired, resolved) = (pages(&received, "firing"), pages(&received, "resolved"));
     assert_eq!((keys(&fired).len(), keys(&resolved).len()), (1, 1), "{heard:#?}");
     assert!(keys(&fired).is_disjoint(&keys(&resolved)), "{heard:#?}");
     // If killed between delivery and recording it, the aggregator resends with the same key and marks the repeat.
     let taken = fired.iter().filter(|page| page.turn == Turn::status(200));
-    let is_told = |page: &&&Heard| page.json()["possibleDuplicate"] == true;
-    assert_eq!(taken.clone().skip(1).filter(is_told).count(), taken.count() - 1, "{heard:#?}");
+    let is_reported = |page: &&&Received| page.json()["possibleDuplicate"] == true;
+    assert_eq!(taken.clone().skip(1).filter(is_reported).count(), taken.count() - 1, "{heard:#?}");
 }
 
 /// Latency is left to `make bench`, because test machines are busy.
@@ -124,7 +124,7 @@ fn is_about_hosts(name: &str) -> bool {
     ["Absent ", "Old ", "Few ", "Node", "Quorum"].iter().any(|begin| name.starts_with(begin))
 }
 
-fn tells_of_hosts(page: &Heard, since: &str) -> bool {
+fn mentions_hosts(page: &Received, since: &str) -> bool {
     let body = page.json();
     let alerts = body["alerts"].as_array().unwrap().iter();
     let mut new = alerts.filter(|alert| alert["startsAt"].as_str().unwrap() >= since);
@@ -165,9 +165,9 @@ async fn dead_host_with_thirty_rules_pages_once() {
     let request =
         v1::CreateAlertRequest { name: "Mark".into(), severity: "high".into(), ..Default::default() };
     AlertServiceClient::new(cluster.channel.clone()).create_alert(request).await.unwrap();
-    let is_mark = |page: &Heard| page.body.contains("\"Mark\"");
-    let heard = sink.until(|heard| heard.iter().any(is_mark)).await;
-    let told: Vec<&Heard> = heard.iter().filter(|page| tells_of_hosts(page, &killed)).collect();
-    assert_eq!((told.len(), pages(&heard, "firing").len()), (1, 1), "{heard:#?}");
-    assert!(told[0].body.contains("The cluster will lose quorum if one more node fails."), "{told:?}");
+    let is_mark = |page: &Received| page.body.contains("\"Mark\"");
+    let received = sink.until(|received| received.iter().any(is_mark)).await;
+    let reported: Vec<&Received> = received.iter().filter(|page| mentions_hosts(page, &killed)).collect();
+    assert_eq!((reported.len(), pages(&received, "firing").len()), (1, 1), "{heard:#?}");
+    assert!(reported[0].body.contains("The cluster will lose quorum if one more node fails."), "{told:?}");
 }

@@ -51,11 +51,11 @@ struct Seen {
 fn burn() -> (Child, oneshot::Receiver<BootTime>) {
     let mut perl = Command::new("perl");
     let mut child = perl.args(["-e", BURN]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut said = BufReader::new(child.stdout.take().unwrap()).lines();
-    let (told, done) = oneshot::channel();
+    let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
+    let (reported, done) = oneshot::channel();
     drop(std::thread::spawn(move || {
-        if let Some(Ok(_)) = said.next() {
-            told.send(SystemClock.now().boot).ok();
+        if let Some(Ok(_)) = output.next() {
+            reported.send(SystemClock.now().boot).ok();
         }
     }));
     (child, done)

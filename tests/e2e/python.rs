@@ -16,7 +16,7 @@ fn python() -> Option<PathBuf> {
 async fn reflect(cluster: &Cluster, python: &Path, own: bool) -> Ended {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/reflect.py");
     let files = cluster.admin();
-    let mut args = vec![script.as_os_str(), cluster.doors.grpc.as_ref(), files.ca.as_os_str()];
+    let mut args = vec![script.as_os_str(), cluster.ports.grpc.as_ref(), files.ca.as_os_str()];
     if own {
         args.extend([files.cert.as_os_str(), files.key.as_os_str()]);
     }
@@ -32,12 +32,12 @@ async fn python_reads_the_state_by_reflection_alone() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
     let ended = reflect(&cluster, &python, true).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    let told: Value = serde_json::from_str(&ended.stdout).unwrap();
-    let services = told["services"].as_array().unwrap();
+    let body: Value = serde_json::from_str(&ended.stdout).unwrap();
+    let services = body["services"].as_array().unwrap();
     assert!(services.contains(&"quorate.v1.ClusterService".into()), "{services:?}");
-    let health = &told["health"]["clusters"][0];
+    let health = &body["health"]["clusters"][0];
     assert_eq!((&health["cluster"], &health["total_nodes"]), (&"default".into(), &3.into()), "{health}");
-    let nodes = told["nodes"]["nodes"].as_array().unwrap();
+    let nodes = body["nodes"]["nodes"].as_array().unwrap();
     for (node, name) in nodes.iter().zip(["n1", "n2", "n3"]) {
         assert_eq!((&node["name"], &node["liveness"]), (&name.into(), &"LIVENESS_UP".into()), "{node}");
     }

@@ -7,7 +7,7 @@ use quorate_proto::v1::silence_service_client::SilenceServiceClient;
 use quorate_proto::v1::{self, AlertState, Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, until_some};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,14 +39,14 @@ async fn alert(cluster: &Cluster, name: &str, state: AlertState) -> Option<v1::A
 }
 
 /// The distinct firing, reminder and escalation pages for an alert, ignoring resends.
-fn pages(heard: &[Heard], name: &str) -> BTreeSet<String> {
-    let wakes = |one: &&Heard| {
+fn pages(received: &[Received], name: &str) -> BTreeSet<String> {
+    let wakes = |one: &&Received| {
         let body = one.json();
         let mut alerts = body["alerts"].as_array().unwrap().iter();
         ["firing", "reminder", "escalation"].iter().any(|kind| body["kind"] == **kind)
             && alerts.any(|alert| alert["labels"]["alertname"] == *name)
     };
-    heard.iter().filter(wakes).map(|page| page.header("idempotency-key").unwrap().to_owned()).collect()
+    received.iter().filter(wakes).map(|page| page.header("idempotency-key").unwrap().to_owned()).collect()
 }
 
 /// The time elapsed since a timestamp.
@@ -67,7 +67,7 @@ async fn alerts_acknowledgements_and_silences_survive_kill() {
     let _agent = cluster.start_agent("n1");
     let known = until_some("an alert", async || alert(&cluster, "Known", AlertState::Firing).await).await;
     let slow = until_some("another", async || alert(&cluster, "Slow", AlertState::Pending).await).await;
-    sink.until(|heard| !pages(heard, "Known").is_empty()).await;
+    sink.until(|received| !pages(received, "Known").is_empty()).await;
 
     tokio::time::sleep((FOR / 2).saturating_sub(age(slow.since))).await;
     let ack =
@@ -86,8 +86,8 @@ async fn alerts_acknowledgements_and_silences_survive_kill() {
 
     // The `for` timer pauses while the condition is unknown.
     let up = cluster.until_became("n1", Liveness::Up, killed, WAIT_MAX).await;
-    let heard = sink.until(|heard| !pages(heard, "Slow").is_empty()).await;
-    let fired = heard.iter().find(|page| !pages(std::slice::from_ref(*page), "Slow").is_empty()).unwrap();
+    let received = sink.until(|received| !pages(received, "Slow").is_empty()).await;
+    let fired = received.iter().find(|page| !pages(std::slice::from_ref(*page), "Slow").is_empty()).unwrap();
     let (fired, remaining) = (fired.at.boot.since(killed), FOR.saturating_sub(held));
     // A timer that was skipped would fire as soon as the node is up.
     assert!(fired + Duration::from_secs(2) >= remaining, "fired after {fired:?}, with {remaining:?} to go");
@@ -98,8 +98,8 @@ async fn alerts_acknowledgements_and_silences_survive_kill() {
     let mark =
         v1::CreateAlertRequest { name: "Mark".into(), severity: "critical".into(), ..Default::default() };
     AlertServiceClient::new(cluster.channel.clone()).create_alert(mark).await.unwrap();
-    let heard = sink.until(|heard| !pages(heard, "Mark").is_empty()).await;
-    assert_eq!((pages(&heard, "Known").len(), pages(&heard, "Quiet").len()), (1, 0), "{heard:#?}");
+    let received = sink.until(|received| !pages(received, "Mark").is_empty()).await;
+    assert_eq!((pages(&received, "Known").len(), pages(&received, "Quiet").len()), (1, 0), "{heard:#?}");
     let acked = alert(&cluster, "Known", AlertState::Acknowledged).await.expect("somebody looks after it");
     assert_eq!(acked.ack.unwrap().ack_message, "mine");
     let mut silences = SilenceServiceClient::new(cluster.channel.clone());

@@ -17,7 +17,7 @@ async fn client(cluster: &Cluster, args: &[&str]) -> Value {
 async fn bad_rules_are_contained_and_reported() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let token = Subject::Http(v1::HttpDeclaration { name: "tool".into(), role: v1::Role::Operator.into() });
-    let (address, token) = (&cluster.doors.http, cluster.token(token).await.token);
+    let (address, token) = (&cluster.ports.http, cluster.token(token).await.token);
     let grows = r#"{{$a := "xxxxxxxx"}}"#.to_owned() + &"{{$a := print $a $a}}".repeat(24) + "{{len $a}}";
     for rule in [
         json!({"name": "Grows", "expr": "vector(1)", "interval": "1s", "annotations": {"summary": grows}}),

@@ -1,7 +1,7 @@
 //! Setting up and operating the programs as an administrator does: as root, with default paths, and under a new address.
 
 use quorate_proto::v1::Liveness;
-use quorate_tests::cluster::{Cluster, Doors, now};
+use quorate_tests::cluster::{Cluster, Ports, now};
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
 use quorate_tests::wait::{WAIT_MAX, until};
@@ -185,7 +185,7 @@ async fn root_needs_no_flags_and_leaves_no_files_of_its_own() {
 #[tokio::test]
 async fn agents_and_users_follow_the_aggregator_to_a_new_address() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let Doors { grpc, enrol, .. } = cluster.doors.clone();
+    let Ports { grpc, enrol, .. } = cluster.ports.clone();
     let (state, node) = (cluster.dir().join("aggregator"), cluster.agent_dir("n1"));
     agents.remove(0).stop().await;
     let Cluster { aggregator, .. } = &cluster;
@@ -239,7 +239,7 @@ async fn agent_passes_over_an_address_that_stalls() {
     agents.remove(0).stop().await;
     // Accepts connections but never answers.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    cluster.redirect("n1", &format!("{}\n{}", silent.local_addr().unwrap(), cluster.doors.grpc));
+    cluster.redirect("n1", &format!("{}\n{}", silent.local_addr().unwrap(), cluster.ports.grpc));
     let started = now();
     let agent = cluster.start_agent("n1");
     cluster.until_became("n1", Liveness::Up, started, WAIT_MAX).await;

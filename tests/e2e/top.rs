@@ -18,7 +18,7 @@ struct Terminal {
 }
 
 impl Terminal {
-    fn open(address: &str, Files { ca, cert, key }: &Files, (width, height): (u16, u16)) -> Terminal {
+    fn open(address: &str, Files { ca, cert, key }: &Files, width: u16, height: u16) -> Terminal {
         let terminal = Terminal { dir: tempfile::tempdir().unwrap() };
         let (dir, client) = (terminal.dir.path().to_str().unwrap(), programs!().client);
         let script = format!(
@@ -110,7 +110,7 @@ async fn push(cluster: &Cluster, token: &str, lines: &[&str]) {
     let body =
         json!({"streams": [{"stream": {"node": "n3", "service_name": "db"}, "values": values}]}).to_string();
     let answer =
-        http::post(&cluster.doors.http, "/loki/api/v1/push", token, ("application/json", &body)).await;
+        http::post(&cluster.ports.http, "/loki/api/v1/push", token, ("application/json", &body)).await;
     assert_eq!(answer.status, 204, "{answer:?}");
 }
 
@@ -139,11 +139,11 @@ async fn incident_is_shown_acknowledged_and_replayed() {
     let before = (SystemClock.now().wall.0 / 1_000_000_000).to_string();
 
     // With this refresh interval, the history can only come from the first query.
-    let viewer = Terminal::open(&cluster.doors.grpc, &cluster.person("guest", Role::Viewer).await, (200, 55));
+    let viewer = Terminal::open(&cluster.ports.grpc, &cluster.person("guest", Role::Viewer).await, 200, 55);
     viewer.enter("sh top --refresh 60");
     viewer.until("history", |screen| bars(screen, "Memory") >= 3).await;
 
-    let admin = Terminal::open(&cluster.doors.grpc, &cluster.admin(), (120, 40));
+    let admin = Terminal::open(&cluster.ports.grpc, &cluster.admin(), 120, 40);
     let settings =
         "[[metric]]\nname = 'Broken'\nexpr = 'sum('\n[[metric]]\nname = 'Answer'\nexpr = 'vector(42)'";
     std::fs::write(admin.dir.path().join("own.toml"), settings).unwrap();
@@ -215,7 +215,7 @@ groups:
     let piped = cluster.run_client(&["top"]).await;
     assert!(piped.code != Some(0) && piped.stderr.contains("top needs a terminal"), "{piped:?}");
 
-    let terminal = Terminal::open(&cluster.doors.grpc, &cluster.admin(), (80, 24));
+    let terminal = Terminal::open(&cluster.ports.grpc, &cluster.admin(), 80, 24);
     terminal.enter("echo $((6 * 7))");
     terminal.shows(&["42"]).await;
     let modes = terminal.modes();
@@ -241,7 +241,7 @@ groups:
         }
         terminal.until_modes(&format!("{signal:?}"), &modes).await;
     }
-    terminal.enter(&format!("sh top --url http://{}", cluster.doors.http));
+    terminal.enter(&format!("sh top --url http://{}", cluster.ports.http));
     terminal.shows(&["is not a gRPC port"]).await;
     terminal.until_modes("an error", &modes).await;
 }

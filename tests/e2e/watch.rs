@@ -30,8 +30,8 @@ async fn watch_sends_only_changes_of_selected_cluster() {
     let maintenance =
         v1::SetMaintenanceRequest { name: "n1".into(), maintenance: true, ..Default::default() };
     cluster.admin_service().set_maintenance(maintenance).await.unwrap();
-    let told = tokio::time::timeout(WAIT_MAX, stream.message()).await.expect("it is still told");
-    let Some(Event::Changes(changes)) = told.unwrap().unwrap().event else { panic!("no changes") };
+    let result = tokio::time::timeout(WAIT_MAX, stream.message()).await.expect("it is still told");
+    let Some(Event::Changes(changes)) = result.unwrap().unwrap().event else { panic!("no changes") };
     assert!(changes.nodes.iter().any(|node| node.name == "n1" && node.maintenance), "{changes:?}");
     let unknown =
         cluster.cluster_service().watch(v1::WatchRequest { cluster: "nope".into() }).await.unwrap_err();

@@ -55,7 +55,7 @@ async fn a_node_with_the_longest_name_joins_is_edited_and_joins_again() {
     assert!(cli(&cluster, &format!("node {name}"), 0, "").await.contains("after an absence of 10 min"));
     let viewer = v1::HttpDeclaration { name: "Grafana.prod".into(), role: v1::Role::Viewer.into() };
     let token = cluster.token(Subject::Http(viewer)).await.token;
-    let rest = get(&cluster.doors.http, &format!("/api/v1/nodes/{name}"), &token).await.json();
+    let rest = get(&cluster.ports.http, &format!("/api/v1/nodes/{name}"), &token).await.json();
     assert_eq!((&rest["data"]["labels"], &rest["data"]["ephemeral"]), (&json!({"env": "dev"}), &json!(true)));
 
     let stored = async || cluster.node(name).await.delivery.is_some_and(|delivery| delivery.stored > 0);
@@ -76,7 +76,7 @@ async fn a_dotted_user_enrols_and_a_single_use_token_sets_labels() {
     let cluster = Cluster::start(programs!()).await;
     let files = cluster.person("Ada.Lovelace_2", v1::Role::Admin).await;
     let mut admin =
-        v1::admin_service_client::AdminServiceClient::new(files.open(&cluster.doors.grpc).await.unwrap());
+        v1::admin_service_client::AdminServiceClient::new(files.open(&cluster.ports.grpc).await.unwrap());
     let users = admin.list_users(v1::ListUsersRequest {}).await.unwrap().into_inner().users;
     assert_eq!(users[0].name, "Ada.Lovelace_2");
     let line = cli(&cluster, "token create --node db.example.com --label env=prod", 0, "used once").await;

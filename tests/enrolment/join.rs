@@ -21,7 +21,7 @@ impl Aggregator {
     }
 
     fn nodes(&self) -> usize {
-        self.registry.roster().borrow().members().len()
+        self.registry.auth_cache().borrow().members().len()
     }
 }
 

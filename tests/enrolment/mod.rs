@@ -88,9 +88,11 @@ impl Aggregator {
 
     fn accepts(&self, enrolled: &Enrolled) -> bool {
         let own = Credential::load(&enrolled.paths.chain, &enrolled.paths.key).unwrap();
-        let roster = self.registry.roster().borrow().clone();
+        let auth_cache = self.registry.auth_cache().borrow().clone();
         let now = SystemClock.now().wall;
-        roster.authorize(&peer_identity(&own.chain).unwrap(), ConnectionTimes { opened: now, now }).is_ok()
+        auth_cache
+            .authorize(&peer_identity(&own.chain).unwrap(), ConnectionTimes { opened: now, now })
+            .is_ok()
     }
 }
 

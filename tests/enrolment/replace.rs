@@ -86,7 +86,7 @@ async fn a_restore_keeps_the_revocations_of_the_registry_that_it_replaces() {
     );
     assert!(audit.contains(&expect), "{audit}");
     for (token, status) in [(leaked, 401), (kept, 200)] {
-        let answer = http::get(&cluster.doors.http, "/api/v1/nodes", token["token"].as_str().unwrap()).await;
+        let answer = http::get(&cluster.ports.http, "/api/v1/nodes", token["token"].as_str().unwrap()).await;
         assert_eq!(answer.status, status);
     }
 }

@@ -32,14 +32,14 @@ fn narrow(programs: Programs, dir: &Path) -> Programs {
 fn swarm(cluster: &Cluster, identities: Vec<Identity>) -> Swarm {
     let profile = Profile::new(3, Mix::Quiet, 10);
     let ramp = Duration::from_millis(500);
-    let plan = Plan { address: cluster.doors.grpc.clone(), profile, callers: Callers::Apart, ramp };
+    let plan = Plan { address: cluster.ports.grpc.clone(), profile, callers: Callers::Apart, ramp };
     Swarm::start(&plan, identities)
 }
 
 /// Retries until a connection is rejected, because failed attempts briefly free descriptors.
-async fn turned_away(door: &str) {
+async fn turned_away(address: &str) {
     until("a connection to be rejected", async || {
-        let mut caller = TcpStream::connect(door).await.unwrap();
+        let mut caller = TcpStream::connect(address).await.unwrap();
         // An accepted, silent connection stays open until the handshake deadline of five seconds.
         let read = tokio::time::timeout(Duration::from_secs(2), caller.read(&mut [0])).await;
         matches!(read, Ok(Ok(0) | Err(_)))
@@ -59,7 +59,7 @@ async fn sheds_connections_when_out_of_descriptors_and_recovers() {
     cluster.aggregator.until_logged("failed to accept connections").await;
     assert!(second.live() + first.live() < FILES, "{} and {}", second.live(), first.live());
     // Connections are not left waiting: the kernel accepts them and the aggregator closes them.
-    turned_away(&cluster.doors.grpc).await;
+    turned_away(&cluster.ports.grpc).await;
     let status = cluster.status().await;
     assert!(status.refused.get("descriptors").copied() > Some(0), "{:?}", status.refused);
     // Connected agents and users are still served.
@@ -72,5 +72,5 @@ async fn sheds_connections_when_out_of_descriptors_and_recovers() {
     second.stop().await;
     assert!(first.until_all_live(WAIT_MAX).await, "{} of {FIRST}: {}", first.live(), first.counts());
     let late = cluster.person("late", Role::Viewer).await;
-    late.open(&cluster.doors.grpc).await.expect("a newcomer gets in");
+    late.open(&cluster.ports.grpc).await.expect("a newcomer gets in");
 }

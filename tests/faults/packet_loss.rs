@@ -29,7 +29,7 @@ async fn long_two_minutes_of_packet_loss_mark_no_node_down() {
 
 async fn storm(span: Duration) {
     let cluster = Cluster::start(programs!()).await;
-    let chaos = Chaos::start(cluster.doors.grpc.clone(), SEED).await.unwrap();
+    let chaos = Chaos::start(cluster.ports.grpc.clone(), SEED).await.unwrap();
     let mut agents = Vec::new();
     for name in AGENTS {
         cluster.enrol(name, MemberRole::Voter, "").await;

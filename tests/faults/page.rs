@@ -3,10 +3,10 @@
 
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{self, Liveness, MemberRole};
-use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Identity, Plan, Profile, Swarm, enrol};
 use quorate_tests::wait::{WAIT_MAX, until};
@@ -23,9 +23,9 @@ const SLEEP: Duration = Duration::from_secs(8);
 const SILENT: &str = "[evaluate]\nmass_loss_silent_ms = 10000\n";
 
 /// The alerts notified as firing, with their page counts.
-fn told(heard: &[Heard]) -> BTreeMap<String, usize> {
+fn firing_counts(received: &[Received]) -> BTreeMap<String, usize> {
     let mut pages: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
-    for page in heard.iter().filter(|page| page.json()["kind"] == "firing") {
+    for page in received.iter().filter(|page| page.json()["kind"] == "firing") {
         for alert in page.json()["alerts"].as_array().unwrap() {
             let name = alert["labels"]["alertname"].as_str().unwrap().to_owned();
             pages.entry(name).or_default().insert(page.header("idempotency-key").unwrap());
@@ -39,9 +39,10 @@ async fn mark(cluster: &Cluster, sink: &Sink, name: &str) -> BTreeMap<String, us
     let request =
         v1::CreateAlertRequest { name: name.into(), severity: "critical".into(), ..Default::default() };
     AlertServiceClient::new(cluster.channel.clone()).create_alert(request).await.unwrap();
-    let mut told = told(&sink.until(|heard| told(heard).contains_key(name)).await);
-    told.retain(|name, _| CLUSTER.contains(&name.as_str()));
-    told
+    let mut reported =
+        firing_counts(&sink.until(|received| firing_counts(received).contains_key(name)).await);
+    reported.retain(|name, _| CLUSTER.contains(&name.as_str()));
+    reported
 }
 
 fn swarm(address: &str, callers: Callers, identities: &[Identity]) -> Swarm {
@@ -80,8 +81,8 @@ async fn mass_loss(nodes: usize) {
     let role = MemberRole::Voter.into();
     let declare = |name: &String| v1::NodeDeclaration { name: name.clone(), role, ..Default::default() };
     let identities = enrol(&cluster.channel, names.iter().map(declare).collect()).await.unwrap();
-    let chaos = Chaos::start(cluster.doors.grpc.clone(), 3).await.unwrap();
-    let _near = swarm(&cluster.doors.grpc, Callers::Apart, &identities[lost..]);
+    let chaos = Chaos::start(cluster.ports.grpc.clone(), 3).await.unwrap();
+    let _near = swarm(&cluster.ports.grpc, Callers::Apart, &identities[lost..]);
     let _far = swarm(&chaos.address, Callers::Together, &identities[..lost]);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     cluster.until_all("are up", &names, Liveness::Up, WAIT_MAX).await;
@@ -94,20 +95,20 @@ async fn mass_loss(nodes: usize) {
     reload(&cluster, &format!("{SILENT}{config}")).await;
 
     let hold = Way { flow: Flow::Hold, ..Way::default() };
-    chaos.set(Weather { door: Door::Swallow, ..Weather::both(hold) });
+    chaos.set(Weather { admission: Admission::Swallow, ..Weather::both(hold) });
     cluster.until_all("are down silently", &names[..lost], Liveness::Down, WAIT_MAX).await;
     let one = |pages| BTreeMap::from([("MassLoss".to_owned(), pages)]);
-    let is_told = |heard: &[Heard], pages| told(heard).get("MassLoss") == Some(&pages);
-    sink.until(|heard| is_told(heard, 1)).await;
+    let is_reported = |received: &[Received], pages| firing_counts(received).get("MassLoss") == Some(&pages);
+    sink.until(|received| is_reported(received, 1)).await;
     assert_eq!(mark(&cluster, &sink, "MarkOfSilence").await, one(1));
     chaos.set(Weather::default());
     cluster.until_all("are back", &names, Liveness::Up, WAIT_MAX).await;
-    let is_over = |page: &Heard| page.json()["kind"] == "resolved";
-    sink.until(|heard| heard.iter().any(is_over)).await;
+    let is_over = |page: &Received| page.json()["kind"] == "resolved";
+    sink.until(|received| received.iter().any(is_over)).await;
 
-    chaos.set(Weather { door: Door::Reset, ..Weather::default() });
+    chaos.set(Weather { admission: Admission::Reset, ..Weather::default() });
     chaos.reset();
     cluster.until_all("are down by resets", &names[..lost], Liveness::Down, WAIT_MAX).await;
-    sink.until(|heard| is_told(heard, 2)).await;
+    sink.until(|received| is_reported(received, 2)).await;
     assert_eq!(mark(&cluster, &sink, "MarkOfResets").await, one(2));
 }

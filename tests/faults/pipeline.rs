@@ -15,7 +15,7 @@ use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Script, Sink, Turn};
+use quorate_tests::sink::{Received, Script, Sink, Turn};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -45,7 +45,7 @@ struct Sinks {
 }
 
 /// Fails a page in each of these ways, at seeded moments.
-fn moody(seed: u64, refusals: [Turn; 4], is_held: Arc<AtomicBool>) -> Script {
+fn unreliable(seed: u64, refusals: [Turn; 4], is_held: Arc<AtomicBool>) -> Script {
     let mut rng = SeededRng::new(seed);
     let refusals = (0..).zip(refusals).map(|(round, turn)| (round * ROUND + rng.below(ROUND), turn));
     let mut refusals: BTreeMap<u64, Turn> = refusals.collect();
@@ -67,10 +67,10 @@ impl Sinks {
             [Turn::Reply("MAIL", "451 later"), Turn::Silence, Turn::Reply(".", "451 later"), Turn::Reset];
         let (is_held, never) = (Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
         Sinks {
-            hook: Sink::web(None, moody(1, web(), is_held.clone())).await,
-            slack: Sink::web(None, moody(2, web(), never.clone())).await,
-            duty: Sink::web(None, moody(3, web(), never.clone())).await,
-            mail: Sink::mail(None, moody(4, post, never)).await,
+            hook: Sink::web(None, unreliable(1, web(), is_held.clone())).await,
+            slack: Sink::web(None, unreliable(2, web(), never.clone())).await,
+            duty: Sink::web(None, unreliable(3, web(), never.clone())).await,
+            mail: Sink::mail(None, unreliable(4, post, never)).await,
             is_held,
         }
     }
@@ -108,11 +108,11 @@ impl Sinks {
 
     /// Kills the aggregator after the webhook got a page but before that is recorded. `begin` triggers the page.
     async fn kill_before_the_note(&self, begin: impl Future<Output = Cluster>) -> Cluster {
-        let held = |heard: &[Heard]| heard.iter().filter(|one| one.turn == Turn::Silence).count();
-        let before = held(&self.hook.heard());
+        let held = |received: &[Received]| received.iter().filter(|one| one.turn == Turn::Silence).count();
+        let before = held(&self.hook.received());
         self.is_held.store(true, Relaxed);
         let cluster = begin.await;
-        self.hook.until(|heard| held(heard) > before).await;
+        self.hook.until(|received| held(received) > before).await;
         cluster.aggregator.kill();
         cluster.revive_aggregator().await
     }
@@ -120,48 +120,52 @@ impl Sinks {
     /// Waits until every receiver accepted a firing page for each incident.
     async fn until_all_know(&self) {
         for (sink, [firing, _]) in self.keyed() {
-            sink.until(|heard| taken(heard, firing).len() == INCIDENTS).await;
+            sink.until(|received| taken(received, firing).len() == INCIDENTS).await;
         }
-        self.duty.until(|heard| taken(heard, EVENTS[0]).len() == INCIDENTS).await;
+        self.duty.until(|received| taken(received, EVENTS[0]).len() == INCIDENTS).await;
     }
 
     /// Likewise for resolved pages.
     async fn until_all_is_over(&self) {
         for (sink, [_, resolved]) in self.keyed() {
-            sink.until(|heard| taken(heard, resolved).len() == INCIDENTS).await;
+            sink.until(|received| taken(received, resolved).len() == INCIDENTS).await;
         }
         // A resolve event has only a key.
-        let ended = |heard: &[Heard], key: &String| {
-            let mut ends = heard.iter().filter(|one| is_taken(one) && one.body.contains(EVENTS[2]));
+        let ended = |received: &[Received], key: &String| {
+            let mut ends = received.iter().filter(|one| is_taken(one) && one.body.contains(EVENTS[2]));
             ends.any(|one| dedup_key(one) == *key)
         };
-        let begun = keys(&self.duty.heard(), EVENTS[0], dedup_key);
-        self.duty.until(|heard| begun.values().flatten().all(|key| ended(heard, key))).await;
+        let begun = keys(&self.duty.received(), EVENTS[0], dedup_key);
+        self.duty.until(|received| begun.values().flatten().all(|key| ended(received, key))).await;
     }
 }
 
-fn is_taken(one: &Heard) -> bool {
+fn is_taken(one: &Received) -> bool {
     one.turn == Turn::status(200)
 }
 
 /// The incident that a page is about, identified by a word in its text.
-fn batch(page: &Heard) -> Option<String> {
+fn batch(page: &Received) -> Option<String> {
     let mut words = page.body.split(|c: char| !c.is_alphanumeric());
     words.find(|word| word.starts_with("batch0x")).map(str::to_owned)
 }
 
 /// The incidents with an accepted page that contains `mark`.
-fn taken(heard: &[Heard], mark: &str) -> BTreeSet<String> {
-    heard.iter().filter(|one| is_taken(one) && one.body.contains(mark)).filter_map(batch).collect()
+fn taken(received: &[Received], mark: &str) -> BTreeSet<String> {
+    received.iter().filter(|one| is_taken(one) && one.body.contains(mark)).filter_map(batch).collect()
 }
 
 /// The keys used for each incident in pages that contain `mark`. Pages flagged as not durable are ignored: they
 /// may be sent again.
-fn keys(heard: &[Heard], mark: &str, key: fn(&Heard) -> String) -> BTreeMap<String, BTreeSet<String>> {
+fn keys(
+    received: &[Received],
+    mark: &str,
+    key: fn(&Received) -> String,
+) -> BTreeMap<String, BTreeSet<String>> {
     let is_kept =
-        |page: &Heard| !page.body.contains("not durable") && !page.body.contains(r#""durable":false"#);
+        |page: &Received| !page.body.contains("not durable") && !page.body.contains(r#""durable":false"#);
     let mut keys: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for page in heard.iter().filter(|page| page.body.contains(mark) && is_kept(page)) {
+    for page in received.iter().filter(|page| page.body.contains(mark) && is_kept(page)) {
         if let Some(batch) = batch(page) {
             keys.entry(batch).or_default().insert(key(page));
         }
@@ -169,17 +173,17 @@ fn keys(heard: &[Heard], mark: &str, key: fn(&Heard) -> String) -> BTreeMap<Stri
     keys
 }
 
-fn page_key(page: &Heard) -> String {
+fn page_key(page: &Received) -> String {
     let id = || page.body.lines().find_map(|line| line.strip_prefix("Message-ID: "));
     page.header("idempotency-key").or_else(id).unwrap().to_owned()
 }
 
-fn dedup_key(event: &Heard) -> String {
+fn dedup_key(event: &Received) -> String {
     event.json()["dedup_key"].as_str().unwrap().to_owned()
 }
 
 /// The alert names in a webhook page of this kind.
-fn alerts(page: &Heard, kind: &str) -> Vec<String> {
+fn alerts(page: &Received, kind: &str) -> Vec<String> {
     let body = page.json();
     let named = |alert: &Value| alert["labels"]["alertname"].as_str().unwrap().to_owned();
     // A body lists the whole group, including alerts that it has no news of.
@@ -192,8 +196,8 @@ fn alerts(page: &Heard, kind: &str) -> Vec<String> {
 }
 
 /// How many alerts the webhook got this kind of notification for.
-fn told(heard: &[Heard], kind: &str) -> usize {
-    heard
+fn notified(received: &[Received], kind: &str) -> usize {
+    received
         .iter()
         .filter(|one| is_taken(one))
         .flat_map(|page| alerts(page, kind))
@@ -202,12 +206,12 @@ fn told(heard: &[Heard], kind: &str) -> usize {
 }
 
 /// Alerts whose notifications reached the webhook out of order.
-fn disordered(heard: &[Heard]) -> Vec<String> {
-    let mut said: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    for page in heard {
+fn disordered(received: &[Received]) -> Vec<String> {
+    let mut reported: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for page in received {
         for (place, kind) in KINDS.iter().enumerate() {
             for alert in alerts(page, kind) {
-                let places = said.entry(alert).or_default();
+                let places = reported.entry(alert).or_default();
                 // A page that may have arrived is resent, even after newer ones.
                 if !places.contains(&place) {
                     places.push(place);
@@ -215,7 +219,7 @@ fn disordered(heard: &[Heard]) -> Vec<String> {
             }
         }
     }
-    said.into_iter().filter(|(_, places)| !places.is_sorted()).map(|(alert, _)| alert).collect()
+    reported.into_iter().filter(|(_, places)| !places.is_sorted()).map(|(alert, _)| alert).collect()
 }
 
 /// The index of one of this test's alerts.
@@ -224,7 +228,7 @@ fn number(name: &str) -> Option<usize> {
 }
 
 /// Posts all alerts as firing, or as resolved if `end` is given.
-async fn say(cluster: &Cluster, token: &str, end: Option<&str>) {
+async fn post_alerts(cluster: &Cluster, token: &str, end: Option<&str>) {
     let alert = |number: usize| {
         let batch = format!("batch0x{}", number / TOGETHER);
         let annotations = json!({ "summary": format!("{batch} is wrong") });
@@ -232,7 +236,7 @@ async fn say(cluster: &Cluster, token: &str, end: Option<&str>) {
         json!({ "labels": labels, "annotations": annotations, "endsAt": end })
     };
     let body = Value::from_iter((0..ALERTS).map(alert)).to_string();
-    let answer = post(&cluster.doors.http, "/api/v2/alerts", token, ("application/json", &body)).await;
+    let answer = post(&cluster.ports.http, "/api/v2/alerts", token, ("application/json", &body)).await;
     assert_eq!(answer.status, 200, "{answer:?}");
 }
 
@@ -253,34 +257,35 @@ async fn pages_arrive_with_stable_key_across_kills() {
     let cluster = Cluster::configured(programs!(), &[], Some(&sinks.config(dir.path()))).await;
     let sender = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
     let token = &cluster.token(Subject::Http(sender)).await.token;
-    say(&cluster, token, None).await;
+    post_alerts(&cluster, token, None).await;
     // All alerts are on disk and in their group wait.
     cluster.aggregator.kill();
     let cluster = sinks.kill_before_the_note(cluster.revive_aggregator()).await;
     sinks.until_all_know().await;
 
     acknowledge(&cluster).await;
-    let is_told = |heard: &[Heard]| {
-        told(heard, "acknowledged") == INCIDENTS && told(heard, "reminder") >= ALERTS - INCIDENTS
+    let is_reported = |received: &[Received]| {
+        notified(received, "acknowledged") == INCIDENTS
+            && notified(received, "reminder") >= ALERTS - INCIDENTS
     };
-    sinks.hook.until(is_told).await;
+    sinks.hook.until(is_reported).await;
 
     let end = async {
-        say(&cluster, token, Some("2020-01-01T00:00:00Z")).await;
+        post_alerts(&cluster, token, Some("2020-01-01T00:00:00Z")).await;
         cluster
     };
     let _cluster = sinks.kill_before_the_note(end).await;
     sinks.until_all_is_over().await;
-    let heard = sinks.hook.heard();
-    assert_eq!((told(&heard, "firing"), told(&heard, "resolved")), (ALERTS, ALERTS));
-    assert_eq!(disordered(&heard), Vec::<String>::new());
+    let received = sinks.hook.received();
+    assert_eq!((notified(&received, "firing"), notified(&received, "resolved")), (ALERTS, ALERTS));
+    assert_eq!(disordered(&received), Vec::<String>::new());
     for (sink, marks) in sinks.keyed() {
         for mark in marks {
-            let keys = keys(&sink.heard(), mark, page_key);
+            let keys = keys(&sink.received(), mark, page_key);
             assert!(keys.values().all(|keys| keys.len() == 1), "{mark}: {keys:#?}");
         }
     }
-    let events = sinks.duty.heard();
+    let events = sinks.duty.received();
     let incidents = keys(&events, EVENTS[0], dedup_key);
     assert!(incidents.values().all(|keys| keys.len() == 1), "{incidents:#?}");
     assert!(

@@ -6,7 +6,7 @@ use quorate_proto::v1::notify_service_client::NotifyServiceClient;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{eventually, require};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -25,7 +25,7 @@ async fn start(receivers: &[(&str, String)]) -> Cluster {
     let token = cluster.token(Subject::Http(sender)).await.token;
     let alert = r#"[{"labels": {"alertname": "Hot", "severity": "critical"}}]"#;
     assert_eq!(
-        post(&cluster.doors.http, "/api/v2/alerts", &token, ("application/json", alert)).await.status,
+        post(&cluster.ports.http, "/api/v2/alerts", &token, ("application/json", alert)).await.status,
         200
     );
     cluster
@@ -61,9 +61,9 @@ async fn slow_receivers_get_one_copy_and_a_hanging_one_delays_nothing() {
     .await;
     for (name, sink) in [("hook", &hook), ("slow", &slow)] {
         let status = until_status(&cluster, name, |status| status.taken + status.refused > 0).await;
-        assert_eq!((status.taken, status.refused, sink.heard().len()), (1, 0, 1), "{name}");
+        assert_eq!((status.taken, status.refused, sink.received().len()), (1, 0, 1), "{name}");
     }
-    assert_eq!(hook.heard()[0].head, "POST /?k=1");
+    assert_eq!(hook.received()[0].head, "POST /?k=1");
     let status = until_status(&cluster, "hanging", |_| true).await;
     assert_eq!((status.waiting, status.refused), (1, 0), "its first attempt is still running");
     let (aggregator, _dir) = cluster.into_parts();
@@ -91,8 +91,8 @@ async fn a_greylisted_recipient_is_retried_alone_and_partial_delivery_is_shown()
     is_open.store(true, Relaxed);
     let status = until_status(&cluster, "mail", |status| status.waiting == 0).await;
     assert_eq!((status.taken, status.dead, status.last_error.as_str()), (1, 1, ""));
-    let heard = sink.heard();
-    let recipients: Vec<_> = heard.iter().map(Heard::recipients).collect();
+    let received = sink.received();
+    let recipients: Vec<_> = received.iter().map(Received::recipients).collect();
     assert_eq!(recipients, [everyone.to_vec(), vec!["grey@example.org"]]);
 
     is_open.store(false, Relaxed);

@@ -1,7 +1,7 @@
 //! Tests the swarm: its data reads back exactly, even across outages, and the oracle detects errors.
 
 use quorate_common::rng::{Rng, SeededRng};
-use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::swarm::mix::Mix;
@@ -19,7 +19,7 @@ const TROUBLE: [fn(&Chaos); 5] = [
     |chaos| chaos.set(Weather::both(Way { flow: Flow::Hold, ..Way::default() })),
     |chaos| chaos.set(Weather { up: Way { corrupt: 0.2, ..Way::default() }, ..Weather::default() }),
     |chaos| {
-        chaos.set(Weather { door: Door::Reset, ..Weather::default() });
+        chaos.set(Weather { admission: Admission::Reset, ..Weather::default() });
         chaos.reset();
     },
     |chaos| chaos.set(Weather { down: Way { loss: 0.3, ..Way::default() }, ..Weather::default() }),
@@ -33,7 +33,7 @@ async fn exclusive_every_value_is_stored_once_despite_faults() {
 
 async fn through_trouble(mix: Mix) {
     let cluster = Cluster::start(programs!()).await;
-    let chaos = Chaos::start(cluster.doors.grpc.clone(), 5).await.unwrap();
+    let chaos = Chaos::start(cluster.ports.grpc.clone(), 5).await.unwrap();
     let identities = cluster.enrol_observers((0..NODES).map(|at| format!("node-{at}"))).await;
     let profile = Profile { interval_ms: 250, ..Profile::new(9, mix, 30) };
     let plan = Plan {

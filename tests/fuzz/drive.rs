@@ -223,7 +223,7 @@ impl fmt::Display for Report {
 
 impl Failure {
     /// Saves the input and returns a description of the failure.
-    pub fn tell(&self) -> String {
+    pub fn report(&self) -> String {
         let mut hash = DefaultHasher::new();
         self.input.hash(&mut hash);
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/fuzz");
@@ -259,7 +259,7 @@ impl Watch {
                 if let Some(input) = input.filter(|input| before.as_ref() == Some(input)) {
                     let problem = format!("hangs for {HANG:?}");
                     let failure = Failure { target, problem, input, seed: Some(seed) };
-                    eprintln!("{}", failure.tell());
+                    eprintln!("{}", failure.report());
                     std::process::exit(1);
                 }
                 before = watched.lock().unwrap_or_else(PoisonError::into_inner).clone();

@@ -83,7 +83,7 @@ fn drawn(target: &Target, seed: u64, flags: &Flags) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(failure) => {
-            println!("{}", failure.tell());
+            println!("{}", failure.report());
             ExitCode::FAILURE
         }
     }

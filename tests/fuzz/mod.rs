@@ -23,14 +23,14 @@ fn inputs(runs: u64) -> Until {
 
 #[test]
 fn no_input_breaks_a_decoder() {
-    let mut told = Vec::new();
+    let mut lines = Vec::new();
     for target in target::all() {
         match drive(&target, SEED, inputs(quorate_common::seeds::count(2_048, 20_480))) {
             Ok(report) => println!("{:<18} {report}", target.name),
-            Err(failure) => told.push(failure.tell()),
+            Err(failure) => lines.push(failure.tell()),
         }
     }
-    assert!(told.is_empty(), "{}", told.join("\n"));
+    assert!(lines.is_empty(), "{}", lines.join("\n"));
 }
 
 /// If all of a target's valid inputs have the same outcome, it is not parsing them.

@@ -19,7 +19,7 @@ async fn write_late(cluster: &Cluster, at_ms: u64) {
     let request = field(1, &[field(1, &name), field(2, &sample)].concat());
     let body = snap::raw::Encoder::new().compress_vec(&request).unwrap();
     let writer = v1::HttpDeclaration { name: "writer".into(), role: v1::Role::Operator.into() };
-    let (token, address) = (cluster.token(Subject::Http(writer)).await.token, &cluster.doors.http);
+    let (token, address) = (cluster.token(Subject::Http(writer)).await.token, &cluster.ports.http);
     let head = format!(
         "POST /api/v1/write HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\nContent-Encoding: snappy\r\n\
          Content-Type: application/x-protobuf\r\nContent-Length: {}\r\n\r\n",
@@ -89,7 +89,7 @@ async fn every_local_sample_arrives_across_crashes_of_both_sides() {
     eventually("failed attempts of the agent", attempts).await;
     agent.stop().await;
     let cluster = cluster.revive_aggregator().await;
-    api.address.clone_from(&cluster.doors.http);
+    api.address.clone_from(&cluster.ports.http);
     let agent = cluster.start_agent("n1");
     eventually("back-fill", async || {
         agent.log().contains("backfill complete").then_some(()).ok_or_else(|| agent.log())

@@ -3,7 +3,7 @@
 
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::{CreateAlertRequest, Liveness};
-use quorate_tests::chaos::{Door, Flow, Way, Weather};
+use quorate_tests::chaos::{Admission, Flow, Way, Weather};
 use quorate_tests::deployment::{Deployment, nodes_down};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
@@ -56,7 +56,7 @@ impl Outage {
         let is_paged = |node: &String| node == VICTIM;
         self.deployment
             .sink
-            .until(|heard| heard.iter().any(|heard| nodes_down(heard).iter().any(is_paged)))
+            .until(|received| received.iter().any(|request| nodes_down(request).iter().any(is_paged)))
             .await;
     }
 
@@ -180,7 +180,7 @@ async fn leader_is_cut_off_from_the_database() {
     let mut outage = Outage::prepare().await;
     outage.record_writes();
     let held = Weather::both(Way { flow: Flow::Hold, ..Way::default() });
-    outage.deployment.link.set(Weather { door: Door::Swallow, ..held });
+    outage.deployment.link.set(Weather { admission: Admission::Swallow, ..held });
     outage.victim.kill();
     outage.until_victim_is_paged().await;
     outage.deployment.follow_standby().await;

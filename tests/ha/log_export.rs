@@ -84,7 +84,7 @@ async fn push(cluster: &Cluster, token: &str, lines: &[(i64, &str)]) {
         |(hours, line): &(i64, &str)| json!([(now_ns - hours * HOUR_NS).to_string(), line, {"trace": "7"}]);
     let values: Vec<Value> = lines.iter().map(value).collect();
     let body = json!({"streams": [{"stream": {"job": "a \"b\"\u{1}"}, "values": values}]}).to_string();
-    http::post(&cluster.doors.http, "/loki/api/v1/push", token, ("application/json", &body)).await;
+    http::post(&cluster.ports.http, "/loki/api/v1/push", token, ("application/json", &body)).await;
 }
 
 #[tokio::test]
@@ -129,14 +129,14 @@ async fn another_aggregator_receives_the_same_entries() {
     let target_token = operator(&target).await;
     let config = format!(
         "[export.logs]\nurl = 'http://{}/loki/api/v1/push'\nauthorization = {{ credentials = '{target_token}' }}",
-        target.doors.http
+        target.ports.http
     );
     let source = Cluster::configured(programs!(), &[], Some(&config)).await;
     let source_token = operator(&source).await;
     push(&source, &source_token, &[(0, "level=error two\nlines é")]).await;
     let streams = async |cluster: &Cluster, token: &str| {
         let path = "/loki/api/v1/query_range?query=%7Bjob%3D~%22a.%2B%22%7D";
-        http::get(&cluster.doors.http, path, token).await.json()["data"]["result"].take()
+        http::get(&cluster.ports.http, path, token).await.json()["data"]["result"].take()
     };
     let expect = streams(&source, &source_token).await;
     assert_eq!(expect[0]["stream"]["trace"], "7", "{expect}");

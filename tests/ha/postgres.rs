@@ -2,7 +2,7 @@
 
 use quorate_db::testing::{PASSWORD, TestServer};
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
@@ -23,7 +23,7 @@ pub async fn command(state: &Path, url: &str, words: &str) -> Ended {
         words.split(' ').chain(["--dir"]).map(OsStr::new).chain([state.as_ref()]).collect();
     let variables = [("DATABASE_URL", url)];
     let mut process =
-        Process::start_with(output.path(), "command", &programs!().aggregator, (&args, &variables));
+        Process::start_with(output.path(), "command", &programs!().aggregator, &args, &variables);
     let code = process.ended().await.code();
     let stdout = std::fs::read_to_string(output.path().join("command.out")).unwrap();
     let ended = Ended { code, stdout, stderr: process.log() };
@@ -126,13 +126,17 @@ async fn a_silent_database_delays_no_agent_or_page_and_is_reconnected_to() {
     let first = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
 
-    proxy
-        .set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() }) });
+    proxy.set(Weather {
+        admission: Admission::Swallow,
+        ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() })
+    });
     let _second = cluster.start_agent("n2");
     cluster.until_all("connects", &["n2"], Liveness::Up, WAIT_MAX).await;
     first.kill();
-    sink.until(|heard| heard.iter().any(|page| page.body.contains("NodeDown") && page.body.contains("n1")))
-        .await;
+    sink.until(|received| {
+        received.iter().any(|page| page.body.contains("NodeDown") && page.body.contains("n1"))
+    })
+    .await;
     for words in
         ["nodes maintenance n2 on", "services add job push:", "silence add node=n9 --for 1h --comment x"]
     {

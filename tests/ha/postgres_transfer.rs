@@ -46,7 +46,7 @@ async fn the_state_moves_to_postgresql_and_back_through_a_backup() {
     std::fs::write(&url_file, format!("{url}\n")).unwrap();
     cluster.configure(&format!("[database]\nurl_file = {url_file:?}\n"));
     let mut cluster = cluster.revive_aggregator().await;
-    cluster.channel = quorate_tests::pair::until_leading(&cluster.admin(), &cluster.doors.grpc).await;
+    cluster.channel = quorate_tests::pair::until_leading(&cluster.admin(), &cluster.ports.grpc).await;
     assert_eq!(listed(&cluster, &["n1"]).await, before);
     cluster.enrol("n2", MemberRole::Observer, "").await;
     client(&cluster, "silence add node=n2 --for 1h --comment second").await;

@@ -94,7 +94,7 @@ async fn answers_survive_the_history(store: &str) -> (Cluster, PrometheusApi, i6
     cluster.take_history();
     cluster.aggregator.kill();
     let cluster = cluster.revive_aggregator().await;
-    let api = PrometheusApi { address: cluster.doors.http.clone(), ..api };
+    let api = PrometheusApi { address: cluster.ports.http.clone(), ..api };
     eventually("the same answers", async || {
         let found = answers(&cluster, &api, end).await;
         if found == expect { Ok(()) } else { Err(format!("{found:?}\ninstead of\n{expect:?}")) }
@@ -110,7 +110,7 @@ async fn victoria_metrics_has_the_lost_history_and_its_outage_is_reported() {
     let mut victoria = Victoria::start().await;
     let (cluster, api, end) = answers_survive_the_history(&victoria.url("")).await;
     let cluster = cluster.restart_aggregator().await;
-    let (api, time) = (PrometheusApi { address: cluster.doors.http.clone(), ..api }, end.to_string());
+    let (api, time) = (PrometheusApi { address: cluster.ports.http.clone(), ..api }, end.to_string());
     let past = [("query", METRIC), ("time", &time)];
     assert_eq!(get(&api, "query", &past).await["data"]["result"][0]["metric"]["node"], "n1");
 

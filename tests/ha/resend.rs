@@ -4,7 +4,7 @@ use quorate_agent::send::{Route, dial};
 use quorate_db::testing::TestServer;
 use quorate_proto::connect::Options;
 use quorate_proto::v1::{Delivery, Liveness, MemberRole};
-use quorate_tests::chaos::{Chaos, Door, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::pair::Peer;
 use quorate_tests::process::Process;
@@ -58,7 +58,7 @@ async fn samples_are_resent_or_declared_lost_when_the_leaders_disk_is_gone() {
         format!("[export.samples]\nurl = '{write}'\nflush_delay = '0s'\nbatch_send_deadline = '200ms'\n");
     let mut cluster = Cluster::configured(programs!(), &variables, Some(&config)).await;
     let peer = Peer::provision(&cluster, "b").await;
-    let common = format!("aggregators = ['{}', '{}']\n{SAMPLE}", cluster.doors.grpc, peer.grpc);
+    let common = format!("aggregators = ['{}', '{}']\n{SAMPLE}", cluster.ports.grpc, peer.grpc);
     let log = cluster.dir().join("app.log");
     let with_spool = format!("{common}[[logs.file]]\nname = 'app'\npaths = ['{}']\n", log.display());
     std::fs::write(&log, "before the failover\n").unwrap();
@@ -121,8 +121,8 @@ async fn agents_stay_with_a_leader_without_its_lease_until_another_leads() {
     let url = TestServer::url_at(database.address.parse::<std::net::SocketAddr>().unwrap().port());
     let mut cluster = Cluster::start_with(programs!(), &[("DATABASE_URL", &url)]).await;
     let peer = Peer::provision(&cluster, "b").await;
-    let alias = Chaos::start(cluster.doors.grpc.clone(), 1).await.unwrap();
-    let addresses = [&*cluster.doors.grpc, &alias.address, &peer.grpc];
+    let alias = Chaos::start(cluster.ports.grpc.clone(), 1).await.unwrap();
+    let addresses = [&*cluster.ports.grpc, &alias.address, &peer.grpc];
     cluster.enrol("n1", MemberRole::Observer, "").await;
     let agent = start_agent(&cluster, &programs!().agent, "n1", &format!("aggregators = {addresses:?}"));
     let identities = cluster.enrol_observers(["v1".to_owned()]).await;
@@ -138,7 +138,7 @@ async fn agents_stay_with_a_leader_without_its_lease_until_another_leads() {
     until("a checkpoint", async || server.sql("SELECT count(*) FROM quorate_ha.checkpoints") == "2").await;
 
     let probes = alias.accepted();
-    database.set(Weather { door: Door::Reset, ..Weather::default() });
+    database.set(Weather { admission: Admission::Reset, ..Weather::default() });
     database.reset();
     until("both try the leader's other address", async || {
         alias.accepted() >= probes + 2 && alias.open() == 0

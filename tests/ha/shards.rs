@@ -25,7 +25,7 @@ async fn any_leader_serves_the_whole_fleet() {
     agents_are_sent_to_their_shard(&fleet).await;
     let agents = nodes.map(|(name, _)| fleet.main.start_agent(name));
     fleet.main.until_all("up", &["db1", "web1", "web2"], Liveness::Up, WAIT_MAX).await;
-    for leader in [&fleet.main.doors, &fleet.east.1] {
+    for leader in [&fleet.main.ports, &fleet.east.1] {
         fleet.until(leader, "/api/v1/fleet", |it| column(&it["data"], "/liveness") == ["up"; 3]).await;
         fleet.until(leader, "/api/v1/clusters", |it| column(&it["data"], "/name") == ["db", "web"]).await;
         fleet.until(leader, "/api/v1/nodes/db1", |it| it["data"]["liveness"] == "up").await;
@@ -42,7 +42,7 @@ async fn any_leader_serves_the_whole_fleet() {
     agents[1].kill();
     alerts_are_changed_where_they_live(&fleet).await;
 
-    for leader in [&fleet.main.doors, &fleet.east.1] {
+    for leader in [&fleet.main.ports, &fleet.east.1] {
         let has_both =
             |it: &Value| ["db1", "web1"].iter().all(|node| column(&it["data"], "/node").contains(node));
         fleet.until(leader, "/api/v1/gaps", has_both).await;
@@ -61,9 +61,9 @@ async fn any_leader_serves_the_whole_fleet() {
         let alerts = &it["data"]["alerts"];
         column(alerts, "/labels/node") == ["web1", "db1"] && column(alerts, "/labels/cluster") == ["db"; 2]
     };
-    fleet.until(&fleet.main.doors, NODE_DOWN, has_moved).await;
+    fleet.until(&fleet.main.ports, NODE_DOWN, has_moved).await;
     let in_web = |it: &Value| column(&it["data"]["alerts"], "/labels/cluster").contains(&"web");
-    fleet.until(&fleet.main.doors, "/api/v1/alerts", |it| !in_web(it)).await;
+    fleet.until(&fleet.main.ports, "/api/v1/alerts", |it| !in_web(it)).await;
     let has_moved = |node: &v1::Node| node.cluster == "db" && node.liveness() == Liveness::Up;
     fleet.main.until("the move", WAIT_MAX, |record| record.nodes.get("web2").is_some_and(has_moved)).await;
 }
@@ -71,8 +71,8 @@ async fn any_leader_serves_the_whole_fleet() {
 async fn agents_are_sent_to_their_shard(fleet: &Fleet) {
     let stored = |name| std::fs::read_to_string(fleet.main.agent_dir(name).join("aggregators")).unwrap();
     assert_eq!(stored("db1").trim(), fleet.east.1.grpc);
-    assert_eq!(stored("web1").trim(), fleet.main.doors.grpc);
-    let channel = fleet.main.node_files("db1").open(&fleet.main.doors.grpc).await.unwrap();
+    assert_eq!(stored("web1").trim(), fleet.main.ports.grpc);
+    let channel = fleet.main.node_files("db1").open(&fleet.main.ports.grpc).await.unwrap();
     let refusal = IngestServiceClient::new(channel).session(tokio_stream::empty()).await.unwrap_err();
     assert_eq!(refusal.code(), Code::FailedPrecondition);
     assert!(refusal.message().contains("cluster db, which belongs to shard east"), "{refusal}");
@@ -80,7 +80,7 @@ async fn agents_are_sent_to_their_shard(fleet: &Fleet) {
 }
 
 async fn checks_run_on_one_shard(fleet: &Fleet) {
-    for (leader, check) in [(&fleet.main.doors, "backup"), (&fleet.east.1, "vacuum")] {
+    for (leader, check) in [(&fleet.main.ports, "backup"), (&fleet.east.1, "vacuum")] {
         fleet.until(leader, "/api/v1/services", |it| column(&it["data"], "/name") == [check]).await;
     }
     let request = v1::SendHeartbeatRequest { name: "vacuum".into(), ..Default::default() };
@@ -90,7 +90,7 @@ async fn checks_run_on_one_shard(fleet: &Fleet) {
 }
 
 async fn queries_run_on_the_shard_that_they_select(fleet: &Fleet) {
-    let (main, note) = (&fleet.main.doors, "the result covers only shard default");
+    let (main, note) = (&fleet.main.ports, "the result covers only shard default");
     let nodes = |it: &Value| column(&it["data"]["result"], "/metric/node").join(" ");
     let routed = "/api/v1/query?query=quorate_node_up%7Bcluster=%22db%22%7D";
     assert!(fleet.until(main, routed, |it| nodes(it) == "db1").await["infos"].is_null());
@@ -111,7 +111,7 @@ async fn queries_run_on_the_shard_that_they_select(fleet: &Fleet) {
 
 /// `db1` and `web1` are down.
 async fn alerts_are_changed_where_they_live(fleet: &Fleet) {
-    let (main, east) = (&fleet.main.doors, &fleet.east.1);
+    let (main, east) = (&fleet.main.ports, &fleet.east.1);
     let alerts =
         fleet.until(main, NODE_DOWN, |it| list(&it["data"]["alerts"]).len() == 2).await["data"].take();
     let id_of = |node: &str| {
@@ -182,7 +182,7 @@ async fn a_lost_shard_is_never_left_out() {
     // It would back off for the rest of the test.
     agent.stop().await;
     fleet.main.until_all("unknown", &["db1"], Liveness::Unknown, WAIT_MAX).await;
-    let main = fleet.main.doors.clone();
+    let main = fleet.main.ports.clone();
     let status = fleet.until_cli("status --exit-code", 3).await;
     assert!(status.contains("db  unknown") && status.contains("shard east is unreachable"), "{status}");
     assert!(
@@ -224,7 +224,7 @@ async fn a_lost_shard_is_never_left_out() {
     // Both agree that `db` is no longer on `east`, and its agent follows.
     let fleet = fleet.reassign("other").await;
     let _agent = fleet.main.start_agent("db1");
-    let viewer = PrometheusApi { address: fleet.main.doors.http.clone(), ..viewer };
+    let viewer = PrometheusApi { address: fleet.main.ports.http.clone(), ..viewer };
     viewer.until(r#"quorate_shard_up{config=""}"#, &[1.0]).await;
     assert_eq!(viewer.query(r#"quorate_shard_up{config="differs"}"#).await, []);
     viewer.until(r#"quorate_node_up{node="db1"}"#, &[1.0]).await;

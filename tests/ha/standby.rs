@@ -2,12 +2,12 @@
 
 use quorate_db::testing::TestServer;
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::pair::{Peer, until_leading};
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::scraping::PrometheusApi;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, eventually};
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
@@ -38,11 +38,13 @@ async fn until_notified(socket: &UnixDatagram, text: &str) {
     tokio::time::timeout(WAIT_MAX, receive).await.unwrap_or_else(|_| panic!("no {text:?}"));
 }
 
-fn node_down<'a>(heard: &'a [Heard], node: &str) -> Option<&'a Heard> {
+fn node_down<'a>(received: &'a [Received], node: &str) -> Option<&'a Received> {
     let is_it = |alert: &serde_json::Value| {
         alert["labels"]["alertname"] == "NodeDown" && alert["labels"]["node"] == node
     };
-    heard.iter().find(|page| page.json()["alerts"].as_array().is_some_and(|alerts| alerts.iter().any(is_it)))
+    received
+        .iter()
+        .find(|page| page.json()["alerts"].as_array().is_some_and(|alerts| alerts.iter().any(is_it)))
 }
 
 async fn run(dir: &Path, program: &Path, args: &[&str]) -> Ended {
@@ -76,7 +78,7 @@ async fn standby_takes_over_from_a_stopped_leader() {
     cluster.until_all("up", &["n1", "n2"], Liveness::Up, WAIT_MAX).await;
 
     let peer = import_ca(&cluster).await;
-    let (a, b) = (&cluster.doors, &peer);
+    let (a, b) = (&cluster.ports, &peer);
     let advertise =
         format!("[advertise]\ngrpc = ['{}', '{}']\nenrol = ['{}', '{}']\n", a.grpc, b.grpc, a.enrol, b.enrol);
     cluster.configure(&advertise);
@@ -84,14 +86,14 @@ async fn standby_takes_over_from_a_stopped_leader() {
     let socket = cluster.dir().join("notify");
     let manager = UnixDatagram::bind(&socket).unwrap();
     let systemd = [("NOTIFY_SOCKET", socket.to_str().unwrap()), ("WATCHDOG_USEC", "30000000")];
-    let (standby, doors) = peer.start(&[&variables[..], &systemd[..]].concat(), &advertise).await;
+    let (standby, ports) = peer.start(&[&variables[..], &systemd[..]].concat(), &advertise).await;
     let status = format!("standby: the leader is aggregator at {}", a.grpc);
     until_notified(&manager, &format!("READY=1\nSTATUS={status}")).await;
     until_notified(&manager, "WATCHDOG=1").await;
     drop(manager);
-    assert_eq!(http::get(&doors.http, "/-/healthy", "").await.status, 200);
+    assert_eq!(http::get(&ports.http, "/-/healthy", "").await.status, 200);
     for path in ["/-/ready", "/api/v1/query?query=up"] {
-        let answer = http::get(&doors.http, path, "").await;
+        let answer = http::get(&ports.http, path, "").await;
         assert!(answer.status == 503 && answer.body.starts_with("standby: "), "{path}: {}", answer.body);
     }
     let local_admin = peer.state().join("admin/client.toml");
@@ -117,7 +119,7 @@ async fn standby_takes_over_from_a_stopped_leader() {
         let status =
             run(cluster.dir(), &programs!().client, &["aggregator", nodes[1], nodes[2]]).await.stdout;
         let port = peer.grpc.rsplit_once(':').unwrap().1;
-        let lines = [format!("at {}, term 1", cluster.doors.grpc), format!("b at b.example:{port}, ready")];
+        let lines = [format!("at {}, term 1", cluster.ports.grpc), format!("b at b.example:{port}, ready")];
         lines.iter().all(|line| status.contains(line)).then_some(()).ok_or(status)
     })
     .await;
@@ -125,11 +127,11 @@ async fn standby_takes_over_from_a_stopped_leader() {
     cluster.aggregator.signal(Signal::TERM);
     assert!(cluster.aggregator.ended().await.success());
     agents[1].kill();
-    let (former, _) = cluster.follow((standby, doors)).await;
+    let (former, _) = cluster.follow((standby, ports)).await;
     assert!(former.log().contains("released the lease"), "{}", former.log());
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
-    sink.until(|heard| node_down(heard, "n2").is_some()).await;
-    assert_eq!(http::get(&cluster.doors.http, "/-/ready", "").await.status, 200, "the same port");
+    sink.until(|received| node_down(received, "n2").is_some()).await;
+    assert_eq!(http::get(&cluster.ports.http, "/-/ready", "").await.status, 200, "the same port");
     assert!(run(cluster.dir(), &programs!().client, &nodes).await.stdout.contains("n1"));
     let api = PrometheusApi::of(&cluster).await;
     api.until("quorate_ha_term * quorate_ha_lease_held", &[2.0]).await;
@@ -157,7 +159,7 @@ async fn paused_leader_becomes_a_standby_and_a_failed_start_releases_the_lease()
     assert!(standby.log().contains(r#""takeover":true"#), "{}", standby.log());
     cluster.aggregator.thaw();
     until_logged(&cluster.aggregator, "aggregator is standing by", 1).await;
-    assert!(cluster.admin().open(&cluster.doors.grpc).await.is_err());
+    assert!(cluster.admin().open(&cluster.ports.grpc).await.is_err());
 
     std::fs::write(cluster.take_history(), "not a directory").unwrap();
     standby.stop().await;
@@ -173,13 +175,15 @@ async fn leader_notifies_while_the_database_hangs() {
     let cluster = Cluster::configured(programs!(), &[("DATABASE_URL", &url)], Some(&sink.receiver())).await;
     cluster.enrol("n1", MemberRole::Observer, "").await;
 
-    proxy
-        .set(Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() }) });
+    proxy.set(Weather {
+        admission: Admission::Swallow,
+        ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() })
+    });
     let agent = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     agent.kill();
-    let heard = sink.until(|heard| node_down(heard, "n1").is_some()).await;
-    assert_eq!(node_down(&heard, "n1").unwrap().json()["durable"], false, "{heard:?}");
+    let received = sink.until(|received| node_down(received, "n1").is_some()).await;
+    assert_eq!(node_down(&received, "n1").unwrap().json()["durable"], false, "{heard:?}");
     until_logged(&cluster.aggregator, "failed to renew the lease", 1).await;
 
     // The old connections stay dead.

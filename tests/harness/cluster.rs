@@ -46,7 +46,7 @@ pub struct Cluster {
     /// The admin's channel.
     pub channel: Channel,
     /// The aggregator's listen addresses.
-    pub doors: Doors,
+    pub ports: Ports,
     pub(crate) programs: Programs,
     /// The aggregator's environment at every start.
     variables: Vec<(String, String)>,
@@ -59,7 +59,7 @@ pub struct Cluster {
 /// The contents of the aggregator's ready file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Doors {
+pub struct Ports {
     /// Address of the gRPC port.
     pub grpc: String,
     /// Address of the enrolment port.
@@ -83,28 +83,30 @@ impl Cluster {
 
     /// Like `start`, with the aggregator's state in `state`, such as a separate file system.
     pub async fn start_in(programs: Programs, state: &Path) -> Cluster {
-        Cluster::begin(programs, LOOPBACK, (&[], None, Some(state))).await
+        Cluster::begin(programs, LOOPBACK, &[], None, Some(state)).await
     }
 
     /// Like `start`, with environment variables for the aggregator.
     pub async fn start_with(programs: Programs, variables: &[(&str, &str)]) -> Cluster {
-        Cluster::begin(programs, LOOPBACK, (variables, None, None)).await
+        Cluster::begin(programs, LOOPBACK, variables, None, None).await
     }
 
     /// Like `start_with`, plus a config file that [`Cluster::configure`] can replace.
     pub async fn configured(programs: Programs, variables: &[(&str, &str)], config: Option<&str>) -> Cluster {
-        Cluster::begin(programs, LOOPBACK, (variables, config, None)).await
+        Cluster::begin(programs, LOOPBACK, variables, config, None).await
     }
 
     /// Like `start_with`, listening on `address`.
     pub async fn start_at(programs: Programs, address: &str, variables: &[(&str, &str)]) -> Cluster {
-        Cluster::begin(programs, address, (variables, None, None)).await
+        Cluster::begin(programs, address, variables, None, None).await
     }
 
     async fn begin(
         programs: Programs,
         address: &str,
-        (variables, config, place): (&[(&str, &str)], Option<&str>, Option<&Path>),
+        variables: &[(&str, &str)],
+        config: Option<&str>,
+        place: Option<&Path>,
     ) -> Cluster {
         let mode = std::fs::Permissions::from_mode(0o700);
         let dir = tempfile::Builder::new().prefix("quorate-test-").permissions(mode).tempdir().unwrap();
@@ -116,7 +118,7 @@ impl Cluster {
         let init = [&init, &[state.as_os_str()][..]].concat();
         let database: Vec<_> =
             variables.iter().copied().filter(|(name, _)| *name == "DATABASE_URL").collect();
-        let mut init = Process::start_with(dir.path(), "init", &programs.aggregator, (&init, &database));
+        let mut init = Process::start_with(dir.path(), "init", &programs.aggregator, &init, &database);
         assert!(init.ended().await.success(), "init: {}", init.log());
         if let Some(text) = config {
             std::fs::write(dir.path().join(CONFIG), text).unwrap();
@@ -125,10 +127,10 @@ impl Cluster {
             variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let ports = [address; 2].map(reserve);
         let [grpc, enrol] = ports.each_ref().map(|port| port.local_addr().unwrap().to_string());
-        let (aggregator, doors) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
-        let channel = Files::below(&state.join("admin"), "admin").open(&doors.grpc).await.unwrap();
+        let (aggregator, addresses) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
+        let channel = Files::below(&state.join("admin"), "admin").open(&addresses.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, doors, programs, variables, ports, dir }
+        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, ports, dir }
     }
 
     /// Replaces the config file. Does not trigger a reload.
@@ -164,15 +166,16 @@ impl Cluster {
 
     /// Waits for a signalled or killed aggregator to exit, then restarts it.
     pub async fn revive_aggregator(self) -> Cluster {
-        let Cluster { mut aggregator, recorder, channel, doors, programs, variables, ports, dir } = self;
+        let Cluster { mut aggregator, recorder, channel, ports: addresses, programs, variables, ports, dir } =
+            self;
         drop((recorder, channel));
         aggregator.ended().await;
-        let at = (&*doors.grpc, &*doors.enrol);
-        let (aggregator, doors) = listen(&programs, dir.path(), at, &variables).await;
+        let at = (&*addresses.grpc, &*addresses.enrol);
+        let (aggregator, addresses) = listen(&programs, dir.path(), at, &variables).await;
         let admin = Files::below(&dir.path().join("aggregator/admin"), "admin");
-        let channel = admin.open(&doors.grpc).await.unwrap();
+        let channel = admin.open(&addresses.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, doors, programs, variables, ports, dir }
+        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, ports, dir }
     }
 
     /// The cluster's temporary directory.
@@ -242,7 +245,7 @@ impl Cluster {
     pub fn start_agent_with(&self, name: &str, variables: &[(&str, &str)]) -> Process {
         let dir = self.agent_dir(name);
         let args = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), dir.as_os_str()];
-        Process::start_with(self.dir(), name, &self.programs.agent, (&args, &[BUDGET, variables].concat()))
+        Process::start_with(self.dir(), name, &self.programs.agent, &args, &[BUDGET, variables].concat())
     }
 
     /// Starts an enrolled node's agent in a network namespace.
@@ -251,7 +254,7 @@ impl Cluster {
         let [program, place] = host.prefix();
         let run = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), dir.as_os_str()];
         let args = [&[OsStr::new(&place), self.programs.agent.as_os_str()], &run[..]].concat();
-        Process::start_with(self.dir(), name, program.as_ref(), (&args, BUDGET))
+        Process::start_with(self.dir(), name, program.as_ref(), &args, BUDGET)
     }
 
     /// Points a node's agent at another address, such as a proxy.
@@ -285,7 +288,7 @@ impl Cluster {
         let Files { ca, cert, key } = self.admin();
         let mut all: Vec<&OsStr> = args.iter().map(OsStr::new).collect();
         let target =
-            [("--address", OsStr::new(&self.doors.grpc)), ("--ca", ca.as_ref()), ("--cert", cert.as_ref())];
+            [("--address", OsStr::new(&self.ports.grpc)), ("--ca", ca.as_ref()), ("--cert", cert.as_ref())];
         for (flag, value) in target.into_iter().chain([("--key", key.as_ref())]) {
             all.extend([OsStr::new(flag), value]);
         }

@@ -7,7 +7,7 @@
 
 use crate::Programs;
 use crate::cluster::Cluster;
-use crate::sink::{Heard, Sink, Turn, always};
+use crate::sink::{Received, Sink, Turn, always};
 use crate::swarm::mix::Mix;
 use crate::swarm::{Callers, Member, Plan, Profile, Swarm};
 use crate::wait::WAIT_MAX;
@@ -35,12 +35,12 @@ pub async fn crossings(programs: Programs, trials: usize) -> Vec<Duration> {
     let cluster = Cluster::configured(programs, &[], Some(&config)).await;
     let identities = cluster.enrol_observers((0..trials).map(|at| format!("node-{at}"))).await;
     let plan =
-        Plan { address: cluster.doors.grpc.clone(), profile, callers: Callers::Apart, ramp: Duration::ZERO };
+        Plan { address: cluster.ports.grpc.clone(), profile, callers: Callers::Apart, ramp: Duration::ZERO };
     let swarm = Swarm::start(&plan, identities);
     assert!(swarm.until_all_live(WAIT_MAX).await, "the nodes are not live: {}", swarm.counts());
-    let heard = sink.until(|heard| (0..trials).all(|trial| page(heard, trial).is_some())).await;
-    let pages = (0..trials).filter_map(|trial| page(&heard, trial));
-    let span = |(trial, (page, member)): (usize, (&Heard, &Member))| {
+    let received = sink.until(|received| (0..trials).all(|trial| page(received, trial).is_some())).await;
+    let pages = (0..trials).filter_map(|trial| page(&received, trial));
+    let span = |(trial, (page, member)): (usize, (&Received, &Member))| {
         let tick = Duration::from_secs(crossed(trial) - 1);
         page.at.boot.since(member.first.boot).saturating_sub(tick)
     };
@@ -67,8 +67,8 @@ fn rules(profile: &Profile, trials: usize) -> String {
 }
 
 /// The first page of a trial.
-fn page(heard: &[Heard], trial: usize) -> Option<&Heard> {
+fn page(received: &[Received], trial: usize) -> Option<&Received> {
     let name = format!("Crossed {trial}");
     let is_it = |alert: &serde_json::Value| alert["labels"]["alertname"] == *name;
-    heard.iter().find(|one| one.json()["alerts"].as_array().unwrap().iter().any(is_it))
+    received.iter().find(|one| one.json()["alerts"].as_array().unwrap().iter().any(is_it))
 }

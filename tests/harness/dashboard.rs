@@ -46,8 +46,8 @@ fn shipped(path: &str) -> PathBuf {
 /// The sample interval configured in the data source.
 pub fn sampled_every_s() -> i64 {
     let text = std::fs::read_to_string(shipped("provisioning/datasources/quorate.yaml")).unwrap();
-    let said = text.lines().find_map(|line| line.trim().strip_prefix("timeInterval: "));
-    seconds(said.expect("the data source says it"))
+    let message = text.lines().find_map(|line| line.trim().strip_prefix("timeInterval: "));
+    seconds(message.expect("the data source says it"))
 }
 
 fn seconds(text: &str) -> i64 {

@@ -7,10 +7,10 @@
 
 use crate::Programs;
 use crate::chaos::Chaos;
-use crate::cluster::{Cluster, Doors};
+use crate::cluster::{Cluster, Ports};
 use crate::pair::Peer;
 use crate::process::Process;
-use crate::sink::{Heard, Sink, Turn, always};
+use crate::sink::{Received, Sink, Turn, always};
 use crate::victoria::Victoria;
 use quorate_db::testing::TestServer;
 use quorate_proto::v1::MemberRole;
@@ -21,7 +21,7 @@ pub struct Deployment {
     /// The aggregator that leads, at first the one behind `link`.
     pub cluster: Cluster,
     /// The other aggregator.
-    pub standby: Option<(Process, Doors)>,
+    pub standby: Option<(Process, Ports)>,
     /// The first aggregator's path to the database.
     pub link: Chaos,
     /// The database.
@@ -50,7 +50,7 @@ impl Deployment {
         let cluster = Cluster::configured(programs, &[("DATABASE_URL", &proxied)], Some(&config)).await;
         let peer = Peer::provision(&cluster, "second").await;
         let standby = Some(peer.start(&[("DATABASE_URL", &database.url())], &config).await);
-        let addresses = [cluster.doors.grpc.clone(), peer.grpc.clone()];
+        let addresses = [cluster.ports.grpc.clone(), peer.grpc.clone()];
         Deployment { cluster, standby, link, database, victoria, sink, addresses, _peer: peer }
     }
 
@@ -69,7 +69,7 @@ impl Deployment {
 }
 
 /// The nodes for which a notification reports `NodeDown` as firing.
-pub fn nodes_down(notification: &Heard) -> Vec<String> {
+pub fn nodes_down(notification: &Received) -> Vec<String> {
     let body = notification.json();
     let is_down = |alert: &&Value| alert["status"] == "firing" && alert["labels"]["alertname"] == "NodeDown";
     let alerts = body["alerts"].as_array().into_iter().flatten().filter(is_down);

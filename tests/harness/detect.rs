@@ -73,7 +73,7 @@ async fn lose(cluster: &Cluster, name: &str, lose: impl FnOnce()) -> Duration {
 async fn company(cluster: &Cluster, callers: Callers) -> Swarm {
     let identities = cluster.enrol_observers((0..COMPANY).map(|at| format!("company-{at}"))).await;
     let profile = Profile::new(1, Mix::Quiet, 10);
-    let plan = Plan { address: cluster.doors.grpc.clone(), profile, callers, ramp: Duration::ZERO };
+    let plan = Plan { address: cluster.ports.grpc.clone(), profile, callers, ramp: Duration::ZERO };
     let company = Swarm::start(&plan, identities);
     assert!(company.until_all_live(WAIT_MAX).await, "the company is not live: {}", company.counts());
     company

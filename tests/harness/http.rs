@@ -33,11 +33,11 @@ impl Answer {
 
 /// Sends a request. `head` is the request line and headers, without the blank line.
 pub async fn ask(address: &str, head: &str, body: &str) -> Answer {
-    ask_within(WAIT_MAX, address, (head, body)).await
+    ask_within(WAIT_MAX, address, head, body).await
 }
 
 /// Like `ask`, with a custom timeout.
-pub async fn ask_within(deadline: Duration, address: &str, (head, body): (&str, &str)) -> Answer {
+pub async fn ask_within(deadline: Duration, address: &str, head: &str, body: &str) -> Answer {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
     let mut bytes = Vec::new();

@@ -1,7 +1,7 @@
 //! Starts an aggregator on reserved ports.
 
 use crate::Programs;
-use crate::cluster::{CONFIG, Doors};
+use crate::cluster::{CONFIG, Ports};
 use crate::process::Process;
 use crate::wait::until_some;
 use std::ffi::OsStr;
@@ -23,7 +23,7 @@ pub async fn listen(
     dir: &Path,
     (grpc, enrol): (&str, &str),
     variables: &[(String, String)],
-) -> (Process, Doors) {
+) -> (Process, Ports) {
     let (state, ready) = (dir.join("aggregator"), dir.join("ready.json"));
     // Remove the stale ready file of an earlier start.
     std::fs::remove_file(&ready).ok();
@@ -45,12 +45,12 @@ pub async fn listen(
     let configured = if config.try_exists().unwrap() { &configured[..] } else { &[] };
     let args = [&flags[..], &files[..], configured].concat();
     let variables: Vec<_> = variables.iter().map(|(name, value)| (&**name, &**value)).collect();
-    let mut aggregator = Process::start_with(dir, "aggregator", &programs.aggregator, (&args, &variables));
+    let mut aggregator = Process::start_with(dir, "aggregator", &programs.aggregator, &args, &variables);
     let written = until_some("the ready file", async || std::fs::read(&ready).ok());
-    let doors = tokio::select! {
-        text = written => serde_json::from_slice::<Doors>(&text).unwrap(),
+    let ports = tokio::select! {
+        text = written => serde_json::from_slice::<Ports>(&text).unwrap(),
         status = aggregator.ended() => panic!("the aggregator ended with {status}"),
     };
-    assert_eq!(doors.pid, aggregator.pid);
-    (aggregator, doors)
+    assert_eq!(ports.pid, aggregator.pid);
+    (aggregator, ports)
 }

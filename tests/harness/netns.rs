@@ -42,7 +42,7 @@ pub enum NetworkError {
         /// What was run.
         command: String,
         /// Its standard error.
-        said: String,
+        stderr: String,
     },
     /// A program is not installed.
     #[error("failed to run `{0}`")]
@@ -221,8 +221,12 @@ fn run(program: &str, args: &[&str], input: &str) -> Result<(), NetworkError> {
     // If the command exits before reading its input, its stderr explains why.
     child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()).ok());
     let ended = child.wait_with_output().map_err(failed)?;
-    let said = String::from_utf8_lossy(&ended.stderr).trim().to_owned();
-    if ended.status.success() { Ok(()) } else { Err(NetworkError::Command { command: command(), said }) }
+    let text = String::from_utf8_lossy(&ended.stderr).trim().to_owned();
+    if ended.status.success() {
+        Ok(())
+    } else {
+        Err(NetworkError::Command { command: command(), stderr: text })
+    }
 }
 
 fn remove(name: &str) {

@@ -3,7 +3,7 @@
 //! Start the cluster with `DATABASE_URL` among its variables.
 
 use crate::Programs;
-use crate::cluster::{CONFIG, Cluster, Doors, LOOPBACK};
+use crate::cluster::{CONFIG, Cluster, LOOPBACK, Ports};
 use crate::door::Files;
 use crate::launch::{listen, reserve};
 use crate::process::Process;
@@ -51,7 +51,7 @@ impl Peer {
     }
 
     /// Starts the aggregator, and waits for its ready file.
-    pub async fn start(&self, variables: &[(&str, &str)], config: &str) -> (Process, Doors) {
+    pub async fn start(&self, variables: &[(&str, &str)], config: &str) -> (Process, Ports) {
         std::fs::write(self.dir.join(CONFIG), config).unwrap();
         let variables: Vec<_> =
             variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
@@ -66,9 +66,9 @@ pub async fn until_leading(user: &Files, grpc: &str) -> Channel {
 
 impl Cluster {
     /// Waits until another aggregator leads, and makes it this cluster's. Returns the former one.
-    pub async fn follow(&mut self, (aggregator, doors): (Process, Doors)) -> (Process, Doors) {
-        self.channel = until_leading(&self.admin(), &doors.grpc).await;
+    pub async fn follow(&mut self, (aggregator, ports): (Process, Ports)) -> (Process, Ports) {
+        self.channel = until_leading(&self.admin(), &ports.grpc).await;
         self.recorder = Recorder::begin(self.channel.clone()).await;
-        (std::mem::replace(&mut self.aggregator, aggregator), std::mem::replace(&mut self.doors, doors))
+        (std::mem::replace(&mut self.aggregator, aggregator), std::mem::replace(&mut self.ports, ports))
     }
 }

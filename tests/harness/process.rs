@@ -48,7 +48,7 @@ pub struct Ended {
 impl Process {
     /// Starts `program`, appending its stdout to `<name>.out` and its stderr to `<name>.log` in `dir`.
     pub fn start(dir: &Path, name: &str, program: &Path, args: &[&OsStr]) -> Process {
-        Process::start_with(dir, name, program, (args, &[]))
+        Process::start_with(dir, name, program, args, &[])
     }
 
     /// Like `start`, with environment variables.
@@ -56,7 +56,8 @@ impl Process {
         dir: &Path,
         name: &str,
         program: &Path,
-        (args, variables): (&[&OsStr], &[(&str, &str)]),
+        args: &[&OsStr],
+        variables: &[(&str, &str)],
     ) -> Process {
         let (out, log) = (dir.join(format!("{name}.out")), dir.join(format!("{name}.log")));
         let open = |path: &Path| File::options().append(true).create(true).open(path).unwrap();

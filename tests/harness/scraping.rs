@@ -23,7 +23,7 @@ pub fn start_agent(cluster: &Cluster, program: &Path, name: &str, config: &str) 
     std::fs::write(&file, config).unwrap();
     let args =
         ["run", "--stop-on-stdin-eof", "--dir", dir.to_str().unwrap(), "--config", file.to_str().unwrap()];
-    Process::start_with(cluster.dir(), name, program, (&args.map(OsStr::new), &UNBOUND))
+    Process::start_with(cluster.dir(), name, program, &args.map(OsStr::new), &UNBOUND)
 }
 
 /// A loopback address for a program that cannot report its own port, reserved until the test ends.
@@ -54,7 +54,7 @@ impl PrometheusApi {
     pub async fn of(cluster: &Cluster) -> PrometheusApi {
         let viewer = v1::HttpDeclaration { name: "viewer".into(), role: v1::Role::Viewer.into() };
         PrometheusApi {
-            address: cluster.doors.http.clone(),
+            address: cluster.ports.http.clone(),
             token: cluster.token(Subject::Http(viewer)).await.token,
         }
     }
@@ -63,7 +63,7 @@ impl PrometheusApi {
     pub async fn get(&self, path: &str) -> Value {
         let PrometheusApi { address, token } = self;
         let head = format!("GET /api/v1/{path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
-        let answer = http::ask_within(WAIT_MAX, address, (&head, "")).await;
+        let answer = http::ask_within(WAIT_MAX, address, &head, "").await;
         serde_json::from_str::<Value>(&answer.body).unwrap_or_default()["data"].take()
     }
 

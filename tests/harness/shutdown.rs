@@ -19,7 +19,7 @@ pub async fn crowded(programs: Programs, variables: &[(&str, &str)]) -> (Cluster
     let identities = cluster.enrol_observers((0..STREAMS).map(|at| format!("node-{at}"))).await;
     let profile = Profile::new(3, Mix::Quiet, 10);
     let ramp = Duration::from_secs(1);
-    let plan = Plan { address: cluster.doors.grpc.clone(), profile, callers: Callers::Apart, ramp };
+    let plan = Plan { address: cluster.ports.grpc.clone(), profile, callers: Callers::Apart, ramp };
     let swarm = Swarm::start(&plan, identities);
     assert!(swarm.until_all_live(WAIT_MAX).await, "{}", swarm.counts());
     (cluster, swarm)

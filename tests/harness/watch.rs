@@ -80,9 +80,9 @@ impl Record {
             assert_eq!(self.became(node, liveness, since), None, "{node} was {word}\n{}", self.story());
         }
         // This covers transitions since the watch began, so such tests must start with a healthy cluster.
-        let told =
+        let transition =
             |t: &&v1::Transition| t.kind == "node" && t.to == word && nodes.contains(&t.subject.as_str());
-        assert!(self.transitions.iter().find(told).is_none(), "{}", self.story());
+        assert!(self.transitions.iter().find(transition).is_none(), "{}", self.story());
     }
 
     /// All changes as text, for messages of failed tests.
@@ -188,8 +188,9 @@ impl Recorder {
     pub async fn until<T>(&self, what: &str, limit: Duration, found: impl Fn(&Record) -> Option<T>) -> T {
         let mut record = self.record.clone();
         let wait = record.wait_for(|record| found(record).is_some());
-        let told = tokio::time::timeout(limit, wait).await.map(|told| told.map(|record| found(&record)));
-        match told {
+        let result =
+            tokio::time::timeout(limit, wait).await.map(|result| result.map(|record| found(&record)));
+        match result {
             Ok(Ok(Some(value))) => value,
             _ => panic!("not within {limit:?}: {what}\n{}", self.record().story()),
         }

@@ -16,13 +16,13 @@ pub struct WebSession {
 impl WebSession {
     /// Enrols a viewer and logs in with a link.
     pub async fn log_in(cluster: &Cluster, name: &str) -> WebSession {
-        let channel = cluster.person(name, v1::Role::Viewer).await.open(&cluster.doors.grpc).await.unwrap();
+        let channel = cluster.person(name, v1::Role::Viewer).await.open(&cluster.ports.grpc).await.unwrap();
         let link =
             AdminServiceClient::new(channel).create_web_link(v1::CreateWebLinkRequest {}).await.unwrap();
         let body = json!({"link": link.get_ref().url.split_once("#link=").unwrap().1}).to_string();
         let head =
             format!("POST /auth/session HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}", body.len());
-        let answer = ask(&cluster.doors.http, &head, &body).await;
+        let answer = ask(&cluster.ports.http, &head, &body).await;
         assert_eq!(answer.status, 200, "{answer:?}");
         let data = &answer.json()["data"];
         let token = data["token"].as_str().unwrap().to_owned();
@@ -35,13 +35,13 @@ impl WebSession {
         let head =
             format!("DELETE /auth/session HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer {token}");
         assert_eq!(
-            ask(&cluster.doors.http, &head, "").await.json(),
+            ask(&cluster.ports.http, &head, "").await.json(),
             json!({"status": "success", "data": null})
         );
     }
 
     /// The status of a request with this session.
     pub async fn status(&self, cluster: &Cluster) -> u16 {
-        get(&cluster.doors.http, "/auth/session", &self.token).await.status
+        get(&cluster.ports.http, "/auth/session", &self.token).await.status
     }
 }

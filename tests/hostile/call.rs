@@ -33,7 +33,7 @@ async fn changes(siege: &Siege, count: usize) {
         };
         siege.cluster.admin_service().set_maintenance(request).await.unwrap();
         // Two changes within one sweep would be merged.
-        siege.until_told(at % 2 == 0).await;
+        siege.until_watched(at % 2 == 0).await;
     }
 }
 

@@ -56,13 +56,13 @@ async fn rejects_invalid_config_files() {
     ];
     for (text, expect) in cases {
         std::fs::write(&file, text).unwrap();
-        let (code, told) = check_config(dir.path(), &file).await;
+        let (code, text) = check_config(dir.path(), &file).await;
         assert_eq!(code, Some(78), "{told}");
-        assert!(told.starts_with(&format!("quorate-aggregator: {expect}")), "{told}\nexpected {expect}");
+        assert!(text.starts_with(&format!("quorate-aggregator: {expect}")), "{told}\nexpected {expect}");
     }
-    let (code, told) = check_config(dir.path(), &dir.path().join("absent.toml")).await;
+    let (code, text) = check_config(dir.path(), &dir.path().join("absent.toml")).await;
     assert_eq!(
-        (code, told.contains("absent.toml: failed to read: No such file")),
+        (code, text.contains("absent.toml: failed to read: No such file")),
         (Some(78), true),
         "{told}"
     );
@@ -169,7 +169,7 @@ async fn reload_is_atomic() {
     let token = quorate_common::token::Token::parse(&cluster.token(Subject::Node(node)).await.token).unwrap();
     assert_eq!(token.addresses, ["elsewhere.example:7"]);
     let config = crate::hostile::forge::client(&cluster.admin());
-    let mut raw = Raw::open(from(62), &cluster.doors.grpc, &config).await.unwrap();
+    let mut raw = Raw::open(from(62), &cluster.ports.grpc, &config).await.unwrap();
     let path = "/quorate.v1.ClusterService/GetHealth";
     raw.send(
         &[crate::hostile::wire::call(1, path, &[]), crate::hostile::wire::last(1, &head(0, 1025))].concat(),
@@ -198,8 +198,8 @@ async fn handles_signals_during_reload() {
         cluster.aggregator.signal(Signal::HUP);
         cluster.aggregator.signal(Signal::PIPE);
         if round % 10 == 0 {
-            let (door, enrol) = pair_in_force(&cluster).await;
-            assert!(door == enrol && (1000..1100).contains(&door), "{door} {enrol}");
+            let (listener, enrol) = pair_in_force(&cluster).await;
+            assert!(listener == enrol && (1000..1100).contains(&listener), "{door} {enrol}");
         }
     }
     cluster.configure(&pair(4242));

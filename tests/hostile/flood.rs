@@ -182,8 +182,8 @@ async fn descriptor_exhaustion(siege: &Siege) {
         closed += usize::from(answer.is_empty());
     }
     assert!(closed >= 10, "{closed} of {} were closed without an answer", callers.len());
-    let said = siege.cluster.aggregator.log().matches("failed to accept connections").count();
-    assert!((1..=2).contains(&said), "{said} lines");
+    let reported = siege.cluster.aggregator.log().matches("failed to accept connections").count();
+    assert!((1..=2).contains(&reported), "{said} lines");
     prlimit(process, Resource::Nofile, old).unwrap();
     siege.until_counted("descriptors", 10).await;
     assert_eq!(siege.raw(79).await.call(1, HEALTH, b"").await.status().0, 0, "it goes on by itself");

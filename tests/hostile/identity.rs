@@ -131,7 +131,7 @@ async fn revoked_node_stays_revoked() {
     let (name, reason) = ("gone".to_owned(), "lost".to_owned());
     siege.cluster.admin_service().revoke_node(v1::RevokeNodeRequest { name, reason }).await.unwrap();
     let cluster: Cluster = siege.release().await.restart_aggregator().await;
-    let error = Session::open(&cluster.doors.grpc, client(&files), 1).await.err().unwrap();
+    let error = Session::open(&cluster.ports.grpc, client(&files), 1).await.err().unwrap();
     assert_eq!(error.code(), Code::Unauthenticated, "{error}");
     assert!(error.message().starts_with("node gone revoked at 2"), "{error}");
 }

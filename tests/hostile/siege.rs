@@ -79,12 +79,12 @@ impl Siege {
 
     /// The address of the gRPC port.
     pub fn grpc(&self) -> &str {
-        &self.cluster.doors.grpc
+        &self.cluster.ports.grpc
     }
 
     /// The address of the enrolment port.
     pub fn enrol(&self) -> &str {
-        &self.cluster.doors.enrol
+        &self.cluster.ports.enrol
     }
 
     /// The admin, as an attacker who has its credential.
@@ -122,11 +122,11 @@ impl Siege {
     }
 
     /// Waits until watchers see this maintenance state for `honest-0`.
-    pub async fn until_told(&self, maintenance: bool) {
-        let told = |record: &quorate_tests::watch::Record| {
+    pub async fn until_watched(&self, maintenance: bool) {
+        let describe = |record: &quorate_tests::watch::Record| {
             record.nodes.get("honest-0").is_some_and(|node| node.maintenance == maintenance)
         };
-        self.cluster.until("maintenance is told", WAIT_MAX, told).await;
+        self.cluster.until("maintenance is told", WAIT_MAX, describe).await;
     }
 
     /// Stops monitoring and returns the cluster.
@@ -148,9 +148,9 @@ impl Siege {
                 let listed = service.list_nodes(v1::ListNodesRequest::default()).await.unwrap().into_inner();
                 let now = SystemClock.now().wall.as_millis();
                 for node in listed.nodes.iter().filter(|node| node.name.starts_with("honest-")) {
-                    let heard =
+                    let last_frame =
                         node.last_heard.map_or(0, |at| at.seconds * 1000 + i64::from(at.nanos) / 1_000_000);
-                    let age = u64::try_from(now - heard).unwrap_or_default();
+                    let age = u64::try_from(now - last_frame).unwrap_or_default();
                     seen.stale_ms_max.fetch_max(age, Ordering::Relaxed);
                     assert_eq!(node.liveness(), Liveness::Up, "{} is not up", node.name);
                 }

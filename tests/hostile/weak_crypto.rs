@@ -40,12 +40,12 @@ async fn openssl(dir: &Path, args: &[&str]) -> (bool, String) {
     let mut command = Command::new("openssl");
     command.args(args).current_dir(dir).stdin(Stdio::null()).kill_on_drop(true);
     let ended = tokio::time::timeout(WAIT_MAX, command.output()).await.expect("openssl ends").unwrap();
-    let said = [ended.stdout, ended.stderr].concat();
-    (ended.status.success(), String::from_utf8_lossy(&said).into_owned())
+    let output = [ended.stdout, ended.stderr].concat();
+    (ended.status.success(), String::from_utf8_lossy(&output).into_owned())
 }
 
 async fn made(dir: &Path, args: &[&str]) {
-    let (is_made, said) = openssl(dir, args).await;
+    let (is_made, text) = openssl(dir, args).await;
     assert!(is_made, "{args:?}: {said}");
 }
 
@@ -71,9 +71,9 @@ pub async fn weak_signatures_and_keys(siege: &Siege) {
         let way = ["s_client", "-connect", siege.grpc(), "-bind", &bind, "-tls1_3", "-ign_eof"];
         let own = ["-cert", "leaf", "-key", "key", "-cert_chain", "intermediate.crt", "-CAfile", "root.crt"];
         let unguarded = ["-cipher", "DEFAULT@SECLEVEL=0"];
-        let (_, said) = openssl(&dir, &[&way[..], &own, &unguarded].concat()).await;
+        let (_, text) = openssl(&dir, &[&way[..], &own, &unguarded].concat()).await;
         assert!(
-            said.contains("Verify return code: 0 (ok)") && said.contains("SSL alert number 51"),
+            text.contains("Verify return code: 0 (ok)") && text.contains("SSL alert number 51"),
             "{said}"
         );
         siege.until_logged(weak.from).await;

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 #[tokio::test]
 async fn only_probes_skip_authentication() {
     let cluster = Cluster::start(programs!()).await;
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     for (path, status, body) in [("/-/healthy", 200, "healthy"), ("/-/ready", 200, "ready")] {
         let answer = ask(address, &format!("GET {path} HTTP/1.0\r\nHost: {address}"), "").await;
         assert_eq!((answer.status, answer.body.trim().to_lowercase().as_str()), (status, body), "{answer:?}");
@@ -37,7 +37,7 @@ async fn only_probes_skip_authentication() {
 #[tokio::test]
 async fn token_grants_its_role_until_revoked() {
     let cluster = Cluster::start(programs!()).await;
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let viewer = token(&cluster, "grafana", v1::Role::Viewer).await;
     assert_eq!(get(address, "/api/v1/query?query=1", &viewer.token).await.status, 200);
     let collect = ("application/json", "{}");
@@ -76,7 +76,7 @@ async fn token_grants_its_role_until_revoked() {
 #[tokio::test]
 async fn rejects_cross_origin_requests() {
     let cluster = Cluster::start(programs!()).await;
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let viewer = token(&cluster, "grafana", v1::Role::Viewer).await.token;
     let basic = STANDARD.encode(format!("anybody:{viewer}"));
     let head = |lines: &str| format!("GET /metrics HTTP/1.0\r\n{lines}");
@@ -92,8 +92,8 @@ async fn rejects_cross_origin_requests() {
     ] {
         let answer = ask(address, &head(&lines), "").await;
         assert_eq!(answer.status, status, "{lines}: {answer:?}");
-        let is_told = answer.body.contains("Authorization: Bearer");
-        assert!(is_told || !lines.contains("Sec-Fetch-Site"), "what to do instead: {answer:?}");
+        let is_reported = answer.body.contains("Authorization: Bearer");
+        assert!(is_reported || !lines.contains("Sec-Fetch-Site"), "what to do instead: {answer:?}");
     }
 }
 
@@ -101,7 +101,7 @@ async fn rejects_cross_origin_requests() {
 async fn rejects_oversized_and_slow_requests() {
     let cluster =
         Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__HEADER_DEADLINE_MS", "1000")]).await;
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let viewer = token(&cluster, "grafana", v1::Role::Viewer).await.token;
     let head = format!(
         "GET /metrics HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {viewer}\r\nX-Large: {}",
@@ -109,10 +109,10 @@ async fn rejects_oversized_and_slow_requests() {
     );
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(head.as_bytes()).await.ok();
-    let mut said = Vec::new();
-    stream.read_to_end(&mut said).await.ok();
+    let mut output = Vec::new();
+    stream.read_to_end(&mut output).await.ok();
     assert!(
-        said.is_empty() || said.starts_with(b"HTTP/1.0 431") || said.starts_with(b"HTTP/1.1 431"),
+        output.is_empty() || output.starts_with(b"HTTP/1.0 431") || output.starts_with(b"HTTP/1.1 431"),
         "{said:?}"
     );
 
@@ -127,15 +127,15 @@ async fn rejects_oversized_and_slow_requests() {
 
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(b"GET /metrics HTTP/1.1\r\n").await.unwrap();
-    let mut said = Vec::new();
-    let ended = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut said)).await;
+    let mut output = Vec::new();
+    let ended = tokio::time::timeout(Duration::from_secs(5), stream.read_to_end(&mut output)).await;
     assert!(ended.is_ok(), "a head that never ends is waited for");
 }
 
 #[tokio::test]
 async fn viewer_post_to_get_route_reports_wrong_method() {
     let cluster = Cluster::start(programs!()).await;
-    let (address, token) = (&cluster.doors.http, token(&cluster, "grafana", v1::Role::Viewer).await.token);
+    let (address, token) = (&cluster.ports.http, token(&cluster, "grafana", v1::Role::Viewer).await.token);
     for path in ["label/job/values", "metadata", "targets", "rules", "alertmanagers", "status/buildinfo"] {
         for path in [format!("/api/v1/{path}"), format!("/prometheus/api/v1/{path}")] {
             let posted = post(address, &path, &token, ("application/x-www-form-urlencoded", "")).await;
@@ -150,7 +150,7 @@ async fn overload_response_has_retry_after() {
     let greedy = token(&cluster, "greedy", v1::Role::Viewer).await.token;
     let other = token(&cluster, "other", v1::Role::Viewer).await.token;
     let _stream = crate::http::live::listen(&cluster, &greedy, "alerts").await;
-    let answer = get(&cluster.doors.http, "/status", &greedy).await;
+    let answer = get(&cluster.ports.http, "/status", &greedy).await;
     assert_eq!((answer.status, answer.header("retry-after")), (429, Some("1")), "{answer:?}");
-    assert_eq!(get(&cluster.doors.http, "/status", &other).await.status, 200);
+    assert_eq!(get(&cluster.ports.http, "/status", &other).await.status, 200);
 }

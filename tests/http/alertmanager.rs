@@ -7,7 +7,7 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
 use quorate_tests::programs;
 use quorate_tests::servers::Server;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::until;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -29,16 +29,16 @@ async fn amtool(url: &str, args: &[&str]) -> String {
     let flag = format!("--alertmanager.url={url}");
     let output =
         Command::new("amtool").arg(flag).args(args).output().await.expect("package prometheus-alertmanager");
-    let said = [&output.stdout[..], &output.stderr[..]].concat();
-    let said = String::from_utf8_lossy(&said).trim().to_owned();
+    let written = [&output.stdout[..], &output.stderr[..]].concat();
+    let text = String::from_utf8_lossy(&written).trim().to_owned();
     assert!(output.status.success(), "{args:?}: {said}");
-    said
+    text
 }
 
 /// The names of alerts that amtool finds.
 async fn found(url: &str, args: &[&str]) -> Vec<String> {
-    let said = amtool(url, &[&["alert", "query", "-o", "json"], args].concat()).await;
-    let all: Vec<Value> = serde_json::from_str(&said).unwrap_or_else(|error| panic!("{error}: {said}"));
+    let text = amtool(url, &[&["alert", "query", "-o", "json"], args].concat()).await;
+    let all: Vec<Value> = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {said}"));
     all.iter().map(|alert| alert["labels"]["alertname"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -47,7 +47,7 @@ async fn amtool_is_compatible() {
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&paged_to(&sink))).await;
     let token = token(&cluster, "amtool", v1::Role::Operator).await.token;
-    let url = &format!("http://any:{token}@{}/alertmanager", cluster.doors.http);
+    let url = &format!("http://any:{token}@{}/alertmanager", cluster.ports.http);
     amtool(url, &["alert", "add", "Hot", "node=db-1", "severity=page", "--annotation=summary=too hot"]).await;
     amtool(url, &["alert", "add", "Cold", "node=db-2"]).await;
     assert_eq!(found(url, &["Hot"]).await, ["Hot"]);
@@ -74,15 +74,15 @@ async fn amtool_is_compatible() {
     let file = cluster.dir().join("http.yml");
     std::fs::write(&file, format!("authorization: {{credentials: '{token}'}}\n")).unwrap();
     let file = format!("--http.config.file={}", file.display());
-    let bare = format!("http://{}", cluster.doors.http);
+    let bare = format!("http://{}", cluster.ports.http);
     assert_eq!(found(&bare, &[&file, "Cold"]).await, ["Cold"]);
 }
 
 /// The pages with this status about the shop.
-fn pages(heard: &[Heard], status: &str) -> BTreeSet<String> {
+fn pages(received: &[Received], status: &str) -> BTreeSet<String> {
     let is_it = |alert: &Value| alert["labels"]["alertname"] == "ShopDown" && alert["status"] == *status;
-    let tells = heard.iter().filter(|one| one.json()["alerts"].as_array().unwrap().iter().any(is_it));
-    tells.map(|one| one.header("idempotency-key").unwrap().to_owned()).collect()
+    let reports = received.iter().filter(|one| one.json()["alerts"].as_array().unwrap().iter().any(is_it));
+    reports.map(|one| one.header("idempotency-key").unwrap().to_owned()).collect()
 }
 
 #[tokio::test]
@@ -97,8 +97,8 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let mut cluster = Cluster::configured(programs!(), &[], Some(&paged_to(&sink))).await;
     let token = token(&cluster, "prometheus", v1::Role::Operator).await.token;
-    let (target, targets) = watch::channel(cluster.doors.http.clone());
-    let door = relay(targets).await;
+    let (target, targets) = watch::channel(cluster.ports.http.clone());
+    let address = relay(targets).await;
     let rules = cluster.dir().join("shop.yml");
     let rule = "{alert: ShopDown, expr: up == 0, labels: {severity: page}, annotations: {summary: closed}}";
     std::fs::write(&rules, format!("groups: [{{name: shop, rules: [{rule}]}}]\n")).unwrap();
@@ -112,22 +112,22 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
     );
     // Resend lost alerts soon; each stays valid for four times this delay.
     let _prometheus = Server::prometheus(cluster.dir(), &text, "--rules.alert.resend-delay=10s").await;
-    sink.until(|heard| !pages(heard, "firing").is_empty()).await;
+    sink.until(|received| !pages(received, "firing").is_empty()).await;
 
     cluster.aggregator.kill();
     cluster = cluster.revive_aggregator().await;
-    target.send_replace(cluster.doors.http.clone());
-    let told = get(&cluster.doors.http, "/api/v2/alerts", &token).await.json();
-    let told = told.as_array().unwrap().iter().find(|alert| alert["labels"]["alertname"] == "ShopDown");
-    let source = told.unwrap()["generatorURL"].as_str().unwrap().to_owned();
+    target.send_replace(cluster.ports.http.clone());
+    let body = get(&cluster.ports.http, "/api/v2/alerts", &token).await.json();
+    let reported = body.as_array().unwrap().iter().find(|alert| alert["labels"]["alertname"] == "ShopDown");
+    let source = reported.unwrap()["generatorURL"].as_str().unwrap().to_owned();
     assert!(source.contains("/graph?g0.expr=up"), "{source}");
 
     is_open.store(true, Ordering::Relaxed);
-    let heard = sink.until(|heard| !pages(heard, "resolved").is_empty()).await;
-    assert_eq!((pages(&heard, "firing").len(), pages(&heard, "resolved").len()), (1, 1), "{heard:#?}");
+    let received = sink.until(|received| !pages(received, "resolved").is_empty()).await;
+    assert_eq!((pages(&received, "firing").len(), pages(&received, "resolved").len()), (1, 1), "{heard:#?}");
     until("it is over", async || {
-        let told = get(&cluster.doors.http, "/api/v2/alerts", &token).await.json();
-        !told.to_string().contains("ShopDown")
+        let body = get(&cluster.ports.http, "/api/v2/alerts", &token).await.json();
+        !body.to_string().contains("ShopDown")
     })
     .await;
 }

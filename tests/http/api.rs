@@ -16,7 +16,7 @@ async fn until_answer(address: &str, path: &str, token: &str, holds: impl Fn(&An
 #[tokio::test]
 async fn every_api_reports_a_real_node() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let token = token(&cluster, "tool", v1::Role::Admin).await.token;
     let found = |answer: &Answer| answer.json()["data"]["result"].as_array().is_some_and(|it| !it.is_empty());
     let path = "/api/v1/query?query=node_load1";
@@ -69,7 +69,7 @@ async fn every_api_reports_a_real_node() {
 #[tokio::test]
 async fn stats_and_processes_match_the_host() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let (address, token) = (&cluster.doors.http, token(&cluster, "tool", v1::Role::Viewer).await.token);
+    let (address, token) = (&cluster.ports.http, token(&cluster, "tool", v1::Role::Viewer).await.token);
     let find = async |path: &str, (key, value): (&str, Value)| {
         let its =
             |answer: &Answer| answer.json()["data"].as_array()?.iter().find(|one| one[key] == value).cloned();

@@ -47,7 +47,7 @@ impl Caller {
 
 async fn cluster(variables: &[(&str, &str)]) -> (Cluster, Caller) {
     let cluster = Cluster::start_with(programs!(), variables).await;
-    let address = cluster.doors.http.clone();
+    let address = cluster.ports.http.clone();
     let token = token(&cluster, "hostile", v1::Role::Operator).await.token;
     (cluster, Caller { address, token })
 }

@@ -35,8 +35,8 @@ impl Browser {
         let driver =
             Process::start(dir, "chromedriver", Path::new("chromedriver"), &[OsStr::new("--port=0")]);
         let address = until_some("the driver listens", async || {
-            let said = std::fs::read_to_string(dir.join("chromedriver.out")).unwrap();
-            let port = said.split("successfully on port ").nth(1)?.split_once('.')?.0.to_owned();
+            let text = std::fs::read_to_string(dir.join("chromedriver.out")).unwrap();
+            let port = text.split("successfully on port ").nth(1)?.split_once('.')?.0.to_owned();
             port.parse::<u16>().ok().map(|port| format!("127.0.0.1:{port}"))
         });
         let mut browser = Browser { address: address.await, session: String::new(), _driver: driver };
@@ -75,14 +75,14 @@ impl Browser {
 
     async fn call(&self, method: &str, path: &str, body: &Value) -> Value {
         let body = body.to_string();
-        let head = head(&self.address, (method, path), body.len());
-        let answer: Answer = ask_within(WAIT_MAX, &self.address, (&head, &body)).await;
+        let head = head(&self.address, method, path, body.len());
+        let answer: Answer = ask_within(WAIT_MAX, &self.address, &head, &body).await;
         assert_eq!(answer.status, 200, "{path}: {answer:?}");
         answer.json()["value"].take()
     }
 }
 
-fn head(address: &str, (method, path): (&str, &str), length: usize) -> String {
+fn head(address: &str, method: &str, path: &str, length: usize) -> String {
     format!(
         "{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Type: application/json\r\n\
          Content-Length: {length}"
@@ -93,7 +93,7 @@ impl Drop for Browser {
     /// Killing the driver would leave the browser running, and `drop` cannot use the async runtime.
     fn drop(&mut self) {
         if let Ok(mut stream) = TcpStream::connect(&self.address) {
-            let head = head(&self.address, ("DELETE", &self.session), 0);
+            let head = head(&self.address, "DELETE", &self.session, 0);
             stream.set_read_timeout(Some(WAIT_MAX)).ok();
             stream.write_all(format!("{head}\r\n\r\n").as_bytes()).ok();
             // It answers when the browser is gone, and may leave the connection open.

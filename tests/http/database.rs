@@ -3,7 +3,7 @@
 use quorate_db::testing::TestServer;
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{HttpDeclaration, Role};
-use quorate_tests::chaos::{Chaos, Door, Flow, Way, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use quorate_tests::{http, programs};
@@ -17,7 +17,7 @@ async fn health_and_the_topic_show_a_lost_database() {
     let cluster = Cluster::start_with(programs!(), &[("DATABASE_URL", &url)]).await;
     let viewer = HttpDeclaration { name: "probe".into(), role: Role::Viewer.into() };
     let token = cluster.token(Subject::Http(viewer)).await.token;
-    let mut topic = tokio::net::TcpStream::connect(&cluster.doors.http).await.unwrap();
+    let mut topic = tokio::net::TcpStream::connect(&cluster.ports.http).await.unwrap();
     let upgrade = format!(
         "GET /ws?topics=persistence_failure HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n\
          Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
@@ -25,13 +25,16 @@ async fn health_and_the_topic_show_a_lost_database() {
     );
     topic.write_all(upgrade.as_bytes()).await.unwrap();
 
-    let cut = Weather { door: Door::Swallow, ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() }) };
+    let cut = Weather {
+        admission: Admission::Swallow,
+        ..Weather::both(Way { flow: Flow::Swallow, ..Way::default() })
+    };
     for (weather, status, message) in
         [(cut, 503, "PostgreSQL cannot be written"), (Weather::default(), 200, "PostgreSQL has recovered")]
     {
         proxy.set(weather);
         eventually("the health", async || {
-            let health = http::get(&cluster.doors.http, "/health", &token).await;
+            let health = http::get(&cluster.ports.http, "/health", &token).await;
             require((health.status, health.body), |(found, body)| {
                 *found == status && body.contains("PostgreSQL") == (status == 503)
             })

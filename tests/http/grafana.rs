@@ -51,14 +51,14 @@ async fn chosen(address: &str, token: &str) -> Vec<Choice> {
 async fn every_dashboard_panel_has_data() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let token = token(&cluster, "grafana", v1::Role::Viewer).await.token;
-    let chosen = chosen(&cluster.doors.http, &token).await;
+    let chosen = chosen(&cluster.ports.http, &token).await;
     assert!(chosen.ends_with(&[("$node", "n1".to_owned())]), "{chosen:?}");
     let how = (sampled_every_s(), true);
     let of_others = EXPORTER.iter().map(|query| Wanted::new("dashboard 1860".into(), query, &chosen, how));
     let wanted: Vec<Wanted> =
         panels(&["cluster", "node", "process"], &chosen).into_iter().chain(of_others).collect();
     assert!(wanted.len() > 60, "the dashboards were found");
-    assert_data(&cluster.doors.http, &token, wanted).await;
+    assert_data(&cluster.ports.http, &token, wanted).await;
 }
 
 #[tokio::test]
@@ -75,7 +75,7 @@ async fn the_rates_of_a_dead_node_end() {
     let until_lines = async |count: usize| {
         eventually("the CPU lines", async || {
             let body = ("application/x-www-form-urlencoded", &*form);
-            let answer = post(&cluster.doors.http, "/api/v1/query", &token, body).await.json();
+            let answer = post(&cluster.ports.http, "/api/v1/query", &token, body).await.json();
             let lines = answer["data"]["result"].as_array().unwrap().len();
             (lines == count).then_some(()).ok_or_else(|| answer.to_string())
         })

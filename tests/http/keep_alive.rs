@@ -14,7 +14,7 @@ struct Connection(TcpStream);
 impl Connection {
     /// Connects and sends one request, which must get `status`.
     async fn open(cluster: &Cluster, token: &str, status: u16) -> Connection {
-        let mut connection = Connection(TcpStream::connect(&cluster.doors.http).await.unwrap());
+        let mut connection = Connection(TcpStream::connect(&cluster.ports.http).await.unwrap());
         assert_eq!(connection.status(token).await, status);
         connection
     }
@@ -87,5 +87,5 @@ async fn one_address_serves_many_users_and_idle_connections_make_room() {
         users.push(Connection::open(&cluster, &token, 200).await);
     }
     users.remove(0).closed().await;
-    assert_eq!(get(&cluster.doors.http, "/api/v1/nodes", &token).await.status, 200);
+    assert_eq!(get(&cluster.ports.http, "/api/v1/nodes", &token).await.status, 200);
 }

@@ -13,7 +13,7 @@ const JSON: &str = "application/json";
 /// Posts a critical alert, and returns its notification.
 async fn notification(cluster: &Cluster, sink: &Sink, token: &str, name: &str) -> Value {
     let alerts = json!([{"labels": {"alertname": name, "severity": "critical"}}]).to_string();
-    let answer = post(&cluster.doors.http, "/api/v2/alerts", token, (JSON, &alerts)).await;
+    let answer = post(&cluster.ports.http, "/api/v2/alerts", token, (JSON, &alerts)).await;
     assert_eq!(answer.status, 200, "{answer:?}");
     let is_it = |body: &Value| body["commonLabels"]["alertname"] == name;
     let received = sink.until(|all| all.iter().any(|one| is_it(&one.json()))).await;
@@ -24,7 +24,7 @@ async fn notification(cluster: &Cluster, sink: &Sink, token: &str, name: &str) -
 async fn links_use_the_listener_and_then_a_reloaded_url() {
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&sink.receiver())).await;
-    let (address, admin) = (&cluster.doors.http, token(&cluster, "deploy", v1::Role::Admin).await.token);
+    let (address, admin) = (&cluster.ports.http, token(&cluster, "deploy", v1::Role::Admin).await.token);
     let check = async |name: &str, base: &str| {
         let body = notification(&cluster, &sink, &admin, name).await;
         assert_eq!(body["externalURL"], base);

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 /// Opens an event stream.
 pub async fn listen(cluster: &Cluster, token: &str, topic: &str) -> TcpStream {
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let mut stream = TcpStream::connect(address).await.unwrap();
     let head = format!(
         "GET /api/v1/events?topics={topic} HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\n\
@@ -30,13 +30,13 @@ async fn subscribers_receive_node_analysis() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let token = token(&cluster, "listener", v1::Role::Viewer).await.token;
     let mut stream = listen(&cluster, &token, "performance_analysis").await;
-    let told = async {
-        let mut said = Vec::new();
-        while !String::from_utf8_lossy(&said).contains("\"analysis_type\":\"bottleneck_detection\"") {
-            assert_ne!(stream.read_buf(&mut said).await.unwrap(), 0, "the stream ended");
+    let reported = async {
+        let mut output = Vec::new();
+        while !String::from_utf8_lossy(&output).contains("\"analysis_type\":\"bottleneck_detection\"") {
+            assert_ne!(stream.read_buf(&mut output).await.unwrap(), 0, "the stream ended");
         }
     };
-    tokio::time::timeout(WAIT_MAX, told).await.expect("an analysis");
+    tokio::time::timeout(WAIT_MAX, reported).await.expect("an analysis");
 }
 
 /// More than the kernel buffers for a stalled reader.
@@ -51,7 +51,7 @@ fn flood() -> String {
 #[tokio::test]
 async fn slow_subscriber_is_disconnected_with_reason() {
     let cluster = Cluster::start(programs!()).await;
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let token = token(&cluster, "sleeper", v1::Role::Operator).await.token;
     let mut stream = listen(&cluster, &token, "alerts").await;
     let answer = post(address, "/api/v2/alerts", &token, ("application/json", &flood())).await;
@@ -62,8 +62,8 @@ async fn slow_subscriber_is_disconnected_with_reason() {
         count.is_some_and(|count| !count.starts_with('0'))
     })
     .await;
-    let mut said = Vec::new();
-    stream.read_to_end(&mut said).await.ok();
-    let end = String::from_utf8_lossy(&said[said.len().saturating_sub(200)..]).into_owned();
+    let mut output = Vec::new();
+    stream.read_to_end(&mut output).await.ok();
+    let end = String::from_utf8_lossy(&output[output.len().saturating_sub(200)..]).into_owned();
     assert!(end.contains("event: end\ndata: slow consumer: nothing read for"), "{end}");
 }

@@ -21,7 +21,7 @@ impl Api<'_> {
     }
 
     async fn call(&self, line: &str, body: &str, status: u16) -> Value {
-        let response = request(&self.cluster.doors.http, &self.token, line, body).await;
+        let response = request(&self.cluster.ports.http, &self.token, line, body).await;
         assert_eq!(response.status, status, "{line} {body}: {response:?}");
         response.json()
     }
@@ -128,7 +128,7 @@ async fn tests_receivers_creates_tokens_and_rejects_bad_input() {
 
     let test = ("POST /api/v1/receivers/team/test", "");
     api.call(test.0, "", 200).await;
-    assert_eq!(sink.heard()[0].json()["kind"], "test");
+    assert_eq!(sink.received()[0].json()["kind"], "test");
     api.refuses(test, 409, "404").await;
     api.refuses(test, 503, "502").await;
     assert_eq!(api.audit().await, ["send_test team"; 3]);

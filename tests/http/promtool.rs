@@ -10,33 +10,33 @@ use tokio::process::Command;
 /// What promtool prints.
 async fn promtool(args: &[&str]) -> (bool, String) {
     let output = Command::new("promtool").args(args).output().await.expect("package prometheus");
-    let said = [&output.stdout[..], &output.stderr[..]].concat();
-    (output.status.success(), String::from_utf8_lossy(&said).into_owned())
+    let written = [&output.stdout[..], &output.stderr[..]].concat();
+    (output.status.success(), String::from_utf8_lossy(&written).into_owned())
 }
 
 #[tokio::test]
 async fn promtool_authenticates_with_token_as_password() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let viewer = token(&cluster, "promtool", v1::Role::Viewer).await.token;
-    let url = format!("http://any:{viewer}@{}", cluster.doors.http);
-    let said = eventually("a sample", async || {
-        let (is_done, said) = promtool(&["query", "instant", &url, "node_load1"]).await;
+    let url = format!("http://any:{viewer}@{}", cluster.ports.http);
+    let text = eventually("a sample", async || {
+        let (is_done, text) = promtool(&["query", "instant", &url, "node_load1"]).await;
         assert!(is_done, "{said}");
-        require(said, |said| said.contains("node_load1{"))
+        require(text, |text| text.contains("node_load1{"))
     })
     .await;
-    assert!(said.contains(r#"node="n1""#), "{said}");
+    assert!(text.contains(r#"node="n1""#), "{said}");
     for args in [
         vec!["query", "range", &url, "sum by (node) (node_load1)"],
         vec!["query", "series", "--match=node_load1", &url],
         vec!["query", "labels", &url, "node"],
     ] {
-        let (is_done, said) = promtool(&args).await;
-        assert!(is_done && !said.trim().is_empty(), "{args:?}: {said}");
+        let (is_done, text) = promtool(&args).await;
+        assert!(is_done && !text.trim().is_empty(), "{args:?}: {said}");
     }
-    let (is_done, said) = promtool(&["query", "instant", &url, "rate(node_load1)"]).await;
-    assert!(!is_done && said.contains("bad_data"), "{said}");
-    let wrong = format!("http://any:qrt_wrong@{}", cluster.doors.http);
-    let (is_done, said) = promtool(&["query", "instant", &wrong, "1"]).await;
+    let (is_done, text) = promtool(&["query", "instant", &url, "rate(node_load1)"]).await;
+    assert!(!is_done && text.contains("bad_data"), "{said}");
+    let wrong = format!("http://any:qrt_wrong@{}", cluster.ports.http);
+    let (is_done, text) = promtool(&["query", "instant", &wrong, "1"]).await;
     assert!(!is_done, "{said}");
 }

@@ -25,7 +25,7 @@ async fn nginx(cluster: &Cluster, address: &str, location: &str) -> Process {
          http {{ access_log off; {} upstream backend {{ server {}; }}
                  server {{ listen {address}; location /quorate/ {{ {location} }} }} }}",
         temporary.concat(),
-        cluster.doors.http
+        cluster.ports.http
     );
     let dir = cluster.dir();
     std::fs::write(dir.join("nginx.conf"), config).unwrap();
@@ -64,7 +64,7 @@ async fn page_and_api_work_under_a_sub_path_behind_nginx() {
 #[tokio::test]
 async fn health_checks_pass_without_a_known_host_and_are_not_logged() {
     let cluster = Cluster::start(programs!()).await;
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let token = token(&cluster, "balancer", v1::Role::Viewer).await.token;
     for head in [
         "OPTIONS / HTTP/1.0",
@@ -77,7 +77,7 @@ async fn health_checks_pass_without_a_known_host_and_are_not_logged() {
         let answer = ask(address, head, "").await;
         assert!(answer.status == 200 || answer.body.contains("\"reasons\""), "{head}: {answer:?}");
     }
-    for port in [&cluster.doors.grpc, &cluster.doors.enrol] {
+    for port in [&cluster.ports.grpc, &cluster.ports.enrol] {
         drop(TcpStream::connect(port).await.unwrap());
         // HAProxy resets the connection instead of closing it.
         let reset = TcpStream::connect(port).await.unwrap();
@@ -90,5 +90,5 @@ async fn health_checks_pass_without_a_known_host_and_are_not_logged() {
     .await;
     assert!(!cluster.aggregator.log().contains("refused"), "{}", cluster.aggregator.log());
     assert_eq!(ask(address, "GET /health HTTP/1.0", "").await.status, 401);
-    assert!(get(&cluster.doors.grpc, "/", "").await.body.starts_with("This port serves gRPC over TLS."));
+    assert!(get(&cluster.ports.grpc, "/", "").await.body.starts_with("This port serves gRPC over TLS."));
 }

@@ -11,7 +11,7 @@ fn limit(connections_max: u32) -> String {
 }
 
 async fn reload(cluster: &Cluster, token: &str) -> Answer {
-    post(&cluster.doors.http, "/-/reload", token, ("application/json", "")).await
+    post(&cluster.ports.http, "/-/reload", token, ("application/json", "")).await
 }
 
 #[tokio::test]
@@ -19,23 +19,23 @@ async fn admin_reload_reports_config_errors() {
     let cluster = Cluster::configured(programs!(), &[], Some(&limit(100))).await;
     let admin = token(&cluster, "deploy", v1::Role::Admin).await.token;
     let operator = token(&cluster, "script", v1::Role::Operator).await.token;
-    let told = async || {
-        let info = get(&cluster.doors.http, "/api/v1/status/runtimeinfo", &operator).await.json();
+    let describe = async || {
+        let info = get(&cluster.ports.http, "/api/v1/status/runtimeinfo", &operator).await.json();
         (info["data"]["reloadConfigSuccess"] == true, info["data"]["lastConfigTime"].to_string())
     };
-    let (is_good, start) = told().await;
+    let (is_good, start) = describe().await;
     assert!(is_good);
     assert_eq!(reload(&cluster, &operator).await.status, 403);
 
     cluster.configure(&limit(0));
     let answer = reload(&cluster, &admin).await;
     assert!(answer.status == 500 && answer.body.contains("connections_max"), "{answer:?}");
-    assert_eq!(told().await, (false, start.clone()), "the old one is in force");
+    assert_eq!(describe().await, (false, start.clone()), "the old one is in force");
 
     cluster.configure(&limit(101));
     let answer = reload(&cluster, &admin).await;
     assert_eq!(answer.status, 200, "{answer:?}");
-    let (is_good, later) = told().await;
+    let (is_good, later) = describe().await;
     assert!(is_good && later > start, "{later}");
     let ended = cluster.run_client(&["audit", "--action", "reload"]).await;
     assert!(ended.stdout.contains("token:deploy"), "{}", ended.stdout);

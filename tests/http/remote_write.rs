@@ -33,7 +33,7 @@ pub async fn relay(target: watch::Receiver<String>) -> String {
 }
 
 /// Starts a Prometheus that scrapes the aggregator every second and remote-writes back, eight requests at a time.
-async fn writer(dir: &Path, door: &str, [reader, writer]: [&str; 2]) -> Server {
+async fn writer(dir: &Path, address: &str, [reader, writer]: [&str; 2]) -> Server {
     let auth = |token| format!("{{username: any, password: '{token}'}}");
     let (read, write) = (auth(reader), auth(writer));
     let text = format!(
@@ -72,21 +72,21 @@ async fn prometheus_remote_write_survives_kill() {
     let writer = token(&cluster, "prometheus", v1::Role::Operator).await.token;
     let reader = token(&cluster, "scraper", v1::Role::Viewer).await.token;
     let token = token(&cluster, "test", v1::Role::Viewer).await.token;
-    let (target, targets) = watch::channel(cluster.doors.http.clone());
-    let door = relay(targets).await;
-    let prometheus = self::writer(cluster.dir(), &door, [&reader, &writer]).await;
+    let (target, targets) = watch::channel(cluster.ports.http.clone());
+    let listener = relay(targets).await;
+    let prometheus = self::writer(cluster.dir(), &listener, [&reader, &writer]).await;
     let address = prometheus.address.to_string();
     let is_up = "timestamp(up==1)";
     // It is unknown when Prometheus starts writing its scrapes.
     let first = until_some("it arrives", async || {
         let now = newest(&address, is_up).await?;
-        let found = samples(&cluster.doors.http, &token, (now, 60_000)).await;
+        let found = samples(&cluster.ports.http, &token, (now, 60_000)).await;
         found.values().filter_map(|samples| samples[0][0].as_f64()).min_by(f64::total_cmp)
     })
     .await;
 
     until("it is sent away for a while", async || {
-        let text = get(&cluster.doors.http, "/metrics", &token).await.body;
+        let text = get(&cluster.ports.http, "/metrics", &token).await.body;
         let count = text.split("quorate_refusals_total{reason=\"caller\"} ").nth(1);
         count.is_some_and(|count| !count.starts_with('0'))
     })
@@ -94,14 +94,14 @@ async fn prometheus_remote_write_survives_kill() {
     cluster.aggregator.kill();
     let missed = until_some("it is missed", async || newest(&address, "timestamp(up==0)").await).await;
     cluster = cluster.revive_aggregator().await;
-    target.send_replace(cluster.doors.http.clone());
+    target.send_replace(cluster.ports.http.clone());
     let at = until_some("it is back", async || newest(&address, is_up).await.filter(|at| *at > missed)).await;
 
     let span = (at, ((at - first) * 1000.0).round() as u64 + 1);
     let expect = samples(&address, "", span).await;
     assert!(expect.len() > 50, "{expect:?}");
     until("both have the same", async || {
-        let found = samples(&cluster.doors.http, &token, span).await;
+        let found = samples(&cluster.ports.http, &token, span).await;
         found == expect
     })
     .await;

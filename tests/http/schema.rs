@@ -28,7 +28,7 @@ async fn responses_match_openapi_document() {
     // A lesser role would be rejected before the method check.
     let admin = token(&cluster, "schemathesis", v1::Role::Admin).await.token;
     let config = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/schemathesis.toml");
-    let document = format!("http://{}/api/openapi.json", cluster.doors.http);
+    let document = format!("http://{}/api/openapi.json", cluster.ports.http);
     let authorization = format!("Authorization: Bearer {admin}");
     // The seed and example count determine the run; there is no time limit.
     let asked = Command::new(python)
@@ -42,6 +42,6 @@ async fn responses_match_openapi_document() {
         .kill_on_drop(true)
         .output();
     let output = asked.await.unwrap();
-    let said = [&output.stdout[..], &output.stderr[..]].concat();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
+    let written = [&output.stdout[..], &output.stderr[..]].concat();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&written));
 }

@@ -19,7 +19,7 @@ async fn curl(root: &Path, args: &[&str]) -> Option<String> {
 #[tokio::test]
 async fn requires_tls_off_loopback() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_LISTEN__HTTP", "0.0.0.0:0")]).await;
-    let port = cluster.doors.http.strip_prefix("0.0.0.0:").unwrap();
+    let port = cluster.ports.http.strip_prefix("0.0.0.0:").unwrap();
     let root = cluster.dir().join("aggregator/admin/ca.crt");
     let plain = get(&format!("127.0.0.1:{port}"), "/-/ready", "").await;
     assert_eq!(
@@ -53,7 +53,7 @@ async fn reload_serves_new_certificate() {
     let old = dir.path().join("old.crt");
     std::fs::copy(&chain, &old).unwrap();
     issue();
-    let [ready, reload] = ["ready", "reload"].map(|path| format!("https://{}/-/{path}", cluster.doors.http));
+    let [ready, reload] = ["ready", "reload"].map(|path| format!("https://{}/-/{path}", cluster.ports.http));
     assert!(curl(&old, &["--request", "POST", "--oauth2-bearer", &admin, &reload]).await.is_some());
     assert!(curl(&chain, &[&ready]).await.is_some());
     assert_eq!(curl(&old, &[&ready]).await, None);

@@ -15,7 +15,7 @@ async fn link(cluster: &Cluster) -> String {
     let ended = cluster.run_client(&["web"]).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     let link = ended.stdout.trim().to_owned();
-    assert!(link.starts_with(&format!("http://{}/#link=qrl_", cluster.doors.http)), "{link}");
+    assert!(link.starts_with(&format!("http://{}/#link=qrl_", cluster.ports.http)), "{link}");
     link.replace("/#link=", "/page#link=")
 }
 
@@ -36,7 +36,7 @@ async fn login_link_works_once_and_ui_updates_live() {
     let address = browser.value("location.href").await;
     assert_eq!(
         address,
-        format!("http://{}/page", cluster.doors.http),
+        format!("http://{}/page", cluster.ports.http),
         "the secret does not stay in the history"
     );
 
@@ -57,10 +57,10 @@ async fn login_link_works_once_and_ui_updates_live() {
 #[tokio::test]
 async fn session_keeps_its_user_until_ended() {
     let cluster = Cluster::start(programs!()).await;
-    let vera = cluster.person("vera", v1::Role::Viewer).await.open(&cluster.doors.grpc).await.unwrap();
+    let vera = cluster.person("vera", v1::Role::Viewer).await.open(&cluster.ports.grpc).await.unwrap();
     let mut service = v1::admin_service_client::AdminServiceClient::new(vera);
     let made = service.create_web_link(v1::CreateWebLinkRequest {}).await.unwrap().into_inner();
-    let address = &cluster.doors.http;
+    let address = &cluster.ports.http;
     let secret = made.url.split_once("#link=").unwrap().1;
     let body = format!("{{\"link\":\"{secret}\"}}");
     let head = |line: &str, more: &str, length: usize| {

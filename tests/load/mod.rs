@@ -121,6 +121,6 @@ async fn recording_matches_agent_output() {
     assert!(find("node_cpu_seconds_total", ("mode", "people")) > 0);
     assert_eq!(find("node_cpu_seconds_total", ("mode", "user")), 0);
     let clock = player.newest().find(|(series, _)| &*series.spec.metric.name == "node_time_seconds").unwrap();
-    let told = clock.0.spec.metric.form.value(clock.1);
-    assert!((told - rounds[3].at.wall.as_secs_f64()).abs() < 1.0, "{told}");
+    let reported = clock.0.spec.metric.form.value(clock.1);
+    assert!((reported - rounds[3].at.wall.as_secs_f64()).abs() < 1.0, "{told}");
 }

@@ -7,7 +7,7 @@ use quorate_proto::v1::{self, Liveness, MemberRole, create_token_request::Subjec
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, eventually};
 use serde_json::{Value, json};
 
@@ -33,12 +33,12 @@ struct Api {
 
 impl Api {
     async fn get(&self, path: &str) -> Value {
-        get(&self.cluster.doors.http, path, &self.token).await.json()["data"].take()
+        get(&self.cluster.ports.http, path, &self.token).await.json()["data"].take()
     }
 
     async fn post(&self, path: &str, body: Value) -> (u16, String) {
         let answer =
-            post(&self.cluster.doors.http, path, &self.token, ("application/json", &body.to_string())).await;
+            post(&self.cluster.ports.http, path, &self.token, ("application/json", &body.to_string())).await;
         (answer.status, answer.body)
     }
 
@@ -70,11 +70,11 @@ impl Api {
 
 /// Waits for a notification of an alert, and returns the alert.
 async fn notified(sink: &Sink, name: &str, status: &str) -> Value {
-    let find = |heard: &[Heard]| {
-        let mut alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
+    let find = |received: &[Received]| {
+        let mut alerts = received.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
         alerts.find(|alert| alert["labels"]["alertname"] == name && alert["status"] == status)
     };
-    find(&sink.until(|heard| find(heard).is_some()).await).unwrap()
+    find(&sink.until(|received| find(received).is_some()).await).unwrap()
 }
 
 #[tokio::test]
@@ -124,7 +124,7 @@ async fn log_rule_pages_and_evidence_has_error_lines() {
 
     agent.kill();
     a_dead_node_keeps_its_error_lines(&api, &sink, &lines).await;
-    assert!(sink.heard().iter().all(|page| !page.json().to_string().contains("-secret")));
+    assert!(sink.received().iter().all(|page| !page.json().to_string().contains("-secret")));
 }
 
 async fn rules_from_the_api_record_and_warn(api: &Api) {

@@ -20,7 +20,7 @@ type Client = LogServiceClient<Channel>;
 pub struct Socket(BufReader<TcpStream>);
 
 impl Socket {
-    pub async fn open(address: &str, params: &[(&str, &str)], (ticket, headers): (&str, &str)) -> Socket {
+    pub async fn open(address: &str, params: &[(&str, &str)], ticket: &str, headers: &str) -> Socket {
         let head = format!(
             "GET /loki/api/v1/tail?{}{ticket} HTTP/1.1\r\nHost: {address}\r\nConnection: Upgrade\r\n\
              Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\
@@ -182,7 +182,7 @@ async fn joins_stored_and_live_lines(client: &Client, loki: &Loki) {
     let readers = async {
         progress.wait_for(|number| *number >= 3).await.unwrap();
         let grpc = tail(client, query, 100).await;
-        (grpc, Socket::open(&loki.address, &[("query", query)], ("", &bearer(&loki.token))).await)
+        (grpc, Socket::open(&loki.address, &[("query", query)], "", &bearer(&loki.token)).await)
     };
     let ((), (mut grpc, mut socket)) = tokio::join!(writer, readers);
     loki.push(&[("job", "race")], &["20"]).await;
@@ -193,7 +193,7 @@ async fn joins_stored_and_live_lines(client: &Client, loki: &Loki) {
     let ticket = request(&loki.address, &loki.token, "POST /auth/ticket", "").await.json();
     let ticket = format!("&ticket={}", ticket["data"]["ticket"].as_str().unwrap());
     let flags = "X-Loki-Response-Encoding-Flags: categorize-labels";
-    let mut socket = Socket::open(&loki.address, &[("query", query), ("limit", "2")], (&ticket, flags)).await;
+    let mut socket = Socket::open(&loki.address, &[("query", query), ("limit", "2")], &ticket, flags).await;
     let message = socket.next().await.unwrap();
     assert_eq!(
         (lines_of(&message["streams"]), &message["encodingFlags"]),
@@ -209,7 +209,7 @@ async fn sorts_delayed_lines_and_ends_on_revocation(cluster: &Cluster, loki: &Lo
     let viewer = v1::HttpDeclaration { name: "revoked".into(), role: v1::Role::Viewer.into() };
     let token = cluster.token(Subject::Http(viewer)).await;
     let params = [("query", r#"{job="late"}"#), ("delay_for", "1")];
-    let mut socket = Socket::open(&loki.address, &params, ("", &bearer(&token.token))).await;
+    let mut socket = Socket::open(&loki.address, &params, "", &bearer(&token.token)).await;
     let [earlier, later] = [1, 2].map(|offset_ns| (now_ns() + offset_ns).to_string());
     loki.push_json(
         &json!({"streams": [{"stream": {"job": "late"}, "values": [[later, "b"], [earlier, "a"]]}]}),
@@ -238,7 +238,7 @@ async fn ends_at_shutdown(cluster: &Cluster, client: &Client, loki: &Loki) {
     let query = r#"{job="quiet"}"#;
     let mut grpc = tail(client, query, 100).await;
     assert_eq!(grpc.message().await.unwrap(), Some(v1::TailLogsResponse::default()));
-    let mut socket = Socket::open(&loki.address, &[("query", query)], ("", &bearer(&loki.token))).await;
+    let mut socket = Socket::open(&loki.address, &[("query", query)], "", &bearer(&loki.token)).await;
     cluster.aggregator.signal(Signal::TERM);
     assert_eq!(grpc.message().await.unwrap_err().code(), Code::Unavailable);
     assert_eq!(socket.next().await, Err(1001));

@@ -19,7 +19,7 @@ async fn push(cluster: &Cluster, token: &str, node: &str, lines: &[(i64, &str)])
     let stream = json!({"node": node, "job": "chat", "service_name": "chat-app"});
     let body = json!({"streams": [{"stream": stream, "values": values}]}).to_string();
     let answer =
-        http::post(&cluster.doors.http, "/loki/api/v1/push", token, ("application/json", &body)).await;
+        http::post(&cluster.ports.http, "/loki/api/v1/push", token, ("application/json", &body)).await;
     assert_eq!(answer.status, 204, "{answer:?}");
 }
 
@@ -70,7 +70,7 @@ async fn searches_and_follows_across_a_restart() {
 
 async fn follow(cluster: Cluster, token: &str, now: i64) {
     let Files { ca, cert, key } = cluster.admin();
-    let words = ["logs", "-f", "--raw", "step", "--address", &cluster.doors.grpc].map(OsStr::new);
+    let words = ["logs", "-f", "--raw", "step", "--address", &cluster.ports.grpc].map(OsStr::new);
     let files =
         ["--ca".as_ref(), ca.as_os_str(), "--cert".as_ref(), cert.as_ref(), "--key".as_ref(), key.as_ref()];
     push(&cluster, token, "n1", &[(now, "step 1")]).await;

@@ -48,12 +48,12 @@ impl Loki {
     pub async fn new(cluster: &Cluster, role: v1::Role) -> Loki {
         let subject =
             Subject::Http(v1::HttpDeclaration { name: format!("logs-{}", role as i32), role: role.into() });
-        Loki { address: cluster.doors.http.clone(), token: cluster.token(subject).await.token }
+        Loki { address: cluster.ports.http.clone(), token: cluster.token(subject).await.token }
     }
 
     /// The same token at the cluster's current address, which changes when the aggregator restarts.
     pub fn at(&self, cluster: &Cluster) -> Loki {
-        Loki { address: cluster.doors.http.clone(), token: self.token.clone() }
+        Loki { address: cluster.ports.http.clone(), token: self.token.clone() }
     }
 
     /// Requests a route below `/loki/api/v1/`.

@@ -57,7 +57,7 @@ async fn unread_replies(cluster: &Cluster, user: &Files, method: &str, count: us
         let request =
             Request::post(format!("/quorate.v1.{method}")).header("content-type", "application/grpc");
         let request = request.body(Body::new("\0".repeat(5))).unwrap();
-        replies.push(user.open(&cluster.doors.grpc).await.unwrap().oneshot(request).await.unwrap());
+        replies.push(user.open(&cluster.ports.grpc).await.unwrap().oneshot(request).await.unwrap());
     }
     replies
 }
@@ -90,7 +90,7 @@ async fn check_unread_replies(variables: &[(&str, &str)], config: &str) {
         listed.map(|listed| listed.into_inner().streams.len()).map_err(|status| status.code())
     };
     let alerts = async |user: &Files| {
-        let client = AlertServiceClient::new(user.open(&cluster.doors.grpc).await.unwrap());
+        let client = AlertServiceClient::new(user.open(&cluster.ports.grpc).await.unwrap());
         let mut client = client.max_decoding_message_size(64 << 20);
         let listed = client.list_alerts(v1::ListAlertsRequest::default()).await;
         listed.map(|listed| listed.into_inner().alerts.len()).map_err(|status| status.code())
@@ -103,7 +103,7 @@ async fn check_unread_replies(variables: &[(&str, &str)], config: &str) {
     // A caller that uses up its headroom with unread alerts takes none from the others.
     unread.extend(unread_replies(&cluster, &slow, "AlertService/ListAlerts", 12).await);
     assert_eq!((alerts(&slow).await, alerts(&cluster.admin()).await), (Err(Code::Unavailable), Ok(1_000)));
-    let mut own = ClusterServiceClient::new(slow.open(&cluster.doors.grpc).await.unwrap());
+    let mut own = ClusterServiceClient::new(slow.open(&cluster.ports.grpc).await.unwrap());
     assert_eq!(own.get_health(v1::GetHealthRequest::default()).await.unwrap().into_inner().clusters.len(), 1);
 
     drop(unread);
@@ -115,7 +115,7 @@ async fn tails_skip_lines_whose_json_exceeds_the_memory_limit() {
     let (_cluster, loki) = start(&[], LIMITS).await;
     let mut tails = Vec::new();
     for _ in 0..24 {
-        tails.push(Socket::open(&loki.address, &[("query", ESCAPED)], ("", &bearer(&loki.token))).await);
+        tails.push(Socket::open(&loki.address, &[("query", ESCAPED)], "", &bearer(&loki.token)).await);
     }
     loki.push(&[("job", "x")], &["x"]).await;
     let mut delivered = 0;

@@ -22,7 +22,7 @@ pub struct Shipper {
 
 impl Shipper {
     pub async fn connect(cluster: &Cluster) -> Shipper {
-        let channel = cluster.node_files("n1").open(&cluster.doors.grpc).await.unwrap();
+        let channel = cluster.node_files("n1").open(&cluster.ports.grpc).await.unwrap();
         let (requests, queue) = mpsc::channel(1);
         let replies = LogIngestServiceClient::new(channel).ship_logs(ReceiverStream::new(queue)).await;
         Shipper { requests, replies: replies.unwrap().into_inner() }

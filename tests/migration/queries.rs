@@ -66,11 +66,11 @@ async fn write_hosts(cluster: &Cluster) {
     let head = format!(
         "POST /api/v1/write HTTP/1.0\r\nHost: {}\r\nAuthorization: Bearer {token}\r\nContent-Encoding: snappy\r\n\
          Content-Type: application/x-protobuf\r\nContent-Length: {}\r\n\r\n",
-        cluster.doors.http,
+        cluster.ports.http,
         body.len()
     );
     let (mut stream, mut answer) =
-        (tokio::net::TcpStream::connect(&cluster.doors.http).await.unwrap(), String::new());
+        (tokio::net::TcpStream::connect(&cluster.ports.http).await.unwrap(), String::new());
     stream.write_all(&[head.as_bytes(), &body].concat()).await.unwrap();
     stream.read_to_string(&mut answer).await.unwrap();
     assert_eq!(answer.split(' ').nth(1), Some("204"), "{answer}");
@@ -84,7 +84,7 @@ fn encoded(text: &str) -> String {
     text.bytes().map(encode).collect()
 }
 
-async fn post(api: &PrometheusApi, path: &str, (name, value): (&str, &str)) -> Value {
+async fn post(api: &PrometheusApi, path: &str, name: &str, value: &str) -> Value {
     let form = ("application/x-www-form-urlencoded", &*format!("{name}={}", encoded(value)));
     let mut answer = http::post(&api.address, &format!("/api/v1/{path}"), &api.token, form).await.json();
     assert_eq!(answer["status"], "success", "{answer}");
@@ -123,7 +123,7 @@ async fn check_queries(api: &PrometheusApi) {
         ),
     ] {
         assert_eq!(api.query(&query).await, [(labels, value)], "{query}");
-        let formatted = post(api, "format_query", ("query", &query)).await;
+        let formatted = post(api, "format_query", "query", &query).await;
         assert_eq!(api.query(formatted.as_str().unwrap()).await, api.query(&query).await, "{formatted}");
     }
 }
@@ -134,9 +134,9 @@ async fn check_lookups(api: &PrometheusApi) {
     }
     let selector = format!(r#"{{"host.load", "host.name"="{}"}}"#, host(7));
     let series = json!([{"__name__": "host.load", "__replica__": "a", "host.name": host(7)}]);
-    assert_eq!(post(api, "series", ("match[]", &selector)).await, series);
+    assert_eq!(post(api, "series", "match[]", &selector).await, series);
     assert_eq!(
-        post(api, "labels", ("match[]", &selector)).await,
+        post(api, "labels", "match[]", &selector).await,
         json!(["__name__", "__replica__", "host.name"])
     );
     let PrometheusApi { address, token } = api;
@@ -157,8 +157,8 @@ async fn check_variable(api: &PrometheusApi) {
     let list = (0..2000).map(host).collect::<Vec<_>>().join("|").replace('.', r"\\.");
     let selector = format!(r#"{{"host.load", "host.name"=~"({list})"}}"#);
     let query = format!("count({selector}) + count({selector}) - count({})", selector.replace("=~", "!~"));
-    assert_eq!(post(api, "query", ("query", &query)).await["result"][0]["value"][1], "3900");
-    assert_eq!(post(api, "series", ("match[]", &selector)).await.as_array().unwrap().len(), 2000);
+    assert_eq!(post(api, "query", "query", &query).await["result"][0]["value"][1], "3900");
+    assert_eq!(post(api, "series", "match[]", &selector).await.as_array().unwrap().len(), 2000);
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ const RULES: &str = r#"groups: [{name: g, rules: [
   {record: batch, expr: 'count_values("id", floor(vector(time() * 10)))'}]}]"#;
 
 async fn start_replica(cluster: &Cluster, token: &str, replica: &str) -> Server {
-    let (dir, address) = (cluster.dir().join(replica), &cluster.doors.http);
+    let (dir, address) = (cluster.dir().join(replica), &cluster.ports.http);
     let config = format!(
         "global: {{evaluation_interval: 100ms, external_labels: {{__replica__: {replica}}}}}\n\
          rule_files: [rules.yml]\n\

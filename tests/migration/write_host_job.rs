@@ -52,7 +52,7 @@ async fn job_applies_to_history_and_keeps_exporters_apart() {
     std::fs::write(&rules, RULES).unwrap();
     cluster.configure(&format!("host_job = 'node'\n[rules]\nfiles = [{rules:?}]"));
     let cluster = cluster.restart_aggregator().await;
-    api.address.clone_from(&cluster.doors.http);
+    api.address.clone_from(&cluster.ports.http);
     for metric in ["up", "node_load1"] {
         let found = api.query(&format!("{metric}{{job='node',collected_by='quorate'}} @ {before}")).await;
         let expect = json!({"__name__": metric, "job": "node", "collected_by": "quorate", "instance": "n1",

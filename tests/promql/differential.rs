@@ -53,14 +53,14 @@ type Line = (BTreeMap<String, String>, Vec<(i64, f64)>);
 
 /// A query's result.
 #[derive(Debug)]
-enum Said {
+enum QueryResult {
     Text(String),
     Lines(Vec<Line>),
     /// The type of the error, and its text.
     Refused(String, #[allow(dead_code, reason = "it is shown where answers differ")] String),
 }
 
-fn said(answer: &Value) -> Said {
+fn result_of(answer: &Value) -> QueryResult {
     let point = |pair: &Value| {
         ((pair[0].as_f64().unwrap() * 1000.0).round() as i64, pair[1].as_str().unwrap().parse().unwrap())
     };
@@ -74,10 +74,10 @@ fn said(answer: &Value) -> Said {
     };
     let data = &answer["data"];
     match data["resultType"].as_str() {
-        None => Said::Refused(answer["errorType"].to_string(), answer["error"].to_string()),
-        Some("string") => Said::Text(data["result"][1].as_str().unwrap().to_owned()),
-        Some("scalar") => Said::Lines(vec![(BTreeMap::new(), vec![point(&data["result"])])]),
-        Some(_) => Said::Lines(data["result"].as_array().unwrap().iter().map(line).collect()),
+        None => QueryResult::Refused(answer["errorType"].to_string(), answer["error"].to_string()),
+        Some("string") => QueryResult::Text(data["result"][1].as_str().unwrap().to_owned()),
+        Some("scalar") => QueryResult::Lines(vec![(BTreeMap::new(), vec![point(&data["result"])])]),
+        Some(_) => QueryResult::Lines(data["result"].as_array().unwrap().iter().map(line).collect()),
     }
 }
 
@@ -87,12 +87,12 @@ fn is_close(own: f64, other: f64) -> bool {
 }
 
 /// Whether two answers are equal; the order of lines counts only where a query asks for one.
-fn is_same(own: &Said, other: &Said, has_order: bool) -> bool {
+fn is_same(own: &QueryResult, other: &QueryResult, has_order: bool) -> bool {
     let (mut own, mut other) = match (own, other) {
         // Compare only the error type; the messages differ.
-        (Said::Refused(own, _), Said::Refused(other, _)) => return own == other,
-        (Said::Text(own), Said::Text(other)) => return own == other,
-        (Said::Lines(own), Said::Lines(other)) => (own.clone(), other.clone()),
+        (QueryResult::Refused(own, _), QueryResult::Refused(other, _)) => return own == other,
+        (QueryResult::Text(own), QueryResult::Text(other)) => return own == other,
+        (QueryResult::Lines(own), QueryResult::Lines(other)) => (own.clone(), other.clone()),
         _ => return false,
     };
     if !has_order {
@@ -107,7 +107,7 @@ fn is_same(own: &Said, other: &Said, has_order: bool) -> bool {
 }
 
 /// The answer on some steps.
-fn ask(client: &mut Client, query: &str, options: Options) -> Said {
+fn ask(client: &mut Client, query: &str, options: Options) -> QueryResult {
     let grid = options.grid;
     let seconds = |ms: i64| format!("{}.{:03}", ms / 1000, ms % 1000);
     let (start, end, step) = (seconds(grid.start_ms), seconds(grid.end_ms()), seconds(grid.step_ms));
@@ -118,7 +118,7 @@ fn ask(client: &mut Client, query: &str, options: Options) -> Said {
             &[("query", query), ("start", &start), ("end", &end), ("step", &step)],
         ),
     };
-    said(&answer)
+    result_of(&answer)
 }
 
 /// Compares the series and label lookups that Grafana uses for variables, right after writing.
@@ -142,7 +142,7 @@ async fn results_match_prometheus() {
     let peer = Server::prometheus(cluster.dir(), "", "--web.enable-remote-write-receiver").await;
     let writer = v1::HttpDeclaration { name: "beside".into(), role: v1::Role::Operator.into() };
     let token = cluster.token(Subject::Http(writer)).await.token;
-    let mut ours = Client::with(cluster.doors.http.parse().unwrap(), &token, &series);
+    let mut ours = Client::with(cluster.ports.http.parse().unwrap(), &token, &series);
     let mut theirs = Client::with(peer.address, "none", &series);
     let begin_s = begin_ms / 1000;
     compare_names([&mut ours, &mut theirs], begin_s);
@@ -158,7 +158,8 @@ async fn results_match_prometheus() {
             let (own, other) = (ask(&mut ours, &text, *options), ask(&mut theirs, &text, *options));
             let has_order = options.is_instant && (text.starts_with("sort") || text.starts_with("topk("));
             if !is_same(&own, &other, has_order) {
-                let shown = |said: &Said| format!("{said:?}").chars().take(500).collect::<String>();
+                let shown =
+                    |reported: &QueryResult| format!("{said:?}").chars().take(500).collect::<String>();
                 let (after_ms, steps) = (options.grid.start_ms - begin_ms, options.grid.count);
                 let (own, other) = (shown(&own), shown(&other));
                 differs.push(format!(

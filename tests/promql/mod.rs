@@ -64,7 +64,7 @@ fn run(text: &str) -> Tally {
                     memory.convert(&lines, step_ms);
                 }
             }
-            Command::Eval(case) => match compare::judge(&case, &memory) {
+            Command::Eval(case) => match compare::evaluate(&case, &memory) {
                 Verdict::Passed => tally.passed += 1,
                 Verdict::Failed(why) => tally.failed.push((case.line, format!("{}: {why}", case.query))),
             },

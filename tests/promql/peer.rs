@@ -78,7 +78,7 @@ impl Client {
         let body = WriteRequest { timeseries }.encode_to_vec();
         let packed = snap::raw::Encoder::new().compress_vec(&body).unwrap();
         let kind = "application/x-protobuf\r\nContent-Encoding: snappy";
-        let (status, said) = self.post("/api/v1/write", kind, &packed);
+        let (status, text) = self.post("/api/v1/write", kind, &packed);
         assert_eq!(status / 100, 2, "{said}");
     }
 
@@ -89,8 +89,8 @@ impl Client {
             write!(form, "&{name}=").unwrap();
             value.bytes().for_each(|byte| write!(form, "%{byte:02x}").unwrap());
         }
-        let (_, said) = self.post(path, "application/x-www-form-urlencoded", form.as_bytes());
-        serde_json::from_str(&said).unwrap_or_else(|error| panic!("{error}: {said}"))
+        let (_, text) = self.post(path, "application/x-www-form-urlencoded", form.as_bytes());
+        serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {said}"))
     }
 
     fn post(&mut self, path: &str, kind: &str, body: &[u8]) -> (u16, String) {

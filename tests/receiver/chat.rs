@@ -5,7 +5,7 @@ use quorate_alerting::Alert;
 use quorate_notify::page::{Kind, Page};
 use quorate_notify::receiver::{Config, DashboardUrl, Receiver, open_with_dashboard};
 use quorate_promql::LabelSet;
-use quorate_tests::sink::{Heard, Sink, Turn, always, each};
+use quorate_tests::sink::{Received, Sink, Turn, always, each};
 use regex::Regex;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -54,9 +54,9 @@ impl Mock {
     }
 
     /// Delivers a page, and returns the request and the text that it shows.
-    async fn send(&self, page: &Page) -> (Heard, String) {
+    async fn send(&self, page: &Page) -> (Received, String) {
         assert_eq!(verdict(self.receiver.send(page, PATIENCE).await), "taken", "{}", self.service);
-        let request = self.sink.heard().pop().unwrap();
+        let request = self.sink.received().pop().unwrap();
         let text = match self.service {
             "telegram" => telegram(&request),
             "discord" => discord(&request),
@@ -76,7 +76,7 @@ fn text(value: &Value) -> &str {
 }
 
 /// At most 4,096 characters and 100 entities, only known tags, and no mention outside code.
-fn telegram(request: &Heard) -> String {
+fn telegram(request: &Received) -> String {
     static TAG: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r#"<b>([^<>@]+)</b>|<code>([^<>]+)</code>|<a href="(https?://[^"<>]+)">([^<>]+)</a>"#)
             .unwrap()
@@ -102,7 +102,7 @@ fn telegram(request: &Heard) -> String {
 }
 
 /// A title of 256 and a description of 4,096 characters, with no markup but bold headings and links.
-fn discord(request: &Heard) -> String {
+fn discord(request: &Received) -> String {
     static ESCAPE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\\(.)").unwrap());
     static MARKUP: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(
@@ -123,7 +123,7 @@ fn discord(request: &Heard) -> String {
 }
 
 /// At most 28 KB, and only elements that show text as it is.
-fn teams(request: &Heard) -> String {
+fn teams(request: &Received) -> String {
     assert_eq!(request.head, format!("POST /invoke?sp=%2Frun&sig={SECRET}"));
     assert!(request.body.len() <= 28_000 && !request.body.contains("{{DATE("));
     let body = request.json();
@@ -145,7 +145,7 @@ fn teams(request: &Heard) -> String {
 }
 
 /// A request of 8 KiB, a message of 4 KiB, a title of 1 KiB and three actions.
-fn ntfy(request: &Heard) -> String {
+fn ntfy(request: &Received) -> String {
     let token = format!("Bearer {SECRET}");
     assert_eq!((&*request.head, request.header("authorization")), ("POST /", Some(&*token)));
     let body = request.json();

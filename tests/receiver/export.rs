@@ -1,7 +1,7 @@
 //! What a running aggregator pushes by itself: latest values to Redis, and heartbeats.
 
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::chaos::{Chaos, Door, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::servers::Server;
@@ -22,7 +22,7 @@ async fn exports_latest_values_to_redis_and_sends_heartbeat() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Server::redis(dir.path(), "").await;
     let way = Chaos::start(redis.address.to_string(), 1).await.unwrap();
-    way.set(Weather { door: Door::Reset, ..Weather::default() });
+    way.set(Weather { admission: Admission::Reset, ..Weather::default() });
     let outside = Sink::web(None, always(Turn::status(200))).await;
     let config = format!(
         "[notify.egress]\nallow = ['127.0.0.0/8']\n\
@@ -59,6 +59,6 @@ async fn exports_latest_values_to_redis_and_sends_heartbeat() {
     assert!((1..=60).contains(&left), "{left}");
 
     // It is sent once all rules have been evaluated.
-    let heard = outside.until(|heard| !heard.is_empty()).await;
-    assert_eq!((&*heard[0].head, &*heard[0].body), ("GET /ping/1", ""));
+    let received = outside.until(|received| !received.is_empty()).await;
+    assert_eq!((&*received[0].head, &*received[0].body), ("GET /ping/1", ""));
 }

@@ -6,11 +6,11 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
 use quorate_tests::programs;
 use quorate_tests::servers::Server;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use serde_json::{Value, json};
 
 /// The bodies about the test's alerts, without times and identifiers.
-fn bodies(heard: &[Heard]) -> Vec<Value> {
+fn bodies(received: &[Received]) -> Vec<Value> {
     let keep = |value: &Value, names: &[&str]| -> Value {
         names.iter().map(|name| ((*name).to_owned(), value[*name].clone())).collect()
     };
@@ -29,9 +29,9 @@ fn bodies(heard: &[Heard]) -> Vec<Value> {
         reduced["alerts"] = alerts.map(|alert| keep(alert, &["status", "labels", "annotations"])).collect();
         reduced
     };
-    heard
+    received
         .iter()
-        .map(Heard::json)
+        .map(Received::json)
         .filter(|body| body["groupLabels"]["alertname"] == "ShopDown")
         .map(reduce)
         .collect()
@@ -65,12 +65,12 @@ async fn a_webhook_gets_the_same_groups_as_from_alertmanager() {
             alert["endsAt"] = end.into();
         }
         let body = json!([alert]).to_string();
-        for address in [&cluster.doors.http, &theirs_at] {
+        for address in [&cluster.ports.http, &theirs_at] {
             let answer = post(address, "/api/v2/alerts", &token, ("application/json", &body)).await;
             assert_eq!(answer.status, 200, "{answer:?}");
         }
-        let found = ours.until(|heard| bodies(heard).len() > step).await;
-        let expect = theirs.until(|heard| bodies(heard).len() > step).await;
+        let found = ours.until(|received| bodies(received).len() > step).await;
+        let expect = theirs.until(|received| bodies(received).len() > step).await;
         assert_eq!(bodies(&found), bodies(&expect));
     }
 }

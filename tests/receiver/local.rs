@@ -45,13 +45,13 @@ async fn redis_publishes_each_alert() {
         format!("[redis]\nhost = '127.0.0.1'\nport = {port}\npassword_file = '{}'", password.display());
     let redis = receiver(&section, Path::new(""));
     assert_eq!(verdict(redis.send(&page(Kind::Firing), PATIENCE).await), "taken");
-    let told: Value = loop {
+    let body: Value = loop {
         let line = lines.next_line().await.unwrap().unwrap();
         if line.starts_with('{') {
             break serde_json::from_str(&line).unwrap();
         }
     };
-    assert_eq!((&told["event"], &told["node"]), (&"firing".into(), &"web-1".into()));
+    assert_eq!((&body["event"], &body["node"]), (&"firing".into(), &"web-1".into()));
     secret(dir.path(), "password", "wrong");
     let refused = verdict(redis.send(&page(Kind::Firing), PATIENCE).await);
     assert!(refused.starts_with("again: `127.0.0.1` at login: "), "{refused}");

@@ -25,8 +25,8 @@ async fn sends_mail_over_tls() {
         format!("hello = 'monitor.example.org'\nuser = 'quorate'\npassword_file = '{}'", password.display());
     let smtp = receiver(&section(&sink, &login), &identity.ca_file);
     assert_eq!(verdict(smtp.send(&page(Kind::Firing), PATIENCE).await), "taken");
-    let heard = &sink.heard()[0];
-    let plain = heard.headers.iter().filter(|(by, _)| by == "plain");
+    let request = &sink.received()[0];
+    let plain = request.headers.iter().filter(|(by, _)| by == "plain");
     let plain: Vec<&str> = plain.map(|(_, line)| line.as_str()).collect();
     assert_eq!(plain, ["EHLO monitor.example.org", "STARTTLS"]);
     for line in [
@@ -39,7 +39,7 @@ async fn sends_mail_over_tls() {
         "Node: web-1",
         "alertname: NodeDown",
     ] {
-        assert!(heard.body.lines().any(|own| own == line), "{line}: {}", heard.body);
+        assert!(request.body.lines().any(|own| own == line), "{line}: {}", request.body);
     }
 }
 
@@ -57,7 +57,7 @@ async fn starttls_uses_tls_options_a_token_and_names_in_any_script() {
         token.display()
     );
     assert_eq!(verdict(receiver(&section, Path::new("")).send(&page(Kind::Firing), PATIENCE).await), "taken");
-    let mail = &sink.heard()[0];
+    let mail = &sink.received()[0];
     assert_eq!(mail.recipients(), ["a@example.org", "b@example.org"]);
     let login = ("tls".to_owned(), "AUTH XOAUTH2 dXNlcj1xAWF1dGg9QmVhcmVyIHQwa2VuAQE=".to_owned());
     assert!(mail.headers.contains(&login), "{:?}", mail.headers);
@@ -76,7 +76,7 @@ async fn refuses_to_send_unencrypted() {
     let stranger = receiver(&section(&unknown, ""), Path::new("")).send(&page(Kind::Firing), PATIENCE).await;
     let stranger = verdict(stranger);
     assert!(stranger.starts_with("again: `127.0.0.1` at STARTTLS: "), "{stranger}");
-    assert!(bare.heard().is_empty() && unknown.heard().is_empty());
+    assert!(bare.received().is_empty() && unknown.received().is_empty());
     let open = receiver(&section(&bare, "security = 'none'"), Path::new(""));
     assert_eq!(verdict(open.send(&page(Kind::Firing), PATIENCE).await), "taken");
 }
@@ -119,7 +119,7 @@ async fn implicit_tls_checks_the_certificate() {
         verdict(receiver(&section, &identity.ca_file).send(&page(Kind::Firing), PATIENCE).await),
         "taken"
     );
-    let commands = &sink.heard()[0].headers;
+    let commands = &sink.received()[0].headers;
     assert_ne!(commands[0].1, "EHLO example.org", "the sender's domain is not the client's name");
     assert!(commands[1].1.starts_with("AUTH PLAIN"), "{commands:?}");
 }
@@ -147,7 +147,10 @@ async fn a_retry_goes_only_to_a_recipient_that_is_still_configured() {
     smtp.deliver(&page, Some("ops@example.org"), PATIENCE).await.unwrap();
     let removed = smtp.deliver(&page, Some("left@example.org"), PATIENCE).await.map(|sent| sent.receipt);
     assert_eq!(verdict(removed), "never: the recipient was removed from the configuration");
-    assert_eq!(sink.heard().iter().map(|mail| mail.recipients()).collect::<Vec<_>>(), [["ops@example.org"]]);
+    assert_eq!(
+        sink.received().iter().map(|mail| mail.recipients()).collect::<Vec<_>>(),
+        [["ops@example.org"]]
+    );
 }
 
 #[test]

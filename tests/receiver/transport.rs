@@ -100,7 +100,7 @@ async fn nginx_accepts_a_client_certificate_basic_auth_and_headers() {
     let own = &format!("cert_file = '{path}/bom-client.crt'\nkey_file = '{path}/bom-client.key'");
     let (ca, name) = (&format!("ca_file = '{path}/bom-server.crt'"), "server_name = 'hooks.test'");
     assert_eq!(send(&section(&[own, ca, name])).await, "taken");
-    let request = &sink.heard()[0];
+    let request = &sink.received()[0];
     assert_eq!(request.header("x-tls"), Some("hooks.test/CN=quorate"));
     let team = request.headers.iter().filter(|(name, _)| name == "x-team").map(|(_, value)| value);
     assert_eq!(team.collect::<Vec<_>>(), ["ops", "s", "hunter2"]);
@@ -151,7 +151,7 @@ async fn nginx_forwards_plain_http_as_a_proxy() {
         "again: `127.0.0.1` or its proxy answered 407: check the proxy's user name and password"
     );
     assert_eq!(through("ann:wrong", "no_proxy = '127.0.0.0/8'").await, "taken");
-    let [proxied, direct] = <[_; 2]>::try_from(sink.heard()).unwrap();
+    let [proxied, direct] = <[_; 2]>::try_from(sink.received()).unwrap();
     assert_eq!(
         proxied.header("x-request"),
         Some(&*format!("POST http://{}/hook?a=1 HTTP/1.1", sink.address))
@@ -184,7 +184,7 @@ async fn https_is_tunnelled_and_the_egress_policy_still_applies() {
     let head = heads.recv().await.unwrap();
     assert!(head.starts_with(&format!("CONNECT hooks.test:{port} HTTP/1.1\r\n")), "{head}");
     assert!(head.contains("x-route: out\r\n"), "{head}");
-    let request = &sink.heard()[0];
+    let request = &sink.received()[0];
     assert_eq!(request.head, "POST /hook");
     assert_eq!((request.header("proxy-authorization"), request.header("x-route")), (None, None));
     // The proxy's own address is checked, and so is a target address in any notation.

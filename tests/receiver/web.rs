@@ -36,7 +36,7 @@ async fn response_status_decides_retry() {
         let sink = Sink::web(None, always(turn.clone())).await;
         let webhook = receiver(&format!("[webhook]\nurl = 'http://{}/hook'", sink.address), Path::new(""));
         let found = verdict(webhook.send(&page(Kind::Firing), PATIENCE).await);
-        assert_eq!((found, sink.heard().len()), (expect, 1), "{turn:?}");
+        assert_eq!((found, sink.received().len()), (expect, 1), "{turn:?}");
     }
 }
 
@@ -48,15 +48,15 @@ async fn missing_response_may_have_been_delivered() {
     let reset = verdict(webhook.send(&firing, PATIENCE).await);
     assert!(reset.starts_with("again, perhaps arrived: no response from `127.0.0.1`: "), "{reset}");
     // Cancel once the request is received, so the test does not depend on timing.
-    let heard = sink.until(|heard| heard.len() == 2);
+    let received = sink.until(|received| received.len() == 2);
     tokio::select! {
-        _ = heard => {}
+        _ = received => {}
         found = webhook.send(&firing, PATIENCE) => panic!("{found:?}"),
     }
     assert_eq!(verdict(webhook.send(&firing, PATIENCE).await), "taken");
-    let heard = sink.heard();
-    assert!(heard.iter().all(|one| one.header("idempotency-key") == Some("key-firing")), "{heard:#?}");
-    assert!(heard.iter().all(|one| one.json() == heard[0].json()));
+    let received = sink.received();
+    assert!(received.iter().all(|one| one.header("idempotency-key") == Some("key-firing")), "{heard:#?}");
+    assert!(received.iter().all(|one| one.json() == received[0].json()));
 }
 
 #[tokio::test]
@@ -88,7 +88,7 @@ async fn blocks_internal_addresses_unless_allowed() {
             "{host}"
         );
     }
-    assert!(sink.heard().is_empty());
+    assert!(sink.received().is_empty());
 }
 
 #[tokio::test]
@@ -102,11 +102,11 @@ async fn rejects_untrusted_certificate() {
     assert!(stranger.starts_with("again: TLS handshake failed with `127.0.0.1`: "), "{stranger}");
     let known = receiver(&section, &identity.ca_file);
     assert_eq!(verdict(known.send(&page(Kind::Firing), PATIENCE).await), "taken");
-    assert_eq!(sink.heard()[0].header("authorization"), Some("Bearer hunter2"));
+    assert_eq!(sink.received()[0].header("authorization"), Some("Bearer hunter2"));
     // Secrets are read when they are needed.
     secret(dir.path(), "token", "hunter3");
     assert_eq!(verdict(known.send(&page(Kind::Firing), PATIENCE).await), "taken");
-    assert_eq!(sink.heard()[1].header("authorization"), Some("Bearer hunter3"));
+    assert_eq!(sink.received()[1].header("authorization"), Some("Bearer hunter3"));
     std::fs::remove_file(&token).unwrap();
     let without = verdict(known.send(&page(Kind::Firing), PATIENCE).await);
     assert!(without.starts_with(&format!("again: failed to read `{}`: ", token.display())), "{without}");
@@ -119,12 +119,12 @@ async fn posts_to_slack_webhook() {
     let url = secret(dir.path(), "url", &format!("http://{}/services/T/B/s3cret", sink.address));
     let slack = receiver(&format!("[slack]\nurl_file = '{}'", url.display()), Path::new(""));
     assert_eq!(verdict(slack.send(&page(Kind::Firing), PATIENCE).await), "taken");
-    assert_eq!(sink.heard()[0].head, "POST /services/T/B/s3cret");
-    assert!(sink.heard()[0].json()["text"].as_str().unwrap().starts_with("🚨 *Quorate Alert*\n"));
+    assert_eq!(sink.received()[0].head, "POST /services/T/B/s3cret");
+    assert!(sink.received()[0].json()["text"].as_str().unwrap().starts_with("🚨 *Quorate Alert*\n"));
     let refused = verdict(slack.send(&page(Kind::Firing), PATIENCE).await);
     assert_eq!(refused, "never: `127.0.0.1` answered 404: no_service");
-    let heard = sink.heard();
-    assert!(heard[1].at.boot.since(heard[0].at.boot) >= Duration::from_secs(1), "messages are paced");
+    let received = sink.received();
+    assert!(received[1].at.boot.since(received[0].at.boot) >= Duration::from_secs(1), "messages are paced");
 }
 
 #[tokio::test]
@@ -153,8 +153,8 @@ async fn slack_as_a_bot_keeps_an_incident_in_one_thread() {
     let later = |kind| Page { thread: thread.clone(), ..page(kind) };
     assert_eq!(slack.send(&later(Kind::Reminder), PATIENCE).await.unwrap().thread, thread);
     assert_eq!(slack.send(&later(Kind::Resolved), PATIENCE).await.unwrap().thread, thread);
-    let heard = sink.heard();
-    let told: Vec<_> = heard
+    let received = sink.received();
+    let reported: Vec<_> = received
         .iter()
         .map(|one| {
             let body = one.json();
@@ -163,7 +163,7 @@ async fn slack_as_a_bot_keeps_an_incident_in_one_thread() {
         .collect();
     let (post, none) = ("POST /api/chat.postMessage".to_owned(), json!(null));
     assert_eq!(
-        told,
+        reported,
         [
             (post.clone(), json!("#chat-alerts"), none.clone(), none.clone()),
             (post.clone(), json!("C1"), none.clone(), json!("17.5")),
@@ -171,8 +171,8 @@ async fn slack_as_a_bot_keeps_an_incident_in_one_thread() {
             (post, json!("C1"), none, json!("17.5")),
         ]
     );
-    assert!(heard.iter().all(|one| one.header("authorization") == Some("Bearer xoxb-1")));
-    let text = heard[2].json()["text"].as_str().unwrap().to_owned();
+    assert!(received.iter().all(|one| one.header("authorization") == Some("Bearer xoxb-1")));
+    let text = received[2].json()["text"].as_str().unwrap().to_owned();
     assert!(text.starts_with("✅ *Resolved:* Node web-1 is down"), "{text}");
     let busy = verdict(slack.send(&page(Kind::Firing), PATIENCE).await);
     assert_eq!(busy, "again: Slack answered `ratelimited`");
@@ -194,8 +194,8 @@ async fn pagerduty_receives_each_state_change() {
     for kind in [Kind::Firing, Kind::Acknowledged, Kind::Resolved] {
         assert_eq!(verdict(pagerduty.send(&page(kind), PATIENCE).await), "taken", "{kind}");
     }
-    let told: Vec<_> = sink
-        .heard()
+    let lines: Vec<_> = sink
+        .received()
         .iter()
         .map(|one| {
             let body = one.json();
@@ -204,7 +204,7 @@ async fn pagerduty_receives_each_state_change() {
         })
         .collect();
     let expect = ["trigger", "acknowledge", "resolve"].map(|action| format!("POST /v2/enqueue \"{action}\""));
-    assert_eq!(told, expect);
+    assert_eq!(lines, expect);
 }
 
 #[tokio::test]
@@ -217,9 +217,9 @@ async fn alertmanager_receives_alerts_with_end_time() {
     for kind in [Kind::Firing, Kind::Resolved] {
         assert_eq!(verdict(alertmanager.send(&page(kind), PATIENCE).await), "taken");
     }
-    let heard = sink.heard();
-    assert_eq!(heard[0].head, "POST /am/api/v2/alerts");
-    let (firing, resolved) = (heard[0].json(), heard[1].json());
+    let received = sink.received();
+    assert_eq!(received[0].head, "POST /am/api/v2/alerts");
+    let (firing, resolved) = (received[0].json(), received[1].json());
     assert_eq!(firing[0]["labels"], json!({ "alertname": "NodeDown", "cluster": "chat", "node": "web-1" }));
     assert_eq!(firing[0]["startsAt"], resolved[0]["startsAt"]);
     assert!(firing[0]["endsAt"].as_str() > Some(now.as_str()));
@@ -236,10 +236,10 @@ async fn alertmanager_is_tested_with_a_resolved_alert() {
     for page in [Page::test(&"ops".into(), foreign.at), foreign] {
         assert_eq!(verdict(alertmanager.send(&page, PATIENCE).await), "taken");
     }
-    let heard = sink.heard();
-    let test = &heard[0].json()[0];
+    let received = sink.received();
+    let test = &received[0].json()[0];
     assert_eq!((&test["labels"]["alertname"], &test["endsAt"]), (&json!("QuorateTest"), &test["startsAt"]));
-    assert!(heard.iter().all(|one| one.json()[0]["generatorURL"] == "https://grafana/d/x"), "{heard:#?}");
+    assert!(received.iter().all(|one| one.json()[0]["generatorURL"] == "https://grafana/d/x"), "{heard:#?}");
 }
 
 #[tokio::test]
@@ -249,7 +249,7 @@ async fn a_removed_alertmanager_receiver_resolves_its_alerts() {
     alertmanager.recall(&page(Kind::Firing).alerts);
     alertmanager.retire();
     drop(alertmanager);
-    let alert = sink.until(|heard| !heard.is_empty()).await[0].json()[0].clone();
+    let alert = sink.until(|received| !received.is_empty()).await[0].json()[0].clone();
     assert_eq!(alert["labels"]["alertname"], "NodeDown");
     assert!(alert["endsAt"].as_str().unwrap() <= SystemClock.now().wall.to_string().as_str(), "{alert}");
 }
@@ -262,7 +262,7 @@ async fn max_alerts_keeps_firing_alerts_and_counts_the_rest() {
     let alerts =
         [Kind::Resolved, Kind::Firing, Kind::Firing].map(|kind| page(kind).alerts.remove(0)).to_vec();
     webhook.send(&Page { alerts, folded: 4, ..page(Kind::Firing) }, PATIENCE).await.unwrap();
-    let body = sink.heard()[0].json();
+    let body = sink.received()[0].json();
     assert_eq!((body["alerts"].as_array().unwrap().len(), &body["truncatedAlerts"]), (1, &json!(6)));
     assert_eq!(body["alerts"][0]["status"], "firing");
 }

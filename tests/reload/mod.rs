@@ -189,11 +189,11 @@ async fn audit_log_records_reload_changes() {
     let after = "[limits.door]\nconnections_max = 7\n[limits.rejoin]\nattempts_max = 3\n";
     let expect = "limits.door.connections_max: 100 → 7, limits.rejoin.attempts_max: 10 → 3";
     assert_eq!(aggregator.reload_with(after).await, expect);
-    let told = aggregator.reload_with("[limits.door]\nconnections_max = 0\n").await;
-    assert!(told.starts_with("failed, keeping previous config: configuration: "), "{told}");
-    assert!(told.contains("`limits.door.connections_max` is 0"), "{told}");
-    let told = aggregator.reload_with(&format!("{after}[identity]\nperson_leaf_s = 86400\n")).await;
-    assert_eq!(told, "needs a restart: identity");
+    let text = aggregator.reload_with("[limits.door]\nconnections_max = 0\n").await;
+    assert!(text.starts_with("failed, keeping previous config: configuration: "), "{told}");
+    assert!(text.contains("`limits.door.connections_max` is 0"), "{told}");
+    let text = aggregator.reload_with(&format!("{after}[identity]\nperson_leaf_s = 86400\n")).await;
+    assert_eq!(text, "needs a restart: identity");
     let paths = aggregator.made.paths.clone();
     let authority = Authority::load(&paths.authority).unwrap();
     let other = authority.issue_server("agg", &["127.0.0.1".to_owned()], now()).unwrap();

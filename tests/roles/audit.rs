@@ -13,7 +13,7 @@ use std::ffi::OsStr;
 use tonic::{Code, Request};
 
 /// The output of `quorate audit`, oldest first, without unpredictable times and numbers.
-async fn told(cluster: &Cluster, args: &[&str]) -> Vec<String> {
+async fn audit_lines(cluster: &Cluster, args: &[&str]) -> Vec<String> {
     let ended = cluster.run_client(&[&["audit", "-n", "1000", "-o", "json"], args].concat()).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     let json: Value = serde_json::from_str(&ended.stdout).unwrap();
@@ -30,7 +30,7 @@ async fn told(cluster: &Cluster, args: &[&str]) -> Vec<String> {
 }
 
 /// Waits for a line with this action.
-async fn until_told(cluster: &Cluster, action: &str) {
+async fn until_audited(cluster: &Cluster, action: &str) {
     until(action, async || {
         let request = v1::ListAuditRequest { action: action.into(), ..Default::default() };
         !cluster.admin_service().list_audit(request).await.unwrap().into_inner().lines.is_empty()
@@ -50,20 +50,20 @@ async fn every_change_is_audited() {
     let unused = cluster.token(Subject::Node(node)).await.token_id;
     client(&["token", "revoke", &unused]).await;
     client(&["nodes", "maintenance", "n1", "on", "--reason", "disk", "--for", "1s"]).await;
-    until_told(&cluster, "end_maintenance").await;
+    until_audited(&cluster, "end_maintenance").await;
     client(&["nodes", "maintenance", "n1", "on"]).await;
     client(&["nodes", "maintenance", "n1", "off"]).await;
     let rate = v1::SetRateRequest { node: "n1".into(), interval_ms: 1000, seconds: 60, ..Default::default() };
     let away = cluster.admin_service().set_rate(rate).await.unwrap_err();
     assert_eq!(away.code(), Code::Unavailable, "asked for, though nobody was there");
     client(&["nodes", "revoke", "n1", "--reason", "stolen", "--yes"]).await;
-    let vera = cluster.person("vera", v1::Role::Viewer).await.open(&cluster.doors.grpc).await.unwrap();
+    let vera = cluster.person("vera", v1::Role::Viewer).await.open(&cluster.ports.grpc).await.unwrap();
     for _ in 0..3 {
         let request = Request::new(v1::ForgetNodeRequest { name: "n1".into() });
         let refused = AdminServiceClient::new(vera.clone()).forget_node(request).await.unwrap_err();
         assert_eq!(refused.code(), Code::PermissionDenied);
     }
-    until_told(&cluster, "refused").await;
+    until_audited(&cluster, "refused").await;
     client(&["nodes", "forget", "n1", "-y"]).await;
     let expect = [
         "local init admin admin",
@@ -82,16 +82,16 @@ async fn every_change_is_audited() {
         "vera refused /quorate.v1.AdminService/ForgetNode role viewer",
         "admin forget_node n1 ",
     ];
-    assert_eq!(told(&cluster, &[]).await, expect);
-    assert_eq!(told(&cluster, &["--actor", "vera"]).await, [expect[12], expect[13]]);
-    assert_eq!(told(&cluster, &["--subject", "n1", "--action", "enrol"]).await, [expect[2]]);
-    assert_eq!(told(&cluster, &["--since", "1h"]).await, expect);
-    assert!(told(&cluster, &["--until", "1h"]).await.is_empty());
+    assert_eq!(audit_lines(&cluster, &[]).await, expect);
+    assert_eq!(audit_lines(&cluster, &["--actor", "vera"]).await, [expect[12], expect[13]]);
+    assert_eq!(audit_lines(&cluster, &["--subject", "n1", "--action", "enrol"]).await, [expect[2]]);
+    assert_eq!(audit_lines(&cluster, &["--since", "1h"]).await, expect);
+    assert!(audit_lines(&cluster, &["--until", "1h"]).await.is_empty());
 
     // A restart logs events that were only counted, and a recovery adds its own line.
     let cluster = cluster.restart_aggregator().await;
     let counted = "vera refused /quorate.v1.AdminService/ForgetNode 2 more times within 10 min";
-    assert_eq!(told(&cluster, &[]).await.last().unwrap(), counted);
+    assert_eq!(audit_lines(&cluster, &[]).await.last().unwrap(), counted);
     let state = cluster.dir().join("aggregator");
     let args = ["init", "--recover", "--dir"].map(OsStr::new);
     let args = [&args, &[state.as_os_str()][..]].concat();
@@ -101,7 +101,7 @@ async fn every_change_is_audited() {
     cluster.aggregator.signal(Signal::HUP);
     let again = cluster.restart_aggregator().await;
     // The reload may have left a line of its own, if it came before the end.
-    assert_eq!(told(&again, &["--action", "recover"]).await, ["local recover admin admin"]);
+    assert_eq!(audit_lines(&again, &["--action", "recover"]).await, ["local recover admin admin"]);
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn paging_actions_are_audited() {
         &format!("admin create_silence {id} node=\"db-3\" until"),
         &format!("admin end_silence {id} "),
     ];
-    assert_eq!(told(&cluster, &[]).await, expect);
+    assert_eq!(audit_lines(&cluster, &[]).await, expect);
 }
 
 #[tokio::test]
@@ -142,15 +142,15 @@ async fn stolen_token_is_reported() {
     let args = ["enroll", "--token", &token, "--dir"].map(OsStr::new);
     let thief = cluster.run_agent("thief", &[&args, &[dir.as_os_str()][..]].concat()).await;
     assert_ne!(thief.code, Some(0));
-    until_told(&cluster, "refused").await;
-    let lines = told(&cluster, &["--action", "refused"]).await;
+    until_audited(&cluster, "refused").await;
+    let lines = audit_lines(&cluster, &["--action", "refused"]).await;
     assert_eq!(lines, ["127.0.0.1 refused n1 enrolment"]);
 }
 
 #[tokio::test]
 async fn audit_log_is_admin_only_and_immutable() {
     let cluster = Cluster::start(programs!()).await;
-    let otto = cluster.person("otto", v1::Role::Operator).await.open(&cluster.doors.grpc).await.unwrap();
+    let otto = cluster.person("otto", v1::Role::Operator).await.open(&cluster.ports.grpc).await.unwrap();
     let refused =
         AdminServiceClient::new(otto).list_audit(v1::ListAuditRequest::default()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);

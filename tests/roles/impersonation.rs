@@ -97,7 +97,7 @@ struct Agent {
 
 impl Agent {
     async fn connect(cluster: &Cluster, name: &str, hostname: &str) -> Agent {
-        let channel = cluster.node_files(name).open(&cluster.doors.grpc).await.unwrap();
+        let channel = cluster.node_files(name).open(&cluster.ports.grpc).await.unwrap();
         let (messages, outbox) = mpsc::channel(16);
         let now = SystemClock.now();
         let hello = Hello {
@@ -175,7 +175,7 @@ impl Agent {
 }
 
 /// Waits for the health evaluator to report the node's first session; requests reach the node from then on.
-async fn heard(cluster: &Cluster, name: &str) {
+async fn until_connected(cluster: &Cluster, name: &str) {
     let facts = |record: &Record| record.nodes.get(name).is_some_and(|node| node.facts.is_some());
     cluster.until(&format!("{name} has a session"), WAIT_MAX, facts).await;
 }
@@ -190,7 +190,7 @@ async fn samples_are_attributed_to_authenticated_agent() {
     let victim =
         [("node", "n2"), ("instance", "n2"), ("cluster", "other"), ("job", "quorate"), ("zone", "z")];
     forger.sample(&victim).await;
-    heard(&cluster, "n1").await;
+    until_connected(&cluster, "n1").await;
     let query = async |selector: &str| {
         let request = v1::QueryLatestRequest { selector: selector.into(), limit: 0 };
         cluster.query_service().query_latest(request).await.unwrap().into_inner().series
@@ -227,7 +227,7 @@ async fn only_addressed_agent_can_answer_request() {
     }
     let mut asked = Agent::connect(&cluster, "n1", "h1").await;
     let other = Agent::connect(&cluster, "n2", "h2").await;
-    heard(&cluster, "n1").await;
+    until_connected(&cluster, "n1").await;
     let mut query = cluster.query_service();
     let request = v1::ListProcessesRequest { node: "n1".into(), limit: 0 };
     let waiting = tokio::spawn(async move { query.list_processes(request).await });

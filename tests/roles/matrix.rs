@@ -25,7 +25,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 /// Kinds of denial that the aggregator audits at once; the rest are counted.
-const TOLD_MAX: usize = 32;
+const AUDITED_MAX: usize = 32;
 /// How often it checks for connections of unknown identities.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
@@ -57,7 +57,7 @@ async fn enforces_permissions_for_every_method_and_caller() {
     let (mut wrong, mut calls, mut closed) = (Vec::new(), 0_u32, 0);
     let begin = SystemClock.now().boot;
     for (number, caller) in callers.iter().enumerate() {
-        let way = way(&cluster.doors.grpc, caller, number);
+        let way = way(&cluster.ports.grpc, caller, number);
         if let Standing::Stranger(alert) = caller.standing {
             assert_eq!(way.alert().await, alert, "{}", caller.name);
         }
@@ -85,19 +85,19 @@ async fn enforces_permissions_for_every_method_and_caller() {
     assert_eq!(calls as usize, callers.len() * (ROWS.len() + UNKNOWN.len()));
     let looks = 1 + SystemClock.now().boot.since(begin).as_secs() / LOOK_EVERY.as_secs();
     assert!(closed <= looks, "{closed} connections were lost by {looks} looks of the aggregator");
-    let lines = until_told(&cluster).await;
-    assert_eq!(lines.len(), TOLD_MAX, "a flood of refusals is a bounded number of lines");
+    let lines = until_audited(&cluster).await;
+    assert_eq!(lines.len(), AUDITED_MAX, "a flood of refusals is a bounded number of lines");
     let first = lines.last().unwrap();
-    let told = (first.actor.as_str(), first.subject.as_str(), first.detail.as_str());
-    assert_eq!(told, ("n1", "/quorate.v1.ClusterService/GetHealth", "role agent"));
+    let reported = (first.actor.as_str(), first.subject.as_str(), first.detail.as_str());
+    assert_eq!(reported, ("n1", "/quorate.v1.ClusterService/GetHealth", "role agent"));
 }
 
 /// Waits for all immediately audited denials and returns them.
-async fn until_told(cluster: &Cluster) -> Vec<v1::AuditLine> {
+async fn until_audited(cluster: &Cluster) -> Vec<v1::AuditLine> {
     eventually("the audited denials", async || {
         let refused = ListAuditRequest { action: "refused".into(), page_size: 1000, ..Default::default() };
         let lines = cluster.admin_service().list_audit(refused).await.unwrap().into_inner().lines;
-        require(lines, |lines| lines.len() >= TOLD_MAX)
+        require(lines, |lines| lines.len() >= AUDITED_MAX)
     })
     .await
 }
@@ -106,7 +106,7 @@ async fn until_told(cluster: &Cluster) -> Vec<v1::AuditLine> {
 async fn enrolment_port_serves_only_enrolment() {
     let cluster = Cluster::start(programs!()).await;
     for (number, caller) in all(&cluster).await.iter().enumerate() {
-        let channel = way(&cluster.doors.enrol, caller, number).open().await.unwrap();
+        let channel = way(&cluster.ports.enrol, caller, number).open().await.unwrap();
         for (path, _) in paths() {
             let served = ENROLMENT.iter().find(|(served, _)| *served == path);
             let expect = served.map_or("Unimplemented ", |(_, answer)| answer);
@@ -121,7 +121,7 @@ async fn revocation_closes_open_streams() {
     let cluster = Cluster::start(programs!()).await;
     let callers = all(&cluster).await;
     let agent = callers.iter().find(|caller| caller.name == "n1").unwrap();
-    let way = way(&cluster.doors.grpc, agent, 0);
+    let way = way(&cluster.ports.grpc, agent, 0);
     let (first, session) = (way.open().await.unwrap(), "/quorate.v1.IngestService/Session");
     let answer = Outcome::Answered(ROWS[0].answer.to_owned());
     assert_eq!(call(&first, session).await, answer);
@@ -162,7 +162,7 @@ async fn identity_is_checked_on_every_call() {
     let refusals = Refusals::start(registry.clone(), clock.clone(), &shutdown);
     let (_, health) = tonic_health::server::health_reporter();
     let sightings = key_usage::start(registry.clone(), &shutdown);
-    let gate = Gate { roster: registry.roster(), sightings, clock, refusals };
+    let gate = Gate { roster: registry.auth_cache(), sightings, clock, refusals };
     let mut server = tonic::transport::Server::builder().layer(AuthLayer::new(gate));
     let served = server.add_service(health).serve_with_incoming(incoming);
     let task = tokio::spawn(served);

@@ -89,16 +89,16 @@ async fn health(channel: Channel) -> Result<(), Status> {
 }
 
 async fn assert_refused(cluster: &Cluster, files: &Files, reason: &str) {
-    let status = health(files.open(&cluster.doors.grpc).await.unwrap()).await.unwrap_err();
+    let status = health(files.open(&cluster.ports.grpc).await.unwrap()).await.unwrap_err();
     assert!(status.code() == Code::Unauthenticated && status.message().contains(reason), "{status}");
 }
 
 #[tokio::test]
 async fn exclusive_revoking_a_user_ends_streams_sessions_and_links() {
     let cluster = Cluster::start(programs!()).await;
-    let http = &cluster.doors.http;
+    let http = &cluster.ports.http;
     let files = cluster.person("otto", Role::Operator).await;
-    let otto = files.open(&cluster.doors.grpc).await.unwrap();
+    let otto = files.open(&cluster.ports.grpc).await.unwrap();
     let watch = ClusterServiceClient::new(otto.clone()).watch(v1::WatchRequest::default()).await.unwrap();
     let topics = LiveServiceClient::new(otto.clone()).watch_topics(v1::WatchTopicsRequest::default()).await;
     let session = field(&log_in(http, &link(&otto).await).await, "token");
@@ -131,7 +131,7 @@ async fn exclusive_revoking_a_user_ends_streams_sessions_and_links() {
     let again = cluster.token(user("otto", Role::Operator)).await;
     assert!(again.warnings[0].starts_with("user otto was revoked at "), "{:?}", again.warnings);
     let new = enrol_person(&again.token, &cluster.dir().join("again")).await;
-    health(new.open(&cluster.doors.grpc).await.unwrap()).await.unwrap();
+    health(new.open(&cluster.ports.grpc).await.unwrap()).await.unwrap();
     assert_refused(&cluster, &files, "enrolled again with another key").await;
     assert_eq!(get(http, "/auth/session", &session).await.status, 401);
 }
@@ -140,13 +140,13 @@ async fn exclusive_revoking_a_user_ends_streams_sessions_and_links() {
 async fn a_revocation_covers_tokens_and_survives_restart_and_restore() {
     let cluster = Cluster::start(programs!()).await;
     let files = cluster.person("ada", Role::Admin).await;
-    let ada = files.open(&cluster.doors.grpc).await.unwrap();
+    let ada = files.open(&cluster.ports.grpc).await.unwrap();
     let grafana = create(&ada, api("grafana", Role::Viewer)).await;
     let (created, own) =
         (create(&ada, user("eve", Role::Admin)).await, cluster.token(user("ada", Role::Admin)).await);
     enrol_person(&create(&ada, user("bob", Role::Viewer)).await.token, &cluster.dir().join("bob")).await;
     let query = async |cluster: &Cluster| {
-        get(&cluster.doors.http, "/api/v1/query?query=1", &grafana.token).await.status
+        get(&cluster.ports.http, "/api/v1/query?query=1", &grafana.token).await.status
     };
 
     cli(&cluster, "users revoke ada", 2, &format!("also revokes API token {} (grafana", grafana.token_id))

@@ -28,15 +28,15 @@ const ROUTES: [(&str, &str, Role, u16); 12] = [
 
 /// Enrols a user and returns the token of a web session.
 async fn log_in(cluster: &Cluster, name: &str, role: Role) -> String {
-    let channel = cluster.person(name, role).await.open(&cluster.doors.grpc).await.unwrap();
+    let channel = cluster.person(name, role).await.open(&cluster.ports.grpc).await.unwrap();
     let link = AdminServiceClient::new(channel).create_web_link(v1::CreateWebLinkRequest {}).await;
     let body = json!({"link": link.unwrap().into_inner().url.split_once("#link=").unwrap().1});
-    text(&call(cluster, "", ("POST /auth/session", &body), 200).await["data"]["token"])
+    text(&call(cluster, "", "POST /auth/session", &body, 200).await["data"]["token"])
 }
 
-async fn call(cluster: &Cluster, token: &str, (line, body): (&str, &Value), status: u16) -> Value {
+async fn call(cluster: &Cluster, token: &str, line: &str, body: &Value, status: u16) -> Value {
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    let response = request(&cluster.doors.http, token, line, &body).await;
+    let response = request(&cluster.ports.http, token, line, &body).await;
     assert_eq!(response.status, status, "{line}: {response:?}");
     response.json()
 }
@@ -65,7 +65,7 @@ async fn each_route_requires_its_role() {
         for (rank, token) in &callers {
             let is_allowed = rank.map(|rank| ROLES[..=rank].contains(&least));
             let expect = is_allowed.map_or(401, |is_allowed| if is_allowed { status } else { 403 });
-            let response = request(&cluster.doors.http, token, line, body).await;
+            let response = request(&cluster.ports.http, token, line, body).await;
             assert_eq!(response.status, expect, "{line} by {rank:?}: {response:?}");
         }
     }
@@ -76,9 +76,9 @@ async fn tokens_are_revoked_with_the_user_behind_them() {
     let cluster = Cluster::start(programs!()).await;
     let (ada, bob) = (log_in(&cluster, "ada", Role::Admin).await, log_in(&cluster, "bob", Role::Admin).await);
     let send =
-        async |token: &str, line: &str, status| call(&cluster, token, (line, &Value::Null), status).await;
+        async |token: &str, line: &str, status| call(&cluster, token, line, &Value::Null, status).await;
     let create = async |token: &str, body: Value| {
-        let new = call(&cluster, token, ("POST /api/v1/tokens", &body), 200).await;
+        let new = call(&cluster, token, "POST /api/v1/tokens", &body, 200).await;
         (text(&new["data"]["token_id"]), text(&new["data"]["token"]))
     };
     let (ci_id, ci) = create(&ada, json!({"kind": "http", "name": "ci", "role": "admin"})).await;

@@ -22,7 +22,7 @@ async fn fleet_rejoins_after_certificates_expire() {
     enrol(&cluster, &fleet).await;
     // The last certificate was just issued, so all expire within one lifetime.
     tokio::time::sleep(LEAF + Duration::from_secs(2)).await;
-    say_that_they_expired(&cluster, &fleet[0]).await;
+    until_expiry_is_logged(&cluster, &fleet[0]).await;
     let since = now();
     let agents: Vec<Process> = fleet.iter().map(|name| start(&cluster, name)).collect();
     cluster.until_all("up", &borrowed(&fleet), Liveness::Up, WAIT_MAX).await;
@@ -37,16 +37,16 @@ async fn fleet_rejoins_after_certificates_expire() {
 }
 
 /// An agent learns of its expired certificate from the TLS alert, because its own clock may be wrong.
-async fn say_that_they_expired(cluster: &Cluster, name: &str) {
+async fn until_expiry_is_logged(cluster: &Cluster, name: &str) {
     let dir = cluster.dir().join("expired");
     duplicate(&cluster.agent_dir(name), &dir);
     let paths = IdentityPaths::below(&dir, "agent", "aggregators");
     let own = Credential::load(&paths.chain, &paths.key).unwrap();
     let config = client_config(&load_certificates(&paths.roots).unwrap(), Some(own)).unwrap();
     let now = SystemClock.now().wall;
-    let renewed = renew(&cluster.doors.grpc, Arc::new(config), (&paths, name), now).await;
+    let renewed = renew(&cluster.ports.grpc, Arc::new(config), (&paths, name), now).await;
     let error = renewed.err().unwrap();
-    assert!(error.says_expired(), "{error:?}");
+    assert!(error.is_certificate_expired(), "{error:?}");
 }
 
 #[tokio::test]

@@ -143,7 +143,7 @@ async fn retire(cluster: &Cluster, steady: &[String]) {
     cluster.aggregator.signal(Signal::HUP);
     until_generation(cluster, steady, before + 2).await;
     cluster.recorder.record().assert_never(Liveness::Suspect, &borrowed(steady), since);
-    assert!(later.open(&cluster.doors.grpc).await.is_ok());
+    assert!(later.open(&cluster.ports.grpc).await.is_ok());
     let roots = load_certificates(&cluster.node_files(&steady[0]).ca).unwrap();
     assert_eq!(roots.len(), 1, "the old root is forgotten");
 }

@@ -2,7 +2,7 @@
 
 use super::LITTLE;
 use quorate_proto::v1::{Liveness, MemberRole};
-use quorate_tests::chaos::{Chaos, Door, Weather};
+use quorate_tests::chaos::{Admission, Chaos, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::wait::{WAIT_MAX, until};
@@ -11,8 +11,8 @@ use quorate_tests::wait::{WAIT_MAX, until};
 async fn old_session_keeps_sending_until_the_new_stream_is_open() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_IDENTITY__NODE_LEAF_S", "45")]).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
-    let proxy = Chaos::start(cluster.doors.grpc.clone(), 1).await.unwrap();
-    let set = |door| proxy.set(Weather { door, ..Weather::default() });
+    let proxy = Chaos::start(cluster.ports.grpc.clone(), 1).await.unwrap();
+    let set = |listener| proxy.set(Weather { admission: listener, ..Weather::default() });
     let aggregators = format!("[\"{}\"]", proxy.address);
     let agent = cluster.start_agent_with("n1", &[LITTLE[0], ("QUORATE__AGGREGATORS", &aggregators)]);
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
@@ -20,10 +20,10 @@ async fn old_session_keeps_sending_until_the_new_stream_is_open() {
     let stored = async || cluster.node("n1").await.delivery.unwrap().stored;
 
     // The renewal gets through. The connection with the new certificate gets no answer.
-    set(Door::Hold);
+    set(Admission::Hold);
     let connections = proxy.accepted();
     until("the renewal connects", async || proxy.accepted() > connections).await;
-    set(Door::Swallow);
+    set(Admission::Swallow);
     until("the switch begins", async || logged("switching the session") == 1).await;
     for _ in 0..3 {
         let before = stored().await;
@@ -31,7 +31,7 @@ async fn old_session_keeps_sending_until_the_new_stream_is_open() {
     }
     until("the attempt fails", async || logged("failed to open a new session") > 0).await;
 
-    set(Door::Open);
+    set(Admission::Open);
     until("the new session is live", async || logged("session is live") >= 2).await;
     assert_eq!(logged("session ended"), 0, "{}", agent.log());
 }

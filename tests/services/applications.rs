@@ -6,7 +6,7 @@ use quorate_tests::http::{Answer, ask, get};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::free_address;
-use quorate_tests::sink::{Heard, Sink, Turn, always, notified_alerts};
+use quorate_tests::sink::{Received, Sink, Turn, always, notified_alerts};
 use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ impl Receiver {
             "--config",
             self.config.to_str().unwrap(),
         ];
-        Process::start_with(cluster.dir(), "n1", &programs!().agent, (&args.map(OsStr::new), &UNBOUND))
+        Process::start_with(cluster.dir(), "n1", &programs!().agent, &args.map(OsStr::new), &UNBOUND)
     }
 
     async fn until_listening(&self, expect: bool) {
@@ -94,8 +94,8 @@ async fn values(cluster: &Cluster, query: &str) -> Vec<f64> {
 }
 
 /// `component status` of each notified component alert, in order.
-fn notified(heard: &[Heard]) -> Vec<String> {
-    let alerts = notified_alerts(heard).into_iter();
+fn notified(received: &[Received]) -> Vec<String> {
+    let alerts = notified_alerts(received).into_iter();
     let line = |alert: Value| {
         Some(format!("{} {}", alert["labels"]["component"].as_str()?, alert["status"].as_str()?))
     };
@@ -127,8 +127,8 @@ async fn a_required_component_pages_once_across_restarts_until_it_is_removed() {
     until_equal((Health::Healthy, Vec::new()), async || node_health(&cluster).await).await;
 
     receiver.report(json!({"component": "db", "status": "healthy", "ttl": 1})).await;
-    let heard = sink.until(|heard| !notified(heard).is_empty()).await;
-    assert!(heard.iter().any(|page| page.body.contains("Reason: no report for 1s.")), "{heard:?}");
+    let received = sink.until(|received| !notified(received).is_empty()).await;
+    assert!(received.iter().any(|page| page.body.contains("Reason: no report for 1s.")), "{heard:?}");
     let degraded = (Health::Degraded, vec!["component db is unhealthy: no report for 1s".to_owned()]);
     until_equal(degraded.clone(), async || node_health(&cluster).await).await;
     let shown = cluster.run_client(&["node", "n1"]).await.stdout;
@@ -142,11 +142,11 @@ async fn a_required_component_pages_once_across_restarts_until_it_is_removed() {
     until_equal(degraded.clone(), async || node_health(&cluster).await).await;
     let cluster = cluster.restart_aggregator().await;
     until_equal(degraded, async || node_health(&cluster).await).await;
-    assert_eq!(notified(&sink.heard()), ["db firing"]);
+    assert_eq!(notified(&sink.received()), ["db firing"]);
 
     assert_eq!(receiver.send("DELETE /v1/components/db", &Value::Null).await.status, 200);
-    let heard = sink.until(|heard| notified(heard).len() > 1).await;
-    assert_eq!(notified(&heard), ["db firing", "db resolved"]);
+    let received = sink.until(|received| notified(received).len() > 1).await;
+    assert_eq!(notified(&received), ["db firing", "db resolved"]);
     until_equal((Health::Healthy, Vec::new()), async || node_health(&cluster).await).await;
 }
 
@@ -169,7 +169,7 @@ async fn reports_reach_queries_rest_metrics_and_live_updates() {
     until_equal([0.25, 25.0, 50.0], async || values(&cluster, "{operation='write',node='n1'}").await).await;
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
 
-    let (address, token) = (&cluster.doors.http, viewer(&cluster).await);
+    let (address, token) = (&cluster.ports.http, viewer(&cluster).await);
     let list = async || get(address, "/api/v1/nodes/n1", &token).await.json()["data"]["components"].take();
     until_equal("has never reported, expected within 1s", async || {
         list().await[1]["details"]["reason"].clone()
@@ -282,7 +282,7 @@ async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
             ("no_proxy", "127.0.0.1"),
         ];
         let args = [script.as_os_str(), protocol.as_ref()];
-        let mut sender = Process::start_with(cluster.dir(), protocol, python.as_ref(), (&args, &variables));
+        let mut sender = Process::start_with(cluster.dir(), protocol, python.as_ref(), &args, &variables);
         assert!(sender.ended().await.success() && !sender.log().contains("Failed"), "{}", sender.log());
     }
     for (query, value) in [

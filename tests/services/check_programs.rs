@@ -22,7 +22,7 @@ fn closed() -> (TcpSocket, SocketAddr) {
 
 fn start(dir: &Path, program: &Path, args: &[&str], variables: &[(&str, &str)]) -> Process {
     let args: Vec<&OsStr> = args.iter().map(OsStr::new).collect();
-    Process::start_with(dir, "program", program, (&args, variables))
+    Process::start_with(dir, "program", program, &args, variables)
 }
 
 async fn run(program: &Path, args: &[&str], variables: &[(&str, &str)]) -> Ended {
@@ -60,7 +60,7 @@ async fn an_agents_checks_reach_the_aggregator_and_follow_a_reload() {
     let (config, dir) = (cluster.dir().join("agent.toml"), cluster.agent_dir("n1"));
     let section =
         |name: &str, url: &str| format!("[[check]]\nname = '{name}'\nurl = '{url}'\ninterval = '1s'\n");
-    let web = section("web", &format!("http://{}/-/healthy", cluster.doors.http));
+    let web = section("web", &format!("http://{}/-/healthy", cluster.ports.http));
     std::fs::write(&config, web.clone() + &section("db", &format!("postgres://u:hunter2@{closed}"))).unwrap();
     let endpoints = format!(r#"{{"cache": "redis://{closed}"}}"#);
     let args =
@@ -72,7 +72,7 @@ async fn an_agents_checks_reach_the_aggregator_and_follow_a_reload() {
     let all = cluster.run_client(&["query", "promql", "{job='check'}"]).await.stdout;
     assert!(all.contains(&format!("postgres://{closed}")) && !(all + &agent.log()).contains("hunter2"));
 
-    std::fs::write(&config, web + &section("port", &format!("tcp://{}", cluster.doors.http))).unwrap();
+    std::fs::write(&config, web + &section("port", &format!("tcp://{}", cluster.ports.http))).unwrap();
     agent.signal(Signal::HUP);
     until_series(&cluster, &["n1 cache 0", "n1 port 1", "n1 web 1"]).await;
     agent.release().await;

@@ -41,7 +41,7 @@ async fn service_and_application_panels_have_data() {
     .await;
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", quorate_proto::v1::MemberRole::Observer, "").await;
-    let (address, tls) = (application.address, &cluster.doors.enrol);
+    let (address, tls) = (application.address, &cluster.ports.enrol);
     let config = format!(
         "[[check]]\nname = 'shop'\nurl = 'http://{address}/'\ninterval = '1s'\n\
          [[check]]\nname = 'enrolment'\nurl = 'tls://{tls}'\ntls.insecure_skip_verify = true\n\

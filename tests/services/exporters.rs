@@ -21,7 +21,7 @@ const CONSTANT_PREFIXES: [&str; 2] = ["pg_settings_", "redis_config_"];
 
 fn start(dir: &Path, name: &str, command: &str, variables: &[(&str, &str)]) -> Process {
     let words: Vec<&OsStr> = command.split(' ').map(OsStr::new).collect();
-    Process::start_with(dir, name, Path::new(words[0]), (&words[1..], variables))
+    Process::start_with(dir, name, Path::new(words[0]), &words[1..], variables)
 }
 
 /// Each scraped series without the node's labels, with its value if that is constant.
@@ -105,7 +105,7 @@ async fn exporters_give_the_same_series_as_in_prometheus_and_their_outages_page(
     postgres.stop();
     redis_server.process.kill();
     eventually("pages", async || {
-        let bodies: Vec<_> = sink.heard().iter().map(|page| page.json()).collect();
+        let bodies: Vec<_> = sink.received().iter().map(|page| page.json()).collect();
         let alerts =
             bodies.iter().flat_map(|body| body["alerts"].as_array().unwrap()).map(|alert| &alert["labels"]);
         let name = |labels: &serde_json::Value| {

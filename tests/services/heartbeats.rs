@@ -16,7 +16,7 @@ async fn a_failure_counts_in_a_body_of_any_size_and_form() {
     let created: Value = serde_json::from_str(&cli(&cluster, "services token backup -o json").await).unwrap();
     let send = async |query: &str, body: (&str, &str)| {
         let token = created["token"].as_str().unwrap();
-        http::post(&cluster.doors.http, &format!("/heartbeat/backup{query}"), token, body).await
+        http::post(&cluster.ports.http, &format!("/heartbeat/backup{query}"), token, body).await
     };
     let log = format!("tar: no space left\n{}", "a line of output\n".repeat(2_000_000));
     let long_json = format!(r#"{{"log":"{}","exit_code":4}}"#, "a".repeat(100_000));
@@ -37,7 +37,7 @@ async fn a_failure_counts_in_a_body_of_any_size_and_form() {
     // Without the token, the announced body is not awaited.
     let head = format!(
         "POST /heartbeat/backup HTTP/1.1\r\nHost: {}\r\nContent-Length: 99999999",
-        cluster.doors.http
+        cluster.ports.http
     );
-    assert_eq!(http::ask(&cluster.doors.http, &head, "").await.status, 401);
+    assert_eq!(http::ask(&cluster.ports.http, &head, "").await.status, 401);
 }

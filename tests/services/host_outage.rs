@@ -55,7 +55,7 @@ async fn checks_on_the_dead_agent_become_unknown() {
     let _agent = cluster.start_agent_with("n1", &[("QUORATE__CHECK", &checks)]);
     until_pages(&sink, "resolved", 1).await;
     until_count(&cluster, ServiceStatus::Up, CHECKS).await;
-    assert_eq!(shapes(&pages(&sink.heard(), "firing")), [("NodeDown", 1)]);
+    assert_eq!(shapes(&pages(&sink.received(), "firing")), [("NodeDown", 1)]);
 }
 
 #[test]

@@ -83,5 +83,5 @@ async fn a_replica_that_cannot_be_promoted_is_no_margin() {
         .await;
     }
     let is_at_risk = |alert: &Value| alert["labels"]["alertname"] == "QuorumAtRisk";
-    sink.until(|heard| notified_alerts(heard).iter().any(is_at_risk)).await;
+    sink.until(|received| notified_alerts(received).iter().any(is_at_risk)).await;
 }

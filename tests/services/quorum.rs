@@ -5,7 +5,7 @@ use quorate_proto::v1::{self, Health, Liveness, MemberRole, QuorumStatus};
 use quorate_tests::cluster::{Cluster, UNBOUND};
 use quorate_tests::netns::{Host, Network};
 use quorate_tests::process::Process;
-use quorate_tests::sink::{Heard, Sink, Turn, always, notified_alerts};
+use quorate_tests::sink::{Received, Sink, Turn, always, notified_alerts};
 use quorate_tests::wait::{WAIT_MAX, eventually, require, until};
 use quorate_tests::watch::Record;
 use quorate_tests::{Programs, programs};
@@ -39,7 +39,7 @@ fn start_on(host: &Host, dir: &Path, name: &str, command: &[&str], variables: &[
     let [program, namespace] = host.prefix();
     let args: Vec<&OsStr> =
         [namespace.as_str()].into_iter().chain(command.iter().copied()).map(OsStr::new).collect();
-    Process::start_with(dir, name, program.as_ref(), (&args, variables))
+    Process::start_with(dir, name, program.as_ref(), &args, variables)
 }
 
 fn start_etcd(network: &Network, dir: &Path, at: usize) -> Process {
@@ -62,8 +62,8 @@ fn start_etcd(network: &Network, dir: &Path, at: usize) -> Process {
 }
 
 /// `name node status`, summary and description of each notified alert about nodes and quorum.
-fn notified(heard: &[Heard]) -> Vec<(String, String)> {
-    let all = notified_alerts(heard).into_iter().map(|alert| {
+fn notified(received: &[Received]) -> Vec<(String, String)> {
+    let all = notified_alerts(received).into_iter().map(|alert| {
         let text = |path| alert.pointer(path).and_then(|value| value.as_str()).unwrap_or("-").to_owned();
         let key = ["/labels/alertname", "/labels/node", "/status"].map(text).join(" ");
         (key, ["/annotations/summary", "/annotations/description"].map(text).join(" | "))
@@ -143,8 +143,8 @@ impl<'a> Fixture<'a> {
 
     /// Waits for a notification and returns its text.
     async fn notification(&self, key: &str) -> String {
-        let find = |heard: &[Heard]| notified(heard).into_iter().find(|(own, _)| own == key);
-        find(&self.sink.until(|heard| find(heard).is_some()).await).unwrap().1
+        let find = |received: &[Received]| notified(received).into_iter().find(|(own, _)| own == key);
+        find(&self.sink.until(|received| find(received).is_some()).await).unwrap().1
     }
 
     /// The notifications that start with `prefix`, once an alert created now has reached the receiver.
@@ -155,9 +155,13 @@ impl<'a> Fixture<'a> {
             ..Default::default()
         };
         AlertServiceClient::new(self.cluster.channel.clone()).create_alert(request).await.unwrap();
-        let heard = self.sink.until(|heard| heard.iter().any(|page| page.body.contains("Marker"))).await;
-        let mut keys: Vec<String> =
-            notified(&heard).into_iter().map(|(key, _)| key).filter(|key| key.starts_with(prefix)).collect();
+        let received =
+            self.sink.until(|received| received.iter().any(|page| page.body.contains("Marker"))).await;
+        let mut keys: Vec<String> = notified(&received)
+            .into_iter()
+            .map(|(key, _)| key)
+            .filter(|key| key.starts_with(prefix))
+            .collect();
         keys.sort();
         keys
     }

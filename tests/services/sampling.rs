@@ -72,7 +72,7 @@ async fn rules_fire_at_every_interval() {
 }
 
 #[tokio::test]
-async fn a_full_filesystem_says_how_much_it_grew() {
+async fn a_full_filesystem_reports_how_much_it_grew() {
     let series = |name: &str, values: &str| json!({"series": format!(r#"node_filesystem_{name}_bytes{{node="a",mountpoint="/"}}"#), "values": values});
     let input =
         [series("size", "102400x30"), series("free", "55296x5 4096x25"), series("avail", "55296x5 4096x25")];

@@ -221,7 +221,7 @@ async fn exclusive_a_large_target_survives_an_outage_and_churn() {
     let first = scrapes.load(SeqCst) + 1;
     eventually("six scrapes", async || require(scrapes.load(SeqCst), |count| *count >= first + 5)).await;
     let cluster = cluster.revive_aggregator().await;
-    api.address.clone_from(&cluster.doors.http);
+    api.address.clone_from(&cluster.ports.http);
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     agent.until_logged("backfill complete").await;
     let start = now();

@@ -6,7 +6,7 @@ use quorate_proto::v1::live_service_client::LiveServiceClient;
 use quorate_proto::v1::watch_topics_response::Update;
 use quorate_proto::v1::{self, Liveness, MemberRole, ServiceStatus};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, eventually, until};
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
@@ -23,19 +23,19 @@ pub async fn services(cluster: &Cluster) -> Vec<v1::Service> {
 }
 
 /// The alerts of each notification with this status.
-pub fn pages(heard: &[Heard], status: &str) -> Vec<Vec<Value>> {
+pub fn pages(received: &[Received], status: &str) -> Vec<Vec<Value>> {
     let is_ours = |alert: &Value| {
         let name = alert["labels"]["alertname"].as_str().unwrap();
         alert["status"] == *status && name.ends_with("Down")
     };
-    let alerts = |page: &Heard| {
+    let alerts = |page: &Received| {
         page.json()["alerts"].as_array().unwrap().iter().filter(|it| is_ours(it)).cloned().collect()
     };
-    heard.iter().map(alerts).filter(|alerts: &Vec<Value>| !alerts.is_empty()).collect()
+    received.iter().map(alerts).filter(|alerts: &Vec<Value>| !alerts.is_empty()).collect()
 }
 
 pub async fn until_pages(sink: &Sink, status: &str, count: usize) -> Vec<Vec<Value>> {
-    pages(&sink.until(|heard| pages(heard, status).len() >= count).await, status)
+    pages(&sink.until(|received| pages(received, status).len() >= count).await, status)
 }
 
 pub async fn until_status(cluster: &Cluster, name: &str, status: ServiceStatus, reason: &str) -> v1::Service {
@@ -98,12 +98,12 @@ async fn a_down_service_pages_once_across_a_reload_and_a_restart() {
     until_status(&cluster, "web", ServiceStatus::Down, "503").await;
     let mut alerts = v1::alert_service_client::AlertServiceClient::new(cluster.channel.clone());
     alerts.check_alerts(v1::CheckAlertsRequest::default()).await.unwrap();
-    assert_eq!(pages(&sink.heard(), "resolved").len(), 0);
+    assert_eq!(pages(&sink.received(), "resolved").len(), 0);
 
     status.store(200, Ordering::Relaxed);
     let resolved = until_pages(&sink, "resolved", 1).await;
     assert_eq!(resolved[0][0]["fingerprint"], alert["fingerprint"]);
-    assert_eq!(pages(&sink.heard(), "firing").len(), 1, "{:#?}", sink.heard());
+    assert_eq!(pages(&sink.received(), "firing").len(), 1, "{:#?}", sink.received());
     let uptime = until_status(&cluster, "web", ServiceStatus::Up, "").await.uptime_24h.unwrap();
     assert!(uptime > 0.0 && uptime < 100.0, "{uptime}");
 }
@@ -111,7 +111,7 @@ async fn a_down_service_pages_once_across_a_reload_and_a_restart() {
 /// The required service `web` is down with status 503.
 async fn assert_shown_everywhere(cluster: &Cluster) {
     let token = api_token(cluster, v1::Role::Viewer).await;
-    let get = async |path: &str| http::get(&cluster.doors.http, path, &token).await;
+    let get = async |path: &str| http::get(&cluster.ports.http, path, &token).await;
     for (path, pointer, expect) in [
         ("/status", "/services/web", "DOWN"),
         ("/status", "/clusters/0/status", "unhealthy"),
@@ -189,15 +189,15 @@ async fn heartbeats_page_when_a_job_fails_or_is_late() {
     cli(&cluster, "services add backup push: --interval 1h").await;
     until_status(&cluster, "backup", ServiceStatus::Unknown, "waiting for the first heartbeat").await;
     let created: Value = serde_json::from_str(&cli(&cluster, "services token backup -o json").await).unwrap();
-    assert_eq!(created["url"], format!("http://{}/heartbeat/backup", cluster.doors.http));
+    assert_eq!(created["url"], format!("http://{}/heartbeat/backup", cluster.ports.http));
     let (token, operator) =
         (created["token"].as_str().unwrap(), api_token(&cluster, v1::Role::Operator).await);
     let send = async |cluster: &Cluster, path: &str, token: &str| {
-        http::post(&cluster.doors.http, path, token, ("text/plain", "disk full")).await.status
+        http::post(&cluster.ports.http, path, token, ("text/plain", "disk full")).await.status
     };
     assert_eq!(send(&cluster, "/heartbeat/backup", &operator).await, 401);
     assert_eq!(send(&cluster, "/heartbeat/other", token).await, 401);
-    assert_eq!(http::get(&cluster.doors.http, "/api/v1/services", token).await.status, 401);
+    assert_eq!(http::get(&cluster.ports.http, "/api/v1/services", token).await.status, 401);
     assert_eq!(send(&cluster, "/heartbeat/backup?exit_code=3", token).await, 200);
 
     cluster.aggregator.kill();
@@ -215,9 +215,9 @@ async fn heartbeats_page_when_a_job_fails_or_is_late() {
         200
     );
     let is_export = |it: &Value| it["labels"]["service"] == "export";
-    sink.until(|heard| pages(heard, "firing").concat().iter().any(is_export)).await;
+    sink.until(|request| pages(request, "firing").concat().iter().any(is_export)).await;
     cli(&cluster, "services remove export").await;
-    let received = sink.until(|heard| pages(heard, "resolved").concat().iter().any(is_export)).await;
+    let received = sink.until(|request| pages(request, "resolved").concat().iter().any(is_export)).await;
     let removed = pages(&received, "resolved").concat().into_iter().find(is_export).unwrap();
     assert_eq!(
         removed["annotations"]["summary"],
@@ -242,7 +242,7 @@ async fn api_checks_persist_without_revealing_secrets() {
             r#"{{"name": "{name}", "url": "http://{}/", "degraded_after": "5s"{more}}}"#,
             target.address
         );
-        http::post(&cluster.doors.http, "/api/v1/checks", &operator, ("application/json", &body)).await.status
+        http::post(&cluster.ports.http, "/api/v1/checks", &operator, ("application/json", &body)).await.status
     };
     assert_eq!(create("api", &web, r#", "bearer_token": "hunter2""#).await, 200);
     assert_eq!(create("api", &web, "").await, 409);
@@ -251,12 +251,12 @@ async fn api_checks_persist_without_revealing_secrets() {
     assert_eq!(create("file", &web, &file).await, 400);
     assert_eq!(create("outside", &outside, "").await, 200);
     until_status(&cluster, "outside", ServiceStatus::Unknown, "api_checks.allow").await;
-    assert_eq!(outside.heard().len(), 0);
+    assert_eq!(outside.received().len(), 0);
     cli(&cluster, "services remove outside").await;
 
     let cluster = cluster.restart_aggregator().await;
     until_status(&cluster, "api", ServiceStatus::Up, "").await;
-    assert!(web.heard().iter().any(|request| request.header("authorization") == Some("Bearer hunter2")));
+    assert!(web.received().iter().any(|request| request.header("authorization") == Some("Bearer hunter2")));
     let names: Vec<String> = services(&cluster).await.into_iter().map(|service| service.name).collect();
     assert_eq!(names, ["api", "env"]);
     let (checks, audit) = (cli(&cluster, "services checks").await, cli(&cluster, "audit").await);

@@ -152,7 +152,7 @@ async fn units_match_node_exporter_and_cgroups_match_the_kernel() {
         &format!("--web.listen-address={address}"),
     ];
     let (args, bus) = (flags.map(OsStr::new), [("DBUS_SYSTEM_BUS_ADDRESS", &*bus_address(dir))]);
-    let _exporter = Process::start_with(dir, "exporter", "prometheus-node-exporter".as_ref(), (&args, &bus));
+    let _exporter = Process::start_with(dir, "exporter", "prometheus-node-exporter".as_ref(), &args, &bus);
     until("node_exporter", async || std::net::TcpStream::connect(&address).is_ok()).await;
 
     std::fs::write(&config, host.config("sample.deadline_ms = 10000")).unwrap();
@@ -201,7 +201,7 @@ async fn series_follow_units_a_reload_and_a_hung_bus() {
     let token = cluster.token(v1::create_token_request::Subject::Http(viewer)).await.token;
     let expect = async |query: &str| {
         let form = ("application/x-www-form-urlencoded", &*format!("query={query}"));
-        let result = async || post(&cluster.doors.http, "/api/v1/query", &token, form).await.json();
+        let result = async || post(&cluster.ports.http, "/api/v1/query", &token, form).await.json();
         eventually(query, async || require(result().await, |answer| answer["data"]["result"][0].is_object()))
             .await;
     };

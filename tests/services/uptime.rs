@@ -71,7 +71,7 @@ async fn uptime_survives_an_edit_and_a_restart() {
     cli(&cluster, &edit).await;
     let cluster = cluster.restart_aggregator().await;
     let second = outage(&cluster, &status).await;
-    let api = PrometheusApi { address: cluster.doors.http.clone(), ..api };
+    let api = PrometheusApi { address: cluster.ports.http.clone(), ..api };
     let after = until_outages(&cluster, &api, &[first, second]).await;
     assert_eq!(after["since"], before["since"]);
     assert!(number(&after["observed_seconds"]) >= first + second + 15.0, "{after}");
@@ -111,7 +111,7 @@ async fn uptime_is_the_same_after_a_failover() {
     .await;
     deployment.cluster.aggregator.kill();
     deployment.follow_standby().await;
-    let api = PrometheusApi { address: deployment.cluster.doors.http.clone(), ..api };
+    let api = PrometheusApi { address: deployment.cluster.ports.http.clone(), ..api };
     assert_eq!(until_outages(&deployment.cluster, &api, &[down]).await["since"], before["since"]);
 }
 
@@ -169,5 +169,5 @@ async fn long_a_service_that_fails_every_second_run_is_degraded() {
         let summary = alert["annotations"]["summary"].as_str().unwrap_or_default();
         summary.starts_with("shop is degraded: it has failed intermittently") && summary.contains("503")
     };
-    sink.until(|heard| notified_alerts(heard).iter().any(is_degraded)).await;
+    sink.until(|received| notified_alerts(received).iter().any(is_degraded)).await;
 }

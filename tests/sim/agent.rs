@@ -58,7 +58,7 @@ impl Agent {
         rng: &mut dyn Rng,
     ) -> Agent {
         let epoch = begin_epoch(disk, rng);
-        let (disk, log) = journal(Shim::new(disk, mutant), (epoch, boot), room, rng);
+        let (disk, log) = journal(Shim::new(disk, mutant), epoch, boot, room, rng);
         Agent {
             epoch,
             disk,
@@ -76,7 +76,7 @@ impl Agent {
     /// Clones this process onto a copy of its disk, like a VM snapshot that includes memory. Its journal is reopened as
     /// if nothing had been acknowledged.
     pub fn snapshot(&self, disk: &MemoryDisk, boot: u64, room: Room, rng: &mut dyn Rng) -> Agent {
-        let (disk, log) = journal(Shim::new(disk, None), (self.epoch, boot), room, rng);
+        let (disk, log) = journal(Shim::new(disk, None), self.epoch, boot, room, rng);
         Agent {
             epoch: self.epoch,
             disk,
@@ -92,13 +92,7 @@ impl Agent {
     }
 
     /// Samples once. Series begin and end if anything may `change`.
-    pub fn sample(
-        &mut self,
-        (at, second): (Now, u64),
-        change: bool,
-        rng: &mut dyn Rng,
-        met: &mut Met,
-    ) -> Round {
+    pub fn sample(&mut self, at: Now, second: u64, change: bool, rng: &mut dyn Rng, met: &mut Met) -> Round {
         let begin = if self.slots.is_empty() { 6 } else { u64::from(change && rng.below(10) == 0) };
         let registered: Vec<NewSeries> = (0..begin).map(|_| self.begin_series(met)).collect();
         let mut retired = Vec::new();
@@ -140,7 +134,7 @@ impl Agent {
     }
 }
 
-fn journal(shim: Shim, (epoch, boot): (Epoch, u64), room: Room, rng: &mut dyn Rng) -> (Arc<Shim>, Log) {
+fn journal(shim: Shim, epoch: Epoch, boot: u64, room: Room, rng: &mut dyn Rng) -> (Arc<Shim>, Log) {
     let (disk, dice) = (Arc::new(shim), Box::new(SeededRng::new(rng.u64())));
     let me = (epoch, Time::boot_id(boot));
     let log = Log::open(disk.clone(), Path::new("/spool"), room.size_max, me, dice);

@@ -63,7 +63,7 @@ impl World {
         let epochs: BTreeSet<Epoch> = held.iter().map(|held| held.epoch).collect();
         self.met.several_epochs += u64::from(epochs.len() > 2);
         let has_announced = epochs.iter().any(|epoch| *epoch != me.epoch);
-        self.tell(|_| format!("connects with {held:?}"));
+        self.print_event(|_| format!("connects with {held:?}"));
         let holding = HeldFrames::backed(me.epoch, &self.agent.spool, held, now.boot);
         let (session, hello) = AgentSession::begin(&me, holding, now);
         self.agent.session = Some(session);
@@ -145,7 +145,7 @@ impl World {
             _ => {}
         }
         self.met.full_ledgers += u64::from(above.len() >= 64);
-        self.tell(|_| format!("promise {epoch:?} {durable} {above:?}"));
+        self.print_event(|_| format!("promise {epoch:?} {durable} {above:?}"));
         self.truth.acknowledge(epoch, *durable, above);
     }
 
@@ -159,12 +159,12 @@ impl World {
             let epoch = self.agent.epoch;
             self.agent.log.known(Known { epoch, durable: *durable, above: above.clone(), refused: None });
         }
-        let heard = session.receive(message, &mut self.agent.spool, now);
-        if matches!(heard, Err(SessionError::SetBack { .. })) {
+        let received = session.receive(message, &mut self.agent.spool, now);
+        if matches!(received, Err(SessionError::SetBack { .. })) {
             self.begin_anew();
             return true;
         }
-        heard.expect("an honest aggregator is never refused");
+        received.expect("an honest aggregator is never refused");
         true
     }
 

@@ -32,10 +32,10 @@ impl World {
     }
 
     /// Injects at most one fault.
-    pub(super) fn mishap(&mut self) {
+    pub(super) fn inject_fault(&mut self) {
         let end = self.end();
         let which = if self.is_flapping { 11 + 200 * self.rng.below(80).min(1) } else { self.rng.below(130) };
-        self.tell(|_| format!("mishap {which}"));
+        self.print_event(|_| format!("mishap {which}"));
         match which {
             0..8 => self.cut(),
             8..11 => self.end_agent(end),
@@ -72,7 +72,7 @@ impl World {
     }
 
     pub(super) fn end_agent(&mut self, end: End) {
-        self.tell(|world| format!("agent ends {end:?}, inside {}", world.agent.disk.is_dead()));
+        self.print_event(|world| format!("agent ends {end:?}, inside {}", world.agent.disk.is_dead()));
         if self.chance(3) && !self.agent.disk.is_dead() {
             self.agent.log.sync();
             if !self.agent.disk.is_dead() {
@@ -122,7 +122,7 @@ impl World {
     }
 
     pub(super) fn end_aggregator(&mut self, end: End) {
-        self.tell(|_| format!("aggregator ends {end:?}"));
+        self.print_event(|_| format!("aggregator ends {end:?}"));
         self.cut();
         let faults = self.aggregator.take().map_or(0, |aggregator| aggregator.disk.faults());
         self.met.aggregator_faults += faults;
@@ -160,7 +160,7 @@ impl World {
                 disk.calm();
                 self.aggregator = Some(aggregator);
                 self.check_recovered();
-                self.tell(|world| format!("aggregator opened {}", world.waits()));
+                self.print_event(|world| format!("aggregator opened {}", world.waits()));
             }
             Err(_) => self.met.unopened += 1,
         }

@@ -56,15 +56,15 @@ fn every_sample_is_stored_once_or_declared_lost() {
 #[test]
 fn agent_restored_from_snapshot_starts_anew() {
     for seed in 0..SET_BACK_SEEDS {
-        let told = World::new(seed, None).run_set_back();
-        told.unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
+        let result = World::new(seed, None).run_set_back();
+        result.unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
     }
 }
 
 #[test]
 fn replays_one_seed() {
     let mut world = World::new(ONE, None);
-    world.is_told = true;
+    world.is_verbose = true;
     world.run().expect("as in all others");
 }
 

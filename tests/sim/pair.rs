@@ -143,7 +143,7 @@ impl Pair {
     fn second(&mut self, is_rough: bool) {
         self.time.pass(1);
         let (at, second) = (self.time.agent(), self.time.second);
-        let round = self.agent.sample((at, second), is_rough, &mut self.rng, &mut Default::default());
+        let round = self.agent.sample(at, second, is_rough, &mut self.rng, &mut Default::default());
         for tick in self.agent.cutter.cut(round) {
             self.truth.collect(self.agent.epoch, second, &tick, &self.agent.slots);
             self.agent.log.push(&tick);

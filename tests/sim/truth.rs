@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 pub struct Truth {
     /// By number of the series and true second.
     samples: HashMap<(u32, u64), Sampled>,
-    epochs: BTreeMap<Epoch, Told>,
+    epochs: BTreeMap<Epoch, EpochTruth>,
 }
 
 /// A sample as it was collected.
@@ -25,7 +25,7 @@ pub struct Sampled {
 
 /// One epoch of the agent.
 #[derive(Debug)]
-pub struct Told {
+pub struct EpochTruth {
     /// Cumulative sample counts, per frame.
     pub totals: Vec<u64>,
     /// When the last frame was.
@@ -40,8 +40,8 @@ pub struct Told {
 }
 
 impl Truth {
-    fn told(&mut self, epoch: Epoch) -> &mut Told {
-        self.epochs.entry(epoch).or_insert_with(|| Told {
+    fn epoch_mut(&mut self, epoch: Epoch) -> &mut EpochTruth {
+        self.epochs.entry(epoch).or_insert_with(|| EpochTruth {
             totals: Vec::new(),
             last_second: 0,
             pushed: 0,
@@ -53,9 +53,9 @@ impl Truth {
 
     /// Records a tick. `slots` are the round's series, with their groups.
     pub fn collect(&mut self, epoch: Epoch, second: u64, tick: &Tick, slots: &[Option<(u32, u32)>]) {
-        let told = self.told(epoch);
-        told.totals.push(tick.collected_total);
-        told.last_second = second;
+        let truth = self.epoch_mut(epoch);
+        truth.totals.push(tick.collected_total);
+        truth.last_second = second;
         let sampled = slots.iter().zip(&*tick.cells).filter_map(|(slot, cell)| Some(((*slot)?, *cell)));
         for ((group, series), cell) in sampled {
             if tick.sampled.contains(&group) {
@@ -66,12 +66,12 @@ impl Truth {
 
     /// Records that a tick was written to the journal.
     pub fn pushed(&mut self, epoch: Epoch, seq: u64) {
-        self.told(epoch).pushed = seq;
+        self.epoch_mut(epoch).pushed = seq;
     }
 
     /// The journal synced everything.
     pub fn synced(&mut self) {
-        self.epochs.values_mut().for_each(|told| told.synced = told.pushed);
+        self.epochs.values_mut().for_each(|truth| truth.synced = truth.pushed);
     }
 
     /// A sample, by its series and stamp.
@@ -91,7 +91,7 @@ impl Truth {
     }
 
     /// All epochs.
-    pub fn epochs(&self) -> impl Iterator<Item = (&Epoch, &Told)> {
+    pub fn epochs(&self) -> impl Iterator<Item = (&Epoch, &EpochTruth)> {
         self.epochs.iter()
     }
 
@@ -102,7 +102,7 @@ impl Truth {
         durable: u64,
         above: &[quorate_common::model::session::SeqRange],
     ) {
-        let known = &mut self.told(epoch).acknowledged;
+        let known = &mut self.epoch_mut(epoch).acknowledged;
         known.durable = known.durable.max(durable);
         known.above.extend(above.iter().filter(|range| range.last > durable));
         known.above.retain(|range| range.last > known.durable);
@@ -112,33 +112,33 @@ impl Truth {
 
     /// A process ended: only what it wrote to its journal survives.
     pub fn end_process(&mut self, epoch: Epoch) {
-        let told = self.told(epoch);
-        told.excused_from = told.excused_from.min(told.pushed + 1);
+        let truth = self.epoch_mut(epoch);
+        truth.excused_from = truth.excused_from.min(truth.pushed + 1);
     }
 
     /// The agent's host lost its power.
     pub fn cut_power(&mut self) {
-        for told in self.epochs.values_mut() {
-            told.excused_from = told.excused_from.min(told.synced + 1);
-            told.pushed = told.synced;
+        for truth in self.epochs.values_mut() {
+            truth.excused_from = truth.excused_from.min(truth.synced + 1);
+            truth.pushed = truth.synced;
         }
     }
 
     /// The agent's disk was replaced or is unreliable.
     pub fn lose_node(&mut self) {
-        self.epochs.values_mut().for_each(|told| told.excused_from = 1);
+        self.epochs.values_mut().for_each(|truth| truth.excused_from = 1);
     }
 
     /// The aggregator's disk was restored: it has each epoch up to `last`, and later acknowledgements are void.
     pub fn set_back(&mut self, last: impl Fn(Epoch) -> u64) {
-        for (epoch, told) in &mut self.epochs {
-            told.acknowledged = Known { epoch: *epoch, ..Known::default() };
-            told.excused_from = told.excused_from.min(last(*epoch).saturating_add(1));
+        for (epoch, truth) in &mut self.epochs {
+            truth.acknowledged = Known { epoch: *epoch, ..Known::default() };
+            truth.excused_from = truth.excused_from.min(last(*epoch).saturating_add(1));
         }
     }
 }
 
-impl Told {
+impl EpochTruth {
     /// The first frame after which more than `samples` had been collected.
     pub fn beyond(&self, samples: u64) -> Option<u64> {
         let at = self.totals.iter().position(|total| *total > samples)?;

@@ -2,7 +2,7 @@
 
 use super::aggregator::{Aggregator, NODE};
 use super::mishap::End;
-use super::truth::{Told, number};
+use super::truth::{EpochTruth, number};
 use super::world::World;
 use quorate_common::appender::STALE_BITS;
 use quorate_common::ledger::Ledger;
@@ -30,9 +30,9 @@ impl World {
         let Some(aggregator) = &self.aggregator else { return };
         let store = &aggregator.store;
         let mut problem = None;
-        for (epoch, told) in self.truth.epochs() {
+        for (epoch, truth) in self.truth.epochs() {
             let ledger = store.durable(NODE, *epoch);
-            let promised = &told.acknowledged;
+            let promised = &truth.acknowledged;
             let is_there = ledger.watermark() >= promised.durable
                 && promised
                     .above
@@ -103,11 +103,11 @@ impl World {
         let stored = self.stored(aggregator)?;
         let ledgers: BTreeMap<Epoch, Ledger> = aggregator.store.known(NODE).into_iter().collect();
         let mut undeclared = 0;
-        for (epoch, told) in self.truth.epochs() {
+        for (epoch, truth) in self.truth.epochs() {
             let ledger = ledgers.get(epoch).cloned().unwrap_or_default();
             let none = Stored::default();
             let stored = stored.get(epoch).unwrap_or(&none);
-            self.judge(*epoch, told, &ledger, stored).map_err(|problem| format!("{epoch:?}: {problem}"))?;
+            self.verify(*epoch, truth, &ledger, stored).map_err(|problem| format!("{epoch:?}: {problem}"))?;
             undeclared += dropped(&ledger.tally(), Cause::Node);
         }
         self.met.undeclared_holes += undeclared;
@@ -147,7 +147,13 @@ impl World {
 
     /// The invariant for one epoch: everything collected up to some frame is stored or dropped, and no component can
     /// account for later frames.
-    fn judge(&self, epoch: Epoch, told: &Told, ledger: &Ledger, stored: &Stored) -> Result<(), String> {
+    fn verify(
+        &self,
+        epoch: Epoch,
+        truth: &EpochTruth,
+        ledger: &Ledger,
+        stored: &Stored,
+    ) -> Result<(), String> {
         let tally = ledger.tally();
         if tally.stored != stored.samples {
             let missing = self.truth.missing(epoch, &stored.frames);
@@ -159,25 +165,25 @@ impl World {
         if dropped(&tally, Cause::Damaged) > 0 {
             return Err("something is declared damaged, and nothing was".into());
         }
-        if !told.is_total(tally.all()) {
+        if !truth.is_total(tally.all()) {
             return Err(format!("{} samples are accounted for, which is no total", tally.all()));
         }
         let is_now = epoch == self.agent.epoch;
-        match told.beyond(tally.all()) {
-            Some(seq) if is_now && self.is_new(told, seq) => Ok(()),
-            Some(seq) if !is_now && seq >= told.excused_from => Ok(()),
+        match truth.beyond(tally.all()) {
+            Some(seq) if is_now && self.is_new(truth, seq) => Ok(()),
+            Some(seq) if !is_now && seq >= truth.excused_from => Ok(()),
             Some(seq) => Err(format!(
                 "frame {seq} of {} is neither stored nor declared, excused from {}",
-                told.totals.len(),
-                told.excused_from
+                truth.totals.len(),
+                truth.excused_from
             )),
             None => Ok(()),
         }
     }
 
     /// Whether a frame is so new that it may still be under way.
-    fn is_new(&self, told: &Told, seq: u64) -> bool {
-        told.totals.len() as u64 - seq < 6
+    fn is_new(&self, truth: &EpochTruth, seq: u64) -> bool {
+        truth.totals.len() as u64 - seq < 6
     }
 }
 

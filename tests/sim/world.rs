@@ -43,7 +43,7 @@ pub struct World {
     pub(super) is_flapping: bool,
     rough: u64,
     /// Whether events are printed.
-    pub is_told: bool,
+    pub is_verbose: bool,
     pub(super) truth: Truth,
     pub(super) problem: Option<String>,
     pub met: Met,
@@ -84,7 +84,7 @@ impl World {
             is_mute: is_flapping || rng.below(6) == 0,
             is_flapping,
             rough,
-            is_told: false,
+            is_verbose: false,
             truth: Truth::default(),
             problem: None,
             met: Met::default(),
@@ -116,7 +116,7 @@ impl World {
     fn live(&mut self, is_rough: bool) -> Result<(), String> {
         self.time.pass(1);
         if is_rough {
-            self.mishap();
+            self.inject_fault();
         }
         self.turn(is_rough);
         self.problem.take().map_or(Ok(()), Err)
@@ -135,7 +135,7 @@ impl World {
     }
 
     fn calm(&mut self) {
-        self.tell(|_| "calm".into());
+        self.print_event(|_| "calm".into());
         self.relieve();
         self.agent.disk.calm();
         self.aggregator.iter().for_each(|aggregator| aggregator.disk.calm());
@@ -143,8 +143,8 @@ impl World {
 
     /// Prints an event, if enabled.
     #[allow(clippy::print_stdout, reason = "for whoever runs one seed")]
-    pub(super) fn tell(&self, what: impl FnOnce(&World) -> String) {
-        if self.is_told {
+    pub(super) fn print_event(&self, what: impl FnOnce(&World) -> String) {
+        if self.is_verbose {
             println!("{:>6} {:?} {}", self.time.second, self.agent.epoch.order, what(self));
         }
     }
@@ -184,7 +184,7 @@ impl World {
     /// The agent samples and writes the tick to its journal first.
     fn tick(&mut self, is_rough: bool) {
         let (at, second) = (self.time.agent(), self.time.second);
-        let round = self.agent.sample((at, second), is_rough, &mut self.rng, &mut self.met);
+        let round = self.agent.sample(at, second, is_rough, &mut self.rng, &mut self.met);
         for tick in self.agent.cutter.cut(round) {
             self.truth.collect(self.agent.epoch, second, &tick, &self.agent.slots);
             if is_rough {

@@ -127,7 +127,7 @@ async fn aggregator_notifies_from_start_to_stop() {
         first = supervisor.next().await;
     }
     is_first(&first);
-    tokio::net::TcpStream::connect(&cluster.doors.grpc).await.unwrap();
+    tokio::net::TcpStream::connect(&cluster.ports.grpc).await.unwrap();
     supervisor.until_status("that of no nodes", |status| status == "no nodes are declared").await;
     cluster.enrol("a", MemberRole::Voter, "").await;
     let agent = cluster.start_agent("a");

@@ -31,9 +31,9 @@ const STEADY: &[&str] = &[
 /// Values by name and labels, without process groups and cgroups, because those of other tests come and go.
 fn figures(command: &mut Command) -> Option<BTreeMap<String, String>> {
     let done = command.output().unwrap();
-    let said = String::from_utf8_lossy(&done.stderr).into_owned();
+    let message = String::from_utf8_lossy(&done.stderr).into_owned();
     if !done.status.success() {
-        assert!(said.contains("unshare") || said.contains("mount"), "{said}");
+        assert!(message.contains("unshare") || message.contains("mount"), "{said}");
         return None;
     }
     let text = String::from_utf8(done.stdout).unwrap();

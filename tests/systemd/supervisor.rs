@@ -49,8 +49,8 @@ impl Supervisor {
     /// The next datagram.
     pub async fn next(&self) -> Message {
         let mut bytes = [0; 4096];
-        let heard = tokio::time::timeout(WAIT_MAX, self.socket.recv(&mut bytes)).await;
-        let length = heard.expect("the program tells nothing").unwrap();
+        let received = tokio::time::timeout(WAIT_MAX, self.socket.recv(&mut bytes)).await;
+        let length = received.expect("the program tells nothing").unwrap();
         let text = std::str::from_utf8(&bytes[..length]).unwrap();
         let pair = |line: &str| line.split_once('=').map(|(name, value)| (name.into(), value.into()));
         text.lines().map(|line| pair(line).unwrap_or_else(|| panic!("no state: `{line}`"))).collect()

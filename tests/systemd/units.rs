@@ -134,8 +134,8 @@ fn analyze(args: &[&str], path: &Path) -> Output {
 }
 
 fn systemd_version() -> u32 {
-    let said = analyze(&["--version"], Path::new("--no-pager")).stdout;
-    let text = String::from_utf8(said).unwrap();
+    let output = analyze(&["--version"], Path::new("--no-pager")).stdout;
+    let text = String::from_utf8(output).unwrap();
     text.split_whitespace().nth(1).unwrap().split(['~', '-', '.']).next().unwrap().parse().unwrap()
 }
 
@@ -154,9 +154,13 @@ fn verify(program: &str, drop_ins: &[&str]) {
     for name in drop_ins {
         copy(name, &below);
     }
-    let judged = analyze(&["verify", "--man=no", "--recursive-errors=no"], &dir.path().join(&unit));
-    let said = [judged.stdout, judged.stderr].concat();
-    assert!(judged.status.success() && said.is_empty(), "{program}: {}", String::from_utf8_lossy(&said));
+    let output = analyze(&["verify", "--man=no", "--recursive-errors=no"], &dir.path().join(&unit));
+    let written = [output.stdout, output.stderr].concat();
+    assert!(
+        output.status.success() && written.is_empty(),
+        "{program}: {}",
+        String::from_utf8_lossy(&written)
+    );
 }
 
 #[test]
@@ -182,17 +186,17 @@ fn newer_systemd_accepts_drop_in() {
 fn security_exposure_score_is_low() {
     for (program, tenths_max) in [("quorate-agent", 30), ("quorate-aggregator", 20)] {
         let unit = deploy().join("systemd").join(format!("{program}.service"));
-        let judged = analyze(
+        let output = analyze(
             &["security", "--offline=true", "--no-pager", &format!("--threshold={tenths_max}")],
             &unit,
         );
-        let said = String::from_utf8_lossy(&judged.stdout).into_owned();
-        let overall = said.lines().find(|line| line.contains("Overall exposure level")).expect("a verdict");
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        let overall = text.lines().find(|line| line.contains("Overall exposure level")).expect("a verdict");
         let words: Vec<&str> = overall.split_whitespace().collect();
         let at = words.iter().position(|word| word.ends_with(".service:")).unwrap();
         let exposure: f64 = words[at + 1].parse().unwrap();
         quorate_tests::figure::figure(&format!("{program}-exposure"), exposure);
         assert!(exposure * 10.0 <= f64::from(tenths_max), "{overall}");
-        assert!(judged.status.success(), "{overall}");
+        assert!(output.status.success(), "{overall}");
     }
 }

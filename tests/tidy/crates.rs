@@ -4,7 +4,7 @@
 //!   common ← proto ← { agent, aggregator, client } ← tests        (← means "is used by")
 //! ```
 
-use crate::tree::{Tree, judge};
+use crate::tree::{Tree, assert_none};
 use toml::{Table, Value};
 
 /// Each crate and the `quorate-` crates that it may use; `*` allows all libraries.
@@ -116,7 +116,7 @@ fn in_manifest(path: &str, text: &str) -> Vec<String> {
 
 #[test]
 fn repository_passes() {
-    judge(problems(&Tree::ours()));
+    assert_none(problems(&Tree::ours()));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Files are short, start with a header comment, and have meaningful names.
 
 use crate::source::shipped;
-use crate::tree::{Tree, judge};
+use crate::tree::{Tree, assert_none};
 
 /// Maximum lines before the unit tests.
 const LINES_MAX: usize = 400;
@@ -45,14 +45,14 @@ fn in_file(tree: &Tree, path: &str, text: &str) -> Vec<String> {
 
 #[test]
 fn repository_passes() {
-    judge(problems(&Tree::ours()));
+    assert_none(problems(&Tree::ours()));
 }
 
 #[test]
 fn every_exception_is_needed() {
     let tree = Tree::ours();
     let needed = |path: &str| tree.0.get(path).is_some_and(|text| shipped(text).lines().count() > LINES_MAX);
-    judge(
+    assert_none(
         LONG.iter()
             .filter(|(path, _)| !needed(path))
             .map(|(path, _)| format!("{path}: remove it from `LONG`"))

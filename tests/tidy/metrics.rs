@@ -1,7 +1,7 @@
 //! A metric is named in one place: `common/src/catalog.rs`.
 
 use crate::source::{code, literals, shipped};
-use crate::tree::{Tree, judge};
+use crate::tree::{Tree, assert_none};
 use std::collections::BTreeSet;
 
 const CATALOG: &str = "common/src/catalog.rs";
@@ -37,7 +37,7 @@ fn has_beginning(text: &str) -> bool {
 
 #[test]
 fn repository_passes() {
-    judge(problems(&Tree::ours()));
+    assert_none(problems(&Tree::ours()));
 }
 
 #[test]

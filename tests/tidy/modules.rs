@@ -8,7 +8,7 @@
 //! import all of them. The aggregator's API may use `quorate-ingest`, but not the code that receives agent sessions.
 
 use crate::source::{code, names_after, shipped};
-use crate::tree::{Tree, judge};
+use crate::tree::{Tree, assert_none};
 
 /// A module and the modules beside it that it may import.
 type Layer = (&'static str, &'static [&'static str]);
@@ -69,7 +69,7 @@ fn in_file(path: &str, text: &str, layers: &[Layer]) -> Vec<String> {
 
 #[test]
 fn repository_passes() {
-    judge(problems(&Tree::ours()));
+    assert_none(problems(&Tree::ours()));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! cargo-deny reads the same file, but this test needs no extra tools and takes a second. It does not check
 //! advisories, which need network access (`docs/decisions/0002-supply-chain.md`).
 
-use crate::tree::{judge, root};
+use crate::tree::{assert_none, root};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -162,7 +162,7 @@ fn repository_passes() {
     let mut found = problems(&rules(&read(".deny.toml")), &built);
     found.extend(foreign(&read("Cargo.lock")));
     found.extend(wildcards(&read("Cargo.toml")));
-    judge(found);
+    assert_none(found);
 }
 
 #[test]

@@ -77,7 +77,7 @@ impl Tree {
 }
 
 /// Fails if there are any problems, listing one per line.
-pub fn judge(problems: Vec<String>) {
+pub fn assert_none(problems: Vec<String>) {
     assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 

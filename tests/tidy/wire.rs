@@ -1,7 +1,7 @@
 //! Generated protobuf types stay at the edges; all other code uses the model's types.
 
 use crate::source::{code, names_after, shipped};
-use crate::tree::{Tree, judge};
+use crate::tree::{Tree, assert_none};
 
 /// Files and folders that may name a generated type.
 const EDGES: &[&str] = &[
@@ -35,7 +35,7 @@ fn problems(tree: &Tree) -> Vec<String> {
 
 #[test]
 fn repository_passes() {
-    judge(problems(&Tree::ours()));
+    assert_none(problems(&Tree::ours()));
 }
 
 #[test]

@@ -60,7 +60,7 @@ pub struct Wrong {
 
 impl Fleet {
     /// Starts virtual and real agents and waits until all are up.
-    pub async fn start(cluster: &Cluster, (nodes, series): (usize, usize), real: usize) -> Fleet {
+    pub async fn start(cluster: &Cluster, nodes: usize, series: usize, real: usize) -> Fleet {
         let identities = cluster.enrol_observers((0..nodes).map(|at| format!("swarm-{at:02}"))).await;
         let mut agents = Vec::new();
         for name in (0..real).map(|at| format!("real-{at}")) {
@@ -69,7 +69,7 @@ impl Fleet {
         }
         let profile = Profile::new(5, Mix::Hard, series);
         let plan = Plan {
-            address: cluster.doors.grpc.clone(),
+            address: cluster.ports.grpc.clone(),
             profile: profile.clone(),
             callers: Callers::Together,
             ramp: Duration::from_secs(1),
@@ -130,7 +130,7 @@ impl Fleet {
     }
 
     /// Stops all agents and compares stored with collected data, for the series in `slots`.
-    pub async fn judge(self, cluster: &Cluster, slots: &[usize]) -> Wrong {
+    pub async fn verify(self, cluster: &Cluster, slots: &[usize]) -> Wrong {
         let Fleet { swarm, profile, agents, killed, still } = self;
         let forgotten = swarm.members().iter().map(|member| member.forgotten()).sum();
         let mut wrong = Wrong { missing: forgotten, ..Wrong::default() };

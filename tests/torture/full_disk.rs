@@ -10,7 +10,7 @@ use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::figure::at_most;
 use quorate_tests::http::request;
 use quorate_tests::programs;
-use quorate_tests::sink::{Heard, Sink, Turn, each};
+use quorate_tests::sink::{Received, Sink, Turn, each};
 use quorate_tests::wait::WAIT_MAX;
 use quorate_tests::web_session::WebSession;
 use rustix::process::Signal;
@@ -22,8 +22,8 @@ use std::path::Path;
 use std::time::Duration;
 
 const RECOVERED_MAX: Duration = Duration::from_secs(60);
-const SAYS: &str = "failed to write samples to disk";
-const SAYS_AGAIN: &str = "writing samples to disk again";
+const FAILING: &str = "failed to write samples to disk";
+const RECOVERED: &str = "writing samples to disk again";
 
 /// The resource that the disk runs out of.
 enum Shortage {
@@ -53,8 +53,8 @@ async fn alerting_survives_restarts_on_a_full_disk() {
     };
     let sink = Sink::web(None, each(vec![Turn::status(200)])).await;
     let notified = async |kind: &str| {
-        let is_it = |one: &Heard| one.json()["kind"] == kind && one.body.contains("\"NodeDown\"");
-        sink.until(|heard| heard.iter().any(is_it)).await
+        let is_it = |one: &Received| one.json()["kind"] == kind && one.body.contains("\"NodeDown\"");
+        sink.until(|received| received.iter().any(is_it)).await
     };
     let cluster = Cluster::start_in(programs!(), &volume.state()).await;
     cluster.configure(&format!(
@@ -101,7 +101,7 @@ async fn admin_routes_report_a_full_disk() {
     cluster.enrol("n1", MemberRole::Voter, "").await;
     let http = HttpDeclaration { name: "script".into(), role: Role::Admin.into() };
     let token = cluster.token(Subject::Http(http)).await.token;
-    let call = async |(line, body): (&str, &str)| request(&cluster.doors.http, &token, line, body).await;
+    let call = async |(line, body): (&str, &str)| request(&cluster.ports.http, &token, line, body).await;
     let changes = [
         ("POST /api/v1/tokens", r#"{"kind": "join"}"#),
         ("PUT /api/v1/nodes/n1/maintenance", "{}"),
@@ -149,7 +149,7 @@ async fn full(test: &str, options: &str, shortage: Shortage) {
         Err(error) => return println!("SKIPPED {test}: {error}"),
     };
     let mut cluster = Cluster::start_in(programs!(), &volume.state()).await;
-    let mut fleet = Fleet::start(&cluster, (20, 100), 2).await;
+    let mut fleet = Fleet::start(&cluster, 20, 100, 2).await;
     let later = NodeDeclaration {
         name: "later".into(),
         role: MemberRole::Observer.into(),
@@ -167,8 +167,8 @@ async fn full(test: &str, options: &str, shortage: Shortage) {
             cluster = restart(cluster, &fleet).await;
         }
     }
-    cluster.aggregator.until_logged(SAYS).await;
-    judges(&cluster, &mut fleet).await;
+    cluster.aggregator.until_logged(FAILING).await;
+    evaluates_health(&cluster, &mut fleet).await;
     // It can be started, too.
     cluster = restart(cluster, &fleet).await;
     tokio::time::sleep(Duration::from_secs(if is_long() { 60 } else { 5 })).await;
@@ -176,10 +176,10 @@ async fn full(test: &str, options: &str, shortage: Shortage) {
     std::fs::remove_dir_all(&filler).unwrap();
     let took = fleet.until_durable().await;
     at_most("full_disk.recovered_ms", &[took], RECOVERED_MAX);
-    cluster.aggregator.until_logged(SAYS_AGAIN).await;
+    cluster.aggregator.until_logged(RECOVERED).await;
     enrols(&cluster, &token).await;
     assert_eq!(cluster.list().await.len(), 23, "nobody was forgotten");
-    let wrong = fleet.judge(&cluster, &(0..100).step_by(20).collect::<Vec<_>>()).await;
+    let wrong = fleet.verify(&cluster, &(0..100).step_by(20).collect::<Vec<_>>()).await;
     assert_eq!(wrong, Wrong::default());
     verdict("P13", &[("full", &1), ("recovered_ms", &took.as_millis()), ("missing", &wrong.missing)]);
 }
@@ -192,7 +192,7 @@ async fn restart(cluster: Cluster, fleet: &Fleet) -> Cluster {
 }
 
 /// A node that falls silent is down, and up again when it is back.
-async fn judges(cluster: &Cluster, fleet: &mut Fleet) {
+async fn evaluates_health(cluster: &Cluster, fleet: &mut Fleet) {
     let begin = now();
     fleet.agents[1].freeze();
     cluster.until_became("real-1", Liveness::Down, begin, WAIT_MAX).await;

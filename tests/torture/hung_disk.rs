@@ -17,7 +17,7 @@ async fn hung_disk_blocks_only_the_writer() {
         Err(error) => return println!("SKIPPED hung_disk_blocks_only_the_writer: {error}"),
     };
     let cluster = Cluster::start_in(programs!(), &volume.state()).await;
-    let mut fleet = Fleet::start(&cluster, (10, 50), 2).await;
+    let mut fleet = Fleet::start(&cluster, 10, 50, 2).await;
     fleet.until_durable().await;
 
     volume.freeze();
@@ -36,7 +36,7 @@ async fn hung_disk_blocks_only_the_writer() {
 
     let took = fleet.until_durable().await;
     fleet.until_up(&cluster).await;
-    let wrong = fleet.judge(&cluster, &[0, 7, 49]).await;
+    let wrong = fleet.verify(&cluster, &[0, 7, 49]).await;
     assert_eq!(wrong, Wrong::default());
     verdict("P13", &[("hung", &1), ("recovered_ms", &took.as_millis()), ("missing", &wrong.missing)]);
 }

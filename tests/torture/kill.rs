@@ -28,7 +28,7 @@ async fn kills_cause_no_loss_or_duplicates() {
     let (kills, slots) = if is_long() { (100, 10) } else { (6, 25) };
     let mut rng = SeededRng::new(SEED);
     let mut cluster = Cluster::start(programs!()).await;
-    let mut fleet = Fleet::start(&cluster, (50, 100), REAL).await;
+    let mut fleet = Fleet::start(&cluster, 50, 100, REAL).await;
     for kill in 0..kills {
         tokio::time::sleep(rng.jitter(LEAST, MOST)).await;
         // Each kind comes even in a short run.
@@ -46,7 +46,7 @@ async fn kills_cause_no_loss_or_duplicates() {
     fleet.until_up(&cluster).await;
     fleet.until_durable().await;
     let slots: Vec<usize> = (0..100).step_by(slots).collect();
-    let wrong = fleet.judge(&cluster, &slots).await;
+    let wrong = fleet.verify(&cluster, &slots).await;
     assert_eq!(wrong, Wrong::default(), "seed {SEED}");
     verdict("P1", &[("kills", &kills), ("missing", &wrong.missing), ("duplicate", &wrong.duplicate)]);
     verdict("P2", &[("kills", &kills), ("duplicate", &wrong.duplicate)]);

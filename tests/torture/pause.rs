@@ -11,7 +11,7 @@ use std::time::Duration;
 async fn paused_processes_cause_no_loss_or_duplicates() {
     let still = Duration::from_secs(if is_long() { 60 } else { 12 });
     let cluster = Cluster::start(programs!()).await;
-    let mut fleet = Fleet::start(&cluster, (10, 50), 2).await;
+    let mut fleet = Fleet::start(&cluster, 10, 50, 2).await;
     cluster.aggregator.freeze();
     tokio::time::sleep(still).await;
     cluster.aggregator.thaw();
@@ -23,7 +23,7 @@ async fn paused_processes_cause_no_loss_or_duplicates() {
     fleet.stood_still(&name);
     fleet.until_up(&cluster).await;
     fleet.until_durable().await;
-    let wrong = fleet.judge(&cluster, &[0, 7, 49]).await;
+    let wrong = fleet.verify(&cluster, &[0, 7, 49]).await;
     assert_eq!(wrong, Wrong::default());
     verdict(
         "P14",

@@ -23,7 +23,7 @@ async fn acknowledged_data_survives_power_cut() {
     let cuts = if is_long() { 20 } else { 2 };
     let mut rng = SeededRng::new(SEED);
     let mut cluster = Cluster::start_in(programs!(), &volume.state()).await;
-    let fleet = Fleet::start(&cluster, (20, 50), 1).await;
+    let fleet = Fleet::start(&cluster, 20, 50, 1).await;
     let mut acknowledged = 0;
     for cut in 0..cuts {
         tokio::time::sleep(rng.jitter(Duration::from_millis(1_000), Duration::from_millis(2_000))).await;
@@ -40,7 +40,7 @@ async fn acknowledged_data_survives_power_cut() {
     }
     assert!(acknowledged > 0, "nothing was acknowledged");
     fleet.until_durable().await;
-    let wrong = fleet.judge(&cluster, &(0..50).step_by(10).collect::<Vec<_>>()).await;
+    let wrong = fleet.verify(&cluster, &(0..50).step_by(10).collect::<Vec<_>>()).await;
     assert_eq!(wrong, Wrong::default(), "seed {SEED}");
     let Wrong { missing, duplicate, .. } = &wrong;
     verdict("P1", &[("cuts", &cuts), ("missing", missing), ("duplicate", duplicate)]);

@@ -68,7 +68,7 @@ fn row() -> Vec<i64> {
 impl Agent {
     /// A session of one epoch; `newest` is the last frame that it holds.
     async fn begin(cluster: &Cluster, identity: &Identity, newest: u64) -> Agent {
-        let link = Link::open(&cluster.doors.grpc, identity.tls.clone(), Options::AGENT).await.unwrap();
+        let link = Link::open(&cluster.ports.grpc, identity.tls.clone(), Options::AGENT).await.unwrap();
         let mut agent = Agent { link, encoder: Encoder::new(), echo: 0 };
         let (now, epoch) = (SystemClock.now(), Epoch { order: 1, nonce: 1 });
         let hello = Hello {
@@ -136,9 +136,9 @@ impl Agent {
             loop {
                 self.frame(seq, row, first).await.unwrap();
                 seq += 1;
-                let heard = tokio::time::timeout(Duration::from_millis(200), self.link.next()).await;
-                let Ok(heard) = heard else { continue };
-                if let AggregatorMessage::Ack(ack) = heard.unwrap() {
+                let received = tokio::time::timeout(Duration::from_millis(200), self.link.next()).await;
+                let Ok(received) = received else { continue };
+                if let AggregatorMessage::Ack(ack) = received.unwrap() {
                     self.echo = ack.echo;
                     if ack.durable >= wanted {
                         return seq;
@@ -215,9 +215,9 @@ async fn unusual_input_is_stored_exactly_or_rejected() {
     let ended = agent.refused(1, first).await;
     assert!(ended.is_refusal(), "{ended:?}");
     let ended = Agent::begin(&cluster, &identity, next).await.refused(1 << 63, first).await;
-    let told = format!("{ended:?}");
+    let text = format!("{ended:?}");
     assert!(
-        told.contains("FailedPrecondition") && told.contains("sequence number 9223372036854775808"),
+        text.contains("FailedPrecondition") && text.contains("sequence number 9223372036854775808"),
         "{told}"
     );
     check(&cluster).await;

@@ -34,7 +34,7 @@ pub(crate) struct Reload {
     /// Passes each new configuration to the application sources.
     pub publish: watch::Sender<Arc<Config>>,
     /// Changes the log level.
-    pub telling: LogLevelHandle,
+    pub log_level: LogLevelHandle,
     /// Notifies systemd when a reload starts and ends.
     pub notifier: Notifier,
     /// Takes the outcome of the last reload.
@@ -50,9 +50,9 @@ impl Reload {
             tokio::select! {
                 () = shutdown.asked() => return,
                 Some(()) = signals.recv() => {
-                    self.notifier.tell(&[State::Reloading { at_us: monotonic_us() }]);
+                    self.notifier.notify(&[State::Reloading { at_us: monotonic_us() }]);
                     succeeded = Some(self.once());
-                    self.notifier.tell(&[State::Ready]);
+                    self.notifier.notify(&[State::Ready]);
                 }
                 () = tokio::time::sleep(REPORT_INTERVAL), if succeeded.is_some() => {}
             }
@@ -85,7 +85,7 @@ impl Reload {
     }
 
     fn apply(&mut self, new: &Config) {
-        self.telling.set_level(new.log.level);
+        self.log_level.set_level(new.log.level);
         self.config.log.level = new.log.level;
         self.publish.send_replace(Arc::new(new.clone()));
         tracing::info!(class = "success", log_level = %new.log.level, "reloaded");

@@ -30,10 +30,10 @@ impl Identity {
         let paths = enrol::paths(state_dir);
         let credential = Credential::load(&paths.chain, &paths.key);
         let roots = tls::load_certificates(&paths.roots);
-        let told = |error: &TlsError| chain(error);
+        let describe = |error: &TlsError| chain(error);
         Identity {
-            certificate: credential.as_ref().map(|own| dates(&own.chain)).map_err(told),
-            roots: roots.as_ref().map(|roots| dates(roots)).map_err(told),
+            certificate: credential.as_ref().map(|own| dates(&own.chain)).map_err(describe),
+            roots: roots.as_ref().map(|roots| dates(roots)).map_err(describe),
             tls: credential
                 .and_then(|own| tls::client_config(&roots?, Some(own)))
                 .map(Arc::new)

@@ -108,15 +108,15 @@ async fn reach(config: &Config, identity: &identity::Identity, clock: &dyn Clock
         (Ok(_), Err(error)) => vec![Finding::failed("aggregators", format!("not tried: {error}"))],
         (Ok(addresses), Ok(tls)) => {
             let mut probed = Vec::new();
-            let mut tells_time = false;
+            let mut has_time = false;
             for address in addresses {
                 let probe = probe(&address, tls.clone(), clock).await;
-                tells_time |= probe.skew.is_some();
+                has_time |= probe.skew.is_some();
                 probed.push(probe.findings());
             }
             let mut findings =
                 if config.aggregators.is_empty() { any_suffices(probed) } else { probed.concat() };
-            if !tells_time {
+            if !has_time {
                 findings.extend(time_elsewhere(&config.state_dir, clock).await);
             }
             findings
@@ -157,8 +157,8 @@ fn rights(missing: &[String]) -> Vec<Finding> {
     match missing {
         [] => vec![Finding::ok("rights", "can read all metric sources")],
         missing => {
-            let told = |right| Finding::warning("rights", format!("no permission to read {right}"));
-            missing.iter().map(told).collect()
+            let describe = |right| Finding::warning("rights", format!("no permission to read {right}"));
+            missing.iter().map(describe).collect()
         }
     }
 }

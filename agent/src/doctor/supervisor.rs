@@ -35,7 +35,7 @@ mod tests {
     #[test]
     fn checks_each_watchdog_setting() {
         let (socket, usec) = (("NOTIFY_SOCKET", "/run/systemd/notify"), "WATCHDOG_USEC");
-        for (set, level, says) in [
+        for (set, level, reports) in [
             (vec![], Level::Ok, "not started by systemd"),
             (vec![(usec, "30000000")], Level::Failed, "NOTIFY_SOCKET is not"),
             (vec![socket], Level::Warning, "without a watchdog"),
@@ -45,7 +45,7 @@ mod tests {
         ] {
             let found = finding(&set.iter().copied().collect(), 1000);
             assert_eq!(found.level, level, "{set:?}");
-            assert!(found.text.contains(says), "{}", found.text);
+            assert!(found.text.contains(reports), "{}", found.text);
         }
     }
 }

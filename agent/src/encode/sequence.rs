@@ -42,7 +42,7 @@ impl Default for TickSequence {
 impl TickSequence {
     /// Registers the series that exist before the first tick.
     pub fn begin(&mut self, base: &Catalogue, messages: &mut Vec<AgentMessage>) {
-        self.register(Vec::new(), (&base.groups, &base.series), messages);
+        self.register(Vec::new(), &base.groups, &base.series, messages);
     }
 
     /// Appends a tick's series changes and its frame, which carries `echo`.
@@ -74,14 +74,15 @@ impl TickSequence {
             // Cannot fail: every index in the map is registered and live.
             self.encoder.retire(index).ok();
         }
-        self.register(retire, (&changes.groups, &changes.registered), messages);
+        self.register(retire, &changes.groups, &changes.registered, messages);
     }
 
     /// Retires series, registers new groups (in order, even if empty) and adds series to known groups.
     fn register(
         &mut self,
         retire: Vec<u32>,
-        (groups, series): (&[GroupInfo], &[NewSeries]),
+        groups: &[GroupInfo],
+        series: &[NewSeries],
         messages: &mut Vec<AgentMessage>,
     ) {
         let mut parts = Parts::new(retire, messages);

@@ -40,13 +40,13 @@ pub(crate) fn of(root: &HostPaths, pid: u32) -> Option<String> {
     let file = File::open(root.join(format!("proc/{pid}/cmdline"))).ok()?;
     file.take(BYTES_MAX).read_to_end(&mut bytes).ok()?;
     let text = String::from_utf8_lossy(&bytes);
-    let told: String = redacted(text.split('\0')).chars().take(CHARS_MAX).collect();
-    (!told.is_empty()).then_some(told)
+    let message: String = redacted(text.split('\0')).chars().take(CHARS_MAX).collect();
+    (!message.is_empty()).then_some(message)
 }
 
 /// Redacts the arguments. A secret may contain spaces, so the rest of its argument is dropped too.
 fn redacted<'a>(arguments: impl Iterator<Item = &'a str>) -> String {
-    let mut told: Vec<String> = Vec::new();
+    let mut lines: Vec<String> = Vec::new();
     let mut before = "";
     for argument in arguments {
         let words = argument.split(|c: char| c.is_whitespace() || c.is_control());
@@ -55,13 +55,13 @@ fn redacted<'a>(arguments: impl Iterator<Item = &'a str>) -> String {
             let shown = if is_announced { HIDDEN.to_owned() } else { hide(word) };
             before = if is_announced { "" } else { word };
             let is_hidden = shown != word;
-            told.push(shown);
+            lines.push(shown);
             if is_hidden {
                 break;
             }
         }
     }
-    told.join(" ")
+    lines.join(" ")
 }
 
 /// Whether the next word is a secret: `--password x`, `Authorization: x`, `-p x`.
@@ -138,9 +138,9 @@ mod tests {
             ("app|/usr/lib/x86_64-linux-gnu/libfoo.so.1", "app /usr/lib/x86_64-linux-gnu/libfoo.so.1"),
             ("", ""),
         ] {
-            let told = redacted(text.split('|'));
-            assert_eq!(told, expect, "{text}");
-            assert!(!told.contains("hunter2"), "{text}");
+            let message = redacted(text.split('|'));
+            assert_eq!(message, expect, "{text}");
+            assert!(!message.contains("hunter2"), "{text}");
         }
     }
 
@@ -151,8 +151,8 @@ mod tests {
         let text = format!("app\0{}\0--token\0hunter2", "x ".repeat(95));
         quorate_common::atomic_file::create(&dir.path().join("proc/7/cmdline"), text.as_bytes(), 0o600)
             .unwrap();
-        let told = of(&HostPaths::below(dir.path()), 7).unwrap();
-        assert!(told.len() <= CHARS_MAX && !told.contains("hunt"), "{told}");
+        let text = of(&HostPaths::below(dir.path()), 7).unwrap();
+        assert!(text.len() <= CHARS_MAX && !text.contains("hunt"), "{told}");
         assert_eq!(of(&HostPaths::below(dir.path()), 8), None);
     }
 }

@@ -227,8 +227,8 @@ impl Sources {
             let run =
                 run.unwrap_or(Run { interval_ms: 0, series: SeriesList::default(), values: Vec::new() });
             if !Arc::ptr_eq(&source.series, &run.series) {
-                let mut new_group = || group(&mut self.free, (groups, &mut added), run.interval_ms);
-                source.change(run.series, (table, &mut self.stale), &mut new_group);
+                let mut new_group = || group(&mut self.free, groups, &mut added, run.interval_ms);
+                source.change(run.series, table, &mut self.stale, &mut new_group);
             }
             for ((slot, _), value) in source.places.iter().zip(&run.values) {
                 table.set(*slot, value.to_bits().cast_signed());
@@ -247,8 +247,8 @@ impl Sources {
             std::mem::take(&mut queues.pushed)
         };
         self.load.samples += pushed.len() as u64;
-        let mut new_group = || group(&mut self.free, (groups, &mut added), PUSHED_INTERVAL_MS);
-        self.closing.extend(self.pushed.apply(pushed, (table, &mut self.stale), &mut new_group));
+        let mut new_group = || group(&mut self.free, groups, &mut added, PUSHED_INTERVAL_MS);
+        self.closing.extend(self.pushed.apply(pushed, table, &mut self.stale, &mut new_group));
         let series = self.sources.values().map(|source| source.places.len()).sum::<usize>();
         let series = (series + self.pushed.len()) as u64;
         self.load.series_peak = self.load.series_peak.max(series);
@@ -259,7 +259,7 @@ impl Sources {
 }
 
 /// Reuses a free group with this interval, or adds one.
-fn group(free: &mut Vec<u32>, (known, added): (&[GroupInfo], &mut Vec<GroupInfo>), interval_ms: u32) -> u32 {
+fn group(free: &mut Vec<u32>, known: &[GroupInfo], added: &mut Vec<GroupInfo>, interval_ms: u32) -> u32 {
     if let Some(at) = free.iter().position(|group| known[*group as usize].interval_ms == interval_ms) {
         return free.swap_remove(at);
     }
@@ -273,7 +273,8 @@ impl Source {
     fn change(
         &mut self,
         series: SeriesList,
-        (table, stale): (&mut SeriesTable, &mut Vec<u32>),
+        table: &mut SeriesTable,
+        stale: &mut Vec<u32>,
         new_group: &mut dyn FnMut() -> u32,
     ) {
         let old_series = std::mem::replace(&mut self.series, series);

@@ -108,7 +108,7 @@ impl BudgetController {
     }
 
     /// Applies a measurement and returns whether the step changed.
-    pub(crate) fn judge(&mut self, spent: &ResourceSample) -> bool {
+    pub(crate) fn update(&mut self, spent: &ResourceSample) -> bool {
         let before = self.step;
         self.over = if self.exceeds(spent, 100) { self.over + 1 } else { 0 };
         self.room = if self.exceeds(spent, ROOM_PERCENT) { 0 } else { self.room + 1 };
@@ -230,7 +230,7 @@ mod tests {
     fn climb(ladder: &mut BudgetController, script: &[(u32, u32)]) -> Vec<usize> {
         let one = |&(share, times): &(u32, u32)| {
             for _ in 0..times {
-                ladder.judge(&ResourceSample { share: Some(share), ..ResourceSample::default() });
+                ladder.update(&ResourceSample { share: Some(share), ..ResourceSample::default() });
             }
             ladder.step()
         };
@@ -272,7 +272,7 @@ mod tests {
         let step = |ladder: &mut BudgetController, bytes| {
             let spent = ResourceSample { share: Some(90_000), bytes, ..ResourceSample::default() };
             for _ in 0..3 {
-                ladder.judge(&spent);
+                ladder.update(&spent);
             }
             ladder.step()
         };

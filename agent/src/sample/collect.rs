@@ -51,7 +51,7 @@ pub enum Due {
 pub struct Collection {
     clock: Arc<dyn Clock>,
     deadline: Duration,
-    book: SeriesTable,
+    table: SeriesTable,
     groups: Arc<[GroupInfo]>,
     collectors: Vec<Collector>,
     own: SelfSeries,
@@ -124,7 +124,7 @@ impl Collection {
         Ok(Collection {
             clock: setup.clock,
             deadline,
-            book: SeriesTable::default(),
+            table: SeriesTable::default(),
             groups: groups.into(),
             collectors,
             own,
@@ -153,15 +153,15 @@ impl Collection {
                 held.push(collector.group);
             }
         }
-        self.applications.drain(&mut self.book, &mut self.groups);
-        self.book.close(at, next_due_ms, Arc::clone(&self.groups), &held)
+        self.applications.drain(&mut self.table, &mut self.groups);
+        self.table.close(at, next_due_ms, Arc::clone(&self.groups), &held)
     }
 
     /// Runs the due collectors. Their samples also go into the next round.
     pub fn sample(&mut self, at: Now, due: Due) -> Moment<'_> {
         if self.limiter.refresh() {
-            self.collectors.iter_mut().for_each(|one| self.book.hold_all(&mut one.map));
-            self.book.regroup((self.own.group, self.own.group), &mut self.own.map);
+            self.collectors.iter_mut().for_each(|one| self.table.hold_all(&mut one.map));
+            self.table.regroup(self.own.group, self.own.group, &mut self.own.map);
         }
         let mut called: Vec<usize> = Vec::with_capacity(self.collectors.len());
         for (index, collector) in self.collectors.iter_mut().enumerate() {
@@ -180,15 +180,15 @@ impl Collection {
         for index in called {
             let collector = &mut self.collectors[index];
             let (result, took) = collector.runner.finish(at, &*self.clock, start, self.deadline);
-            collector.judge(result, took, (&mut self.book, &mut self.own));
+            collector.record(result, took, &mut self.table, &mut self.own);
             self.applications.load.add_collector_run(collector.map.unrecorded_series());
         }
         let limited = self.collectors.iter_mut().filter(|one| one.map.is_limited());
         let mut maps: Vec<_> = limited.map(|one| (one.group, &mut one.map)).collect();
-        let omitted = self.limiter.apply(&mut self.book, &mut maps, self.own.sink.cells().len());
+        let omitted = self.limiter.apply(&mut self.table, &mut maps, self.own.sink.cells().len());
         self.own.report(self.collectors.iter().map(|collector| &collector.runner), omitted);
-        self.book.absorb(self.own.group, &mut self.own.sink, &mut self.own.map);
-        self.book.moment(at, self.groups.len() as u32)
+        self.table.absorb(self.own.group, &mut self.own.sink, &mut self.own.map);
+        self.table.moment(at, self.groups.len() as u32)
     }
 
     /// Makes collectors that run every `round_ms` run every `tick_ms`, for a tap. The rate at which they are sent is
@@ -231,14 +231,14 @@ impl Collection {
     /// A value is out of range, or the collector is not running.
     pub fn set_rate(&mut self, asked: &Rate, now: BootTime) -> Result<(), RateError> {
         rate::check(asked)?;
-        let is_meant = |name: &str| asked.collector.is_empty() || asked.collector == name;
-        if !self.collectors.iter().any(|one| is_meant(one.name)) {
+        let is_selected = |name: &str| asked.collector.is_empty() || asked.collector == name;
+        if !self.collectors.iter().any(|one| is_selected(one.name)) {
             let known: Vec<&str> = self.collectors.iter().map(|one| one.name).collect();
             let name = asked.collector.chars().take(80).collect();
             return Err(RateError::Collector { name, known: known.join(", ") });
         }
-        let meant = self.collectors.iter_mut().filter(|one| is_meant(one.name));
-        meant.for_each(|one| one.pace.ask(asked.interval_ms, asked.for_ms, now));
+        let selected = self.collectors.iter_mut().filter(|one| is_selected(one.name));
+        selected.for_each(|one| one.pace.ask(asked.interval_ms, asked.for_ms, now));
         Ok(())
     }
 
@@ -258,14 +258,14 @@ impl Collection {
             let interval_ms = one.interval_ms(self.quick, self.rung);
             if self.groups[one.group as usize].interval_ms != interval_ms {
                 let group = group_of(&mut self.groups, one.group, interval_ms);
-                self.book.regroup((one.group, group), &mut one.map);
+                self.table.regroup(one.group, group, &mut one.map);
                 (one.group, one.due, one.round_due) = (group, BootTime(0), BootTime(0));
             }
         }
         let own_ms = round_ms.saturating_mul(self.rung.factor);
         if self.groups[self.own.group as usize].interval_ms != own_ms {
             let group = group_of(&mut self.groups, self.own.group, own_ms);
-            self.book.regroup((self.own.group, group), &mut self.own.map);
+            self.table.regroup(self.own.group, group, &mut self.own.map);
             self.own.group = group;
         }
         round_ms
@@ -324,15 +324,16 @@ impl Collector {
     }
 
     /// Records its samples or its failure. Only changes between the two are logged.
-    fn judge(
+    fn record(
         &mut self,
         result: Result<(), SampleError>,
         took: Duration,
-        (book, own): (&mut SeriesTable, &mut SelfSeries),
+        table: &mut SeriesTable,
+        own: &mut SelfSeries,
     ) {
         let has_failed = result.is_err();
         match (result, self.runner.sink_mut()) {
-            (Ok(()), Some(sink)) => book.absorb(self.group, sink, &mut self.map),
+            (Ok(()), Some(sink)) => table.absorb(self.group, sink, &mut self.map),
             (Err(error), _) if !self.is_failing => {
                 tracing::warn!(collector = self.name, error = chain(&error), "collector failed");
             }

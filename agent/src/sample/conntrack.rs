@@ -15,15 +15,15 @@ pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
 
 #[cfg(test)]
 mod tests {
-    use super::super::scalar::say;
+    use super::super::scalar::collect_from;
     use super::*;
 
     #[test]
     fn absent_without_the_module() {
         let [count, max] = ["count", "max"].map(|end| format!("proc/sys/net/netfilter/nf_conntrack_{end}"));
-        assert_eq!(say(new, &[]), "");
+        assert_eq!(collect_from(new, &[]), "");
         let both = "node_nf_conntrack_entries 7\nnode_nf_conntrack_entries_limit 262144\n";
-        assert_eq!(say(new, &[(&count, "7\n"), (&max, "262144\n")]), both);
-        assert_eq!(say(new, &[(&count, "7\n"), (&max, "")]), "node_nf_conntrack_entries 7\n");
+        assert_eq!(collect_from(new, &[(&count, "7\n"), (&max, "262144\n")]), both);
+        assert_eq!(collect_from(new, &[(&count, "7\n"), (&max, "")]), "node_nf_conntrack_entries 7\n");
     }
 }

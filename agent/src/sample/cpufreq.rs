@@ -29,13 +29,13 @@ const FILES: [(&str, &MetricDef); 5] = [
 pub(super) struct Cpufreq {
     directory: PathBuf,
     interval_ms: u32,
-    said: Labelled,
+    info: Labelled,
 }
 
 impl Cpufreq {
     /// Reads below `root`, every `interval_ms`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Cpufreq {
-        Cpufreq { directory: root.join("sys/devices/system/cpu"), interval_ms, said: Labelled::default() }
+        Cpufreq { directory: root.join("sys/devices/system/cpu"), interval_ms, info: Labelled::default() }
     }
 }
 
@@ -69,11 +69,11 @@ impl Sampler for Cpufreq {
                 // `<unknown>` where the driver does not know.
                 let khz = attribute(&directory.join(file)).and_then(|text| text.parse::<u32>().ok());
                 if let Some(khz) = khz {
-                    self.said.set((def, &labels), i64::from(khz), out)?;
+                    self.info.set(def, &labels, i64::from(khz), out)?;
                 }
             }
         }
-        self.said.finish(out);
+        self.info.finish(out);
         Ok(())
     }
 }
@@ -90,7 +90,7 @@ mod tests {
         tree.write(&format!("{cpu}/cpu12/cpufreq/scaling_cur_freq"), "2399998\n");
         tree.write(&format!("{cpu}/cpu12/cpufreq/cpuinfo_max_freq"), "<unknown>\n");
         tree.write(&format!("{cpu}/cpuidle/cpufreq/scaling_cur_freq"), "1\n");
-        let said = sample(&mut Cpufreq::new(tree.root(), 30_000), &mut board).unwrap();
-        assert_eq!(said, "node_cpu_scaling_frequency_hertz{cpu=\"12\"} 2399998000\n");
+        let text = sample(&mut Cpufreq::new(tree.root(), 30_000), &mut board).unwrap();
+        assert_eq!(text, "node_cpu_scaling_frequency_hertz{cpu=\"12\"} 2399998000\n");
     }
 }

@@ -180,10 +180,10 @@ mod tests {
         let mut disks = Diskstats::new(tree.root(), 1000);
         let mut check = |text: &str, series: usize, expect: &str| {
             tree.write("proc/diskstats", text);
-            let said =
+            let text =
                 sample(&mut disks, &mut board).unwrap_or_else(|error| error.replace(&tree.display(), ""));
-            assert!(said.contains(expect), "{said}");
-            assert_eq!(said.lines().count(), series, "{said}");
+            assert!(text.contains(expect), "{said}");
+            assert_eq!(text.lines().count(), series, "{said}");
         };
         let old = "8 0 sda 1 2 3 4 5 6 7 8 9 10 11\n";
         check(old, 12, "node_disk_read_bytes_total{device=\"sda\"} 1536\n");
@@ -212,9 +212,9 @@ mod tests {
             "run/udev/data/b8:0",
             "S:disk/by-id/x\nE:ID_SERIAL=M_S\nE:ID_SERIAL_SHORT=S\nE:ID_MODEL=M 1\nE:ID_WWN=0x5\n",
         );
-        let said = sample(&mut disks, &mut board).unwrap();
-        assert_eq!(said.matches("node_disk_info").count(), 1);
+        let text = sample(&mut disks, &mut board).unwrap();
+        assert_eq!(text.matches("node_disk_info").count(), 1);
         let expect = "{device=\"sda\",major=\"8\",minor=\"0\",model=\"M 1\",serial=\"S\",wwn=\"0x5\"} 1\n";
-        assert!(said.contains(expect), "{said}");
+        assert!(text.contains(expect), "{said}");
     }
 }

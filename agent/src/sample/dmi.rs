@@ -40,13 +40,13 @@ pub(super) struct Dmi {
     directory: PathBuf,
     interval_ms: u32,
     labels: Option<Labels>,
-    said: Labelled,
+    info: Labelled,
 }
 
 impl Dmi {
     /// Reads below `root`, and reports every `interval_ms`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Dmi {
-        Dmi { directory: root.join("sys/class/dmi/id"), interval_ms, labels: None, said: Labelled::default() }
+        Dmi { directory: root.join("sys/class/dmi/id"), interval_ms, labels: None, info: Labelled::default() }
     }
 
     fn read(&self) -> Result<Labels, SampleError> {
@@ -77,9 +77,9 @@ impl Sampler for Dmi {
             None => self.labels.insert(self.read()?).clone(),
         };
         if !labels.is_empty() {
-            self.said.set((&DMI_INFO, &labels), 1, out)?;
+            self.info.set(&DMI_INFO, &labels, 1, out)?;
         }
-        self.said.finish(out);
+        self.info.finish(out);
         Ok(())
     }
 }
@@ -96,7 +96,7 @@ mod tests {
         tree.write("sys/class/dmi/id/sys_vendor", "Acme \"Ltd\"\n");
         tree.write("sys/class/dmi/id/bios_date", "\n");
         tree.write("sys/class/dmi/id/product_name", " X 1 \nmore\n");
-        let said = sample(&mut Dmi::new(tree.root(), 60_000), &mut board).unwrap();
-        assert_eq!(said, "node_dmi_info{product_name=\"X 1\",system_vendor=\"Acme \\\"Ltd\\\"\"} 1\n");
+        let text = sample(&mut Dmi::new(tree.root(), 60_000), &mut board).unwrap();
+        assert_eq!(text, "node_dmi_info{product_name=\"X 1\",system_vendor=\"Acme \\\"Ltd\\\"\"} 1\n");
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn new(root: &HostPaths, interval_ms: u32) -> Scalars {
 
 #[cfg(test)]
 mod tests {
-    use super::super::scalar::say;
+    use super::super::scalar::collect_from;
     use super::*;
 
     #[test]
@@ -24,6 +24,9 @@ mod tests {
             ("proc/sys/kernel/random/entropy_avail", "3000\n"),
             ("proc/sys/kernel/random/poolsize", "4096\n"),
         ];
-        assert_eq!(say(new, &files), "node_entropy_available_bits 3000\nnode_entropy_pool_size_bits 4096\n");
+        assert_eq!(
+            collect_from(new, &files),
+            "node_entropy_available_bits 3000\nnode_entropy_pool_size_bits 4096\n"
+        );
     }
 }

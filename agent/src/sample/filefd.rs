@@ -23,12 +23,14 @@ fn parse(mut lines: Lines<'_>, fields: &mut Fields<'_>) -> Result<(), SampleErro
 
 #[cfg(test)]
 mod tests {
-    use super::super::scalar::say;
+    use super::super::scalar::collect_from;
     use super::*;
 
     #[test]
     fn reads_allocated_and_maximum() {
-        let check = |text: &str, expect: &str| assert_eq!(say(new, &[("proc/sys/fs/file-nr", text)]), expect);
+        let check = |text: &str, expect: &str| {
+            assert_eq!(collect_from(new, &[("proc/sys/fs/file-nr", text)]), expect)
+        };
         check(
             "2494\t0\t9223372036854775807\n",
             "node_filefd_allocated 2494\nnode_filefd_maximum 9223372036854776000\n",

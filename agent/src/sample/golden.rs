@@ -46,7 +46,7 @@ impl Tree {
 #[derive(Default)]
 pub(super) struct Board {
     pub sink: Sink,
-    book: SeriesTable,
+    table: SeriesTable,
     map: SlotMap,
     live: BTreeMap<u32, NewSeries>,
 }
@@ -59,8 +59,8 @@ pub(super) fn sample(sampler: &mut dyn Sampler, board: &mut Board) -> Result<Str
 
 /// The live series.
 pub(super) fn show(board: &mut Board) -> String {
-    board.book.absorb(0, &mut board.sink, &mut board.map);
-    let round = board.book.close(AT, 1000, Arc::new([]), &[]);
+    board.table.absorb(0, &mut board.sink, &mut board.map);
+    let round = board.table.close(AT, 1000, Arc::new([]), &[]);
     board.live.extend(round.registered.into_iter().map(|new| (new.slot, new)));
     round.retired.iter().for_each(|slot| assert!(board.live.remove(slot).is_some()));
     let line = |new: &NewSeries| {
@@ -91,8 +91,9 @@ fn check_collectors(tree: &str, is_wanted: fn(&str) -> bool) {
         let is_optional =
             super::subsystem::all(&Default::default(), 0).any(|one| one.name() == sampler.name());
         if is_wanted(sampler.name()) && !is_optional {
-            let said = sample(&mut *sampler, &mut Board::default());
-            let said = said.unwrap_or_else(|error| error.replace(&root.display().to_string(), "") + "\n");
+            let result = sample(&mut *sampler, &mut Board::default());
+            let message =
+                result.unwrap_or_else(|error| error.replace(&root.display().to_string(), "") + "\n");
             text += &format!("# {}\n{said}", sampler.name());
         }
     }

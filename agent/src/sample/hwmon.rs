@@ -35,26 +35,26 @@ const KINDS: [(&str, &str); 9] = [
 pub(super) struct Hwmon {
     directory: PathBuf,
     interval_ms: u32,
-    said: Labelled,
+    info: Labelled,
 }
 
 impl Hwmon {
     /// Reads below `root`, every `interval_ms`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Hwmon {
-        Hwmon { directory: root.join("sys/class/hwmon"), interval_ms, said: Labelled::default() }
+        Hwmon { directory: root.join("sys/class/hwmon"), interval_ms, info: Labelled::default() }
     }
 
     fn chip(&mut self, chip: &str, directory: &Path, out: &mut Sink) -> Result<(), SampleError> {
         if let Some(name) = attribute(&directory.join("name")) {
             let labels = Labels::new([("chip", chip), ("chip_name", &*clean(&name))])?;
-            self.said.set((&HWMON_CHIP_NAMES, &labels), 1, out)?;
+            self.info.set(&HWMON_CHIP_NAMES, &labels, 1, out)?;
         }
         // Old drivers keep the files of their sensors with the device.
         for directory in [directory.to_owned(), directory.join("device")] {
             for file in names(&directory, FILES_MAX)? {
                 let Some(file) = file.to_str() else { continue };
                 if let Some(sensor) = Sensor::of_file(file) {
-                    self.sensor(&sensor, (chip, &directory.join(file)), out)?;
+                    self.sensor(&sensor, chip, &directory.join(file), out)?;
                 }
             }
         }
@@ -64,20 +64,21 @@ impl Hwmon {
     fn sensor(
         &mut self,
         sensor: &Sensor<'_>,
-        (chip, file): (&str, &Path),
+        chip: &str,
+        file: &Path,
         out: &mut Sink,
     ) -> Result<(), SampleError> {
         let name = format!("{}{}", sensor.kind, sensor.number);
         if sensor.element == "label" {
             let Some(text) = attribute(file) else { return Ok(()) };
             let labels = Labels::new([("chip", chip), ("sensor", &*name), ("label", &*text)])?;
-            return self.said.set((&HWMON_SENSOR_LABEL, &labels), 1, out);
+            return self.info.set(&HWMON_SENSOR_LABEL, &labels, 1, out);
         }
         let Some(def) = sensor.metric() else { return Ok(()) };
         if let Some(number) = attribute(file).and_then(|text| text.parse::<i64>().ok()) {
             let labels = Labels::new([("chip", chip), ("sensor", &*name)])?;
             // The catalog uses the kernel's units.
-            self.said.set((def, &labels), number, out)?;
+            self.info.set(def, &labels, number, out)?;
         }
         Ok(())
     }
@@ -185,7 +186,7 @@ impl Sampler for Hwmon {
                 out.skip(&error);
             }
         }
-        self.said.finish(out);
+        self.info.finish(out);
         Ok(())
     }
 }
@@ -256,12 +257,12 @@ mod tests {
         tree.write("sys/class/hwmon/hwmon1/temp1_label", "Wasser é\n");
         tree.write("sys/class/hwmon/hwmon2/fan1_input", "1200\n");
         tree.write("sys/class/hwmon/hwmon2/fan2_input", "garbage\n");
-        let said = sample(&mut hwmon, &mut board).unwrap();
+        let text = sample(&mut hwmon, &mut board).unwrap();
         let expect = "node_hwmon_chip_names{chip=\"aqua_computer\",chip_name=\"aqua_computer\"} 1\n\
             node_hwmon_fan_rpm{chip=\"hwmon2\",sensor=\"fan1\"} 1200\n\
             node_hwmon_sensor_label{chip=\"aqua_computer\",label=\"Wasser é\",sensor=\"temp1\"} 1\n\
             node_hwmon_temp_celsius{chip=\"aqua_computer\",sensor=\"temp1\"} -5.5\n";
-        assert_eq!(said, expect);
+        assert_eq!(text, expect);
         assert_eq!(chip_name(&tree.root().join("sys/class/hwmon/hwmon0")), "hwmon0_device");
         tree.write("sys/class/hwmon/hwmon2/fan2_input", "900\n");
         assert!(sample(&mut hwmon, &mut board).unwrap().contains("sensor=\"fan2\"} 900\n"));

@@ -18,7 +18,8 @@ impl Labelled {
     /// Sets the value of the series with these labels.
     pub(crate) fn set(
         &mut self,
-        (def, labels): (&'static MetricDef, &Labels),
+        def: &'static MetricDef,
+        labels: &Labels,
         cell: i64,
         out: &mut Sink,
     ) -> Result<(), SampleError> {
@@ -42,14 +43,14 @@ mod tests {
 
     #[test]
     fn changed_label_starts_new_series() {
-        let (mut said, mut board) = (Labelled::default(), Board::default());
+        let (mut info, mut board) = (Labelled::default(), Board::default());
         for name in ["a", "a", "b"] {
             let labels = Labels::new([("nodename", name)]).unwrap();
-            said.set((&UNAME_INFO, &labels), 1, &mut board.sink).unwrap();
-            said.finish(&mut board.sink);
+            info.set(&UNAME_INFO, &labels, 1, &mut board.sink).unwrap();
+            info.finish(&mut board.sink);
             assert_eq!(show(&mut board), format!("node_uname_info{{nodename=\"{name}\"}} 1\n"));
         }
-        said.finish(&mut board.sink);
+        info.finish(&mut board.sink);
         assert_eq!(show(&mut board), "");
     }
 }

@@ -66,8 +66,8 @@ mod tests {
             ("", "failed to parse `/proc/loadavg` line 1: `load1` is missing"),
         ] {
             tree.write("proc/loadavg", text);
-            let said = sample(&mut Load::new(tree.root(), 1000), &mut Board::default());
-            assert_eq!(said.unwrap_or_else(|error| error.replace(&tree.display(), "")), expect);
+            let result = sample(&mut Load::new(tree.root(), 1000), &mut Board::default());
+            assert_eq!(result.unwrap_or_else(|error| error.replace(&tree.display(), "")), expect);
         }
     }
 }

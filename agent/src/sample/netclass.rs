@@ -42,14 +42,14 @@ pub(super) struct Netclass {
     directory: PathBuf,
     interval_ms: u32,
     filter: Filter,
-    said: Labelled,
+    info: Labelled,
 }
 
 impl Netclass {
     /// Reads below `root`, every `interval_ms`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Netclass {
         let filter = Filter::new(Subject::Interfaces);
-        Netclass { directory: root.join("sys/class/net"), interval_ms, filter, said: Labelled::default() }
+        Netclass { directory: root.join("sys/class/net"), interval_ms, filter, info: Labelled::default() }
     }
 
     /// Selects interfaces as configured.
@@ -64,15 +64,15 @@ impl Netclass {
             // Attributes that do not apply fail to read, and an unknown speed is -1.
             let number = attribute(&directory.join(file)).and_then(|text| text.parse::<i64>().ok());
             if let Some(number) = number.filter(|number| *number >= 0) {
-                self.said.set((def, &labels), number, out)?;
+                self.info.set(def, &labels, number, out)?;
             }
         }
         let text = |name| Some((name, attribute(&directory.join(name))?));
         let texts: Vec<(&str, String)> = TEXTS.into_iter().filter_map(text).collect();
         let is_up = texts.contains(&("operstate", "up".to_owned()));
-        self.said.set((&catalog::NETWORK_UP, &labels), i64::from(is_up), out)?;
+        self.info.set(&catalog::NETWORK_UP, &labels, i64::from(is_up), out)?;
         let labels = Labels::new(texts.into_iter().chain([("device", device.to_owned())]))?;
-        self.said.set((&catalog::NETWORK_INFO, &labels), 1, out)
+        self.info.set(&catalog::NETWORK_INFO, &labels, 1, out)
     }
 }
 
@@ -111,7 +111,7 @@ impl Sampler for Netclass {
                 self.interface(&label_value(device.as_bytes()), &directory, out)?;
             }
         }
-        self.said.finish(out);
+        self.info.finish(out);
         Ok(())
     }
 }
@@ -142,9 +142,9 @@ mod tests {
         assert_eq!(sample(&mut netclass, &mut board).unwrap(), expect);
         tree.write("sys/class/net/ê!0/speed", "-1\n");
         tree.write("sys/class/net/ê!0/operstate", "down\n");
-        let said = sample(&mut netclass, &mut board).unwrap();
-        assert!(!said.contains("speed") && said.contains("node_network_up{device=\"ê!0\"} 0\n"), "{said}");
-        assert_eq!(said.lines().count(), 3);
+        let text = sample(&mut netclass, &mut board).unwrap();
+        assert!(!text.contains("speed") && text.contains("node_network_up{device=\"ê!0\"} 0\n"), "{said}");
+        assert_eq!(text.lines().count(), 3);
         std::fs::remove_dir_all(tree.root().join("sys/class/net/ê!0")).unwrap();
         assert_eq!(sample(&mut netclass, &mut board).unwrap(), "");
     }

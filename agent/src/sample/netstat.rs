@@ -71,7 +71,7 @@ fn pairs(mut lines: Lines<'_>, fields: &mut Fields<'_>) -> Result<(), SampleErro
         let values = values.ok_or_else(|| names.error("names without values"))?;
         // Skip both lines of a protocol that has no collected counters.
         if COUNTERS.iter().any(|(wanted, _, _)| wanted.as_bytes() == protocol) {
-            pair(protocol, (names, values), fields)?;
+            pair(protocol, names, values, fields)?;
         }
     }
     Ok(())
@@ -79,14 +79,15 @@ fn pairs(mut lines: Lines<'_>, fields: &mut Fields<'_>) -> Result<(), SampleErro
 
 fn pair(
     protocol: &[u8],
-    (mut names, mut values): (Line<'_>, Line<'_>),
+    mut names: Line<'_>,
+    mut values: Line<'_>,
     fields: &mut Fields<'_>,
 ) -> Result<(), SampleError> {
     let mut key = protocol.to_vec();
     while let Some(name) = names.word() {
         key.truncate(protocol.len());
         key.extend_from_slice(name);
-        fields.read(&mut values, (&key, name), || definition(protocol, name))?;
+        fields.read(&mut values, &key, name, || definition(protocol, name))?;
     }
     Ok(())
 }
@@ -99,7 +100,7 @@ fn single(lines: Lines<'_>, fields: &mut Fields<'_>) -> Result<(), SampleError> 
             let at = key.iter().position(|b| *b == b'6')? + 1;
             definition(&key[..at], &key[at..])
         };
-        fields.read(&mut line, (key, key), split)?;
+        fields.read(&mut line, key, key, split)?;
     }
     Ok(())
 }
@@ -111,7 +112,7 @@ fn definition(protocol: &[u8], name: &[u8]) -> Option<&'static MetricDef> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::scalar::say;
+    use super::super::scalar::collect_from;
     use super::*;
 
     #[test]
@@ -123,21 +124,24 @@ mod tests {
         let expect = "node_netstat_Ip6_InOctets 8\nnode_netstat_Ip_Forwarding 2\n\
             node_netstat_TcpExt_ListenDrops 7\nnode_netstat_Tcp_CurrEstab 6\nnode_netstat_Tcp_InSegs 5\n\
             node_netstat_UdpLite6_InErrors 9\n";
-        assert_eq!(say(new, &files), expect);
+        assert_eq!(collect_from(new, &files), expect);
     }
 
     #[test]
     fn odd_lines_and_counters_cost_only_themselves() {
         let snmp = "Ip: Forwarding\nTcp: CurrEstab InSegs OutSegs\nTcp: -3 5\nodd\nUdp: NoPorts\nUdp: 7\n";
         let expect = "node_netstat_Tcp_InSegs 5\nnode_netstat_Udp_NoPorts 7\n";
-        assert_eq!(say(new, &[("proc/net/snmp", snmp), ("proc/net/snmp6", "Ip6InOctets x\n")]), expect);
+        assert_eq!(
+            collect_from(new, &[("proc/net/snmp", snmp), ("proc/net/snmp6", "Ip6InOctets x\n")]),
+            expect
+        );
     }
 
     #[test]
     fn reports_malformed_input() {
         let check = |text: &str, expect: &str| {
             let expect = format!("failed to parse `/proc/net/snmp` {expect}");
-            assert_eq!(say(new, &[("proc/net/snmp", text)]), expect);
+            assert_eq!(collect_from(new, &[("proc/net/snmp", text)]), expect);
         };
         check("Tcp: InSegs\n", "line 1: names without values");
         check("Tcp InSegs\nTcp: 5\n", "line 1: no colon");

@@ -33,14 +33,14 @@ const FILES: [&str; 2] = ["etc/os-release", "usr/lib/os-release"];
 pub(super) struct Os {
     files: [File; 2],
     interval_ms: u32,
-    said: Labelled,
+    info: Labelled,
 }
 
 impl Os {
     /// Reads below `root`, every `interval_ms`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Os {
         let files = FILES.map(|path| File::new(root, path));
-        Os { files, interval_ms, said: Labelled::default() }
+        Os { files, interval_ms, info: Labelled::default() }
     }
 }
 
@@ -63,18 +63,18 @@ impl Sampler for Os {
             Some((_, bytes)) => Some(read(bytes)),
             None => usr.read_if_any()?.map(|(_, bytes)| read(bytes)),
         };
-        let said = found.unwrap_or_default();
+        let reported = found.unwrap_or_default();
         let pick = |names: &[&'static str]| {
-            Labels::new(names.iter().filter_map(|name| Some((*name, said.get(*name)?.as_str()))))
+            Labels::new(names.iter().filter_map(|name| Some((*name, reported.get(*name)?.as_str()))))
         };
         let (all, some) = (pick(&LABELS)?, pick(&["id", "id_like", "name"])?);
         if !all.is_empty() {
-            self.said.set((&OS_INFO, &all), 1, out)?;
+            self.info.set(&OS_INFO, &all, 1, out)?;
         }
-        if let Some(version) = said.get("version_id").and_then(|text| decimal(text)) {
-            self.said.set((&OS_VERSION, &some), OS_VERSION.form.cell(version), out)?;
+        if let Some(version) = reported.get("version_id").and_then(|text| decimal(text)) {
+            self.info.set(&OS_VERSION, &some, OS_VERSION.form.cell(version), out)?;
         }
-        self.said.finish(out);
+        self.info.finish(out);
         Ok(())
     }
 }

@@ -53,7 +53,7 @@ fn parse(
 
 #[cfg(test)]
 mod tests {
-    use super::super::scalar::say;
+    use super::super::scalar::collect_from;
     use super::*;
 
     #[test]
@@ -64,9 +64,9 @@ mod tests {
         let files = [("proc/pressure/io", &*io), ("proc/pressure/cpu", &cpu)];
         let expect = "node_pressure_cpu_waiting_seconds_total 0.000007\n\
             node_pressure_io_stalled_seconds_total 0.000001\nnode_pressure_io_waiting_seconds_total 1.5\n";
-        assert_eq!(say(new, &files), expect);
-        assert_eq!(say(new, &[]), "");
-        let garbage = |total: &str| say(new, &[("proc/pressure/io", &line("some", total))]);
+        assert_eq!(collect_from(new, &files), expect);
+        assert_eq!(collect_from(new, &[]), "");
+        let garbage = |total: &str| collect_from(new, &[("proc/pressure/io", &line("some", total))]);
         assert_eq!(garbage("sum=1"), "failed to parse `/proc/pressure/io` line 1: `total` is missing");
         let error = "failed to parse `/proc/pressure/io` line 1: `total` is `-1`, expected a whole number";
         assert_eq!(garbage("total=-1"), error);

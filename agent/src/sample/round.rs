@@ -87,7 +87,7 @@ pub(super) struct SeriesTable {
     /// Not yet in a round.
     unsent: PendingChanges,
     /// Not yet in a moment.
-    untold: PendingChanges,
+    pending: PendingChanges,
     free: Vec<u32>,
     /// Slots of series that were added and retired between two rounds; freed after the next moment.
     passed: Vec<u32>,
@@ -179,7 +179,7 @@ impl SeriesTable {
             }
         }
         if !map.is_unrecorded {
-            self.untold.sampled.push(group);
+            self.pending.sampled.push(group);
         }
         self.unsent.sampled.push(group);
     }
@@ -187,7 +187,7 @@ impl SeriesTable {
     /// Registers a series if it is held.
     pub(crate) fn release(&mut self, group: u32, map: &mut SlotMap, local: u32) {
         if let (Some(cell), Some(spec)) = (map.held.remove(&local), &map.specs[local as usize]) {
-            map.slots[local as usize] = self.begin(group, (spec.clone(), cell), map.is_unrecorded);
+            map.slots[local as usize] = self.begin(group, spec.clone(), cell, map.is_unrecorded);
         }
     }
 
@@ -218,38 +218,38 @@ impl SeriesTable {
     /// The changes since the last moment. Call it before closing the round of the same tick.
     pub(crate) fn moment(&mut self, at: Now, groups: u32) -> Moment<'_> {
         self.free.append(&mut self.passed);
-        let PendingChanges { registered, retired, sampled } = std::mem::take(&mut self.untold).sorted();
+        let PendingChanges { registered, retired, sampled } = std::mem::take(&mut self.pending).sorted();
         Moment { at, groups, retired, registered, sampled, cells: &self.cells }
     }
 
     /// Moves all series of a map, with their newest cells, to another group. Call it before sampling a tick, never
     /// between its moment and its round.
-    pub(crate) fn regroup(&mut self, (from, to): (u32, u32), map: &mut SlotMap) {
+    pub(crate) fn regroup(&mut self, from: u32, to: u32, map: &mut SlotMap) {
         // Drop samples taken between rounds: the new series are sampled again before the next one.
         self.unsent.sampled.retain(|group| *group != from);
         let live = map.slots.iter_mut().zip(&map.specs).filter(|(slot, _)| **slot != NONE);
         for (slot, spec) in live.filter_map(|(slot, spec)| Some((slot, spec.as_ref()?))) {
             let cell = self.cells[*slot as usize];
             self.end(*slot, map.is_unrecorded);
-            *slot = self.begin(to, (spec.clone(), cell), map.is_unrecorded);
+            *slot = self.begin(to, spec.clone(), cell, map.is_unrecorded);
         }
     }
 
     fn end(&mut self, slot: u32, is_unrecorded: bool) {
         if !is_unrecorded {
-            self.untold.retire(slot);
+            self.pending.retire(slot);
         }
         if !self.unsent.retire(slot) {
             self.passed.push(slot);
         }
     }
 
-    fn begin(&mut self, group: u32, (spec, cell): (SeriesSpec, i64), is_unrecorded: bool) -> u32 {
+    fn begin(&mut self, group: u32, spec: SeriesSpec, cell: i64, is_unrecorded: bool) -> u32 {
         let slot = self.allocate();
         self.set(slot, cell);
         let new = NewSeries { group, slot, spec };
         if !is_unrecorded {
-            self.untold.registered.push(new.clone());
+            self.pending.registered.push(new.clone());
         }
         self.unsent.registered.push(new);
         slot
@@ -326,16 +326,16 @@ mod tests {
 
     #[test]
     fn slots_are_dense_and_reused_in_a_later_round() {
-        let (mut book, mut maps) = (SeriesTable::default(), [SlotMap::default(), SlotMap::default()]);
+        let (mut table, mut maps) = (SeriesTable::default(), [SlotMap::default(), SlotMap::default()]);
         let mut sinks = [Sink::default(), Sink::default()];
         let first = sinks[0].slot(&LOAD1, Labels::default());
         let second = sinks[1].slot(&LOAD5, Labels::default());
         sinks[0].set(first, 10);
         sinks[1].set(second, 20);
         for (group, (sink, map)) in sinks.iter_mut().zip(&mut maps).enumerate() {
-            book.absorb(group as u32, sink, map);
+            table.absorb(group as u32, sink, map);
         }
-        let round = book.close(Now::default(), 1000, Arc::new([]), &[]);
+        let round = table.close(Now::default(), 1000, Arc::new([]), &[]);
         assert_eq!((round.cells, round.sampled), (vec![10, 20], vec![0, 1]));
         assert_eq!(
             round.registered.iter().map(|new| (new.group, new.slot)).collect::<Vec<_>>(),
@@ -343,91 +343,91 @@ mod tests {
         );
 
         sinks[0].retire(first);
-        book.absorb(0, &mut sinks[0], &mut maps[0]);
+        table.absorb(0, &mut sinks[0], &mut maps[0]);
         let again = sinks[0].slot(&LOAD1, Labels::default());
         sinks[0].set(again, 30);
-        book.absorb(0, &mut sinks[0], &mut maps[0]);
-        let round = book.close(Now::default(), 1000, Arc::new([]), &[]);
+        table.absorb(0, &mut sinks[0], &mut maps[0]);
+        let round = table.close(Now::default(), 1000, Arc::new([]), &[]);
         assert_eq!((round.retired, round.cells), (vec![0], vec![10, 20, 30]));
         assert_eq!((round.registered[0].slot, round.sampled), (2, vec![0]));
         let late = sinks[1].slot(&LOAD1, Labels::default());
         sinks[1].set(late, 40);
-        book.absorb(1, &mut sinks[1], &mut maps[1]);
-        let round = book.close(Now::default(), 1000, Arc::new([]), &[]);
+        table.absorb(1, &mut sinks[1], &mut maps[1]);
+        let round = table.close(Now::default(), 1000, Arc::new([]), &[]);
         assert_eq!((round.retired, round.cells), (vec![], vec![40, 20, 30]));
         assert_eq!(round.registered.iter().map(|new| (new.group, new.slot)).collect::<Vec<_>>(), [(1, 0)]);
     }
 
     #[test]
     fn regrouping_changes_slots_and_keeps_values() {
-        let (mut book, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
+        let (mut table, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
         let slot = sink.slot(&LOAD1, Labels::default());
         sink.set(slot, 10);
         let places = |new: &[NewSeries]| new.iter().map(|new| (new.group, new.slot)).collect::<Vec<_>>();
-        book.absorb(0, &mut sink, &mut map);
-        book.regroup((0, 5), &mut map);
-        book.absorb(5, &mut sink, &mut map);
-        let moment = book.moment(Now::default(), 6);
+        table.absorb(0, &mut sink, &mut map);
+        table.regroup(0, 5, &mut map);
+        table.absorb(5, &mut sink, &mut map);
+        let moment = table.moment(Now::default(), 6);
         assert_eq!((places(&moment.registered), moment.retired), (vec![(5, 1)], vec![]), "never told");
-        let round = book.close(Now::default(), 1000, Arc::new([]), &[]);
+        let round = table.close(Now::default(), 1000, Arc::new([]), &[]);
         assert_eq!(
             (places(&round.registered), round.retired, round.sampled),
             (vec![(5, 1)], vec![], vec![5])
         );
 
-        book.regroup((5, 0), &mut map);
-        assert_eq!(places(&book.moment(Now::default(), 6).registered), [(0, 0)], "the free slot");
-        let round = book.close(Now::default(), 1000, Arc::new([]), &[]);
+        table.regroup(5, 0, &mut map);
+        assert_eq!(places(&table.moment(Now::default(), 6).registered), [(0, 0)], "the free slot");
+        let round = table.close(Now::default(), 1000, Arc::new([]), &[]);
         assert_eq!((round.retired, round.sampled), (vec![1], vec![]), "not sampled since");
         assert_eq!(round.cells[0], 10, "its value comes along");
     }
 
     #[test]
     fn held_groups_wait_for_a_later_round() {
-        let (mut book, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
-        book.absorb(0, &mut sink, &mut map);
-        book.absorb(1, &mut sink, &mut map);
-        let mut sampled = |held: &[u32]| book.close(Now::default(), 1000, Arc::new([]), held).sampled;
+        let (mut table, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
+        table.absorb(0, &mut sink, &mut map);
+        table.absorb(1, &mut sink, &mut map);
+        let mut sampled = |held: &[u32]| table.close(Now::default(), 1000, Arc::new([]), held).sampled;
         assert_eq!((sampled(&[1]), sampled(&[]), sampled(&[])), (vec![0], vec![1], vec![]));
     }
 
     #[test]
     fn between_two_rounds_a_tap_sees_every_tick() {
-        let (mut book, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
-        let mut tick = |book: &mut SeriesTable, begin: bool, end: Option<super::super::Slot>| {
+        let (mut table, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
+        let mut tick = |table: &mut SeriesTable, begin: bool, end: Option<super::super::Slot>| {
             end.into_iter().for_each(|slot| sink.retire(slot));
             let begun = begin.then(|| sink.slot(&LOAD1, Labels::default()));
-            book.absorb(0, &mut sink, &mut map);
-            let moment = book.moment(Now::default(), 1);
+            table.absorb(0, &mut sink, &mut map);
+            let moment = table.moment(Now::default(), 1);
             let slots: Vec<u32> = moment.registered.iter().map(|new| new.slot).collect();
             (begun, slots, moment.retired, moment.cells.len())
         };
-        let (first, begun, ..) = tick(&mut book, true, None);
+        let (first, begun, ..) = tick(&mut table, true, None);
         assert_eq!(begun, [0]);
-        book.close(Now::default(), 1000, Arc::new([]), &[]);
+        table.close(Now::default(), 1000, Arc::new([]), &[]);
         // Its end has not been in a round, so its slot is not free.
-        let (second, begun, ended, _) = tick(&mut book, true, first);
+        let (second, begun, ended, _) = tick(&mut table, true, first);
         assert_eq!((begun, ended), (vec![1], vec![0]));
         // This one no round ever knew: it is free for the next tick.
-        let (_, begun, ended, _) = tick(&mut book, false, second);
+        let (_, begun, ended, _) = tick(&mut table, false, second);
         assert_eq!((begun, ended), (vec![], vec![1]));
-        let (_, begun, _, cells) = tick(&mut book, true, None);
+        let (_, begun, _, cells) = tick(&mut table, true, None);
         assert_eq!((begun, cells), (vec![1], 2));
-        let round = book.close(Now::default(), 1000, Arc::new([]), &[]);
+        let round = table.close(Now::default(), 1000, Arc::new([]), &[]);
         let slots: Vec<u32> = round.registered.iter().map(|new| new.slot).collect();
         assert_eq!((slots, round.retired, round.sampled), (vec![1], vec![0], vec![0]));
-        assert_eq!(tick(&mut book, true, None).1, [0]);
+        assert_eq!(tick(&mut table, true, None).1, [0]);
     }
 
     #[test]
     fn ten_thousand_groups_that_come_and_go_leave_few_cells() {
-        let (mut book, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
+        let (mut table, mut map, mut sink) = (SeriesTable::default(), SlotMap::default(), Sink::default());
         let (mut last, mut cells) = (Vec::new(), 0);
         for _ in 0..100 {
             let next: Vec<_> = (0..100 * 15).map(|_| sink.slot(&LOAD1, Labels::default())).collect();
             std::mem::replace(&mut last, next).into_iter().for_each(|slot| sink.retire(slot));
-            book.absorb(0, &mut sink, &mut map);
-            cells = book.close(Now::default(), 1000, Arc::new([]), &[]).cells.len();
+            table.absorb(0, &mut sink, &mut map);
+            cells = table.close(Now::default(), 1000, Arc::new([]), &[]).cells.len();
         }
         // Those that live, and those that ended in the same round.
         assert_eq!((cells, map.slots.len()), (2 * 1500, 2 * 1500));

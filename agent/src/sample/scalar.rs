@@ -112,7 +112,8 @@ impl Fields<'_> {
     pub(crate) fn read<F>(
         &mut self,
         line: &mut Line<'_>,
-        (key, name): (&[u8], &[u8]),
+        key: &[u8],
+        name: &[u8],
         find: F,
     ) -> Result<(), SampleError>
     where
@@ -165,12 +166,12 @@ pub(super) fn one(
 
 /// For tests: a collector's output for the given files, or its error.
 #[cfg(test)]
-pub(super) fn say(make: fn(&HostPaths, u32) -> Scalars, files: &[(&str, &str)]) -> String {
+pub(super) fn collect_from(make: fn(&HostPaths, u32) -> Scalars, files: &[(&str, &str)]) -> String {
     use super::golden::{Board, Tree, sample};
     let tree = Tree::empty();
     files.iter().for_each(|(path, text)| tree.write(path, text));
-    let said = sample(&mut make(tree.root(), 1000), &mut Board::default());
-    said.unwrap_or_else(|error| error.replace(&tree.display(), ""))
+    let result = sample(&mut make(tree.root(), 1000), &mut Board::default());
+    result.unwrap_or_else(|error| error.replace(&tree.display(), ""))
 }
 
 #[cfg(test)]

@@ -257,7 +257,7 @@ impl Schedule {
             cpu.saturating_sub(load.cpu()),
             bytes.map(|bytes| bytes.saturating_sub(load.bytes())),
         );
-        let (before, has_moved) = (ladder.step(), ladder.judge(&spent));
+        let (before, has_moved) = (ladder.step(), ladder.update(&spent));
         self.collection.set_budget(ladder.step(), &ResourceSample { cpu, bytes, ..spent });
         if !has_moved {
             return;
@@ -455,12 +455,12 @@ mod tests {
         // Too soon is no tick; after three missed ones there is one.
         assert_eq!((tick_at(3999), tick_at(7250)), (Ok(()), Ok(())));
         let second = rounds.try_recv().unwrap();
-        let said: Vec<(&str, i64)> = first
+        let reported: Vec<(&str, i64)> = first
             .registered
             .iter()
             .filter_map(|new| Some((new.spec.labels.get("reason")?, second.cells[new.slot as usize])))
             .collect();
-        assert_eq!(said, [("queue_full", 2), ("late", 3)]);
+        assert_eq!(reported, [("queue_full", 2), ("late", 3)]);
         drop(rounds);
         assert_eq!(tick_at(8000), Err(CommandError::Stopped));
     }
@@ -567,21 +567,22 @@ mod tests {
             let groups = round.sampled.iter().map(|group| &round.groups[*group as usize]);
             groups.map(|group| format!("{}/{} ", group.collector, group.interval_ms)).collect()
         };
-        let said: Vec<(u64, u32, String)> =
+        let reported: Vec<(u64, u32, String)> =
             sent.iter().map(|round| (round.at.boot.0 / 1_000_000, round.next_due_ms, names(round))).collect();
         let fast = |ms| (ms, 501, "a/500 collector/500 ".to_owned());
         let usual = "a/5000 b/5000 collector/5000 ".to_owned();
-        assert_eq!(said[..3], [(5000, 5001, usual.clone()), fast(7500), fast(8000)]);
-        let with_b: Vec<u64> = said.iter().filter(|one| one.2.contains("b/5000")).map(|one| one.0).collect();
+        assert_eq!(reported[..3], [(5000, 5001, usual.clone()), fast(7500), fast(8000)]);
+        let with_b: Vec<u64> =
+            reported.iter().filter(|one| one.2.contains("b/5000")).map(|one| one.0).collect();
         assert_eq!(with_b, [5000, 10_000, 15_000, 20_000, 25_000], "b as often as it says");
-        assert_eq!(said.iter().filter(|one| one.2.contains("a/500 ")).count(), 20);
-        let back = said.iter().position(|one| one.0 == 17_500).unwrap();
+        assert_eq!(reported.iter().filter(|one| one.2.contains("a/500 ")).count(), 20);
+        let back = reported.iter().position(|one| one.0 == 17_500).unwrap();
         let expect = [
             (17_500, 2501, "a/5000 collector/5000 ".to_owned()),
             (20_000, 5001, usual.clone()),
             (25_000, 5001, usual),
         ];
-        assert_eq!(said[back..], expect);
+        assert_eq!(reported[back..], expect);
         let b: Vec<u64> =
             kept.lock().unwrap().iter().filter(|one| one.1.contains(&1)).map(|one| one.0).collect();
         assert_eq!(b, (5..=25).map(|second| second * 1000).collect::<Vec<_>>(), "the tap has every second");

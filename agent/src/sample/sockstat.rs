@@ -64,12 +64,13 @@ fn in_bytes(def: &MetricDef) -> Option<&'static MetricDef> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::scalar::say;
+    use super::super::scalar::collect_from;
     use super::*;
 
     #[test]
     fn fields_by_protocol() {
-        let check = |text: &str, expect: &str| assert_eq!(say(new, &[("proc/net/sockstat", text)]), expect);
+        let check =
+            |text: &str, expect: &str| assert_eq!(collect_from(new, &[("proc/net/sockstat", text)]), expect);
         let bytes = rustix::param::page_size() * 3;
         check(
             "sockets: used 55\nTCP: inuse 11 new 5 mem 3\nNEW: inuse 1\n",
@@ -86,6 +87,6 @@ mod tests {
     #[test]
     fn both_files_together() {
         let files = [("proc/net/sockstat", "RAW: inuse 1\n"), ("proc/net/sockstat6", "RAW6: inuse 2\n")];
-        assert_eq!(say(new, &files), "node_sockstat_RAW6_inuse 2\nnode_sockstat_RAW_inuse 1\n");
+        assert_eq!(collect_from(new, &files), "node_sockstat_RAW6_inuse 2\nnode_sockstat_RAW_inuse 1\n");
     }
 }

@@ -58,11 +58,11 @@ impl TransientSeries {
 impl Object<'_> {
     /// Sets the series that has only the object's labels.
     pub(crate) fn set(&mut self, def: &'static MetricDef, value: f64) {
-        self.set_with(def, ("", ""), value);
+        self.set_with(def, "", "", value);
     }
 
     /// Sets the series that has one more label. A new series waits while the group is as large as a frame allows.
-    pub(crate) fn set_with(&mut self, def: &'static MetricDef, (name, variant): (&str, &str), value: f64) {
+    pub(crate) fn set_with(&mut self, def: &'static MetricDef, name: &str, variant: &str, value: f64) {
         let is_it = |entry: &&mut Entry| entry.metric == def.name && *entry.variant == *variant;
         if let Some(entry) = self.entries.iter_mut().find(is_it) {
             entry.age = 0;

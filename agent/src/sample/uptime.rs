@@ -46,13 +46,13 @@ impl Sampler for Time {
 pub(super) struct Uname {
     root: HostPaths,
     interval_ms: u32,
-    said: Labelled,
+    info: Labelled,
 }
 
 impl Uname {
     /// Reports every `interval_ms`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Uname {
-        Uname { root: root.clone(), interval_ms, said: Labelled::default() }
+        Uname { root: root.clone(), interval_ms, info: Labelled::default() }
     }
 }
 
@@ -80,8 +80,8 @@ impl Sampler for Uname {
             ("machine", text(uname.machine())),
             ("domainname", text(uname.domainname())),
         ])?;
-        self.said.set((&UNAME_INFO, &labels), 1, out)?;
-        self.said.finish(out);
+        self.info.set(&UNAME_INFO, &labels, 1, out)?;
+        self.info.finish(out);
         Ok(())
     }
 }

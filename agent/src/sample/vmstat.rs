@@ -34,12 +34,13 @@ fn parse(lines: Lines<'_>, fields: &mut Fields<'_>) -> Result<(), SampleError> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::scalar::say;
+    use super::super::scalar::collect_from;
     use super::*;
 
     #[test]
     fn lines_by_name() {
-        let check = |text: &str, expect: &str| assert_eq!(say(new, &[("proc/vmstat", text)]), expect);
+        let check =
+            |text: &str, expect: &str| assert_eq!(collect_from(new, &[("proc/vmstat", text)]), expect);
         check(
             "nr_free_pages 5\npgfault 7\npgfault_x 8\noom_kill 1\n",
             "node_vmstat_oom_kill 1\nnode_vmstat_pgfault 7\n",

@@ -30,12 +30,13 @@ impl Sender {
     /// Runs one session. `before` is the stream that it replaces.
     pub(super) async fn session(
         &mut self,
-        (mut stream, before): (Stream, Option<Stream>),
+        mut stream: Stream,
+        before: Option<Stream>,
         route: &mut Route,
         shutdown: &Shutdown,
     ) -> Next {
         let mut successor = Successor::default();
-        match self.carry((&mut stream, before), (&mut successor, route), shutdown).await {
+        match self.carry(&mut stream, before, &mut successor, route, shutdown).await {
             Ok(SessionExit::Replaced(new)) => Next::TakeOver { old: Box::new(stream), new },
             Ok(SessionExit::Farewell(reason)) => match stream.close(AgentMessage::Bye(reason)).await {
                 Ok(()) if reason == ByeReason::Stop => Next::Stop,
@@ -58,8 +59,10 @@ impl Sender {
 
     async fn carry(
         &mut self,
-        (stream, mut before): (&mut Stream, Option<Stream>),
-        (successor, route): (&mut Successor, &mut Route),
+        stream: &mut Stream,
+        mut before: Option<Stream>,
+        successor: &mut Successor,
+        route: &mut Route,
         shutdown: &Shutdown,
     ) -> Result<SessionExit, Ended> {
         let now = self.clock.now();
@@ -101,7 +104,7 @@ impl Sender {
             }
             match effect {
                 Effect::None => {}
-                Effect::Live => self.went_live((stream, before.take()), route, shutdown),
+                Effect::Live => self.went_live(stream, before.take(), route, shutdown),
                 Effect::Answer(Request { kind: RequestKind::Drain, .. }) => {
                     return Ok(SessionExit::Farewell(ByeReason::Drain));
                 }
@@ -143,7 +146,7 @@ impl Sender {
             Err(ended) => ended,
         };
         route.missed(address.as_deref(), outdated);
-        if ended.says_expired() {
+        if ended.is_certificate_expired() {
             self.expired.notify_one();
         }
         let (reason, now) = (chain(&ended), self.clock.now().boot);
@@ -166,7 +169,7 @@ impl Sender {
 
     /// The frame ranges to announce in the Hello.
     fn holding(&mut self, now: BootTime) -> HeldFrames {
-        let shown = self.keeper.as_ref().map(|keeper| keeper.shown().borrow().clone());
+        let shown = self.keeper.as_ref().map(|spool_worker| spool_worker.shown().borrow().clone());
         match shown.filter(|shown| shown.is_there) {
             Some(shown) => HeldFrames::backed(self.me.epoch, &self.spool, shown.held, now),
             None => HeldFrames::pinned(self.me.epoch, &mut self.spool, now),
@@ -183,17 +186,13 @@ impl Sender {
             | AggregatorMessage::Ack(Ack { durable, above, .. }) => (*durable, above.clone()),
             AggregatorMessage::Request(_) => return,
         };
-        if let Some(keeper) = &self.keeper {
-            keeper.acknowledged(Known { epoch: self.me.epoch, durable, above, refused: None }, checkpoint);
+        if let Some(spool_worker) = &self.keeper {
+            spool_worker
+                .acknowledged(Known { epoch: self.me.epoch, durable, above, refused: None }, checkpoint);
         }
     }
 
-    fn went_live(
-        &mut self,
-        (stream, before): (&Stream, Option<Stream>),
-        route: &mut Route,
-        shutdown: &Shutdown,
-    ) {
+    fn went_live(&mut self, stream: &Stream, before: Option<Stream>, route: &mut Route, shutdown: &Shutdown) {
         let (address, term) = (&stream.address, stream.checkpoint.term);
         // A former leader must not take the move for the loss of this node.
         if let Some(former) = before.filter(|before| before.checkpoint.term != term) {

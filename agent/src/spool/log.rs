@@ -153,7 +153,7 @@ impl Log {
         let place = (self.disk.clone(), self.directory.as_path());
         let open = match &mut self.open {
             Some(open) => open,
-            None => self.open.insert(Open::begin(place, self.me, (&self.base, tick.seq), &mut *self.rng)?),
+            None => self.open.insert(Open::begin(place, self.me, &self.base, tick.seq, &mut *self.rng)?),
         };
         open.tick(tick)
     }
@@ -190,7 +190,7 @@ impl Log {
             if std::mem::replace(&mut entry.is_synced, true) {
                 continue;
             }
-            told("sync", &entry.path, self.disk.sync(&entry.path));
+            check_io("sync", &entry.path, self.disk.sync(&entry.path));
         }
         match self.open.as_mut().map(Open::sync) {
             Some(Err(error)) => {
@@ -220,14 +220,14 @@ impl Log {
         let at = self.closed.iter().position(is_held_back).unwrap_or(0);
         let Entry { epoch, first, last, collected_total, .. } = *self.closed.get(at)?;
         let loss = Loss { epoch, first, last, collected_total, cause: LossCause::Overflow };
-        if !told("record a loss", &self.directory, self.losses.add(loss)) {
+        if !check_io("record a loss", &self.directory, self.losses.add(loss)) {
             return None;
         }
         self.closed.remove(at).filter(|entry| self.remove(entry)).map(|entry| entry.bytes)
     }
 
     fn remove(&self, entry: &Entry) -> bool {
-        told("remove", &entry.path, self.disk.remove(&entry.path))
+        check_io("remove", &entry.path, self.disk.remove(&entry.path))
     }
 
     /// Applies an acknowledgement from an aggregator without a lease.
@@ -270,7 +270,7 @@ impl Log {
             self.sync();
         }
         self.unwritten.retain(|loss| loss.epoch != known.epoch || !known.covers(loss.first, loss.last));
-        told("clear reported losses", &self.directory, self.losses.settle(&released));
+        check_io("clear reported losses", &self.directory, self.losses.settle(&released));
         if known.epoch == self.me.0 {
             self.known = known;
         }
@@ -286,7 +286,7 @@ impl Log {
     fn damaged(&mut self, entry: &Entry, first: u64) {
         let Entry { epoch, last, collected_total, .. } = *entry;
         let loss = Loss { epoch, first, last, collected_total, cause: LossCause::Damaged };
-        told("record a loss", &self.directory, self.losses.add(loss));
+        check_io("record a loss", &self.directory, self.losses.add(loss));
     }
 
     /// The ranges for a Hello: frames that are held, may reappear after a power cut, or are unreported losses.
@@ -330,7 +330,7 @@ impl Log {
 }
 
 /// Logs a failed disk operation. Returns whether it succeeded.
-fn told(what: &'static str, path: &Path, done: io::Result<()>) -> bool {
+fn check_io(what: &'static str, path: &Path, done: io::Result<()>) -> bool {
     let Err(error) = &done else { return true };
     tracing::warn!(class = "failure", path = %path.display(), %error, "spool disk error: failed to {what}");
     false

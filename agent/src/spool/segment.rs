@@ -86,7 +86,8 @@ impl Open {
     pub(crate) fn begin(
         (disk, directory): (Arc<dyn Disk>, &Path),
         (epoch, boot_id): (Epoch, [u8; 16]),
-        (base, first): (&Catalogue, u64),
+        base: &Catalogue,
+        first: u64,
         rng: &mut dyn Rng,
     ) -> Result<Open, PieceError> {
         let stem = format!("{:016x}-{:016x}-{first:016x}", epoch.order, epoch.nonce);

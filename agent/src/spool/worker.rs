@@ -171,10 +171,10 @@ mod tests {
             let (disk, me) = (Arc::new(disk.clone()), (Epoch { order, nonce: 7 }, [1; 16]));
             move || Log::open(disk, Path::new("/spool"), 1 << 20, me, Box::new(SeededRng::new(order)))
         };
-        let keeper = SpoolWorker::start(open(1), &Shutdown::new());
-        (1..=20).for_each(|seq| assert!(keeper.push(tick(seq), true)));
+        let spool_worker = SpoolWorker::start(open(1), &Shutdown::new());
+        (1..=20).for_each(|seq| assert!(spool_worker.push(tick(seq), true)));
         let has_all = |shown: &SpoolSummary| shown.held.iter().any(|held| held.last == 20);
-        drop(keeper.shown().wait_for(has_all).await.unwrap());
+        drop(spool_worker.shown().wait_for(has_all).await.unwrap());
         disk.cut_power(&mut SeededRng::new(1));
         let epoch = Epoch { order: 1, nonce: 7 };
         assert_eq!(open(2)().unwrap().held(), [Held { epoch, first: 1, last: 20 }]);

@@ -162,7 +162,7 @@ fn iso(mut text: &[u8]) -> Option<Written> {
     let month = skip(rest, b"-/").and_then(|()| digits(rest, 2))?;
     let day = skip(rest, b"-/").and_then(|()| digits(rest, 2))?;
     skip(rest, b"T ")?;
-    time_of_day(rest, (year, month, day))
+    time_of_day(rest, year, month, day)
 }
 
 /// `02/Jan/2026:03:04:05 +0100` and `02 Jan 2026 03:04:05.678`.
@@ -172,7 +172,7 @@ fn day_first(mut text: &[u8]) -> Option<Written> {
     let month = skip(rest, b"/ -").and_then(|()| month(rest))?;
     let year = skip(rest, b"/ -").and_then(|()| digits(rest, 4))?;
     skip(rest, b": ")?;
-    time_of_day(rest, (year, month, day))
+    time_of_day(rest, year, month, day)
 }
 
 /// `Jan  2 03:04:05`.
@@ -182,7 +182,7 @@ fn syslog(mut text: &[u8], year: &dyn Fn() -> i16) -> Option<Written> {
     *rest = rest.trim_ascii_start();
     let day = digits(rest, 2).or_else(|| digits(rest, 1))?;
     skip(rest, b" ")?;
-    time_of_day(rest, (year(), month, day))
+    time_of_day(rest, year(), month, day)
 }
 
 /// `Fri Jan 02 03:04:05.678901 2026`, as in Apache's error log.
@@ -200,10 +200,10 @@ fn klog(mut text: &[u8], year: &dyn Fn() -> i16) -> Option<Written> {
     let month = skip(rest, b"IWEF").and_then(|()| digits(rest, 2))?;
     let day = digits(rest, 2)?;
     skip(rest, b" ")?;
-    time_of_day(rest, (year(), month, day))
+    time_of_day(rest, year(), month, day)
 }
 
-fn time_of_day(rest: &mut &[u8], (year, month, day): (i16, i16, i16)) -> Option<Written> {
+fn time_of_day(rest: &mut &[u8], year: i16, month: i16, day: i16) -> Option<Written> {
     let hour = digits(rest, 2)?;
     let minute = skip(rest, b":").and_then(|()| digits(rest, 2))?;
     let second = skip(rest, b":").and_then(|()| digits(rest, 2))?.min(59);

@@ -68,20 +68,20 @@ impl Place<'_> {
 impl ActiveAlerts {
     /// Restores the alerts of the previous run.
     pub fn restore(mark: Checkpoint, kept: Vec<StoredAlert>) -> ActiveAlerts {
-        let mut book =
+        let mut active =
             ActiveAlerts { journal: WriteBuffer::new(mark), is_changed: true, ..ActiveAlerts::default() };
         for StoredAlert { alert, memory } in kept {
             let Some(AlertRuntimeState { labels, life }) = memory else { continue };
-            book.places.insert(alert.id.clone(), (alert.rule.clone(), labels.clone()));
+            active.places.insert(alert.id.clone(), (alert.rule.clone(), labels.clone()));
             let terms = (&*alert.rule == BY_CALL).then(RuleTimings::default);
-            let rule = book.rules.entry(alert.rule.clone()).or_default();
+            let rule = active.rules.entry(alert.rule.clone()).or_default();
             rule.insert(labels, Instance { life, alert, terms });
         }
-        book
+        active
     }
 
     /// Applies a rule evaluation. `verdict` decides the event for each result and for each existing alert without one.
-    pub fn judge(
+    pub fn apply_evaluation(
         &mut self,
         (rule, terms): (&Arc<str>, RuleTimings),
         mut drafts: HashMap<LabelSet, AlertContent>,
@@ -101,8 +101,19 @@ impl ActiveAlerts {
         }
         for (labels, draft) in drafts {
             let event = verdict(&labels, Some(terms.deciding_value(draft.value)), &Lifecycle::default());
-            self.begin(Place { rule, labels: &labels, now, start: None }, (event, terms), &draft);
+            self.begin(Place { rule, labels: &labels, now, start: None }, event, terms, &draft);
         }
+    }
+
+    #[doc(hidden)]
+    pub fn judge(
+        &mut self,
+        (rule, terms): (&Arc<str>, RuleTimings),
+        drafts: HashMap<LabelSet, AlertContent>,
+        verdict: Verdict<'_>,
+        now: Moment,
+    ) {
+        self.apply_evaluation((rule, terms), drafts, verdict, now)
     }
 
     /// Stores an alert detected in backfilled data, without notifying. Returns `None` if it overlaps a known alert.
@@ -175,14 +186,21 @@ impl ActiveAlerts {
     }
 
     /// Creates, updates or resolves an API alert. Returns `None` if no alert results.
+    pub fn apply_posted(&mut self, draft: &AlertContent, event: Event, now: Moment) -> Option<Arc<Alert>> {
+        self.apply_posted_since(&draft.labels, draft, None, event, now)
+    }
+
+    #[doc(hidden)]
     pub fn say(&mut self, draft: &AlertContent, event: Event, now: Moment) -> Option<Arc<Alert>> {
-        self.say_since((&draft.labels, draft, None), event, now)
+        self.apply_posted(draft, event, now)
     }
 
     /// As [`ActiveAlerts::say`], for the alert that `key` identifies. A new alert is dated back to `start`.
-    pub(crate) fn say_since(
+    pub(crate) fn apply_posted_since(
         &mut self,
-        (key, draft, start): (&LabelSet, &AlertContent, Option<WallTime>),
+        key: &LabelSet,
+        draft: &AlertContent,
+        start: Option<WallTime>,
         event: Event,
         now: Moment,
     ) -> Option<Arc<Alert>> {
@@ -190,7 +208,7 @@ impl ActiveAlerts {
         let place = Place { rule: &rule, labels: key, now, start };
         match self.instance(&rule, key) {
             Some(_) => self.happen(place, event, Some(draft)),
-            None => self.begin(place, (event, RuleTimings::default()), draft),
+            None => self.begin(place, event, RuleTimings::default(), draft),
         }
         self.instance(&rule, key).map(|instance| instance.alert.clone())
     }
@@ -258,7 +276,7 @@ impl ActiveAlerts {
     }
 
     /// Starts tracking an alert with new labels.
-    fn begin(&mut self, place: Place<'_>, (event, terms): (Event, RuleTimings), draft: &AlertContent) {
+    fn begin(&mut self, place: Place<'_>, event: Event, terms: RuleTimings, draft: &AlertContent) {
         let (life, change) = step(&Lifecycle::default(), event, &terms, place.now);
         if !life.is_active() {
             return;
@@ -276,13 +294,13 @@ impl ActiveAlerts {
         let (mut life, change) = step(&instance.life, event, &terms, place.now);
         let mut change = life.track_recurrence(change, &terms, place.now);
         if let Some(draft) = draft {
-            change = life.track_severity((instance.alert.severity, draft.severity), change, place.now);
+            change = life.track_severity(instance.alert.severity, draft.severity, change, place.now);
         }
         let (is_new, is_same) = (life.began != instance.life.began, life == instance.life);
         let before = instance.alert.clone();
         let mut alert = match draft {
             Some(draft) if is_new => place.new_alert(life.began, draft),
-            Some(draft) if life.is_active() => alert::say(&before, draft),
+            Some(draft) if life.is_active() => alert::with_content(&before, draft),
             _ if is_same => return,
             _ => (*before).clone(),
         };
@@ -321,7 +339,7 @@ impl ActiveAlerts {
             memory: Some(AlertRuntimeState { labels: place.labels.clone(), life }),
         });
         if let Some(change) = change {
-            self.journal.tell(Transition { seq: 0, at: place.now.at, change, alert }, place.now);
+            self.journal.push_transition(Transition { seq: 0, at: place.now.at, change, alert }, place.now);
         }
     }
 

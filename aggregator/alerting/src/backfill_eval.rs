@@ -16,7 +16,7 @@ use crate::health_series::DataSource;
 use crate::node_labels;
 use crate::render::{Expander, External};
 use crate::state::{Event, Finding, Lifecycle, Moment, RuleTimings, step};
-use crate::worker::{LIMITS, StopOnPanic, WorkerContext, ground, isolate};
+use crate::worker::{LIMITS, StopOnPanic, WorkerContext, data_source, isolate};
 use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::time::WallTime;
 use quorate_promql::cell::is_absent;
@@ -58,7 +58,7 @@ pub struct BackfillEval(HashMap<NodeId, NodeBackfill>);
 
 #[derive(Debug, Default)]
 struct NodeBackfill {
-    ear: Arc<LateFrameObserver>,
+    observer: Arc<LateFrameObserver>,
     /// The late frame count at the last check, and the engine time at which it last changed.
     frames: u64,
     since_ms: u64,
@@ -98,9 +98,9 @@ impl BackfillEval {
         for member in &world.members {
             self.0.entry(member.id).or_insert_with(|| {
                 let followed = NodeBackfill::default();
-                let ear: Arc<dyn Observer> = followed.ear.clone();
+                let observer: Arc<dyn Observer> = followed.observer.clone();
                 // A store without observers has no late frames either.
-                store.listen(member.id, &ear);
+                store.listen(member.id, &observer);
                 followed
             });
         }
@@ -114,7 +114,7 @@ impl BackfillEval {
 
 impl NodeBackfill {
     fn done(&mut self, own_ms: u64) -> Option<(WallTime, WallTime)> {
-        let mut late = self.ear.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut late = self.observer.0.lock().unwrap_or_else(PoisonError::into_inner);
         if late.frames != self.frames {
             (self.frames, self.since_ms) = (late.frames, own_ms);
         }
@@ -135,7 +135,7 @@ pub fn start(
     std::thread::Builder::new().name("rules-late".to_owned()).spawn(move || {
         let _stop = StopOnPanic(&tools.shutdown);
         while let Some(stretch) = queue.blocking_recv() {
-            if found.blocking_send(judge(&stretch, &tools)).is_err() {
+            if found.blocking_send(evaluate(&stretch, &tools)).is_err() {
                 return;
             }
         }
@@ -144,10 +144,10 @@ pub fn start(
 }
 
 /// The alerts that the rules would have fired in a range.
-pub fn judge(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAlert> {
+pub fn evaluate(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAlert> {
     let of_rule = |(rule, interval_ms): &(Arc<Rule>, u32)| {
         let Kind::Alert(condition) = &rule.kind else { return Vec::new() };
-        if ground(rule) != DataSource::History {
+        if data_source(rule) != DataSource::History {
             return Vec::new();
         }
         let began = tools.clock.now().boot;
@@ -157,9 +157,14 @@ pub fn judge(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAler
         let of_node =
             series.into_iter().filter(|(_, one)| one.labels.get("node") == stretch.member.name.as_str());
         let mut expander = Expander::new(rule, &stretch.external).with_nodes(&stretch.world.snapshot);
-        of_node.flat_map(|(grid, one)| look.pasts((rule, condition), (grid, &one), &mut expander)).collect()
+        of_node.flat_map(|(grid, one)| look.pasts(rule, condition, grid, &one, &mut expander)).collect()
     };
     stretch.rules.iter().flat_map(|rule| isolate(|| Ok(of_rule(rule))).unwrap_or_default()).collect()
+}
+
+#[doc(hidden)]
+pub fn judge(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAlert> {
+    evaluate(stretch, tools)
 }
 
 /// The evaluation of one rule over one range.
@@ -189,24 +194,26 @@ impl BackfillQuery<'_> {
     /// The alerts that a result series would have fired. Those still open are resolved at the end of the range.
     fn pasts(
         &self,
-        (rule, condition): (&Rule, &Condition),
-        (grid, series): (Grid, &Series),
+        rule: &Rule,
+        condition: &Condition,
+        grid: Grid,
+        series: &Series,
         expander: &mut Expander<'_>,
     ) -> Vec<BackfilledAlert> {
         let (snapshot, (first, last)) = (&self.stretch.world.snapshot, self.stretch.span);
         let key = node_labels::key(&result_key(&series.labels, rule.is_keyed_by_name()), snapshot);
-        let told = lives(&terms(rule), grid, &series.values).into_iter();
+        let firings = lives(&terms(rule), grid, &series.values).into_iter();
         let past = |one: PastFiring| {
             let (store, at_ms) = (self.store, one.fired.as_millis());
-            let scene = EvalContext { world: &self.stretch.world, store, at_ms, made: &[] };
+            let context = EvalContext { world: &self.stretch.world, store, at_ms, made: &[] };
             let ask = |text: &str| {
-                template_query(scene, DataSource::History, text, &mut Budget::new(LIMITS, self.stop))
+                template_query(context, DataSource::History, text, &mut Budget::new(LIMITS, self.stop))
             };
             let draft = expander.alert(condition, (&series.labels, one.value), &ask).ok()?;
             let (rule, labels) = (rule.id.clone(), key.clone());
             Some(BackfilledAlert { rule, labels, draft, began: one.began, ended: one.ended.unwrap_or(last) })
         };
-        told.filter(|one| one.fired >= first).map_while(past).collect()
+        firings.filter(|one| one.fired >= first).map_while(past).collect()
     }
 }
 
@@ -221,7 +228,7 @@ struct PastFiring {
 
 /// Runs the alert lifecycle over a result series. The backfill is complete, so no result means recovery.
 fn lives(terms: &RuleTimings, grid: Grid, values: &[f64]) -> Vec<PastFiring> {
-    let (mut life, mut told) = (Lifecycle::default(), Vec::<PastFiring>::new());
+    let (mut life, mut firings) = (Lifecycle::default(), Vec::<PastFiring>::new());
     for (at_ms, value) in grid.times().zip(values) {
         let at = WallTime(at_ms.saturating_mul(1_000_000));
         let finding = match *value {
@@ -234,13 +241,13 @@ fn lives(terms: &RuleTimings, grid: Grid, values: &[f64]) -> Vec<PastFiring> {
         (life, change) = step(&life, Event::Seen(finding), terms, now);
         match change {
             Some(Change::Fired) => {
-                told.push(PastFiring { began: life.began, fired: at, ended: None, value: *value });
+                firings.push(PastFiring { began: life.began, fired: at, ended: None, value: *value });
             }
-            Some(Change::Resolved) => told.last_mut().into_iter().for_each(|last| last.ended = Some(at)),
+            Some(Change::Resolved) => firings.last_mut().into_iter().for_each(|last| last.ended = Some(at)),
             _ => {}
         }
     }
-    told
+    firings
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ impl ConditionEvaluator<'_> {
         let reads_logs = self.sight.ground == DataSource::Logs;
         let inputs = &self.sight.inputs;
         let partial = inputs.partial.as_ref().filter(|_| value.is_none());
-        if partial.is_some_and(|partial| partial.keeps(inputs, (labels, life), is_forgotten && !reads_logs)) {
+        if partial.is_some_and(|partial| partial.keeps(inputs, labels, life, is_forgotten && !reads_logs)) {
             return Event::Seen(Finding::Unknown);
         }
         if is_forgotten && !reads_logs || self.is_cluster_gone(labels, value) {
@@ -95,7 +95,7 @@ impl ConditionEvaluator<'_> {
     /// Applies one evaluation of a rule to its alerts.
     pub fn apply(
         &self,
-        book: &mut ActiveAlerts,
+        active: &mut ActiveAlerts,
         rule: (&Arc<str>, RuleTimings),
         mut drafts: HashMap<LabelSet, AlertContent>,
         now: Moment,
@@ -108,11 +108,13 @@ impl ConditionEvaluator<'_> {
             }
         }
         node_labels::follow_moves(
-            (book, rule.0),
-            (&drafts, self.sight.recovered.as_ref()),
+            active,
+            rule.0,
+            &drafts,
+            self.sight.recovered.as_ref(),
             &self.world.snapshot,
         );
-        book.judge(rule, drafts, &|labels, value, life| self.of(labels, value, life), now);
+        active.apply_evaluation(rule, drafts, &|labels, value, life| self.of(labels, value, life), now);
     }
 
     /// Whether lines that would keep an alert firing may not have arrived: its node is not up, or, for an alert about no

@@ -84,11 +84,11 @@ pub struct Engine {
     own: EvalClock,
     /// When this run began.
     started: Moment,
-    book: ActiveAlerts,
+    active: ActiveAlerts,
     rules: Rules,
     world: Option<Arc<ClusterContext>>,
     /// Engine time of the last evaluation of health rules; `None` if one is due.
-    judged_ms: Option<u64>,
+    health_evaluated_ms: Option<u64>,
     recorded_ms: u64,
     expired_ms: u64,
     /// Groups that are due.
@@ -111,7 +111,7 @@ pub struct Engine {
 
 /// A request that waits for its change to be durable.
 struct Waiting {
-    said: u64,
+    change_count: u64,
     since_ms: u64,
     alert: Option<Arc<Alert>>,
     answer: oneshot::Sender<Answer>,
@@ -157,10 +157,10 @@ impl Engine {
         let mut engine = Engine {
             own: EvalClock::new(mark.own_ms, inputs.clock.now()),
             started: Moment { own_ms: mark.own_ms, at: inputs.clock.now().wall },
-            book: ActiveAlerts::restore(mark, kept),
+            active: ActiveAlerts::restore(mark, kept),
             rules: Rules::default(),
             world: None,
-            judged_ms: None,
+            health_evaluated_ms: None,
             recorded_ms: 0,
             expired_ms: mark.own_ms,
             due: BTreeSet::new(),

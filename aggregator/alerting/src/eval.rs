@@ -99,25 +99,26 @@ pub struct EvalContext<'a> {
 /// # Errors
 /// An expression fails, exceeds a limit or times out.
 pub fn look(
-    scene: EvalContext<'_>,
+    context: EvalContext<'_>,
     queries: (&Query, Option<&Query>),
     budget: &mut Budget<'_>,
 ) -> Result<EvalResult, Error> {
-    let sources = (scene, &Prefetched::default(), Some(Extent::Configured));
+    let sources = (context, &Prefetched::default(), Some(Extent::Configured));
     evaluate_named(sources, queries, false, budget).map(|(result, _)| result)
 }
 
 /// Like [`look`]. Also returns the metric name of each result, for templates. The inputs lack the series that
 /// `prefetched` has reduced; see [`Prefetched::add_inputs`].
 pub(crate) fn evaluate_named(
-    (scene, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
+    (context, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
     (query, recover): (&Query, Option<&Query>),
     is_keyed_by_name: bool,
     budget: &mut Budget<'_>,
 ) -> Result<(EvalResult, Vec<String>), Error> {
-    let options = Options::instant(scene.at_ms);
-    let ground = DataSource::of([Some(query), recover].into_iter().flatten());
-    let watched = InputTrackingSource { scene, prefetched, remote, ground, inputs: RefCell::default() };
+    let options = Options::instant(context.at_ms);
+    let data_source = DataSource::of([Some(query), recover].into_iter().flatten());
+    let watched =
+        InputTrackingSource { context, prefetched, remote, source: data_source, inputs: RefCell::default() };
     let named = instant(&watched, query, options, budget)?;
     let names = named.iter().map(|(labels, _)| labels.name().to_owned()).collect();
     let rows = keyed(&named, is_keyed_by_name)?;
@@ -128,13 +129,13 @@ pub(crate) fn evaluate_named(
         }
         None => None,
     };
-    let is_hidden = match ground {
-        DataSource::History => is_hidden(scene, query),
-        DataSource::Verdicts => reads_awaited_node(scene.world, query),
+    let is_hidden = match data_source {
+        DataSource::History => is_hidden(context, query),
+        DataSource::Verdicts => reads_awaited_node(context.world, query),
         DataSource::Logs => false,
     };
     let (inputs, written) = (Inputs { is_hidden, ..watched.inputs.into_inner() }, HashMap::new());
-    Ok((EvalResult { ground, rows, recovered, inputs, written }, names))
+    Ok((EvalResult { ground: data_source, rows, recovered, inputs, written }, names))
 }
 
 /// Like [`template_query`], but drops metric names and may wait for the remote store.
@@ -142,12 +143,12 @@ pub(crate) fn evaluate_named(
 /// # Errors
 /// A one-line description of the failure.
 pub fn ask(
-    scene: EvalContext<'_>,
-    ground: DataSource,
+    context: EvalContext<'_>,
+    data_source: DataSource,
     text: &str,
     budget: &mut Budget<'_>,
 ) -> Result<Rows, String> {
-    keyed(&query_rows((scene, Some(Extent::Configured)), ground, text, budget)?, false)
+    keyed(&query_rows(context, Some(Extent::Configured), data_source, text, budget)?, false)
         .map_err(|error| error.to_string())
 }
 
@@ -156,42 +157,44 @@ pub fn ask(
 /// # Errors
 /// A one-line description of the failure.
 pub fn template_query(
-    scene: EvalContext<'_>,
-    ground: DataSource,
+    context: EvalContext<'_>,
+    data_source: DataSource,
     text: &str,
     budget: &mut Budget<'_>,
 ) -> Result<Vec<(LabelSet, f64)>, String> {
-    query_rows((scene, None), ground, text, budget)
+    query_rows(context, None, data_source, text, budget)
 }
 
 fn query_rows(
-    (scene, remote): (EvalContext<'_>, Option<Extent>),
-    ground: DataSource,
+    context: EvalContext<'_>,
+    remote: Option<Extent>,
+    data_source: DataSource,
     text: &str,
     budget: &mut Budget<'_>,
 ) -> Result<Rows, String> {
     let query = Query::parse(text).map_err(|error| error.to_string())?;
     let reads_store =
         DataSource::of([&query].into_iter()) == DataSource::History && !query.selections().is_empty();
-    if ground == DataSource::Verdicts && reads_store {
+    if data_source == DataSource::Verdicts && reads_store {
         return Err("templates of a rule on node or cluster health cannot query stored series".to_owned());
     }
     let prefetched = &Prefetched::default();
-    let source = InputTrackingSource { scene, prefetched, remote, ground, inputs: RefCell::default() };
-    instant(&source, &query, Options::instant(scene.at_ms), budget).map_err(|error| error.to_string())
+    let source =
+        InputTrackingSource { context, prefetched, remote, source: data_source, inputs: RefCell::default() };
+    instant(&source, &query, Options::instant(context.at_ms), budget).map_err(|error| error.to_string())
 }
 
 /// Whether a node that is not up has selected series. A node that is still awaited may have any.
-pub fn is_hidden(scene: EvalContext<'_>, query: &Query) -> bool {
+pub fn is_hidden(context: EvalContext<'_>, query: &Query) -> bool {
     let selectors: Vec<Selector> =
         query.selections().into_iter().map(|(selection, _)| Selector::from(selection)).collect();
     let has = |node: &NodeVerdict| {
         selectors.iter().filter(|selector| selector.may_match(&node.member)).any(|selector| {
             node.is_awaited() && selector.matches_node(&node.member)
-                || selector.has_any(scene.store, &node.member)
+                || selector.has_any(context.store, &node.member)
         })
     };
-    scene.world.absent().any(has)
+    context.world.absent().any(has)
 }
 
 /// Whether a query reads the liveness of a node whose state is not known yet.
@@ -207,18 +210,18 @@ fn reads_awaited_node(world: &ClusterContext, query: &Query) -> bool {
 
 /// A query source that records the age of each series it returns.
 struct InputTrackingSource<'a> {
-    scene: EvalContext<'a>,
+    context: EvalContext<'a>,
     prefetched: &'a Prefetched,
     /// `None` reads only the local store.
     remote: Option<Extent>,
-    ground: DataSource,
+    source: DataSource,
     inputs: RefCell<Inputs>,
 }
 
 impl InputTrackingSource<'_> {
     fn verdicts(&self, selection: &Selection, name: &str) -> Vec<SourceSeries> {
-        let all = health_series::candidates(&self.scene.world.snapshot, selection, name).into_iter();
-        let sample = |value| vec![Sample { at_ms: self.scene.at_ms, value }];
+        let all = health_series::candidates(&self.context.world.snapshot, selection, name).into_iter();
+        let sample = |value| vec![Sample { at_ms: self.context.at_ms, value }];
         all.filter(|(labels, _)| selection.matches(labels))
             .map(|(labels, value)| (labels, sample(value)))
             .collect()
@@ -240,7 +243,7 @@ impl InputTrackingSource<'_> {
                     .is_some_and(|last| last.value == new.value && new.at_ms - last.at_ms < CURRENT_MS)
             };
             if !current.iter().all(is_known) {
-                samples.retain(|sample| sample.at_ms < self.scene.at_ms);
+                samples.retain(|sample| sample.at_ms < self.context.at_ms);
                 samples.extend(current);
             }
         }
@@ -248,7 +251,7 @@ impl InputTrackingSource<'_> {
 
     /// Drops the aggregator's own series of edited and forgotten nodes, which would look like further nodes.
     fn drop_outdated(&self, selection: &Selection, read: &mut Vec<SourceSeries>) {
-        let EvalContext { world, store, .. } = self.scene;
+        let EvalContext { world, store, .. } = self.context;
         let writer = Owner::Writer(Writer::own().id());
         let stored = Selector::from(selection.clone()).select(store, writer);
         let stored = stored.iter().map(|(_, spec)| LabelSet::new(seen(writer, spec)));
@@ -259,7 +262,7 @@ impl InputTrackingSource<'_> {
 
     /// Adds series recorded in this group evaluation, which the store may not have yet.
     fn add_made(&self, selection: &Selection, read: &mut Vec<SourceSeries>) {
-        let made: Vec<_> = self.scene.made.iter().filter(|(labels, _)| selection.matches(labels)).collect();
+        let made: Vec<_> = self.context.made.iter().filter(|(labels, _)| selection.matches(labels)).collect();
         if made.is_empty() {
             return;
         }
@@ -267,7 +270,7 @@ impl InputTrackingSource<'_> {
             read.iter().map(|(labels, _)| labels.clone()).zip(0..).collect();
         for (labels, value) in made {
             let place = *places.entry(labels.clone()).or_insert(read.len());
-            let sample = Sample { at_ms: self.scene.at_ms, value: *value };
+            let sample = Sample { at_ms: self.context.at_ms, value: *value };
             match read.get_mut(place) {
                 Some((_, samples)) if samples.last().is_some_and(|last| last.at_ms >= sample.at_ms) => {}
                 Some((_, samples)) => samples.push(sample),
@@ -289,10 +292,10 @@ impl Source for InputTrackingSource<'_> {
             .name
             .as_deref()
             .filter(|name| health_series::is_present(name) || *name == health_series::UP);
-        if let Some(name) = present.filter(|_| self.ground == DataSource::Verdicts) {
+        if let Some(name) = present.filter(|_| self.source == DataSource::Verdicts) {
             return Ok(self.verdicts(selection, name));
         }
-        let EvalContext { world, store, .. } = self.scene;
+        let EvalContext { world, store, .. } = self.context;
         let stored = TsdbSource { members: &world.members, store };
         let is_fleet_wide = self.remote == Some(Extent::Configured) && reads_recent(store);
         // Otherwise a forgotten node, or one of another shard, would raise alerts here.
@@ -303,17 +306,17 @@ impl Source for InputTrackingSource<'_> {
                 || !host_job::is_host(labels)
                 || world.snapshot.node(node).is_some()
         };
-        let mut read = match (self.prefetched.samples(selection, (from_ms, to_ms), budget)?, self.remote) {
+        let mut read = match (self.prefetched.samples(selection, from_ms, to_ms, budget)?, self.remote) {
             (Some(read), _) => read,
             (None, None) => stored.select(selection, from_ms, to_ms, budget)?,
             (None, Some(extent)) => {
                 stored.select_with_remote(selection, (from_ms, to_ms), (extent, &is_wanted), budget)?
             }
         };
-        if (from_ms..=to_ms).contains(&self.scene.at_ms) {
+        if (from_ms..=to_ms).contains(&self.context.at_ms) {
             self.add_made(selection, &mut read);
             // The snapshot says nothing about a time before it was taken.
-            if let Some(name) = present.filter(|_| world.snapshot.at.as_millis() <= self.scene.at_ms) {
+            if let Some(name) = present.filter(|_| world.snapshot.at.as_millis() <= self.context.at_ms) {
                 self.drop_outdated(selection, &mut read);
                 self.add_current(selection, name, &mut read);
             }
@@ -321,7 +324,8 @@ impl Source for InputTrackingSource<'_> {
         for (labels, samples) in &read {
             let is_exported = is_fleet_wide && world.snapshot.node(labels.get("node")).is_none();
             let delay_ms = if is_exported { EXPORT_DELAY_MS } else { 0 };
-            let (to_ms, at_ms) = (to_ms.saturating_sub(delay_ms), self.scene.at_ms.saturating_sub(delay_ms));
+            let (to_ms, at_ms) =
+                (to_ms.saturating_sub(delay_ms), self.context.at_ms.saturating_sub(delay_ms));
             self.inputs.borrow_mut().add((labels, samples), to_ms, at_ms);
         }
         Ok(read)

@@ -27,7 +27,7 @@ pub const LIST_MAX: usize = 10_000;
 /// Maximum transitions returned per alert.
 const HISTORY_MAX: u32 = 1_000;
 /// Maximum alerts included in statistics.
-const TOLD_MAX: u32 = 100_000;
+const STATISTICS_ALERTS_MAX: u32 = 100_000;
 /// Timeout for evaluating all rules on request.
 const CHECK_WITHIN: Duration = Duration::from_secs(30);
 
@@ -152,7 +152,7 @@ impl Alerts {
     /// # Errors
     /// The database cannot be read.
     pub async fn statistic(&self, span: Span) -> Result<Statistic, AlertError> {
-        Ok(Statistic::of(&self.transitions.database().told(span, TOLD_MAX).await?))
+        Ok(Statistic::of(&self.transitions.database().fired_alerts(span, STATISTICS_ALERTS_MAX).await?))
     }
 
     /// Creates or updates an alert without a rule. Returns `None` if a new alert's end time is already past.
@@ -166,7 +166,7 @@ impl Alerts {
             .ask(|answer| EngineRequest { ask: EngineCommand::Say(vec![(draft, event)]), answer })
             .await?;
         if let Some(alert) = alert.iter().find(|alert| alert.since >= now) {
-            self.note((by, "create_alert"), alert, alert.labels.to_string());
+            self.note(by, "create_alert", alert, alert.labels.to_string());
         }
         Ok(alert)
     }
@@ -175,8 +175,13 @@ impl Alerts {
     ///
     /// # Errors
     /// There are too many API alerts, or the write fails. Alerts within the limit are still applied.
-    pub async fn hear(&self, said: Vec<(AlertContent, u64)>) -> Result<(), AlertError> {
-        self.post(said.into_iter().map(|(draft, lasts_ms)| (draft, lasts_ms, None)).collect()).await
+    pub async fn post(&self, posted: Vec<(AlertContent, u64)>) -> Result<(), AlertError> {
+        self.post(posted.into_iter().map(|(draft, lasts_ms)| (draft, lasts_ms, None)).collect()).await
+    }
+
+    #[doc(hidden)]
+    pub async fn hear(&self, posted: Vec<(AlertContent, u64)>) -> Result<(), AlertError> {
+        self.post(posted).await
     }
 
     /// As [`Alerts::hear`], with the time at which each alert began according to its sender.
@@ -201,7 +206,7 @@ impl Alerts {
         }
         let ask = EngineCommand::Change(before.id.clone(), Event::Acknowledged(ack.until), ack);
         let alert = self.ask(|answer| EngineRequest { ask, answer }).await?.unwrap_or(before);
-        self.note((&new.by, "acknowledge_alert"), &alert, new.message.clone());
+        self.note(&new.by, "acknowledge_alert", &alert, new.message.clone());
         Ok(alert)
     }
 
@@ -221,7 +226,7 @@ impl Alerts {
         }
         let ask = EngineCommand::Change(before.id.clone(), Event::Dismissed, ack);
         let alert = self.ask(|answer| EngineRequest { ask, answer }).await?.unwrap_or(before);
-        self.note((by, "resolve_alert"), &alert, message.to_owned());
+        self.note(by, "resolve_alert", &alert, message.to_owned());
         Ok(alert)
     }
 
@@ -241,7 +246,7 @@ impl Alerts {
         answered.await.map_err(|_| AlertError::Stopped)?
     }
 
-    fn note(&self, (actor, action): (&str, &'static str), alert: &Alert, detail: String) {
+    fn note(&self, actor: &str, action: &'static str, alert: &Alert, detail: String) {
         let (actor, subject) = (actor.to_owned(), alert.id.to_string());
         let done = AlertAuditEvent { actor, action, subject, detail, at: self.clock.now().wall };
         if let Err(error) = self.audit.try_send(done) {

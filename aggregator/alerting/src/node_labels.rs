@@ -53,8 +53,10 @@ pub(crate) fn use_keys(result: &mut EvalResult, snapshot: &Snapshot) {
 
 /// Moves the alerts of nodes whose cluster or zone has changed to the keys that the rule returns now.
 pub(crate) fn follow_moves(
-    (alerts, rule): (&mut ActiveAlerts, &Arc<str>),
-    (firing, recovered): (&HashMap<LabelSet, AlertContent>, Option<&HashSet<LabelSet>>),
+    alerts: &mut ActiveAlerts,
+    rule: &Arc<str>,
+    firing: &HashMap<LabelSet, AlertContent>,
+    recovered: Option<&HashSet<LabelSet>>,
     snapshot: &Snapshot,
 ) {
     let is_returned =

@@ -47,11 +47,11 @@ pub fn draft(
     result: (&LabelSet, f64),
     (external, ask): (&External, Ask<'_>),
 ) -> AlertContent {
-    expand(rule, condition, &scene(result, external, ask), &mut Budget::default())
+    expand(rule, condition, &template_data(result, external, ask), &mut Budget::default())
 }
 
-fn expand(rule: &Rule, condition: &Condition, scene: &TemplateData<'_>, budget: &mut Budget) -> AlertContent {
-    let labels = rule.labels_within(scene, budget);
+fn expand(rule: &Rule, condition: &Condition, data: &TemplateData<'_>, budget: &mut Budget) -> AlertContent {
+    let labels = rule.labels_within(data, budget);
     // The severity label may be a template, or come from the result.
     let severity = match labels.get("severity") {
         "" => condition.severity,
@@ -59,10 +59,10 @@ fn expand(rule: &Rule, condition: &Condition, scene: &TemplateData<'_>, budget: 
         word => meaning(word),
     };
     AlertContent {
-        annotations: condition.annotations_within(scene, budget),
+        annotations: condition.annotations_within(data, budget),
         labels,
         severity,
-        value: scene.value,
+        value: data.value,
     }
 }
 
@@ -72,7 +72,7 @@ pub fn recorded(
     result: (&LabelSet, f64),
     (external, ask): (&External, Ask<'_>),
 ) -> (LabelSet, f64) {
-    (rule.labels_of(&scene(result, external, ask)), result.1)
+    (rule.labels_of(&template_data(result, external, ask)), result.1)
 }
 
 /// Expands the results of one rule evaluation, with limits on their total work and memory.
@@ -114,8 +114,8 @@ impl<'a> Expander<'a> {
     ) -> Result<AlertContent, Error> {
         self.begin(result.0)?;
         let labels = self.nodes.map(|nodes| completed(result.0, nodes));
-        let scene = scene((labels.as_ref().unwrap_or(result.0), result.1), self.external, ask);
-        let mut draft = expand(self.rule, condition, &scene, &mut self.budget);
+        let data = template_data((labels.as_ref().unwrap_or(result.0), result.1), self.external, ask);
+        let mut draft = expand(self.rule, condition, &data, &mut self.budget);
         // The rule's own labels may name the node, as those of service alerts do. An empty one removes a label.
         if let Some(nodes) = self.nodes.filter(|_| !self.rule.labels.is_empty()) {
             // What was added for the templates may describe another node than the one that the rule names.
@@ -137,7 +137,7 @@ impl<'a> Expander<'a> {
     /// The recorded series for a result. Fails like [`Expander::alert`], and if another result has the same series.
     pub fn series(&mut self, result: (&LabelSet, f64), ask: Ask<'_>) -> Result<(LabelSet, f64), Error> {
         self.begin(result.0)?;
-        let labels = self.rule.labels_within(&scene(result, self.external, ask), &mut self.budget);
+        let labels = self.rule.labels_within(&template_data(result, self.external, ask), &mut self.budget);
         if !self.recorded.insert(labels.clone()) {
             return Error::data(format!("two results are both recorded as {labels}"));
         }
@@ -166,7 +166,7 @@ impl<'a> Expander<'a> {
     }
 }
 
-fn scene<'a>(
+fn template_data<'a>(
     (labels, value): (&'a LabelSet, f64),
     external: &'a External,
     query: Ask<'a>,

@@ -183,10 +183,10 @@ mod tests {
     fn rejects_invalid_alert_fields() {
         let good = || NewAlert { name: "A".into(), severity: "error".into(), ..NewAlert::default() };
         let check = |alert: NewAlert, expect: &str| {
-            let said = alert
+            let text = alert
                 .check(NOW)
                 .map_or_else(|error| error.to_string(), |(draft, _)| draft.labels.to_string());
-            assert_eq!(said, expect, "{alert:?}");
+            assert_eq!(text, expect, "{alert:?}");
         };
         check(good(), r#"{alertname="A", severity="error"}"#);
         check(

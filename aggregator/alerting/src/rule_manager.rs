@@ -215,7 +215,7 @@ impl RuleManager {
         if made.len() >= RULES_MAX {
             return Err(RuleError::TooMany);
         }
-        self.write((None, name), definition, &mut made, by).await
+        self.write(None, name, definition, &mut made, by).await
     }
 
     /// Updates an API-created rule. Each key of `changes` replaces the existing value; null removes it.
@@ -231,7 +231,7 @@ impl RuleManager {
         if name != old {
             self.check_free(&name, &made)?;
         }
-        self.write((Some(old), name), definition, &mut made, by).await
+        self.write(Some(old), name, definition, &mut made, by).await
     }
 
     /// Deletes an API-created rule.
@@ -250,7 +250,8 @@ impl RuleManager {
 
     async fn write(
         &self,
-        (old, name): (Option<String>, String),
+        old: Option<String>,
+        name: String,
         definition: Definition,
         made: &mut BTreeMap<String, Definition>,
         by: &str,

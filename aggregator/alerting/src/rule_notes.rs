@@ -7,7 +7,7 @@
 mod short_range;
 
 use crate::health_series;
-use crate::rule_status::Judged;
+use crate::rule_status::RuleWithStatus;
 use promql_parser::parser::token::{T_LOR, T_LUNLESS};
 use promql_parser::parser::{Expr, VectorSelector};
 use quorate_common::catalog::{self, MetricDef};
@@ -95,7 +95,7 @@ impl<'a> Checker<'a> {
     }
 
     /// The notes on one rule.
-    pub fn notes(&mut self, Judged { group, rule, .. }: &Judged) -> Notes {
+    pub fn notes(&mut self, RuleWithStatus { group, rule, .. }: &RuleWithStatus) -> Notes {
         let is_shipped = group.origin == Origin::Shipped;
         let is_recent = Duration::from_millis(group.offset_ms.into()) < RECENT;
         let mut unmatched_selectors = Vec::new();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// A rule with its group, its last evaluation and its alerts.
 #[derive(Clone, Debug)]
-pub struct Judged {
+pub struct RuleWithStatus {
     /// Its evaluation group.
     pub group: Group,
     /// The rule.
@@ -21,13 +21,16 @@ pub struct Judged {
     pub alerts: Vec<Arc<Alert>>,
 }
 
-impl Judged {
+#[doc(hidden)]
+pub use RuleWithStatus as Judged;
+
+impl RuleWithStatus {
     /// Looks up the status of one rule.
-    pub fn of((group, rule): Placed, shown: &AlertSnapshot) -> Judged {
+    pub fn of((group, rule): Placed, shown: &AlertSnapshot) -> RuleWithStatus {
         let is_its = |alert: &&Arc<Alert>| alert.rule == rule.id && alert.state != AlertState::Resolved;
         let alerts = shown.alerts.iter().filter(is_its).cloned().collect();
         let evaluated = shown.rules.get(&rule.id).cloned();
-        Judged { group, rule, evaluated, alerts }
+        RuleWithStatus { group, rule, evaluated, alerts }
     }
 
     /// Its alerting condition; `None` for a recording rule.
@@ -93,11 +96,11 @@ impl Judged {
 }
 
 /// The status of all rules, in definition order.
-pub fn all(rules: &RuleSet, shown: &AlertSnapshot) -> Vec<Judged> {
+pub fn all(rules: &RuleSet, shown: &AlertSnapshot) -> Vec<RuleWithStatus> {
     let placed = rules.groups.iter().flat_map(|group| {
         // Avoid copying the group's rule list into each of its rules.
         let head = Group { rules: Vec::new(), ..group.clone() };
         group.rules.iter().map(move |rule| (head.clone(), rule.clone()))
     });
-    placed.map(|placed| Judged::of(placed, shown)).collect()
+    placed.map(|placed| RuleWithStatus::of(placed, shown)).collect()
 }

@@ -143,7 +143,7 @@ pub fn step(life: &Lifecycle, event: Event, terms: &RuleTimings, now: Moment) ->
     let mut life = life.clone();
     let change = match event {
         Event::Seen(finding) => life.see(finding, terms, now),
-        Event::Said(until) => life.hear(until, terms, now),
+        Event::Said(until) => life.raise(until, terms, now),
         Event::Repeated(lasts_ms) => life.repeat(lasts_ms, terms, now),
         Event::Acknowledged(until) => life.acknowledge(until),
         Event::Dismissed => life.end(Ending::ByHand, now),
@@ -225,7 +225,7 @@ impl Lifecycle {
         }
     }
 
-    fn hear(&mut self, until: Option<WallTime>, terms: &RuleTimings, now: Moment) -> Option<Change> {
+    fn raise(&mut self, until: Option<WallTime>, terms: &RuleTimings, now: Moment) -> Option<Change> {
         self.is_dismissed = false;
         self.ends = until;
         if until.is_some_and(|until| until <= now.at) {

@@ -34,14 +34,17 @@ pub struct Times {
 
 impl Statistic {
     /// Computes the statistics of `told`.
-    pub fn of(told: &[AlertTimestamps]) -> Statistic {
-        let mut statistic = Statistic { total: told.len() as u64, ..Statistic::default() };
-        for one in told {
+    pub fn of(firings: &[AlertTimestamps]) -> Statistic {
+        let mut statistic = Statistic { total: firings.len() as u64, ..Statistic::default() };
+        for one in firings {
             *statistic.by_state.entry(one.state).or_default() += 1;
             *statistic.by_severity.entry(one.severity).or_default() += 1;
         }
         let until = |end: fn(&AlertTimestamps) -> Option<i64>| {
-            told.iter().filter_map(|one| Some(u64::try_from(end(one)? - one.fired_ms).unwrap_or(0))).collect()
+            firings
+                .iter()
+                .filter_map(|one| Some(u64::try_from(end(one)? - one.fired_ms).unwrap_or(0)))
+                .collect()
         };
         statistic.to_acknowledge = Times::of(until(|one| one.acked_ms));
         statistic.to_resolve = Times::of(until(|one| one.resolved_ms));
@@ -69,8 +72,9 @@ mod tests {
             AlertTimestamps { severity, state, fired_ms: 1_000, acked_ms, resolved_ms }
         };
         let (high, info) = (Severity::High, Severity::Info);
-        let told = [one(high, Some(3_000), Some(9_000)), one(high, None, Some(2_000)), one(info, None, None)];
-        let found = Statistic::of(&told);
+        let firings =
+            [one(high, Some(3_000), Some(9_000)), one(high, None, Some(2_000)), one(info, None, None)];
+        let found = Statistic::of(&firings);
         assert_eq!(found.total, 3);
         assert_eq!(found.by_state, [(AlertState::Firing, 1), (AlertState::Resolved, 2)].into());
         assert_eq!(found.by_severity, [(info, 1), (high, 2)].into());

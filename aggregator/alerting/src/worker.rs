@@ -139,52 +139,58 @@ pub(super) fn isolate<T>(evaluate: impl FnOnce() -> Result<T, Error>) -> Result<
 
 /// Evaluates rules in order; later ones see what earlier ones record. For a fast-path job, `job.rules` is reduced to
 /// the rules that were evaluated.
+pub fn evaluate_group(job: &mut Job, tools: &WorkerContext) -> Vec<(Duration, Result<RuleOutput, Error>)> {
+    run(job, tools, &Logs::default(), &HistoryGap::default())
+}
+
+#[doc(hidden)]
 pub fn judge(job: &mut Job, tools: &WorkerContext) -> Vec<(Duration, Result<RuleOutput, Error>)> {
-    run(job, tools, (&Logs::default(), &HistoryGap::default()))
+    evaluate_group(job, tools)
 }
 
 fn run(
     job: &mut Job,
     tools: &WorkerContext,
-    (logs, gap): (&Logs, &HistoryGap),
+    logs: &Logs,
+    gap: &HistoryGap,
 ) -> Vec<(Duration, Result<RuleOutput, Error>)> {
     let (mut made, at_ms) = (Vec::new(), job.at.as_millis() - i64::from(job.offset_ms));
     let (world, store) = (job.world.clone(), &*tools.store);
     let began = tools.clock.now().boot;
     let is_late = || tools.clock.now().boot.since(began) > DEADLINE;
-    let scene = EvalContext { world: &world, store, at_ms, made: &[] };
-    let (mut sights, prefetched) = glance(job, scene, &is_late);
+    let context = EvalContext { world: &world, store, at_ms, made: &[] };
+    let (mut evaluations, prefetched) = evaluate_fast_path(job, context, &is_late);
     if job.is_prompt {
-        let seen = job.rules.iter().zip(&sights).filter(|(_, sight)| sight.is_some());
+        let seen = job.rules.iter().zip(&evaluations).filter(|(_, evaluation)| evaluation.is_some());
         job.rules = seen.map(|(rule, _)| rule.clone()).collect();
-        sights.retain(Option::is_some);
+        evaluations.retain(Option::is_some);
     }
-    let manner = EvalOptions { limit: job.limit, external: &job.external };
+    let options = EvalOptions { limit: job.limit, external: &job.external };
     // The rules' samples are read together, so they share the duration.
     let count = u32::try_from(job.rules.len()).unwrap_or(u32::MAX);
     let share = tools.clock.now().boot.since(began) / count.max(1);
     let one = |(place, rule): (usize, &Arc<Rule>)| {
         let began = tools.clock.now().boot;
-        let scene = EvalContext { world: &world, store, at_ms, made: &made };
+        let context = EvalContext { world: &world, store, at_ms, made: &made };
         let known = job.held.as_ref().and_then(|held| held.known.get(place));
         let known = known.map(Vec::as_slice).unwrap_or_default();
-        let mut sight = sights.get_mut(place).and_then(Option::take);
+        let mut evaluation = evaluations.get_mut(place).and_then(Option::take);
         let mut attempt = |remote| {
             let began = tools.clock.now().boot;
             let stop = || (tools.clock.now().boot.since(began) > DEADLINE).then_some(Stop::Deadline);
-            match (sight.take(), &rule.logql) {
-                (Some(mut sight), _) => {
-                    node_labels::use_keys(&mut sight, &scene.world.snapshot);
-                    find(rule, (sight, None), (scene, manner), &stop)
+            match (evaluation.take(), &rule.logql) {
+                (Some(mut evaluation), _) => {
+                    node_labels::use_keys(&mut evaluation, &context.world.snapshot);
+                    find(rule, (evaluation, None), (context, options), &stop)
                 }
-                (None, Some(logql)) => evaluate_logs((rule, logql, known), (scene, logs), manner, &stop),
+                (None, Some(logql)) => evaluate_logs((rule, logql, known), context, logs, options, &stop),
                 (None, None) => {
-                    evaluate_prefetched((rule, known), (scene, &prefetched, remote), manner, &stop)
+                    evaluate_prefetched((rule, known), (context, &prefetched, remote), options, &stop)
                 }
             }
         };
         let found = isolate(|| {
-            if job.group.is_none() { attempt(None) } else { gap.evaluate((rule, known), scene, &mut attempt) }
+            if job.group.is_none() { attempt(None) } else { gap.evaluate(rule, known, context, &mut attempt) }
         });
         if let Ok(RuleOutput::Series(series)) = &found {
             made.extend(series.iter().cloned());
@@ -195,22 +201,22 @@ fn run(
 }
 
 /// Evaluates the threshold rules and, unless the job is only for those, prefetches the series of the others.
-fn glance(
+fn evaluate_fast_path(
     job: &Job,
-    scene: EvalContext<'_>,
+    context: EvalContext<'_>,
     is_late: &dyn Fn() -> bool,
 ) -> (Vec<Option<EvalResult>>, Prefetched) {
     let Some(held) = &job.held else { return Default::default() };
-    let mut glance = held.glance.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut fast_path = held.glance.lock().unwrap_or_else(PoisonError::into_inner);
     let read = || {
-        let sights = glance.look(scene, &held.known);
-        let prefetched = (!job.is_prompt).then(|| glance.prefetch(scene, &sights, is_late));
-        Ok((sights, prefetched.unwrap_or_default()))
+        let evaluations = fast_path.look(context, &held.known);
+        let prefetched = (!job.is_prompt).then(|| fast_path.prefetch(context, &evaluations, is_late));
+        Ok((evaluations, prefetched.unwrap_or_default()))
     };
     isolate(read).unwrap_or_else(|error| {
         // Its state cannot be trusted. Evaluating each rule from the store also finds the one at fault.
         tracing::error!(class = "failure", %error, "fast path disabled for a rule group until rules are reloaded");
-        *glance = FastPath::default();
+        *fast_path = FastPath::default();
         Default::default()
     })
 }
@@ -221,44 +227,45 @@ fn glance(
 /// An expression fails, exceeds a limit or is stopped.
 pub fn evaluate(
     rule: (&Rule, &[LabelSet]),
-    scene: EvalContext<'_>,
-    manner: EvalOptions<'_>,
+    context: EvalContext<'_>,
+    options: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
-    evaluate_prefetched(rule, (scene, &Prefetched::default(), None), manner, stop)
+    evaluate_prefetched(rule, (context, &Prefetched::default(), None), options, stop)
 }
 
 fn evaluate_prefetched(
     (rule, known): (&Rule, &[LabelSet]),
-    (scene, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
-    manner: EvalOptions<'_>,
+    (context, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
+    options: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
     let (queries, mut budget) = ((&rule.expr, rule.recovery()), Budget::new(LIMITS, stop));
-    let (mut sight, names) =
-        evaluate_named((scene, prefetched, remote), queries, rule.is_keyed_by_name(), &mut budget)?;
+    let (mut evaluation, names) =
+        evaluate_named((context, prefetched, remote), queries, rule.is_keyed_by_name(), &mut budget)?;
     if matches!(rule.kind, Kind::Alert(_)) {
-        prefetched.add_inputs((rule, known), &mut sight);
-        node_labels::use_keys(&mut sight, &scene.world.snapshot);
+        prefetched.add_inputs(rule, known, &mut evaluation);
+        node_labels::use_keys(&mut evaluation, &context.world.snapshot);
     }
-    sight.written = written((scene, &rule.expr), (&sight, known));
+    evaluation.written = written((context, &rule.expr), (&evaluation, known));
     if remote.is_some() {
         // The writer of a series that only the remote store has is not known here, nor is its `node`.
-        for labels in known.iter().filter(|labels| sight.inputs.behind(labels).next().is_some()) {
-            sight.written.entry(labels.clone()).or_insert(WriterActivity::There);
+        for labels in known.iter().filter(|labels| evaluation.inputs.behind(labels).next().is_some()) {
+            evaluation.written.entry(labels.clone()).or_insert(WriterActivity::There);
         }
     }
-    find(rule, (sight, Some(&names)), (scene, manner), stop)
+    find(rule, (evaluation, Some(&names)), (context, options), stop)
 }
 
 fn evaluate_logs(
     (rule, logql, known): (&Rule, &LogRule, &[LabelSet]),
-    (scene, logs): (EvalContext<'_>, &Logs),
-    manner: EvalOptions<'_>,
+    context: EvalContext<'_>,
+    logs: &Logs,
+    options: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
-    let (logs, nodes, mut budget) = (logs.snapshot(), &*scene.world.snapshot, Budget::new(LIMITS, stop));
-    let mut result = match log_eval::evaluate((logql, known), (&*logs, nodes), scene.at_ms, &mut budget) {
+    let (logs, nodes, mut budget) = (logs.snapshot(), &*context.world.snapshot, Budget::new(LIMITS, stop));
+    let mut result = match log_eval::evaluate((logql, known), (&*logs, nodes), context.at_ms, &mut budget) {
         Err(Error::Overrun(Overrun::Stop(Stop::Deadline))) => Error::data(format!(
             "the log query took more than {DEADLINE:?}: select fewer streams, shorten the range or add a line filter"
         )),
@@ -267,20 +274,22 @@ fn evaluate_logs(
     if matches!(rule.kind, Kind::Alert(_)) {
         node_labels::use_keys(&mut result, nodes);
     }
-    find(rule, (result, Some(&[])), (scene, manner), stop)
+    find(rule, (result, Some(&[])), (context, options), stop)
 }
 
 /// Renders an evaluation result as alerts or recorded series. `names` are its metric names; the fast path has none.
 fn find(
     rule: &Rule,
-    (sight, names): (EvalResult, Option<&[String]>),
-    (scene, EvalOptions { limit, external }): (EvalContext<'_>, EvalOptions<'_>),
+    (evaluation, names): (EvalResult, Option<&[String]>),
+    (context, EvalOptions { limit, external }): (EvalContext<'_>, EvalOptions<'_>),
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
-    check_limit(sight.rows.len(), limit)?;
+    check_limit(evaluation.rows.len(), limit)?;
     let cache = QueryCache::default();
     let ask = |text: &str| {
-        cache.get_or_run(text, || template_query(scene, sight.ground, text, &mut Budget::new(LIMITS, stop)))
+        cache.get_or_run(text, || {
+            template_query(context, evaluation.ground, text, &mut Budget::new(LIMITS, stop))
+        })
     };
     let named = |at: usize, key: &LabelSet| {
         let Some(names) = names else { return with_kept_name(key.clone(), &rule.expr) };
@@ -288,8 +297,8 @@ fn find(
         labels.set(NAME, names.get(at).map_or("", String::as_str));
         labels
     };
-    let rows = sight.rows.iter().enumerate().map(|(at, (key, value))| (key, named(at, key), *value));
-    let mut expander = Expander::new(rule, external).with_nodes(&scene.world.snapshot);
+    let rows = evaluation.rows.iter().enumerate().map(|(at, (key, value))| (key, named(at, key), *value));
+    let mut expander = Expander::new(rule, external).with_nodes(&context.world.snapshot);
     Ok(match &rule.kind {
         Kind::Record => {
             let series = rows.map(|(_, labels, value)| expander.series((&labels, value), &ask));
@@ -300,7 +309,7 @@ fn find(
                 Ok((key.clone(), expander.alert(condition, (&labels, value), &ask)?))
             });
             let drafts = drafts.collect::<Result<_, Error>>()?;
-            RuleOutput::Alerts(drafts, Box::new(sight))
+            RuleOutput::Alerts(drafts, Box::new(evaluation))
         }
     })
 }
@@ -318,12 +327,17 @@ pub fn check_limit(results: usize, limit: u32) -> Result<(), Error> {
 }
 
 /// The data source that a rule needs.
-pub fn ground(rule: &Rule) -> DataSource {
+pub fn data_source(rule: &Rule) -> DataSource {
     match &rule.kind {
         _ if rule.logql.is_some() => DataSource::Logs,
         Kind::Record => DataSource::History,
         Kind::Alert(_) => DataSource::of([Some(&rule.expr), rule.recovery()].into_iter().flatten()),
     }
+}
+
+#[doc(hidden)]
+pub fn ground(rule: &Rule) -> DataSource {
+    data_source(rule)
 }
 
 /// Whether the rules of a job are log rules. A job never mixes them with others.

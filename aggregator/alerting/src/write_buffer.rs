@@ -38,12 +38,12 @@ pub struct WriteBuffer {
     /// The last batch failed.
     is_failing: bool,
     /// Counts buffered changes.
-    said: u64,
+    change_count: u64,
     /// The value of `said` up to which changes are durable.
     kept: u64,
     dropped: u64,
     /// How many of the newest transitions `take_told` has not returned yet.
-    untold: usize,
+    unreturned: usize,
 }
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ struct Flight {
     batch: Arc<Batch>,
     /// How many of its transitions are still in the buffer.
     transitions: usize,
-    said: u64,
+    change_count: u64,
 }
 
 impl WriteBuffer {
@@ -68,21 +68,21 @@ impl WriteBuffer {
 
     /// Queues an alert's new state.
     pub fn keep(&mut self, kept: StoredAlert) {
-        self.said += 1;
+        self.change_count += 1;
         self.alerts.insert(kept.alert.id.clone(), Some(kept));
     }
 
     /// Queues the deletion of an alert that ended without firing.
     pub fn drop(&mut self, id: &Arc<str>) {
-        self.said += 1;
+        self.change_count += 1;
         self.alerts.insert(id.clone(), None);
     }
 
     /// Queues a transition.
-    pub fn tell(&mut self, transition: Transition, now: Moment) {
-        self.said += 1;
+    pub fn push_transition(&mut self, transition: Transition, now: Moment) {
+        self.change_count += 1;
         self.transitions.push_back(Waiting { transition, since_ms: now.own_ms });
-        self.untold += 1;
+        self.unreturned += 1;
         if self.transitions.len() > WAITING_MAX {
             self.transitions.pop_front();
             self.dropped += 1;
@@ -92,10 +92,20 @@ impl WriteBuffer {
         }
     }
 
+    #[doc(hidden)]
+    pub fn tell(&mut self, transition: Transition, now: Moment) {
+        self.push_transition(transition, now)
+    }
+
     /// The transitions since the last call. Call it before settling the next batch.
-    pub fn take_told(&mut self) -> Vec<Transition> {
-        let from = self.transitions.len().saturating_sub(std::mem::take(&mut self.untold));
+    pub fn take_transitions(&mut self) -> Vec<Transition> {
+        let from = self.transitions.len().saturating_sub(std::mem::take(&mut self.unreturned));
         self.transitions.iter().skip(from).map(|waiting| waiting.transition.clone()).collect()
+    }
+
+    #[doc(hidden)]
+    pub fn take_told(&mut self) -> Vec<Transition> {
+        self.take_transitions()
     }
 
     /// The next batch, if there is one and none is in flight.
@@ -121,8 +131,11 @@ impl WriteBuffer {
             }
         }
         let batch = Arc::new(batch);
-        self.flight =
-            Some(Flight { transitions: batch.transitions.len(), batch: batch.clone(), said: self.said });
+        self.flight = Some(Flight {
+            transitions: batch.transitions.len(),
+            batch: batch.clone(),
+            change_count: self.change_count,
+        });
         Some(batch)
     }
 
@@ -132,7 +145,7 @@ impl WriteBuffer {
         self.is_failing = !is_written;
         if is_written {
             self.mark = flight.batch.mark;
-            self.kept = flight.said;
+            self.kept = flight.change_count;
             self.transitions.drain(..flight.transitions.min(self.transitions.len()));
             return;
         }
@@ -150,18 +163,23 @@ impl WriteBuffer {
         let is_late = |waiting: &&Waiting| {
             self.is_failing || now.own_ms.saturating_sub(waiting.since_ms) >= PATIENCE_MS
         };
-        let unkept = self.transitions.iter().filter(is_late).map(|waiting| waiting.transition.clone());
-        TransitionUpdate { seq: self.mark.seq, unkept: unkept.collect() }
+        let uncommitted = self.transitions.iter().filter(is_late).map(|waiting| waiting.transition.clone());
+        TransitionUpdate { seq: self.mark.seq, unkept: uncommitted.collect() }
     }
 
     /// The current change count, to pass to `has` later.
+    pub fn change_count(&self) -> u64 {
+        self.change_count
+    }
+
+    #[doc(hidden)]
     pub fn said(&self) -> u64 {
-        self.said
+        self.change_count()
     }
 
     /// Whether the changes up to `said` are durable.
-    pub fn has(&self, said: u64) -> bool {
-        self.kept >= said
+    pub fn has(&self, change_count: u64) -> bool {
+        self.kept >= change_count
     }
 
     /// Whether a request made at `since_ms` should stop waiting for the disk. A hung write fails later requests at
@@ -210,14 +228,14 @@ mod tests {
         let mut journal = WriteBuffer::new(Checkpoint { seq: 7, ..Checkpoint::default() });
         assert_eq!(journal.take(at(0)), None);
         journal.keep(kept("a", 1.0));
-        journal.tell(fired("a"), at(0));
-        let said = journal.said();
-        assert_eq!(journal.take_told(), [fired("a")]);
-        assert_eq!(journal.take_told(), []);
+        journal.push_transition(fired("a"), at(0));
+        let change_count = journal.change_count();
+        assert_eq!(journal.take_transitions(), [fired("a")]);
+        assert_eq!(journal.take_transitions(), []);
         let first = journal.take(at(0)).unwrap();
         assert_eq!((numbers(&first), first.mark.seq), (vec![(8, "a")], 8));
         journal.keep(kept("a", 2.0));
-        journal.tell(fired("b"), at(1));
+        journal.push_transition(fired("b"), at(1));
         assert_eq!(journal.take(at(1)), None, "one at a time");
         assert_eq!(journal.news(at(1_000)), TransitionUpdate { seq: 7, unkept: Arc::default() });
         journal.settle(false);
@@ -225,9 +243,9 @@ mod tests {
         let second = journal.take(at(1)).unwrap();
         assert_eq!(numbers(&second), [(8, "a"), (9, "b")]);
         assert_eq!((second.alerts.len(), second.alerts[0].alert.value), (1, 2.0), "the newer one stays");
-        assert!(!journal.has(said));
+        assert!(!journal.has(change_count));
         journal.settle(true);
-        assert!(journal.has(said));
+        assert!(journal.has(change_count));
         assert_eq!(journal.news(at(9_000)), TransitionUpdate { seq: 9, unkept: Arc::default() });
         assert_eq!(journal.take(at(10_000)), None);
         assert_eq!(
@@ -239,9 +257,9 @@ mod tests {
     #[test]
     fn publishes_from_memory_while_write_hangs() {
         let mut journal = WriteBuffer::default();
-        journal.tell(fired("a"), at(0));
+        journal.push_transition(fired("a"), at(0));
         journal.take(at(0)).unwrap();
-        journal.tell(fired("b"), at(500));
+        journal.push_transition(fired("b"), at(500));
         assert_eq!(journal.news(at(1_999)).unkept.len(), 0);
         assert_eq!(journal.news(at(2_000)).unkept[..], [fired("a")]);
         assert_eq!(journal.news(at(2_500)).unkept.len(), 2);
@@ -252,12 +270,12 @@ mod tests {
     #[test]
     fn requests_wait_for_slow_write_but_not_for_hung_or_failed_one() {
         let mut journal = WriteBuffer::default();
-        journal.tell(fired("a"), at(0));
+        journal.push_transition(fired("a"), at(0));
         journal.take(at(0)).unwrap();
         assert!(!journal.is_overdue(0, at(6_999)));
         assert!(journal.is_overdue(7_000, at(7_000)), "the write hangs");
         journal.settle(true);
-        journal.tell(fired("b"), at(7_000));
+        journal.push_transition(fired("b"), at(7_000));
         journal.take(at(8_000)).unwrap();
         assert!(!journal.is_overdue(7_000, at(13_999)));
         assert!(journal.is_overdue(7_000, at(14_000)), "the limit spans writes");
@@ -268,9 +286,9 @@ mod tests {
     #[test]
     fn buffer_is_bounded() {
         let mut journal = WriteBuffer::default();
-        journal.tell(fired("first"), at(0));
+        journal.push_transition(fired("first"), at(0));
         journal.take(at(0)).unwrap();
-        (0..WAITING_MAX).for_each(|_| journal.tell(fired("b"), at(1)));
+        (0..WAITING_MAX).for_each(|_| journal.push_transition(fired("b"), at(1)));
         assert_eq!(journal.dropped(), 1);
         journal.settle(true);
         assert_eq!(journal.take(at(2)).unwrap().transitions.len(), WAITING_MAX);

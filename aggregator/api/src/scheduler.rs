@@ -82,20 +82,21 @@ impl Scheduler {
         };
         let turn = timeout(limit.min(millis(limits.wait_ms_max)), turn).await.ok().flatten();
         let turn = turn.ok_or_else(|| self.late(Reason::Queries, "query timed out in query queue"))?;
-        let outcome = timeout(limit, self.on_thread((weight, turn), work)).await;
+        let outcome = timeout(limit, self.on_thread(weight, turn, work)).await;
         outcome.unwrap_or_else(|_| Err(self.late(Reason::Deadline, &Stop::Deadline.to_string())))
     }
 
     async fn on_thread<T: Send + 'static>(
         &self,
-        (weight, turn): (Weight, OwnedSemaphorePermit),
+        weight: Weight,
+        turn: OwnedSemaphorePermit,
         work: impl FnOnce(&dyn Fn() -> Option<Stop>) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let (answer, answered) = oneshot::channel();
         let (is_left, long) = (Arc::new(AtomicBool::default()), self.long.clone());
         let _watched = CancelOnDrop(is_left.clone());
         let job = move || {
-            let pace = CpuBudget::begin((weight, turn), &long, &is_left);
+            let pace = CpuBudget::begin(weight, turn, &long, &is_left);
             let outcome = work(&|| pace.look());
             // Sending fails only if the client is gone.
             answer.send(outcome).ok();

@@ -71,8 +71,8 @@ pub(crate) fn parse(keys: &Map<String, Value>) -> Result<Check, String> {
 
 /// The shard that runs a check without `locations`, unless it is this one: the shard of its `cluster`, or else the one
 /// that takes all unlisted clusters.
-pub(crate) fn other_shard<'a>(check: &Check, roster: &'a AuthCache) -> Option<&'a str> {
-    let placement = roster.placement()?;
+pub(crate) fn other_shard<'a>(check: &Check, auth_cache: &'a AuthCache) -> Option<&'a str> {
+    let placement = auth_cache.placement()?;
     let owner = &placement.owner(check.cluster.as_deref().unwrap_or_default()).name;
     (owner != placement.own()).then_some(owner)
 }
@@ -107,13 +107,13 @@ impl Central {
     }
 
     /// Whether only other shards run it. One that selects no node anywhere is reported by a single shard.
-    pub(crate) fn is_elsewhere(&self, roster: &AuthCache) -> bool {
+    pub(crate) fn is_elsewhere(&self, auth_cache: &AuthCache) -> bool {
         let selects_foreign = || {
             let selector = NodeSelector::parse(&self.check().locations);
-            selector.is_ok_and(|it| roster.foreign_members().iter().any(|member| it.matches(member)))
+            selector.is_ok_and(|it| auth_cache.foreign_members().iter().any(|member| it.matches(member)))
         };
         self.nodes.as_ref().is_none_or(Vec::is_empty)
-            && (other_shard(self.check(), roster).is_some() || self.nodes.is_some() && selects_foreign())
+            && (other_shard(self.check(), auth_cache).is_some() || self.nodes.is_some() && selects_foreign())
     }
 
     pub(crate) fn check(&self) -> &Check {

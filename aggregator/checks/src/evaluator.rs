@@ -3,7 +3,7 @@
 use crate::bounded;
 use crate::finding::{Finding, Instance, InstanceKey, Kind, add_instances};
 use crate::hosts::Hosts;
-use crate::problem::{Problems, Scene};
+use crate::problem::{ProblemContext, Problems};
 use crate::reading::{Group, Location, Sources, collect};
 use crate::service::{Origin, Service, Status};
 use crate::status::{Tally, reason};
@@ -37,10 +37,14 @@ impl Evaluator {
             services.extend(self.service(name, &tallies, sources.now));
         }
         let hosts = Hosts::new(sources);
-        let scene =
-            Scene { instances: &instances, hosts: &hosts, snapshot: sources.snapshot, now: sources.now };
-        self.problems.update(&scene);
-        self.required_down = required_down(&scene);
+        let context = ProblemContext {
+            instances: &instances,
+            hosts: &hosts,
+            snapshot: sources.snapshot,
+            now: sources.now,
+        };
+        self.problems.update(&context);
+        self.required_down = required_down(&context);
         self.services = services.into();
     }
 
@@ -80,13 +84,13 @@ impl Evaluator {
     }
 }
 
-fn required_down(scene: &Scene<'_, '_>) -> RequiredDown {
+fn required_down(context: &ProblemContext<'_, '_>) -> RequiredDown {
     let mut down = RequiredDown::new();
     for (InstanceKey { service, .. }, instance) in
-        scene.instances.iter().filter(|(_, it)| it.settings.required)
+        context.instances.iter().filter(|(_, it)| it.settings.required)
     {
-        let Finding::Holds(reason) = instance.finding(Kind::Down, scene.now) else { continue };
-        for cluster in clusters(instance, scene) {
+        let Finding::Holds(reason) = instance.finding(Kind::Down, context.now) else { continue };
+        for cluster in clusters(instance, context) {
             let line = format!("required service {service} is {}: {reason}", Status::Down);
             down.entry(cluster.to_owned()).or_default().push(line);
         }
@@ -95,14 +99,14 @@ fn required_down(scene: &Scene<'_, '_>) -> RequiredDown {
 }
 
 /// The cluster that the check names, or that of the agents that define it, or that of the service's node, or all.
-fn clusters<'a>(instance: &Instance<'a>, scene: &Scene<'a, '_>) -> Vec<&'a str> {
+fn clusters<'a>(instance: &Instance<'a>, context: &ProblemContext<'a, '_>) -> Vec<&'a str> {
     let mut nodes: Vec<_> = instance.locations.iter().filter_map(|location| location.node).collect();
     if instance.origin != Origin::Agent {
-        nodes = instance.node(scene.hosts).into_iter().collect();
+        nodes = instance.node(context.hosts).into_iter().collect();
     }
     let is_affected = |name: &&str| match &instance.settings.cluster {
         Some(own) => own == name,
         None => nodes.is_empty() || nodes.iter().any(|node| *node.member.cluster == **name),
     };
-    scene.snapshot.clusters.iter().map(|cluster| &*cluster.name).filter(is_affected).collect()
+    context.snapshot.clusters.iter().map(|cluster| &*cluster.name).filter(is_affected).collect()
 }

@@ -343,10 +343,10 @@ impl Checks {
     }
 
     fn ensure_here(&self, name: &str) -> Result<(), CheckError> {
-        let roster = self.0.registry.roster().borrow().clone();
+        let auth_cache = self.0.registry.auth_cache().borrow().clone();
         let defined = self.0.defined.borrow();
         let check = defined.configured(name).or(defined.api.get(name));
-        let shard = check.and_then(|check| central::other_shard(check, &roster));
+        let shard = check.and_then(|check| central::other_shard(check, &auth_cache));
         shard.map_or(Ok(()), |shard| Err(CheckError::OtherShard(name.to_owned(), shard.to_owned())))
     }
 

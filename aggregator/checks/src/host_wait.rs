@@ -71,7 +71,8 @@ impl<'a> Neighbours<'a> {
     pub(crate) fn delays_alert(
         &self,
         instance: &Instance<'a>,
-        (since, deadline): (WallTime, WallTime),
+        since: WallTime,
+        deadline: WallTime,
         now: WallTime,
     ) -> bool {
         let Some((host, port)) = instance.target() else { return false };
@@ -102,6 +103,7 @@ impl<'a> Neighbours<'a> {
 
 /// Whether a node may have died together with a service that failed at `since`, so that `NodeDown` is about to fire.
 pub(crate) fn is_in_doubt(node: &NodeVerdict, since: WallTime) -> bool {
-    let is_unheard = node.liveness == Liveness::Up && node.last_heard.is_some_and(|heard| heard <= since);
-    is_unheard || node.liveness == Liveness::Suspect || node.is_awaited()
+    let has_no_frame =
+        node.liveness == Liveness::Up && node.last_heard.is_some_and(|last_frame| last_frame <= since);
+    has_no_frame || node.liveness == Liveness::Suspect || node.is_awaited()
 }

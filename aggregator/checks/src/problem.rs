@@ -78,7 +78,7 @@ pub(crate) struct Problems {
 }
 
 /// What one update reads.
-pub(crate) struct Scene<'a, 'b> {
+pub(crate) struct ProblemContext<'a, 'b> {
     pub instances: &'b Instances<'a>,
     pub hosts: &'b Hosts<'a>,
     pub snapshot: &'a Snapshot,
@@ -91,64 +91,64 @@ impl Problems {
         Problems { open, ..Problems::default() }
     }
 
-    pub(crate) fn update<'a>(&mut self, scene: &Scene<'a, '_>) {
+    pub(crate) fn update<'a>(&mut self, context: &ProblemContext<'a, '_>) {
         let (was_pending, mut due) = (std::mem::take(&mut self.pending), Vec::new());
-        self.failures.retain(|name, it| it.is_current(scene.now) && scene.instances.contains_key(name));
-        self.follow_edits(scene);
-        for (name, instance) in scene.instances {
+        self.failures.retain(|name, it| it.is_current(context.now) && context.instances.contains_key(name));
+        self.follow_edits(context);
+        for (name, instance) in context.instances {
             for kind in Kind::ALL {
-                let Finding::Holds(reason) = instance.finding(*kind, scene.now) else { continue };
+                let Finding::Holds(reason) = instance.finding(*kind, context.now) else { continue };
                 let key = (name.clone(), *kind);
                 if let Some(problem) = self.open.get_mut(&key) {
-                    problem.refresh((instance, *kind), reason, scene);
+                    problem.refresh(instance, *kind, reason, context);
                     continue;
                 }
-                let since = was_pending.get(&key).copied().unwrap_or(scene.now);
+                let since = was_pending.get(&key).copied().unwrap_or(context.now);
                 self.pending.insert(key.clone(), since);
-                if after(since, instance.delay(*kind)) <= scene.now {
+                if after(since, instance.delay(*kind)) <= context.now {
                     due.push((key, instance, since, reason));
                 } else if matches!(kind, Kind::Down | Kind::Degraded) {
                     if !was_pending.contains_key(&key) {
-                        self.count_failure((name, instance, *kind), &reason, scene);
+                        self.count_failure(name, instance, *kind, &reason, context);
                     } else if let Some(failures) = self.failures.get_mut(name) {
-                        failures.extend(*kind, scene.now);
+                        failures.extend(*kind, context.now);
                     }
                 }
             }
         }
-        let over = self.over(scene);
+        let over = self.over(context);
         if due.is_empty() && over.is_empty() {
             return;
         }
-        let neighbours = Neighbours::new(scene.instances, |name| self.stage(name));
+        let neighbours = Neighbours::new(context.instances, |name| self.stage(name));
         let held = |(key, instance, since, _): &(Key, &Instance<'a>, WallTime, String)| {
             let deadline = after(after(*since, instance.delay(key.1)), WAIT_MAX);
             let is_node_in_doubt =
-                || instance.node(scene.hosts).is_some_and(|node| is_in_doubt(node, *since));
-            scene.now < deadline
-                && (neighbours.delays_alert(instance, (*since, deadline), scene.now) || is_node_in_doubt())
+                || instance.node(context.hosts).is_some_and(|node| is_in_doubt(node, *since));
+            context.now < deadline
+                && (neighbours.delays_alert(instance, *since, deadline, context.now) || is_node_in_doubt())
         };
         let is_grouped = |key: &Key, instance: &Instance<'_>| key.1 == Kind::Down && instance.is_silent();
         let due = release(due, |(key, instance, ..)| (is_grouped(key, instance), host(instance)), held);
-        let instance = |key: &Key| scene.instances.get(&key.0);
+        let instance = |key: &Key| context.instances.get(&key.0);
         let group = |(key, _): &(Key, WallTime)| {
             (self.open.get(key).is_some_and(|problem| problem.is_grouped), instance(key).and_then(host))
         };
         let over = release(over, group, |(key, since)| {
             let is_delayed = |instance| neighbours.delays_resolution(instance, *since);
-            scene.now < after(*since, WAIT_MAX) && instance(key).is_some_and(is_delayed)
+            context.now < after(*since, WAIT_MAX) && instance(key).is_some_and(is_delayed)
         });
-        self.removals.expire(scene.now);
+        self.removals.expire(context.now);
         for (key, _) in over {
             self.open.remove(&key);
             self.ending.remove(&key);
             self.removals.forget(&key);
-            if !scene.instances.contains_key(&key.0) {
+            if !context.instances.contains_key(&key.0) {
                 let first = InstanceKey { instance: String::new(), location: String::new(), ..key.0.clone() };
-                let others = scene.instances.range(first..).map(|(other, _)| other);
+                let others = context.instances.range(first..).map(|(other, _)| other);
                 let mut others = others.take_while(|other| other.service == key.0.service);
                 let is_replaced = others.any(|other| other.location == key.0.location);
-                self.removals.record(key, is_replaced, scene.now);
+                self.removals.record(key, is_replaced, context.now);
             }
         }
         for (key, instance, _, reason) in due {
@@ -157,7 +157,7 @@ impl Problems {
             if matches!(key.1, Kind::Down | Kind::Degraded) {
                 self.failures.remove(&key.0);
             }
-            self.open.insert(key.clone(), Problem::new((instance, key.1), reason, scene));
+            self.open.insert(key.clone(), Problem::new((instance, key.1), reason, context));
         }
     }
 
@@ -171,10 +171,10 @@ impl Problems {
     }
 
     /// Applies edits of checks to their open problems, whether or not those hold at the moment.
-    fn follow_edits(&mut self, scene: &Scene<'_, '_>) {
+    fn follow_edits(&mut self, context: &ProblemContext<'_, '_>) {
         for (key, problem) in &mut self.open {
-            if scene.instances.get(&key.0).is_some_and(|it| problem.follow_edit((it, key.1), scene)) {
-                self.removals.record(key.clone(), true, scene.now);
+            if context.instances.get(&key.0).is_some_and(|it| problem.follow_edit((it, key.1), context)) {
+                self.removals.record(key.clone(), true, context.now);
             }
         }
     }
@@ -182,31 +182,33 @@ impl Problems {
     /// Counts a failure that has just begun, and opens a problem if such failures have lasted.
     fn count_failure<'a>(
         &mut self,
-        (name, instance, kind): (&InstanceKey, &Instance<'a>, Kind),
+        name: &InstanceKey,
+        instance: &Instance<'a>,
+        kind: Kind,
         reason: &str,
-        scene: &Scene<'a, '_>,
+        context: &ProblemContext<'a, '_>,
     ) {
         let (key, before) = ((name.clone(), Kind::Degraded), self.failures.remove(name));
         if self.open.contains_key(&key) {
             return;
         }
-        let failures = Failures::record(before, kind, instance.settings.interval.duration(), scene.now);
+        let failures = Failures::record(before, kind, instance.settings.interval.duration(), context.now);
         if !failures.has_lasted(instance.delay(Kind::Degraded)) {
             self.failures.insert(name.clone(), failures);
             return;
         }
         let reason = format!("it has failed intermittently since {}: {reason}", failures.first);
-        let problem = Problem::new((instance, Kind::Degraded), reason, scene);
+        let problem = Problem::new((instance, Kind::Degraded), reason, context);
         self.removals.forget(&key);
         self.open.insert(key, Problem { quiet_seconds: failures.quiet().as_secs(), ..problem });
     }
 
     /// The open problems that are over, and since when.
-    fn over(&mut self, scene: &Scene<'_, '_>) -> Vec<(Key, WallTime)> {
+    fn over(&mut self, context: &ProblemContext<'_, '_>) -> Vec<(Key, WallTime)> {
         let (was_ending, mut over) = (std::mem::take(&mut self.ending), Vec::new());
         for (key, problem) in &self.open {
-            let instance = scene.instances.get(&key.0);
-            if instance.is_some_and(|instance| instance.finding(key.1, scene.now) != Finding::Clear) {
+            let instance = context.instances.get(&key.0);
+            if instance.is_some_and(|instance| instance.finding(key.1, context.now) != Finding::Clear) {
                 continue;
             }
             // After a restart of either side, an agent's own check is unknown until its next report.
@@ -214,7 +216,7 @@ impl Problems {
                 |name: &str| instance.is_some_and(|it| it.locations.iter().any(|at| at.name() == name));
             let missing = problem.reporters.iter().filter(|name| !reports(name));
             let missing: Vec<&NodeVerdict> = missing
-                .filter_map(|name| scene.snapshot.node(name))
+                .filter_map(|name| context.snapshot.node(name))
                 .filter(|node| !node.is_departed())
                 .collect();
             let is_away = |node: &&NodeVerdict| {
@@ -223,11 +225,11 @@ impl Problems {
             if missing.iter().any(is_away) {
                 continue;
             }
-            let since = was_ending.get(key).copied().unwrap_or(scene.now);
+            let since = was_ending.get(key).copied().unwrap_or(context.now);
             self.ending.insert(key.clone(), since);
             let quiet_seconds = if instance.is_some() { problem.quiet_seconds } else { 0 };
             let return_seconds = if missing.is_empty() { 0 } else { problem.return_seconds };
-            if after(since, Duration::from_secs(quiet_seconds.max(return_seconds))) <= scene.now {
+            if after(since, Duration::from_secs(quiet_seconds.max(return_seconds))) <= context.now {
                 over.push((key.clone(), since));
             }
         }
@@ -269,8 +271,12 @@ fn release<'a, T>(
 }
 
 impl Problem {
-    fn new<'a>((instance, kind): (&Instance<'a>, Kind), reason: String, scene: &Scene<'a, '_>) -> Problem {
-        let member = instance.node(scene.hosts).map(|node| &node.member);
+    fn new<'a>(
+        (instance, kind): (&Instance<'a>, Kind),
+        reason: String,
+        context: &ProblemContext<'a, '_>,
+    ) -> Problem {
+        let member = instance.node(context.hosts).map(|node| &node.member);
         let labels = member.into_iter().flat_map(|member| {
             member.labels().iter().chain(member.zone.as_deref().map(|zone| ("zone", zone)))
         });
@@ -279,28 +285,28 @@ impl Problem {
             severity: instance.severity(kind).as_str().to_owned(),
             labels: instance.settings.labels.clone(),
             reason: reason.clone(),
-            reason_since: scene.now,
+            reason_since: context.now,
             is_grouped: kind == Kind::Down && instance.is_silent(),
             ..Problem::default()
         };
-        problem.refresh((instance, kind), reason, scene);
+        problem.refresh(instance, kind, reason, context);
         problem
     }
 
     /// Starts anew if the check names another node or cluster. Returns whether an edit of its labels or severity
     /// replaces the alert.
-    fn follow_edit<'a>(&mut self, found: (&Instance<'a>, Kind), scene: &Scene<'a, '_>) -> bool {
+    fn follow_edit<'a>(&mut self, found: (&Instance<'a>, Kind), context: &ProblemContext<'a, '_>) -> bool {
         let (instance, kind) = found;
         let labels = &instance.settings.labels;
         let is_edited = *labels != self.labels || instance.severity(kind).as_str() != self.severity;
         if INFO_LABELS.iter().any(|name| labels.get(*name) != self.labels.get(*name)) {
             let (edits, quiet_seconds) = (self.edits.saturating_add(1), self.quiet_seconds);
-            let reason = match instance.finding(kind, scene.now) {
+            let reason = match instance.finding(kind, context.now) {
                 Finding::Holds(reason) if quiet_seconds == 0 => reason,
                 _ => std::mem::take(&mut self.reason),
             };
             let reporters = std::mem::take(&mut self.reporters);
-            *self = Problem { edits, quiet_seconds, reporters, ..Problem::new(found, reason, scene) };
+            *self = Problem { edits, quiet_seconds, reporters, ..Problem::new(found, reason, context) };
         } else if is_edited {
             self.labels.clone_from(labels);
             self.severity = instance.severity(kind).as_str().to_owned();
@@ -311,21 +317,22 @@ impl Problem {
     /// Updates a problem that still holds.
     fn refresh<'a>(
         &mut self,
-        (instance, kind): (&Instance<'a>, Kind),
+        instance: &Instance<'a>,
+        kind: Kind,
         reason: String,
-        scene: &Scene<'a, '_>,
+        context: &ProblemContext<'a, '_>,
     ) {
         let words = |text: &str| text.chars().filter(|c| !c.is_ascii_digit()).collect::<String>();
-        let is_due = self.quiet_seconds == 0 && after(self.reason_since, REASON_EVERY) <= scene.now;
+        let is_due = self.quiet_seconds == 0 && after(self.reason_since, REASON_EVERY) <= context.now;
         if is_due && words(&reason) != words(&self.reason) {
-            (self.reason, self.reason_since) = (reason, scene.now);
+            (self.reason, self.reason_since) = (reason, context.now);
         }
         let settings = instance.settings;
         // Only an address can show that the service has left its node. That of a node that is down is not known after a
         // restart.
         let may_be_host = |node: &&NodeVerdict| node.liveness != Liveness::Up || instance.lacks_address();
-        let known = || scene.snapshot.node(&self.node).filter(may_be_host);
-        let node = instance.node(scene.hosts).or_else(known);
+        let known = || context.snapshot.node(&self.node).filter(may_be_host);
+        let node = instance.node(context.hosts).or_else(known);
         let label = |name: &str| settings.labels.get(name).map(String::as_str);
         self.node =
             node.map(|node| node.member.name.as_str()).or(label("node")).unwrap_or_default().to_owned();

@@ -62,7 +62,7 @@ pub struct Inputs {
 pub struct ServiceTask {
     shared: Arc<Shared>,
     defined: watch::Receiver<Defined>,
-    roster: watch::Receiver<Arc<AuthCache>>,
+    auth_cache: watch::Receiver<Arc<AuthCache>>,
     snapshots: watch::Receiver<Arc<Snapshot>>,
     records: FleetRecords,
     runner: Runner,
@@ -119,7 +119,7 @@ impl ServiceTask {
         let own = Records::default();
         let mut task = ServiceTask {
             defined: shared.defined.subscribe(),
-            roster: shared.registry.roster(),
+            auth_cache: shared.registry.auth_cache(),
             snapshots,
             views: (own.view(), records.view()),
             records,
@@ -165,7 +165,7 @@ impl ServiceTask {
                 biased;
                 () = shutdown.asked() => break,
                 _ = tick.tick() => {
-                    if self.roster.has_changed().unwrap_or(false) {
+                    if self.auth_cache.has_changed().unwrap_or(false) {
                         self.place();
                     }
                     self.evaluate();
@@ -183,12 +183,12 @@ impl ServiceTask {
 
     /// Starts each central check on the aggregator or assigns it to agents.
     fn place(&mut self) {
-        let (roster, now) = (self.roster.borrow_and_update().clone(), self.shared.clock.now().wall);
+        let (auth_cache, now) = (self.auth_cache.borrow_and_update().clone(), self.shared.clock.now().wall);
         let defined = self.defined.borrow_and_update();
         let old = std::mem::take(&mut self.central);
         for (check, origin) in defined.active() {
-            let mut central = Central::new(check, origin, roster.members(), now);
-            if central.is_elsewhere(&roster) {
+            let mut central = Central::new(check, origin, auth_cache.members(), now);
+            if central.is_elsewhere(&auth_cache) {
                 continue;
             }
             let before = old.binary_search_by(|old| old.check().name.cmp(&check.name)).ok();
@@ -209,7 +209,7 @@ impl ServiceTask {
             }
         }
         // Writing the records of a forgotten node would bring them back.
-        for member in roster.members() {
+        for member in auth_cache.members() {
             if let Some(checks) = assignments.remove(&member.id) {
                 self.records.node(member.id).assigned.replace(ASSIGNMENT_PREFIX, checks);
             }
@@ -286,7 +286,7 @@ impl ServiceTask {
                 report.assignment.as_ref().is_none_or(|id| id.starts_with(ASSIGNMENT_PREFIX))
             };
             self.reports.retain(|node| fleet.node(node).is_some());
-            for node in self.shared.registry.roster().borrow().members().iter().map(|member| member.id) {
+            for node in self.shared.registry.auth_cache().borrow().members().iter().map(|member| member.id) {
                 let reports = fleet.node(node).into_iter().flat_map(RecordView::iter);
                 self.reports.set(Some(node), reports.filter(is_ours), now);
             }

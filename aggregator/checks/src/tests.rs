@@ -79,7 +79,7 @@ impl World {
     }
 
     /// Reports a run of one endpoint of a central check.
-    fn run(&mut self, node: i64, (check, endpoint): (usize, usize), failure: &str) {
+    fn run(&mut self, node: i64, check: usize, endpoint: usize, failure: &str) {
         let (id, settings) = self.central[check].endpoints[endpoint].clone();
         self.send(node, id, CheckReport { assignment: Some("service/".to_owned()), ..settings }, failure);
     }
@@ -159,7 +159,7 @@ impl World {
 fn k_of_n_locations_decide() {
     let verify = |url, more: &str, failures: [&str; 3], expect| {
         let mut world = World::new(&[check("web", url, &format!("{ALL_NODES}\n{more}"))]);
-        (1..).zip(failures).for_each(|(node, failure)| world.run(node, (0, 0), failure));
+        (1..).zip(failures).for_each(|(node, failure)| world.run(node, 0, 0, failure));
         assert_eq!(world.pass(1), expect, "{url} {more} {failures:?}");
         world.reason().to_owned()
     };
@@ -181,7 +181,7 @@ fn require_combines_endpoints() {
     let verify = |require: &str, failures: &[&str], expect| {
         let more = format!("urls = ['tcp://10.9.9.8:1', 'tcp://10.9.9.9:1']\nrequire = '{require}'");
         let mut world = World::new(&[check("db", "", &more)]);
-        failures.iter().enumerate().for_each(|(index, failure)| world.run(0, (0, index), failure));
+        failures.iter().enumerate().for_each(|(index, failure)| world.run(0, 0, index, failure));
         assert_eq!(world.pass(1), expect, "{require} {failures:?}");
     };
     verify("all", &[PASS, "timeout"], Status::Down);
@@ -196,7 +196,7 @@ fn require_combines_endpoints() {
 fn one_failed_run_does_not_page_by_default() {
     let mut world = World::new(&[check("web", "http://10.9.9.9:80/", "")]);
     for (failure, expect) in [("status", 0), (PASS, 0), ("status", 0), ("status", 1), (PASS, 0)] {
-        world.run(0, (0, 0), failure);
+        world.run(0, 0, 0, failure);
         world.pass(30);
         assert_eq!(world.open(Kind::Down).len(), expect, "at {} s", world.second);
     }
@@ -211,7 +211,7 @@ fn the_first_location_after_a_restart_decides_nothing() {
             for (node, failure) in (1..).zip(failures) {
                 let was_open = !world.open(Kind::Down).is_empty();
                 world.set_liveness(node as usize, Liveness::Up);
-                world.run(node, (0, 0), failure);
+                world.run(node, 0, 0, failure);
                 world.pass(2);
                 let is_open = !world.open(Kind::Down).is_empty();
                 assert!(is_open == was_open || is_open != expect.is_empty(), "{failures:?} at n{node}");
@@ -258,7 +258,7 @@ fn only_a_lasting_configuration_problem_raises_not_checked() {
     };
     verify("n9", &|_| (), "selects no node", 1);
     verify("n3", &|world| world.sessions.0 = true, "from n3: the agent is too old", 1);
-    verify("n1", &|world| world.run(1, (0, 0), "not_allowed"), "from n1: not_allowed", 1);
+    verify("n1", &|world| world.run(1, 0, 0, "not_allowed"), "from n1: not_allowed", 1);
     verify("n1", &|_| (), "stopped reporting", 1);
     verify("n1", &|world| world.set_liveness(1, Liveness::Down), "the node is down", 0);
     verify("n1", &|world| world.set_liveness(1, Liveness::Left), "the agent has stopped", 0);
@@ -273,7 +273,7 @@ fn outage(address: impl Fn(usize) -> String, failing: usize) -> (Vec<(i64, usize
     for second in 0..400 {
         let index = second % 30;
         let is_failing = index < failing && (100..300).contains(&second);
-        world.run(0, (index, 0), if is_failing { reason::TIMEOUT } else { PASS });
+        world.run(0, index, 0, if is_failing { reason::TIMEOUT } else { PASS });
         world.pass(1);
         let open = world.open(Kind::Down).len();
         changes.extend(Some((world.second, open)).filter(|_| changes[changes.len() - 1].1 != open));
@@ -294,7 +294,7 @@ fn only_silence_is_attributed_to_an_outage_of_the_node() {
     let verify = |failure, liveness, expect: &str| {
         let mut world = World::new(&[check("web", "http://10.0.0.2:80/", "for = '0s'")]);
         world.set_liveness(2, Liveness::Suspect);
-        world.run(0, (0, 0), failure);
+        world.run(0, 0, 0, failure);
         world.pass(2);
         assert_eq!(world.open(Kind::Down).is_empty(), failure == "timeout", "silence waits for NodeDown");
         world.set_liveness(2, liveness);
@@ -311,7 +311,7 @@ fn only_silence_is_attributed_to_an_outage_of_the_node() {
 fn slow_services_and_expiring_certificates_are_warnings() {
     let mut world = World::new(&[check("web", "https://10.9.9.9:443/", "interval = '5m'")]);
     let mut verify = |failure, days: i64, expect| {
-        world.run(0, (0, 0), failure);
+        world.run(0, 0, 0, failure);
         world
             .sent
             .values_mut()

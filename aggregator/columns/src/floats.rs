@@ -64,7 +64,8 @@ fn decimal(cell: i64, scale: usize) -> Option<i64> {
 /// Appends the values of a column. `numbers` is a buffer with a place for each row.
 pub(crate) fn read(
     mut bytes: &[u8],
-    (decoder, numbers): (&mut ans::Decoder, &mut [i64]),
+    decoder: &mut ans::Decoder,
+    numbers: &mut [i64],
     out: &mut Vec<f64>,
 ) -> Result<(), BlockError> {
     let rows = numbers.len();
@@ -79,7 +80,7 @@ pub(crate) fn read(
     }
     let begin = out.len();
     let form = if scale == RAW { CellForm::Float } else { CellForm::Integer { scale: scale as u8, unit: 1 } };
-    read_cells(bytes, form, (decoder, numbers), out)?;
+    read_cells(bytes, form, decoder, numbers, out)?;
     exceptions.into_iter().for_each(|(row, value)| out[begin + row] = value);
     Ok(())
 }
@@ -88,7 +89,8 @@ pub(crate) fn read(
 pub(crate) fn read_cells(
     bytes: &[u8],
     form: CellForm,
-    (decoder, cells): (&mut ans::Decoder, &mut [i64]),
+    decoder: &mut ans::Decoder,
+    cells: &mut [i64],
     out: &mut Vec<f64>,
 ) -> Result<(), BlockError> {
     if integers::read(bytes, decoder, cells)? {

@@ -171,8 +171,8 @@ impl<B: AsRef<[u8]>> Reader<B> {
                 cells.resize(self.rows, 0);
             }
             match form {
-                CellForm::Float => floats::read(bytes, (decoder, &mut cells[..self.rows]), out),
-                _ => floats::read_cells(bytes, form, (decoder, &mut cells[..self.rows]), out),
+                CellForm::Float => floats::read(bytes, decoder, &mut cells[..self.rows], out),
+                _ => floats::read_cells(bytes, form, decoder, &mut cells[..self.rows], out),
             }
         })
     }

@@ -39,7 +39,7 @@ pub(super) struct View<'a> {
 
 impl Cluster {
     /// Evaluates the cluster and appends its transitions.
-    pub(super) fn judge(
+    pub(super) fn evaluate(
         &mut self,
         view: View<'_>,
         now: Now,
@@ -53,9 +53,10 @@ impl Cluster {
         };
         let reasons = if health == Health::Healthy { Vec::new() } else { reasons(&view, &quorum, probed) };
         self.turn(view.name, quorum.status, health, now, transitions);
-        let named = |health| names(&view.members, |judged| judged.verdict.health == health);
-        let responds =
-            |judged: &&&EvaluatedNode| matches!(judged.verdict.health, Health::Healthy | Health::Degraded);
+        let named = |health| names(&view.members, |evaluated| evaluated.verdict.health == health);
+        let responds = |evaluated: &&&EvaluatedNode| {
+            matches!(evaluated.verdict.health, Health::Healthy | Health::Degraded)
+        };
         ClusterVerdict {
             name: view.name.clone(),
             health,
@@ -75,8 +76,8 @@ impl Cluster {
     fn settle(&mut self, view: &View<'_>, now: Now) -> Quorum {
         self.sweeps += 1;
         let mut found = tally(view, EvaluatedNode::vote);
-        let heard = tally(view, EvaluatedNode::heard);
-        let lasted = if is_there(heard.status) {
+        let undelayed = tally(view, EvaluatedNode::undelayed_liveness);
+        let lasted = if is_there(undelayed.status) {
             self.back.good(now.boot, self.sweeps, BEATS)
         } else {
             self.back.miss();
@@ -125,18 +126,18 @@ fn tally(view: &View<'_>, state: impl Fn(&EvaluatedNode) -> Liveness) -> Quorum 
 }
 
 fn votes(view: &View<'_>, state: impl Fn(&EvaluatedNode) -> Liveness) -> Vec<Vote> {
-    let voters = view.members.iter().filter(|judged| judged.verdict.member.role == MemberRole::Voter);
+    let voters = view.members.iter().filter(|evaluated| evaluated.verdict.member.role == MemberRole::Voter);
     voters
-        .map(|judged| Vote {
-            weight: judged.verdict.member.weight,
-            zone: judged.verdict.member.zone.clone(),
-            state: state(judged),
+        .map(|evaluated| Vote {
+            weight: evaluated.verdict.member.weight,
+            zone: evaluated.verdict.member.zone.clone(),
+            state: state(evaluated),
         })
         .collect()
 }
 
 fn health(quorum: QuorumStatus, members: &[&EvaluatedNode]) -> Health {
-    let all = |liveness| members.iter().all(|judged| judged.verdict.liveness == liveness);
+    let all = |liveness| members.iter().all(|evaluated| evaluated.verdict.liveness == liveness);
     match quorum {
         QuorumStatus::Lost => Health::Unhealthy,
         QuorumStatus::Unknown => Health::Unknown,
@@ -163,10 +164,10 @@ fn reasons(view: &View<'_>, quorum: &Quorum, probed: Vec<String>) -> Vec<String>
         ));
     }
     let absent = view.members.iter().filter(|j| j.verdict.liveness != Liveness::Up && !j.verdict.is_folded);
-    let mut absent = absent.map(|judged| {
-        let why = judged.verdict.reasons.first().map(String::as_str).unwrap_or_default();
-        let liveness = judged.findings.host.map_or(judged.verdict.liveness, |host| host.liveness);
-        format!("{} {liveness}: {why}", judged.verdict.member.name)
+    let mut absent = absent.map(|evaluated| {
+        let why = evaluated.verdict.reasons.first().map(String::as_str).unwrap_or_default();
+        let liveness = evaluated.findings.host.map_or(evaluated.verdict.liveness, |host| host.liveness);
+        format!("{} {liveness}: {why}", evaluated.verdict.member.name)
     });
     lines.extend(absent.by_ref().take(NAMED_MAX));
     match absent.count() {
@@ -193,7 +194,11 @@ fn quorum_reason(quorum: &Quorum) -> Option<String> {
 }
 
 fn names(members: &[&EvaluatedNode], of: impl Fn(&EvaluatedNode) -> bool) -> Vec<NodeName> {
-    members.iter().filter(|judged| of(judged)).map(|judged| judged.verdict.member.name.clone()).collect()
+    members
+        .iter()
+        .filter(|evaluated| of(evaluated))
+        .map(|evaluated| evaluated.verdict.member.name.clone())
+        .collect()
 }
 
 fn count(nodes: usize) -> u32 {

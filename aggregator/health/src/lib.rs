@@ -105,7 +105,7 @@ impl EvaluatedNode {
     }
 
     /// Its liveness without the recovery delay.
-    fn heard(&self) -> Liveness {
+    fn undelayed_liveness(&self) -> Liveness {
         if self.found == Liveness::Up && self.probed_vote.is_none() { Liveness::Up } else { self.vote() }
     }
 
@@ -123,7 +123,7 @@ impl EvaluatedNode {
 impl HealthEvaluator {
     /// Creates an evaluator without members, started at `started`.
     pub fn new(config: Config, started: Now) -> HealthEvaluator {
-        let grace = Grace { heard_from: started.boot, began: started.boot, allowed: config.start_grace() };
+        let grace = Grace { frames_from: started.boot, began: started.boot, allowed: config.start_grace() };
         let mut probes = Probes::default();
         probes.configure(&config);
         HealthEvaluator {
@@ -203,7 +203,7 @@ impl HealthEvaluator {
     pub fn sweep(&mut self, facts: &dyn Fn(NodeId) -> Option<NodeFacts>, now: Now) -> Snapshot {
         self.advance(now);
         if let Some(pause) = self.lateness.notice(now.boot).filter(|pause| pause.is_long()) {
-            self.grace.heard_from = pause.from;
+            self.grace.frames_from = pause.from;
             self.grace.began = pause.until;
             self.takeover = None;
         }
@@ -211,10 +211,10 @@ impl HealthEvaluator {
         let findings = self.measure(&facts, now);
         let findings = self.review_losses(findings, now);
         let mut transitions = Vec::new();
-        let mut judged = self.settle(&facts, &findings, now, &mut transitions);
-        self.probes.evaluate(&mut judged, &self.config, &self.lateness, now);
-        let clusters = self.judge_clusters(&mut judged, now, &mut transitions);
-        let nodes = judged.into_iter().map(EvaluatedNode::into_verdict).collect();
+        let mut evaluated = self.settle(&facts, &findings, now, &mut transitions);
+        self.probes.evaluate(&mut evaluated, &self.config, &self.lateness, now);
+        let clusters = self.evaluate_clusters(&mut evaluated, now, &mut transitions);
+        let nodes = evaluated.into_iter().map(EvaluatedNode::into_verdict).collect();
         self.publish(Snapshot { revision: self.last.revision, at: now.wall, clusters, nodes, transitions })
     }
 
@@ -237,7 +237,7 @@ impl HealthEvaluator {
         let nodes = self.nodes.iter_mut().zip(facts);
         nodes
             .map(|(node, facts)| {
-                facts.iter().for_each(|facts| node.hear(facts));
+                facts.iter().for_each(|facts| node.observe(facts));
                 let streams = streams.get(&node.member.id);
                 // A node that has connected has the whole grace for its first frame.
                 let grace = if streams.is_some_and(Streams::is_open) { grace } else { shortened };
@@ -261,8 +261,9 @@ impl HealthEvaluator {
         // Recovering nodes are still reported as down, so they stay in the mass loss.
         let shown = self.nodes.iter().filter(|node| !matches!(node.liveness, Liveness::Up | Liveness::Left));
         let shown = shown.map(|node| node.member.id).collect();
-        let heard = self.nodes.iter().zip(&findings).filter(|(_, finding)| finding.liveness == Liveness::Up);
-        let reachable = heard.map(|(node, _)| &*node.member.cluster).collect();
+        let received =
+            self.nodes.iter().zip(&findings).filter(|(_, finding)| finding.liveness == Liveness::Up);
+        let reachable = received.map(|(node, _)| &*node.member.cluster).collect();
         self.mass_losses.review_contact(&present, &reachable, now);
         self.mass_losses.review((&present, &shown), &self.sizes, limits, &self.lateness, now);
         for (finding, loss) in findings.iter_mut().zip(&losses) {
@@ -281,7 +282,7 @@ impl HealthEvaluator {
         now: Now,
         transitions: &mut Vec<Transition>,
     ) -> Vec<EvaluatedNode> {
-        let mut judged = Vec::with_capacity(self.nodes.len());
+        let mut evaluated = Vec::with_capacity(self.nodes.len());
         for ((node, facts), finding) in self.nodes.iter_mut().zip(facts).zip(findings) {
             let (cause, transition) = node.settle(finding, now);
             transitions.extend(transition);
@@ -302,12 +303,12 @@ impl HealthEvaluator {
                 health: if is_unconfirmed { Health::Unknown } else { health },
                 reasons,
                 since: node.since,
-                last_heard: node.last_heard(),
+                last_heard: node.last_frame_time(),
                 flapping: node.flapping.check(now.boot),
                 facts: host,
                 is_folded: self.mass_losses.folds(&node.member.cluster, node.member.id),
             };
-            judged.push(EvaluatedNode {
+            evaluated.push(EvaluatedNode {
                 verdict,
                 found: finding.liveness,
                 is_vote_unknown,
@@ -317,19 +318,19 @@ impl HealthEvaluator {
                 proves_quorum: false,
             });
         }
-        judged
+        evaluated
     }
 
-    fn judge_clusters(
+    fn evaluate_clusters(
         &mut self,
-        judged: &mut [EvaluatedNode],
+        evaluated: &mut [EvaluatedNode],
         now: Now,
         transitions: &mut Vec<Transition>,
     ) -> Vec<ClusterVerdict> {
         let mut members: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
-        for judged in judged {
-            let counted = members.entry(judged.verdict.member.cluster.clone()).or_default();
-            counted.extend(Some(judged).filter(|judged| !judged.verdict.is_departed()));
+        for evaluated in evaluated {
+            let counted = members.entry(evaluated.verdict.member.cluster.clone()).or_default();
+            counted.extend(Some(evaluated).filter(|evaluated| !evaluated.verdict.is_departed()));
         }
         members
             .into_iter()
@@ -338,7 +339,7 @@ impl HealthEvaluator {
                 let members: Vec<&EvaluatedNode> = counted.iter().map(|node| &**node).collect();
                 let mass_loss = self.mass_losses.describe(name, members.len());
                 let cluster = self.clusters.entry(name.clone()).or_default();
-                let verdict = cluster.judge(View { name, members, need, mass_loss }, now, transitions);
+                let verdict = cluster.evaluate(View { name, members, need, mass_loss }, now, transitions);
                 probes::mark_failed(&mut counted, &verdict.quorum);
                 verdict
             })

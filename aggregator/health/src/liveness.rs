@@ -40,7 +40,7 @@ const INTERVAL_DEFAULT: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LivenessInputs {
     /// When the last frame was accepted.
-    pub(super) heard: Option<BootTime>,
+    pub(super) last_frame: Option<BootTime>,
     /// The expected frame interval, I.
     pub(super) interval: Duration,
     /// The newest end that left no stream open.
@@ -53,7 +53,7 @@ pub(super) struct LivenessInputs {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Grace {
     /// Frames before this are ignored.
-    pub(super) heard_from: BootTime,
+    pub(super) frames_from: BootTime,
     /// When it began.
     pub(super) began: BootTime,
     /// How long it lasts.
@@ -100,25 +100,25 @@ pub(super) fn measure(
     lateness: &StallDetector,
     now: BootTime,
 ) -> Finding {
-    let end = signs.end.filter(|end| signs.heard.is_none_or(|heard| heard <= end.at));
-    let heard = signs.heard.filter(|heard| *heard >= grace.heard_from);
-    let heard = heard.filter(|_| !end.is_some_and(|end| is_stale(&end, grace, lateness)));
-    match (end, heard) {
+    let end = signs.end.filter(|end| signs.last_frame.is_none_or(|last_frame| last_frame <= end.at));
+    let last_frame = signs.last_frame.filter(|last_frame| *last_frame >= grace.frames_from);
+    let last_frame = last_frame.filter(|_| !end.is_some_and(|end| is_stale(&end, grace, lateness)));
+    match (end, last_frame) {
         (Some(End { how: StreamEndKind::Bye(reason), at, .. }), _) => {
             let gone = now >= lateness.deadline(at, RECONNECT);
-            let liveness = match (gone, heard) {
+            let liveness = match (gone, last_frame) {
                 (true, _) => Liveness::Left,
                 (false, Some(_)) => Liveness::Suspect,
                 (false, None) => Liveness::Unknown,
             };
             Finding { liveness, cause: Cause::Bye { reason, age: now.since(at) }, loss: None }
         }
-        (end, None) => unheard(&LivenessInputs { end, ..*signs }, grace, lateness, now),
-        (Some(end), Some(heard)) => match overdue(signs, heard, lateness, now) {
+        (end, None) => without_frame(&LivenessInputs { end, ..*signs }, grace, lateness, now),
+        (Some(end), Some(last_frame)) => match overdue(signs, last_frame, lateness, now) {
             aged if aged.liveness == Liveness::Up && signs.open_since.is_some() => aged,
-            aged => ended((end, heard), aged, lateness, now),
+            aged => ended(end, last_frame, aged, lateness, now),
         },
-        (None, Some(heard)) => overdue(signs, heard, lateness, now),
+        (None, Some(last_frame)) => overdue(signs, last_frame, lateness, now),
     }
 }
 
@@ -138,29 +138,29 @@ fn is_stale(end: &End, grace: &Grace, lateness: &StallDetector) -> bool {
     end.opened < grace.began && end.at < lateness.deadline(grace.began, grace.allowed)
 }
 
-fn unheard(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector, now: BootTime) -> Finding {
+fn without_frame(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector, now: BootTime) -> Finding {
     let over = lateness.deadline(grace.began, grace.allowed);
     // A node with a long interval may not be due yet after a stall, so its own timeout applies.
-    let due_later = |heard| overdue(signs, heard, lateness, now).liveness == Liveness::Up;
+    let due_later = |last_frame| overdue(signs, last_frame, lateness, now).liveness == Liveness::Up;
     let reconnecting = signs.end.filter(|end| now < lateness.deadline(end.at, RECONNECT));
     // Streams that open after the grace do not extend the wait, or an agent that only reconnects would never be down.
     let connected = signs.open_since.or(reconnecting.map(|end| end.opened)).map(|opened| opened.min(over));
     let is_awaited = connected
         .is_some_and(|since| now < lateness.deadline(since, signs.interval * SLOWDOWN_MAX + TRANSIT));
-    if now < over || is_awaited || (signs.end.is_none() && signs.heard.is_some_and(due_later)) {
+    if now < over || is_awaited || (signs.end.is_none() && signs.last_frame.is_some_and(due_later)) {
         return Finding { liveness: Liveness::Unknown, cause: Cause::Awaited, loss: None };
     }
-    let cause = Cause::NeverCame { age: signs.heard.map(|heard| now.since(heard)) };
+    let cause = Cause::NeverCame { age: signs.last_frame.map(|last_frame| now.since(last_frame)) };
     // Not marked silent: the grace period has already given it time as `unknown`.
     Finding { liveness: Liveness::Down, cause, loss: Some(Loss { at: over, silent: false, closed: false }) }
 }
 
-fn overdue(signs: &LivenessInputs, heard: BootTime, lateness: &StallDetector, now: BootTime) -> Finding {
+fn overdue(signs: &LivenessInputs, last_frame: BootTime, lateness: &StallDetector, now: BootTime) -> Finding {
     let interval = signs.interval;
-    let age = now.since(heard);
-    let liveness = if now >= lateness.deadline(heard, down_window(interval)) {
+    let age = now.since(last_frame);
+    let liveness = if now >= lateness.deadline(last_frame, down_window(interval)) {
         Liveness::Down
-    } else if now >= lateness.deadline(heard, interval * 3 / 2 + TRANSIT) {
+    } else if now >= lateness.deadline(last_frame, interval * 3 / 2 + TRANSIT) {
         Liveness::Suspect
     } else {
         return Finding { liveness: Liveness::Up, cause: Cause::Beating, loss: None };
@@ -168,12 +168,12 @@ fn overdue(signs: &LivenessInputs, heard: BootTime, lateness: &StallDetector, no
     Finding {
         liveness,
         cause: Cause::Late { age, interval },
-        loss: Some(Loss { at: heard, silent: true, closed: false }),
+        loss: Some(Loss { at: last_frame, silent: true, closed: false }),
     }
 }
 
 /// A stream ended without a Bye: the node is suspect at once, and down when the first of the two timers expires.
-fn ended((end, heard): (End, BootTime), aged: Finding, lateness: &StallDetector, now: BootTime) -> Finding {
+fn ended(end: End, last_frame: BootTime, aged: Finding, lateness: &StallDetector, now: BootTime) -> Finding {
     let gone = aged.liveness == Liveness::Down || now >= lateness.deadline(end.at, RECONNECT);
     let age = now.since(end.at);
     let silent = end.how == StreamEndKind::Silent;
@@ -181,7 +181,7 @@ fn ended((end, heard): (End, BootTime), aged: Finding, lateness: &StallDetector,
         liveness: if gone { Liveness::Down } else { Liveness::Suspect },
         cause: if silent { Cause::Silent { age } } else { Cause::Lost { age } },
         // A keepalive timeout fires long after the loss, so use the last frame's time.
-        loss: Some(Loss { at: if silent { heard } else { end.at }, silent, closed: !silent }),
+        loss: Some(Loss { at: if silent { last_frame } else { end.at }, silent, closed: !silent }),
     }
 }
 
@@ -196,8 +196,8 @@ mod tests {
 
     fn at_age(next_due_ms: u32, age_ms: u64) -> Liveness {
         let interval = interval(next_due_ms);
-        let signs = LivenessInputs { heard: Some(at(1000)), interval, end: None, open_since: None };
-        let grace = Grace { heard_from: at(0), began: at(0), allowed: Duration::ZERO };
+        let signs = LivenessInputs { last_frame: Some(at(1000)), interval, end: None, open_since: None };
+        let grace = Grace { frames_from: at(0), began: at(0), allowed: Duration::ZERO };
         measure(&signs, &grace, &StallDetector::new(at(0)), at(1000 + age_ms)).liveness
     }
 

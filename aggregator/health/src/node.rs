@@ -46,10 +46,10 @@ pub(super) struct Node {
     pub(super) member: Member,
     pub(super) liveness: Liveness,
     pub(super) since: WallTime,
-    pub(super) heard: Option<Now>,
+    pub(super) last_frame: Option<Now>,
     pub(super) flapping: Flapping,
     /// When an earlier run of the aggregator last received a frame from it.
-    heard_before: Option<WallTime>,
+    earlier_frame: Option<WallTime>,
     /// Its liveness is `down` or `left` from an earlier run, and no frame has arrived since.
     is_restored: bool,
     watched_from: BootTime,
@@ -67,9 +67,9 @@ impl Node {
             member,
             liveness,
             since: previous.and_then(|previous| previous.since).unwrap_or(now.wall).min(now.wall),
-            heard_before: previous.and_then(|previous| previous.last_heard),
+            earlier_frame: previous.and_then(|previous| previous.last_frame),
             is_restored: liveness != Liveness::Unknown,
-            heard: None,
+            last_frame: None,
             flapping: Flapping::default(),
             watched_from: now.boot,
             interval: liveness::interval(0),
@@ -85,28 +85,28 @@ impl Node {
     }
 
     /// Records measurements. The last frame time survives missing facts, and a reset of the frame counter is tolerated.
-    pub(super) fn hear(&mut self, facts: &NodeFacts) {
-        if facts.last_frame.is_some() || self.heard.is_none() {
+    pub(super) fn observe(&mut self, facts: &NodeFacts) {
+        if facts.last_frame.is_some() || self.last_frame.is_none() {
             self.interval = liveness::interval(facts.next_due_ms);
-            self.heard = facts.last_frame;
+            self.last_frame = facts.last_frame;
         }
         self.beats += facts.frames.checked_sub(self.frames).unwrap_or(facts.frames);
         self.frames = facts.frames;
     }
 
     /// When its last frame arrived, in this run or an earlier one.
-    pub(super) fn last_heard(&self) -> Option<WallTime> {
-        self.heard.map(|heard| heard.wall).or(self.heard_before)
+    pub(super) fn last_frame_time(&self) -> Option<WallTime> {
+        self.last_frame.map(|last_frame| last_frame.wall).or(self.earlier_frame)
     }
 
     /// Whether the previous run left it connected.
     pub(super) fn is_expected(&self) -> bool {
-        self.heard_before.is_some() && !self.is_restored
+        self.earlier_frame.is_some() && !self.is_restored
     }
 
     /// Corrects the finding for a node without frames in this run, using the state from earlier runs.
     pub(super) fn recall(&self, finding: Finding, now: Now) -> Finding {
-        if self.heard.is_some() || matches!(finding.cause, Cause::Bye { .. }) {
+        if self.last_frame.is_some() || matches!(finding.cause, Cause::Bye { .. }) {
             return finding;
         }
         if self.is_restored {
@@ -120,7 +120,7 @@ impl Node {
                 if finding.liveness == Liveness::Unknown { Liveness::Unknown } else { self.liveness };
             return Finding { liveness, cause, loss: None };
         }
-        match self.heard_before {
+        match self.earlier_frame {
             None => Finding { liveness: Liveness::Unknown, cause: Cause::NeverConnected, loss: None },
             Some(_) => finding,
         }
@@ -129,7 +129,7 @@ impl Node {
     /// Its liveness inputs, given its streams in this run.
     pub(super) fn signs(&self, streams: Option<&Streams>) -> LivenessInputs {
         LivenessInputs {
-            heard: self.heard.map(|heard| heard.boot),
+            last_frame: self.last_frame.map(|last_frame| last_frame.boot),
             interval: self.interval,
             end: streams.and_then(|streams| streams.end),
             open_since: streams.and_then(Streams::open_since),
@@ -276,8 +276,8 @@ mod tests {
                 Liveness::Unknown => Health::Unknown,
                 _ => Health::Unhealthy,
             };
-            let (judged, reasons) = health(*liveness, &Cause::Awaited, None, &Config::default());
-            assert_eq!((judged, reasons.is_empty()), (expect, expect == Health::Healthy), "{liveness}");
+            let (evaluated, reasons) = health(*liveness, &Cause::Awaited, None, &Config::default());
+            assert_eq!((evaluated, reasons.is_empty()), (expect, expect == Health::Healthy), "{liveness}");
         }
     }
 
@@ -287,7 +287,7 @@ mod tests {
         let member = crate::tests::member(1, "a", 1);
         let mut node = Node::new(member, None, now);
         for (frames, expect) in [(5, 5), (7, 7), (2, 9), (3, 10)] {
-            node.hear(&NodeFacts { frames, ..NodeFacts::default() });
+            node.observe(&NodeFacts { frames, ..NodeFacts::default() });
             assert_eq!(node.beats, expect);
         }
     }

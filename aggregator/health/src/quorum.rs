@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn agrees_with_the_definition_for_up_to_five_voters() {
         const STATES: [Liveness; 4] = [Liveness::Up, Liveness::Suspect, Liveness::Down, Liveness::Unknown];
-        let mut judged = 0u32;
+        let mut evaluated = 0u32;
         for count in 1..=5u32 {
             for code in 0..8u32.pow(count) {
                 let votes: Vec<(u32, Liveness)> = (0..count)
@@ -193,10 +193,10 @@ mod tests {
                     .collect();
                 compare(&votes, None);
                 compare(&votes, Some(1));
-                judged += 1;
+                evaluated += 1;
             }
         }
-        assert_eq!(judged, 8 + 64 + 512 + 4096 + 32_768);
+        assert_eq!(evaluated, 8 + 64 + 512 + 4096 + 32_768);
     }
 
     #[test]
@@ -212,8 +212,8 @@ mod tests {
         let need = configured.unwrap_or(total / 2 + 1);
         let voters: Vec<Vote> =
             votes.iter().map(|(weight, state)| Vote { weight: *weight, zone: None, state: *state }).collect();
-        let judged = quorum(&voters, configured);
-        assert_eq!((judged.status, judged.margin), brute_force(votes, need), "{votes:?} need {need}");
-        assert_eq!((judged.total, judged.need), (total, need));
+        let evaluated = quorum(&voters, configured);
+        assert_eq!((evaluated.status, evaluated.margin), brute_force(votes, need), "{votes:?} need {need}");
+        assert_eq!((evaluated.total, evaluated.need), (total, need));
     }
 }

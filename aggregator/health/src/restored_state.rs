@@ -15,7 +15,7 @@ pub struct PreviousState {
     /// When the outage began, or when a node that never connected was enrolled.
     pub(super) since: Option<WallTime>,
     /// `None` if the node has never connected.
-    pub(super) last_heard: Option<WallTime>,
+    pub(super) last_frame: Option<WallTime>,
 }
 
 /// The states of all nodes, from the last stored snapshot and the stored times of their last frames.
@@ -23,7 +23,7 @@ pub fn previous_states(
     snapshot: &Snapshot,
     last_frames: impl IntoIterator<Item = (NodeId, WallTime)>,
 ) -> BTreeMap<NodeId, PreviousState> {
-    let unknown = PreviousState { liveness: Liveness::Unknown, since: None, last_heard: None };
+    let unknown = PreviousState { liveness: Liveness::Unknown, since: None, last_frame: None };
     let mut states = BTreeMap::new();
     for node in &snapshot.nodes {
         // Members of a mass loss stay unknown, so that they form one incident again.
@@ -31,12 +31,12 @@ pub fn previous_states(
         let state = PreviousState {
             liveness: if is_out { node.liveness } else { Liveness::Unknown },
             since: (is_out || node.never_connected()).then_some(node.since),
-            last_heard: node.last_heard,
+            last_frame: node.last_heard,
         };
         states.insert(node.member.id, state);
     }
     for (node, at) in last_frames {
-        states.entry(node).or_insert(unknown).last_heard = Some(at);
+        states.entry(node).or_insert(unknown).last_frame = Some(at);
     }
     states
 }

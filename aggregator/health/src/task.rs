@@ -78,9 +78,9 @@ pub async fn take_over(
 ) {
     let mut components = RequiredComponents::new(&fleet, inputs.config.clone());
     let mut needs = inputs.config.borrow().quorum_need.clone();
-    let judge = HealthEvaluator::new(inputs.config.borrow_and_update().clone(), inputs.clock.now());
-    let mut judge = judge.resume(previous).after_takeover(reconnect);
-    judge.probes.restore(&stored);
+    let evaluator = HealthEvaluator::new(inputs.config.borrow_and_update().clone(), inputs.clock.now());
+    let mut evaluator = evaluator.resume(previous).after_takeover(reconnect);
+    evaluator.probes.restore(&stored);
     drop(stored);
     let mut driver = Driver::new(fleet, inputs.clock.clone());
     let mut doubts = BTreeSet::new();
@@ -94,28 +94,28 @@ pub async fn take_over(
             () = shutdown.asked() => return,
             Some(seen) = inputs.observations.recv() => {
                 moved.push(seen.node);
-                judge.observe(seen.node, seen.event, seen.at);
+                evaluator.observe(seen.node, seen.event, seen.at);
             }
             Ok(()) = inputs.config.changed() => {
                 let config = inputs.config.borrow_and_update().clone();
                 needs.clone_from(&config.quorum_need);
-                judge.configure(config);
+                evaluator.configure(config);
                 driver.reconfigure();
                 inputs.roster.mark_changed();
             }
             Ok(()) = inputs.roster.changed() => {
-                let roster = inputs.roster.borrow_and_update().clone();
-                judge.declare(roster.members());
-                moved = roster.members().iter().map(|member| member.id).collect();
-                let mut found = vote_doubts(roster.members(), &needs);
-                found.extend(unused_checks(roster.members(), &judge.config));
+                let auth_cache = inputs.roster.borrow_and_update().clone();
+                evaluator.declare(auth_cache.members());
+                moved = auth_cache.members().iter().map(|member| member.id).collect();
+                let mut found = vote_doubts(auth_cache.members(), &needs);
+                found.extend(unused_checks(auth_cache.members(), &evaluator.config));
                 doubts = voice(found, &doubts);
             }
             () = sweep.tick() => {
-                driver.collect(&mut judge.probes, moved.drain(..));
+                driver.collect(&mut evaluator.probes, moved.drain(..));
                 components.refresh();
-                let snapshot = judge.sweep(&|node| facts(&inputs.live, &components, node), inputs.clock.now());
-                driver.apply(&mut judge.probes);
+                let snapshot = evaluator.sweep(&|node| facts(&inputs.live, &components, node), inputs.clock.now());
+                driver.apply(&mut evaluator.probes);
                 report(&snapshot);
                 report_votes(&publish.borrow(), &snapshot);
                 let revision = snapshot.revision;
@@ -128,8 +128,8 @@ pub async fn take_over(
 }
 
 /// Logs the warnings that are not in `told`, and returns the current set.
-fn voice(doubts: BTreeSet<String>, told: &BTreeSet<String>) -> BTreeSet<String> {
-    for doubt in doubts.difference(told) {
+fn voice(doubts: BTreeSet<String>, reported: &BTreeSet<String>) -> BTreeSet<String> {
+    for doubt in doubts.difference(reported) {
         tracing::warn!(class = "health", "{doubt}");
     }
     doubts
@@ -186,14 +186,14 @@ fn report_votes(before: &Snapshot, now: &Snapshot) {
 
 fn facts(live: &Live, components: &RequiredComponents, node: NodeId) -> Option<NodeFacts> {
     let row = live.get(node)?;
-    let heard = row.facts();
+    let activity = row.facts();
     Some(NodeFacts {
-        last_frame: heard.last_frame,
-        next_due_ms: heard.next_due_ms,
-        frames: heard.frames,
-        skew_ms: heard.last_frame.map(|_| heard.skew_ms),
-        failing_collectors: heard.failing,
-        journal_lag_ms: heard.lag_ms,
+        last_frame: activity.last_frame,
+        next_due_ms: activity.next_due_ms,
+        frames: activity.frames,
+        skew_ms: activity.last_frame.map(|_| activity.skew_ms),
+        failing_collectors: activity.failing,
+        journal_lag_ms: activity.lag_ms,
         components: components.of(node, &row.name),
     })
 }

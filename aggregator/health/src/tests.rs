@@ -39,7 +39,7 @@ struct Actor {
 
 /// Runs a scenario: agent heartbeats, a sweep every 250 ms, and aggregator stalls.
 struct Player {
-    judge: HealthEvaluator,
+    evaluator: HealthEvaluator,
     actors: BTreeMap<i64, Actor>,
     members: Vec<Member>,
     now_ms: u64,
@@ -56,7 +56,7 @@ impl Player {
     fn new(config: Config) -> Player {
         let previous = previous_states(&Snapshot::empty(), (1..=8).map(|id| (NodeId(id), WallTime(0))));
         Player {
-            judge: HealthEvaluator::new(config, at(0)).resume(previous),
+            evaluator: HealthEvaluator::new(config, at(0)).resume(previous),
             actors: BTreeMap::new(),
             members: Vec::new(),
             now_ms: 0,
@@ -73,7 +73,7 @@ impl Player {
         let facts = NodeFacts { next_due_ms: 1000, ..NodeFacts::default() };
         self.actors.insert(member.id.0, Actor { beats_at_ms: None, interval_ms: 1000, facts });
         self.members.push(member);
-        self.judge.declare(&self.members);
+        self.evaluator.declare(&self.members);
     }
 
     /// Makes a node an observer that expires after a minute.
@@ -81,7 +81,7 @@ impl Player {
         let member = self.members.iter_mut().find(|member| member.id.0 == node).unwrap();
         let attributes = NodeAttributes::new(Default::default(), Some(Duration::from_secs(60)));
         *member = Member { role: MemberRole::Observer, ..member.clone() }.with_attributes(attributes);
-        self.judge.declare(&self.members);
+        self.evaluator.declare(&self.members);
     }
 
     fn play_to(&mut self, until_ms: u64) {
@@ -106,7 +106,7 @@ impl Player {
     fn sweep(&mut self, ms: u64) {
         let actors = &self.actors;
         let before = self.shown.revision;
-        self.shown = self.judge.sweep(&|id| Some(actors[&id.0].facts.clone()), at(ms));
+        self.shown = self.evaluator.sweep(&|id| Some(actors[&id.0].facts.clone()), at(ms));
         let changed = !self.shown.transitions.is_empty();
         assert!(self.shown.revision - before <= 1 && (!changed || self.shown.revision > before));
         self.sweep_ms = ms + 250;
@@ -131,8 +131,8 @@ impl Player {
     /// The aggregator restarts; no agent is connected afterwards.
     fn restart(&mut self) {
         let previous = previous_states(&self.shown, []);
-        self.judge = HealthEvaluator::new(Config::default(), at(self.now_ms)).resume(previous);
-        self.judge.declare(&self.members);
+        self.evaluator = HealthEvaluator::new(Config::default(), at(self.now_ms)).resume(previous);
+        self.evaluator.declare(&self.members);
         (self.shown, self.expiry) = (Snapshot::empty(), Expiry::default());
         for actor in self.actors.values_mut() {
             (actor.beats_at_ms, actor.facts.last_frame, actor.facts.frames) = (None, None, 0);
@@ -141,7 +141,7 @@ impl Player {
 
     fn open(&mut self, node: i64, boot: u8) {
         let event = StreamEvent::Opened { boot_id: [boot; 16], facts: Arc::default() };
-        self.judge.observe(NodeId(node), event, at(self.now_ms));
+        self.evaluator.observe(NodeId(node), event, at(self.now_ms));
         self.resume(node);
     }
 
@@ -150,7 +150,7 @@ impl Player {
     }
 
     fn end(&mut self, node: i64, end: StreamEnd) {
-        self.judge.observe(NodeId(node), StreamEvent::Ended(end), at(self.now_ms));
+        self.evaluator.observe(NodeId(node), StreamEvent::Ended(end), at(self.now_ms));
         self.stop(node);
     }
 
@@ -293,28 +293,28 @@ fn reports_readable_reasons() {
 #[test]
 fn reports_each_transition_once() {
     let mut player = play(Config::default(), &[member(1, "a", 1)], &["0 open n1", "10 lost n1"]);
-    let mut told = |until_ms| -> Vec<String> {
+    let mut report = |until_ms| -> Vec<String> {
         player.play_to(until_ms);
         player.shown.transitions.iter().map(describe).collect()
     };
     assert_eq!(
-        told(10_250),
+        report(10_250),
         [
             "n1 up → suspect: connection closed 0.2 s ago",
             "quorum available → at_risk",
             "cluster healthy → degraded"
         ]
     );
-    assert!(told(11_750).is_empty());
+    assert!(report(11_750).is_empty());
     assert_eq!(
-        told(12_000),
+        report(12_000),
         [
             "n1 suspect → down: connection closed 2.0 s ago",
             "quorum at_risk → lost",
             "cluster degraded → unhealthy"
         ]
     );
-    assert!(told(12_250).is_empty());
+    assert!(report(12_250).is_empty());
 }
 
 fn describe(transition: &Transition) -> String {
@@ -330,17 +330,17 @@ fn describe(transition: &Transition) -> String {
 fn revision_counts_only_visible_changes() {
     let members = [member(1, "a", 1), member(2, "a", 1), member(3, "a", 1)];
     let mut player = play(Config::default(), &members, &["0 open n1 n2 n3", "5 is up n1..n3"]);
-    let (revision, heard) = (player.shown.revision, player.shown.nodes[0].last_heard);
+    let (revision, last_frame) = (player.shown.revision, player.shown.nodes[0].last_heard);
     player.play_to(60_000);
     assert_eq!(player.shown.revision, revision, "a quiet minute");
-    assert!(player.shown.nodes[0].last_heard > heard);
+    assert!(player.shown.nodes[0].last_heard > last_frame);
     player.line("60 lost n3");
     player.play_to(120_000);
     let revision = player.shown.revision;
     player.play_to(150_000);
     assert!(player.shown.revision - revision <= 1, "ages are coarse when they are long");
     player.members[0].maintenance = Some(Maintenance::default());
-    player.judge.declare(&player.members.clone());
+    player.evaluator.declare(&player.members.clone());
     let revision = player.shown.revision;
     player.play_to(150_250);
     assert_eq!(player.shown.revision, revision + 1, "maintenance is visible");
@@ -434,10 +434,10 @@ fn nodes_come_and_go_with_the_registry() {
     player.line("34.75 is unknown n2");
     player.line("35.25 is down n2");
     player.members.retain(|member| member.id.0 == 1);
-    player.judge.declare(&player.members.clone());
+    player.evaluator.declare(&player.members.clone());
     player.play_to(36_000);
     assert_eq!((player.shown.nodes.len(), player.shown.nodes[0].liveness), (1, Liveness::Up));
-    player.judge.declare(&[]);
+    player.evaluator.declare(&[]);
     player.play_to(37_000);
     assert!(player.shown.nodes.is_empty() && player.shown.clusters.is_empty());
 }
@@ -462,18 +462,18 @@ fn a_node_that_never_connected_stays_unknown_across_restarts() {
 
 #[test]
 fn tracks_undeclared_node_while_stream_is_open() {
-    let mut judge = HealthEvaluator::new(Config::default(), at(0));
+    let mut evaluator = HealthEvaluator::new(Config::default(), at(0));
     let opened = StreamEvent::Opened { boot_id: [1; 16], facts: Arc::default() };
-    judge.observe(NodeId(9), opened.clone(), at(1));
-    judge.declare(&[member(1, "a", 1)]);
-    assert!(judge.streams.contains_key(&NodeId(9)));
-    judge.observe(NodeId(9), StreamEvent::Ended(StreamEnd::Lost), at(2));
-    assert!(judge.streams.is_empty());
-    judge.observe(NodeId(1), opened, at(3));
-    judge.observe(NodeId(1), StreamEvent::Ended(StreamEnd::Lost), at(4));
-    assert!(judge.streams.contains_key(&NodeId(1)));
-    judge.declare(&[]);
-    assert!(judge.streams.is_empty());
+    evaluator.observe(NodeId(9), opened.clone(), at(1));
+    evaluator.declare(&[member(1, "a", 1)]);
+    assert!(evaluator.streams.contains_key(&NodeId(9)));
+    evaluator.observe(NodeId(9), StreamEvent::Ended(StreamEnd::Lost), at(2));
+    assert!(evaluator.streams.is_empty());
+    evaluator.observe(NodeId(1), opened, at(3));
+    evaluator.observe(NodeId(1), StreamEvent::Ended(StreamEnd::Lost), at(4));
+    assert!(evaluator.streams.contains_key(&NodeId(1)));
+    evaluator.declare(&[]);
+    assert!(evaluator.streams.is_empty());
 }
 
 /// A random event.
@@ -522,7 +522,7 @@ fn happen(player: &mut Player, chance: Chance) {
         Chance::Pace(node, ms) => player.pace(node, ms),
         Chance::Forget(node) => {
             player.members.retain(|member| member.id.0 != node);
-            player.judge.declare(&player.members.clone());
+            player.evaluator.declare(&player.members.clone());
         }
         Chance::Declare(node, weight, observer) => {
             player.members.retain(|member| member.id.0 != node);
@@ -530,7 +530,7 @@ fn happen(player: &mut Player, chance: Chance) {
             player
                 .members
                 .push(Member { role, ..member(node, if node % 2 == 0 { "a" } else { "b" }, weight) });
-            player.judge.declare(&player.members.clone());
+            player.evaluator.declare(&player.members.clone());
         }
     }
 }
@@ -562,8 +562,9 @@ fn must_hold(snapshot: &Snapshot) {
     }
     for node in &snapshot.nodes {
         assert!(node.liveness != Liveness::Up || node.last_heard.is_some());
-        let silence =
-            node.last_heard.map(|heard| Duration::from_nanos((snapshot.at.0 - heard.0).cast_unsigned()));
+        let silence = node
+            .last_heard
+            .map(|last_frame| Duration::from_nanos((snapshot.at.0 - last_frame.0).cast_unsigned()));
         assert!(node.liveness != Liveness::Up || silence < Some(Duration::from_secs(600)), "{node:#?}");
     }
 }

@@ -60,14 +60,14 @@ pub enum AccessDenied {
 
 impl Grant {
     /// Returns the token's principal, if the token and its owner are valid at `now`.
-    pub fn admit(&self, roster: &AuthCache, now: WallTime) -> Result<Principal, AccessDenied> {
+    pub fn admit(&self, auth_cache: &AuthCache, now: WallTime) -> Result<Principal, AccessDenied> {
         if let Some(at) = self.revoked {
             return Err(AccessDenied::Revoked(at));
         }
         if now >= self.expires {
             return Err(AccessDenied::Expired(self.expires));
         }
-        roster.person(&self.owner, self.role).ok_or(AccessDenied::Owner)?;
+        auth_cache.person(&self.owner, self.role).ok_or(AccessDenied::Owner)?;
         // The prefix distinguishes a token from a user of the same name, for example in the audit log.
         let name = format!("token:{}", self.name).into();
         Ok(Principal { role: self.role, name, node: None })
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
     use crate::auth_cache::{Entry, IdentityKeys};
 
-    fn roster(role: Role, revoked: Option<WallTime>) -> AuthCache {
+    fn auth_cache(role: Role, revoked: Option<WallTime>) -> AuthCache {
         let entry = Entry {
             role,
             held: IdentityKeys::Key([3; 32]),
@@ -126,7 +126,7 @@ mod tests {
         AuthCache::new("q", Vec::new(), HashMap::new(), HashMap::from([("ann".into(), entry)]))
     }
 
-    fn check(roster: &AuthCache, change: impl FnOnce(&mut Grant), expect: &Result<Role, AccessDenied>) {
+    fn check(auth_cache: &AuthCache, change: impl FnOnce(&mut Grant), expect: &Result<Role, AccessDenied>) {
         let mut grant = Grant {
             id: "1".into(),
             name: "grafana".into(),
@@ -138,7 +138,7 @@ mod tests {
             revoked: None,
         };
         change(&mut grant);
-        let got = grant.admit(roster, WallTime(9)).map(|principal| {
+        let got = grant.admit(auth_cache, WallTime(9)).map(|principal| {
             assert_eq!(&*principal.name, "token:grafana");
             principal.role
         });
@@ -147,13 +147,13 @@ mod tests {
 
     #[test]
     fn token_requires_active_owner_with_its_role() {
-        let admin = roster(Role::Admin, None);
+        let admin = auth_cache(Role::Admin, None);
         check(&admin, |_| {}, &Ok(Role::Operator));
-        check(&roster(Role::Operator, None), |_| {}, &Ok(Role::Operator));
+        check(&auth_cache(Role::Operator, None), |_| {}, &Ok(Role::Operator));
         check(&admin, |grant| grant.expires = WallTime(9), &Err(AccessDenied::Expired(WallTime(9))));
         check(&admin, |grant| grant.revoked = Some(WallTime(1)), &Err(AccessDenied::Revoked(WallTime(1))));
         check(&admin, |grant| grant.owner = "bob".into(), &Err(AccessDenied::Owner));
-        check(&roster(Role::Viewer, None), |_| {}, &Err(AccessDenied::Owner));
-        check(&roster(Role::Admin, Some(WallTime(2))), |_| {}, &Err(AccessDenied::Owner));
+        check(&auth_cache(Role::Viewer, None), |_| {}, &Err(AccessDenied::Owner));
+        check(&auth_cache(Role::Admin, Some(WallTime(2))), |_| {}, &Err(AccessDenied::Owner));
     }
 }

@@ -300,14 +300,14 @@ mod tests {
     }
 
     /// Presents a certificate for generation `number`, whose key is `[number; 32]`, at `at_s` on a new connection.
-    fn check(id: &str, (number, at_s): (u8, i64), expect: Result<bool, &str>) {
+    fn check(id: &str, number: u8, at_s: i64, expect: Result<bool, &str>) {
         let nodes = HashMap::from([
             ("n1".into(), entry(Role::Agent, None, None)),
             ("n2".into(), entry(Role::Agent, Some(WallTime(0)), None)),
             ("n3".into(), entry(Role::Agent, None, Some(WallTime(0)))),
         ]);
         let people = HashMap::from([("alice".into(), entry(Role::Viewer, None, None))]);
-        let roster = AuthCache::new("q", Vec::new(), nodes, people);
+        let auth_cache = AuthCache::new("q", Vec::new(), nodes, people);
         let identity: Identity = id.parse().unwrap();
         let is_node = identity.role == Role::Agent;
         let certificate = PeerCertificate {
@@ -318,34 +318,34 @@ mod tests {
             generation: is_node.then_some(Generation { number: number.into(), ..OWN }),
         };
         let at = WallTime(at_s * SECOND);
-        let got = roster.authorize(&certificate, ConnectionTimes { opened: at, now: at });
+        let got = auth_cache.authorize(&certificate, ConnectionTimes { opened: at, now: at });
         let got = got.map(|admitted| admitted.is_first).map_err(|denied| denied.to_string());
         assert_eq!(got, expect.map_err(str::to_owned), "{id} {number}");
     }
 
     #[test]
     fn name_role_and_key_must_match() {
-        check("spiffe://q/agent/n1", (3, 0), Ok(false));
-        check("spiffe://q/viewer/alice", (3, 0), Ok(false));
-        check("spiffe://other/agent/n1", (3, 0), Err("certificate has no single valid spiffe id"));
-        check("spiffe://q/agent/n9", (3, 0), Err("node n9 is not enrolled"));
-        check("spiffe://q/agent/alice", (3, 0), Err("node alice is not enrolled"));
-        check("spiffe://q/admin/alice", (3, 0), Err("admin alice is not enrolled"));
-        check("spiffe://q/viewer/n1", (3, 0), Err("viewer n1 is not enrolled"));
-        check("spiffe://q/aggregator/alice", (3, 0), Err("aggregator alice is not enrolled"));
-        check("spiffe://q/viewer/alice", (2, 0), Err("viewer alice was enrolled again with another key"));
-        check("spiffe://q/agent/n2", (3, 0), Err("node n2 revoked at 1970-01-01T00:00:00.000Z"));
+        check("spiffe://q/agent/n1", 3, 0, Ok(false));
+        check("spiffe://q/viewer/alice", 3, 0, Ok(false));
+        check("spiffe://other/agent/n1", 3, 0, Err("certificate has no single valid spiffe id"));
+        check("spiffe://q/agent/n9", 3, 0, Err("node n9 is not enrolled"));
+        check("spiffe://q/agent/alice", 3, 0, Err("node alice is not enrolled"));
+        check("spiffe://q/admin/alice", 3, 0, Err("admin alice is not enrolled"));
+        check("spiffe://q/viewer/n1", 3, 0, Err("viewer n1 is not enrolled"));
+        check("spiffe://q/aggregator/alice", 3, 0, Err("aggregator alice is not enrolled"));
+        check("spiffe://q/viewer/alice", 2, 0, Err("viewer alice was enrolled again with another key"));
+        check("spiffe://q/agent/n2", 3, 0, Err("node n2 revoked at 1970-01-01T00:00:00.000Z"));
     }
 
     #[test]
     fn accepts_only_current_pending_and_recent_keys() {
-        check("spiffe://q/agent/n1", (4, 0), Ok(true));
-        check("spiffe://q/agent/n1", (2, 59), Ok(false));
+        check("spiffe://q/agent/n1", 4, 0, Ok(true));
+        check("spiffe://q/agent/n1", 2, 59, Ok(false));
         let copied = "generation 2 of node n1 is already used; identity frozen";
-        check("spiffe://q/agent/n1", (2, 61), Err(copied));
-        check("spiffe://q/agent/n1", (1, 0), Err("generation 1 of node n1 was superseded"));
+        check("spiffe://q/agent/n1", 2, 61, Err(copied));
+        check("spiffe://q/agent/n1", 1, 0, Err("generation 1 of node n1 was superseded"));
         let frozen = "node n3 frozen at 1970-01-01T00:00:00.000Z: its key was used in two places, enrol it \
                       again with --replace";
-        check("spiffe://q/agent/n3", (3, 0), Err(frozen));
+        check("spiffe://q/agent/n3", 3, 0, Err(frozen));
     }
 }

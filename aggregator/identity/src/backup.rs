@@ -300,7 +300,7 @@ mod tests {
         let restored = Registry::open(&restored, "quorate").await.unwrap();
         let lines = restored.list_audit(&AuditFilter::default(), 9).await.unwrap();
         assert_eq!(lines[0].detail, "with keys");
-        assert_eq!(*restored.roster().borrow().members(), *registry.roster().borrow().members());
+        assert_eq!(*restored.auth_cache().borrow().members(), *registry.auth_cache().borrow().members());
         registry.close().await;
         restored.close().await;
     }

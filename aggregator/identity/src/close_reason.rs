@@ -9,19 +9,29 @@ pub struct Ending(watch::Sender<Option<Arc<str>>>);
 
 impl Ending {
     /// Sets the reason unless one is set. Returns whether this call set it.
-    pub fn tell(&self, reason: &str) -> bool {
-        self.0.send_if_modified(|told| {
-            let is_first = told.is_none();
-            told.get_or_insert_with(|| reason.into());
+    pub fn set_reason(&self, reason: &str) -> bool {
+        self.0.send_if_modified(|reported| {
+            let is_first = reported.is_none();
+            reported.get_or_insert_with(|| reason.into());
             is_first
         })
     }
 
+    #[doc(hidden)]
+    pub fn tell(&self, reason: &str) -> bool {
+        self.set_reason(reason)
+    }
+
     /// Waits for the reason.
-    pub async fn told(&self) -> Arc<str> {
-        let mut told = self.0.subscribe();
+    pub async fn reason(&self) -> Arc<str> {
+        let mut reported = self.0.subscribe();
         // Cannot fail: `self` holds a sender.
-        told.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone()).unwrap_or_default()
+        reported.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone()).unwrap_or_default()
+    }
+
+    #[doc(hidden)]
+    pub async fn told(&self) -> Arc<str> {
+        self.reason().await
     }
 }
 
@@ -32,13 +42,13 @@ mod tests {
     #[tokio::test]
     async fn first_reason_wins_and_reaches_late_waiters() {
         let ending = Ending::default();
-        let hears = tokio::spawn({
+        let reason_task = tokio::spawn({
             let ending = ending.clone();
-            async move { ending.told().await }
+            async move { ending.reason().await }
         });
-        assert!(ending.tell("revoked"));
-        assert!(!ending.tell("expired"));
-        assert_eq!(&*hears.await.unwrap(), "revoked");
-        assert_eq!(&*ending.told().await, "revoked");
+        assert!(ending.set_reason("revoked"));
+        assert!(!ending.set_reason("expired"));
+        assert_eq!(&*reason_task.await.unwrap(), "revoked");
+        assert_eq!(&*ending.reason().await, "revoked");
     }
 }

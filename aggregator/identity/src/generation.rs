@@ -170,7 +170,7 @@ mod tests {
         grace: GRACE_MAX,
     };
 
-    fn shown(enrolment: i64, number: u64, key: u8, (opened_s, now_s): (i64, i64)) -> PresentedKey {
+    fn shown(enrolment: i64, number: u64, key: u8, opened_s: i64, now_s: i64) -> PresentedKey {
         let generation = Generation { enrolment, number };
         PresentedKey {
             generation,
@@ -186,26 +186,26 @@ mod tests {
         let renewed = Keys { pending: Some([6; 32]), ..KEYS };
         let enrolled = Keys { previous: None, advanced: None, ..KEYS };
         for (keys, one, expect) in [
-            (&KEYS, shown(1, 5, 5, (200, 900)), Current),
-            (&KEYS, shown(1, 5, 9, (200, 200)), Copied),
-            (&KEYS, shown(2, 5, 5, (200, 200)), Replaced),
-            (&KEYS, shown(0, 9, 9, (200, 200)), Replaced),
+            (&KEYS, shown(1, 5, 5, 200, 900), Current),
+            (&KEYS, shown(1, 5, 9, 200, 200), Copied),
+            (&KEYS, shown(2, 5, 5, 200, 200), Replaced),
+            (&KEYS, shown(0, 9, 9, 200, 200), Replaced),
             // The pending key, and keys that a restored registry does not know.
-            (&renewed, shown(1, 5, 5, (200, 200)), Current),
-            (&renewed, shown(1, 6, 6, (200, 200)), First),
-            (&renewed, shown(1, 6, 7, (200, 200)), Copied),
-            (&renewed, shown(1, 7, 7, (200, 200)), Newer),
-            (&KEYS, shown(1, 6, 6, (200, 200)), Newer),
+            (&renewed, shown(1, 5, 5, 200, 200), Current),
+            (&renewed, shown(1, 6, 6, 200, 200), First),
+            (&renewed, shown(1, 6, 7, 200, 200), Copied),
+            (&renewed, shown(1, 7, 7, 200, 200), Newer),
+            (&KEYS, shown(1, 6, 6, 200, 200), Newer),
             // The previous key: valid for a minute, and a clone on any connection opened after that.
-            (&KEYS, shown(1, 4, 4, (90, 160)), Previous),
-            (&KEYS, shown(1, 4, 4, (160, 160)), Previous),
-            (&KEYS, shown(1, 4, 4, (90, 161)), Stale),
-            (&KEYS, shown(1, 4, 4, (160, 900)), Stale),
-            (&KEYS, shown(1, 4, 4, (161, 161)), Copied),
-            (&KEYS, shown(1, 4, 9, (90, 110)), Stale),
-            (&KEYS, shown(1, 3, 3, (100, 110)), Stale),
-            (&KEYS, shown(1, 3, 3, (110, 110)), Copied),
-            (&enrolled, shown(1, 4, 4, (90, 90)), Copied),
+            (&KEYS, shown(1, 4, 4, 90, 160), Previous),
+            (&KEYS, shown(1, 4, 4, 160, 160), Previous),
+            (&KEYS, shown(1, 4, 4, 90, 161), Stale),
+            (&KEYS, shown(1, 4, 4, 160, 900), Stale),
+            (&KEYS, shown(1, 4, 4, 161, 161), Copied),
+            (&KEYS, shown(1, 4, 9, 90, 110), Stale),
+            (&KEYS, shown(1, 3, 3, 100, 110), Stale),
+            (&KEYS, shown(1, 3, 3, 110, 110), Copied),
+            (&enrolled, shown(1, 4, 4, 90, 90), Copied),
         ] {
             assert_eq!(keys.standing(&one), expect, "{one:?}");
         }

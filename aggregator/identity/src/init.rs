@@ -282,17 +282,17 @@ mod tests {
         let lost = load();
         recover(&dir.path().join("state"), NOW).await.unwrap();
         let registry = Registry::open(&made.paths.registry, "quorate").await.unwrap();
-        let roster = registry.roster().borrow().clone();
+        let auth_cache = registry.auth_cache().borrow().clone();
         let seen = ConnectionTimes { opened: NOW, now: NOW };
-        assert_eq!(roster.authorize(&load(), seen).unwrap().principal.role, Role::Admin);
+        assert_eq!(auth_cache.authorize(&load(), seen).unwrap().principal.role, Role::Admin);
         assert_eq!(
-            roster.authorize(&lost, seen).unwrap_err().to_string(),
+            auth_cache.authorize(&lost, seen).unwrap_err().to_string(),
             "admin admin was enrolled again with another key"
         );
         let lines = registry.list_audit(&AuditFilter::default(), 10).await.unwrap();
-        let told = lines.iter().map(|line| (&*line.actor, &*line.action, &*line.subject, &*line.detail));
+        let describe = lines.iter().map(|line| (&*line.actor, &*line.action, &*line.subject, &*line.detail));
         let expect = ["recover", "init"].map(|action| ("local", action, "admin", "admin"));
-        assert_eq!(told.collect::<Vec<_>>(), expect);
+        assert_eq!(describe.collect::<Vec<_>>(), expect);
     }
 
     #[tokio::test]

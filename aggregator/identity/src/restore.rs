@@ -335,9 +335,9 @@ mod tests {
         let (there, absent) = (dir.path().join("there"), dir.path().join("deep/absent"));
         fs::create_dir(&there).unwrap();
         for state in [&there, &absent] {
-            let mut told = Vec::new();
-            let summary = restore(&archive, state, false, &mut |bytes| told.push(bytes)).unwrap();
-            assert_eq!((summary.files, told), (4, vec![4, 7, 13, 17]));
+            let mut reported = Vec::new();
+            let summary = restore(&archive, state, false, &mut |bytes| reported.push(bytes)).unwrap();
+            assert_eq!((summary.files, reported), (4, vec![4, 7, 13, 17]));
             assert_eq!(files(state), below("", &FILES));
             let mode = |name: &str| fs::metadata(state.join(name)).unwrap().permissions().mode() & 0o777;
             assert_eq!((mode("ca"), mode("ca/root.key"), mode("registry.db")), (0o700, 0o600, 0o600));

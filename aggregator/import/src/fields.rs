@@ -152,8 +152,8 @@ impl<'a> Fields<'a> {
     }
 
     /// Reports the keys that were not read and pass the filter, in one finding.
-    pub(crate) fn report_unread(&self, is_meant: impl Fn(&str) -> bool, level: Level, text: &str) {
-        let unread = self.fields.iter().filter(|field| !field.is_read.get() && is_meant(field.key));
+    pub(crate) fn report_unread(&self, is_selected: impl Fn(&str) -> bool, level: Level, text: &str) {
+        let unread = self.fields.iter().filter(|field| !field.is_read.get() && is_selected(field.key));
         let unread: Vec<&Field<'_>> = unread.filter(|field| self.get(field.key).is_some()).collect();
         let keys: Vec<String> = unread.iter().map(|field| format!("`{}`", field.key)).collect();
         let text = if keys.len() > 1 { text.replacen("is ", "are ", 1) } else { text.to_owned() };

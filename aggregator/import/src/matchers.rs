@@ -20,7 +20,7 @@ pub(crate) fn convert(fields: &Fields<'_>, prefix: &str) -> Vec<Matcher> {
     for text in fields.texts(&key).into_iter().filter(|text| !text.trim().is_empty()) {
         match parse_list(text, Dialect::Alertmanager) {
             Ok(list) => {
-                if parse_list(text, Dialect::Lenient).is_ok_and(|meant| meant != list) {
+                if parse_list(text, Dialect::Lenient).is_ok_and(|selected| selected != list) {
                     let advice = "Alertmanager reads single quotes or a second `=` as part of the value, and so does \
                                   the result; remove them unless that is intended";
                     fields.report(&key, Level::Note, format_args!("has `{text}`: {advice}"));

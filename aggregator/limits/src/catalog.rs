@@ -32,8 +32,9 @@ const WINDOW: RangeInclusive<u64> = 65_535..=0x7fff_ffff;
 impl Limits {
     /// All limits.
     pub fn bounds(&self) -> Vec<Bound> {
-        let Limits { door, http2, call, query, agent, enrol, rejoin, http } = self;
-        let callers = [door.bounds(), http2.bounds(), call.bounds(), query.bounds(), http.bounds()].concat();
+        let Limits { door: listener, http2, call, query, agent, enrol, rejoin, http } = self;
+        let callers =
+            [listener.bounds(), http2.bounds(), call.bounds(), query.bounds(), http.bounds()].concat();
         [callers, agent.bounds(), enrol.bounds(), rejoin.bounds()].concat()
     }
 }
@@ -223,9 +224,9 @@ fn bound(
     key: &'static str,
     value: impl Into<u64>,
     allowed: RangeInclusive<u64>,
-    bites: impl Into<Option<Reason>>,
+    reason: impl Into<Option<Reason>>,
 ) -> Bound {
-    Bound { key, value: value.into(), allowed, bites: bites.into() }
+    Bound { key, value: value.into(), allowed, bites: reason.into() }
 }
 
 #[cfg(test)]

@@ -354,8 +354,8 @@ impl Limits {
 }
 
 impl From<ListenerLimits> for Limits {
-    fn from(door: ListenerLimits) -> Limits {
-        Limits { door, ..Limits::default() }
+    fn from(listener: ListenerLimits) -> Limits {
+        Limits { door: listener, ..Limits::default() }
     }
 }
 

@@ -93,7 +93,7 @@ impl Peer {
 
     /// Signals the reason to the connection's streams, and closes it after a grace period.
     pub fn end(self: Arc<Self>, reason: &str) {
-        if self.ending.tell(reason) {
+        if self.ending.set_reason(reason) {
             drop(tokio::spawn(async move {
                 tokio::time::sleep(FAREWELL).await;
                 self.close.cancel();
@@ -119,7 +119,7 @@ mod tests {
         let peer = Arc::new(Peer::new(1, "192.0.2.1:5".parse().unwrap(), None));
         peer.clone().end("node n1 revoked");
         peer.clone().end("another reason");
-        assert_eq!(&*peer.ending.told().await, "node n1 revoked");
+        assert_eq!(&*peer.ending.reason().await, "node n1 revoked");
         assert!(!peer.close.is_cancelled(), "its streams can still send the reason");
         peer.close.cancelled().await;
     }

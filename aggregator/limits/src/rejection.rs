@@ -30,7 +30,7 @@ pub struct Refusals(Arc<State>);
 struct State {
     clock: Arc<dyn Clock>,
     counts: [AtomicU64; Reason::ALL.len()],
-    told: Mutex<RejectionLogState>,
+    log: Mutex<RejectionLogState>,
 }
 
 #[derive(Default)]
@@ -42,7 +42,7 @@ struct RejectionLogState {
 
 struct Line {
     since: BootTime,
-    untold: u64,
+    suppressed: u64,
 }
 
 /// A summary of rejections that were not logged individually.
@@ -57,7 +57,7 @@ impl Refusals {
     /// Starts with all counters at zero.
     pub fn new(clock: Arc<dyn Clock>) -> Refusals {
         let counts = std::array::from_fn(|_| AtomicU64::new(0));
-        Refusals(Arc::new(State { clock, counts, told: Mutex::default() }))
+        Refusals(Arc::new(State { clock, counts, log: Mutex::default() }))
     }
 
     /// Counts a rejection, and logs it unless the same reason was logged recently for that network.
@@ -84,13 +84,13 @@ impl Refusals {
     }
 
     /// Periodically logs the number of suppressed rejections, until shutdown.
-    pub async fn tell(self, shutdown: Shutdown) {
+    pub async fn log_suppressed(self, shutdown: Shutdown) {
         let mut second = tokio::time::interval(Duration::from_secs(1));
         second.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! { () = shutdown.asked() => return, _ = second.tick() => {} }
-            let (untold, beyond) = self.untold();
-            for SuppressedRejections { reason, network, count } in untold {
+            let (summaries, beyond) = self.due_summaries();
+            for SuppressedRejections { reason, network, count } in summaries {
                 tracing::warn!(reason = reason.as_str(), %network, count, "more refused");
             }
             if beyond > 0 {
@@ -101,36 +101,36 @@ impl Refusals {
 
     fn is_news(&self, reason: Reason, network: IpAddr) -> bool {
         let now = self.0.clock.now().boot;
-        let mut told = self.0.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(line) = told.lines.get_mut(&(reason, network)) {
-            line.untold += 1;
+        let mut log = self.0.log.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(line) = log.lines.get_mut(&(reason, network)) {
+            line.suppressed += 1;
             return false;
         }
-        if told.lines.len() >= REMEMBERED_MAX {
-            told.beyond += 1;
+        if log.lines.len() >= REMEMBERED_MAX {
+            log.beyond += 1;
             return false;
         }
-        told.lines.insert((reason, network), Line { since: now, untold: 0 });
+        log.lines.insert((reason, network), Line { since: now, suppressed: 0 });
         true
     }
 
     /// The summaries that are due, and the number of untracked rejections. Evicts idle entries.
-    fn untold(&self) -> (Vec<SuppressedRejections>, u64) {
+    fn due_summaries(&self) -> (Vec<SuppressedRejections>, u64) {
         let now = self.0.clock.now().boot;
-        let mut told = self.0.told.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut untold = Vec::new();
-        told.lines.retain(|(reason, network), line| {
+        let mut log = self.0.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut summaries = Vec::new();
+        log.lines.retain(|(reason, network), line| {
             if now.since(line.since) < LINE_EVERY {
                 return true;
             }
-            let count = std::mem::take(&mut line.untold);
+            let count = std::mem::take(&mut line.suppressed);
             line.since = now;
             if count > 0 {
-                untold.push(SuppressedRejections { reason: *reason, network: *network, count });
+                summaries.push(SuppressedRejections { reason: *reason, network: *network, count });
             }
             count > 0
         });
-        (untold, std::mem::take(&mut told.beyond))
+        (summaries, std::mem::take(&mut log.beyond))
     }
 }
 
@@ -157,17 +157,17 @@ mod tests {
         assert!(refusals.is_news(Reason::Tls, one));
         assert!(!refusals.is_news(Reason::Tls, one) && !refusals.is_news(Reason::Tls, one));
         assert!(refusals.is_news(Reason::Tls, other) && refusals.is_news(Reason::Calls, one));
-        assert_eq!(refusals.untold(), (Vec::new(), 0), "the five seconds are not over");
+        assert_eq!(refusals.due_summaries(), (Vec::new(), 0), "the five seconds are not over");
         clock.0.store(5, Ordering::Relaxed);
         let expect = SuppressedRejections { reason: Reason::Tls, network: one, count: 2 };
-        assert_eq!(refusals.untold(), (vec![expect], 0));
+        assert_eq!(refusals.due_summaries(), (vec![expect], 0));
         assert!(!refusals.is_news(Reason::Tls, one), "it was just logged");
         assert!(refusals.is_news(Reason::Tls, other), "it was idle, so it is logged again");
         clock.0.store(20, Ordering::Relaxed);
-        assert_eq!(refusals.untold().0.len(), 1);
+        assert_eq!(refusals.due_summaries().0.len(), 1);
         clock.0.store(30, Ordering::Relaxed);
-        refusals.untold();
-        assert!(refusals.0.told.lock().unwrap().lines.is_empty(), "all entries are evicted");
+        refusals.due_summaries();
+        assert!(refusals.0.log.lock().unwrap().lines.is_empty(), "all entries are evicted");
     }
 
     #[test]
@@ -177,7 +177,7 @@ mod tests {
             refusals.refuse(Reason::Address, SocketAddr::from((number.to_be_bytes(), 1)), &"full");
         }
         assert_eq!(refusals.counted(Reason::Address), 5000);
-        assert_eq!(refusals.0.told.lock().unwrap().lines.len(), REMEMBERED_MAX);
-        assert_eq!(refusals.untold().1, 5000 - REMEMBERED_MAX as u64);
+        assert_eq!(refusals.0.log.lock().unwrap().lines.len(), REMEMBERED_MAX);
+        assert_eq!(refusals.due_summaries().1, 5000 - REMEMBERED_MAX as u64);
     }
 }

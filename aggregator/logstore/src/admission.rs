@@ -107,7 +107,7 @@ impl Admitted {
         };
         if let Some(known) = self.rejected.iter().position(|rejection| rejection.reason == reason) {
             self.rejected[known].lines += 1;
-            merge_into(&mut self.losses[known].gap, (at_ns, at_ns), Some(1), |name| {
+            merge_into(&mut self.losses[known].gap, at_ns, at_ns, Some(1), |name| {
                 labels.get(name).or(Some(""))
             });
             return;

@@ -21,7 +21,8 @@ pub(crate) struct Loss {
 /// Extends a gap by further lines. `label` looks up a label of their stream.
 pub(crate) fn merge_into<'a>(
     gap: &mut Gap,
-    (from_ns, to_ns): (i64, i64),
+    from_ns: i64,
+    to_ns: i64,
     lines: Option<u64>,
     label: impl Fn(&str) -> Option<&'a str>,
 ) {
@@ -46,7 +47,7 @@ impl GapCoalescer {
             Entry::Occupied(occupied) => match &mut occupied.into_mut().1 {
                 Some(held) => {
                     let label = |name: &str| gap.stream.get(name).map(String::as_str);
-                    merge_into(held, (gap.from_ns, gap.to_ns), gap.lines, label);
+                    merge_into(held, gap.from_ns, gap.to_ns, gap.lines, label);
                 }
                 empty => *empty = Some(gap),
             },

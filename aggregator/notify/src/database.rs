@@ -46,7 +46,7 @@ impl PageStore {
         let text = |row: &Row| Ok::<Arc<str>, DatabaseError>(row.try_get::<&str>("key")?.into());
         let incidents = self.rows("SELECT key, body FROM page_incidents").await?;
         let cases = self.rows("SELECT key, body FROM page_cases").await?;
-        let letters = self.rows("SELECT key, body FROM page_letters").await?;
+        let pages = self.rows("SELECT key, body FROM page_letters").await?;
         let number = |row: &Row| Ok::<u64, DatabaseError>(row.try_get::<i64>("key")?.cast_unsigned());
         Ok(StoredNotifyState {
             seq: mark.unwrap_or_default().seq,
@@ -58,7 +58,7 @@ impl PageStore {
                 .iter()
                 .map(|row| Ok((text(row)?, body(row)?)))
                 .collect::<Result<_, DatabaseError>>()?,
-            letters: letters
+            letters: pages
                 .iter()
                 .map(|row| Ok((number(row)?, body(row)?)))
                 .collect::<Result<_, DatabaseError>>()?,

@@ -97,12 +97,12 @@ const OVERLAPS: &[Overlap] = &[
 /// Marks the duplicates as muted. `queued` holds the keys of cases with a notification in the outbox, `lapsed` the ids
 /// of alerts whose condition does not hold at present.
 pub(super) fn mute_duplicates(
-    book: &mut Incidents,
+    state: &mut Incidents,
     terms: &RoutingConfig,
     queued: &BTreeSet<Arc<str>>,
     lapsed: &HashSet<Arc<str>>,
 ) {
-    let Incidents { cases, incidents, muted, .. } = book;
+    let Incidents { cases, incidents, muted, .. } = state;
     let mut by_name: HashMap<&str, Vec<(&Arc<str>, &RoutedAlert)>> = HashMap::new();
     for (key, case) in cases.all().iter().filter(|(_, case)| !case.is_over()) {
         by_name.entry(case.alert.labels.get("alertname")).or_default().push((key, case));
@@ -140,8 +140,8 @@ pub(super) fn mute_duplicates(
 
 /// Delays the first notification for a service whose node is down or in maintenance, until its check has had time to
 /// run after that ends. Otherwise the node's return would page for every service that has not been checked again yet.
-pub(super) fn await_recheck(book: &mut Incidents, now: WallTime) {
-    let Incidents { cases, muted, .. } = book;
+pub(super) fn await_recheck(incidents: &mut Incidents, now: WallTime) {
+    let Incidents { cases, muted, .. } = incidents;
     for (key, reason) in muted.iter() {
         let is_of_node = matches!(reason, MuteReason::Inhibited(_) | MuteReason::Maintenance(_));
         let case = cases.get(key).filter(|case| is_of_node && !case.is_called && is_unreachable(case));
@@ -168,12 +168,12 @@ pub(crate) fn is_unreachable(case: &RoutedAlert) -> bool {
 pub type Inhibited = HashMap<Arc<str>, Arc<str>>;
 
 /// The alerts that the last flush found inhibited.
-pub(super) fn inhibited(book: &Incidents) -> Inhibited {
+pub(super) fn inhibited(incidents: &Incidents) -> Inhibited {
     let pair = |(key, muted): (&Arc<str>, &MuteReason)| match muted {
-        MuteReason::Inhibited(source) => Some((book.cases.get(key)?.alert.id.clone(), source.clone())),
+        MuteReason::Inhibited(source) => Some((incidents.cases.get(key)?.alert.id.clone(), source.clone())),
         _ => None,
     };
-    book.muted.iter().filter_map(pair).collect()
+    incidents.muted.iter().filter_map(pair).collect()
 }
 
 fn has_annotation(alert: &Alert, name: &str) -> bool {

@@ -31,9 +31,9 @@ words! {
         Routed = "routed",
         /// The alert was muted.
         Muted = "muted",
-        /// The alert was unmuted.
+        #[doc(hidden)]
         Heard = "heard",
-        /// A page about the alert was queued.
+        #[doc(hidden)]
         Told = "told",
         /// The page was delivered.
         Sent = "sent",
@@ -46,6 +46,13 @@ words! {
         /// The page became obsolete.
         Dropped = "dropped",
     }
+}
+
+impl DeliveryEvent {
+    /// The alert was unmuted.
+    pub const UNMUTED: DeliveryEvent = DeliveryEvent::Heard;
+    /// A page about the alert was queued.
+    pub const QUEUED: DeliveryEvent = DeliveryEvent::Told;
 }
 
 /// A delivery log entry for an alert or a page.
@@ -76,11 +83,11 @@ pub struct DeliveryLogEntry {
 
 impl DeliveryLogEntry {
     /// An entry with all other fields empty.
-    fn new(at: WallTime, deed: DeliveryEvent) -> DeliveryLogEntry {
+    fn new(at: WallTime, event: DeliveryEvent) -> DeliveryLogEntry {
         let none: Arc<str> = Arc::default();
         DeliveryLogEntry {
             at,
-            deed,
+            deed: event,
             page: none.clone(),
             kind: None,
             receiver: none.clone(),
@@ -92,15 +99,15 @@ impl DeliveryLogEntry {
         }
     }
 
-    fn of(letter: &QueuedPage, at: WallTime, deed: DeliveryEvent) -> DeliveryLogEntry {
-        let page = &letter.page;
+    fn of(queued: &QueuedPage, at: WallTime, event: DeliveryEvent) -> DeliveryLogEntry {
+        let page = &queued.page;
         DeliveryLogEntry {
             page: page.key.clone(),
             kind: Some(page.kind),
             receiver: page.receiver.clone(),
             incident: page.incident.clone(),
-            others: letter.cases.len().saturating_sub(1),
-            ..DeliveryLogEntry::new(at, deed)
+            others: queued.cases.len().saturating_sub(1),
+            ..DeliveryLogEntry::new(at, event)
         }
     }
 }
@@ -154,25 +161,28 @@ impl DeliveryLog {
     }
 
     /// Records the routes of an alert that fired, or whose severity rose.
-    pub fn route(&mut self, alert: &str, book: &Incidents, at: WallTime) {
-        self.route_with(alert, (book, &RoutingConfig::default()), at);
+    pub fn route(&mut self, alert: &str, incidents: &Incidents, at: WallTime) {
+        self.route_with(alert, incidents, &RoutingConfig::default(), at);
     }
 
     /// As [`DeliveryLog::route`], and marks the routes that have no receivers.
     pub(crate) fn route_with(
         &mut self,
         alert: &str,
-        (book, terms): (&Incidents, &RoutingConfig),
+        incidents: &Incidents,
+        terms: &RoutingConfig,
         at: WallTime,
     ) {
         let prefix: Arc<str> = format!("{alert}/").into();
-        let cases = book.cases.all().range(prefix.clone()..).take_while(|(key, _)| key.starts_with(&*prefix));
+        let cases =
+            incidents.cases.all().range(prefix.clone()..).take_while(|(key, _)| key.starts_with(&*prefix));
         for (key, case) in cases.filter(|(_, case)| !case.is_over()) {
             let same =
                 |other: &&crate::incidents::RoutedAlert| other.incident == case.incident && !other.is_over();
-            let others = book.cases.all().values().filter(same).count().saturating_sub(1);
+            let others = incidents.cases.all().values().filter(same).count().saturating_sub(1);
             let incident = case.incident.clone();
-            let route = book.incidents.get(&incident).map_or_else(|| route_of(key), |one| one.route.clone());
+            let route =
+                incidents.incidents.get(&incident).map_or_else(|| route_of(key), |one| one.route.clone());
             let is_dropped =
                 terms.route(&route).is_some_and(|it| it.receivers.is_empty() && it.steps.is_empty());
             self.add(
@@ -205,27 +215,32 @@ impl DeliveryLog {
             let (route, muted) = (route_of(key), Some(why.clone()));
             self.add(
                 alert_of(key),
-                DeliveryLogEntry { route, muted, ..DeliveryLogEntry::new(at, DeliveryEvent::Heard) },
+                DeliveryLogEntry { route, muted, ..DeliveryLogEntry::new(at, DeliveryEvent::UNMUTED) },
             );
         }
     }
 
     /// Records that alerts were queued in the page with the key `page`, whether new or folded into.
-    pub fn tell(&mut self, letter: &QueuedPage, page: &Arc<str>) {
-        let alerts: BTreeSet<&Arc<str>> = letter.cases.iter().collect();
+    pub fn record_queued(&mut self, queued: &QueuedPage, page: &Arc<str>) {
+        let alerts: BTreeSet<&Arc<str>> = queued.cases.iter().collect();
         for key in alerts {
-            let step = DeliveryLogEntry::of(letter, letter.page.at, DeliveryEvent::Told);
+            let step = DeliveryLogEntry::of(queued, queued.page.at, DeliveryEvent::QUEUED);
             self.add(alert_of(key), DeliveryLogEntry { page: page.clone(), route: route_of(key), ..step });
         }
     }
 
+    #[doc(hidden)]
+    pub fn tell(&mut self, queued: &QueuedPage, page: &Arc<str>) {
+        self.record_queued(queued, page)
+    }
+
     /// Records an event for a page. Test pages are not logged.
-    pub fn page(&mut self, letter: &QueuedPage, (deed, text): (DeliveryEvent, &str), at: WallTime) {
-        if letter.page.kind != Kind::Test {
-            let subject = (state_history::Kind::Page, letter.page.key.clone());
+    pub fn page(&mut self, queued: &QueuedPage, (event, text): (DeliveryEvent, &str), at: WallTime) {
+        if queued.page.kind != Kind::Test {
+            let subject = (state_history::Kind::Page, queued.page.key.clone());
             self.add(
                 subject,
-                DeliveryLogEntry { text: text.into(), ..DeliveryLogEntry::of(letter, at, deed) },
+                DeliveryLogEntry { text: text.into(), ..DeliveryLogEntry::of(queued, at, event) },
             );
         }
     }

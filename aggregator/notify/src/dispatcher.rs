@@ -66,7 +66,7 @@ pub struct StoredNotifyState {
 #[derive(Clone, Debug, Default)]
 pub struct Dispatcher {
     terms: Arc<RoutingConfig>,
-    book: Incidents,
+    incidents: Incidents,
     outbox: Outbox,
     escalations: Escalations,
     seq: u64,
@@ -89,16 +89,16 @@ impl Dispatcher {
     /// Resumes from stored state.
     pub fn new(kept: StoredNotifyState, terms: Arc<RoutingConfig>, now: WallTime) -> Dispatcher {
         let (incidents, cases) = (DirtyMap::read(kept.incidents), DirtyMap::read(kept.cases));
-        let book = Incidents { incidents, cases, ..Incidents::default() };
+        let state = Incidents { incidents, cases, ..Incidents::default() };
         let outbox = Outbox::read(kept.letters);
-        let mut pager = Dispatcher { book, outbox, seq: kept.seq, ..Dispatcher::default() };
+        let mut pager = Dispatcher { incidents: state, outbox, seq: kept.seq, ..Dispatcher::default() };
         pager.set_terms(terms, now);
         pager
     }
 
     /// Applies a new routing config.
     pub fn set_terms(&mut self, terms: Arc<RoutingConfig>, now: WallTime) {
-        self.book.route_again(&terms, now);
+        self.incidents.route_again(&terms, now);
         (self.terms, self.holds) = (terms, Holds::default());
     }
 
@@ -109,7 +109,7 @@ impl Dispatcher {
 
     /// The incidents and the outbox, for status reports.
     pub fn parts(&self) -> (&Incidents, &Outbox) {
-        (&self.book, &self.outbox)
+        (&self.incidents, &self.outbox)
     }
 
     /// Recent escalations, for status reports.
@@ -118,7 +118,7 @@ impl Dispatcher {
     }
 
     /// Processes committed transitions, in order.
-    pub fn hear(&mut self, transitions: &[Transition]) {
+    pub fn process(&mut self, transitions: &[Transition]) {
         for transition in transitions {
             if transition.seq <= self.seq {
                 continue;
@@ -130,59 +130,71 @@ impl Dispatcher {
         }
     }
 
+    #[doc(hidden)]
+    pub fn hear(&mut self, transitions: &[Transition]) {
+        self.process(transitions)
+    }
+
     /// Processes the later transitions that were not committed in time. Pass all of them, in order.
-    pub fn hear_unkept(&mut self, transitions: &[Transition]) {
-        for transition in self.ahead.hear(transitions) {
+    pub fn process_uncommitted(&mut self, transitions: &[Transition]) {
+        for transition in self.ahead.track(transitions) {
             self.follow(transition);
         }
     }
 
+    #[doc(hidden)]
+    pub fn hear_unkept(&mut self, transitions: &[Transition]) {
+        self.process_uncommitted(transitions)
+    }
+
     fn follow(&mut self, transition: &Transition) {
-        self.book.hear(transition, &self.terms);
+        self.incidents.apply(transition, &self.terms);
         if transition.change == Change::Fired {
             self.holds.forget(&transition.alert.id);
-            self.trail.route_with(&transition.alert.id, (&self.book, &self.terms), transition.at);
+            self.trail.route_with(&transition.alert.id, &self.incidents, &self.terms, transition.at);
         }
     }
 
     /// Queues the pages that are due.
     pub fn advance(&mut self, quiet: &MuteInputs, now: WallTime) {
         let silent = self.canaries.silent();
-        for transition in self_alerts::due((&self.book, &self.terms), (self.outbox.queues(), &silent), now) {
-            self.book.hear(&transition, &self.terms);
+        for transition in
+            self_alerts::due((&self.incidents, &self.terms), (self.outbox.queues(), &silent), now)
+        {
+            self.incidents.apply(&transition, &self.terms);
         }
         self.pass_on(now);
         self.clear(now);
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
         let mut holds = Holds::default();
-        let drafts = self.book.plan_with((&terms, quiet), &waiting, (&self.context, &mut holds), now);
-        self.trail.mute(&self.book.muted, now);
-        self.escalations.note(&drafts, (&self.book, &terms), now);
+        let drafts = self.incidents.plan_with((&terms, quiet), &waiting, (&self.context, &mut holds), now);
+        self.trail.mute(&self.incidents.muted, now);
+        self.escalations.note(&drafts, (&self.incidents, &terms), now);
         for draft in self.readdress(drafts) {
-            let letter = self.write(draft, now);
-            self.add(letter);
+            let queued = self.write(draft, now);
+            self.add(queued);
         }
         self.drop_unwanted_resolved(now);
-        self.book.forget(&waiting);
+        self.incidents.forget(&waiting);
         self.log_holds(holds, now);
         self.sing(now);
     }
 
-    fn add(&mut self, letter: QueuedPage) {
-        let most = self.terms.receivers.get(&letter.page.receiver).map(|one| one.pages_per_minute_max);
+    fn add(&mut self, queued: QueuedPage) {
+        let most = self.terms.receivers.get(&queued.page.receiver).map(|one| one.pages_per_minute_max);
         // PagerDuty treats one key as one problem, so another incident folded under it would never ring.
-        let is_keyed = self.terms.protocol(&letter.page.receiver) == Protocol::PagerDuty;
+        let is_keyed = self.terms.protocol(&queued.page.receiver) == Protocol::PagerDuty;
         let folding = if is_keyed { Folding::WithinIncident } else { Folding::AcrossIncidents };
-        let page = self.outbox.enqueue(letter.clone(), most.unwrap_or(usize::MAX), folding);
-        self.trail.tell(&letter, &page);
+        let page = self.outbox.enqueue(queued.clone(), most.unwrap_or(usize::MAX), folding);
+        self.trail.record_queued(&queued, &page);
     }
 
     /// Drops obsolete pages that cannot have been delivered.
     fn clear(&mut self, now: WallTime) {
-        let is_over = |letter: &QueuedPage| {
-            let mut cases = letter.cases.iter().map(|key| self.book.cases.get(key));
-            match letter.page.kind {
+        let is_over = |queued: &QueuedPage| {
+            let mut cases = queued.cases.iter().map(|key| self.incidents.cases.get(key));
+            match queued.page.kind {
                 Kind::Reminder => cases.all(|case| case.is_none_or(|case| case.is_over() || case.is_acked())),
                 Kind::Escalation | Kind::Acknowledged => {
                     cases.all(|case| case.is_none_or(RoutedAlert::is_over))
@@ -191,12 +203,12 @@ impl Dispatcher {
             }
         };
         let unseen =
-            self.outbox.waiting().filter(|(_, letter)| letter.attempts == 0 && !letter.may_have_arrived);
+            self.outbox.waiting().filter(|(_, queued)| queued.attempts == 0 && !queued.may_have_arrived);
         let flying: BTreeSet<u64> = self.outbox.in_flight().collect();
-        let useless = unseen.filter(|(number, letter)| !flying.contains(number) && is_over(letter));
+        let useless = unseen.filter(|(number, queued)| !flying.contains(number) && is_over(queued));
         let useless: Vec<u64> = useless.map(|(number, _)| *number).collect();
-        for letter in useless.iter().filter_map(|number| self.outbox.letters.remove(number)) {
-            self.trail.page(&letter, (DeliveryEvent::Dropped, ""), now);
+        for queued in useless.iter().filter_map(|number| self.outbox.letters.remove(number)) {
+            self.trail.page(&queued, (DeliveryEvent::Dropped, ""), now);
         }
     }
 
@@ -208,8 +220,8 @@ impl Dispatcher {
         }
         for receiver in &terms.canaries {
             let is_canary =
-                |letter: &QueuedPage| letter.page.kind == Kind::Test && letter.page.receiver == *receiver;
-            if !self.outbox.waiting().any(|(_, letter)| is_canary(letter)) {
+                |queued: &QueuedPage| queued.page.kind == Kind::Test && queued.page.receiver == *receiver;
+            if !self.outbox.waiting().any(|(_, queued)| is_canary(queued)) {
                 self.add(QueuedPage::new(Page::test(receiver, now), Vec::new()));
             }
         }
@@ -218,9 +230,9 @@ impl Dispatcher {
     /// The pages to send now, with their numbers. The caller must report the outcome of each.
     pub fn send(&mut self, now: WallTime) -> Vec<(u64, Page)> {
         // An escalation is held while its alerts are acknowledged, and released if the acknowledgement ends.
-        let is_held = |letter: &QueuedPage| {
-            let mut cases = letter.cases.iter().filter_map(|key| self.book.cases.get(key));
-            letter.page.kind == Kind::Escalation && cases.all(RoutedAlert::is_acked)
+        let is_held = |queued: &QueuedPage| {
+            let mut cases = queued.cases.iter().filter_map(|key| self.incidents.cases.get(key));
+            queued.page.kind == Kind::Escalation && cases.all(RoutedAlert::is_acked)
         };
         // Uncommitted transitions have already waited for the disk.
         let is_failing = self.is_failing || !self.ahead.is_empty();
@@ -235,23 +247,23 @@ impl Dispatcher {
     pub fn answer(&mut self, number: u64, answer: Result<Receipt, DeliveryError>, now: WallTime) {
         match answer {
             Ok(receipt) => {
-                if let Some(letter) = self.outbox.taken(number) {
-                    if letter.page.kind == Kind::Test {
-                        self.canaries.taken(&letter.page.receiver);
+                if let Some(queued) = self.outbox.taken(number) {
+                    if queued.page.kind == Kind::Test {
+                        self.canaries.taken(&queued.page.receiver);
                     }
-                    self.trail.page(&letter, (DeliveryEvent::Sent, ""), now);
-                    self.arrived(&letter, receipt.thread);
+                    self.trail.page(&queued, (DeliveryEvent::Sent, ""), now);
+                    self.arrived(&queued, receipt.thread);
                 }
             }
             Err(refused) => self.refused(number, &refused, now),
         }
     }
 
-    fn arrived(&mut self, letter: &QueuedPage, thread: Option<Arc<str>>) {
-        let Page { key, receiver, incident, instead_of, .. } = &letter.page;
-        if letter.tells() {
+    fn arrived(&mut self, queued: &QueuedPage, thread: Option<Arc<str>>) {
+        let Page { key, receiver, incident, instead_of, .. } = &queued.page;
+        if queued.reports_firing() {
             let (page, incident) = (key.clone(), incident.clone());
-            let told = DeliveryState {
+            let delivery = DeliveryState {
                 page,
                 incident,
                 thread: thread.clone(),
@@ -259,39 +271,39 @@ impl Dispatcher {
                 is_ended: false,
                 is_past: false,
             };
-            self.book.reached(&letter.cases, receiver, &told);
-        } else if letter.page.kind == Kind::Resolved {
-            self.book.ended(&letter.cases, instead_of.as_ref().unwrap_or(receiver));
+            self.incidents.reached(&queued.cases, receiver, &delivery);
+        } else if queued.page.kind == Kind::Resolved {
+            self.incidents.ended(&queued.cases, instead_of.as_ref().unwrap_or(receiver));
         }
-        self.record_receiver_state(letter, thread.as_ref());
+        self.record_receiver_state(queued, thread.as_ref());
     }
 
     /// A page that was given up or moved to the fallback may still have arrived. Its receiver must then get the
     /// resolved notification, for every key that the page may have opened.
-    fn abandoned(&mut self, letter: &QueuedPage) {
-        if !letter.may_have_arrived {
+    fn abandoned(&mut self, queued: &QueuedPage) {
+        if !queued.may_have_arrived {
             return;
         }
-        let is_keyed = self.terms.protocol(&letter.page.receiver) == Protocol::PagerDuty;
-        let thread = is_keyed.then(|| self.page(letter).thread).flatten();
-        if letter.tells() {
-            self.arrived(letter, thread);
+        let is_keyed = self.terms.protocol(&queued.page.receiver) == Protocol::PagerDuty;
+        let thread = is_keyed.then(|| self.page(queued).thread).flatten();
+        if queued.reports_firing() {
+            self.arrived(queued, thread);
         } else {
-            self.record_receiver_state(letter, thread.as_ref());
+            self.record_receiver_state(queued, thread.as_ref());
         }
     }
 
     fn refused(&mut self, number: u64, refused: &DeliveryError, now: WallTime) {
-        let (fallback, letter) = (self.fallback(number), self.outbox.letters.get(&number).cloned());
+        let (fallback, queued) = (self.fallback(number), self.outbox.letters.get(&number).cloned());
         let fate = self.outbox.refused(number, refused, fallback.as_ref(), now);
-        if let Some((letter, fate)) = letter.zip(fate.as_ref()) {
-            self.trail.page(&letter, (fate.deed(), refused.text.as_str()), now);
+        if let Some((queued, fate)) = queued.zip(fate.as_ref()) {
+            self.trail.page(&queued, (fate.event(), refused.text.as_str()), now);
         }
         match fate {
-            Some(FailureOutcome::Dead(letter)) if letter.page.kind == Kind::Resolved => {
-                self.arrived(&letter, None)
+            Some(FailureOutcome::Dead(queued)) if queued.page.kind == Kind::Resolved => {
+                self.arrived(&queued, None)
             }
-            Some(FailureOutcome::Moved(letter) | FailureOutcome::Dead(letter)) => self.abandoned(&letter),
+            Some(FailureOutcome::Moved(queued) | FailureOutcome::Dead(queued)) => self.abandoned(&queued),
             Some(FailureOutcome::Waits) | None => {}
         }
     }
@@ -300,11 +312,11 @@ impl Dispatcher {
     fn pass_on(&mut self, now: WallTime) {
         for number in self.outbox.stranded(now) {
             let Some(fallback) = self.fallback(number) else { continue };
-            let Some(letter) = self.outbox.pass_on(number, &fallback, now) else { continue };
-            let queue = self.outbox.queues().get(&letter.page.receiver);
+            let Some(queued) = self.outbox.pass_on(number, &fallback, now) else { continue };
+            let queue = self.outbox.queues().get(&queued.page.receiver);
             let error = queue.map(|queue| queue.error.clone()).unwrap_or_default();
-            self.trail.page(&letter, (DeliveryEvent::Moved, &error), now);
-            self.abandoned(&letter);
+            self.trail.page(&queued, (DeliveryEvent::Moved, &error), now);
+            self.abandoned(&queued);
         }
     }
 
@@ -318,17 +330,17 @@ impl Dispatcher {
 
     /// Takes the unwritten changes. Returns `None` while a batch is in flight or transitions are uncommitted.
     pub fn take(&mut self) -> Option<Arc<Batch>> {
-        let Incidents { incidents, cases, .. } = &mut self.book;
-        let letters = &mut self.outbox.letters;
-        let is_kept = !self.is_marked && incidents.are_kept() && cases.are_kept() && letters.are_kept();
+        let Incidents { incidents, cases, .. } = &mut self.incidents;
+        let pages = &mut self.outbox.letters;
+        let is_kept = !self.is_marked && incidents.are_kept() && cases.are_kept() && pages.are_kept();
         let is_kept = is_kept && self.trail.is_empty();
         if is_kept || self.flight.is_some() || !self.ahead.is_empty() {
             return None;
         }
         self.is_marked = false;
-        let (incidents, cases, letters) = (incidents.take(), cases.take(), letters.take());
+        let (incidents, cases, pages) = (incidents.take(), cases.take(), pages.take());
         let (seq, trail, escalations) = (self.seq, self.trail.take(), self.escalations.take());
-        let batch = Arc::new(Batch { seq, incidents, cases, letters, trail, escalations });
+        let batch = Arc::new(Batch { seq, incidents, cases, letters: pages, trail, escalations });
         self.flight = Some(batch.clone());
         Some(batch)
     }
@@ -342,8 +354,8 @@ impl Dispatcher {
             return;
         }
         self.is_marked = true;
-        self.book.incidents.again(&batch.incidents);
-        self.book.cases.again(&batch.cases);
+        self.incidents.incidents.again(&batch.incidents);
+        self.incidents.cases.again(&batch.cases);
         self.outbox.letters.again(&batch.letters);
         self.trail.again(&batch.trail);
         self.escalations.again(&batch.escalations);

@@ -216,7 +216,7 @@ impl Egress {
         let mut denied = nowhere(host);
         let mut allowed = Vec::new();
         for address in found {
-            match self.judge(address.ip()) {
+            match self.check_address(address.ip()) {
                 Ok(()) => allowed.push(address),
                 Err(error) => denied = error,
             }
@@ -282,11 +282,11 @@ impl Egress {
         // A URL parser reads `2130706433` and `0x7f.1` as resolvers do.
         let numeric = || quorate_fetch::Url::parse(&format!("http://{host}/")).ok()?.host_str()?.parse().ok();
         let literal = host.trim_matches(['[', ']']).split('%').next()?.parse().ok();
-        self.judge(literal.or_else(numeric)?).err()
+        self.check_address(literal.or_else(numeric)?).err()
     }
 
-    fn judge(&self, address: IpAddr) -> Result<(), EgressError> {
-        let address = network::meant(address);
+    fn check_address(&self, address: IpAddr) -> Result<(), EgressError> {
+        let address = network::embedded_ipv4(address);
         match network::special(address) {
             Some(kind) if !self.allow.iter().any(|network| network.contains(address)) => {
                 Err(EgressError::Denied { address, kind })

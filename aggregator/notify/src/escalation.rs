@@ -21,17 +21,22 @@ pub struct Escalations {
 
 impl Escalations {
     /// Records the escalations among these drafts.
-    pub fn note(&mut self, drafts: &[Draft], (book, terms): (&Incidents, &RoutingConfig), now: WallTime) {
+    pub fn note(
+        &mut self,
+        drafts: &[Draft],
+        (incidents, terms): (&Incidents, &RoutingConfig),
+        now: WallTime,
+    ) {
         let mut found: BTreeMap<(Arc<str>, i64), Escalation> = BTreeMap::new();
         for draft in drafts.iter().filter(|draft| draft.kind == Kind::Escalation) {
-            for case in draft.cases.iter().filter_map(|key| book.cases.get(key)) {
+            for case in draft.cases.iter().filter_map(|key| incidents.cases.get(key)) {
                 let begin = || Escalation {
                     alert: case.alert.id.clone(),
                     node: case.alert.labels.get("node").into(),
                     at: now,
                     level: u32::try_from(draft.count).unwrap_or(u32::MAX),
                     to: Default::default(),
-                    reason: reason(draft, &case.incident, (book, terms)),
+                    reason: reason(draft, &case.incident, incidents, terms),
                 };
                 let one = found.entry((case.alert.id.clone(), draft.count)).or_insert_with(begin);
                 one.to.insert(draft.receiver.clone());
@@ -58,8 +63,8 @@ impl Escalations {
     }
 }
 
-fn reason(draft: &Draft, incident: &Arc<str>, (book, terms): (&Incidents, &RoutingConfig)) -> Arc<str> {
-    let route = book.incidents.get(incident).and_then(|incident| terms.route(&incident.route));
+fn reason(draft: &Draft, incident: &Arc<str>, incidents: &Incidents, terms: &RoutingConfig) -> Arc<str> {
+    let route = incidents.incidents.get(incident).and_then(|incident| terms.route(&incident.route));
     let step = usize::try_from(draft.count).ok().and_then(|step| route?.steps.get(step.checked_sub(1)?));
     match step {
         Some(step) => format!("no acknowledgment after {}", Period::from_secs(step.after.as_secs())).into(),

@@ -10,12 +10,12 @@ const INTERVAL_MS_MAX: u32 = 30_000;
 const LATE_NS: i64 = 15 * 1_000_000_000;
 
 /// Whether every rule was evaluated on time, regardless of the result.
-pub(crate) fn is_judged(rules: &RuleSet, shown: &AlertSnapshot, now: WallTime) -> bool {
+pub(crate) fn is_on_time(rules: &RuleSet, shown: &AlertSnapshot, now: WallTime) -> bool {
     rules.groups.iter().all(|group| {
         let latest = now.0 - i64::from(group.interval_ms) * 1_000_000 - LATE_NS;
-        let judged = group.rules.iter().map(|rule| shown.rules.get(&rule.id));
-        judged.into_iter().all(|judged| match judged {
-            Some(judged) => judged.at.0 >= latest,
+        let status = group.rules.iter().map(|rule| shown.rules.get(&rule.id));
+        status.into_iter().all(|status| match status {
+            Some(status) => status.at.0 >= latest,
             None => group.interval_ms > INTERVAL_MS_MAX,
         })
     })
@@ -41,14 +41,14 @@ mod tests {
         // Seconds since each rule's last evaluation, if any.
         let check = |a: Option<i64>, b: Option<i64>, expect: bool| {
             let now = WallTime(10_000 * 1_000_000_000);
-            let judged = all().filter_map(|rule| {
+            let status = all().filter_map(|rule| {
                 let ago = if &*rule.name == "A" { a } else { b }?;
                 let at = WallTime(now.0 - ago * 1_000_000_000);
                 Some((rule.id.clone(), RuleEvalStatus { at, took: Duration::ZERO, error: None }))
             });
-            let judged: HashMap<_, _> = judged.collect();
-            let shown = AlertSnapshot::new(Vec::new(), Arc::new(judged), false);
-            assert_eq!(is_judged(&rules, &shown, now), expect, "{a:?} {b:?}");
+            let status: HashMap<_, _> = status.collect();
+            let shown = AlertSnapshot::new(Vec::new(), Arc::new(status), false);
+            assert_eq!(is_on_time(&rules, &shown, now), expect, "{a:?} {b:?}");
         };
         check(None, None, false);
         check(Some(30), None, true);

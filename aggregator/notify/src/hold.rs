@@ -71,12 +71,7 @@ type Key = (Arc<str>, HoldCause, Arc<str>);
 pub(crate) struct Holds(BTreeMap<Key, Option<WallTime>>);
 
 impl Holds {
-    pub(crate) fn add(
-        &mut self,
-        (of, by): (&Arc<str>, &Arc<str>),
-        cause: HoldCause,
-        until: Option<WallTime>,
-    ) {
+    pub(crate) fn add(&mut self, of: &Arc<str>, by: &Arc<str>, cause: HoldCause, until: Option<WallTime>) {
         self.0.insert((of.clone(), cause, by.clone()), until);
     }
 
@@ -118,15 +113,16 @@ impl Holds {
     /// Adds the alerts that a window or a time interval mutes. The end is searched only if `before` lacks it.
     pub(crate) fn add_schedules(
         &mut self,
-        (book, terms): (&Incidents, &RoutingConfig),
+        incidents: &Incidents,
+        terms: &RoutingConfig,
         before: &Holds,
         now: WallTime,
     ) {
         let mut ends: BTreeMap<(&Arc<str>, &Arc<str>), Option<WallTime>> = BTreeMap::new();
-        for (key, reason) in &book.muted {
+        for (key, reason) in &incidents.muted {
             let (MuteReason::Window(name) | MuteReason::TimeInterval(name)) = reason else { continue };
-            let Some(case) = book.cases.get(key) else { continue };
-            let Some(route) = book.route_of(case).and_then(|name| terms.route(name)) else { continue };
+            let Some(case) = incidents.cases.get(key) else { continue };
+            let Some(route) = incidents.route_of(case).and_then(|name| terms.route(name)) else { continue };
             let search = || match terms.windows.iter().find(|window| window.name == *name) {
                 Some(window) if matches!(reason, MuteReason::Window(_)) => {
                     window.schedule.next(now, 1).first().map(|opening| opening.until)

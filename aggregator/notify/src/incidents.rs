@@ -131,16 +131,21 @@ impl RoutedAlert {
 
 impl Incidents {
     /// Applies an alert transition.
-    pub fn hear(&mut self, transition: &Transition, terms: &RoutingConfig) {
+    pub fn apply(&mut self, transition: &Transition, terms: &RoutingConfig) {
         let alert = &transition.alert;
         let open: Vec<Arc<str>> = self.of(&alert.id).filter(|(_, case)| !case.is_over()).map(key).collect();
         if transition.change != Change::Fired {
             open.iter().for_each(|key| self.set(key, alert));
         } else if !open.is_empty() {
             self.rise(&open, transition, terms);
-        } else if !self_alerts::is_said(alert) {
+        } else if !self_alerts::duplicates_self_alert(alert) {
             self.enter(transition, terms);
         }
+    }
+
+    #[doc(hidden)]
+    pub fn hear(&mut self, transition: &Transition, terms: &RoutingConfig) {
+        self.apply(transition, terms)
     }
 
     /// All cases of an alert, oldest first.
@@ -193,7 +198,7 @@ impl Incidents {
                 continue;
             }
             let key: Arc<str> = format!("{}/{}/{}", alert.id, at.as_millis(), route.name).into();
-            let incident = self.incident((&route.name, route.group(alert)), &key, &BTreeSet::new());
+            let incident = self.incident(&route.name, route.group(alert), &key, &BTreeSet::new());
             let (alert, due) = (alert.clone(), later(*at, route.wait(alert)));
             let case = RoutedAlert { incident, alert, due, is_called: false, told: BTreeMap::new() };
             self.cases.put(key, case);
@@ -203,7 +208,8 @@ impl Incidents {
     /// Finds or creates the incident for a route and group, skipping those in `without`.
     fn incident(
         &mut self,
-        (route, group): (&Arc<str>, LabelSet),
+        route: &Arc<str>,
+        group: LabelSet,
         case: &str,
         without: &BTreeSet<Arc<str>>,
     ) -> Arc<str> {
@@ -238,19 +244,19 @@ impl Incidents {
     ) -> Vec<Draft> {
         self.part();
         let mut drafts = self.ends(context);
-        self.mute((terms, quiet), context, now);
+        self.mute(terms, quiet, context, now);
         dedup::mute_duplicates(self, terms, waiting, &context.lapsed);
         dedup::await_recheck(self, now);
-        let heard = self.heard(&context.lapsed);
-        drafts.extend(self.acknowledged(&heard));
-        for (key, cases) in by_incident(&self.cases, &heard) {
-            drafts.extend(Turn { book: self, terms, waiting, context, now }.take(&key, &cases, holds));
+        let unmuted = self.unmuted(&context.lapsed);
+        drafts.extend(self.acknowledged(&unmuted));
+        for (key, cases) in by_incident(&self.cases, &unmuted) {
+            drafts.extend(Turn { incidents: self, terms, waiting, context, now }.take(&key, &cases, holds));
         }
         drafts
     }
 
     /// Applies silences, windows, maintenance, inhibit rules and time intervals.
-    fn mute(&mut self, (terms, quiet): (&RoutingConfig, &MuteInputs), context: &AlertContext, now: WallTime) {
+    fn mute(&mut self, terms: &RoutingConfig, quiet: &MuteInputs, context: &AlertContext, now: WallTime) {
         let open = self.cases.all().iter().filter(|(_, case)| !case.is_over());
         let open = open.map(|(key, case)| (key, case, &**context.relabelled.get(key).unwrap_or(&case.alert)));
         let by_all = Mutes::new(terms, quiet, open.clone().map(|(.., alert)| alert), now);
@@ -269,7 +275,7 @@ impl Incidents {
     }
 
     /// The unresolved, unmuted cases, except lapsed ones that were never notified.
-    fn heard(&self, lapsed: &HashSet<Arc<str>>) -> BTreeSet<Arc<str>> {
+    fn unmuted(&self, lapsed: &HashSet<Arc<str>>) -> BTreeSet<Arc<str>> {
         let open =
             self.cases.all().iter().filter(|(key, case)| !case.is_over() && !self.muted.contains_key(*key));
         open.filter(|(_, case)| case.is_called || !lapsed.contains(&case.alert.id)).map(key).collect()
@@ -278,14 +284,14 @@ impl Incidents {
     /// Drafts resolved notifications for every receiver that was notified of the firing.
     fn ends(&mut self, context: &AlertContext) -> Vec<Draft> {
         let over = self.cases.all().iter().filter(|(_, case)| case.is_over());
-        let over = over.filter(|(_, case)| case.told.values().any(|told| !told.is_ended));
+        let over = over.filter(|(_, case)| case.told.values().any(|delivery| !delivery.is_ended));
         let over: Vec<Arc<str>> = over.filter(|(_, case)| !context.awaits_node(case)).map(key).collect();
         let mut pages = Grouped::default();
         for key in over {
             let Some(case) = self.cases.change(&key) else { continue };
-            for (receiver, told) in case.told.iter_mut().filter(|(_, told)| !told.is_ended) {
-                told.is_ended = true;
-                pages.add(receiver, &told.incident, &key);
+            for (receiver, delivery) in case.told.iter_mut().filter(|(_, delivery)| !delivery.is_ended) {
+                delivery.is_ended = true;
+                pages.add(receiver, &delivery.incident, &key);
             }
         }
         pages.drafts(Kind::Resolved, 0)
@@ -293,18 +299,20 @@ impl Incidents {
 
     /// Drafts acknowledgement notifications for every notified receiver, including those notified after the
     /// acknowledgement.
-    fn acknowledged(&mut self, heard: &BTreeSet<Arc<str>>) -> Vec<Draft> {
+    fn acknowledged(&mut self, unmuted: &BTreeSet<Arc<str>>) -> Vec<Draft> {
         let mut drafts = Vec::new();
-        for key in heard {
+        for key in unmuted {
             let ack = self.cases.get(key).filter(|case| case.is_acked()).and_then(|case| {
                 let at = case.alert.ack.as_ref()?.at;
-                case.told.values().any(|told| told.acked != Some(at)).then_some(at)
+                case.told.values().any(|delivery| delivery.acked != Some(at)).then_some(at)
             });
             let Some((at, case)) = ack.and_then(|at| Some((at, self.cases.change(key)?))) else { continue };
             let mut pages = Grouped::default();
-            for (receiver, told) in case.told.iter_mut().filter(|(_, told)| told.acked != Some(at)) {
-                told.acked = Some(at);
-                pages.add(receiver, &told.incident, key);
+            for (receiver, delivery) in
+                case.told.iter_mut().filter(|(_, delivery)| delivery.acked != Some(at))
+            {
+                delivery.acked = Some(at);
+                pages.add(receiver, &delivery.incident, key);
             }
             drafts.extend(pages.drafts(Kind::Acknowledged, at.as_millis()));
         }
@@ -314,7 +322,7 @@ impl Incidents {
     /// Removes resolved cases that have no pages outstanding, and unused incidents.
     pub fn forget(&mut self, waiting: &BTreeSet<Arc<str>>) {
         let is_done = |key: &Arc<str>, case: &RoutedAlert| {
-            case.is_over() && case.told.values().all(|told| told.is_past) && !waiting.contains(key)
+            case.is_over() && case.told.values().all(|delivery| delivery.is_past) && !waiting.contains(key)
         };
         let done = self.cases.all().iter().filter(|(key, case)| is_done(key, case));
         let done: Vec<Arc<str>> = done.map(key).collect();
@@ -324,9 +332,9 @@ impl Incidents {
         let unused = self.incidents.all().keys().filter(|key| !used.contains(key));
         let unused: Vec<Arc<str>> = unused.cloned().collect();
         // Receivers may know a case by an incident that it has left. Their notifications still need its group labels.
-        let told =
+        let delivery =
             self.cases.all().values().filter(|case| !case.is_over()).flat_map(|case| case.told.values());
-        let named: BTreeSet<&Arc<str>> = told.map(|told| &told.incident).collect();
+        let named: BTreeSet<&Arc<str>> = delivery.map(|delivery| &delivery.incident).collect();
         for key in &unused {
             if !named.contains(key) {
                 self.incidents.remove(key);
@@ -337,12 +345,12 @@ impl Incidents {
     }
 
     /// Records that a firing page reached a receiver, or may have.
-    pub fn reached(&mut self, cases: &[Arc<str>], receiver: &Arc<str>, told: &DeliveryState) {
+    pub fn reached(&mut self, cases: &[Arc<str>], receiver: &Arc<str>, delivery: &DeliveryState) {
         for key in cases {
             let known = self.cases.get(key).map(|case| case.told.get(receiver));
-            let is_new = known.is_some_and(|told| told.is_none_or(|told| told.is_past));
+            let is_new = known.is_some_and(|delivery| delivery.is_none_or(|delivery| delivery.is_past));
             if let Some(case) = self.cases.change(key).filter(|_| is_new) {
-                case.told.insert(receiver.clone(), told.clone());
+                case.told.insert(receiver.clone(), delivery.clone());
             }
         }
     }
@@ -353,7 +361,7 @@ impl Incidents {
             let case = self.cases.change(key);
             case.and_then(|case| case.told.get_mut(receiver))
                 .into_iter()
-                .for_each(|told| told.is_past = true);
+                .for_each(|delivery| delivery.is_past = true);
         }
     }
 }
@@ -364,12 +372,12 @@ fn key<V>((key, _): (&Arc<str>, V)) -> Arc<str> {
 
 fn by_incident(
     cases: &DirtyMap<Arc<str>, RoutedAlert>,
-    heard: &BTreeSet<Arc<str>>,
+    unmuted: &BTreeSet<Arc<str>>,
 ) -> BTreeMap<Arc<str>, Vec<Arc<str>>> {
     let mut incidents: BTreeMap<Arc<str>, Vec<Arc<str>>> = BTreeMap::new();
     for (key, case) in cases.all().iter().filter(|(_, case)| !case.is_over()) {
-        let heard = heard.contains(key).then(|| key.clone());
-        incidents.entry(case.incident.clone()).or_default().extend(heard);
+        let received = unmuted.contains(key).then(|| key.clone());
+        incidents.entry(case.incident.clone()).or_default().extend(received);
     }
     incidents
 }

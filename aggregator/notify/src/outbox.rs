@@ -111,12 +111,17 @@ pub struct Outbox {
 
 impl FailureOutcome {
     /// The matching delivery log event.
-    pub fn deed(&self) -> DeliveryEvent {
+    pub fn event(&self) -> DeliveryEvent {
         match self {
             FailureOutcome::Waits => DeliveryEvent::Refused,
             FailureOutcome::Moved(_) => DeliveryEvent::Moved,
             FailureOutcome::Dead(_) => DeliveryEvent::Dead,
         }
+    }
+
+    #[doc(hidden)]
+    pub fn deed(&self) -> DeliveryEvent {
+        self.event()
     }
 }
 
@@ -154,8 +159,13 @@ impl QueuedPage {
     }
 
     /// Whether the page reports firing alerts.
-    pub fn tells(&self) -> bool {
+    pub fn reports_firing(&self) -> bool {
         matches!(self.page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation)
+    }
+
+    #[doc(hidden)]
+    pub fn tells(&self) -> bool {
+        self.reports_firing()
     }
 
     /// Readdresses the page to the fallback. Returns it as it was before.
@@ -181,24 +191,24 @@ impl QueuedPage {
 
 impl Outbox {
     /// Restores the outbox from disk. Any waiting page may have been in flight when the process stopped.
-    pub fn read(letters: impl IntoIterator<Item = (u64, QueuedPage)>) -> Outbox {
-        let letters = letters.into_iter().map(|(number, letter)| {
-            let may_have_arrived = letter.may_have_arrived || letter.dead.is_none();
-            (number, QueuedPage { may_have_arrived, is_kept: true, ..letter })
+    pub fn read(pages: impl IntoIterator<Item = (u64, QueuedPage)>) -> Outbox {
+        let pages = pages.into_iter().map(|(number, queued)| {
+            let may_have_arrived = queued.may_have_arrived || queued.dead.is_none();
+            (number, QueuedPage { may_have_arrived, is_kept: true, ..queued })
         });
-        Outbox { letters: DirtyMap::read(letters), queues: BTreeMap::new() }
+        Outbox { letters: DirtyMap::read(pages), queues: BTreeMap::new() }
     }
 
     /// The pages that have not been given up.
     pub fn waiting(&self) -> impl Iterator<Item = (&u64, &QueuedPage)> + Clone {
-        self.letters.all().iter().filter(|(_, letter)| letter.dead.is_none())
+        self.letters.all().iter().filter(|(_, queued)| queued.dead.is_none())
     }
 
     /// Keys of the routed alerts that a waiting page reports as firing.
     pub fn cases(&self) -> BTreeSet<Arc<str>> {
         self.waiting()
-            .filter(|(_, letter)| letter.tells())
-            .flat_map(|(_, letter)| letter.cases.clone())
+            .filter(|(_, queued)| queued.reports_firing())
+            .flat_map(|(_, queued)| queued.cases.clone())
             .collect()
     }
 
@@ -215,7 +225,7 @@ impl Outbox {
     /// Marks these pages as stored, unless they changed since.
     pub fn kept<'a>(&mut self, numbers: impl Iterator<Item = &'a u64>) {
         for number in numbers {
-            self.letters.kept(number).into_iter().for_each(|letter| letter.is_kept = true);
+            self.letters.kept(number).into_iter().for_each(|queued| queued.is_kept = true);
         }
     }
 
@@ -225,9 +235,9 @@ impl Outbox {
 
     /// Marks a page as in flight.
     pub fn leave(&mut self, number: u64, now: WallTime) {
-        let Some(letter) = self.letters.get(&number) else { return };
+        let Some(queued) = self.letters.get(&number) else { return };
         let (receiver, clusters) =
-            (letter.page.receiver.clone(), letter.urgent_clusters().map(str::to_owned).collect());
+            (queued.page.receiver.clone(), queued.urgent_clusters().map(str::to_owned).collect());
         let queue = self.queue(&receiver);
         queue.in_flight = Some(number);
         queue.tried.push_back((now, clusters));
@@ -238,11 +248,11 @@ impl Outbox {
 
     /// Records a successful delivery and removes the page.
     pub fn taken(&mut self, number: u64) -> Option<QueuedPage> {
-        let letter = self.letters.remove(&number)?;
-        let queue = self.queue(&letter.page.receiver);
+        let queued = self.letters.remove(&number)?;
+        let queue = self.queue(&queued.page.receiver);
         (queue.in_flight, queue.refusals, queue.has_taken) = (None, 0, true);
         queue.taken += 1;
-        Some(letter)
+        Some(queued)
     }
 
     /// Records a failed attempt. `fallback` is the receiver that the page may move to.
@@ -269,24 +279,24 @@ impl Outbox {
         }
         queue.not_before = later(now, asked.unwrap_or_else(|| doubled(queue.refusals, RECEIVER_WAIT_MAX)));
         let is_failing = queue.refusals >= REFUSALS_MAX;
-        let letter = self.letters.change(&number)?;
-        letter.attempts = letter.attempts.saturating_add(1);
-        letter.may_have_arrived |= refused.may_have_arrived;
-        letter.not_before = later(now, doubled(letter.attempts, PAGE_WAIT_MAX));
-        let is_hopeless = refused.class == Class::Permanent || later(letter.page.at, LIFE) <= now;
+        let queued = self.letters.change(&number)?;
+        queued.attempts = queued.attempts.saturating_add(1);
+        queued.may_have_arrived |= refused.may_have_arrived;
+        queued.not_before = later(now, doubled(queued.attempts, PAGE_WAIT_MAX));
+        let is_hopeless = refused.class == Class::Permanent || later(queued.page.at, LIFE) <= now;
         if let Some(fallback) = fallback.filter(|_| is_hopeless || is_failing) {
-            return Some(FailureOutcome::Moved(letter.pass_on(fallback, now)));
+            return Some(FailureOutcome::Moved(queued.pass_on(fallback, now)));
         }
         if !is_hopeless {
             return Some(FailureOutcome::Waits);
         }
-        let before = letter.clone();
-        if letter.page.kind == Kind::Test {
+        let before = queued.clone();
+        if queued.page.kind == Kind::Test {
             // Another test page follows within a minute, so this one is not kept as a dead letter.
             self.letters.remove(&number);
             return Some(FailureOutcome::Dead(before));
         }
-        letter.dead = Some(refused.text.as_str().into());
+        queued.dead = Some(refused.text.as_str().into());
         self.queue(&receiver).dead += 1;
         self.bury();
         Some(FailureOutcome::Dead(before))
@@ -297,7 +307,7 @@ impl Outbox {
         let is_away = |receiver: &Arc<str>| {
             self.queues.get(receiver).is_some_and(|queue| queue.not_before > later(now, PATIENCE))
         };
-        let stranded = self.waiting().filter(|(_, letter)| is_away(&letter.page.receiver));
+        let stranded = self.waiting().filter(|(_, queued)| is_away(&queued.page.receiver));
         stranded.map(|(number, _)| *number).collect()
     }
 
@@ -308,7 +318,7 @@ impl Outbox {
 
     /// Keeps the newest dead letters only.
     fn bury(&mut self) {
-        let dead = self.letters.all().iter().filter(|(_, letter)| letter.dead.is_some());
+        let dead = self.letters.all().iter().filter(|(_, queued)| queued.dead.is_some());
         let dead: Vec<u64> = dead.map(|(number, _)| *number).collect();
         let extra = dead.len().saturating_sub(DEAD_MAX);
         dead.iter().take(extra).for_each(|number| drop(self.letters.remove(number)));

@@ -30,18 +30,23 @@ pub fn about(alert: &Alert) -> Option<&str> {
 }
 
 /// Whether this is a rule's alert that duplicates a self-alert, which fires sooner.
-pub fn is_said(alert: &Alert) -> bool {
+pub fn duplicates_self_alert(alert: &Alert) -> bool {
     &*alert.rule != RULE && is(alert, FAILING)
+}
+
+#[doc(hidden)]
+pub fn is_said(alert: &Alert) -> bool {
+    duplicates_self_alert(alert)
 }
 
 /// The self-alert transitions that are due: receivers that started failing, missed their canaries, or recovered.
 /// Failures of receivers that were removed from the config are ignored.
 pub fn due(
-    (book, terms): (&Incidents, &RoutingConfig),
+    (incidents, terms): (&Incidents, &RoutingConfig),
     (queues, silent): (&BTreeMap<Arc<str>, Queue>, &[Arc<str>]),
     now: WallTime,
 ) -> Vec<Transition> {
-    let open = all(book);
+    let open = all(incidents);
     let is_new = |name: &str, receiver: &str| {
         let is_it = |alert: &Arc<Alert>| is(alert, name) && about(alert) == Some(receiver);
         !open.iter().any(is_it)
@@ -52,11 +57,11 @@ pub fn due(
     });
     let failing = failing.map(|(receiver, queue)| {
         let summary = format!("delivery to receiver {receiver} is failing: {}", queue.error);
-        begin((FAILING, Severity::High), receiver, summary, now)
+        begin(FAILING, Severity::High, receiver, summary, now)
     });
     let broken = silent.iter().filter(|receiver| is_new(BROKEN, receiver));
     let broken =
-        broken.map(|receiver| begin((BROKEN, Severity::Critical), receiver, canary::summary(receiver), now));
+        broken.map(|receiver| begin(BROKEN, Severity::Critical, receiver, canary::summary(receiver), now));
     let is_over = |alert: &&Arc<Alert>| {
         let receiver = about(alert).unwrap_or_default();
         if is(alert, BROKEN) {
@@ -75,13 +80,13 @@ fn is(alert: &Alert, name: &str) -> bool {
 }
 
 /// All open self-alerts.
-fn all(book: &Incidents) -> Vec<Arc<Alert>> {
-    let open = book.cases.all().values().filter(|case| !case.is_over() && about(&case.alert).is_some());
+fn all(incidents: &Incidents) -> Vec<Arc<Alert>> {
+    let open = incidents.cases.all().values().filter(|case| !case.is_over() && about(&case.alert).is_some());
     open.map(|case| case.alert.clone()).collect()
 }
 
 /// Fires a self-alert.
-fn begin((name, severity): (&str, Severity), receiver: &str, summary: String, now: WallTime) -> Transition {
+fn begin(name: &str, severity: Severity, receiver: &str, summary: String, now: WallTime) -> Transition {
     let id = digest([RULE, name, receiver, &now.0.to_string()]);
     let labels = [("alertname", name), (RECEIVER, receiver), ("severity", severity.as_str())];
     let alert = Alert {

@@ -11,7 +11,7 @@ mod stepper;
 use crate::database::PageStore;
 use crate::dedup;
 use crate::dispatcher::{Dispatcher, undefined};
-use crate::eval_health::is_judged;
+use crate::eval_health::is_on_time;
 use crate::handle::{Notify, Status};
 use crate::incidents::MovedNodes;
 use crate::mute::MuteInputs;
@@ -138,7 +138,7 @@ async fn wake(
         if transitions.is_empty() {
             break;
         }
-        pager.hear(&transitions);
+        pager.process(&transitions);
     }
     Ok(pager)
 }
@@ -206,7 +206,7 @@ impl Owner {
         }
         // If the read got ahead of `news`, some of these may have been committed already.
         if seq == self.news.seq {
-            self.pager.hear_unkept(&self.news.unkept);
+            self.pager.process_uncommitted(&self.news.unkept);
         }
     }
 
@@ -217,7 +217,7 @@ impl Owner {
                 match read {
                     Ok(transitions) => {
                         self.unread = None;
-                        self.pager.hear(&transitions);
+                        self.pager.process(&transitions);
                     }
                     Err(error) => failed("read transitions", &error),
                 }
@@ -276,7 +276,7 @@ impl Owner {
             (self.notify.silences().borrow().clone(), self.inputs.nodes.borrow_and_update().clone());
         let (rules, shown) = &self.inputs.judged;
         let is_unread = self.unread.is_some_and(|since| later(since, UNREAD_MAX) <= now);
-        self.pager.is_blind = is_unread || !is_judged(&rules.borrow(), &shown.borrow(), now);
+        self.pager.is_blind = is_unread || !is_on_time(&rules.borrow(), &shown.borrow(), now);
         self.pager.follow_engine(&shown.borrow(), now);
         self.pager.advance(&MuteInputs { silences, nodes }, now);
         self.notify.inhibited.send_replace(Arc::new(dedup::inhibited(self.pager.parts().0)));

@@ -54,11 +54,11 @@ impl TimeInterval {
         let year = |text: &str| range(text, |one| one.parse().ok()).filter(|(first, last)| first <= last);
         Ok(TimeInterval {
             name: name.as_str().into(),
-            minutes: list(("times", "a range within one day, such as 09:00-17:00"), times, minutes)?,
-            weekdays: list(("weekdays", "a day or a range, such as monday:friday"), weekdays, weekday)?,
-            days: list(("days_of_month", "a day or a range, such as 1:5 or -3:-1"), days_of_month, days)?,
-            months: list(("months", "a month or a range, such as may:august or 1:3"), months, month)?,
-            years: list(("years", "a year or a range, such as 2030:2032"), years, year)?,
+            minutes: list("times", "a range within one day, such as 09:00-17:00", times, minutes)?,
+            weekdays: list("weekdays", "a day or a range, such as monday:friday", weekdays, weekday)?,
+            days: list("days_of_month", "a day or a range, such as 1:5 or -3:-1", days_of_month, days)?,
+            months: list("months", "a month or a range, such as may:august or 1:3", months, month)?,
+            years: list("years", "a year or a range, such as 2030:2032", years, year)?,
             zone: zone(location).ok_or_else(|| {
                 format!(
                     "`location` is {location:?}, expected a time zone such as Europe/Berlin, UTC or Local"
@@ -91,7 +91,8 @@ impl TimeInterval {
 }
 
 fn list(
-    (key, expected): (&str, &str),
+    key: &str,
+    expected: &str,
     texts: &[String],
     parse: impl Fn(&str) -> Option<Range>,
 ) -> Result<Vec<Range>, String> {

@@ -63,10 +63,15 @@ impl Default for Clock {
 
 impl Clock {
     /// Starts the timers after a firing notification, unless they are running.
-    pub fn told(&mut self, route: &Route, now: WallTime) {
+    pub fn start(&mut self, route: &Route, now: WallTime) {
         if self.is_resting {
             self.run(route, now);
         }
+    }
+
+    #[doc(hidden)]
+    pub fn told(&mut self, route: &Route, now: WallTime) {
+        self.start(route, now)
     }
 
     /// Stops the timers.
@@ -167,7 +172,7 @@ mod tests {
         let route = terms.route("r").unwrap();
         let mut clock = Clock::default();
         let at = |minute: i64| WallTime(minute * 60_000_000_000);
-        clock.told(route, at(0));
+        clock.start(route, at(0));
         let mut check = |minutes: std::ops::Range<i64>, expect: &[(i64, Due)]| {
             let turn = |minute| clock.turn(route, at(minute)).into_iter().map(move |due| (minute, due));
             assert_eq!(minutes.flat_map(turn).collect::<Vec<_>>(), expect);
@@ -197,7 +202,7 @@ mod tests {
         );
         let route = terms.route("r").unwrap();
         let mut clock = Clock::default();
-        clock.told(route, WallTime(0));
+        clock.start(route, WallTime(0));
         let hour = later(WallTime(0), Duration::from_secs(3600));
         assert_eq!(clock.turn(route, hour), [Due::Escalation(1)]);
         assert_eq!(clock.turn(route, hour), []);

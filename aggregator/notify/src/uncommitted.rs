@@ -25,15 +25,22 @@ impl Uncommitted {
     }
 
     /// Tracks and returns the transitions that are new. `unkept` must be unnumbered and contiguous.
-    pub fn hear<'a>(&mut self, unkept: &'a [Transition]) -> &'a [Transition] {
-        let heard = match self.0.back() {
+    pub fn track<'a>(&mut self, uncommitted: &'a [Transition]) -> &'a [Transition] {
+        let received = match self.0.back() {
             None => 0,
             // If the last one is missing, some were committed and the rest are not overdue yet.
-            Some(last) => unkept.iter().rposition(|one| one.key() == *last).map_or(unkept.len(), |at| at + 1),
+            Some(last) => {
+                uncommitted.iter().rposition(|one| one.key() == *last).map_or(uncommitted.len(), |at| at + 1)
+            }
         };
-        let new = unkept.get(heard..).unwrap_or_default();
+        let new = uncommitted.get(received..).unwrap_or_default();
         self.0.extend(new.iter().map(Transition::key));
         new
+    }
+
+    #[doc(hidden)]
+    pub fn hear<'a>(&mut self, uncommitted: &'a [Transition]) -> &'a [Transition] {
+        self.track(uncommitted)
     }
 
     /// Whether this committed transition was already processed. Earlier tracked ones will never commit, and are
@@ -59,15 +66,15 @@ mod tests {
             Transition { seq, at, change: Change::Fired, alert: Arc::new(alert("x")) }
         };
         let mut ahead = Uncommitted::default();
-        let heard = |ahead: &mut Uncommitted, unkept: &[i64]| -> Vec<i64> {
-            let unkept: Vec<Transition> = unkept.iter().map(|at| one(0, *at)).collect();
-            ahead.hear(&unkept).iter().map(|one| one.at.as_millis()).collect()
+        let received = |ahead: &mut Uncommitted, uncommitted: &[i64]| -> Vec<i64> {
+            let uncommitted: Vec<Transition> = uncommitted.iter().map(|at| one(0, *at)).collect();
+            ahead.track(&uncommitted).iter().map(|one| one.at.as_millis()).collect()
         };
-        assert_eq!(heard(&mut ahead, &[1, 2, 3]), [1, 2, 3]);
-        assert_eq!(heard(&mut ahead, &[1, 2, 3, 4]), [4]);
+        assert_eq!(received(&mut ahead, &[1, 2, 3]), [1, 2, 3]);
+        assert_eq!(received(&mut ahead, &[1, 2, 3, 4]), [4]);
         assert!(ahead.settle(&one(7, 1)));
-        assert_eq!(heard(&mut ahead, &[]), [0; 0], "the disk has time for the others");
-        assert_eq!(heard(&mut ahead, &[2, 3, 4]), [0; 0]);
+        assert_eq!(received(&mut ahead, &[]), [0; 0], "the disk has time for the others");
+        assert_eq!(received(&mut ahead, &[2, 3, 4]), [0; 0]);
         assert!(ahead.settle(&one(8, 3)), "2 was dropped");
         assert!(!ahead.is_empty() && ahead.settle(&one(9, 4)) && ahead.is_empty());
         assert!(!ahead.settle(&one(10, 5)));

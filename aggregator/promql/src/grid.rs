@@ -91,15 +91,15 @@ mod tests {
 
     #[test]
     fn rejects_invalid_query_ranges() {
-        let says = |start, end, step| Grid::query(start, end, step).unwrap_err().to_string();
+        let reports = |start, end, step| Grid::query(start, end, step).unwrap_err().to_string();
         assert_eq!(Grid::query(0, 11_000, 1).unwrap().count, STEPS_MAX + 1);
         assert!(
-            says(0, 11_001, 1)
+            reports(0, 11_001, 1)
                 .starts_with("exceeded maximum resolution of 11,000 points per timeseries. Try")
         );
-        assert!(says(i64::MIN, i64::MAX, 1).starts_with("exceeded maximum resolution"));
-        assert_eq!(says(1, 0, 1), "end timestamp must not be before start time");
-        assert!(says(0, 1, 0).starts_with("zero or negative query resolution step widths"));
+        assert!(reports(i64::MIN, i64::MAX, 1).starts_with("exceeded maximum resolution"));
+        assert_eq!(reports(1, 0, 1), "end timestamp must not be before start time");
+        assert!(reports(0, 1, 0).starts_with("zero or negative query resolution step widths"));
     }
 
     #[test]

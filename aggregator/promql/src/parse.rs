@@ -28,7 +28,7 @@ pub struct Query {
 impl Query {
     /// Parses and type-checks a query. Complexity limits are checked before the parser runs.
     pub fn parse(text: &str) -> Result<Query, Error> {
-        let refuse = |reason: &str| Error::Parse(syntax_error::told(text, reason));
+        let refuse = |reason: &str| Error::Parse(syntax_error::describe(text, reason));
         if text.trim().is_empty() {
             return Err(refuse("no expression found in input"));
         }
@@ -256,9 +256,9 @@ mod tests {
 
     #[test]
     fn reports_byte_escape_as_invalid_label_name() {
-        let says = |text: &str| Query::parse(text).unwrap_err().to_string();
-        assert_eq!(says(r#"count_values(("a\xc5z"), x)"#), r#"invalid label name "a\xc5z""#);
-        assert!(says(r#"count_values("a", x{b="\xc5"})"#).contains("is not valid UTF-8"));
+        let reports = |text: &str| Query::parse(text).unwrap_err().to_string();
+        assert_eq!(reports(r#"count_values(("a\xc5z"), x)"#), r#"invalid label name "a\xc5z""#);
+        assert!(reports(r#"count_values("a", x{b="\xc5"})"#).contains("is not valid UTF-8"));
     }
 
     #[test]

@@ -180,8 +180,8 @@ impl Selection {
     /// The metric name, if only one can match.
     pub fn metric(&self) -> Option<&str> {
         let is_name = |matcher: &&Matcher| matcher.name == NAME && matcher.op == MatchOp::Equal;
-        let told = || self.matchers.matchers.iter().find(is_name).map(|matcher| matcher.value.as_str());
-        self.name.as_deref().or_else(told)
+        let describe = || self.matchers.matchers.iter().find(is_name).map(|matcher| matcher.value.as_str());
+        self.name.as_deref().or_else(describe)
     }
 
     /// The number of regex matchers.

@@ -195,16 +195,16 @@ mod tests {
 
     #[test]
     fn placeholders_never_show() {
-        let says = |text: &str| Query::parse(text).map(|query| query.expr().to_string());
+        let reports = |text: &str| Query::parse(text).map(|query| query.expr().to_string());
         assert_eq!(
-            says(r"topk(scalar(y{b!~``}), x{a=~`\d`})").unwrap(),
+            reports(r"topk(scalar(y{b!~``}), x{a=~`\d`})").unwrap(),
             r#"topk(scalar(y{b!~""}), x{a=~"\\d"})"#
         );
-        assert!(says("x{__name__=~`a.*`}").unwrap_err().to_string().ends_with("twice: 'x' or 'a.*'"));
+        assert!(reports("x{__name__=~`a.*`}").unwrap_err().to_string().ends_with("twice: 'x' or 'a.*'"));
         for (text, is_valid) in
             [("{a=~`.*`}", false), ("{a=~`.+`}", true), ("{a!~`.+`}", false), ("{a!~``}", true)]
         {
-            assert_eq!(says(text).is_ok(), is_valid, "{text}");
+            assert_eq!(reports(text).is_ok(), is_valid, "{text}");
         }
     }
 

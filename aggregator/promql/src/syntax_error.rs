@@ -35,7 +35,7 @@ const NOT_ZERO: [char; 9] = ['1', '2', '3', '4', '5', '6', '7', '8', '9'];
 const JOINING_WORDS: [&str; 4] = ["and", "or", "unless", "atan2"];
 
 /// Adds a position to the parser's message, and replaces a generic message with a specific one.
-pub(crate) fn told(text: &str, reason: &str) -> String {
+pub(crate) fn describe(text: &str, reason: &str) -> String {
     let (at, reason) = match Walk::new(text).walk() {
         Err(Fault { at, what }) if reason == WORDLESS => (at, what),
         Err(Fault { at, .. }) => (at, reason.to_owned()),
@@ -348,8 +348,8 @@ mod tests {
         let text = "sum by (é, b) (rate(x{c=~\"d€\",'e'!=`f`}[5m:] offset -1m)) é / on (a) group_left (y @ end()) # ü\n\0 € \\ ]";
         for (from, _) in text.char_indices() {
             for (to, _) in text.char_indices().filter(|(to, _)| *to >= from) {
-                let told = super::told(&text[from..to], "invalid promql query");
-                assert!(told.contains(": parse error: "), "{told}");
+                let message = super::describe(&text[from..to], "invalid promql query");
+                assert!(message.contains(": parse error: "), "{told}");
             }
         }
     }

@@ -146,7 +146,7 @@ impl Source for CachingSource<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
         let selector = Selector::from(selection.clone());
-        match current((&self.stored, self.live), &selector, (from_ms, to_ms), budget) {
+        match current(&self.stored, self.live, &selector, (from_ms, to_ms), budget) {
             Some(found) => Ok(found?.into_iter().map(|(labels, own)| (labels, own.into())).collect()),
             None if self.stored.has_many_ended() => self.stored.last(selection, from_ms, to_ms, budget),
             None => self.share(selection, from_ms, to_ms, budget),
@@ -164,12 +164,7 @@ impl CachingSource<'_> {
     }
 
     /// Records the size of a selection that was streamed, unless its samples are cached.
-    pub(crate) fn note_streamed(
-        &self,
-        selection: &Selection,
-        need: &Need<'_>,
-        (width, samples): (usize, usize),
-    ) {
+    pub(crate) fn note_streamed(&self, selection: &Selection, need: &Need<'_>, width: usize, samples: usize) {
         let key = format!("{selection:?}");
         if self.held.get(&key).is_none_or(|read| read.series.is_none()) {
             let (members, from_ms, to_ms) = (self.members.clone(), need.from_ms(), need.to_ms());
@@ -488,7 +483,7 @@ mod tests {
             vec![series("b", 0..2), series("d", 0..2)],
             vec![series("a", 2..3), series("c", 2..4), series("d", 2..5), series("e", 2..3)],
         );
-        let told: Vec<_> = joined.iter().map(|(labels, own)| (labels.get("a"), own.len())).collect();
-        assert_eq!(told, [("a", 1), ("b", 2), ("c", 2), ("d", 5), ("e", 1)]);
+        let reported: Vec<_> = joined.iter().map(|(labels, own)| (labels.get("a"), own.len())).collect();
+        assert_eq!(reported, [("a", 1), ("b", 2), ("c", 2), ("d", 5), ("e", 1)]);
     }
 }

@@ -18,7 +18,8 @@ const NEWER_MAX: usize = 8;
 
 /// The last sample in a time range of each matching series; `None` if history should serve the query instead.
 pub(crate) fn current(
-    (stored, live): (&TsdbSource<'_>, &Live),
+    stored: &TsdbSource<'_>,
+    live: &Live,
     selector: &Selector,
     (from_ms, to_ms): (i64, i64),
     budget: &mut Budget<'_>,
@@ -61,7 +62,7 @@ fn complete(
     budget.make(all.len(), 1)?;
     stored.may_search(selector, budget)?;
     for (owner, found) in rest.into_iter().filter(|(_, found)| !found.is_empty()) {
-        stored.add_last((owner, &found), span_ms, &mut all, budget)?;
+        stored.add_last(owner, &found, span_ms, &mut all, budget)?;
     }
     stored.add_live(selector, span_ms, &mut all, budget)?;
     Ok(merged(all))
@@ -142,12 +143,12 @@ mod tests {
         let check = |from_s: i64, to_s: i64, expect: Option<&[(&str, f64)]>| {
             let mut budget = Budget::new(Limits::default(), &|| None);
             let span = (from_s * 1000, to_s * 1000);
-            let found = current((&stored, &live), &selection.clone().into(), span, &mut budget);
+            let found = current(&stored, &live, &selection.clone().into(), span, &mut budget);
             let found = found.map(Result::unwrap);
-            let told = found.as_ref().map(|found| {
+            let reported = found.as_ref().map(|found| {
                 found.iter().map(|(labels, own)| (labels.get("node"), own[0].value)).collect::<Vec<_>>()
             });
-            assert_eq!(told.as_deref(), expect, "{from_s} {to_s}");
+            assert_eq!(reported.as_deref(), expect, "{from_s} {to_s}");
         };
         check(0, 250, Some(&[("n1", 1.0), ("n2", 7.0)]));
         check(150, 250, Some(&[("n1", 1.0)]));
@@ -159,7 +160,7 @@ mod tests {
     fn ended_series_do_not_use_up_the_series_limit() {
         let stored = TsdbSource { members: &[member(1)], store: &Once { ended: 12_000 } };
         let mut budget = Budget::new(Limits { series_max: 10_000, ..Limits::default() }, &|| None);
-        let found = current((&stored, &live()), &Selector::parse("x").unwrap(), (0, 250_000), &mut budget);
+        let found = current(&stored, &live(), &Selector::parse("x").unwrap(), (0, 250_000), &mut budget);
         assert_eq!(found.unwrap().unwrap().len(), 1);
     }
 }

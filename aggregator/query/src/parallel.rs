@@ -38,7 +38,8 @@ impl Drop for Permit {
 /// Runs `work` for each of some tasks, and `collect` on this thread for each result, in any order. Each thread has its
 /// own state `S`. Stops at the first error.
 pub(crate) fn run<S: Default, T: Send>(
-    (tasks, is_shared): (usize, bool),
+    tasks: usize,
+    is_shared: bool,
     budget: &mut Budget<'_>,
     work: impl Fn(usize, &mut S, &Budget<'_>) -> Result<T, Error> + Sync,
     mut collect: impl FnMut(usize, T, &mut Budget<'_>) -> Result<(), Error>,
@@ -108,7 +109,7 @@ mod tests {
                 seen.push((task, double));
                 Ok(())
             };
-            let done = run((500, true), &mut budget, work, collect);
+            let done = run(500, true, &mut budget, work, collect);
             seen.sort_unstable();
             done.map(|()| seen)
         };

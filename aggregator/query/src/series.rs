@@ -54,7 +54,7 @@ pub struct Answer<'a> {
 }
 
 impl<'a> Answer<'a> {
-    fn push(&mut self, limit: usize, (owner, spec): (Owner<'a>, &SeriesSpec), sample: Sample) {
+    fn push(&mut self, limit: usize, owner: Owner<'a>, spec: &SeriesSpec, sample: Sample) {
         if self.series.len() < limit {
             self.series.push(Found { owner, spec: spec.clone(), samples: vec![sample] });
         } else {
@@ -73,7 +73,7 @@ pub fn latest<'a>(source: Source<'a>, selector: &Selector, limit: usize) -> Answ
         for (newest, (_, spec)) in row.newest_of(since, ids).into_iter().zip(series) {
             let Some(newest) = newest.filter(|newest| !is_stale(newest.value)) else { continue };
             let sample = Sample { at: newest.at, value: newest.value };
-            answer.push(limit, (Owner::Node(member), spec), sample);
+            answer.push(limit, Owner::Node(member), spec, sample);
         }
     });
     answer
@@ -89,7 +89,7 @@ pub fn latest_of_all<'a>(source: Source<'a>, selector: &Selector, limit: usize) 
         let samples = source.store.samples(owner.id(), &ids, since, source.now);
         for ((_, spec), samples) in series.iter().zip(samples) {
             let Some(last) = samples.last().filter(|last| !is_stale(last.value)) else { continue };
-            answer.push(limit, (owner, spec), *last);
+            answer.push(limit, owner, spec, *last);
         }
     }
     answer
@@ -97,7 +97,7 @@ pub fn latest_of_all<'a>(source: Source<'a>, selector: &Selector, limit: usize) 
 
 /// The stored samples within the last `span` of every matching series that has any.
 pub fn recent<'a>(source: Source<'a>, selector: &Selector, span: Duration, limit: usize) -> Answer<'a> {
-    recent_of(source, source.members.iter().map(Owner::Node), selector, (span, limit))
+    recent_of(source, source.members.iter().map(Owner::Node), selector, span, limit)
 }
 
 /// Like `recent`, but includes non-node writers.
@@ -107,14 +107,15 @@ pub fn recent_of_all<'a>(
     span: Duration,
     limit: usize,
 ) -> Answer<'a> {
-    recent_of(source, owners(source.members, source.store), selector, (span, limit))
+    recent_of(source, owners(source.members, source.store), selector, span, limit)
 }
 
 fn recent_of<'a>(
     source: Source<'_>,
     owners: impl Iterator<Item = Owner<'a>>,
     selector: &Selector,
-    (span, limit): (Duration, usize),
+    span: Duration,
+    limit: usize,
 ) -> Answer<'a> {
     let mut answer = Answer::default();
     let from = before(source.now, span);

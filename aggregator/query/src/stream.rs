@@ -41,7 +41,8 @@ impl TsdbSource<'_> {
     pub(crate) fn stream(
         &self,
         selection: &Selection,
-        (need, samples_max): (&Need<'_>, usize),
+        need: &Need<'_>,
+        samples_max: usize,
         budget: &Budget<'_>,
     ) -> Result<Option<Stream<'_>>, Error> {
         budget.fetch()?;
@@ -101,14 +102,15 @@ impl Stream<'_> {
             Ok(())
         };
         let is_shared = plan.samples() >= SHARED_SAMPLES_MIN || plan.batches() >= SHARED_BATCHES_MIN;
-        parallel::run((plan.batches() * slices.len(), is_shared), budget, work, collect)?;
-        Ok((self.labelled(values, (need, reduction), budget)?, samples))
+        parallel::run(plan.batches() * slices.len(), is_shared, budget, work, collect)?;
+        Ok((self.labelled(values, need, reduction, budget)?, samples))
     }
 
     fn labelled(
         &self,
         values: Vec<Vec<f64>>,
-        (need, reduction): (&Need<'_>, &Reduction<'_>),
+        need: &Need<'_>,
+        reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<ReducedSeries>, Error> {
         let read = self.found.iter().zip(values).filter(|(_, values)| !values.is_empty());

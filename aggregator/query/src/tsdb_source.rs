@@ -51,7 +51,7 @@ impl<'a> TsdbSource<'a> {
         budget: &mut Budget<'_>,
         show: impl FnMut(Owner<'_>, &SeriesSpec, &mut Budget<'_>) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        self.visit((selectors, None), span_ms, budget, show)
+        self.visit(selectors, None, span_ms, budget, show)
     }
 
     /// Like `each`, but may skip series that add no label name and no value of `label`.
@@ -64,12 +64,13 @@ impl<'a> TsdbSource<'a> {
     ) -> Result<(), Error> {
         let seen = selectors.iter().flat_map(Selector::labels).chain(label).chain(["job"]);
         let labels: Vec<&str> = seen.flat_map(stored_labels).collect();
-        self.visit((selectors, Some(&labels)), span_ms, budget, show)
+        self.visit(selectors, Some(&labels), span_ms, budget, show)
     }
 
     fn visit(
         &self,
-        (selectors, labels): (&[Selector], Option<&[&str]>),
+        selectors: &[Selector],
+        labels: Option<&[&str]>,
         span_ms: Option<(i64, i64)>,
         budget: &mut Budget<'_>,
         mut show: impl FnMut(Owner<'_>, &SeriesSpec, &mut Budget<'_>) -> Result<(), Error>,
@@ -119,8 +120,10 @@ impl<'a> TsdbSource<'a> {
     /// Reads the samples of some series.
     fn read(
         &self,
-        (owner, found): (Owner<'_>, &[Found]),
-        (from_ms, to_ms): (i64, i64),
+        owner: Owner<'_>,
+        found: &[Found],
+        from_ms: i64,
+        to_ms: i64,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
         let ids: Vec<SeriesId> = found.iter().map(|(id, _)| *id).collect();
@@ -196,7 +199,7 @@ impl TsdbSource<'_> {
     ) -> Result<(), Error> {
         let scope = Scope { live_at: end_of(span_ms.1), ..scope_of(span_ms) };
         for (writer, found) in self.of_writers(&selector.clone().within(scope), budget)? {
-            self.add_last((writer, &found), span_ms, all, budget)?;
+            self.add_last(writer, &found, span_ms, all, budget)?;
         }
         Ok(())
     }
@@ -205,7 +208,8 @@ impl TsdbSource<'_> {
     /// out, so that they do not count towards the series limit.
     pub(crate) fn add_last(
         &self,
-        (owner, found): (Owner<'_>, &[Found]),
+        owner: Owner<'_>,
+        found: &[Found],
         span_ms: (i64, i64),
         all: &mut Vec<SourceSeries>,
         budget: &mut Budget<'_>,
@@ -264,7 +268,7 @@ impl TsdbSource<'_> {
         let from_ms = from_ms.max(self.store.oldest(owner.id()).as_millis());
         for some in batches(found) {
             budget.make(all.len() + some.len(), 0)?;
-            all.extend(self.read((owner, some), (from_ms, to_ms), budget)?);
+            all.extend(self.read(owner, some, from_ms, to_ms, budget)?);
         }
         Ok(())
     }

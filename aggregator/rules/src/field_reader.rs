@@ -179,12 +179,13 @@ impl<'n> Table<'n> {
         is_name: fn(&str) -> bool,
         findings: &mut Findings<'_>,
     ) -> Vec<(Arc<str>, Template)> {
-        self.templates_with((key, is_name), Template::parse, findings)
+        self.templates_with(key, is_name, Template::parse, findings)
     }
 
     pub(crate) fn templates_with(
         &self,
-        (key, is_name): (&str, fn(&str) -> bool),
+        key: &str,
+        is_name: fn(&str) -> bool,
         parse: ParseTemplate,
         findings: &mut Findings<'_>,
     ) -> Vec<(Arc<str>, Template)> {
@@ -198,7 +199,7 @@ impl<'n> Table<'n> {
         };
         let mut templates: Vec<(Arc<str>, Template)> = Vec::with_capacity(pairs.len());
         for (name, value) in pairs.iter() {
-            match self.template((key, is_name), parse, (name, value)) {
+            match self.template(key, is_name, parse, name, value) {
                 Ok((name, _)) if templates.iter().any(|(known, _)| *known == name) => {
                     findings.add(value.place, format_args!("duplicate key `{key}.{name}` in {}", self.what));
                 }
@@ -211,9 +212,11 @@ impl<'n> Table<'n> {
 
     fn template(
         &self,
-        (key, is_name): (&str, fn(&str) -> bool),
+        key: &str,
+        is_name: fn(&str) -> bool,
         parse: ParseTemplate,
-        (name, value): (&Node, &Node),
+        name: &Node,
+        value: &Node,
     ) -> Result<(Arc<str>, Template), (Place, String)> {
         let what = &self.what;
         let Value::Scalar(own) = &name.value else {

@@ -121,7 +121,7 @@ fn read_files(config: &Config, revised: &[(String, String)], mode: Mode) -> Load
         let language = log_files.contains(&file).then_some(Language::Logql);
         match other.map_or_else(|| files::text(&file, mode), |(_, text)| Ok(text.clone())) {
             Ok(text) => {
-                let own = parse_as(&file, &text, (&Origin::File(file.clone()), config), language);
+                let own = parse_as(&file, &text, &Origin::File(file.clone()), config, language);
                 if mode == Mode::Checked && names(&own.groups).next().is_none() {
                     loaded.warnings.push(Problem {
                         place: file.display().to_string(),
@@ -143,7 +143,7 @@ fn read_files(config: &Config, revised: &[(String, String)], mode: Mode) -> Load
 /// # Errors
 /// Returns every problem in the file.
 pub fn parse(file: &Path, text: &str, config: &Config) -> Result<Vec<Group>, ConfigError> {
-    parse_as(file, text, (&Origin::File(file.to_owned()), config), None).into_result()
+    parse_as(file, text, &Origin::File(file.to_owned()), config, None).into_result()
 }
 
 /// Loads the built-in rules.
@@ -153,7 +153,7 @@ pub fn parse(file: &Path, text: &str, config: &Config) -> Result<Vec<Group>, Con
 pub fn shipped(config: &Config) -> Result<Vec<Group>, ConfigError> {
     let text = crate::usage_thresholds::apply(SHIPPED, config);
     let mut groups =
-        parse_as(Path::new(SHIPPED_NAME), &text, (&Origin::Shipped, config), None).into_result()?;
+        parse_as(Path::new(SHIPPED_NAME), &text, &Origin::Shipped, config, None).into_result()?;
     let rules = groups.iter_mut().flat_map(|group| &mut group.rules).filter_map(Arc::get_mut);
     for rule in rules {
         match (&*rule.name, &mut rule.kind) {
@@ -186,12 +186,7 @@ pub fn is_shipped_name(name: &str) -> bool {
 }
 
 /// `language` applies to rules that declare none.
-fn parse_as(
-    file: &Path,
-    text: &str,
-    (origin, config): (&Origin, &Config),
-    language: Option<Language>,
-) -> Loaded {
+fn parse_as(file: &Path, text: &str, origin: &Origin, config: &Config, language: Option<Language>) -> Loaded {
     let (documents, mut findings) = (document::read_all(file, text), Findings::of(file));
     let context = Context { origin, interval_ms: config.interval_ms(), language, is_manifest: false };
     let groups = if manifest::is_manifest(&documents) {

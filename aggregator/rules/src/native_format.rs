@@ -27,7 +27,7 @@ pub(crate) fn groups(
         if groups.iter().flat_map(|group| &group.rules).any(|known| known.name == rule.name) {
             findings.add(node.place, format_args!("duplicate rule `{}`", rule.name));
         }
-        let (name, interval_ms) = where_to(node, (group, interval_ms), findings);
+        let (name, interval_ms) = where_to(node, group, interval_ms, findings);
         let rule = Arc::new(rule);
         match groups.iter_mut().find(|group| *group.name == *name && group.interval_ms == interval_ms) {
             Some(group) => group.rules.push(rule),
@@ -40,7 +40,8 @@ pub(crate) fn groups(
 /// A rule's group and evaluation interval.
 fn where_to<'n>(
     node: &'n Node,
-    (group, interval_ms): (&'n str, u32),
+    group: &'n str,
+    interval_ms: u32,
     findings: &mut Findings<'_>,
 ) -> (&'n str, u32) {
     let table = Table::again(node);

@@ -72,7 +72,7 @@ mod tests {
         RuleSet { groups, ..RuleSet::default() }
     }
 
-    fn told(set: &RuleSet) -> Vec<String> {
+    fn describe(set: &RuleSet) -> Vec<String> {
         let of = |group: &Group| {
             let rules = group.rules.iter().map(|rule| &*rule.id).collect::<Vec<_>>().join(", ");
             format!("{:?} {}: {rules}", group.origin, group.name)
@@ -87,9 +87,9 @@ mod tests {
     #[test]
     fn parses_definition_as_one_rule() {
         let set = set_of(called(SIMPLE).unwrap());
-        assert_eq!(told(&set), ["Call call: call/High CPU Usage"]);
+        assert_eq!(describe(&set), ["Call call: call/High CPU Usage"]);
         let own = called(r#"{"name": "Odd", "expr": "up == 0", "for": "1m", "group": "own"}"#).unwrap();
-        assert_eq!(told(&set_of(own)), ["Call own: own/Odd"]);
+        assert_eq!(describe(&set_of(own)), ["Call own: own/Odd"]);
         assert!(called(r#"{"name": "Odd"}"#).is_err());
     }
 
@@ -109,6 +109,6 @@ mod tests {
             ["A", "B", "D"].map(|name| called(&format!("{{\"name\": \"{name}\", \"expr\": \"up\"}}")));
         let calls = calls.into_iter().flat_map(Result::unwrap).collect();
         let set = beside(&set_of(groups), calls);
-        assert_eq!(told(&set), ["File(\"f.json\") f: A", "Shipped f: C", "Call call: call/B, call/D"]);
+        assert_eq!(describe(&set), ["File(\"f.json\") f: A", "Shipped f: C", "Call call: call/B, call/D"]);
     }
 }

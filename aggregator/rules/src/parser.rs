@@ -98,7 +98,7 @@ pub(crate) fn rule(
         None => (None, None),
     };
     let mut labels =
-        table.templates_with(("labels", is_label_name), format.template_parser(is_record), findings);
+        table.templates_with("labels", is_label_name, format.template_parser(is_record), findings);
     for (name, template) in group_labels {
         if !labels.iter().any(|(own, _)| own == name) {
             labels.push((
@@ -111,7 +111,7 @@ pub(crate) fn rule(
         refuse_alert_keys(&table, findings);
         Some(Kind::Record)
     } else {
-        condition(&table, format, (&mut labels, logql.as_mut()), findings).map(Kind::Alert)
+        condition(&table, format, &mut labels, logql.as_mut(), findings).map(Kind::Alert)
     };
     let (text, expr) = expr?;
     let (id, name, kind, line) = (name.into(), name.into(), kind?, table.place.line);
@@ -175,7 +175,8 @@ pub(crate) fn wrong_type(query: &Query) -> Option<&'static str> {
 fn condition(
     table: &Table<'_>,
     format: Format<'_>,
-    (labels, logql): (&mut Templates, Option<&mut LogRule>),
+    labels: &mut Templates,
+    logql: Option<&mut LogRule>,
     findings: &mut Findings<'_>,
 ) -> Option<Condition> {
     let for_ms = table.period_ms("for", findings).unwrap_or(0);
@@ -185,7 +186,7 @@ fn condition(
     let no_data =
         table.parsed(("on_no_data", "unknown, ok, alert or nan_fires"), |text| text.parse().ok(), findings);
     let (severity, severity_label) = severity(table, labels, findings)?;
-    let annotations = table.templates_with(("annotations", is_name), format.template_parser(false), findings);
+    let annotations = table.templates_with("annotations", is_name, format.template_parser(false), findings);
     let default = if matches!(format, Format::Native) { NoData::default() } else { NoData::NanFires };
     Some(Condition {
         for_ms,
@@ -247,12 +248,14 @@ fn recover(table: &Table<'_>, logql: Option<&mut LogRule>, findings: &mut Findin
             (None, Ok(threshold)) => beyond(condition, threshold),
             (None, Err(_)) => query(text),
         };
-        found.map_err(|message| told(findings, place, format!("`recover` of {}: {message}", table.what))).ok()
+        found
+            .map_err(|message| report(findings, place, format!("`recover` of {}: {message}", table.what)))
+            .ok()
     });
     (for_ms.is_some() || written.is_some()).then(|| Recover { expr, for_ms: for_ms.unwrap_or(0) })
 }
 
-fn told(findings: &mut Findings<'_>, place: Place, message: String) {
+fn report(findings: &mut Findings<'_>, place: Place, message: String) {
     findings.add(place, message);
 }
 

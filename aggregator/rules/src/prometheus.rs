@@ -80,7 +80,7 @@ fn limit(text: &str) -> Option<u32> {
 /// The labels of a group. Prometheus does not check them as templates, so one that is invalid stays as it is.
 fn labels(table: &Table<'_>, findings: &mut Findings<'_>) -> Option<Templates> {
     let mut labels =
-        table.templates_with(("labels", parser::is_label_name), |text| Ok(Template::literal(text)), findings);
+        table.templates_with("labels", parser::is_label_name, |text| Ok(Template::literal(text)), findings);
     if labels.len() > GROUP_LABELS_MAX {
         findings.add(
             table.place,

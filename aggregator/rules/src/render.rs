@@ -22,16 +22,15 @@ impl Rule {
     }
 
     /// The output labels for a result: its own labels, the rule's labels, and the metric or alert name.
-    pub fn labels_of(&self, scene: &TemplateData<'_>) -> LabelSet {
-        self.labels_within(scene, &mut Budget::default())
+    pub fn labels_of(&self, data: &TemplateData<'_>) -> LabelSet {
+        self.labels_within(data, &mut Budget::default())
     }
 
     /// Like [`Rule::labels_of`], with a shared template budget.
-    pub fn labels_within(&self, scene: &TemplateData<'_>, budget: &mut Budget) -> LabelSet {
+    pub fn labels_within(&self, data: &TemplateData<'_>, budget: &mut Budget) -> LabelSet {
         let rendered: Vec<String> =
-            self.labels.iter().map(|(_, template)| template.render_within(scene, budget)).collect();
-        let mut labels: BTreeMap<&str, &str> =
-            scene.labels.iter().filter(|(name, _)| *name != NAME).collect();
+            self.labels.iter().map(|(_, template)| template.render_within(data, budget)).collect();
+        let mut labels: BTreeMap<&str, &str> = data.labels.iter().filter(|(name, _)| *name != NAME).collect();
         labels.extend(self.labels.iter().zip(&rendered).map(|((name, _), value)| (&**name, value.as_str())));
         match &self.kind {
             Kind::Record => labels.extend([(NAME, &*self.name)]),
@@ -48,18 +47,18 @@ impl Rule {
 
 impl Condition {
     /// Renders the annotations for a result.
-    pub fn annotations_of(&self, scene: &TemplateData<'_>) -> Vec<(Arc<str>, Arc<str>)> {
-        self.annotations_within(scene, &mut Budget::default())
+    pub fn annotations_of(&self, data: &TemplateData<'_>) -> Vec<(Arc<str>, Arc<str>)> {
+        self.annotations_within(data, &mut Budget::default())
     }
 
     /// Like [`Condition::annotations_of`], with a shared template budget.
     pub fn annotations_within(
         &self,
-        scene: &TemplateData<'_>,
+        data: &TemplateData<'_>,
         budget: &mut Budget,
     ) -> Vec<(Arc<str>, Arc<str>)> {
         let render = |(name, template): &(Arc<str>, crate::Template)| {
-            (Arc::clone(name), template.render_within(scene, budget).into())
+            (Arc::clone(name), template.render_within(data, budget).into())
         };
         self.annotations.iter().map(render).collect()
     }

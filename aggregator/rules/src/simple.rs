@@ -121,7 +121,7 @@ fn written(condition: &Node) -> Vec<(Arc<str>, Arc<str>)> {
 
 fn system(node: &Node, what: &str, findings: &mut Findings<'_>) -> Option<CompiledCondition> {
     let table = Table::read(node, (&format!("the condition of {what}"), SYSTEM), findings)?;
-    let measure = measure(&table, ("metric_type", SYSTEM_MEASURES), findings);
+    let measure = measure(&table, "metric_type", SYSTEM_MEASURES, findings);
     let window = table.parsed(("time_window_minutes", "1 to 1440 minutes"), window, findings);
     let threshold = threshold(&table, findings);
     Some(
@@ -138,7 +138,7 @@ fn system(node: &Node, what: &str, findings: &mut Findings<'_>) -> Option<Compil
 fn process(node: &Node, what: &str, findings: &mut Findings<'_>) -> Option<CompiledCondition> {
     let table = Table::read(node, (&format!("the condition of {what}"), PROCESS), findings)?;
     let program = table.required("process_name", findings);
-    let measure = measure(&table, ("metric_field", PROCESS_MEASURES), findings);
+    let measure = measure(&table, "metric_field", PROCESS_MEASURES, findings);
     let threshold = threshold(&table, findings);
     let asked = MetricCondition {
         measure: measure?,
@@ -158,7 +158,8 @@ fn service(node: &Node, what: &str, findings: &mut Findings<'_>) -> Option<Compi
 
 fn measure(
     table: &Table<'_>,
-    (key, measures): (&str, &'static [Measure]),
+    key: &str,
+    measures: &'static [Measure],
     findings: &mut Findings<'_>,
 ) -> Option<&'static Measure> {
     let (name, place) = table.required(key, findings)?;

@@ -41,14 +41,14 @@ impl Advertised {
 
     /// Spawns a task that keeps this shard's agents and the CLI on this host informed of the standbys' addresses.
     pub(crate) fn assign(&self, services: &Services, listen: SocketAddr, shutdown: &Shutdown) {
-        let (mut listed, mut roster) = (self.listed.subscribe(), services.registry.roster());
+        let (mut listed, mut auth_cache) = (self.listed.subscribe(), services.registry.auth_cache());
         let (records, paths) =
             (services.ingest.agents.records().clone(), services.admin.backups.paths.clone());
         let stop = shutdown.clone();
         shutdown.spawn("addresses", async move {
             loop {
                 let Advertise { grpc, enrol } = listed.borrow_and_update().clone();
-                let nodes = roster.borrow_and_update().clone();
+                let nodes = auth_cache.borrow_and_update().clone();
                 let shard =
                     nodes.placement().and_then(|all| all.shards().find(|shard| shard.name == all.own()));
                 let aggregators = shard.map_or(grpc, |shard| shard.addresses.clone());
@@ -60,7 +60,7 @@ impl Advertised {
                 tokio::select! {
                     () = stop.asked() => return,
                     Ok(()) = listed.changed() => {}
-                    Ok(()) = roster.changed() => {}
+                    Ok(()) = auth_cache.changed() => {}
                 }
             }
         });

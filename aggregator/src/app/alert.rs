@@ -79,8 +79,8 @@ pub(crate) async fn open(location: &Location, sources: Sources) -> Result<(Alert
     let database = Database::open_at(location).await.map_err(|error| Failure::failed(&error))?;
     let (audit, lines) = mpsc::channel(LINES_MAX);
     let Sources { rules, snapshots, store, logs, clock, record } = sources;
-    let chronicle = StateHistory::new(database.clone());
-    let writer = Writer::open(chronicle, snapshots.clone(), rules.clone(), clock.clone()).await;
+    let history = StateHistory::new(database.clone());
+    let writer = Writer::open(history, snapshots.clone(), rules.clone(), clock.clone()).await;
     let writer = writer.map_err(|error| Failure::failed(&error))?;
     let inputs = Inputs { database, rules, snapshots, store, clock, record, audit };
     let (alerts, engine) =

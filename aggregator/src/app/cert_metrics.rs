@@ -22,27 +22,27 @@ const SOURCE: &str = "certificates";
 /// Writes the series until shutdown. `life` is the lifetime of a node certificate.
 pub(crate) async fn run(
     registry: Registry,
-    (keeper, life): (InternalWriter, Duration),
+    (writer, life): (InternalWriter, Duration),
     clock: Arc<dyn Clock>,
     shutdown: Shutdown,
 ) {
-    let (roster, mut period) = (registry.roster(), tokio::time::interval(EVERY));
+    let (auth_cache, mut period) = (registry.auth_cache(), tokio::time::interval(EVERY));
     period.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {
             () = shutdown.asked() => return,
             _ = period.tick() => {}
         }
-        let values = values(&roster.borrow(), life);
+        let values = values(&auth_cache.borrow(), life);
         // The writer counts samples that it has to drop.
-        keeper.keep(InternalBatch { source: SOURCE.into(), at: clock.now().wall, values });
+        writer.keep(InternalBatch { source: SOURCE.into(), at: clock.now().wall, values });
     }
 }
 
 /// Start and end of each node's latest certificate, where known. Skips revoked and frozen nodes.
-fn values(roster: &AuthCache, life: Duration) -> Vec<Value> {
+fn values(auth_cache: &AuthCache, life: Duration) -> Vec<Value> {
     let of_node = |member: &Member| {
-        let entry = roster.node(member.name.as_str())?;
+        let entry = auth_cache.node(member.name.as_str())?;
         let begin = entry.certified.filter(|_| entry.revoked.is_none() && entry.frozen.is_none())?;
         let end = begin.0.saturating_add(i64::try_from(life.as_nanos()).unwrap_or(i64::MAX));
         let labels = Labels::new([("cluster", &*member.cluster), ("node", member.name.as_str())]).ok()?;
@@ -54,7 +54,7 @@ fn values(roster: &AuthCache, life: Duration) -> Vec<Value> {
         let begin = value(&catalog::NODE_CERTIFICATE_BEGIN, begin);
         Some([begin, value(&catalog::NODE_CERTIFICATE_END, WallTime(end))])
     };
-    roster.members().iter().filter_map(of_node).flatten().collect()
+    auth_cache.members().iter().filter_map(of_node).flatten().collect()
 }
 
 #[cfg(test)]
@@ -100,10 +100,10 @@ mod tests {
         let nodes = nodes.into_iter().map(|(name, entry)| (name.into(), entry)).collect();
         let values =
             values(&AuthCache::new("q", members, nodes, Default::default()), Duration::from_secs(60));
-        let told: Vec<String> =
+        let lines: Vec<String> =
             values.iter().map(|it| format!("{}{} {}", it.metric, it.labels, it.value)).collect();
         assert_eq!(
-            told,
+            lines,
             [
                 r#"quorate_node_certificate_not_before_seconds{cluster="c",node="a"} 100"#,
                 r#"quorate_node_certificate_not_after_seconds{cluster="c",node="a"} 160"#,

@@ -5,7 +5,7 @@
 //!                        └─ invalid: the previous certificates stay in use
 //! ```
 
-use super::listeners::DoorError;
+use super::listeners::ListenError;
 use crate::config::Config;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
@@ -53,17 +53,17 @@ enum Web {
 }
 
 impl Web {
-    fn of(config: &Config) -> Result<Web, DoorError> {
+    fn of(config: &Config) -> Result<Web, ListenError> {
         let (chain, key) = (&config.http.certificate, &config.http.key);
         match (chain.as_os_str().is_empty(), key.as_os_str().is_empty()) {
             (false, false) => Ok(Web::Files(chain.clone(), key.clone())),
             (true, true) if config.listen.http.ip().is_loopback() => Ok(Web::Plain),
             (true, true) => Ok(Web::Own),
-            _ => Err(DoorError::Half),
+            _ => Err(ListenError::Half),
         }
     }
 
-    fn credential(&self, own: &Credential) -> Result<Option<Credential>, DoorError> {
+    fn credential(&self, own: &Credential) -> Result<Option<Credential>, ListenError> {
         match self {
             Web::Plain => Ok(None),
             Web::Own => Ok(Some(own.clone())),
@@ -87,10 +87,14 @@ pub(crate) struct LoadedCertificates {
 
 impl Certificate {
     /// Loads the CA and the certificates at startup.
-    pub(crate) fn load(paths: &StatePaths, config: &Config, now: WallTime) -> Result<Certificate, DoorError> {
+    pub(crate) fn load(
+        paths: &StatePaths,
+        config: &Config,
+        now: WallTime,
+    ) -> Result<Certificate, ListenError> {
         let (lives, web) = (config.identity, Web::of(config)?);
         let LoadedCertificates { name, authority, grpc, enrol, http, validities, fingerprint } =
-            read(paths, (lives, &web), now)?;
+            read(paths, lives, &web, now)?;
         Ok(Certificate {
             name,
             paths: paths.clone(),
@@ -158,8 +162,8 @@ impl Certificate {
     }
 
     /// Re-reads the files without installing the result.
-    pub(crate) fn read(&self, now: WallTime) -> Result<LoadedCertificates, DoorError> {
-        read(&self.paths, (self.lives, &self.web), now)
+    pub(crate) fn read(&self, now: WallTime) -> Result<LoadedCertificates, ListenError> {
+        read(&self.paths, self.lives, &self.web, now)
     }
 
     /// Installs the CA and all certificates for new connections.
@@ -240,20 +244,21 @@ fn soon(validities: &[Validity], now: WallTime) -> impl Iterator<Item = &Validit
 
 fn read(
     paths: &StatePaths,
-    (lives, web): (quorate_identity::Config, &Web),
+    lives: quorate_identity::Config,
+    web: &Web,
     now: WallTime,
-) -> Result<LoadedCertificates, DoorError> {
-    let authority = Authority::load(&paths.authority).map_err(DoorError::Authority)?.with_lives(lives);
+) -> Result<LoadedCertificates, ListenError> {
+    let authority = Authority::load(&paths.authority).map_err(ListenError::Authority)?.with_lives(lives);
     let roots = tls::certificates_from_pem(authority.root_pem().as_bytes(), "ca")?;
     let own = Credential::load(&paths.server_chain, &paths.server_key)?;
-    let name = tls::peer_identity(&own.chain).map_err(DoorError::Name)?.identity.name;
+    let name = tls::peer_identity(&own.chain).map_err(ListenError::Name)?.identity.name;
     let http = web.credential(&own)?;
     // For an externally issued certificate, track only the leaf. Its chain is up to its issuer and to browsers.
     let leaf = http.iter().filter(|_| matches!(web, Web::Files(..))).filter_map(|http| http.chain.first());
     let all = own.chain.iter().chain(&roots).chain(leaf).map(|one| tls::validity(one).map(named));
-    let validities = all.collect::<Result<Vec<_>, _>>().map_err(DoorError::Name)?;
+    let validities = all.collect::<Result<Vec<_>, _>>().map_err(ListenError::Name)?;
     if let Some(expired) = validities.iter().find(|validity| validity.not_after <= now) {
-        return Err(DoorError::Expired { subject: expired.subject.clone(), at: expired.not_after });
+        return Err(ListenError::Expired { subject: expired.subject.clone(), at: expired.not_after });
     }
     let shown = http.iter().flat_map(|own| &own.chain);
     let all: Vec<&[u8]> = own.chain.iter().chain(&roots).chain(shown).map(AsRef::as_ref).collect();

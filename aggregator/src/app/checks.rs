@@ -1,7 +1,7 @@
 //! Wiring for service checks: their configuration, their task, and their effect on cluster health.
 
 use super::listeners::{Listeners, Services};
-use super::services::{Judge, Parts};
+use super::services::{HealthTask, Parts};
 use crate::config::Config;
 use quorate_api::grpc::check::CheckHandler;
 use quorate_checks::{Inputs, ServiceTask, Settings};
@@ -48,11 +48,12 @@ pub(crate) fn settings(config: &Config) -> Settings {
 
 /// Starts the checks, and builds the services around them. `stopped` is the last recorded time of the previous run.
 pub(super) async fn wire(
-    (parts, listeners): (Parts, &Listeners),
+    parts: Parts,
+    listeners: &Listeners,
     reloadable: &super::Settings,
     stopped: Option<WallTime>,
     shutdown: &Shutdown,
-) -> Result<(Services, Judge), Failure> {
+) -> Result<(Services, HealthTask), Failure> {
     let inputs = Inputs {
         settings: settings(&reloadable.config),
         registry: parts.registry.clone(),

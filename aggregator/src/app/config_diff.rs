@@ -6,23 +6,23 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Maximum number of changes listed in one entry. The rest are only counted.
-const TOLD_MAX: usize = 20;
+const CHANGES_MAX: usize = 20;
 
 /// `limits.door.connections_max: 20000 → 5, …`; empty if they are the same.
 pub(super) fn changes(old: &Config, new: &Config) -> String {
     let (old, new) = (leaves(old), leaves(new));
     let all: BTreeMap<&String, ()> = old.keys().chain(new.keys()).map(|key| (key, ())).collect();
-    let mut told: Vec<String> = all
+    let mut lines: Vec<String> = all
         .into_keys()
         .filter(|key| old.get(*key) != new.get(*key))
         .map(|key| format!("{key}: {} → {}", shown(key, old.get(key)), shown(key, new.get(key))))
         .collect();
-    let untold = told.len().saturating_sub(TOLD_MAX);
-    told.truncate(TOLD_MAX);
-    if untold > 0 {
-        told.push(format!("and {untold} more"));
+    let unreported = lines.len().saturating_sub(CHANGES_MAX);
+    lines.truncate(CHANGES_MAX);
+    if unreported > 0 {
+        lines.push(format!("and {untold} more"));
     }
-    told.join(", ")
+    lines.join(", ")
 }
 
 /// A value as the log may show it: without a receiver's inline credentials, or the path of its URL.
@@ -122,7 +122,7 @@ mod tests {
         let old = Config::default();
         let mut new = old.clone();
         new.evaluate.quorum_need = (0..100).map(|at| (format!("c{at}"), 1.try_into().unwrap())).collect();
-        let told = changes(&old, &new);
-        assert!(told.ends_with(", and 80 more") && told.matches('→').count() == TOLD_MAX, "{told}");
+        let text = changes(&old, &new);
+        assert!(text.ends_with(", and 80 more") && text.matches('→').count() == CHANGES_MAX, "{told}");
     }
 }

@@ -20,7 +20,7 @@ pub(crate) fn start(
     config: watch::Receiver<quorate_health::Config>,
     shutdown: &Shutdown,
 ) {
-    let (writer, clock) = (services.keeper.clone(), services.clusters.clock.clone());
+    let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
     shutdown.spawn("config series", run(config, writer, clock, shutdown.clone()));
 }
 

@@ -38,6 +38,9 @@ pub(crate) fn tracer(name: Arc<str>, services: &Services) -> Tracer {
     let agents: Queue = Arc::new(move || agents.queue());
     let alerts: Queue = Arc::new(move || alerts.queue());
     let rules: Queue = Arc::new(move || shown.borrow().late);
-    let judge = queue(&services.ingest.observations);
-    Tracer { name, queues: vec![("agents", agents), ("alerts", alerts), ("judge", judge), ("rules", rules)] }
+    let health_task = queue(&services.ingest.observations);
+    Tracer {
+        name,
+        queues: vec![("agents", agents), ("alerts", alerts), ("judge", health_task), ("rules", rules)],
+    }
 }

@@ -29,7 +29,8 @@ pub(crate) struct Export {
 /// Starts the export if it is configured. Call it before anything writes to the store.
 pub(crate) async fn start(
     config: &Config,
-    (store, registry): (&Arc<Db>, &Registry),
+    store: &Arc<Db>,
+    registry: &Registry,
     clock: &Arc<dyn Clock>,
     shutdown: &Shutdown,
 ) -> Result<Option<Export>, Failure> {
@@ -40,11 +41,11 @@ pub(crate) async fn start(
         return Ok(None);
     }
     tracing::info!(url = destination.redacted_url(), "exporting samples");
-    let (roster, expired) = (registry.roster(), registry.expired_nodes());
+    let (auth_cache, expired) = (registry.auth_cache(), registry.expired_nodes());
     let members: Members = Arc::new(move |wanted| {
-        let (roster, expired) = (roster.borrow().clone(), expired.borrow().clone());
+        let (auth_cache, expired) = (auth_cache.borrow().clone(), expired.borrow().clone());
         // A node that has moved to another shard may have left unsent samples here.
-        let all = expired.iter().chain(roster.foreign_members()).chain(roster.members());
+        let all = expired.iter().chain(auth_cache.foreign_members()).chain(auth_cache.members());
         all.filter(|member| wanted.contains(&member.id)).cloned().collect()
     });
     let stats = Arc::new(Stats::new(Signal::Samples));

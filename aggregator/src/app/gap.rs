@@ -4,7 +4,7 @@
 
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
-use quorate_common::model::gap::{Gap, LastHeard};
+use quorate_common::model::gap::{Gap, LastFrame};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
@@ -46,10 +46,10 @@ pub(crate) async fn open(
     let memory = memory.map_err(|error| Failure::failed(&error))?;
     let run = Run { started, before: memory.ran, next: memory.next };
     let restore = move || {
-        let SavedGaps { mut heard, mut open, .. } = memory;
-        let nodes: HashSet<NodeId> = heard.keys().chain(open.keys()).copied().collect();
+        let SavedGaps { heard: mut last_frames, mut open, .. } = memory;
+        let nodes: HashSet<NodeId> = last_frames.keys().chain(open.keys()).copied().collect();
         let restored = nodes.into_iter().map(|node| {
-            let last = heard.remove(&node).map(|last| newest(&*store, node, last, started));
+            let last = last_frames.remove(&node).map(|last| newest(&*store, node, last, started));
             (node, Timeline::restore(run, last, open.remove(&node).unwrap_or_default()))
         });
         Gaps::new(run, restored)
@@ -59,13 +59,13 @@ pub(crate) async fn open(
 }
 
 /// When data was last received from a node: the stored time, or that of a later sample.
-fn newest(store: &dyn Select, node: NodeId, last: LastHeard, started: WallTime) -> LastHeard {
+fn newest(store: &dyn Select, node: NodeId, last: LastFrame, started: WallTime) -> LastFrame {
     let series: Vec<SeriesId> =
         store.find(node, &|_| true).into_iter().map(|(id, _)| id).take(SERIES_MAX).collect();
     let until = WallTime(last.at.0.saturating_add(NOTE_NS)).min(started);
     let samples = store.samples(node, &series, last.at, until);
     let at = samples.iter().flatten().map(|sample| sample.at).fold(last.at, WallTime::max);
-    LastHeard { at, ..last }
+    LastFrame { at, ..last }
 }
 
 /// The task that detects and persists gaps.
@@ -83,9 +83,9 @@ pub(crate) struct GapTask {
 #[derive(Default)]
 struct PendingGapWrites {
     parts: BTreeMap<(NodeId, u64), Vec<Gap>>,
-    heard: HashMap<NodeId, LastHeard>,
+    last_frames: HashMap<NodeId, LastFrame>,
     /// The values last written.
-    noted: HashMap<NodeId, LastHeard>,
+    noted: HashMap<NodeId, LastFrame>,
     lost: u64,
 }
 
@@ -103,12 +103,12 @@ impl GapTask {
             self.sweep(&mut waiting);
             let is_due = number % SWEEPS_PER_NOTE == 0 || is_last;
             if is_due || !waiting.parts.is_empty() {
-                tell(self.write(&mut waiting, is_due).await);
+                log_failure(self.write(&mut waiting, is_due).await);
             }
             if number % SWEEPS_PER_TRIM == 0 {
                 let since = before(self.clock.now().wall, self.clock.retention(KEPT));
                 let kept = GapRetention { since, per_node: PER_NODE };
-                tell(self.registry.trim_gaps(kept).await.map(|trimmed| {
+                log_failure(self.registry.trim_gaps(kept).await.map(|trimmed| {
                     if trimmed > 0 {
                         tracing::info!(trimmed, "deleted the oldest gaps");
                     }
@@ -121,17 +121,17 @@ impl GapTask {
     }
 
     fn sweep(&self, waiting: &mut PendingGapWrites) {
-        let roster = self.registry.roster().borrow().clone();
-        let declared: HashSet<NodeId> = roster.members().iter().map(|member| member.id).collect();
+        let auth_cache = self.registry.auth_cache().borrow().clone();
+        let declared: HashSet<NodeId> = auth_cache.members().iter().map(|member| member.id).collect();
         self.gaps.retain(|node| declared.contains(&node));
         let now = self.clock.now().wall;
         for (id, Node { line, delivery }) in self.gaps.nodes() {
             let failing = self.live.get(id).map(|row| row.facts().failing).unwrap_or_default();
             let dropped = delivery.map(|delivery| dropped(&delivery));
-            let sight = SweepInput { now, failing: &failing, dropped: dropped.as_deref() };
-            let (said, last) = line.sweep(sight);
-            waiting.parts.extend(said.into_iter().map(|(part, gaps)| ((id, part), gaps)));
-            waiting.heard.extend(last.map(|last| (id, last)));
+            let input = SweepInput { now, failing: &failing, dropped: dropped.as_deref() };
+            let (reported, last) = line.sweep(input);
+            waiting.parts.extend(reported.into_iter().map(|(part, gaps)| ((id, part), gaps)));
+            waiting.last_frames.extend(last.map(|last| (id, last)));
         }
         waiting.cut();
     }
@@ -143,16 +143,16 @@ impl GapTask {
             .iter()
             .map(|((node, part), gaps)| GapPart { node: *node, part: *part, gaps: gaps.clone() })
             .collect();
-        let changed = waiting.heard.iter().filter(|(node, last)| waiting.noted.get(node) != Some(last));
+        let changed = waiting.last_frames.iter().filter(|(node, last)| waiting.noted.get(node) != Some(last));
         // Also with each gap of a node: after a crash, an older time would reopen that gap.
         let has_gap = |node: NodeId| waiting.parts.range((node, 0)..=(node, u64::MAX)).next().is_some();
-        let heard: Vec<_> = changed
+        let last_frames: Vec<_> = changed
             .filter(|(node, _)| is_due || has_gap(**node))
             .map(|(node, last)| (*node, *last))
             .collect();
-        self.registry.write_gaps(&parts, &heard, now).await?;
+        self.registry.write_gaps(&parts, &last_frames, now).await?;
         waiting.parts.clear();
-        waiting.noted.extend(heard);
+        waiting.noted.extend(last_frames);
         Ok(())
     }
 }
@@ -170,7 +170,7 @@ fn before(now: WallTime, span: Duration) -> WallTime {
     WallTime(now.0.saturating_sub(i64::try_from(span.as_nanos()).unwrap_or(i64::MAX)))
 }
 
-fn tell(done: Result<(), RegistryError>) {
+fn log_failure(done: Result<(), RegistryError>) {
     if let Err(error) = done {
         tracing::error!(class = "failure", error = chain(&error), "failed to write gaps");
     }

@@ -2,15 +2,16 @@
 
 use super::leader::Leader;
 use super::listeners::Services;
-use super::services::Judge;
+use super::services::HealthTask;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::shutdown::Shutdown;
 use quorate_health::{previous_states, task};
 
 /// Spawns the task. `stored` is the previous run's last snapshot.
 pub(super) fn start(
-    (inputs, publish): Judge,
-    (stored, leader): (Snapshot, Option<&Leader>),
+    (inputs, publish): HealthTask,
+    stored: Snapshot,
+    leader: Option<&Leader>,
     services: &Services,
     shutdown: &Shutdown,
 ) {

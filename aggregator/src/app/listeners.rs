@@ -66,7 +66,7 @@ use tower::Layer;
 
 /// Why a listener could not be started.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DoorError {
+pub(crate) enum ListenError {
     /// A certificate or key cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -138,7 +138,7 @@ pub(crate) struct Services {
     /// Admission of samples that do not come from agents.
     pub intake: Arc<Intake>,
     /// Writes the aggregator's own series.
-    pub keeper: InternalWriter,
+    pub internal_writer: InternalWriter,
     /// The state of the aggregator's own scrapes.
     pub scrape_reports: quorate_common::records::Records,
     /// The lease; `None` without PostgreSQL.
@@ -179,7 +179,7 @@ impl Listeners {
         paths: &StatePaths,
         standby: Option<Listeners>,
         now: WallTime,
-    ) -> Result<Listeners, DoorError> {
+    ) -> Result<Listeners, ListenError> {
         let certificate = Certificate::load(paths, config, now)?;
         let listen = &config.listen;
         let (grpc, enrol, http) = match standby {
@@ -187,10 +187,10 @@ impl Listeners {
             None => (bind(listen.grpc).await?, bind(listen.enrol).await?, bind(listen.http).await?),
         };
         let hosts = std::fs::read_to_string(&paths.hosts)
-            .map_err(|error| DoorError::Hosts(paths.hosts.clone(), error))?;
+            .map_err(|error| ListenError::Hosts(paths.hosts.clone(), error))?;
         let hosts: Vec<String> = hosts.split_whitespace().map(str::to_owned).collect();
         let names: Vec<String> = config.http.hosts.iter().chain(&hosts).cloned().collect();
-        let public_url = PublicUrl::new(&config.http, http.1, (&names, certificate.http().is_some()));
+        let public_url = PublicUrl::new(&config.http, http.1, &names, certificate.http().is_some());
         let advertised = Advertised::new(hosts, (grpc.1.port(), enrol.1.port()));
         advertised.set(&config.advertise);
         let page = public_url.base(&config.http);
@@ -218,7 +218,7 @@ impl Listeners {
         self,
         mut services: Services,
         shutdown: &Shutdown,
-    ) -> Result<(Certificate, Advertised), DoorError> {
+    ) -> Result<(Certificate, Advertised), ListenError> {
         let under = |listener: Listener| listener.under(services.limits.clone(), services.refusals.clone());
         let limits = services.limits.borrow().door;
         let grpc = under(Listener::new("grpc", self.grpc.0, self.certificate.grpc(), limits));
@@ -226,9 +226,13 @@ impl Listeners {
         let (registry, clock) = (services.registry.clone(), services.clock.clone());
         let sightings = key_usage::start(registry.clone(), shutdown);
         let refused = denial_audit::Refusals::start(registry.clone(), clock.clone(), shutdown);
-        let gate =
-            Gate { roster: registry.roster(), sightings, clock: clock.clone(), refusals: refused.clone() };
-        shutdown.spawn("refusals", services.refusals.clone().tell(shutdown.clone()));
+        let gate = Gate {
+            roster: registry.auth_cache(),
+            sightings,
+            clock: clock.clone(),
+            refusals: refused.clone(),
+        };
+        shutdown.spawn("refusals", services.refusals.clone().log_suppressed(shutdown.clone()));
         shutdown.spawn("enforce", enforce(grpc.connections(), gate.clone(), shutdown.clone()));
         let validities = self.certificate.validities();
         shutdown.spawn("certificates", certificate::warn(validities, clock.clone(), shutdown.clone()));
@@ -244,7 +248,11 @@ impl Listeners {
             started: services.clock.now().wall,
             configuration: services.configuration.clone(),
             certificates: self.certificate.validities(),
-            doors: vec![door("grpc", self.grpc.1, &grpc), door("enrol", self.enrol.1, &enrol), served],
+            doors: vec![
+                listener_info("grpc", self.grpc.1, &grpc),
+                listener_info("enrol", self.enrol.1, &enrol),
+                served,
+            ],
             limits: services.limits.clone(),
             refusals: services.refusals.clone(),
             snapshots: services.clusters.snapshots.clone(),
@@ -275,13 +283,13 @@ impl Listeners {
         let own = (Arc::new(Renewal { registry, issuer, clock }), diagnostics, updates, logs);
         let stop = || shutdown.clone();
         shutdown.spawn("enrol", serve(enrol.start(shutdown), enrolment, stop()));
-        let api = api(services, (gate, UnsentReplies::new(memory)), own, shards)?;
+        let api = api(services, gate, UnsentReplies::new(memory), own, shards)?;
         shutdown.spawn("grpc", serve(grpc.start(shutdown), api, stop()));
         Ok((self.certificate, self.advertised))
     }
 }
 
-fn door(name: &'static str, address: SocketAddr, listener: &Listener) -> ListenerInfo {
+fn listener_info(name: &'static str, address: SocketAddr, listener: &Listener) -> ListenerInfo {
     ListenerInfo { name, address, counters: listener.counters(), connections: listener.connections() }
 }
 
@@ -306,9 +314,9 @@ fn enrolment(
     services: &Services,
     issuer: Issuer,
     refused: denial_audit::Refusals,
-) -> Result<impl Fn(&Limits) -> Guard<Routes> + use<>, DoorError> {
+) -> Result<impl Fn(&Limits) -> Guard<Routes> + use<>, ListenError> {
     let enrolment = Enrolment::new(services.registry.clone(), issuer, (services.clock.clone(), refused));
-    let enrolment = Arc::new(enrolment.map_err(DoorError::Randomness)?.under(services.limits.clone()));
+    let enrolment = Arc::new(enrolment.map_err(ListenError::Randomness)?.under(services.limits.clone()));
     let calls = Calls::default();
     Ok(move |limits: &Limits| {
         let routes = Routes::new(Enrolment::server(enrolment.clone())).prepare();
@@ -320,15 +328,16 @@ fn enrolment(
 /// against the registry.
 fn api(
     services: Services,
-    (gate, replies): (Gate, UnsentReplies),
+    gate: Gate,
+    replies: UnsentReplies,
     (renewal, diagnostics, updates, logs): (Arc<Renewal>, Diagnostics, Updates, Logs),
     shards: Option<(Arc<Shards>, axum::Router)>,
-) -> Result<impl Fn(&Limits) -> Auth<Guard<Routes>>, DoorError> {
+) -> Result<impl Fn(&Limits) -> Auth<Guard<Routes>>, ListenError> {
     let (health, health_service) = tonic_health::server::health_reporter();
     let shutdown = services.ingest.shutdown.clone();
     shutdown.spawn("health", report(health, shutdown.clone()));
-    let new = reflection().build_v1().map_err(DoorError::Reflection)?;
-    let old = reflection().build_v1alpha().map_err(DoorError::Reflection)?;
+    let new = reflection().build_v1().map_err(ListenError::Reflection)?;
+    let old = reflection().build_v1alpha().map_err(ListenError::Reflection)?;
     let calls = Calls::default();
     Ok(move |limits: &Limits| {
         let small = limits.call.request_bytes_max as usize;
@@ -393,8 +402,8 @@ async fn report(health: tonic_health::server::HealthReporter, shutdown: Shutdown
     }
 }
 
-async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), DoorError> {
-    let listener = TcpListener::bind(address).await.map_err(|error| DoorError::Bind(address, error))?;
-    let bound = listener.local_addr().map_err(|error| DoorError::Bind(address, error))?;
+async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), ListenError> {
+    let listener = TcpListener::bind(address).await.map_err(|error| ListenError::Bind(address, error))?;
+    let bound = listener.local_addr().map_err(|error| ListenError::Bind(address, error))?;
     Ok((listener, bound))
 }

@@ -19,16 +19,16 @@ pub(crate) async fn run(registry: Registry, clock: Arc<dyn Clock>, shutdown: Shu
     loop {
         tokio::select! {
             () = shutdown.asked() => return,
-            _ = second.tick() => tell("end maintenance", registry.end_maintenance(clock.now().wall).await),
+            _ = second.tick() => log_failure("end maintenance", registry.end_maintenance(clock.now().wall).await),
             _ = hour.tick() => {
                 let trimmed = registry.trim_audit(AuditRetention::default(), clock.now().wall).await;
-                tell("trim the audit log", trimmed.map(drop));
+                log_failure("trim the audit log", trimmed.map(drop));
             }
         }
     }
 }
 
-fn tell(what: &'static str, done: Result<(), RegistryError>) {
+fn log_failure(what: &'static str, done: Result<(), RegistryError>) {
     if let Err(error) = done {
         tracing::error!(class = "failure", error = chain(&error), "failed to {what}");
     }

@@ -39,17 +39,17 @@ impl NodeExpiry {
     pub(crate) async fn run(self, shutdown: Shutdown) {
         let mut expiry = Expiry::default();
         let (mut check, mut trim) = (tokio::time::interval(CHECK_EVERY), tokio::time::interval(TRIM_EVERY));
-        let mut roster = self.clusters.registry.roster();
+        let mut auth_cache = self.clusters.registry.auth_cache();
         let (mut known, is_shared) =
-            (roster.borrow_and_update().clone(), self.clusters.registry.postgres().is_some());
+            (auth_cache.borrow_and_update().clone(), self.clusters.registry.postgres().is_some());
         loop {
             let done = tokio::select! {
                 biased;
                 () = shutdown.asked() => return,
                 _ = trim.tick() => self.trim().await,
                 _ = check.tick() => self.expire(&mut expiry).await,
-                Ok(()) = roster.changed(), if is_shared => {
-                    let current = roster.borrow_and_update().clone();
+                Ok(()) = auth_cache.changed(), if is_shared => {
+                    let current = auth_cache.borrow_and_update().clone();
                     self.drop_forgotten(&mut known, current).await
                 }
             };

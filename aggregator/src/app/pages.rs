@@ -38,18 +38,18 @@ pub(crate) fn settings(
     dashboard: Option<&DashboardUrl>,
 ) -> Result<Settings, ConfigError> {
     let (config, mut problems) = (&loaded.value.notify, Vec::new());
-    let mut say = |key: &str, text: &str| problems.push(loaded.problem("aggregator", key, text));
+    let mut report = |key: &str, text: &str| problems.push(loaded.problem("aggregator", key, text));
     let terms = RoutingConfig::new(config).unwrap_or_else(|errors| {
-        errors.iter().for_each(|wrong| say(&key(wrong), &wrong.to_string()));
+        errors.iter().for_each(|wrong| report(&key(wrong), &wrong.to_string()));
         RoutingConfig::default()
     });
     let egress = Egress::new(&config.egress)
-        .map_err(|error| say("notify.egress", &format!("`notify.egress`: {}", chain(&error))));
+        .map_err(|error| report("notify.egress", &format!("`notify.egress`: {}", chain(&error))));
     let egress = egress.ok().map(Arc::new);
     let opened = config.receiver.iter().filter_map(|(name, config)| {
         let opened = receiver::open_with_dashboard(name, config, egress.as_ref()?, dashboard);
         // The error starts with the key in backticks.
-        let opened = opened.map_err(|error| say(error.split('`').nth(1).unwrap_or_default(), &error));
+        let opened = opened.map_err(|error| report(error.split('`').nth(1).unwrap_or_default(), &error));
         Some((Arc::from(name.as_str()), opened.ok()?))
     });
     let receivers: BTreeMap<Arc<str>, Arc<dyn Receiver>> = opened.collect();
@@ -146,7 +146,8 @@ pub(crate) struct NotifyTasks {
 /// Loads the stored evidence and notification state.
 pub(crate) async fn open(
     (settings, gate): (Settings, NotifyGate),
-    (alerts, rules): (&Alerts, watch::Receiver<Arc<RuleSet>>),
+    alerts: &Alerts,
+    rules: watch::Receiver<Arc<RuleSet>>,
     looking: evidence::Inputs,
     registry: Registry,
 ) -> Result<(NotifyReloader, NotifyTasks), Failure> {
@@ -155,9 +156,9 @@ pub(crate) async fn open(
     let looking = evidence::open(transitions.database().clone(), looking).await;
     let (witness, evidence) = looking.map_err(|error| Failure::failed(&error))?;
     let evidence = evidence.with_rules(rules.clone());
-    let nodes = watch::Sender::new(in_maintenance(&registry.roster().borrow()));
-    let judged = (rules, alerts.shown());
-    let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged, clock };
+    let nodes = watch::Sender::new(in_maintenance(&registry.auth_cache().borrow()));
+    let rule_status = (rules, alerts.shown());
+    let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged: rule_status, clock };
     let removed = RemovedChecks::default();
     let opened = task::open(witness.before(removed.wrap(gate.wrap(settings))), inputs).await;
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
@@ -176,22 +177,22 @@ impl NotifyTasks {
         }
         shutdown.spawn("evidence", evidence.run(shutdown.clone()));
         shutdown.spawn("pages", owner.run(shutdown.clone()));
-        let (mut roster, stop) = (registry.roster(), shutdown.clone());
+        let (mut auth_cache, stop) = (registry.auth_cache(), shutdown.clone());
         shutdown.spawn("maintenance", async move {
             loop {
                 tokio::select! {
                     () = stop.asked() => return,
-                    changed = roster.changed() => if changed.is_err() { return },
+                    changed = auth_cache.changed() => if changed.is_err() { return },
                 }
-                let now = in_maintenance(&roster.borrow_and_update());
+                let now = in_maintenance(&auth_cache.borrow_and_update());
                 nodes.send_if_modified(|nodes| std::mem::replace(nodes, now.clone()) != now);
             }
         });
     }
 }
 
-fn in_maintenance(roster: &AuthCache) -> Nodes {
-    let members = roster.members().iter().filter(|member| member.maintenance.is_some());
+fn in_maintenance(auth_cache: &AuthCache) -> Nodes {
+    let members = auth_cache.members().iter().filter(|member| member.maintenance.is_some());
     Arc::new(members.map(|member| member.name.as_str().into()).collect())
 }
 

@@ -15,7 +15,8 @@ pub(crate) fn spawn(
     shutdown: &Shutdown,
     values: impl Fn() -> Vec<Value> + Send + 'static,
 ) {
-    let (writer, clock, stop) = (services.keeper.clone(), services.clusters.clock.clone(), shutdown.clone());
+    let (writer, clock, stop) =
+        (services.internal_writer.clone(), services.clusters.clock.clone(), shutdown.clone());
     shutdown.spawn(source, async move {
         loop {
             let values = values();

@@ -32,7 +32,8 @@ impl PublicUrl {
     pub(crate) fn new(
         config: &http::Config,
         listen: SocketAddr,
-        (names, is_tls): (&[String], bool),
+        names: &[String],
+        is_tls: bool,
     ) -> PublicUrl {
         let hosts = Hosts::new(names.iter().map(String::as_str)).with_url(&config.url);
         PublicUrl { hosts, listener: ui::address(&http::Config::default(), listen, (names, is_tls)) }
@@ -90,7 +91,7 @@ mod tests {
             let mut config = Config::default();
             (config.http.url, config.rules.external_url) = (url.into(), external_url.into());
             let names = ["agg.example".to_owned()];
-            let public = PublicUrl::new(&config.http, "0.0.0.0:7444".parse().unwrap(), (&names, true));
+            let public = PublicUrl::new(&config.http, "0.0.0.0:7444".parse().unwrap(), &names, true);
             let dashboard = public.complete(&mut config).unwrap();
             assert_eq!(
                 (dashboard.as_str(), config.rules.external_url.as_str()),

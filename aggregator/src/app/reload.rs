@@ -41,7 +41,7 @@ pub(super) const LOOK_EVERY: Duration = Duration::from_secs(3600);
 /// Handles through which a reload updates the running components.
 pub(crate) struct ReloadTargets {
     /// The log level.
-    pub telling: LogLevelHandle,
+    pub log_level: LogLevelHandle,
     /// The limits.
     pub limits: watch::Sender<Arc<Limits>>,
     /// Health evaluation settings.
@@ -96,15 +96,15 @@ impl Reload {
                 () = shutdown.asked() => return,
                 _ = look.tick() => self.certificate.renew(self.clock.now().wall),
                 Some(()) = signals.recv() => {
-                    self.notifier.tell(&[State::Reloading { at_us: monotonic_us() }]);
+                    self.notifier.notify(&[State::Reloading { at_us: monotonic_us() }]);
                     self.reload_registry().await;
                     let (config, fingerprint) = (self.config.clone(), self.certificate.fingerprint());
                     let taken = self.take();
                     // Before any await, so that the status shows the new revision together with its outcome.
-                    self.tell(taken.clone());
+                    self.report(taken.clone());
                     let is_other = self.certificate.fingerprint() != fingerprint;
                     self.note(self.detail(&config, is_other, &taken)).await;
-                    self.notifier.tell(&[State::Ready]);
+                    self.notifier.notify(&[State::Ready]);
                 }
             }
         }
@@ -148,7 +148,7 @@ impl Reload {
 
     fn put(&self, files: &[PathBuf]) {
         let (config, live, now) = (&self.config, &self.live, self.clock.now().wall);
-        live.telling.set_level(config.log.level);
+        live.log_level.set_level(config.log.level);
         live.limits.send_if_modified(|limits| replace(limits, Arc::new(config.limits)));
         live.evaluate.send_if_modified(|evaluate| replace(evaluate, super::shards::own_evaluate(config)));
         live.rule_files.send_if_modified(|files| replace(files, config.rules.clone()));
@@ -179,8 +179,8 @@ impl Reload {
                 let later = needs_restart.join(", ");
                 let later = if later.is_empty() { later } else { format!("needs a restart: {later}") };
                 let parts = [changed.as_str(), certificate, &later];
-                let told = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ");
-                if told.is_empty() { "nothing changed".to_owned() } else { told }
+                let text = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ");
+                if text.is_empty() { "nothing changed".to_owned() } else { text }
             }
         }
     }
@@ -194,7 +194,7 @@ impl Reload {
         }
     }
 
-    fn tell(&self, taken: Result<Vec<&'static str>, ReloadFailure>) {
+    fn report(&self, taken: Result<Vec<&'static str>, ReloadFailure>) {
         let at = self.clock.now().wall;
         let last = match &taken {
             Ok(needs_restart) => {

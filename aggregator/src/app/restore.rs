@@ -32,7 +32,7 @@ pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
     let file = open(&flags.from)?;
     if flags.check {
         let summary = check_opened((&flags.from, file)).map_err(|error| Failure::failed(&error))?;
-        tell(&summary, "the backup is intact");
+        log_summary(&summary, "the backup is intact");
         return Ok(());
     }
     let dir = &config.state_dir;
@@ -41,7 +41,7 @@ pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
         false => config.postgres()?,
     };
     let summary = Service::AGGREGATOR.with_state(dir, || unpack(flags, file, dir, postgres.as_ref()))?;
-    tell(&summary, "restored");
+    log_summary(&summary, "restored");
     if !summary.about.has_keys {
         tracing::warn!(
             class = "action",
@@ -170,7 +170,7 @@ async fn save_database(postgres: &Postgres, dir: &Path) -> Result<PathBuf, Failu
     Ok(registry)
 }
 
-fn tell(summary: &Summary, what: &str) {
+fn log_summary(summary: &Summary, what: &str) {
     let Summary { about, files, bytes } = summary;
     let created = created(summary);
     let (of, version, keys) = (&about.aggregator, &about.version, about.has_keys);

@@ -67,25 +67,25 @@ pub(crate) struct Parts {
 }
 
 /// The health evaluator's inputs and output.
-pub(crate) type Judge = (task::Inputs, watch::Sender<Arc<Snapshot>>);
+pub(crate) type HealthTask = (task::Inputs, watch::Sender<Arc<Snapshot>>);
 
 impl Parts {
     /// Builds the services, and the health evaluator's inputs and output.
     pub(crate) fn wire(
         self,
-        doors: &Listeners,
+        listeners: &Listeners,
         settings: &Settings,
         checks: CheckHandler,
         shutdown: &Shutdown,
-    ) -> (Services, Judge) {
+    ) -> (Services, HealthTask) {
         let Parts { paths, registry, agents, store, own, wall, verdicts: publish, alerts, rules, .. } = self;
         let (live, sessions) = (Arc::<Live>::default(), sessions(settings, &registry, &wall, shutdown));
         let (observations, inbox) = mpsc::channel(task::OBSERVATIONS_MAX);
-        let inputs = judged(settings, inbox, &registry, (&live, &own));
+        let inputs = health_inputs(settings, inbox, &registry, &live, &own);
         let (limits, refusals) = (settings.limits.subscribe(), Refusals::new(own.clone()));
         let readers = readers(&limits, &refusals, shutdown);
         let ingest = Ingest {
-            name: doors.name(),
+            name: listeners.name(),
             limits: limits.clone(),
             refusals: refusals.clone(),
             live: live.clone(),
@@ -104,19 +104,19 @@ impl Parts {
             clock: own.clone(),
             readers: readers.clone(),
         };
-        let board = board(&alerts, &rules, &publish.subscribe(), (&registry, &own));
+        let board = board(&alerts, &rules, &publish.subscribe(), &registry, &own);
         let (archive, planner) = past((&alerts, &rules, &self.notify), (&store, &own), settings, shutdown);
         let notify = NotifyHandler { notify: self.notify, registry: registry.clone(), clock: own.clone() };
         let queries = queries(&clusters, Ranges::new(limits.clone(), shutdown.clone(), registry.clone()));
         let admin = Admin {
             registry: registry.clone(),
-            enrolment_addresses: doors.advertised.enrol(),
-            authority: doors.authority(),
-            links: Links { sessions: sessions.clone(), page: doors.page.clone() },
+            enrolment_addresses: listeners.advertised.enrol(),
+            authority: listeners.authority(),
+            links: Links { sessions: sessions.clone(), page: listeners.page.clone() },
             agents,
             live,
             store: store.clone(),
-            backups: backups(paths, (doors, store), &limits, shutdown),
+            backups: backups(paths, listeners, store, &limits, shutdown),
             limits: limits.clone(),
             clock: wall.clone(),
         };
@@ -132,7 +132,7 @@ impl Parts {
             checks,
             logs: self.logs,
             intake: self.written.0,
-            keeper: self.written.1,
+            internal_writer: self.written.1,
             scrape_reports: Default::default(),
             lease: None,
             limits,
@@ -155,8 +155,10 @@ fn sessions(
 ) -> Sessions {
     let config = &settings.config;
     let sessions = Sessions::open(&config.state_dir, config.http.session_lifetime.duration(), wall.now());
-    shutdown
-        .spawn("web sessions", sessions.clone().maintain(registry.roster(), wall.clone(), shutdown.clone()));
+    shutdown.spawn(
+        "web sessions",
+        sessions.clone().maintain(registry.auth_cache(), wall.clone(), shutdown.clone()),
+    );
     sessions
 }
 
@@ -171,22 +173,24 @@ fn readers(limits: &Current, refusals: &Refusals, shutdown: &Shutdown) -> WatchH
 }
 
 /// The health evaluator's inputs.
-fn judged(
+fn health_inputs(
     settings: &Settings,
     observations: mpsc::Receiver<Observation>,
     registry: &Registry,
-    (live, clock): (&Arc<Live>, &Arc<dyn Clock>),
+    live: &Arc<Live>,
+    clock: &Arc<dyn Clock>,
 ) -> task::Inputs {
-    let (config, roster) = (settings.evaluate.subscribe(), registry.roster());
+    let (config, auth_cache) = (settings.evaluate.subscribe(), registry.auth_cache());
     let (live, clock, pulse) = (live.clone(), clock.clone(), Pulse::default());
-    task::Inputs { config, observations, roster, live, clock, pulse }
+    task::Inputs { config, observations, roster: auth_cache, live, clock, pulse }
 }
 
 fn board(
     alerts: &Alerts,
     rules: &RuleManager,
     snapshots: &watch::Receiver<Arc<Snapshot>>,
-    (registry, clock): (&Registry, &Arc<dyn Clock>),
+    registry: &Registry,
+    clock: &Arc<dyn Clock>,
 ) -> AlertView {
     let (alerts, rules, snapshots) = (alerts.clone(), rules.in_force(), snapshots.clone());
     AlertView { alerts, rules, snapshots, registry: registry.clone(), clock: clock.clone() }
@@ -194,11 +198,12 @@ fn board(
 
 fn backups(
     paths: StatePaths,
-    (doors, store): (&Listeners, Arc<Db>),
+    listeners: &Listeners,
+    store: Arc<Db>,
     limits: &Current,
     shutdown: &Shutdown,
 ) -> Backups {
-    let (name, limits, shutdown) = (doors.name(), limits.clone(), shutdown.clone());
+    let (name, limits, shutdown) = (listeners.name(), limits.clone(), shutdown.clone());
     Backups { paths, name, store, limits, slots: Slots::default(), shutdown }
 }
 
@@ -209,9 +214,9 @@ fn past(
     settings: &Settings,
     shutdown: &Shutdown,
 ) -> (Explainer, Planner) {
-    let chronicle = StateHistory::new(alerts.transitions().database().clone());
+    let history = StateHistory::new(alerts.transitions().database().clone());
     let archive = Explainer {
-        chronicle: chronicle.clone(),
+        chronicle: history.clone(),
         alerts: alerts.clone(),
         silences: notify.silences(),
         store: store.clone(),
@@ -220,7 +225,7 @@ fn past(
     let planner = Planner {
         book: rules.clone(),
         config: settings.rule_files.subscribe(),
-        chronicle,
+        chronicle: history,
         notify: notify.clone(),
         store: store.clone(),
         clock: clock.clone(),

@@ -108,7 +108,7 @@ pub(super) fn start(
 ) -> Option<Arc<Shards>> {
     let paths = services.admin.backups.paths.clone();
     let tls: TlsSource = Arc::new(move || client_tls(&paths, &authority.borrow()).map_err(|it| chain(&it)));
-    let (clock, writer) = (services.clusters.clock.clone(), services.keeper.clone());
+    let (clock, writer) = (services.clusters.clock.clone(), services.internal_writer.clone());
     let parts = (&services.registry, &services.notify.notify, services.checks.checks());
     let reads_fleet = reads_recent(&*services.queries.store);
     let shards = Shards::start(parts, reads_fleet, &tls, &clock, shutdown)?;
@@ -150,14 +150,14 @@ fn shard_up(peer: &PeerState<'_>) -> Vec<Value> {
 /// Drops the connections and state of nodes that leave this shard: by an edit, or by removal on another shard. An agent
 /// that reconnects is redirected.
 async fn release_nodes(clusters: Clusters, connections: Arc<Connections>, shutdown: Shutdown) {
-    let mut roster = clusters.registry.roster();
-    let mut before = roster.borrow_and_update().clone();
+    let mut auth_cache = clusters.registry.auth_cache();
+    let mut before = auth_cache.borrow_and_update().clone();
     loop {
         tokio::select! {
             () = shutdown.asked() => return,
-            changed = roster.changed() => if changed.is_err() { return },
+            changed = auth_cache.changed() => if changed.is_err() { return },
         }
-        let now = roster.borrow_and_update().clone();
+        let now = auth_cache.borrow_and_update().clone();
         let kept: HashSet<NodeId> = now.members().iter().map(|member| member.id).collect();
         for member in before.members().iter().filter(|member| !kept.contains(&member.id)) {
             let name = member.name.as_str();

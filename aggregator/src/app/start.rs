@@ -29,7 +29,7 @@ pub(super) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
     let loaded = configure(&loading)?;
     quorate_query::host_job::set(&loaded.value.host_job);
     let environment = Environment::capture();
-    let telling =
+    let log_level =
         telemetry::start(loaded.value.log, &environment).map_err(|error| Failure::failed(&error))?;
     // Each agent connection needs a file descriptor.
     let descriptors = raise_descriptors();
@@ -39,7 +39,7 @@ pub(super) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         owner.enter()?;
     }
     let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
-    runtime()?.block_on(serve(run, (loading, loaded), (telling, notifier), wall))
+    runtime()?.block_on(serve(run, (loading, loaded), (log_level, notifier), wall))
 }
 
 async fn serve(
@@ -69,7 +69,7 @@ async fn serve(
         let built = notifier.starting(build(loaded, log_level, wall, promotion, &shutdown)).await;
         let aggregator = built.map_err(explain)?;
         let hangups = hangups.map_or_else(|| handle_signals(run, &shutdown), Ok)?;
-        aggregator.run((run, source), (notifier.clone(), hangups), shutdown.clone()).await
+        aggregator.run(run, source, notifier.clone(), hangups, shutdown.clone()).await
     };
     let outcome = lead.await;
     // After a failed start too, so that a standby takes over at once.

@@ -15,8 +15,8 @@ pub(crate) fn line(snapshot: &Snapshot, alerts: usize) -> String {
         several => {
             let count = |status| several.iter().filter(|one| one.quorum.status == status).count();
             let counted = WORST_FIRST.map(|status| (status, count(status)));
-            let said = counted.iter().filter(|(_, count)| *count > 0);
-            said.map(|(status, count)| format!("{status} in {count}")).collect::<Vec<_>>().join(", ")
+            let describe = counted.iter().filter(|(_, count)| *count > 0);
+            describe.map(|(status, count)| format!("{status} in {count}")).collect::<Vec<_>>().join(", ")
         }
     };
     let alerts = match alerts {
@@ -51,7 +51,7 @@ mod tests {
     /// Declares one node per entry of `clusters` and checks the line just after startup.
     fn check(clusters: &[&str], alerts: usize, expect: &str) {
         let now = Now { boot: BootTime(1_000_000_000), wall: WallTime(1_000_000_000) };
-        let mut judge = HealthEvaluator::new(Config::default(), now);
+        let mut evaluator = HealthEvaluator::new(Config::default(), now);
         let member = |(at, cluster): (usize, &&str)| Member {
             id: NodeId(at as i64),
             name: format!("n{at}").parse().unwrap(),
@@ -63,8 +63,8 @@ mod tests {
             barred: None,
         };
         let members: Vec<Member> = clusters.iter().enumerate().map(member).collect();
-        judge.declare(&members);
-        assert_eq!(line(&judge.sweep(&|_| None, now), alerts), expect);
+        evaluator.declare(&members);
+        assert_eq!(line(&evaluator.sweep(&|_| None, now), alerts), expect);
     }
 
     #[test]

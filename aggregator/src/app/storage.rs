@@ -46,7 +46,7 @@ impl History {
             })
         };
         let (store, report) = blocking(open).await??;
-        tell(&report);
+        log_recovery(&report);
         let store = Arc::new(store);
         let running = Running::begin(store.clone()).map_err(|error| Failure::failed(&error))?;
         // Anything later is the end of a window that was sealed early, before a clock reset.
@@ -83,7 +83,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(call).await.map_err(|error| Failure::failed(&error))
 }
 
-fn tell(report: &Report) {
+fn log_recovery(report: &Report) {
     let Report { files, frames, torn_bytes, damaged, lost, quarantined, newest: _ } = report;
     tracing::info!(files, frames, torn_bytes, "history opened");
     for (file, bytes) in damaged {

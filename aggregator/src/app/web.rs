@@ -43,7 +43,7 @@ pub(crate) fn router(
         clock: services.clock.clone(),
     };
     let metrics = metrics(services, own);
-    shutdown.spawn("own metrics", metrics.clone().keep(services.keeper.clone(), shutdown.clone()));
+    shutdown.spawn("own metrics", metrics.clone().keep(services.internal_writer.clone(), shutdown.clone()));
     let rest = rest(services, own);
     let renewed = quorate_api::export::redis_keys::run_with_services(
         rest.clone(),
@@ -127,7 +127,7 @@ fn metrics(services: &Services, own: &Diagnostics) -> Metrics {
         agents: queries.agents.clone(),
         intake: services.intake.clone(),
         own: own.clone(),
-        roster: services.registry.roster(),
+        roster: services.registry.auth_cache(),
         pages: services.pages.clone(),
         clock: queries.clock.clone(),
         scrapes: Slots::default(),

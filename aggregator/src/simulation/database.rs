@@ -49,7 +49,7 @@ impl Database {
     }
 
     /// Returns false if the lease has another term.
-    pub(crate) fn renew(&mut self, term: u64, (is_stopping, is_released): (bool, bool), ms: u64) -> bool {
+    pub(crate) fn renew(&mut self, term: u64, is_stopping: bool, is_released: bool, ms: u64) -> bool {
         let Some(lease) = self.lease.as_mut().filter(|lease| lease.term == term) else { return false };
         (lease.renewals, lease.is_stopping, lease.is_released) =
             (lease.renewals + 1, is_stopping, is_released);

@@ -81,7 +81,7 @@ fn routing(routes: &str) -> Arc<RoutingConfig> {
 
 impl Agent {
     /// What the aggregator sees of this agent in one tick. Agents differ in their phase and in how fast they reconnect.
-    fn tick(&mut self, state: &NodeState, (place, stagger_ms): (u64, u64), ms: u64) -> Option<StreamEvent> {
+    fn tick(&mut self, state: &NodeState, place: u64, stagger_ms: u64, ms: u64) -> Option<StreamEvent> {
         let is_reachable = state.is_running() && !state.is_cut;
         if !self.has_session {
             self.dialling_ms = if is_reachable { self.dialling_ms + TICK_MS } else { 0 };
@@ -147,11 +147,12 @@ impl Monitor {
         nodes: usize,
         rules: &RuleSet,
         database: &Database,
-        (reconnect, ms): (Option<Duration>, u64),
+        reconnect: Option<Duration>,
+        ms: u64,
     ) -> Monitor {
         let routing = routing("[[route]]\nname = 'all'\nreceivers = ['team']\nreminders = ['15s']\n");
         let mut pager = Dispatcher::new(database.pages.clone(), routing, clock(ms).wall);
-        pager.hear(&database.transitions);
+        pager.process(&database.transitions);
         Monitor {
             stored: database.health.clone(),
             alerts: ActiveAlerts::restore(database.mark, database.alerts.values().cloned().collect()),
@@ -208,7 +209,7 @@ impl Monitor {
                 self.members[at].maintenance = node.in_maintenance.then(Maintenance::default);
                 health.declare(&self.members);
             }
-            if let Some(event) = self.agents[at].tick(node, (at as u64, self.stagger_ms), ms) {
+            if let Some(event) = self.agents[at].tick(node, at as u64, self.stagger_ms, ms) {
                 health.observe(self.members[at].id, event, clock(ms));
             }
         }
@@ -234,12 +235,13 @@ impl Monitor {
 
     fn evaluate(&mut self, rule: &Rule, now: Moment) {
         let world = self.world.as_ref().unwrap();
-        let scene = EvalContext { world, store: &self.store, at_ms: now.at.as_millis(), made: &[] };
-        let manner = EvalOptions { limit: 0, external: &self.rules.external };
-        let Ok(RuleOutput::Alerts(drafts, sight)) = evaluate((rule, &[]), scene, manner, &|| None) else {
+        let context = EvalContext { world, store: &self.store, at_ms: now.at.as_millis(), made: &[] };
+        let options = EvalOptions { limit: 0, external: &self.rules.external };
+        let Ok(RuleOutput::Alerts(drafts, evaluation)) = evaluate((rule, &[]), context, options, &|| None)
+        else {
             panic!("{} cannot be evaluated", rule.name);
         };
-        let verdicts = ConditionEvaluator { sight: &sight, world, is_mass_loss: is_mass_loss(rule) };
+        let verdicts = ConditionEvaluator { sight: &evaluation, world, is_mass_loss: is_mass_loss(rule) };
         verdicts.apply(&mut self.alerts, (&rule.id, terms(rule)), drafts, now);
     }
 
@@ -248,9 +250,9 @@ impl Monitor {
         if let Some(batch) = self.alerts.journal.take(now) {
             let is_written = (store.commit)(Write::Alerts(&batch));
             self.alerts.journal.settle(is_written);
-            self.pager.hear(if is_written { &batch.transitions } else { &[] });
+            self.pager.process(if is_written { &batch.transitions } else { &[] });
         }
-        self.pager.hear_unkept(&self.alerts.journal.news(now).unkept);
+        self.pager.process_uncommitted(&self.alerts.journal.news(now).unkept);
         self.pager.set_lapsed(Arc::new(self.alerts.lapsed()));
         self.pager.set_damped(Arc::new(self.alerts.damped(now)));
         let (quiet, mut received) = (self.quiet(state), Vec::new());

@@ -124,8 +124,8 @@ impl Pair<'_> {
                 _ if episode.has(Fault::Kill, host, ms) => Role::Down,
                 Role::Down if episode.has(Fault::Handover, host, ms) => Role::Down,
                 Role::Down => Role::Standby(Candidate::new(TIMING)),
-                Role::Standby(candidate) => self.stand_by((host, candidate), episode, ms)?,
-                Role::Leader(leader) => self.lead((host, leader), episode, ms)?,
+                Role::Standby(candidate) => self.stand_by(host, candidate, episode, ms)?,
+                Role::Leader(leader) => self.lead(host, leader, episode, ms)?,
             };
         }
         self.oracle.check_reported(episode, ms)
@@ -133,7 +133,8 @@ impl Pair<'_> {
 
     fn stand_by(
         &mut self,
-        (host, mut candidate): (usize, Candidate),
+        host: usize,
+        mut candidate: Candidate,
         episode: &Episode,
         ms: u64,
     ) -> Result<Role, String> {
@@ -154,14 +155,15 @@ impl Pair<'_> {
             Some(Mutant::ShortGrace) => Some(Duration::from_secs(2)),
             _ => reconnect_time(claim.succession, TIMING, now),
         };
-        let monitor = Monitor::take_over(NODES, self.rules, &self.database, (reconnect, ms));
+        let monitor = Monitor::take_over(NODES, self.rules, &self.database, reconnect, ms);
         let (term, tenure) = (claim.previous_term + 1, Tenure::new(TIMING, now));
         Ok(Role::Leader(Box::new(Leader { term, tenure, monitor, is_stopping: false })))
     }
 
     fn lead(
         &mut self,
-        (host, mut leader): (usize, Box<Leader>),
+        host: usize,
+        mut leader: Box<Leader>,
         episode: &Episode,
         ms: u64,
     ) -> Result<Role, String> {
@@ -169,7 +171,7 @@ impl Pair<'_> {
         if episode.has(Fault::Handover, host, ms) {
             leader.is_stopping = true;
             let is_released = ms >= episode.during.start + episode.during.end % 2_500;
-            self.database.renew(term, (true, is_released), ms);
+            self.database.renew(term, true, is_released, ms);
             return Ok(if is_released { Role::Down } else { Role::Leader(leader) });
         }
         // Before the renewal, as when the lease's task is the last to run after a pause.
@@ -199,10 +201,10 @@ impl Pair<'_> {
         let could_know = is_reachable && episode.reaches_database(host, ms.saturating_sub(1_000));
         pages
             .iter()
-            .try_for_each(|page| self.oracle.receive(page, (is_superseded, could_know), episode, ms))?;
+            .try_for_each(|page| self.oracle.receive(page, is_superseded, could_know, episode, ms))?;
         // Out of step with the standby's reads, so that either may reach a restarted database first.
         if (ms / TICK_MS + term).is_multiple_of(4) {
-            match is_reachable.then(|| self.database.renew(term, (false, false), ms)) {
+            match is_reachable.then(|| self.database.renew(term, false, false, ms)) {
                 Some(true) => leader.tenure.renew(now),
                 Some(false) => return Ok(Role::Down),
                 None => leader.tenure.fail(now),

@@ -50,7 +50,7 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, RawParseError> {
         let (end, after) =
             action_end(text, inner).ok_or_else(|| RawParseError::new(open, "`{{` is never closed"))?;
         let trims_before = has_trim(&text[inner..end], true);
-        push_text(&mut tokens, at, &text[at..open], (trims, trims_before));
+        push_text(&mut tokens, at, &text[at..open], trims, trims_before);
         trims = has_trim(&text[inner..end], false);
         let body = inner + usize::from(trims_before)..end - usize::from(trims);
         let code = text.get(body.clone()).unwrap_or_default();
@@ -61,11 +61,11 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, RawParseError> {
         }
         at = after;
     }
-    push_text(&mut tokens, at, &text[at..], (trims, false));
+    push_text(&mut tokens, at, &text[at..], trims, false);
     Ok(tokens)
 }
 
-fn push_text(tokens: &mut Vec<Token>, at: usize, text: &str, (start, end): (bool, bool)) {
+fn push_text(tokens: &mut Vec<Token>, at: usize, text: &str, start: bool, end: bool) {
     let text = if start { text.trim_start_matches(SPACE) } else { text };
     let text = if end { text.trim_end_matches(SPACE) } else { text };
     if !text.is_empty() {

@@ -152,7 +152,7 @@ impl<'a> Run<'a> {
         for command in &pipe.commands {
             fed = Some(match command {
                 Command::Value(operand) => self.operand(operand, dot)?,
-                Command::Call(function, arguments) => self.call(*function, (arguments, fed), dot)?,
+                Command::Call(function, arguments) => self.call(*function, arguments, fed, dot)?,
                 Command::Method(receiver, name, arguments) => {
                     let receiver = self.operand(receiver, dot)?;
                     let values = arguments.iter().map(|argument| self.operand(argument, dot));
@@ -183,7 +183,8 @@ impl<'a> Run<'a> {
     fn call(
         &mut self,
         function: Function,
-        (arguments, fed): (&'a [Operand], Option<Value>),
+        arguments: &'a [Operand],
+        fed: Option<Value>,
         dot: &Value,
     ) -> Result<Value, String> {
         let mut values = Vec::with_capacity(arguments.len() + 1);

@@ -51,14 +51,14 @@ pub struct BlockStore {
     /// Reads that skipped a chunk or an index.
     unread: AtomicU64,
     /// Corrupt ranges of each block: offset to length.
-    spoilt: Mutex<BTreeMap<PathBuf, BTreeMap<u64, u64>>>,
+    corrupt: Mutex<BTreeMap<PathBuf, BTreeMap<u64, u64>>>,
 }
 
 impl BlockStore {
     /// Creates an empty block store.
     pub fn new(disk: Arc<dyn Disk>, directory: &Path) -> BlockStore {
         let (replaced, generation) = Default::default();
-        let (volumes, next, recent, damaged, unread, spoilt) = Default::default();
+        let (volumes, next, recent, damaged, unread, corrupt) = Default::default();
         let (directory, cache) = (directory.to_owned(), Cache::new(CACHE_BYTES_MAX));
         BlockStore {
             disk,
@@ -71,7 +71,7 @@ impl BlockStore {
             recent,
             damaged,
             unread,
-            spoilt,
+            corrupt,
         }
     }
 
@@ -166,7 +166,7 @@ impl BlockStore {
         samples: &mut [Vec<Sample>],
     ) {
         for volume in self.of(from, to, Contents::is_raw) {
-            self.each(&volume, (node, wanted), (from, to), |chunk| {
+            self.each(&volume, node, wanted, (from, to), |chunk| {
                 self.keep_open(&volume);
                 chunk.samples(wanted, (from, to), samples)
             });
@@ -195,12 +195,13 @@ impl BlockStore {
     pub fn read_rolled<'a>(
         &self,
         volumes: impl Iterator<Item = &'a BlockMeta>,
-        (node, wanted): (NodeId, &Projection),
+        node: NodeId,
+        wanted: &Projection,
         range: (WallTime, WallTime),
         lists: &mut [Vec<Bucket>],
     ) {
         for volume in volumes {
-            self.each(volume, (node, wanted), range, |chunk| chunk::buckets(&chunk, wanted, range, lists));
+            self.each(volume, node, wanted, range, |chunk| chunk::buckets(&chunk, wanted, range, lists));
         }
     }
 
@@ -226,7 +227,8 @@ impl BlockStore {
     fn each(
         &self,
         volume: &BlockMeta,
-        (node, wanted): (NodeId, &Projection),
+        node: NodeId,
+        wanted: &Projection,
         (from, to): (WallTime, WallTime),
         mut read: impl FnMut(Chunk) -> Result<(), ChunkError>,
     ) {
@@ -235,7 +237,7 @@ impl BlockStore {
             match self.chunk(volume, entry).map(|chunk| chunk.map(&mut read)) {
                 Ok(Some(Ok(()))) => {}
                 Ok(_) => self.skip_corrupt(volume, entry),
-                Err(error) => self.tell_unread(volume, &error),
+                Err(error) => self.report_unread(volume, &error),
             }
         }
     }
@@ -245,7 +247,7 @@ impl BlockStore {
         let file = self.recent.get(volume).filter(|_| entry.bytes <= volume.bytes);
         let content = file.and_then(|file| file.read_part(entry.at, entry.bytes as usize).ok());
         let chunk = match content.and_then(|content| chunk_in(&content, volume, entry)) {
-            None => self.chunk(volume, entry).inspect_err(|error| self.tell_unread(volume, error)).ok()?,
+            None => self.chunk(volume, entry).inspect_err(|error| self.report_unread(volume, error)).ok()?,
             intact => intact,
         };
         let reader = chunk.and_then(|chunk| ChunkReader::open(chunk).ok());
@@ -257,12 +259,12 @@ impl BlockStore {
 
     /// Records that a query skipped a corrupt chunk.
     pub fn skip_corrupt(&self, volume: &BlockMeta, entry: &Entry) {
-        self.tell_spoilt(volume, (entry.at, entry.bytes));
-        self.tell_unread(volume, &io::ErrorKind::InvalidData.into());
+        self.report_corrupt(volume, entry.at, entry.bytes);
+        self.report_unread(volume, &io::ErrorKind::InvalidData.into());
     }
 
     /// Counts a skipped read, unless the block was just deleted. Logs with exponential backoff, since dashboards poll.
-    fn tell_unread(&self, volume: &BlockMeta, error: &io::Error) {
+    fn report_unread(&self, volume: &BlockMeta, error: &io::Error) {
         let count = self.has(volume).then(|| self.unread.fetch_add(1, Ordering::Relaxed) + 1);
         if let Some(count) = count.filter(|count| count.is_power_of_two()) {
             tracing::warn!(file = %volume.path.display(), %error, count, "query skipped unreadable history");
@@ -275,7 +277,7 @@ impl BlockStore {
     /// Disk I/O failed.
     pub fn chunk(&self, volume: &BlockMeta, entry: &Entry) -> io::Result<Option<Chunk>> {
         let Some(bytes) = usize::try_from(entry.bytes).ok().filter(|_| entry.bytes <= volume.bytes) else {
-            self.tell_spoilt(volume, (entry.at, entry.bytes));
+            self.report_corrupt(volume, entry.at, entry.bytes);
             return Ok(None);
         };
         let content = match self.disk.read_part(&volume.path, entry.at, bytes) {
@@ -284,7 +286,7 @@ impl BlockStore {
         };
         let chunk = chunk_in(&content, volume, entry);
         if chunk.is_none() {
-            self.tell_spoilt(volume, (entry.at, entry.bytes));
+            self.report_corrupt(volume, entry.at, entry.bytes);
         }
         Ok(chunk)
     }
@@ -297,7 +299,7 @@ impl BlockStore {
         if let Some(entries) = self.cache.get(volume) {
             return Ok(entries);
         }
-        let (_, entries) = self.index(volume).inspect_err(|error| self.tell_unread(volume, error))?;
+        let (_, entries) = self.index(volume).inspect_err(|error| self.report_unread(volume, error))?;
         let entries = Arc::new(Chunks::new(entries));
         self.cache.put(volume, entries.clone());
         // For the next reader, which may want another node and be unable to block.
@@ -320,36 +322,36 @@ impl BlockStore {
             if let Ok(index) = read_index(&parts.collect::<Vec<_>>().concat()) {
                 return Ok(index);
             }
-            self.tell_damage(path, 0);
+            self.report_damage(path, 0);
         }
         let scan = scan(&self.disk.read(&volume.path, FILE_BYTES_MAX)?, volume.salt);
         Ok((scan.cover.unwrap_or_default(), scan.entries))
     }
 
-    fn tell_damage(&self, path: &Path, at: u64) {
+    fn report_damage(&self, path: &Path, at: u64) {
         self.damaged.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(file = %path.display(), at, "history file is corrupt");
     }
 
     /// Records a corrupt range of a block. Logged once, and ignored if the block was deleted.
-    pub fn tell_spoilt(&self, volume: &BlockMeta, (at, bytes): (u64, u64)) {
+    pub fn report_corrupt(&self, volume: &BlockMeta, at: u64, bytes: u64) {
         if !self.has(volume) {
             return;
         }
         let is_new = {
-            let mut spoilt = self.spoilt.lock().unwrap_or_else(PoisonError::into_inner);
-            spoilt.entry(volume.path.clone()).or_default().insert(at, bytes).is_none()
+            let mut corrupt = self.corrupt.lock().unwrap_or_else(PoisonError::into_inner);
+            corrupt.entry(volume.path.clone()).or_default().insert(at, bytes).is_none()
         };
         if is_new {
-            self.tell_damage(&volume.path, at);
+            self.report_damage(&volume.path, at);
         }
     }
 
     /// Names of the corrupt blocks, with the corrupt bytes in each.
-    pub fn spoilt(&self) -> Vec<(String, u64)> {
-        let spoilt = self.spoilt.lock().unwrap_or_else(PoisonError::into_inner);
+    pub fn corrupt_files(&self) -> Vec<(String, u64)> {
+        let corrupt = self.corrupt.lock().unwrap_or_else(PoisonError::into_inner);
         let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        spoilt.iter().map(|(path, places)| (name(path), places.values().sum())).collect()
+        corrupt.iter().map(|(path, places)| (name(path), places.values().sum())).collect()
     }
 
     /// Deletes a block and its index.
@@ -363,7 +365,7 @@ impl BlockStore {
             .retain(|other| other.path != volume.path);
         self.cache.forget(volume);
         self.recent.forget(volume);
-        self.spoilt.lock().unwrap_or_else(PoisonError::into_inner).remove(&volume.path);
+        self.corrupt.lock().unwrap_or_else(PoisonError::into_inner).remove(&volume.path);
         // Delete the block first, since an orphaned index is harmless.
         self.disk.remove(&volume.path)?;
         volume.index.as_ref().map_or(Ok(()), |index| self.disk.remove(index))

@@ -230,14 +230,17 @@ mod tests {
         let (first, last) = (WallTime(1), WallTime(i64::MAX));
         let entry = Entry { node: NodeId(-5), at: 7, bytes: u64::MAX, first, last, rows: 3, series };
         let cover = Cover { logs: vec!["log-1".to_owned()], files: vec!["a".to_owned(), "b".to_owned()] };
-        let told = (cover, vec![entry.clone(), entry]);
-        let bytes = write_index(&told.0, &told.1);
-        assert_eq!(read_index(&bytes).unwrap(), told);
-        assert_eq!(read_cover(&write_cover(&told.0)).unwrap(), told.0);
+        let reported = (cover, vec![entry.clone(), entry]);
+        let bytes = write_index(&reported.0, &reported.1);
+        assert_eq!(read_index(&bytes).unwrap(), reported);
+        assert_eq!(read_cover(&write_cover(&reported.0)).unwrap(), reported.0);
         let readable: Vec<usize> =
             (0..bytes.len()).filter(|end| read_index(&bytes[..*end]).is_ok()).collect();
         assert_eq!(readable, [bytes.len() - 2], "as release 0.1.0 wrote it, without the rows");
-        assert_eq!(read_index(&bytes[..readable[0]]).unwrap().1[0], Entry { rows: 0, ..told.1[0].clone() });
+        assert_eq!(
+            read_index(&bytes[..readable[0]]).unwrap().1[0],
+            Entry { rows: 0, ..reported.1[0].clone() }
+        );
         let mut rng = SeededRng::new(1);
         let mut refused = 0;
         for _ in 0..5_000 {

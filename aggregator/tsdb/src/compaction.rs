@@ -87,27 +87,27 @@ impl Engine {
     /// Disk I/O failed or a chunk is corrupt. The blocks stay as they are.
     pub(crate) fn compact(&self, now: Now) -> Result<(), SealError> {
         let done = self.next_compaction(now).map_or(Ok(()), |(hour, blocks)| self.compact_hour(hour, blocks));
-        self.shelf.delete_replaced();
+        self.blocks.delete_replaced();
         done
     }
 
     fn compact_hour(&self, hour: Contents, blocks: Blocks) -> Result<(), SealError> {
         let blocks = self.without_replaced(hour, blocks)?;
         let Some(order) = blocks.iter().map(|block| block.order).max() else { return Ok(()) };
-        if blocks.len() == 1 || self.shelf.all().iter().any(|block| block.key() == (hour, order)) {
+        if blocks.len() == 1 || self.blocks.all().iter().any(|block| block.key() == (hour, order)) {
             return Ok(());
         }
-        let free = self.shelf.disk.free(&self.shelf.directory).unwrap_or(u64::MAX);
+        let free = self.blocks.disk.free(&self.blocks.directory).unwrap_or(u64::MAX);
         let bytes_max = (self.config.size_max.bytes() / SIZE_SHARE).min(free / 4).min(BYTES_MAX);
         if blocks.iter().map(|block| block.size()).sum::<u64>() > bytes_max {
             return Ok(());
         }
         self.delete_attempts((hour, order)).map_err(SealError::Read)?;
-        let mut writing = self.shelf.begin(hour, order, self.upkeep().rng());
+        let mut writing = self.blocks.begin(hour, order, self.upkeep().rng());
         // The sync may take long, so it is done before the lock stops seals and backups.
         let written = self.merge(&blocks, &mut writing).and_then(|()| Ok(writing.sync()?));
-        written.inspect_err(|_| self.shelf.discard(std::slice::from_ref(&writing)))?;
-        Ok(self.shelf.finish_replacing(writing, blocks, self.upkeep().rng())?)
+        written.inspect_err(|_| self.blocks.discard(std::slice::from_ref(&writing)))?;
+        Ok(self.blocks.finish_replacing(writing, blocks, self.upkeep().rng())?)
     }
 
     fn next_compaction(&self, now: Now) -> Option<(Contents, Blocks)> {
@@ -118,14 +118,14 @@ impl Engine {
         // Until a window's WAL is deleted, its blocks must stay to show that it is sealed.
         let logged = self.writer().spans().into_keys().filter(|span| span.window == Window::Short);
         let busy = logged.map(|span| Span::compacted(span.start())).collect();
-        upkeep.compactions.next(&BlockSet::new(self.shelf.all()), &busy, now)
+        upkeep.compactions.next(&BlockSet::new(self.blocks.all()), &busy, now)
     }
 
     /// Removes the blocks that an earlier compaction replaced but did not get to delete.
     fn without_replaced(&self, hour: Contents, blocks: Blocks) -> Result<Blocks, SealError> {
         let mut replaced = HashSet::new();
-        for earlier in self.shelf.all().iter().filter(|block| block.contents == hour) {
-            let files = self.shelf.index(earlier).map_err(SealError::Read)?.0.files;
+        for earlier in self.blocks.all().iter().filter(|block| block.contents == hour) {
+            let files = self.blocks.index(earlier).map_err(SealError::Read)?.0.files;
             // The index of a failed attempt says nothing about this block.
             if files.first() == name_of(&earlier.path).as_ref() {
                 replaced.extend(files);
@@ -134,13 +134,13 @@ impl Engine {
         let is_replaced =
             |block: &Arc<BlockMeta>| name_of(&block.path).is_some_and(|it| replaced.contains(&it));
         let (gone, left) = blocks.into_iter().partition(is_replaced);
-        self.shelf.replace(gone, None);
+        self.blocks.replace(gone, None);
         Ok(left)
     }
 
     /// Deletes what failed attempts left, because a block and its index are matched by this key.
     fn delete_attempts(&self, key: Key) -> io::Result<()> {
-        let (disk, directory) = (&self.shelf.disk, &self.shelf.directory);
+        let (disk, directory) = (&self.blocks.disk, &self.blocks.directory);
         let key_of = |name: &OsStr| parse_chunks(name).or_else(|| parse_index(name)).map(|it| (it.0, it.1));
         let mut left = disk.list(directory)?.into_iter().filter(|name| key_of(name) == Some(key));
         left.try_for_each(|name| disk.remove(&directory.join(name)))
@@ -149,7 +149,7 @@ impl Engine {
     fn merge(&self, blocks: &[Arc<BlockMeta>], writing: &mut Writing) -> Result<(), SealError> {
         let mut nodes: BTreeMap<NodeId, Vec<(&BlockMeta, Entry)>> = BTreeMap::new();
         for block in blocks {
-            for entry in self.shelf.index(block).map_err(SealError::Read)?.1 {
+            for entry in self.blocks.index(block).map_err(SealError::Read)?.1 {
                 // Save memory: the chunk itself also lists its series.
                 nodes.entry(entry.node).or_default().push((block, Entry { series: Vec::new(), ..entry }));
             }
@@ -157,7 +157,7 @@ impl Engine {
         for (node, entries) in nodes {
             self.go_on()?;
             let read = |(block, entry): &(&BlockMeta, Entry)| {
-                let chunk = self.shelf.chunk(block, entry).and_then(|chunk| {
+                let chunk = self.blocks.chunk(block, entry).and_then(|chunk| {
                     chunk.ok_or_else(|| io::Error::other(format!("`{}` is corrupt", block.path.display())))
                 });
                 chunk.map_err(SealError::Read)

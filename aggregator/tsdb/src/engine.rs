@@ -69,7 +69,7 @@ pub enum SealError {
 /// The on-disk part of the store: WAL, block store and ledgers.
 pub(crate) struct Engine {
     pub(super) log: Log,
-    pub(super) shelf: BlockStore,
+    pub(super) blocks: BlockStore,
     pub(super) durable: Durable,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) commits: watch::Sender<Commits>,
@@ -87,7 +87,7 @@ pub(crate) struct Engine {
 /// The components of an engine.
 pub(crate) struct Parts {
     pub log: Log,
-    pub shelf: BlockStore,
+    pub blocks: BlockStore,
     pub durable: Durable,
     pub writer: Writer,
     pub clock: Arc<dyn Clock>,
@@ -98,17 +98,18 @@ pub(crate) struct Parts {
 impl Engine {
     /// Assembles an engine.
     pub(crate) fn new(config: Config, parts: Parts) -> Engine {
-        let Parts { log, shelf, durable, writer, clock, rng, reserve } = parts;
+        let Parts { log, blocks, durable, writer, clock, rng, reserve } = parts;
         let upkeep = Mutex::new(Upkeep::new(rng));
         let commits = watch::Sender::new(Commits::default());
-        let left: Vec<_> = shelf.all().iter().map(|volume| volume.contents).collect();
+        let left: Vec<_> = blocks.all().iter().map(|volume| volume.contents).collect();
         let deletions = Mutex::new(Deletions::recall(&left));
         let (writer, verify) = (Mutex::new(writer), Mutex::default());
         let unread_scratch = Arc::<AtomicU64>::default();
-        let scratch = Mutex::new(Scratch::new(shelf.disk.clone(), &shelf.directory, unread_scratch.clone()));
+        let scratch =
+            Mutex::new(Scratch::new(blocks.disk.clone(), &blocks.directory, unread_scratch.clone()));
         Engine {
             log,
-            shelf,
+            blocks,
             durable,
             clock,
             commits,
@@ -125,7 +126,7 @@ impl Engine {
 
     /// Caps the size limit to fit the disk. If free space is unknown, the limit is unchanged.
     pub(crate) fn fitted(self) -> Engine {
-        let free = self.shelf.disk.free(&self.shelf.directory);
+        let free = self.blocks.disk.free(&self.blocks.directory);
         let room = free.map_or(u64::MAX, |free| free.saturating_add(self.bytes()));
         let config = self.config.within(room);
         if config.size_max < self.config.size_max {
@@ -167,7 +168,7 @@ impl Engine {
                 }
             }
         }
-        self.tell(&done);
+        self.log_commit(&done);
         self.commits.send_modify(|commits| {
             commits.is_failing = done.is_err();
             let count = if done.is_ok() { &mut commits.done } else { &mut commits.failed };
@@ -177,7 +178,7 @@ impl Engine {
     }
 
     /// Logs when commits start failing and when they recover.
-    fn tell(&self, done: &Result<(), CommitError>) {
+    fn log_commit(&self, done: &Result<(), CommitError>) {
         match (done, self.commits.borrow().is_failing) {
             (Err(error), false) => {
                 tracing::error!(class = "failure", error = chain(error), "failed to write samples to disk");
@@ -204,15 +205,15 @@ impl Engine {
             tracing::warn!(error = chain(&error), "the snapshot omits uncommitted samples");
         }
         let mut files = writer.files();
-        let optional = [crate::format_marker::NAME, CURSOR_FILE].map(|name| self.shelf.directory.join(name));
-        files.extend(optional.into_iter().filter(|path| self.shelf.disk.length(path).is_ok()));
-        Snapshot::take(&self.shelf, &files)
+        let optional = [crate::format_marker::NAME, CURSOR_FILE].map(|name| self.blocks.directory.join(name));
+        files.extend(optional.into_iter().filter(|path| self.blocks.disk.length(path).is_ok()));
+        Snapshot::take(&self.blocks, &files)
     }
 
     /// Runs one step of background verification.
     pub(crate) fn verify(&self, now: BootTime) {
         let mut verify = self.verify.lock().unwrap_or_else(PoisonError::into_inner);
-        verify.step(&self.shelf, now);
+        verify.step(&self.blocks, now);
         verify.rest(now, self.clock.now().boot);
     }
 
@@ -232,12 +233,12 @@ impl Engine {
         };
         let names: Vec<String> = covered.iter().map(|(_, name)| name.clone()).collect();
         let mut writings = Vec::new();
-        let sealed = self.write(nodes, (span, below), &mut writings, rng);
+        let sealed = self.write(nodes, span, below, &mut writings, rng);
         if let Err(SealError::Disk(JournalError::Disk { what: READ_SCRATCH, .. })) = sealed {
             self.reload(nodes, span, &covered);
         }
-        let sealed = sealed.inspect_err(|_| self.shelf.discard(&writings))?;
-        self.shelf.finish(writings, names, rng)?;
+        let sealed = sealed.inspect_err(|_| self.blocks.discard(&writings))?;
+        self.blocks.finish(writings, names, rng)?;
         // Readers check the head before the block store, so they may see a frame twice but never miss it.
         for (history, segments) in sealed {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
@@ -252,11 +253,12 @@ impl Engine {
     fn write(
         &self,
         nodes: &Nodes,
-        (span, below): (Span, FileNumber),
+        span: Span,
+        below: FileNumber,
         writings: &mut Vec<Writing>,
         rng: &mut dyn Rng,
     ) -> Result<Vec<Sealed>, SealError> {
-        let (order, mut sealed) = (self.shelf.next_order(), Vec::new());
+        let (order, mut sealed) = (self.blocks.next_order(), Vec::new());
         for history in all(nodes) {
             let (node, segments, piles, specs) = {
                 let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
@@ -273,7 +275,7 @@ impl Engine {
             };
             let loaded =
                 segments.iter().map(Segment::load).collect::<io::Result<Vec<_>>>().map_err(|source| {
-                    JournalError::Disk { what: READ_SCRATCH, path: self.shelf.directory.clone(), source }
+                    JournalError::Disk { what: READ_SCRATCH, path: self.blocks.directory.clone(), source }
                 })?;
             let mut chunks = seal::chunks(node, &loaded, &specs)?;
             for pile in &piles {
@@ -283,7 +285,7 @@ impl Engine {
                 let contents = Contents::Raw(span, class);
                 let at =
                     writings.iter().position(|writing| writing.contents == contents).unwrap_or_else(|| {
-                        writings.push(self.shelf.begin(contents, order, rng));
+                        writings.push(self.blocks.begin(contents, order, rng));
                         writings.len() - 1
                     });
                 writings.get_mut(at).map_or(Ok(()), |writing| writing.push(&chunk))?;
@@ -311,7 +313,7 @@ impl Engine {
     /// Total disk usage.
     pub(crate) fn bytes(&self) -> u64 {
         let beside = self.beside();
-        self.shelf.all().iter().fold(beside, |bytes, volume| bytes + volume.size())
+        self.blocks.all().iter().fold(beside, |bytes, volume| bytes + volume.size())
     }
 
     /// Locks the WAL writer.

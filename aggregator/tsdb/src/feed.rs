@@ -82,7 +82,7 @@ impl Db {
 
     pub(crate) fn follow_within(&self, start: WallTime, samples_max: usize) -> Option<Arc<Feed>> {
         let engine = self.engine.as_ref().filter(|engine| engine.log.feed.get().is_none())?;
-        let file = CursorFile::new(&engine.shelf.directory);
+        let file = CursorFile::new(&engine.blocks.directory);
         let mut cursor = file.load().unwrap_or(Cursor { horizon: start, ranges: OwnerRanges::default() });
         let owners: Vec<NodeId> =
             self.nodes.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect();
@@ -111,7 +111,7 @@ impl Db {
     pub fn next_stored(&self, owner: NodeId, from: WallTime) -> Option<WallTime> {
         let held = self.held(owner, (from, END)).into_iter().map(|(first, _)| first);
         // Read blocks after the head, so that a concurrent seal hides nothing.
-        let blocks = self.engine.iter().flat_map(|engine| engine.shelf.of(from, END, Contents::is_raw));
+        let blocks = self.engine.iter().flat_map(|engine| engine.blocks.of(from, END, Contents::is_raw));
         held.chain(blocks.map(|block| block.contents.start())).min().map(|first| first.max(from))
     }
 }
@@ -188,7 +188,8 @@ impl Feed {
     pub(crate) fn push_frame(
         &self,
         owner: NodeId,
-        (at, sampled): (WallTime, &[u8]),
+        at: WallTime,
+        sampled: &[u8],
         layout: &Layout,
         decoder: &Decoder,
     ) {

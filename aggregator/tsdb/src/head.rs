@@ -137,7 +137,7 @@ impl Head {
         for window in WINDOWS {
             let Some(open) = &mut self.stream(lane).open[place(window)] else { continue };
             let taken = match log.filter(|_| open.number > 0) {
-                Some(log) => log.push((open.span, open.number), &record(node, open.place()), None),
+                Some(log) => log.push(open.span, open.number, &record(node, open.place()), None),
                 None => PushOutcome::Taken(CommitId::default()),
             };
             if matches!(taken, PushOutcome::Taken(_)) { push(open) } else { self.close(lane, window) }
@@ -162,7 +162,8 @@ impl Head {
     /// Appends a decoded frame; `decoder` is the state after it. Returns whether the WAL accepted it.
     pub(crate) fn frame(
         &mut self,
-        (lane, origin): (Lane, Option<Origin>),
+        lane: Lane,
+        origin: Option<Origin>,
         record: FrameRecord<'_>,
         decoder: &Decoder,
         log: Option<&Log>,
@@ -172,7 +173,7 @@ impl Head {
         self.edition.grow(at, at);
         self.mark_retired(lane, at, decoder, log);
         if let Some(feed) = log.and_then(|log| log.feed.get()).filter(|_| !again) {
-            feed.push_frame(self.node, (at, groups), &self.stream(lane).layout, decoder);
+            feed.push_frame(self.node, at, groups, &self.stream(lane).layout, decoder);
         }
         let frame = Frame { node: self.node, lane, at, head, origin, again, groups, cells };
         let (span, window) = (Span::of(head.window, at), head.window);
@@ -183,7 +184,7 @@ impl Head {
         if let Some(open) = &mut self.stream(lane).open[place(window)] {
             let place = open.place();
             let taken = match log.filter(|_| open.number > 0) {
-                Some(log) => log.push((span, open.number), &Record::Frame { place, frame }, learned(&frame)),
+                Some(log) => log.push(span, open.number, &Record::Frame { place, frame }, learned(&frame)),
                 None => PushOutcome::Taken(CommitId::default()),
             };
             if let PushOutcome::Taken(batch) = taken {
@@ -361,13 +362,13 @@ fn begin(
     // The layout and decoder saw the same registrations. Otherwise the frame could never be decoded.
     let cells = layout.key_frame(span.window, decoder.row()).ok()?;
     let base = Base { frame: Frame { cells: &cells, ..frame }, layout: layout.clone() };
-    let Some(log) = log else { return Some(Segment::begin(span, (0, CommitId::default()), &base)) };
+    let Some(log) = log else { return Some(Segment::begin(span, 0, CommitId::default(), &base)) };
     let record = Record::Base(base.clone());
     loop {
         let number = log.number(span);
-        match log.push((span, number), &record, learned(&frame)) {
-            PushOutcome::Taken(batch) => return Some(Segment::begin(span, (number, batch), &base)),
-            PushOutcome::Full => return Some(Segment::begin(span, (0, CommitId::default()), &base)),
+        match log.push(span, number, &record, learned(&frame)) {
+            PushOutcome::Taken(batch) => return Some(Segment::begin(span, number, batch, &base)),
+            PushOutcome::Full => return Some(Segment::begin(span, 0, CommitId::default(), &base)),
             // The file was closed between the two calls.
             PushOutcome::Stale => {}
         }

@@ -196,11 +196,16 @@ impl NodeRow {
     }
 
     /// Records that a frame was received.
-    pub fn heard(&self, now: Now, next_due_ms: u32, skew_ms: i64) {
+    pub fn record_frame(&self, now: Now, next_due_ms: u32, skew_ms: i64) {
         self.next_due_ms.store(next_due_ms, Ordering::Relaxed);
         self.skew_ms.store(skew_ms, Ordering::Relaxed);
         self.note_activity(now);
         self.frames.fetch_add(1, Ordering::Release);
+    }
+
+    #[doc(hidden)]
+    pub fn heard(&self, now: Now, next_due_ms: u32, skew_ms: i64) {
+        self.record_frame(now, next_due_ms, skew_ms)
     }
 
     /// Sets the interval at which frames are expected, unless a frame has already set it.

@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 const BOOTS_MAX: usize = 16;
 
 /// Unreadable ranges remembered per epoch.
-const SPOILT_MAX: usize = 64;
+const UNREADABLE_MAX: usize = 64;
 
 /// Ledgers by node and epoch, and the clock offsets of each node's boots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(crate) struct Ledgers {
     ledgers: BTreeMap<(NodeId, Epoch), Ledger>,
     boots: BTreeMap<NodeId, Vec<Boot>>,
     /// Durable frames that became unreadable. If the agent cannot resend them, the loss is the aggregator's.
-    spoilt: BTreeMap<(NodeId, Epoch), Vec<SeqRange>>,
+    unreadable: BTreeMap<(NodeId, Epoch), Vec<SeqRange>>,
 }
 
 /// The replayed records of one epoch.
@@ -160,9 +160,9 @@ impl Ledgers {
     }
 
     /// A node's unreadable frames that have been neither resent nor declared lost.
-    pub(crate) fn spoilt(&self, node: NodeId) -> Vec<(Epoch, SeqRange)> {
+    pub(crate) fn unreadable(&self, node: NodeId) -> Vec<(Epoch, SeqRange)> {
         let all = self
-            .spoilt
+            .unreadable
             .range(epochs(node))
             .flat_map(|((_, epoch), list)| list.iter().map(|one| (*epoch, *one)));
         let is_open = |(epoch, range): &(Epoch, SeqRange)| {
@@ -173,8 +173,8 @@ impl Ledgers {
     }
 
     /// Records that durable frames are unreadable.
-    pub(crate) fn spoil(&mut self, node: NodeId, epoch: Epoch, range: SeqRange) {
-        let list = self.spoilt.entry((node, epoch)).or_default();
+    pub(crate) fn mark_unreadable(&mut self, node: NodeId, epoch: Epoch, range: SeqRange) {
+        let list = self.unreadable.entry((node, epoch)).or_default();
         list.push(range);
         list.sort_by_key(|range| range.first);
         list.dedup_by(|next, before| {
@@ -182,7 +182,7 @@ impl Ledgers {
             before.last = if touches { before.last.max(next.last) } else { before.last };
             touches
         });
-        list.truncate(SPOILT_MAX);
+        list.truncate(UNREADABLE_MAX);
     }
 
     /// The boots of a node's host.
@@ -223,7 +223,7 @@ impl Ledgers {
             LedgerUpdate::Ended(node, epoch) => self.end(node, epoch),
             LedgerUpdate::Forgotten(node) => {
                 self.ledgers.retain(|(of, _), _| *of != node);
-                self.spoilt.retain(|(of, _), _| *of != node);
+                self.unreadable.retain(|(of, _), _| *of != node);
                 self.boots.remove(&node);
             }
         }
@@ -245,7 +245,7 @@ impl Ledgers {
 
     /// Closes the ledger instead of removing it: older files may mention the epoch for hours, and would revive it.
     fn end(&mut self, node: NodeId, epoch: Epoch) {
-        self.spoilt.remove(&(node, epoch));
+        self.unreadable.remove(&(node, epoch));
         self.ledgers.entry((node, epoch)).or_default().close(Cause::Node);
         let closed = self.of(node).filter(|(_, ledger)| ledger.is_closed()).map(|(epoch, _)| epoch);
         let mut closed: Vec<Epoch> = closed.collect();
@@ -270,8 +270,8 @@ impl Ledgers {
         self.ledgers.iter().try_for_each(|(&(node, epoch), ledger)| {
             take(&Record::Ledger { node, epoch, pieces: ledger.pieces().to_vec() })
         })?;
-        for (&(node, epoch), list) in &self.spoilt {
-            list.iter().try_for_each(|range| take(&Record::Spoilt { node, epoch, range: *range }))?;
+        for (&(node, epoch), list) in &self.unreadable {
+            list.iter().try_for_each(|range| take(&Record::Unreadable { node, epoch, range: *range }))?;
         }
         let boots = self.boots.iter().flat_map(|(node, boots)| boots.iter().map(|boot| (*node, *boot)));
         boots.into_iter().try_for_each(|(node, boot)| take(&Record::Boot { node, boot }))
@@ -329,18 +329,18 @@ mod tests {
         let range = |first, last| SeqRange { first, last };
         let mut ledgers = Ledgers::default();
         for (first, last) in [(8, 9), (3, 4), (5, 6), (20, 30)] {
-            ledgers.spoil(NODE, EPOCH, range(first, last));
+            ledgers.mark_unreadable(NODE, EPOCH, range(first, last));
         }
         assert_eq!(
-            ledgers.spoilt(NODE),
+            ledgers.unreadable(NODE),
             [(3, 6), (8, 9), (20, 30)].map(|(first, last)| (EPOCH, range(first, last)))
         );
         let lost = Lost { epoch: EPOCH, range: range(1, 10), cause: Cause::Damaged, collected_total: 0 };
         ledgers.learn(LedgerUpdate::Closed(NODE, lost));
-        assert_eq!(ledgers.spoilt(NODE), [(EPOCH, range(20, 30))]);
-        assert_eq!(ledgers.spoilt(NodeId(2)), []);
+        assert_eq!(ledgers.unreadable(NODE), [(EPOCH, range(20, 30))]);
+        assert_eq!(ledgers.unreadable(NodeId(2)), []);
         ledgers.learn(LedgerUpdate::Ended(NODE, EPOCH));
-        assert_eq!(ledgers.spoilt(NODE), []);
+        assert_eq!(ledgers.unreadable(NODE), []);
     }
 
     #[test]

@@ -141,7 +141,7 @@ impl Engine {
         let over = |span: Span| span.end().0.saturating_add(GRACE.as_nanos() as i64) <= now.wall.0;
         frames.retain(|span, _| over(*span));
         upkeep.waiting.retain(|span, _| frames.contains_key(span));
-        let sealed = self.shelf.all();
+        let sealed = self.blocks.all();
         let logged = self.writer().spans();
         // WAL files with only heartbeats, or whose deletion failed, have no head data and are just deleted.
         let empty = logged.keys().copied().filter(|span| over(*span) && !frames.contains_key(span));
@@ -197,15 +197,15 @@ impl Engine {
     /// # Errors
     /// Disk I/O failed. Partial output is removed and the rollup is retried.
     pub(crate) fn roll_up(&self, nodes: &Nodes, now: Now) -> Result<(), SealError> {
-        let Some((shelved, period, mut writing)) = self.begin_roll(now) else { return Ok(()) };
-        let built = self.build(nodes, (&shelved, period), &mut writing);
+        let Some((sealed, period, mut writing)) = self.begin_roll(now) else { return Ok(()) };
+        let built = self.build(nodes, &sealed, period, &mut writing);
         let done = match built {
             Ok(()) => {
                 let mut upkeep = self.upkeep();
-                self.shelf.finish(vec![writing], Vec::new(), &mut *upkeep.rng).map_err(SealError::Disk)
+                self.blocks.finish(vec![writing], Vec::new(), &mut *upkeep.rng).map_err(SealError::Disk)
             }
             Err(error) => {
-                self.shelf.discard(&[writing]);
+                self.blocks.discard(&[writing]);
                 Err(error)
             }
         };
@@ -224,10 +224,10 @@ impl Engine {
             return None;
         }
         upkeep.rolled_at = Some(now.boot);
-        let shelved = BlockSet::new(self.shelf.all());
-        let period = self.period(&mut upkeep, &shelved, now)?;
-        let writing = self.shelf.begin(Contents::Rolled(period), self.shelf.next_order(), &mut *upkeep.rng);
-        Some((shelved, period, writing))
+        let sealed = BlockSet::new(self.blocks.all());
+        let period = self.period(&mut upkeep, &sealed, now)?;
+        let writing = self.blocks.begin(Contents::Rolled(period), self.blocks.next_order(), &mut *upkeep.rng);
+        Some((sealed, period, writing))
     }
 
     pub(super) fn upkeep(&self) -> MutexGuard<'_, Upkeep> {
@@ -235,13 +235,13 @@ impl Engine {
     }
 
     /// The first period that is over and complete.
-    fn period(&self, upkeep: &mut Upkeep, shelved: &BlockSet, now: Now) -> Option<Period> {
-        let pending = shelved.pending(&self.config.across_jumps(&*self.clock), now.wall);
+    fn period(&self, upkeep: &mut Upkeep, sealed: &BlockSet, now: Now) -> Option<Period> {
+        let pending = sealed.pending(&self.config.across_jumps(&*self.clock), now.wall);
         upkeep.unrolled.retain(|period, _| pending.contains_key(period));
         let mut over = Vec::new();
         for period in pending.into_keys() {
             // Compaction changes the number of blocks, but only new data raises their highest order.
-            let count = shelved.sources(period).map(|volume| volume.order as usize).max().unwrap_or(0);
+            let count = sealed.sources(period).map(|volume| volume.order as usize).max().unwrap_or(0);
             let new = Waiting { count, since: now.boot, first: now.boot };
             let quiet = upkeep.unrolled.entry(period).or_insert(new).is_over(count, now.boot, SETTLE);
             if quiet && rollup::is_closed(period, now.wall) {
@@ -259,15 +259,15 @@ impl Engine {
     /// Deletes blocks that exceed the age or size limit.
     fn retain(&self, now: Now) {
         let beside = self.beside();
-        let shelved = BlockSet::new(self.shelf.all());
+        let sealed = BlockSet::new(self.blocks.all());
         let config = self.config.across_jumps(&*self.clock);
-        for (volume, reason) in retention::doomed(&config, &shelved, beside, now.wall) {
+        for (volume, reason) in retention::doomed(&config, &sealed, beside, now.wall) {
             let (file, from) = (volume.path.display(), volume.contents.start());
             if reason == Reason::Size {
                 tracing::warn!(%file, %from, "history.size_max exceeded; deleting the oldest block");
             }
-            self.log.feed.get().into_iter().for_each(|feed| feed.count_expired(&self.shelf, &volume));
-            match self.shelf.delete(&volume) {
+            self.log.feed.get().into_iter().for_each(|feed| feed.count_expired(&self.blocks, &volume));
+            match self.blocks.delete(&volume) {
                 Ok(()) => self.deletions().add(&volume, reason),
                 Err(error) => tracing::warn!(%file, %error, "failed to delete old history"),
             }
@@ -278,7 +278,7 @@ impl Engine {
     fn rewrite_names(&self, nodes: &Nodes) -> Result<(), SealError> {
         let mut writer = self.writer();
         self.commit_with(nodes, &mut writer, true)?;
-        let oldest = self.shelf.all().iter().map(|volume| volume.contents.start()).min();
+        let oldest = self.blocks.all().iter().map(|volume| volume.contents.start()).min();
         let parts = all(nodes).into_iter().flat_map(|history| {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             let kept = history.named();

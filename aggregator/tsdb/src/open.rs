@@ -113,12 +113,12 @@ impl Db {
         let names = opening.list()?;
         opening.volumes(&names)?;
         opening.journals(&names)?;
-        let Opening { shelf, mut replay, left, next, pool, .. } = opening;
+        let Opening { blocks, mut replay, left, next, pool, .. } = opening;
         let left = left.without(&std::mem::take(&mut replay.unread));
         replay.boots.retain(|(_, boot)| !crate::future_samples::is_ahead(boot, clock.now().wall));
         let (mut report, ledgers, found) = replay.finish();
         // Only windows that had ended by the aggregator's clock are sealed.
-        let sealed = shelf.all().into_iter().map(|volume| volume.contents.end());
+        let sealed = blocks.all().into_iter().map(|volume| volume.contents.end());
         report.newest = sealed.fold(report.newest, WallTime::max);
         let damaged = report.damaged.iter().map(|(name, _)| directory.join(name)).collect();
         let left = ExistingFiles { damaged, ..left };
@@ -126,7 +126,7 @@ impl Db {
         let reserve = Reserve::new(disk.clone(), directory, config.reserve.bytes(), &mut *for_upkeep);
         let durable: Durable = Arc::new(Mutex::new(ledgers));
         let writer = Writer::new(disk, directory, for_writer, durable.clone(), left);
-        let parts = Parts { log: Log::new(next), shelf, durable, writer, clock, rng: for_upkeep, reserve };
+        let parts = Parts { log: Log::new(next), blocks, durable, writer, clock, rng: for_upkeep, reserve };
         let engine = Engine::new(config, parts).fitted();
         let (nodes, engine) = (histories(found, &pool), Some(engine));
         Ok((Db { nodes, pool, engine, ..Db::default() }, report))
@@ -149,7 +149,7 @@ fn histories(found: HashMap<NodeId, ReplayedNode>, pool: &Arc<Pool>) -> Nodes {
 struct Opening<'a> {
     disk: Arc<dyn Disk>,
     directory: &'a Path,
-    shelf: BlockStore,
+    blocks: BlockStore,
     pool: Arc<Pool>,
     replay: Replay,
     left: ExistingFiles,
@@ -160,10 +160,10 @@ struct Opening<'a> {
 
 impl<'a> Opening<'a> {
     fn new(disk: Arc<dyn Disk>, directory: &'a Path) -> Opening<'a> {
-        let shelf = BlockStore::new(disk.clone(), directory);
+        let blocks = BlockStore::new(disk.clone(), directory);
         let (pool, left, covered): (Arc<Pool>, _, _) = Default::default();
         let replay = Replay::new(Share::ALL, pool.clone());
-        Opening { disk, directory, shelf, pool, replay, left, next: 1, covered }
+        Opening { disk, directory, blocks, pool, replay, left, next: 1, covered }
     }
 
     fn list(&self) -> Result<Vec<OsString>, StoreError> {
@@ -186,19 +186,19 @@ impl<'a> Opening<'a> {
             .filter_map(|name| parse_index(name).map(|(of, order, bytes)| ((of, order), (bytes, name))))
             .collect();
         // Never reuse the order of a leftover index, or it would be matched to a new block.
-        indices.keys().for_each(|(_, order)| self.shelf.pass(*order));
+        indices.keys().for_each(|(_, order)| self.blocks.pass(*order));
         let short = names.iter().filter_map(|name| parse_chunks(name));
         let uncompacted: HashSet<Key> =
             short.filter_map(|(of, order, _)| Some((of.compacted()?, order))).collect();
         let mut found = Vec::new();
         for name in names {
             let Some(place @ (contents, order, _)) = parse_chunks(name) else { continue };
-            self.shelf.pass(order);
+            self.blocks.pass(order);
             // A block can cover WAL files only if its window still has some.
             let is_logged = contents.span().is_some_and(|span| spans.contains(&span));
             let path = self.directory.join(name);
             found.extend(match indices.get(&(contents, order)) {
-                Some((bytes, index)) => Some(self.listed(place, path, (*bytes, index), is_logged)),
+                Some((bytes, index)) => Some(self.listed(place, path, *bytes, index, is_logged)),
                 // An interrupted compaction: its input is deleted only once the index is durable.
                 None if uncompacted.contains(&(contents, order)) => {
                     self.delete(&path);
@@ -221,7 +221,7 @@ impl<'a> Opening<'a> {
                 volume.index.iter().for_each(|index| self.delete(index));
             } else {
                 self.covered.extend(cover.logs);
-                self.shelf.add(volume);
+                self.blocks.add(volume);
             }
         }
     }
@@ -237,7 +237,8 @@ impl<'a> Opening<'a> {
         &self,
         (contents, order, salt): (Contents, u64, u64),
         path: PathBuf,
-        (bytes, index): (u64, &OsString),
+        bytes: u64,
+        index: &OsString,
         is_logged: bool,
     ) -> (BlockMeta, Cover) {
         let index = self.directory.join(index);
@@ -246,7 +247,7 @@ impl<'a> Opening<'a> {
         if !is_logged {
             return (volume, Cover::default());
         }
-        let read = self.shelf.index(&volume).map(|(cover, _)| cover).ok();
+        let read = self.blocks.index(&volume).map(|(cover, _)| cover).ok();
         let cover = read.or_else(|| scan(&salvage(&*self.disk, &volume.path).content, salt).cover);
         // If the cover is unreadable, the WAL is sealed again. Duplicates are better than loss.
         (volume, cover.unwrap_or_default())

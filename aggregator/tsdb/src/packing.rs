@@ -47,7 +47,7 @@ impl Engine {
     pub(super) fn reload(&self, nodes: &Nodes, span: Span, logs: &[(FileNumber, String)]) {
         self.scratch().abandon(span);
         for (number, name) in logs {
-            let read = salvage(&*self.shelf.disk, &self.shelf.directory.join(name));
+            let read = salvage(&*self.blocks.disk, &self.blocks.directory.join(name));
             // The next attempt to seal reads it again.
             let Some((_, salt)) = parse_name(name.as_ref()).filter(|_| read.is_whole) else { continue };
             let mut replay = Replay::new(Share::ALL, Arc::default());

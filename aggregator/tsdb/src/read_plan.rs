@@ -70,9 +70,9 @@ impl<'a> ReadPlan<'a> {
             owners.push(owner);
             first += ids.len();
         }
-        let generation = db.engine.as_ref().map_or(0, |engine| engine.shelf.generation());
+        let generation = db.engine.as_ref().map_or(0, |engine| engine.blocks.generation());
         if let Some(engine) = db.engine.as_ref().filter(|_| samples <= max) {
-            samples += locate(&engine.shelf, &mut owners, ranges, max - samples);
+            samples += locate(&engine.blocks, &mut owners, ranges, max - samples);
         }
         let target = (samples / BATCHES).clamp(BATCH_SAMPLES_MIN, BATCH_SAMPLES_MAX);
         let own =
@@ -98,15 +98,15 @@ impl<'a> ReadPlan<'a> {
 }
 
 /// Finds the owners' chunks and returns their samples, stopping above `max`. Loads each index once.
-fn locate(shelf: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: u64) -> u64 {
+fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: u64) -> u64 {
     let Some(((from, _), (_, to))) = ranges.first().zip(ranges.last()) else { return 0 };
     let mut samples = 0;
-    for block in shelf.of(*from, *to, Contents::is_raw) {
+    for block in blocks.of(*from, *to, Contents::is_raw) {
         let end = WallTime(block.contents.end().0.saturating_sub(1));
         if samples > max || overlap(ranges, (block.contents.start(), end)) == 0 {
             continue;
         }
-        let Ok(index) = shelf.entries(&block) else { continue };
+        let Ok(index) = blocks.entries(&block) else { continue };
         for OwnerPlan { node, wanted, series, chunks, .. } in &mut *owners {
             for entry in index.with(*node, wanted.ids(), (*from, *to)) {
                 let rows = share(entry.rows, (entry.first, entry.last), ranges);

@@ -52,7 +52,7 @@ pub(crate) struct Replay {
     ended: HashSet<(NodeId, Epoch)>,
     pub(super) boots: Vec<(NodeId, Boot)>,
     /// Frames that were durable and cannot be read.
-    spoilt: Vec<(NodeId, Epoch, SeqRange)>,
+    unreadable: Vec<(NodeId, Epoch, SeqRange)>,
 }
 
 /// The replayed data of one node.
@@ -84,7 +84,7 @@ impl Replay {
     /// Creates the replay state for one shard. Shared data is interned in `pool`.
     pub(crate) fn new(share: Share, pool: Arc<Pool>) -> Replay {
         let (report, unread, segments, piles, names, specs, layouts) = Default::default();
-        let (floors, entries, ended, boots, spoilt) = Default::default();
+        let (floors, entries, ended, boots, unreadable) = Default::default();
         Replay {
             report,
             unread,
@@ -99,7 +99,7 @@ impl Replay {
             entries,
             ended,
             boots,
-            spoilt,
+            unreadable,
         }
     }
 
@@ -204,7 +204,7 @@ impl Replay {
                 pieces.into_iter().for_each(|piece| found.piece(piece));
             }
             Record::Ended { node, epoch } => drop(self.ended.insert((node, epoch))),
-            Record::Spoilt { node, epoch, range } => self.spoilt.push((node, epoch, range)),
+            Record::Unreadable { node, epoch, range } => self.unreadable.push((node, epoch, range)),
             Record::Boot { node, boot } => self.boots.push((node, boot)),
             // `record` handles these without decoding them.
             Record::Series { .. } => {}
@@ -225,7 +225,7 @@ impl Replay {
         let last = last.or(file.broken.remove(&(node, lane)));
         if let Some(last) = last.filter(|_| file.is_damaged) {
             // The previous segment's last records are missing.
-            self.spoil(&base.frame, (last, base.frame.head.predecessor));
+            self.mark_unreadable(&base.frame, last, base.frame.head.predecessor);
         }
         let begun = Segment::begin_read(span, number, base, &file.content);
         let before = file.open.insert((node, lane), begun);
@@ -246,19 +246,19 @@ impl Replay {
             *self.report.lost.entry(frame.node).or_default() += 1;
             let (stream, seq) = ((frame.node, frame.lane), frame.head.seq);
             let last = file.broken.insert(stream, seq).unwrap_or_else(|| seq.saturating_sub(1));
-            self.spoil(frame, (last, seq));
+            self.mark_unreadable(frame, last, seq);
         }
     }
 
     /// Records that an epoch's frames in `(after, last]` were durable but are unreadable.
-    fn spoil(&mut self, frame: &Frame<'_>, (after, last): (u64, u64)) {
+    fn mark_unreadable(&mut self, frame: &Frame<'_>, after: u64, last: u64) {
         let Some(Origin { epoch, .. }) = frame.origin.filter(|_| after < last) else { return };
         let range = SeqRange { first: after + 1, last };
-        match self.spoilt.last_mut() {
+        match self.unreadable.last_mut() {
             Some((node, of, before)) if (*node, *of, before.last) == (frame.node, epoch, after) => {
                 before.last = last
             }
-            _ => self.spoilt.push((frame.node, epoch, range)),
+            _ => self.unreadable.push((frame.node, epoch, range)),
         }
     }
 
@@ -295,7 +295,7 @@ impl Replay {
     /// Merges another replay into this one.
     pub(crate) fn join(&mut self, other: Replay) {
         let Replay { report, segments, piles, names, floors, entries, ended, boots, .. } = other;
-        self.spoilt.extend(other.spoilt);
+        self.unreadable.extend(other.unreadable);
         self.unread.extend(other.unread);
         self.report.join(report);
         segments.into_iter().for_each(|(node, more)| self.segments.entry(node).or_default().extend(more));
@@ -324,7 +324,9 @@ impl Replay {
         for ((node, epoch), entries) in self.entries {
             ledgers.restore(node, epoch, entries);
         }
-        self.spoilt.iter().for_each(|(node, epoch, range)| ledgers.spoil(*node, *epoch, *range));
+        self.unreadable
+            .iter()
+            .for_each(|(node, epoch, range)| ledgers.mark_unreadable(*node, *epoch, *range));
         self.boots.iter().for_each(|(node, boot)| ledgers.learn(LedgerUpdate::Boot(*node, *boot)));
         for (node, epoch) in self.ended {
             // A removed node's epochs were ended by its removal.

@@ -104,13 +104,13 @@ impl Deletions {
 /// The blocks to delete, in order. `beside` is the disk usage excluding blocks.
 pub(crate) fn doomed(
     config: &Config,
-    shelved: &BlockSet,
+    sealed: &BlockSet,
     beside: u64,
     now: WallTime,
 ) -> Vec<(Arc<BlockMeta>, Reason)> {
-    let mut volumes = shelved.volumes.clone();
+    let mut volumes = sealed.volumes.clone();
     // Blocks awaiting rollup are exempt from the age limit, but not from the size limit.
-    let pending = shelved.pending(config, now);
+    let pending = sealed.pending(config, now);
     let is_pending =
         |volume: &BlockMeta| rolled_into(volume.contents).is_some_and(|period| pending.contains_key(&period));
     volumes.sort_by_key(|volume| (rank(volume.contents, now), volume.contents.end(), volume.order));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     /// Four hours of each class, and their roll-ups.
-    fn shelved() -> BlockSet {
+    fn blocks() -> BlockSet {
         let all = |class: &SeriesClass| (0..4).map(|hour| raw(hour, *class)).collect::<Vec<_>>();
         let rolled = [Resolution::Hour, Resolution::Minute].map(rolled);
         BlockSet::new(SeriesClass::ALL.iter().flat_map(all).chain(rolled).collect())
@@ -199,9 +199,9 @@ mod tests {
     fn each_class_has_its_own_retention() {
         let hours = |hours: u64| Period::from_secs(hours * 3_600);
         let config = Config { system: hours(4), process: hours(1), other: hours(3), ..Config::default() };
-        let found = doomed(&config, &shelved(), 0, WallTime(4 * HOUR));
+        let found = doomed(&config, &blocks(), 0, WallTime(4 * HOUR));
         assert_eq!(names(&found), ["process 0 Age", "process 1 Age", "process 2 Age", "other 0 Age"]);
-        let all = doomed(&config, &shelved(), u64::MAX, WallTime(0));
+        let all = doomed(&config, &blocks(), u64::MAX, WallTime(0));
         assert_eq!(
             (all.len(), &names(&all)[12..]),
             (14, &["Minute Size".to_owned(), "Hour Size".to_owned()][..])
@@ -222,7 +222,7 @@ mod tests {
     fn newest_day_of_each_class_is_deleted_last() {
         let config = Config { size_max: Size::from_bytes(600), ..Config::default() };
         // Two hours of each class are older than a day.
-        let found = names(&doomed(&config, &shelved(), 0, WallTime(26 * HOUR)));
+        let found = names(&doomed(&config, &blocks(), 0, WallTime(26 * HOUR)));
         let expect = [
             "process 0",
             "process 1",
@@ -246,7 +246,7 @@ mod tests {
             (850, 0, vec!["process 0", "process 1", "process 2", "process 3", "other 0", "other 1"]),
         ] {
             let config = Config { size_max: Size::from_bytes(size_max), ..Config::default() };
-            let found = names(&doomed(&config, &shelved(), beside, WallTime(0)));
+            let found = names(&doomed(&config, &blocks(), beside, WallTime(0)));
             assert_eq!(found.len(), expect.len(), "{size_max}: {found:?}");
             assert!(found.iter().zip(&expect).all(|(name, expect)| name.starts_with(expect)), "{found:?}");
         }

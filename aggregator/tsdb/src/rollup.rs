@@ -181,19 +181,19 @@ mod tests {
         let hours = Period::of(Resolution::Hour, at(0));
         let mut volumes = vec![raw(0, 1), raw(5, 2), raw(6, 4), rolled(MINUTES, 0, 3)];
         let config = Config::default();
-        let shelved = BlockSet::new(volumes.clone());
-        assert_eq!(shelved.pending(&config, at(24)), BTreeMap::from([(second, 1), (hours, 1)]));
-        assert_eq!(shelved.fresh(MINUTES, at(0), at(24)), [Fresh::Whole(raw(6, 4))]);
-        assert_eq!(shelved.fresh(MINUTES, at(0), at(5)), []);
+        let sealed = BlockSet::new(volumes.clone());
+        assert_eq!(sealed.pending(&config, at(24)), BTreeMap::from([(second, 1), (hours, 1)]));
+        assert_eq!(sealed.fresh(MINUTES, at(0), at(24)), [Fresh::Whole(raw(6, 4))]);
+        assert_eq!(sealed.fresh(MINUTES, at(0), at(5)), []);
         volumes.extend([raw(0, 5), rolled(Resolution::Hour, 0, 6), rolled(MINUTES, 6, 7)]);
-        let shelved = BlockSet::new(volumes);
-        assert_eq!(shelved.pending(&config, at(24)), BTreeMap::from([(first, 1), (hours, 1)]));
-        assert_eq!(shelved.fresh(MINUTES, at(0), at(24)), [Fresh::Late(raw(0, 5))]);
+        let sealed = BlockSet::new(volumes);
+        assert_eq!(sealed.pending(&config, at(24)), BTreeMap::from([(first, 1), (hours, 1)]));
+        assert_eq!(sealed.fresh(MINUTES, at(0), at(24)), [Fresh::Late(raw(0, 5))]);
         let late = Fresh::Late(rolled(MINUTES, 6, 7));
-        assert_eq!(shelved.fresh(Resolution::Hour, at(0), at(24)), [late]);
-        assert_eq!(shelved.sources(first).map(|volume| volume.order).collect::<Vec<_>>(), [1, 2, 5]);
-        assert_eq!(shelved.rolled(MINUTES, at(6), at(9)).map(|volume| volume.order).collect::<Vec<_>>(), [7]);
-        assert!(shelved.pending(&config, at(91 * 24)).keys().all(|period| *period == hours), "too old");
+        assert_eq!(sealed.fresh(Resolution::Hour, at(0), at(24)), [late]);
+        assert_eq!(sealed.sources(first).map(|volume| volume.order).collect::<Vec<_>>(), [1, 2, 5]);
+        assert_eq!(sealed.rolled(MINUTES, at(6), at(9)).map(|volume| volume.order).collect::<Vec<_>>(), [7]);
+        assert!(sealed.pending(&config, at(91 * 24)).keys().all(|period| *period == hours), "too old");
     }
 
     #[test]

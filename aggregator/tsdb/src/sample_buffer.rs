@@ -89,7 +89,7 @@ impl SampleBuffer {
 
     /// Appends all samples, oldest first, with times in milliseconds since the epoch. `start_ms` is the window's start.
     pub(crate) fn append_to(&self, start_ms: i64, times: &mut Vec<i64>, values: &mut Vec<f64>) {
-        let is_valid = decode((&self.bytes, self.len()), start_ms, times, values).is_some();
+        let is_valid = decode(&self.bytes, self.len(), start_ms, times, values).is_some();
         debug_assert!(is_valid, "a buffer holds only what it encoded");
     }
 
@@ -203,13 +203,14 @@ fn shortest_decimal(value: f64) -> Option<(u8, i64)> {
 /// The `count` points in what [`SampleBuffer::encoded`] returned.
 pub(crate) fn points(bytes: &[u8], count: usize) -> impl Iterator<Item = Point> + use<> {
     let (mut times, mut values) = (Vec::new(), Vec::new());
-    let decoded = decode((bytes, count), 0, &mut times, &mut values).map_or(0, |()| count);
+    let decoded = decode(bytes, count, 0, &mut times, &mut values).map_or(0, |()| count);
     times.into_iter().map(|time| time as u32).zip(values).take(decoded)
 }
 
 /// Appends `count` samples, with `start` added to their times. Returns `None` if the bytes are malformed.
 pub(crate) fn decode(
-    (mut bytes, count): (&[u8], usize),
+    mut bytes: &[u8],
+    count: usize,
     start: i64,
     times: &mut Vec<i64>,
     values: &mut Vec<f64>,

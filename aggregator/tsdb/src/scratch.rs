@@ -89,7 +89,7 @@ impl Scratch {
         let mut window = self.windows.remove(&span).unwrap_or_default();
         let is_over = held + buffer.bytes.len() > self.memory_bytes_max;
         let written = (is_over && has_room && !window.has_failed)
-            .then(|| self.write((span, &mut window), buffer, rng))
+            .then(|| self.write(span, &mut window, buffer, rng))
             .transpose();
         if let Err(error) = &written {
             tracing::warn!(error = chain(error), "failed to write a scratch file; keeping samples in memory");
@@ -104,7 +104,8 @@ impl Scratch {
 
     fn write(
         &self,
-        (span, window): (Span, &mut WindowState),
+        span: Span,
+        window: &mut WindowState,
         buffer: &Buffer,
         rng: &mut dyn Rng,
     ) -> io::Result<Extent> {

@@ -94,15 +94,15 @@ impl Db {
         let head = self.get(node)?;
         let head = head.lock().unwrap_or_else(PoisonError::into_inner);
         let mut needed = IdSet(vec![0; (head.dictionary.next().0 as usize).div_ceil(64)]);
-        head.piles.each_live((from, to), live_at, |id| needed.insert(id));
+        head.piles.each_live(from, to, live_at, |id| needed.insert(id));
         let segments = head.segments(from, to);
         drop(head);
         let columns = segments.iter().flat_map(|segment| segment.columns());
         columns.filter_map(|column| column.id).for_each(|id| needed.insert(id));
         // Read blocks after the head, so that a concurrent seal hides nothing.
         let Some(engine) = &self.engine else { return Some(needed) };
-        for block in engine.shelf.of(from, to, Contents::is_raw) {
-            let entries = engine.shelf.entries(&block).ok()?;
+        for block in engine.blocks.of(from, to, Contents::is_raw) {
+            let entries = engine.blocks.entries(&block).ok()?;
             let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
             touching.flat_map(|entry| &entry.series).for_each(|id| needed.insert(*id));
         }

@@ -111,7 +111,7 @@ pub(crate) enum SegmentError {
 
 impl Segment {
     /// Starts a segment in the given WAL file and batch.
-    pub(crate) fn begin(span: Span, (number, batch): (FileNumber, CommitId), base: &Base<'_>) -> Segment {
+    pub(crate) fn begin(span: Span, number: FileNumber, batch: CommitId, base: &Base<'_>) -> Segment {
         let Base { frame, layout } = base;
         Segment {
             span,
@@ -134,7 +134,7 @@ impl Segment {
     /// Starts a segment that references a WAL file loaded in memory.
     pub(crate) fn begin_read(span: Span, number: FileNumber, base: &Base<'_>, log: &Arc<Vec<u8>>) -> Segment {
         let content = Content::Log(log.clone());
-        Segment { content, ..Segment::begin(span, (number, CommitId::default()), base) }
+        Segment { content, ..Segment::begin(span, number, CommitId::default(), base) }
     }
 
     /// The position of the next record.

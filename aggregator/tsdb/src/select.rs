@@ -50,7 +50,7 @@ impl Select for Db {
         let held =
             self.held(node, (WallTime(i64::MIN), WallTime(i64::MAX))).into_iter().map(|(first, _)| first);
         // Read blocks after the head, so that a concurrent seal hides nothing.
-        let sealed = self.engine.iter().filter_map(|engine| engine.shelf.oldest());
+        let sealed = self.engine.iter().filter_map(|engine| engine.blocks.oldest());
         held.chain(sealed).min().unwrap_or(WallTime(i64::MAX))
     }
 
@@ -66,7 +66,7 @@ impl Select for Db {
         let by_age =
             engine.clock.now().wall.0.saturating_sub(i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX));
         // The size limit deletes the blocks of a class in the order of their ends.
-        let blocks = engine.shelf.of(WallTime(0), any_class, Contents::is_raw);
+        let blocks = engine.blocks.of(WallTime(0), any_class, Contents::is_raw);
         let own =
             blocks.iter().filter(|block| matches!(block.contents, Contents::Raw(_, own) if own == class));
         let by_size = own.map(|block| block.contents.end()).min().unwrap_or(any_class);
@@ -88,7 +88,7 @@ impl Select for Db {
             present.extend(columns.filter_map(|column| column.id).chain(loose));
         }
         // Read blocks after the head, so that a concurrent seal hides nothing.
-        self.engine.iter().for_each(|engine| engine.shelf.present(node, (from, to), &mut present));
+        self.engine.iter().for_each(|engine| engine.blocks.present(node, (from, to), &mut present));
         // Older data may exist only as buckets, which are indexed by their start time.
         let (from, until) = (Resolution::Hour.floor(from), self.thinned(None).min(to));
         let old = self.engine.iter().filter(|_| from <= until);
@@ -97,7 +97,7 @@ impl Select for Db {
     }
 
     fn unread(&self) -> u64 {
-        self.engine.as_ref().map_or(0, |engine| engine.shelf.unread() + engine.unread_scratch.load(Relaxed))
+        self.engine.as_ref().map_or(0, |engine| engine.blocks.unread() + engine.unread_scratch.load(Relaxed))
     }
 
     fn edition(&self, node: NodeId) -> Option<DataVersion> {
@@ -175,11 +175,11 @@ impl Select for Db {
     }
 
     fn samples(&self, node: NodeId, series: &[SeriesId], from: WallTime, to: WallTime) -> Vec<Vec<Sample>> {
-        let sealed = |shelf: &BlockStore, places: &_, lists: &mut [_]| {
-            shelf.read(node, places, (from, to), lists);
+        let sealed = |blocks: &BlockStore, places: &_, lists: &mut [_]| {
+            blocks.read(node, places, (from, to), lists);
             Some(())
         };
-        self.gather((node, series), (from, to), Wait::Allowed, sealed).unwrap_or_default()
+        self.gather(node, series, (from, to), Wait::Allowed, sealed).unwrap_or_default()
     }
 
     fn plan(&self, wanted: &[(NodeId, Vec<SeriesId>)], ranges: &[Range], max: u64) -> Option<ReadPlan<'_>> {
@@ -193,8 +193,8 @@ impl Select for Db {
         from: WallTime,
         to: WallTime,
     ) -> Option<Vec<Vec<Sample>>> {
-        self.gather((node, series), (from, to), Wait::Never, |shelf, places, lists| {
-            shelf.read_cached(node, places, (from, to), lists)
+        self.gather(node, series, (from, to), Wait::Never, |blocks, places, lists| {
+            blocks.read_cached(node, places, (from, to), lists)
         })
     }
 
@@ -223,7 +223,8 @@ impl Db {
     /// Merges head samples with those that `sealed` adds. `None` if `sealed` gives up.
     fn gather(
         &self,
-        (node, series): (NodeId, &[SeriesId]),
+        node: NodeId,
+        series: &[SeriesId],
         (from, to): Range,
         wait: Wait,
         sealed: impl FnOnce(&BlockStore, &Projection, &mut [Vec<Sample>]) -> Option<()>,
@@ -234,7 +235,7 @@ impl Db {
         // Segments are shared, so the lock is held for the copying of a list and not for the decoding.
         let (segments, loose) = {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
-            (history.segments(from, to), history.piles.read(series, (from, to)))
+            (history.segments(from, to), history.piles.read(series, from, to))
         };
         for segment in &segments {
             match wait {
@@ -243,7 +244,7 @@ impl Db {
             }
         }
         if let Some(engine) = &self.engine {
-            sealed(&engine.shelf, &places, &mut samples)?;
+            sealed(&engine.blocks, &places, &mut samples)?;
         }
         // Append after sealed samples, so that the earlier of two writes to a timestamp wins.
         samples.iter_mut().zip(loose).for_each(|(list, loose)| list.extend(loose));
@@ -263,10 +264,10 @@ impl Db {
         let mut fresh = self.held(asked.node, range);
         // Read blocks after the head, so that concurrently sealed data is seen twice rather than missed.
         if let Some(engine) = &self.engine {
-            let shelved = BlockSet::new(engine.shelf.of(range.0, range.1, |_| true));
-            fresh.extend(engine.fresh(asked.node, &shelved, resolution, range));
-            let rolled = shelved.rolled(resolution, range.0, range.1);
-            engine.shelf.read_rolled(rolled, (asked.node, &asked.places), range, &mut lists);
+            let sealed = BlockSet::new(engine.blocks.of(range.0, range.1, |_| true));
+            fresh.extend(engine.fresh(asked.node, &sealed, resolution, range));
+            let rolled = sealed.rolled(resolution, range.0, range.1);
+            engine.blocks.read_rolled(rolled, asked.node, &asked.places, range, &mut lists);
         }
         for stretch in merged(resolution, fresh, range) {
             let parts = self.parts(asked, resolution, stretch);
@@ -312,19 +313,19 @@ impl Engine {
     fn fresh(
         &self,
         node: NodeId,
-        shelved: &BlockSet,
+        sealed: &BlockSet,
         resolution: Resolution,
         (from, to): Range,
     ) -> Vec<Range> {
         let mut stretches = Vec::new();
-        for fresh in shelved.fresh(resolution, from, to) {
+        for fresh in sealed.fresh(resolution, from, to) {
             match fresh {
                 Fresh::Whole(volume) => {
                     let contents = volume.contents;
                     stretches.push((contents.start(), WallTime(contents.end().0.saturating_sub(1))));
                 }
                 Fresh::Late(volume) => {
-                    let Ok(entries) = self.shelf.entries(&volume) else { continue };
+                    let Ok(entries) = self.blocks.entries(&volume) else { continue };
                     stretches.extend(entries.of(node).iter().map(|entry| (entry.first, entry.last)));
                 }
             }
@@ -335,8 +336,8 @@ impl Engine {
     /// The series of a node that have buckets in a time range.
     fn rolled_up(&self, node: NodeId, (from, to): Range) -> HashSet<SeriesId> {
         let mut series = HashSet::new();
-        for volume in self.shelf.of(from, to, |contents| !contents.is_raw()) {
-            let Ok(entries) = self.shelf.entries(&volume) else { continue };
+        for volume in self.blocks.of(from, to, |contents| !contents.is_raw()) {
+            let Ok(entries) = self.blocks.entries(&volume) else { continue };
             let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
             series.extend(touching.flat_map(|entry| entry.series.iter().copied()));
         }

@@ -45,15 +45,15 @@ enum Source {
 
 impl Snapshot {
     /// Opens the `written` files and lists the blocks. Neither may change during the call.
-    pub fn take(shelf: &BlockStore, written: &[PathBuf]) -> Snapshot {
-        let disk = &shelf.disk;
+    pub fn take(blocks: &BlockStore, written: &[PathBuf]) -> Snapshot {
+        let disk = &blocks.disk;
         let open = |path: &PathBuf| {
             let opened = disk.open(path).and_then(|opened| Ok((opened.bytes()?, Source::Open(opened))));
             let (bytes, source) = opened.unwrap_or_else(|error| (0, Source::Closed(error.kind())));
             SnapshotFile { name: name(path), bytes, source }
         };
         let mut files: Vec<SnapshotFile> = written.iter().map(open).collect();
-        for volume in shelf.all() {
+        for volume in blocks.all() {
             let sealed = |path: &Path, bytes| {
                 let source =
                     Source::Sealed { disk: disk.clone(), path: path.to_owned(), _block: volume.clone() };

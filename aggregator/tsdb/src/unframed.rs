@@ -138,7 +138,7 @@ impl UnframedBuffers {
     fn append(&mut self, owner: (NodeId, SeriesClass), all: &Runs, log: Option<&Log>) -> Vec<AppendOutcome> {
         let mut outcomes = vec![AppendOutcome::Kept; all.runs.iter().map(|run| run.range.len()).sum()];
         for runs in all.records() {
-            if !self.append_record(owner, (all, runs), log) {
+            if !self.append_record(owner, all, runs, log) {
                 runs.iter().for_each(|run| outcomes[run.range.clone()].fill(AppendOutcome::Full));
             }
         }
@@ -149,7 +149,8 @@ impl UnframedBuffers {
     fn append_record(
         &mut self,
         (node, class): (NodeId, SeriesClass),
-        (all, runs): (&Runs, &[Run]),
+        all: &Runs,
+        runs: &[Run],
         log: Option<&Log>,
     ) -> bool {
         let Some(span) = runs.first().map(|run| run.span) else { return true };
@@ -164,7 +165,7 @@ impl UnframedBuffers {
             let record = Record::Loose { node, class, samples };
             let batch = loop {
                 number = log.number(span);
-                match log.push((span, number), &record, None) {
+                match log.push(span, number, &record, None) {
                     PushOutcome::Taken(batch) => break batch,
                     PushOutcome::Full => return false,
                     // The file was closed between the two calls.
@@ -221,7 +222,7 @@ impl UnframedBuffers {
     }
 
     /// The samples of some series from `from` to `to`; one list for each.
-    pub(crate) fn read(&self, series: &[SeriesId], (from, to): (WallTime, WallTime)) -> Vec<Vec<Sample>> {
+    pub(crate) fn read(&self, series: &[SeriesId], from: WallTime, to: WallTime) -> Vec<Vec<Sample>> {
         let mut lists = vec![Vec::new(); series.len()];
         for pile in self.piles.iter().filter(|pile| pile.span.start() <= to && pile.span.end() > from) {
             for (list, id) in lists.iter_mut().zip(series) {
@@ -290,7 +291,8 @@ impl UnframedBuffers {
     /// Calls `visit` with the series that may have samples in a range, unless a marker ended them by `live_at`.
     pub(crate) fn each_live(
         &self,
-        (from, to): (WallTime, WallTime),
+        from: WallTime,
+        to: WallTime,
         live_at: WallTime,
         mut visit: impl FnMut(SeriesId),
     ) {

@@ -55,27 +55,27 @@ struct Current {
 
 impl Verify {
     /// Verifies the next few chunks.
-    pub(crate) fn step(&mut self, shelf: &BlockStore, now: BootTime) {
+    pub(crate) fn step(&mut self, blocks: &BlockStore, now: BootTime) {
         if now < self.rest_until {
             return;
         }
         if !std::mem::replace(&mut self.is_begun, true) {
-            self.after = recall(shelf);
+            self.after = recall(blocks);
         }
-        let (volumes, mut left) = (shelf.all(), STEP_BYTES);
+        let (volumes, mut left) = (blocks.all(), STEP_BYTES);
         while left > 0 {
             let current = self.current.take().or_else(|| {
                 left = left.saturating_sub(FILE_BYTES);
-                Some(Current::begin(shelf, self.next(&volumes, now)?))
+                Some(Current::begin(blocks, self.next(&volumes, now)?))
             });
             let Some(mut current) = current else { break };
-            if current.step(shelf, &mut left) {
+            if current.step(blocks, &mut left) {
                 self.verified += 1;
             } else {
                 self.current = Some(current);
             }
         }
-        self.note(shelf, now);
+        self.note(blocks, now);
     }
 
     /// Delays the next step in proportion to the duration of the last.
@@ -102,31 +102,31 @@ impl Verify {
         Some(next.clone())
     }
 
-    fn note(&mut self, shelf: &BlockStore, now: BootTime) {
+    fn note(&mut self, blocks: &BlockStore, now: BootTime) {
         if self.noted_at.is_some_and(|at| now.since(at) < NOTE_EVERY) {
             return;
         }
         if let Some(name) = self.unnoted.take() {
             self.noted_at = Some(now);
             // If this fails, the next process repeats some blocks.
-            shelf.disk.write_atomic(&shelf.directory.join(PLACE), name.as_bytes()).ok();
+            blocks.disk.write_atomic(&blocks.directory.join(PLACE), name.as_bytes()).ok();
         }
     }
 }
 
 /// Loads the saved position.
-fn recall(shelf: &BlockStore) -> Option<(Contents, u64)> {
-    let name = shelf.disk.read(&shelf.directory.join(PLACE), NAME_BYTES_MAX).ok()?;
+fn recall(blocks: &BlockStore) -> Option<(Contents, u64)> {
+    let name = blocks.disk.read(&blocks.directory.join(PLACE), NAME_BYTES_MAX).ok()?;
     let (contents, order, _) = parse_chunks(OsStr::new(std::str::from_utf8(&name).ok()?))?;
     Some((contents, order))
 }
 
 impl Current {
-    fn begin(shelf: &BlockStore, volume: Arc<BlockMeta>) -> Current {
-        let mut entries = match shelf.index(&volume) {
+    fn begin(blocks: &BlockStore, volume: Arc<BlockMeta>) -> Current {
+        let mut entries = match blocks.index(&volume) {
             Ok((_, entries)) => entries,
             Err(_) => {
-                shelf.tell_spoilt(&volume, (0, volume.bytes));
+                blocks.report_corrupt(&volume, 0, volume.bytes);
                 Vec::new()
             }
         };
@@ -135,13 +135,13 @@ impl Current {
     }
 
     /// Returns true when the block is finished. `left` is the step's remaining byte budget.
-    fn step(&mut self, shelf: &BlockStore, left: &mut u64) -> bool {
+    fn step(&mut self, blocks: &BlockStore, left: &mut u64) -> bool {
         while *left > 0 {
             let Some(entry) = self.entries.pop() else { return true };
             *left = left.saturating_sub(entry.bytes);
             // `chunk` reports corruption itself.
-            if shelf.chunk(&self.volume, &entry).is_err() {
-                shelf.tell_spoilt(&self.volume, (entry.at, entry.bytes));
+            if blocks.chunk(&self.volume, &entry).is_err() {
+                blocks.report_corrupt(&self.volume, entry.at, entry.bytes);
             }
         }
         self.entries.is_empty()
@@ -151,7 +151,7 @@ impl Current {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::block_store::tests::{shelf, write_window};
+    use crate::block_store::tests::{block_store, write_window};
     use quorate_common::disk::{Disk, MemoryDisk};
 
     fn at(second: u64) -> BootTime {
@@ -159,9 +159,9 @@ mod tests {
     }
 
     /// How many files are verified after each of these steps.
-    fn check(verify: &mut Verify, shelf: &BlockStore, steps: &[(u64, u64)]) {
+    fn check(verify: &mut Verify, blocks: &BlockStore, steps: &[(u64, u64)]) {
         for (second, expect) in steps {
-            verify.step(shelf, at(*second));
+            verify.step(blocks, at(*second));
             assert_eq!(verify.verified, *expect, "after {second} s");
         }
     }
@@ -174,72 +174,72 @@ mod tests {
 
     #[test]
     fn verifies_each_block_once_a_day() {
-        let (_, shelf) = shelf();
+        let (_, blocks) = block_store();
         let mut verify = Verify::default();
-        check(&mut verify, &shelf, &[(0, 0), (1, 0)]);
-        (0..3).for_each(|window| write_window(&shelf, window, 2));
-        check(&mut verify, &shelf, &[(2, 3), (3, 3)]);
-        write_window(&shelf, 3, 1);
-        check(&mut verify, &shelf, &[(4, 4), (86_401, 4), (86_402, 8), (86_403, 8)]);
-        assert_eq!(shelf.spoilt(), []);
+        check(&mut verify, &blocks, &[(0, 0), (1, 0)]);
+        (0..3).for_each(|window| write_window(&blocks, window, 2));
+        check(&mut verify, &blocks, &[(2, 3), (3, 3)]);
+        write_window(&blocks, 3, 1);
+        check(&mut verify, &blocks, &[(4, 4), (86_401, 4), (86_402, 8), (86_403, 8)]);
+        assert_eq!(blocks.corrupt_files(), []);
     }
 
     #[test]
     fn steps_are_bounded_and_throttled() {
-        let (_, shelf) = shelf();
-        (0..100).for_each(|window| write_window(&shelf, window, 1));
+        let (_, blocks) = block_store();
+        (0..100).for_each(|window| write_window(&blocks, window, 1));
         let mut verify = Verify::default();
-        verify.step(&shelf, at(0));
+        verify.step(&blocks, at(0));
         assert!((50..80).contains(&verify.verified), "{}", verify.verified);
         let before = verify.verified;
         verify.rest(at(0), at(2));
-        check(&mut verify, &shelf, &[(1, before), (39, before), (40, 100)]);
+        check(&mut verify, &blocks, &[(1, before), (39, before), (40, 100)]);
     }
 
     #[test]
     fn resumes_after_restart() {
-        let (_, shelf) = shelf();
-        (0..100).for_each(|window| write_window(&shelf, window, 1));
+        let (_, blocks) = block_store();
+        (0..100).for_each(|window| write_window(&blocks, window, 1));
         let mut first = Verify::default();
-        first.step(&shelf, at(0));
+        first.step(&blocks, at(0));
         let begun = first.verified + u64::from(first.current.is_some());
-        check(&mut Verify::default(), &shelf, &[(0, 100 - begun), (1, 100 - begun)]);
+        check(&mut Verify::default(), &blocks, &[(0, 100 - begun), (1, 100 - begun)]);
     }
 
     #[test]
     fn reports_each_corrupt_range_once() {
-        let (disk, shelf) = shelf();
-        (0..2).for_each(|window| write_window(&shelf, window, 3));
-        let volumes = shelf.all();
-        let entries = shelf.index(&volumes[1]).unwrap().1;
+        let (disk, blocks) = block_store();
+        (0..2).for_each(|window| write_window(&blocks, window, 3));
+        let volumes = blocks.all();
+        let entries = blocks.index(&volumes[1]).unwrap().1;
         for entry in &entries[1..] {
             flip(&disk, &volumes[1], entry.at as usize + 20);
         }
         let mut verify = Verify::default();
-        check(&mut verify, &shelf, &[(0, 2)]);
+        check(&mut verify, &blocks, &[(0, 2)]);
         let name = volumes[1].path.file_name().unwrap().to_str().unwrap().to_owned();
-        let spoilt = [(name.clone(), entries[1].bytes + entries[2].bytes)];
-        assert_eq!((shelf.spoilt(), shelf.damaged()), (spoilt.to_vec(), 2));
-        check(&mut verify, &shelf, &[(86_400, 4)]);
-        assert_eq!(shelf.spoilt(), spoilt, "the same places");
-        shelf.delete(&volumes[1]).unwrap();
-        assert_eq!(shelf.spoilt(), [], "it is gone");
+        let corrupt = [(name.clone(), entries[1].bytes + entries[2].bytes)];
+        assert_eq!((blocks.corrupt_files(), blocks.damaged()), (corrupt.to_vec(), 2));
+        check(&mut verify, &blocks, &[(86_400, 4)]);
+        assert_eq!(blocks.corrupt_files(), corrupt, "the same places");
+        blocks.delete(&volumes[1]).unwrap();
+        assert_eq!(blocks.corrupt_files(), [], "it is gone");
     }
 
     #[test]
     fn concurrently_deleted_block_is_not_corrupt() {
-        let (disk, shelf) = shelf();
-        write_window(&shelf, 0, 2);
-        let volume = shelf.all()[0].clone();
-        let mut current = Current::begin(&shelf, volume.clone());
-        shelf.delete(&volume).unwrap();
-        assert!(current.step(&shelf, &mut 1_000));
-        assert_eq!((shelf.spoilt(), shelf.damaged()), (vec![], 0));
+        let (disk, blocks) = block_store();
+        write_window(&blocks, 0, 2);
+        let volume = blocks.all()[0].clone();
+        let mut current = Current::begin(&blocks, volume.clone());
+        blocks.delete(&volume).unwrap();
+        assert!(current.step(&blocks, &mut 1_000));
+        assert_eq!((blocks.corrupt_files(), blocks.damaged()), (vec![], 0));
         // A block deleted externally does count as corrupt.
-        write_window(&shelf, 1, 1);
-        disk.remove(&shelf.all()[0].path).unwrap();
-        let mut current = Current::begin(&shelf, shelf.all()[0].clone());
-        assert!(current.step(&shelf, &mut 1_000));
-        assert_eq!(shelf.spoilt().len(), 1);
+        write_window(&blocks, 1, 1);
+        disk.remove(&blocks.all()[0].path).unwrap();
+        let mut current = Current::begin(&blocks, blocks.all()[0].clone());
+        assert!(current.step(&blocks, &mut 1_000));
+        assert_eq!(blocks.corrupt_files().len(), 1);
     }
 }

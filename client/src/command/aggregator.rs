@@ -8,7 +8,7 @@ use crate::quantity::{age, bytes, count, span};
 use crate::table::{Table, left, right};
 use crate::text::{Style, Text};
 use crate::view::{
-    Aggregator, Certificate, Configuration, Door, Lease, Limit, ShardStatus, SpoiltFile, Stamp, Standby,
+    Aggregator, Certificate, Configuration, CorruptFile, Lease, Limit, Listener, ShardStatus, Stamp, Standby,
     StoredHistory,
 };
 use std::time::Duration;
@@ -42,7 +42,7 @@ fn draw(status: &Aggregator, all: bool, marks: Marks) -> Vec<Text> {
         lines.extend(settings(configuration, marks));
     }
     lines.extend(status.certificates.iter().map(|one| certificate(one, status.timestamp, marks)));
-    lines.extend(status.doors.iter().map(|one| door(one, marks)));
+    lines.extend(status.listeners.iter().map(|one| listener_line(one, marks)));
     let refused = status.refused.iter().map(|(reason, times)| {
         field("refused").with(Style::Plain, format!("{times}: {}", reason.replace('_', " ")))
     });
@@ -103,10 +103,11 @@ fn kept(history: &StoredHistory, marks: Marks) -> Vec<Text> {
     let mut lines = vec![field("history").with(Style::Plain, text)];
     let failing = is_failing.then_some("cannot persist incoming samples: is the disk full?");
     lines.extend(failing.map(|line| marked(Style::Bad, line, marks)));
-    for (what, spoilt) in [("corruption in", damaged), ("quarantined:", quarantined)] {
-        let told =
-            spoilt.iter().map(|SpoiltFile { name, bytes: size }| format!("{what} {name}, {}", bytes(*size)));
-        lines.extend(told.map(|line| marked(Style::Bad, &line, marks)));
+    for (what, corrupt) in [("corruption in", damaged), ("quarantined:", quarantined)] {
+        let describe = corrupt
+            .iter()
+            .map(|CorruptFile { name, bytes: size }| format!("{what} {name}, {}", bytes(*size)));
+        lines.extend(describe.map(|line| marked(Style::Bad, &line, marks)));
     }
     lines
 }
@@ -126,8 +127,8 @@ fn settings(configuration: &Configuration, marks: Marks) -> Vec<Text> {
     let mut lines = vec![field("config").with(Style::Plain, format!("revision {revision}{since}: {files}"))];
     if let Some(last) = last_reload.as_ref().filter(|last| !last.ok) {
         let at = last.at.map(|at| format!(" at {at}")).unwrap_or_default();
-        let said = last.text.lines().map(|line| format!("reload{at} failed: {line}"));
-        lines.extend(said.map(|line| marked(Style::Bad, &line, marks)));
+        let describe = last.text.lines().map(|line| format!("reload{at} failed: {line}"));
+        lines.extend(describe.map(|line| marked(Style::Bad, &line, marks)));
     }
     let restart = needs_restart.iter().map(|key| format!("{key} changed; restart to apply"));
     lines.extend(restart.map(|line| marked(Style::Warn, &line, marks)));
@@ -147,8 +148,8 @@ fn certificate(certificate: &Certificate, now: Option<Stamp>, marks: Marks) -> T
     field("trust").with(style, format!("{mark}{subject} until {end}"))
 }
 
-fn door(door: &Door, marks: Marks) -> Text {
-    let Door { name, address, open, accepted, handshakes, accept_errors } = door;
+fn listener_line(listener: &Listener, marks: Marks) -> Text {
+    let Listener { name, address, open, accepted, handshakes, accept_errors } = listener;
     let text = format!("{name} at {address}: {open} open, {accepted} accepted, {handshakes} established");
     let line = field("port").with(Style::Plain, text);
     match accept_errors {
@@ -161,14 +162,14 @@ fn door(door: &Door, marks: Marks) -> Text {
 }
 
 fn limits(limits: &[Limit], all: bool, marks: Marks) -> Vec<Text> {
-    let bit = |limit: &&Limit| all || limit.bitten.is_some_and(|bitten| bitten > 0);
+    let bit = |limit: &&Limit| all || limit.hits.is_some_and(|hits| hits > 0);
     let shown: Vec<&Limit> = limits.iter().filter(bit).collect();
     let hidden = limits.len() - shown.len();
     let mut lines = vec![Text::new()];
     if !shown.is_empty() {
         let mut table = Table::new(&[left("  LIMIT"), right("VALUE"), right("HITS"), left("COUNTED AS")]);
-        for Limit { key, value, bitten, reason } in shown {
-            let count = bitten.map_or_else(|| "-".to_owned(), |count| count.to_string());
+        for Limit { key, value, hits, reason } in shown {
+            let count = hits.map_or_else(|| "-".to_owned(), |count| count.to_string());
             table.row([
                 Text::plain(format!("  {key}")),
                 Text::plain(value.to_string()),

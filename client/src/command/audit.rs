@@ -83,7 +83,7 @@ mod tests {
     use clap::Parser;
 
     /// Returns the results, the messages and the requests made.
-    async fn said(line: &str, format: Format) -> (String, String, Vec<String>) {
+    async fn run_command(line: &str, format: Format) -> (String, String, Vec<String>) {
         let Command::Audit(args) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
             panic!("{line} is no audit command");
         };
@@ -96,7 +96,7 @@ mod tests {
 
     #[tokio::test]
     async fn renders_audit_table() {
-        let (results, messages, calls) = said("quorate audit", Format::Table).await;
+        let (results, messages, calls) = run_command("quorate audit", Format::Table).await;
         assert_eq!(
             results,
             "\
@@ -113,7 +113,7 @@ TIME                      ACTOR  ACTION       SUBJECT                           
     #[tokio::test]
     async fn sends_filters_and_reports_truncation() {
         let line = "quorate audit --since 1h --until 5s --actor ada --subject n1 --action enrol -n 1";
-        let (results, messages, calls) = said(line, Format::Json).await;
+        let (results, messages, calls) = run_command(line, Format::Json).await;
         let json: serde_json::Value = serde_json::from_str(&results).unwrap();
         assert_eq!(json["lines"].as_array().unwrap().len(), 1);
         assert_eq!(json["lines"][0]["at"], "2026-11-20T19:06:05.000Z");
@@ -125,7 +125,7 @@ TIME                      ACTOR  ACTION       SUBJECT                           
 
     #[tokio::test]
     async fn renders_csv_and_yaml() {
-        let (results, _, _) = said("quorate audit", Format::Csv).await;
+        let (results, _, _) = run_command("quorate audit", Format::Csv).await;
         assert_eq!(
             results,
             "\
@@ -134,7 +134,7 @@ at,actor,action,subject,detail
 2026-11-20T19:05:55.000Z,vera,refused,/quorate.v1.AdminService/SetRate,role viewer\\u{1b}
 "
         );
-        let (results, _, _) = said("quorate audit -n 1", Format::Yaml).await;
+        let (results, _, _) = run_command("quorate audit -n 1", Format::Yaml).await;
         assert_eq!(
             results,
             "\

@@ -8,8 +8,8 @@ use crate::time_arg::{Moment, parse_moment};
 use crate::view::{Explanation, Reason};
 
 /// Exit codes for scripts.
-const TOLD: u8 = 0;
-const NOT_TOLD: u8 = 1;
+const NOTIFIED: u8 = 0;
+const NOT_NOTIFIED: u8 = 1;
 const NOT_FIRED: u8 = 2;
 const UNKNOWN: u8 = 3;
 /// Number of hexadecimal digits in an alert ID.
@@ -47,13 +47,13 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     let why = ExplainQuery { alert, rule, node: args.node.clone().unwrap_or_default(), at };
     let explanation = conn.explain(&why).await?;
     output.show(&explanation, draw)?;
-    Ok(if args.exit_code { code(&explanation.outcome) } else { TOLD })
+    Ok(if args.exit_code { code(&explanation.outcome) } else { NOTIFIED })
 }
 
 fn code(outcome: &str) -> u8 {
     match outcome {
-        "told" => TOLD,
-        "muted" | "waiting" | "undelivered" | "unrouted" => NOT_TOLD,
+        "told" => NOTIFIED,
+        "muted" | "waiting" | "undelivered" | "unrouted" => NOT_NOTIFIED,
         "pending" | "quiet" | "absent" => NOT_FIRED,
         _ => UNKNOWN,
     }
@@ -98,7 +98,7 @@ mod tests {
     use crate::output::tests::captured;
     use clap::Parser;
 
-    async fn said(words: &[&str], format: Format) -> (u8, String, Vec<String>) {
+    async fn run_command(words: &[&str], format: Format) -> (u8, String, Vec<String>) {
         let line = ["quorate", "explain"].iter().chain(words);
         let Command::Explain(args) = Cli::try_parse_from(line).unwrap().command else {
             panic!("other command")
@@ -111,7 +111,8 @@ mod tests {
 
     #[tokio::test]
     async fn renders_explanation() {
-        let (code, results, calls) = said(&["NodeDown", "--node", "n3", "--at", "-1m"], Format::Table).await;
+        let (code, results, calls) =
+            run_command(&["NodeDown", "--node", "n3", "--at", "-1m"], Format::Table).await;
         let expect = "\
 NodeDown (node=n3) fired, but no notification was sent: silence 0a0a by ada
 
@@ -126,7 +127,7 @@ NodeDown (node=n3) fired, but no notification was sent: silence 0a0a by ada
 
     #[tokio::test]
     async fn maps_outcomes_to_exit_codes_and_accepts_alert_id() {
-        let (code, results, calls) = said(&["00ff00ff00ff00ff", "--exit-code"], Format::Json).await;
+        let (code, results, calls) = run_command(&["00ff00ff00ff00ff", "--exit-code"], Format::Json).await;
         let json: serde_json::Value = serde_json::from_str(&results).unwrap();
         assert_eq!(
             (code, &json["outcome"], &json["reasons"][2]["mark"]),

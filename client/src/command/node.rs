@@ -1,6 +1,6 @@
 //! `quorate node NAME`: facts, components, resources and delivery of one node.
 
-use super::nodes::{heard, label_list, role, until_and_why};
+use super::nodes::{label_list, last_frame_age, role, until_and_why};
 use super::status::field;
 use crate::cli::Format;
 use crate::conn::Connection;
@@ -101,7 +101,7 @@ fn head(detail: &NodeDetail, condition: Condition, now: Option<Stamp>, marks: Ma
         Text::new().with(Style::Bold, &node.name).with(Style::Plain, "  ").then(marks.word(condition)),
         field("liveness")
             .then(marks.word(node.liveness_detail))
-            .with(Style::Plain, format!(", last seen {}", heard(node, now))),
+            .with(Style::Plain, format!(", last seen {}", last_frame_age(node, now))),
         field("cluster").with(Style::Plain, format!("{}, {}{zone}", node.cluster, role(node))),
     ];
     if !node.labels.is_empty() {

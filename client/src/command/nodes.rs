@@ -113,7 +113,7 @@ fn draw(list: &NodeList, firing: &Firing, now: Option<Stamp>, marks: Marks) -> V
             Text::plain(node.zone.as_deref().unwrap_or("-")),
             marks.word(node.liveness_detail),
             marks.word(firing.node(node)),
-            Text::plain(heard(node, now)),
+            Text::plain(last_frame_age(node, now)),
             Text::plain(facts.map_or_else(|| "-".to_owned(), |facts| facts.cpu_count.to_string())),
             Text::plain(facts.map_or_else(|| "-".to_owned(), |facts| bytes(facts.memory_bytes))),
             Text::plain(facts.map_or("-", |facts| &facts.agent_version)),
@@ -135,13 +135,13 @@ pub(crate) fn role(node: &Node) -> String {
 }
 
 /// Time since the last frame; `now` if under two seconds.
-pub(crate) fn heard(node: &Node, now: Option<Stamp>) -> String {
+pub(crate) fn last_frame_age(node: &Node, now: Option<Stamp>) -> String {
     match (now, node.last_heard) {
         // Only the node's own shard knows.
         (_, None) if node.reasons.iter().any(|reason| reason.starts_with("shard ")) => "unknown".to_owned(),
         (_, None) => "never".to_owned(),
-        (None, Some(heard)) => heard.to_string(),
-        (Some(now), Some(heard)) => match age(now, heard) {
+        (None, Some(last_frame)) => last_frame.to_string(),
+        (Some(now), Some(last_frame)) => match age(now, last_frame) {
             brief if brief.as_millis() < 2000 => "now".to_owned(),
             long => format!("{} ago", span(long)),
         },
@@ -156,10 +156,10 @@ pub(crate) fn until_and_why(node: &Node) -> String {
 }
 
 /// A node's maintenance and flapping flags and its reasons, except those already shown in `told`.
-pub(crate) fn notes(node: &Node, told: &[&str]) -> String {
+pub(crate) fn notes(node: &Node, reported: &[&str]) -> String {
     let maintenance = node.maintenance.then(|| format!("maintenance{}", until_and_why(node)));
     let flags = maintenance.into_iter().chain(node.flapping.then(|| "flapping".to_owned()));
-    let reasons = node.reasons.iter().filter(|reason| !told.contains(&reason.as_str())).cloned();
+    let reasons = node.reasons.iter().filter(|reason| !reported.contains(&reason.as_str())).cloned();
     flags.chain(reasons).collect::<Vec<_>>().join("; ")
 }
 

@@ -37,7 +37,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     let files = args.files.iter().map(read).collect::<anyhow::Result<Vec<_>>>()?;
     let now = conn.health("").await?.timestamp;
     let start = now.map(|now| args.since.stamp(now));
-    let made = finish(conn.plan(files, (start, now)).await?, output);
+    let made = finish(conn.plan(files, start, now).await?, output);
     let plan = tokio::select! {
         made = made => made?,
         _ = tokio::signal::ctrl_c() => anyhow::bail!("interrupted before the plan finished"),
@@ -153,7 +153,7 @@ mod tests {
     use crate::output::tests::captured;
     use clap::Parser;
 
-    async fn said(name: &str, words: &[&str]) -> (anyhow::Result<u8>, String, Vec<String>) {
+    async fn run_command(name: &str, words: &[&str]) -> (anyhow::Result<u8>, String, Vec<String>) {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join(name);
         std::fs::write(&file, "groups: []").unwrap();
@@ -169,7 +169,7 @@ mod tests {
 
     #[tokio::test]
     async fn renders_plan() {
-        let (code, results, calls) = said("own.yml", &["--exit-code", "--since", "1d"]).await;
+        let (code, results, calls) = run_command("own.yml", &["--exit-code", "--since", "1d"]).await;
         let expect = "\
 These rules would have changed:
 2026-11-19T19:06:05.000Z to 2026-11-20T19:06:05.000Z
@@ -190,7 +190,7 @@ new     Busy n1  2026-11-20T18:06:05.000Z  -
 
     #[tokio::test]
     async fn invalid_rules_are_config_errors() {
-        let (code, results, _) = said("wrong.yml", &[]).await;
+        let (code, results, _) = run_command("wrong.yml", &[]).await;
         let error = code.unwrap_err();
         assert!(error.is::<ConfigError>() && results.is_empty(), "{error}");
         assert!(error.to_string().contains("wrong.yml:1:9"), "{error}");

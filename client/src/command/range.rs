@@ -142,7 +142,7 @@ mod tests {
     use clap::Parser;
 
     /// Returns the results, the messages or error, and the requests made.
-    async fn said(line: &str, format: Format) -> (String, String, Vec<String>) {
+    async fn run_command(line: &str, format: Format) -> (String, String, Vec<String>) {
         let Command::Query(query) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
             panic!("{line}");
         };
@@ -158,7 +158,7 @@ mod tests {
 
     #[tokio::test]
     async fn gap_is_blank_and_noted_below_chart() {
-        let (results, messages, calls) = said("quorate query range node_load1", Format::Table).await;
+        let (results, messages, calls) = run_command("quorate query range node_load1", Format::Table).await;
         assert_eq!(
             results,
             "\
@@ -191,7 +191,7 @@ min 0   max 10   last 10
     #[tokio::test]
     async fn sends_query_options() {
         let line = "quorate query range node_load1 --start -2h --end 1795201500 --step 30s --resolution 1m --aggregate max --limit 5";
-        let (results, messages, calls) = said(line, Format::Json).await;
+        let (results, messages, calls) = run_command(line, Format::Json).await;
         let asked = "range node_load1 1795194365..1795201500 step=Some(30) resolution=2 aggregate=3 limit=5";
         assert_eq!(calls, [asked]);
         let json: serde_json::Value = serde_json::from_str(&results).unwrap();
@@ -203,7 +203,7 @@ min 0   max 10   last 10
 
     #[tokio::test]
     async fn csv_has_one_row_per_value() {
-        let (results, messages, _) = said("quorate query range node_load1", Format::Csv).await;
+        let (results, messages, _) = run_command("quorate query range node_load1", Format::Csv).await;
         assert!(messages.contains("info: values are the avg of 1m rollups"), "{messages}");
         let mut lines = results.lines();
         assert_eq!(lines.next(), Some("labels.__name__,labels.node,timestamp,value"));
@@ -213,12 +213,12 @@ min 0   max 10   last 10
 
     #[tokio::test]
     async fn lists_surplus_series_and_rejects_truncated_response() {
-        let (results, _, _) = said("quorate query range many", Format::Table).await;
+        let (results, _, _) = run_command("quorate query range many", Format::Table).await;
         assert!(
             results.contains("2 more, not drawn:\n  many{node=\"n10\"}\n  many{node=\"n11\"}\n"),
             "{results}"
         );
-        let (results, error, _) = said("quorate query range half", Format::Table).await;
+        let (results, error, _) = run_command("quorate query range half", Format::Table).await;
         assert_eq!((&*results, &*error), ("", "failed to query: the response is incomplete"));
     }
 }

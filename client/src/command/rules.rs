@@ -253,7 +253,7 @@ mod tests {
     use crate::command::fake::Fake;
     use crate::output::tests::captured;
 
-    async fn said(fake: &Fake, action: Option<Action>, format: Format) -> (String, String) {
+    async fn run_command(fake: &Fake, action: Option<Action>, format: Format) -> (String, String) {
         let (mut output, results, messages) = captured(format);
         run(&Args { action }, &fake.serve().await, &mut output).await.unwrap();
         (results.text(), messages.text())
@@ -261,7 +261,7 @@ mod tests {
 
     #[tokio::test]
     async fn renders_rule_table_and_detail() {
-        let (results, _) = said(&Fake::default(), None, Format::Table).await;
+        let (results, _) = run_command(&Fake::default(), None, Format::Table).await;
         assert_eq!(
             results,
             "\
@@ -272,7 +272,7 @@ Odd             ? failing     warning        0       -  -       /etc/own.toml:7 
 "
         );
         let show = Action::Show { rule: "NodeDown".into() };
-        let (results, _) = said(&Fake::default(), Some(show), Format::Table).await;
+        let (results, _) = run_command(&Fake::default(), Some(show), Format::Table).await;
         let expect = "\
 NodeDown  ✖ firing
   from      built-in
@@ -302,13 +302,13 @@ NodeDown  ✖ firing
     #[tokio::test]
     async fn exported_rules_can_be_added() {
         let fake = Fake::default();
-        let (file, _) = said(&fake, Some(Action::Export), Format::Table).await;
+        let (file, _) = run_command(&fake, Some(Action::Export), Format::Table).await;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("rules.json");
         std::fs::write(&path, &file).unwrap();
-        let (_, messages) = said(&fake, Some(Action::Add { file: path }), Format::Table).await;
+        let (_, messages) = run_command(&fake, Some(Action::Add { file: path }), Format::Table).await;
         assert_eq!(messages, "quorate: rule High CPU Usage is active\n");
-        said(&fake, Some(Action::Remove { rule: "High CPU Usage".into() }), Format::Table).await;
+        run_command(&fake, Some(Action::Remove { rule: "High CPU Usage".into() }), Format::Table).await;
         let expect = r#"create rule {"cooldown_minutes":15,"name":"High CPU Usage"}"#;
         assert_eq!(fake.calls(), [expect, "delete rule High CPU Usage"]);
     }

@@ -139,7 +139,7 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
         }
         Action::Heartbeat { name, failed, exit_code, message } => {
             let message = message.trim_start().chars().take(MESSAGE_CHARS_MAX).collect();
-            conn.heartbeat(name, (failed, exit_code), message).await?;
+            conn.heartbeat(name, failed, exit_code, message).await?;
         }
         Action::Token { name } => output.show(&conn.heartbeat_token(&name).await?, draw::token)?,
     }

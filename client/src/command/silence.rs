@@ -154,7 +154,7 @@ mod tests {
     use crate::output::tests::captured;
     use clap::Parser;
 
-    async fn said(fake: &Fake, words: &[&str], format: Format) -> (String, String) {
+    async fn run_command(fake: &Fake, words: &[&str], format: Format) -> (String, String) {
         let line = ["quorate", "silence"].iter().chain(words);
         let Command::Silence(args) = Cli::try_parse_from(line).unwrap().command else {
             panic!("not a silence command")
@@ -166,14 +166,14 @@ mod tests {
 
     #[tokio::test]
     async fn renders_silence_table() {
-        let (results, _) = said(&Fake::default(), &[], Format::Table).await;
+        let (results, _) = run_command(&Fake::default(), &[], Format::Table).await;
         let expect = "\
 ID    STATE    MATCHERS              FROM                      UNTIL                     BY    COMMENT
 0a0a  active   node=\"db-3\"           2026-11-20T18:06:05.000Z  2026-11-20T20:06:05.000Z  ada   new disk
 0b0b  pending  team=\"db\" job=\"cron\"  2026-11-20T20:06:05.000Z  2026-11-20T21:06:05.000Z  otto
 ";
         assert_eq!(results, expect);
-        let (results, _) = said(&Fake::default(), &["list", "--all"], Format::Json).await;
+        let (results, _) = run_command(&Fake::default(), &["list", "--all"], Format::Json).await;
         let json: serde_json::Value = serde_json::from_str(&results).unwrap();
         assert_eq!(json["silences"][2]["state"], "ended");
         assert_eq!(json["silences"][0]["matchers"], serde_json::json!(["node=\"db-3\""]));
@@ -198,10 +198,10 @@ ID    STATE    MATCHERS              FROM                      UNTIL            
     async fn creates_and_ends_silences() {
         let fake = Fake::default();
         let add = ["add", "node=\"db-3\"", "a=b", "--for", "2h", "--comment", "new disk"];
-        let (results, _) = said(&fake, &add, Format::Table).await;
+        let (results, _) = run_command(&fake, &add, Format::Table).await;
         assert!(results.contains("0c0c  active  node=\"db-3\" a=b  "), "{results}");
-        said(&fake, &["add", "--everything", "--for", "1m", "--from", "-1m"], Format::Table).await;
-        let (_, messages) = said(&fake, &["end", "0a0a"], Format::Table).await;
+        run_command(&fake, &["add", "--everything", "--for", "1m", "--from", "-1m"], Format::Table).await;
+        let (_, messages) = run_command(&fake, &["end", "0a0a"], Format::Table).await;
         assert_eq!(messages, "quorate: silence 0a0a ended\n");
         let expect = [
             "silence node=\"db-3\",a=b from None for 7200 s: new disk",

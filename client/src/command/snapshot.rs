@@ -49,7 +49,7 @@ fn draw(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
         let text = format!("{} from history: {reason}{last}", marks.of(Style::Warn));
         lines.push(field("").with(Style::Warn, text));
     }
-    lines.extend(snapshot.performance_analysis.iter().flat_map(|analysis| judged(analysis, marks)));
+    lines.extend(snapshot.performance_analysis.iter().flat_map(|analysis| analysis_lines(analysis, marks)));
     lines.extend(host(snapshot, marks));
     if !snapshot.programs.is_empty() {
         lines.push(Text::new());
@@ -74,7 +74,7 @@ fn heading(snapshot: &Snapshot) -> Text {
 }
 
 /// Renders the performance score, bottlenecks and recommendations.
-fn judged(analysis: &PerformanceAnalysis, marks: Marks) -> Vec<Text> {
+fn analysis_lines(analysis: &PerformanceAnalysis, marks: Marks) -> Vec<Text> {
     let Some(score) = analysis.performance_score else { return Vec::new() };
     let stretch = span(Duration::from_millis(analysis.duration_ms));
     let text = format!("{} of 100, over the last {stretch}", figure(score));
@@ -111,14 +111,14 @@ fn host(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
     let sockets =
         snapshot.sockets.iter().map(|(state, count)| format!("{count} {}", state.replace('_', " ")));
     let sockets = sockets.collect::<Vec<_>>().join(", ");
-    let told = [("memory", memory), ("processes", processes), ("sockets", Some(sockets))];
-    let told =
-        told.into_iter().filter_map(|(name, text)| Some((name, text.filter(|text| !text.is_empty())?)));
+    let reported = [("memory", memory), ("processes", processes), ("sockets", Some(sockets))];
+    let describe =
+        reported.into_iter().filter_map(|(name, text)| Some((name, text.filter(|text| !text.is_empty())?)));
     let mounts = snapshot.mounts.iter().map(|mount| {
         let style = if mount.is_read_only || mount.is_failing { Style::Bad } else { Style::Warn };
         field("mount").with(style, format!("{} {}", marks.of(style), state(mount)))
     });
-    told.map(|(name, text)| field(name).with(Style::Plain, text)).chain(mounts).collect()
+    describe.map(|(name, text)| field(name).with(Style::Plain, text)).chain(mounts).collect()
 }
 
 fn state(mount: &Mount) -> String {

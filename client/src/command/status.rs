@@ -66,7 +66,8 @@ pub(crate) fn draw(report: &HealthReport, firing: &Firing, marks: Marks) -> Vec<
             lines.push(Text::new());
         }
         lines.extend(paragraph(
-            (cluster, firing.cluster(cluster)),
+            cluster,
+            firing.cluster(cluster),
             report.timestamp.or(cluster.timestamp),
             marks,
         ));
@@ -78,11 +79,7 @@ pub(crate) fn draw(report: &HealthReport, firing: &Firing, marks: Marks) -> Vec<
     lines
 }
 
-fn paragraph(
-    (cluster, condition): (&ClusterHealth, Condition),
-    now: Option<Stamp>,
-    marks: Marks,
-) -> Vec<Text> {
+fn paragraph(cluster: &ClusterHealth, condition: Condition, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
     let mut lines = vec![heading(cluster, condition, now, marks), quorum(cluster, marks)];
     let zones = cluster.quorum.iter().flat_map(|quorum| &quorum.zones).filter(|zone| zone.decides);
     for zone in zones {

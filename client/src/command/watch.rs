@@ -121,11 +121,11 @@ async fn follow(
             }
             Ok(Some(WatchEvent::Alerts(all))) => {
                 known.alerts.clear();
-                let lines = known.told(&all.alerts, output.marks());
+                let lines = known.apply_alerts(&all.alerts, output.marks());
                 output.lines(&lines)?;
             }
             Ok(Some(WatchEvent::AlertChanges(new))) => {
-                let mut lines = known.told(&new.alerts, output.marks());
+                let mut lines = known.apply_alerts(&new.alerts, output.marks());
                 lines.extend(new.removed_alerts.iter().filter_map(|id| known.removed(id)));
                 output.lines(&lines)?;
             }
@@ -172,8 +172,8 @@ impl WatchState {
             let before = self.nodes.insert(node.name.clone(), brief(node));
             if before != Some(brief(node)) {
                 let steps = new.transitions.iter().filter(|step| step.subject == node.name);
-                let told: Vec<&str> = steps.map(|step| step.reason.as_str()).collect();
-                lines.push(change(node, (&time, &told), before.map(|(health, ..)| health), marks));
+                let reported: Vec<&str> = steps.map(|step| step.reason.as_str()).collect();
+                lines.push(change(node, &time, &reported, before.map(|(health, ..)| health), marks));
             }
         }
         for name in &new.removed_nodes {
@@ -183,7 +183,7 @@ impl WatchState {
         lines
     }
 
-    fn told(&mut self, alerts: &[Alert], marks: Marks) -> Vec<Text> {
+    fn apply_alerts(&mut self, alerts: &[Alert], marks: Marks) -> Vec<Text> {
         for alert in alerts {
             if alert.state == Some(AlertState::Resolved) {
                 self.alerts.remove(&alert.id);
@@ -211,8 +211,8 @@ fn alert_line(alert: &Alert, marks: Marks) -> Text {
     };
     let time = at.map_or_else(|| "-".to_owned(), |at| at.time_of_day());
     let notes = Some(alerts::notes(alert)).filter(|notes| !notes.is_empty());
-    let told = notes.map_or_else(String::new, |notes| format!("  {}: {notes}", alert.subject()));
-    start(&time, "alert", &alert.name).then(alerts::state(alert, marks)).with(Style::Plain, told)
+    let text = notes.map_or_else(String::new, |notes| format!("  {}: {notes}", alert.subject()));
+    start(&time, "alert", &alert.name).then(alerts::state(alert, marks)).with(Style::Plain, text)
 }
 
 fn brief(node: &Node) -> (Health, bool, bool) {
@@ -232,10 +232,10 @@ fn transition(step: &Transition, marks: Marks) -> Text {
         .with(Style::Plain, if step.reason.is_empty() { String::new() } else { format!("  {}", step.reason) })
 }
 
-fn change(node: &Node, (time, told): (&str, &[&str]), before: Option<Health>, marks: Marks) -> Text {
+fn change(node: &Node, time: &str, reported: &[&str], before: Option<Health>, marks: Marks) -> Text {
     let was = before.filter(|before| *before != node.health);
     let was = was.map(|was| format!("{was} {} ", marks.arrow())).unwrap_or_default();
-    let notes = notes(node, told);
+    let notes = notes(node, reported);
     let notes = if notes.is_empty() { notes } else { format!("  {notes}") };
     start(time, "health", &node.name)
         .with(Style::Dim, was)
@@ -332,8 +332,8 @@ quorate: disconnected from the aggregator: stream closed
         };
         let (mut known, marks) = (WatchState::default(), Marks { unicode: true, width: None });
         let new = [alert("a", AlertState::Pending), alert("b", AlertState::Firing)];
-        assert_eq!(known.told(&new, marks).len(), 2);
-        let over = known.told(&[alert("b", AlertState::Resolved)], marks);
+        assert_eq!(known.apply_alerts(&new, marks).len(), 2);
+        let over = known.apply_alerts(&[alert("b", AlertState::Resolved)], marks);
         assert_eq!(over[0].paint(false), "-  alert    b  ✔ resolved");
         assert_eq!(known.removed("a").map(|line| line.paint(false)).as_deref(), Some("-  alert    a  ended"));
         assert!(known.removed("b").is_none() && known.removed("a").is_none());

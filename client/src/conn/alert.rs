@@ -164,12 +164,12 @@ impl From<v1::AlertChange> for view::AlertChange {
     fn from(message: v1::AlertChange) -> Self {
         let ack = message.alert.and_then(|alert| alert.ack);
         let ack = ack.filter(|_| message.change == "acknowledged");
-        let (by, said) = ack.map(|ack| (ack.acknowledged_by, ack.ack_message)).unwrap_or_default();
+        let (by, text) = ack.map(|ack| (ack.acknowledged_by, ack.ack_message)).unwrap_or_default();
         view::AlertChange {
             at: stamp(message.at),
             change: message.change,
             by: present(by),
-            message: present(said),
+            message: present(text),
         }
     }
 }

@@ -129,7 +129,7 @@ impl Connection {
         // The streams have no deadline; only opening them can time out.
         let clusters = self.call("watch", self.cluster().watch(request)).await?;
         let alerts = self.call("watch", self.alert().watch_alerts(v1::WatchAlertsRequest {})).await?;
-        Ok(Watch { clusters, alerts, told: 0 })
+        Ok(Watch { clusters, alerts, received: 0 })
     }
 
     /// The newest value of every series that a selector matches, `limit` at most.

@@ -56,7 +56,8 @@ impl Connection {
     pub(crate) async fn plan(
         &self,
         files: Vec<(String, String)>,
-        (start, end): (Option<Stamp>, Option<Stamp>),
+        start: Option<Stamp>,
+        end: Option<Stamp>,
     ) -> Result<Planning, CallError> {
         let files = files.into_iter().map(|(name, text)| v1::RuleFile { name, text }).collect();
         let moment = |stamp: Option<Stamp>| stamp.map(|stamp| timestamp(stamp.0));

@@ -118,7 +118,8 @@ impl Connection {
     pub(crate) async fn heartbeat(
         &self,
         name: String,
-        (failed, exit_code): (bool, Option<i32>),
+        failed: bool,
+        exit_code: Option<i32>,
         message: String,
     ) -> Result<(), CallError> {
         let request = self.request(v1::SendHeartbeatRequest { name, failed, exit_code, message });

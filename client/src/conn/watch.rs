@@ -11,14 +11,14 @@ pub(crate) struct Watch {
     pub(super) clusters: Streaming<v1::WatchResponse>,
     pub(super) alerts: Streaming<v1::WatchAlertsResponse>,
     /// Number of messages received.
-    pub(super) told: u64,
+    pub(super) received: u64,
 }
 
 impl Watch {
     /// The next message; `None` when the aggregator ended a stream.
     pub(crate) async fn next(&mut self) -> Result<Option<WatchEvent>, CallError> {
         loop {
-            let message = match self.told {
+            let message = match self.received {
                 0 => self.clusters.message().await.map(of_cluster),
                 1 => self.alerts.message().await.map(of_alerts),
                 _ => tokio::select! {
@@ -27,7 +27,7 @@ impl Watch {
                     message = self.alerts.message() => message.map(of_alerts),
                 },
             };
-            self.told += 1;
+            self.received += 1;
             match message.map_err(|status: Status| CallError::refused("watch", &status))? {
                 None => return Ok(None),
                 Some(Some(event)) => return Ok(Some(event)),

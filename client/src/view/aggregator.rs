@@ -20,7 +20,8 @@ pub(crate) struct Aggregator {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configuration: Option<Configuration>,
     pub certificates: Vec<Certificate>,
-    pub doors: Vec<Door>,
+    #[serde(rename = "doors")]
+    pub listeners: Vec<Listener>,
     pub limits: Vec<Limit>,
     pub refused: BTreeMap<String, u64>,
     pub newer_agents: u32,
@@ -67,14 +68,14 @@ pub(crate) struct StoredHistory {
     pub files: u64,
     pub bytes: u64,
     pub verified: u64,
-    pub damaged: Vec<SpoiltFile>,
-    pub quarantined: Vec<SpoiltFile>,
+    pub damaged: Vec<CorruptFile>,
+    pub quarantined: Vec<CorruptFile>,
     pub is_failing: bool,
 }
 
 /// A corrupt file.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct SpoiltFile {
+pub(crate) struct CorruptFile {
     pub name: String,
     pub bytes: u64,
 }
@@ -112,7 +113,7 @@ pub(crate) struct Certificate {
 
 /// A listener.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Door {
+pub(crate) struct Listener {
     pub name: String,
     pub address: String,
     pub open: u64,
@@ -127,7 +128,8 @@ pub(crate) struct Limit {
     pub key: String,
     pub value: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub bitten: Option<u64>,
+    #[serde(rename = "bitten")]
+    pub hits: Option<u64>,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
 }

@@ -22,8 +22,8 @@ mod token;
 mod user;
 
 pub(crate) use aggregator::{
-    Aggregator, Certificate, Configuration, Door, Lease, Limit, Reload, ShardStatus, SpoiltFile, Standby,
-    StoredHistory,
+    Aggregator, Certificate, Configuration, CorruptFile, Lease, Limit, Listener, Reload, ShardStatus,
+    Standby, StoredHistory,
 };
 pub(crate) use alert::{
     Alert, AlertAck, AlertChange, AlertDetail, AlertList, AlertsChanges, AlertsState, Threshold,

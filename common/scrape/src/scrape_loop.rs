@@ -146,7 +146,7 @@ impl ScrapeLoop {
     ) -> Result<(Body, Option<String>), ScrapeError> {
         let (json, limit) = (&self.target.job.json, self.sample_limit());
         let mut response = self.client.send(&client::request(&self.target)?, trace).await?;
-        let mut parser = Parser::new(&self.cache, labeller, (client::format(&response)?, limit))
+        let mut parser = Parser::new(&self.cache, labeller, client::format(&response)?, limit)
             .with_metadata(self.wants_metadata || self.cache.is_empty());
         if !json.is_empty() {
             let warning =

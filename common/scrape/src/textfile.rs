@@ -181,7 +181,7 @@ fn read_samples(
     // The series belong to the host, so a file's own `job` and `instance` become `exported_*`.
     let host = ["instance", "job"].map(|name| (name.to_owned(), String::new()));
     let labeller = Labeller { target: &host, ..Labeller::default() };
-    let mut parser = Parser::new(cache, labeller, (Format::Textfile, limit));
+    let mut parser = Parser::new(cache, labeller, Format::Textfile, limit);
     let body = parser.feed(&text).and_then(|()| parser.finish());
     let (values, _) =
         body.and_then(|mut body| body.apply(cache, &labeller)).map_err(|error| error.to_string())?;

@@ -158,10 +158,10 @@ impl<R: Read> Reader<R> {
         if bytes > ABOUT_BYTES_MAX {
             return Err(self.damaged());
         }
-        let told = self.small(bytes)?;
+        let reported = self.small(bytes)?;
         // The file or the manifest may be corrupt. A name that appears in both is the better guess.
-        let told = String::from_utf8(told).map_err(|_| self.damaged())?;
-        let differs = manifest.lines().zip(told.lines()).find(|(read, told)| read != told);
+        let text = String::from_utf8(reported).map_err(|_| self.damaged())?;
+        let differs = manifest.lines().zip(text.lines()).find(|(read, text)| read != text);
         if let Some(name) = differs.and_then(|(read, _)| read.split_once("  ")) {
             return Err(ArchiveError::Damaged(name.1.to_owned()));
         }
@@ -171,7 +171,7 @@ impl<R: Read> Reader<R> {
         if rest.len() < 2 * BLOCK {
             return Err(ArchiveError::Cut(self.place.clone()));
         }
-        if manifest != told || rest.len() > 2 * BLOCK || rest.iter().any(|byte| *byte != 0) {
+        if manifest != text || rest.len() > 2 * BLOCK || rest.iter().any(|byte| *byte != 0) {
             return Err(self.damaged());
         }
         Ok(())

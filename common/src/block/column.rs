@@ -40,7 +40,7 @@ const NARROW_ONCE: u8 = NARROW | ONCE;
 const NARROW_TWICE: u8 = NARROW | TWICE;
 const NARROW_BITS: u8 = NARROW | BITS;
 /// zstd shares one table among a block's columns, so each compresses worse than it would alone.
-const SPOILT: f64 = 1.1;
+const CORRUPT: f64 = 1.1;
 /// The largest decimal scale tried on doubles, and the largest integer that a double holds exactly.
 const SCALE_MAX: u32 = 9;
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
@@ -200,7 +200,7 @@ fn is_narrower(narrow: usize, bytes: &[u8]) -> bool {
     let total = bytes.len() as f64;
     let bits = |count: &u32| f64::from(*count) * (total / f64::from(*count)).log2();
     let packed = counts.iter().filter(|count| **count > 0).map(bits).sum::<f64>() / 8.0;
-    (narrow as f64) < packed * SPOILT
+    (narrow as f64) < packed * CORRUPT
 }
 
 /// Numbers as offsets from their minimum.

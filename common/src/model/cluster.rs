@@ -84,10 +84,19 @@ pub struct NodeVerdict {
 
 impl PartialEq for NodeVerdict {
     fn eq(&self, other: &NodeVerdict) -> bool {
-        let NodeVerdict { member, liveness, health, reasons, since, last_heard, flapping, facts, is_folded } =
-            self;
+        let NodeVerdict {
+            member,
+            liveness,
+            health,
+            reasons,
+            since,
+            last_heard: last_frame,
+            flapping,
+            facts,
+            is_folded,
+        } = self;
         (member, liveness, health, reasons) == (&other.member, &other.liveness, &other.health, &other.reasons)
-            && (since, last_heard, flapping) == (&other.since, &other.last_heard, &other.flapping)
+            && (since, last_frame, flapping) == (&other.since, &other.last_heard, &other.flapping)
             && (facts, is_folded, self.findings()) == (&other.facts, &other.is_folded, other.findings())
     }
 }
@@ -127,7 +136,9 @@ impl NodeVerdict {
 
     /// Whether the node is sending frames again at `now`, but stays `down` until the recovery period has passed.
     pub fn is_recovering(&self, now: WallTime) -> bool {
-        let is_recent = |heard: WallTime| heard > self.since && now.as_millis() - heard.as_millis() < 2_000;
+        let is_recent = |last_frame: WallTime| {
+            last_frame > self.since && now.as_millis() - last_frame.as_millis() < 2_000
+        };
         self.liveness == Liveness::Down && self.last_heard.is_some_and(is_recent)
     }
 }

@@ -58,7 +58,7 @@ pub struct Gap {
 
 /// A node's last received frame, saved for the aggregator's next run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LastHeard {
+pub struct LastFrame {
     /// Time of its newest sample, on the aggregator's timeline.
     pub at: WallTime,
     /// The announced delay until its next frame.
@@ -68,3 +68,6 @@ pub struct LastHeard {
     /// The host's boot id.
     pub boot_id: [u8; 16],
 }
+
+#[doc(hidden)]
+pub use LastFrame as LastHeard;

@@ -69,9 +69,9 @@ mod tests {
 
     #[test]
     fn names_stalled_task() {
-        let (judge, sample, step) = (Pulse::default(), Pulse::default(), Duration::from_secs(1));
+        let (health_task, sample, step) = (Pulse::default(), Pulse::default(), Duration::from_secs(1));
         let mut progress =
-            Progress::default().with("judge", &judge, step * 2).with("sample", &sample, step * 4);
+            Progress::default().with("judge", &health_task, step * 2).with("sample", &sample, step * 4);
         // One letter per step for the task that made progress, and the tasks expected to be stalled.
         for (at, (beats, expect)) in [
             ("", None),
@@ -88,10 +88,10 @@ mod tests {
         .into_iter()
         .enumerate()
         {
-            beats.chars().for_each(|part| if part == 'j' { judge.beat() } else { sample.beat() });
+            beats.chars().for_each(|part| if part == 'j' { health_task.beat() } else { sample.beat() });
             assert_eq!(progress.stalled(step), expect, "step {at}");
         }
-        drop(judge);
+        drop(health_task);
         assert_eq!([(); 3].map(|()| progress.stalled(step)), [None, None, Some("judge")], "it is gone");
     }
 }

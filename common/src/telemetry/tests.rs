@@ -24,9 +24,9 @@ impl Clock for Fixed {
 }
 
 /// What is written while `tell` runs.
-fn told(level: Level, style: Style, tell: impl FnOnce()) -> String {
+fn logged(level: Level, style: Style, report: impl FnOnce()) -> String {
     let buffer = Buffer::default();
-    tracing::subscriber::with_default(subscriber(targets(level), style, Fixed, buffer.clone()), tell);
+    tracing::subscriber::with_default(subscriber(targets(level), style, Fixed, buffer.clone()), report);
     let bytes = buffer.0.lock().unwrap().clone();
     String::from_utf8(bytes).unwrap()
 }
@@ -36,14 +36,15 @@ const COLOURED: Style = Style::Text { coloured: true };
 
 #[test]
 fn text_has_time_level_message_and_fields() {
-    let line =
-        told(Level::Info, PLAIN, || tracing::info!(node = "db-3", series = 7, note = "a b", "session began"));
+    let line = logged(Level::Info, PLAIN, || {
+        tracing::info!(node = "db-3", series = 7, note = "a b", "session began")
+    });
     assert_eq!(line, "2026-11-20T19:06:05.000Z INFO  session began node=db-3 series=7 note=\"a b\"\n");
 }
 
 #[test]
 fn json_is_one_object_a_line() {
-    let line = told(Level::Info, Style::Json, || {
+    let line = logged(Level::Info, Style::Json, || {
         tracing::warn!(level = 3, ok = true, ratio = 0.5, text = "é\"\u{1b}[2J\u{202e}\n", "disk\nfull");
     });
     assert!(
@@ -62,24 +63,24 @@ fn json_is_one_object_a_line() {
 #[test]
 fn classes_have_their_colours() {
     for (line, colour) in [
-        (told(Level::Info, COLOURED, || tracing::info!(class = "success", "x")), "32"),
-        (told(Level::Info, COLOURED, || tracing::info!(class = "failure", "x")), "31"),
-        (told(Level::Info, COLOURED, || tracing::info!(class = "action", "x")), "33"),
-        (told(Level::Info, COLOURED, || tracing::info!(class = "health", "x")), "36"),
-        (told(Level::Info, COLOURED, || tracing::error!("x")), "31"),
-        (told(Level::Info, COLOURED, || tracing::warn!("x")), "33"),
+        (logged(Level::Info, COLOURED, || tracing::info!(class = "success", "x")), "32"),
+        (logged(Level::Info, COLOURED, || tracing::info!(class = "failure", "x")), "31"),
+        (logged(Level::Info, COLOURED, || tracing::info!(class = "action", "x")), "33"),
+        (logged(Level::Info, COLOURED, || tracing::info!(class = "health", "x")), "36"),
+        (logged(Level::Info, COLOURED, || tracing::error!("x")), "31"),
+        (logged(Level::Info, COLOURED, || tracing::warn!("x")), "33"),
     ] {
         assert!(line.contains(&format!("\x1b[{colour}m")) && line.ends_with("x\x1b[0m\n"), "{line:?}");
     }
-    let plain = told(Level::Info, COLOURED, || tracing::info!("x"));
+    let plain = logged(Level::Info, COLOURED, || tracing::info!("x"));
     assert!(!plain.contains('\x1b'), "{plain:?}");
-    let classed = told(Level::Info, PLAIN, || tracing::info!(class = "success", "x"));
+    let classed = logged(Level::Info, PLAIN, || tracing::info!(class = "success", "x"));
     assert!(classed.ends_with(" x class=success\n"), "{classed:?}");
 }
 
 #[test]
 fn nothing_in_an_event_moves_the_cursor() {
-    let line = told(Level::Info, PLAIN, || {
+    let line = logged(Level::Info, PLAIN, || {
         tracing::info!(path = "a\u{1b}[2J\r\u{9b}", turned = "\u{202e}", "two\nlines\u{7f}");
     });
     assert_eq!(line.chars().filter(|c| c.is_control()).count(), 1, "{line:?}");
@@ -88,7 +89,7 @@ fn nothing_in_an_event_moves_the_cursor() {
 
 #[test]
 fn events_inherit_span_fields() {
-    let line = told(Level::Info, PLAIN, || {
+    let line = logged(Level::Info, PLAIN, || {
         let outer = tracing::info_span!("connection", peer = "10.0.0.1", node = tracing::field::Empty);
         outer.record("node", "n1");
         let _outer = outer.enter();
@@ -100,7 +101,7 @@ fn events_inherit_span_fields() {
 
 #[test]
 fn filters_by_level_and_quietens_libraries() {
-    let tell = || {
+    let report = || {
         tracing::debug!("ours");
         tracing::info!(target: "h2::codec", "theirs");
         tracing::warn!(target: "h2::codec", "warning");
@@ -111,7 +112,7 @@ fn filters_by_level_and_quietens_libraries() {
         (Level::Debug, vec!["ours", "warning"]),
         (Level::Trace, vec!["ours", "theirs", "warning"]),
     ] {
-        let lines = told(level, PLAIN, tell);
+        let lines = logged(level, PLAIN, report);
         let words: Vec<&str> = lines.lines().map(|line| line.rsplit(' ').next().unwrap()).collect();
         assert_eq!(words, expect, "{level}");
     }
@@ -123,7 +124,7 @@ fn logs_errors_with_causes() {
     #[error("failed to read `x`")]
     struct Outer(#[source] std::io::Error);
     let error = Outer(std::io::Error::other("disk on fire"));
-    let line = told(Level::Info, PLAIN, || {
+    let line = logged(Level::Info, PLAIN, || {
         tracing::error!(error = &error as &(dyn std::error::Error + 'static), "stopped");
     });
     assert!(line.ends_with(" error=\"failed to read `x`: disk on fire\"\n"), "{line:?}");
@@ -158,15 +159,15 @@ fn parses_log_section() {
 fn changes_level_at_runtime() {
     let buffer = Buffer::default();
     let (filter, handle) = reload::Layer::new(targets(Level::Warn));
-    let telling = LogLevelHandle(handle);
+    let log_level = LogLevelHandle(handle);
     tracing::subscriber::with_default(subscriber(filter, PLAIN, Fixed, buffer.clone()), || {
         for level in [None, Some(Level::Debug), Some(Level::Error)] {
-            level.into_iter().for_each(|level| telling.set_level(level));
+            level.into_iter().for_each(|level| log_level.set_level(level));
             tracing::warn!("careful");
             tracing::debug!("why");
         }
     });
     let text = String::from_utf8(buffer.0.lock().unwrap().clone()).unwrap();
-    let told: Vec<&str> = text.lines().filter_map(|line| line.split_whitespace().last()).collect();
-    assert_eq!(told, ["careful", "careful", "why"]);
+    let lines: Vec<&str> = text.lines().filter_map(|line| line.split_whitespace().last()).collect();
+    assert_eq!(lines, ["careful", "careful", "why"]);
 }

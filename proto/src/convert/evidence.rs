@@ -143,13 +143,13 @@ mod tests {
 
     #[test]
     fn truncates_oversized_evidence() {
-        let mut said = v1::Evidence::from(evidence());
-        said.programs = vec![v1::Program { name: "x".repeat(9_999), ..said.programs.remove(0) }; 999];
-        said.mounts = vec![said.mounts.remove(0); 999];
-        said.sockets = (0..999).map(|state| (state.to_string(), 1)).collect();
-        said.curves = vec![v1::Curve { name: "load1".into(), values: vec![f64::INFINITY; 9_999] }; 99];
-        said.curves[0].name = "of a later version".into();
-        let read = Evidence::from(said);
+        let mut reported = v1::Evidence::from(evidence());
+        reported.programs = vec![v1::Program { name: "x".repeat(9_999), ..reported.programs.remove(0) }; 999];
+        reported.mounts = vec![reported.mounts.remove(0); 999];
+        reported.sockets = (0..999).map(|state| (state.to_string(), 1)).collect();
+        reported.curves = vec![v1::Curve { name: "load1".into(), values: vec![f64::INFINITY; 9_999] }; 99];
+        reported.curves[0].name = "of a later version".into();
+        let read = Evidence::from(reported);
         assert_eq!((read.programs.len(), read.mounts.len(), read.sockets.len()), (32, 32, 16));
         assert_eq!((read.programs[0].name.len(), read.curves.len()), (500, Vital::ALL.len() - 1));
         assert_eq!(read.curves[0].values, [None; 300]);

@@ -63,13 +63,13 @@ impl WriterTables {
     }
 
     fn group(&mut self, group: &RegisterGroup, wire: &mut v1::Register) -> v1::Group {
-        let said = (group.collector.clone(), group.interval_ms, group.class);
-        let head = (self.groups.get(&group.group) != Some(&said)).then(|| v1::GroupHead {
+        let reported = (group.collector.clone(), group.interval_ms, group.class);
+        let head = (self.groups.get(&group.group) != Some(&reported)).then(|| v1::GroupHead {
             collector: self.string(&group.collector, wire),
             interval_ms: group.interval_ms,
             class: v1::SeriesClass::from(group.class).into(),
         });
-        self.groups.insert(group.group, said);
+        self.groups.insert(group.group, reported);
         let first_index = (group.first_index != self.next_index).then_some(group.first_index);
         self.next_index = group.first_index.wrapping_add(group.series.len() as u32);
         let alike = group.series.chunk_by(|one, next| one.labels == next.labels);

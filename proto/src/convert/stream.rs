@@ -121,20 +121,20 @@ mod tests {
             cells: vec![2, 3].into(),
         };
         let (mut writer, mut reader) = (SessionWriter::default(), reader());
-        let said = [
+        let messages = [
             AgentMessage::Hello(hello()),
             AgentMessage::Register(Register { groups: Vec::new(), retire: vec![3] }),
             AgentMessage::Frame(frame.clone()),
             AgentMessage::Frame(Frame { seq: 5, ..frame }),
             AgentMessage::Bye(ByeReason::Drain),
         ];
-        for message in said.clone() {
+        for message in messages.clone() {
             let bytes = writer.write(message.clone()).encode_to_vec();
             assert_eq!(reader.read(v1::SessionRequest::decode(bytes.as_slice()).unwrap()).unwrap(), message);
         }
         let mut writer = SessionWriter::default();
-        let bytes = said.iter().flat_map(|message| writer.bytes(message.clone())).collect::<Vec<_>>();
-        assert_eq!(self::reader().all(&bytes).unwrap(), said);
+        let bytes = messages.iter().flat_map(|message| writer.bytes(message.clone())).collect::<Vec<_>>();
+        assert_eq!(self::reader().all(&bytes).unwrap(), messages);
         let error = self::reader().all(&bytes[..bytes.len() - 1]).unwrap_err();
         assert!(error.to_string().starts_with("field `piece.packed`: "), "{error}");
     }

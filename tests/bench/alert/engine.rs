@@ -13,7 +13,7 @@ use quorate_alerting::engine::terms;
 use quorate_alerting::eval::ClusterContext;
 use quorate_alerting::fast_path::{FastPath, MemoryPool};
 use quorate_alerting::state::Moment;
-use quorate_alerting::worker::{GroupEvalState, Job, RuleOutput, WorkerContext, judge};
+use quorate_alerting::worker::{GroupEvalState, Job, RuleOutput, WorkerContext, evaluate_group};
 use quorate_common::clock::SystemClock;
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::label::Labels;
@@ -77,9 +77,9 @@ impl Engine {
         let groups = quorate_rules::parse(Path::new("rules.yml"), &load.rule_file()?, &config)?;
         let rules: Vec<Arc<Rule>> = groups.into_iter().flat_map(|group| group.rules).collect();
         let job = |rules: &[Arc<Rule>]| {
-            let glance = Arc::new(Mutex::new(FastPath::with_memory(rules, pool)));
+            let fast_path = Arc::new(Mutex::new(FastPath::with_memory(rules, pool)));
             let (held, rules, world) =
-                (Some(GroupEvalState { glance, known: Vec::new() }), rules.into(), world.clone());
+                (Some(GroupEvalState { glance: fast_path, known: Vec::new() }), rules.into(), world.clone());
             let (revision, offset_ms, limit, external, is_prompt) = Default::default();
             Job {
                 revision,
@@ -129,15 +129,15 @@ impl Engine {
             if let Some(held) = &mut job.held {
                 held.known = job.rules.iter().map(|rule| self.alerts.labels_of(&rule.name)).collect();
             }
-            let (outputs, mut recorded) = (judge(job, &self.tools), Vec::new());
+            let (outputs, mut recorded) = (evaluate_group(job, &self.tools), Vec::new());
             for (rule, (_, output)) in job.rules.iter().zip(outputs) {
                 let output = output?;
                 results.extend((results.len() < CHECKED).then(|| rows(&output)));
                 match output {
                     RuleOutput::Series(series) => recorded.extend(series),
-                    RuleOutput::Alerts(drafts, sight) => {
+                    RuleOutput::Alerts(drafts, evaluation) => {
                         let conditions =
-                            ConditionEvaluator { sight: &sight, world: &job.world, is_mass_loss: false };
+                            ConditionEvaluator { sight: &evaluation, world: &job.world, is_mass_loss: false };
                         conditions.apply(&mut self.alerts, (&rule.name, terms(rule)), drafts, now);
                     }
                 }
@@ -162,7 +162,7 @@ impl Engine {
         let first = self.jobs.first().context("no rules")?;
         let rules = first.rules.iter().take(CHECKED).cloned().collect();
         let (mut job, begin) = (Job { rules, held: None, ..first.clone() }, cpu());
-        let outputs = judge(&mut job, &self.tools);
+        let outputs = evaluate_group(&mut job, &self.tools);
         let took = cpu() - begin;
         for ((rule, own), (_, output)) in job.rules.iter().zip(results).zip(outputs) {
             let plain = rows(&output?);

@@ -58,10 +58,7 @@ impl Fleet {
             Source::Scraped | Source::Remote => (*value as f64).to_bits().cast_signed(),
         };
         let frame = |(node, (encoder, values)): (usize, &mut (Encoder, Vec<i64>))| {
-            values
-                .iter_mut()
-                .enumerate()
-                .for_each(|(series, value)| load.advance(value, (node, series), tick));
+            values.iter_mut().enumerate().for_each(|(series, value)| load.advance(value, node, series, tick));
             let row: Vec<i64> = values.iter().map(cell).collect();
             let encoded = encoder.encode(tick + 1, window, &[0], &row, false)?;
             let frame = AgentMessage::Frame(Frame {

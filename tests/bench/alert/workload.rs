@@ -107,7 +107,7 @@ impl Workload {
     }
 
     /// Changes the value on every tick. A few series are sometimes high, and a few always.
-    pub fn advance(&self, value: &mut i64, (node, series): (usize, usize), tick: u64) {
+    pub fn advance(&self, value: &mut i64, node: usize, series: usize, tick: u64) {
         let seed = (node as u64) << 40 ^ (series as u64) << 20 ^ tick;
         let mixed =
             seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -53,9 +53,9 @@ pub async fn panels(servers: &Servers<'_>, dataset: &Dataset, panels: &[&Panel])
     tokio::time::sleep(Duration::from_secs((LATENCY_OFFSET_S - age_s).max(0).cast_unsigned())).await;
     let mut rows = Vec::new();
     for (panel, expected) in panels.iter().zip(expected(dataset, panels)?) {
-        let own = one_panel(servers, true, dataset, (panel, &expected)).await?;
+        let own = one_panel(servers, true, dataset, panel, &expected).await?;
         let peer = match servers.has_peer {
-            true => Some(one_panel(servers, false, dataset, (panel, &expected)).await?),
+            true => Some(one_panel(servers, false, dataset, panel, &expected).await?),
             false => None,
         };
         let compared = peer.as_ref().map_or_else(String::new, |peer| {
@@ -73,7 +73,8 @@ async fn one_panel(
     servers: &Servers<'_>,
     is_own: bool,
     dataset: &Dataset,
-    (panel, expected): (&Panel, &Matrix),
+    panel: &Panel,
+    expected: &Matrix,
 ) -> anyhow::Result<Timing> {
     let check = |status, body: &[u8]| {
         anyhow::ensure!(status == 200, "status {status}: {}", excerpt(body));

@@ -22,7 +22,8 @@ pub struct Cost {
 pub async fn load(
     servers: &Servers<'_>,
     dataset: &Dataset,
-    (shape, rollups): (Shape, Rollups),
+    shape: Shape,
+    rollups: Rollups,
 ) -> anyhow::Result<Vec<Cost>> {
     if dataset.source == Source::Agents {
         let place = Place::below(Some(&servers.directory), "quorate")?;

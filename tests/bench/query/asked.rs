@@ -69,7 +69,7 @@ impl Asked {
     }
 
     /// A readable summary.
-    pub fn told(&self) -> String {
+    pub fn summary(&self) -> String {
         let about = self.about.split(',').next().unwrap_or_default();
         format!("p50 {:.3} ms, p99 {:.3} ms, {about}", self.share(50), self.share(99))
     }
@@ -100,7 +100,7 @@ fn time_of(point: &Value) -> String {
 }
 
 /// Checks that the other servers' results match the first.
-pub fn judge(path: &str, all: &[Asked], answers: &[Vec<u8>], is_rate: bool) -> anyhow::Result<()> {
+pub fn compare_results(path: &str, all: &[Asked], answers: &[Vec<u8>], is_rate: bool) -> anyhow::Result<()> {
     let Some((ours, others)) = answers.split_first() else { return Ok(()) };
     let ours = series(ours)?;
     ensure!(!ours.is_empty(), "{path} returned nothing");

@@ -36,8 +36,8 @@ pub fn measure(hour: &Hour, host: &Host, command: &str) -> anyhow::Result<Figure
     let (p99, before) = (beside.share(99), alone.share(99));
     println!(
         "queries: a light query takes {} alone, {} during {} heavy queries",
-        alone.told(),
-        beside.told(),
+        alone.summary(),
+        beside.summary(),
         thrown.load(Ordering::Relaxed)
     );
     Ok(Figure {

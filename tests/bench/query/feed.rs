@@ -40,7 +40,7 @@ fn some(hour: &Hour, host: &Host, thread: usize) -> anyhow::Result<()> {
                 put_series(
                     &mut body,
                     &hour.labels(node, spec),
-                    hour.samples((node, index), from..from + TOGETHER),
+                    hour.samples(node, index, from..from + TOGETHER),
                 );
             }
             client.write(&snap::raw::Encoder::new().compress_vec(&body)?)?;

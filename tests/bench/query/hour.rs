@@ -108,7 +108,8 @@ impl Hour {
     /// The samples of a series of a node: time and value.
     pub fn samples(
         &self,
-        (node, series): (usize, usize),
+        node: usize,
+        series: usize,
         ticks: std::ops::Range<u64>,
     ) -> impl Iterator<Item = (i64, f64)> + Clone {
         let source = self.profile.source(node as u64);

@@ -6,7 +6,7 @@
 //!   parent ─────────────────────────────────────→ open ── "answered" ──→ parent
 //! ```
 
-use super::keeper::{self, Keeper, Standing};
+use super::keeper::{self, Standing, StoreWriter};
 use super::words::Word;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
@@ -61,7 +61,7 @@ pub fn run(arguments: &[String]) -> Option<anyhow::Result<()>> {
 fn load(directory: &Path, wall: &str) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let me = std::process::id();
-    let mut keeper = Keeper::begin(directory, WallTime(wall.parse()?))?;
+    let mut writer = StoreWriter::begin(directory, WallTime(wall.parse()?))?;
     let mut input = BufReader::with_capacity(1 << 16, io::stdin().lock());
     let mut readers: Vec<SessionReader> = Vec::new();
     let empty_bytes = usage::resident_bytes(me)?;
@@ -70,15 +70,15 @@ fn load(directory: &Path, wall: &str) -> anyhow::Result<()> {
             readers.resize_with(readers.len().max(node + 1), || SessionReader::new(LIMITS));
             let reader = readers.get_mut(node).context("no such node")?;
             for message in reader.all(&bytes)? {
-                keeper.take(&(node, message)).await?;
+                writer.take(&(node, message)).await?;
             }
         }
-        keeper.durable().await
+        writer.durable().await
     })?;
-    say(&Loaded { samples: keeper.samples(), empty_bytes, full_bytes: usage::resident_bytes(me)? })?;
+    write_line(&Loaded { samples: writer.samples(), empty_bytes, full_bytes: usage::resident_bytes(me)? })?;
     // Wait to be killed. End of input means that the parent has exited.
     input.read_to_end(&mut Vec::new())?;
-    keeper.stop();
+    writer.stop();
     Ok(())
 }
 
@@ -100,10 +100,10 @@ fn answer(directory: &Path, wall: &str, node: &str, slot: &str) -> anyhow::Resul
     let all = (WallTime(0), WallTime(i64::MAX));
     let samples = keeper::read(&store, node.parse()?, &|spec| spec.labels.get("slot") == Some(slot), all);
     let samples = samples.iter().map(|one| (one.at.0 / 1_000_000, one.value)).collect();
-    say(&Answered { samples, open_ms, open_cpu_ms, frames: report.frames })
+    write_line(&Answered { samples, open_ms, open_cpu_ms, frames: report.frames })
 }
 
-fn say(what: &impl Serialize) -> anyhow::Result<()> {
+fn write_line(what: &impl Serialize) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     serde_json::to_writer(&mut out, what)?;
     out.write_all(b"\n")?;
@@ -130,7 +130,7 @@ impl Loader {
         command.args(arguments).arg(wall.0.to_string()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn()?;
         let stdout = BufReader::new(child.stdout.take().context("no stdout pipe")?);
-        let loaded = tell(&mut child, words).and_then(|()| hear(stdout));
+        let loaded = send_all(&mut child, words).and_then(|()| read_line(stdout));
         match loaded {
             Ok(loaded) => Ok(Loader { child, loaded }),
             Err(error) => {
@@ -155,7 +155,7 @@ impl Drop for Loader {
     }
 }
 
-fn tell(child: &mut Child, words: impl Iterator<Item = anyhow::Result<Word>>) -> anyhow::Result<()> {
+fn send_all(child: &mut Child, words: impl Iterator<Item = anyhow::Result<Word>>) -> anyhow::Result<()> {
     let stdin = child.stdin.as_mut().context("no stdin pipe")?;
     let mut out = BufWriter::with_capacity(1 << 16, stdin);
     let mut writers: Vec<SessionWriter> = Vec::new();
@@ -170,7 +170,7 @@ fn tell(child: &mut Child, words: impl Iterator<Item = anyhow::Result<Word>>) ->
     Ok(out.flush()?)
 }
 
-fn hear<T: serde::de::DeserializeOwned>(mut from: impl BufRead) -> anyhow::Result<T> {
+fn read_line<T: serde::de::DeserializeOwned>(mut from: impl BufRead) -> anyhow::Result<T> {
     let mut line = String::new();
     from.read_line(&mut line)?;
     serde_json::from_str(&line).with_context(|| format!("invalid report `{line}`"))
@@ -187,7 +187,7 @@ pub fn restart(
     let mut command = Command::new(std::env::current_exe()?);
     command.arg(OPEN).arg(directory).args([wall.0.to_string(), node.to_string(), slot.to_string()]);
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-    let answered = hear(BufReader::new(child.stdout.take().context("no stdout pipe")?))?;
+    let answered = read_line(BufReader::new(child.stdout.take().context("no stdout pipe")?))?;
     let took = SystemClock.now().boot.since(begin);
     let status = child.wait()?;
     ensure!(status.success(), "opening ended with {status}");

@@ -6,7 +6,7 @@
 //!        new series a second                samples a second                  what sealing costs
 //! ```
 
-use super::keeper::{Keeper, cpu};
+use super::keeper::{StoreWriter, cpu};
 use super::words::{Fleet, Word};
 use anyhow::ensure;
 use quorate_common::model::session::AgentMessage;
@@ -69,40 +69,40 @@ pub async fn measure(fleet: Fleet, directory: &Path) -> anyhow::Result<Outcome> 
         _ => true,
     };
     let (first, rest) = words.split_at(words.partition_point(is_first));
-    let mut keeper = Keeper::begin(directory, fleet.from)?;
-    let begin = take(&mut keeper, first).await?;
-    let keep = take(&mut keeper, rest).await?;
-    ensure!(keeper.samples() == fleet.samples(), "{} samples arrived", keeper.samples());
-    let logged_bytes = keeper.bytes()?;
-    compare(&keeper, &fleet)?;
+    let mut writer = StoreWriter::begin(directory, fleet.from)?;
+    let begin = take(&mut writer, first).await?;
+    let keep = take(&mut writer, rest).await?;
+    ensure!(writer.samples() == fleet.samples(), "{} samples arrived", writer.samples());
+    let logged_bytes = writer.bytes()?;
+    compare(&writer, &fleet)?;
     let before = cpu();
-    keeper.seal(WallTime(fleet.at(fleet.ticks).0 + OVER)).await?;
+    writer.seal(WallTime(fleet.at(fleet.ticks).0 + OVER)).await?;
     let seal = cpu() - before;
-    compare(&keeper, &fleet)?;
-    let sealed_bytes = keeper.bytes()?;
-    keeper.stop();
+    compare(&writer, &fleet)?;
+    let sealed_bytes = writer.bytes()?;
+    writer.stop();
     let series = (fleet.nodes * fleet.series) as u64;
     let samples = fleet.samples() - series;
     Ok(Outcome { series, samples, begin, keep, seal, logged_bytes, sealed_bytes })
 }
 
-async fn take(keeper: &mut Keeper, words: &[Word]) -> anyhow::Result<Duration> {
+async fn take(writer: &mut StoreWriter, words: &[Word]) -> anyhow::Result<Duration> {
     let before = cpu();
     for word in words {
-        keeper.take(word).await?;
+        writer.take(word).await?;
     }
-    keeper.durable().await?;
+    writer.durable().await?;
     Ok(cpu() - before)
 }
 
 /// Reads back all samples of some series of some nodes.
-fn compare(keeper: &Keeper, fleet: &Fleet) -> anyhow::Result<()> {
+fn compare(writer: &StoreWriter, fleet: &Fleet) -> anyhow::Result<()> {
     let profile = fleet.profile();
     for node in (0..fleet.nodes).step_by(fleet.nodes.div_ceil(COMPARED)) {
         let source = profile.source(node as u64);
         for index in (0..fleet.series).step_by(fleet.series.div_ceil(COMPARED)) {
             let slot = index.to_string();
-            let found = keeper.series(node, &|spec| spec.labels.get("slot") == Some(&slot));
+            let found = writer.series(node, &|spec| spec.labels.get("slot") == Some(&slot));
             ensure!(found.len() as u64 == fleet.ticks, "node {node}, slot {slot}: {} ticks", found.len());
             for (tick, sample) in (1..).zip(found) {
                 let (at, value) = (fleet.at(tick), source.value(index, tick));

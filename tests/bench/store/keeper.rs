@@ -47,7 +47,7 @@ impl Clock for Standing {
 }
 
 /// A store with its background threads.
-pub struct Keeper {
+pub struct StoreWriter {
     /// The newest values.
     pub live: Live,
     /// The store.
@@ -66,14 +66,14 @@ pub fn open(directory: &Path, clock: Arc<Standing>) -> anyhow::Result<(Db, Repor
     Ok(Db::open(directory, Config::default(), clock, dice)?)
 }
 
-impl Keeper {
+impl StoreWriter {
     /// A store in an empty directory.
-    pub fn begin(directory: &Path, wall: WallTime) -> anyhow::Result<Keeper> {
+    pub fn begin(directory: &Path, wall: WallTime) -> anyhow::Result<StoreWriter> {
         let clock = Arc::new(Standing::at(wall));
         let store = Arc::new(open(directory, clock.clone())?.0);
         let running = Running::begin(store.clone())?;
         let (live, nodes, directory) = (Live::default(), Vec::new(), directory.to_owned());
-        Ok(Keeper { live, store, nodes, directory, clock, running, under_way: 0, failed: 0 })
+        Ok(StoreWriter { live, store, nodes, directory, clock, running, under_way: 0, failed: 0 })
     }
 
     /// Ingests a message, waiting for the disk if too much is pending.

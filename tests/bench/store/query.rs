@@ -2,7 +2,7 @@
 //! series, and a sealed year of many.
 
 use super::ingest::OVER;
-use super::keeper::{Keeper, read};
+use super::keeper::{StoreWriter, read};
 use super::words::Fleet;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
@@ -63,12 +63,12 @@ fn thread_ms() -> f64 {
 
 /// The newest value of one series of every node of a fleet.
 pub async fn newest(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
-    let mut keeper = Keeper::begin(directory, fleet.from)?;
+    let mut writer = StoreWriter::begin(directory, fleet.from)?;
     for word in fleet.words() {
-        keeper.take(&word?).await?;
+        writer.take(&word?).await?;
     }
     // Wait for half a million new series to be written, a load that a running cluster does not have.
-    keeper.durable().await?;
+    writer.durable().await?;
     let members = (0..fleet.nodes).map(member).collect::<anyhow::Result<Vec<_>>>()?;
     let now = fleet.at(fleet.ticks);
     let profile = fleet.profile();
@@ -80,7 +80,7 @@ pub async fn newest(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
     let done = times(CALLS, |turn| {
         let slot = rare.get(turn % rare.len()).copied().context("no such metric")?;
         let selector = Selector::parse(&format!("{RARE}{{slot=\"{slot}\"}}"))?;
-        let source = Source { members: &members, live: &keeper.live, store: &*keeper.store, now };
+        let source = Source { members: &members, live: &writer.live, store: &*writer.store, now };
         let answer = latest(source, &selector, fleet.nodes);
         ensure!(answer.series.len() == fleet.nodes, "{} nodes answer", answer.series.len());
         // Read the labels too, as a real caller would.
@@ -92,7 +92,7 @@ pub async fn newest(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
         ensure!(found.is_some_and(|found| found.value.to_bits() == wanted.to_bits()), "node {turn} is wrong");
         Ok(())
     });
-    keeper.stop();
+    writer.stop();
     done
 }
 
@@ -112,24 +112,24 @@ pub fn member(number: usize) -> anyhow::Result<Member> {
 
 /// Times reading a whole series from sealed blocks.
 pub async fn hour(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
-    let mut keeper = Keeper::begin(directory, fleet.from)?;
+    let mut writer = StoreWriter::begin(directory, fleet.from)?;
     for word in fleet.words() {
-        keeper.take(&word?).await?;
+        writer.take(&word?).await?;
     }
-    keeper.durable().await?;
-    keeper.seal(WallTime(fleet.at(fleet.ticks).0 + OVER)).await?;
+    writer.durable().await?;
+    writer.seal(WallTime(fleet.at(fleet.ticks).0 + OVER)).await?;
     let profile = fleet.profile();
     let done = times(CALLS, |turn| {
         let (node, index) = (turn % fleet.nodes, turn * 7 % fleet.series);
         let slot = index.to_string();
         let span = (fleet.at(1), fleet.at(fleet.ticks));
-        let found = read(&keeper.store, node, &|spec| spec.labels.get("slot") == Some(&slot), span);
+        let found = read(&writer.store, node, &|spec| spec.labels.get("slot") == Some(&slot), span);
         ensure!(found.len() as u64 == fleet.ticks, "{} samples of {}", found.len(), fleet.ticks);
         let wanted = profile.source(node as u64).value(index, fleet.ticks);
         ensure!(found.last().is_some_and(|last| last.value.to_bits() == wanted.to_bits()), "wrong value");
         Ok(())
     });
-    keeper.stop();
+    writer.stop();
     done
 }
 

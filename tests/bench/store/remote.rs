@@ -121,7 +121,7 @@ impl Mirror {
             let forms: Vec<_> = group.series.iter().map(|spec| spec.metric.form.into()).collect();
             self.decoder.register(group.group, window, group.first_index, &forms)?;
             for spec in &group.series {
-                self.series.push((named((&self.name, &self.cluster), spec), spec.metric.form, group.group));
+                self.series.push((named(&self.name, &self.cluster, spec), spec.metric.form, group.group));
             }
         }
         Ok(())
@@ -176,7 +176,7 @@ pub fn encode_labels<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec
 }
 
 /// Encodes a series' name and labels, including its node's, as every request repeats them.
-fn named((node, cluster): (&str, &str), spec: &SeriesSpec) -> Vec<u8> {
+fn named(node: &str, cluster: &str, spec: &SeriesSpec) -> Vec<u8> {
     let given = [("__name__", &*spec.metric.name), ("instance", node), ("cluster", cluster)];
     encode_labels(spec.labels.iter().chain(given.into_iter().filter(|(_, value)| !value.is_empty())))
 }

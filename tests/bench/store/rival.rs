@@ -116,9 +116,9 @@ impl Rival {
             // The first tick is immediate, and a merge starts shortly after it is requested.
             look.tick().await;
             look.tick().await;
-            let told = self.ask("GET", "/metrics").await?;
+            let text = self.ask("GET", "/metrics").await?;
             let value = |name: &str| {
-                let line = told.lines().find(|line| line.starts_with(name));
+                let line = text.lines().find(|line| line.starts_with(name));
                 line.and_then(|line| line.rsplit(' ').next()).unwrap_or("0").parse::<f64>().unwrap_or(0.0)
             };
             if value("vm_active_force_merges") == 0.0 {

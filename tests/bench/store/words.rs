@@ -71,7 +71,7 @@ pub struct Words {
 }
 
 impl Words {
-    fn say(&mut self) -> anyhow::Result<AgentMessage> {
+    fn next_message(&mut self) -> anyhow::Result<AgentMessage> {
         let script = self.scripts.get_mut(self.node).context("a fleet without nodes")?;
         if self.tick == 0 {
             return Ok(AgentMessage::Register(script.register()?));
@@ -88,12 +88,12 @@ impl Iterator for Words {
         if self.tick > self.fleet.ticks {
             return None;
         }
-        let (node, said) = (self.node, self.say());
+        let (node, messages) = (self.node, self.next_message());
         self.node += 1;
         if self.node == self.fleet.nodes {
             (self.node, self.tick) = (0, self.tick + 1);
         }
-        Some(said.map(|message| (node, message)))
+        Some(messages.map(|message| (node, message)))
     }
 }
 
@@ -104,15 +104,15 @@ pub struct Recorded {
     stretch: TickSequence,
     from: WallTime,
     shift_ns: Option<i64>,
-    said: VecDeque<AgentMessage>,
+    messages: VecDeque<AgentMessage>,
 }
 
 impl Recorded {
     /// Opens a recording.
     pub fn open(path: &Path, from: WallTime) -> anyhow::Result<Recorded> {
         let player = Player::new(Reader::open(path)?);
-        let (cutter, stretch, said) = Default::default();
-        Ok(Recorded { player, cutter, stretch, from, shift_ns: None, said })
+        let (cutter, stretch, messages) = Default::default();
+        Ok(Recorded { player, cutter, stretch, from, shift_ns: None, messages })
     }
 
     /// One more round; false if there is none.
@@ -125,7 +125,7 @@ impl Recorded {
         for tick in self.cutter.cut(round) {
             self.stretch.tick(&tick, 0, &mut messages)?;
         }
-        self.said.extend(messages);
+        self.messages.extend(messages);
         Ok(true)
     }
 }
@@ -134,13 +134,13 @@ impl Iterator for Recorded {
     type Item = anyhow::Result<Word>;
 
     fn next(&mut self) -> Option<anyhow::Result<Word>> {
-        while self.said.is_empty() {
+        while self.messages.is_empty() {
             match self.round() {
                 Ok(true) => {}
                 Ok(false) => return None,
                 Err(error) => return Some(Err(error)),
             }
         }
-        self.said.pop_front().map(|message| Ok((0, message)))
+        self.messages.pop_front().map(|message| Ok((0, message)))
     }
 }

@@ -5,7 +5,7 @@ use crate::scenario::Setup;
 use quorate_common::atomic_file;
 use quorate_db::testing::TestServer;
 use quorate_tests::Programs;
-use quorate_tests::cluster::Doors;
+use quorate_tests::cluster::Ports;
 use quorate_tests::door::Files;
 use quorate_tests::launch::{listen, reserve};
 use quorate_tests::pair::until_leading;
@@ -32,7 +32,7 @@ pub struct Aggregators {
 }
 
 struct Host {
-    running: Option<(Process, Doors)>,
+    running: Option<(Process, Ports)>,
     disk: Disk,
     dir: PathBuf,
     /// For gRPC and enrolment.
@@ -40,7 +40,7 @@ struct Host {
 }
 
 impl Aggregators {
-    pub async fn start(dir: &Path, (setup, receiver): (Setup, &Sink), programs: &Programs) -> Aggregators {
+    pub async fn start(dir: &Path, setup: Setup, receiver: &Sink, programs: &Programs) -> Aggregators {
         let names = if setup.is_pair { &["a", "b"][..] } else { &["a"] };
         let mut hosts: Vec<Host> = names.iter().map(|name| Host::new(&dir.join(name))).collect();
         let (database, probe_port) = (setup.is_pair.then(TestServer::start), reserve(LOOPBACK));
@@ -55,7 +55,7 @@ impl Aggregators {
             more += &format!("database.url_file = {file:?}\n");
         }
         for host in &hosts {
-            crate::configuration::write(&host.dir, (setup, receiver), &programs.aggregator, &more).await;
+            crate::configuration::write(&host.dir, setup, receiver, &programs.aggregator, &more).await;
         }
         hosts[0].run(programs, &format!("init --no-token --name a --address {LOOPBACK}")).await;
         hosts[0].start(programs).await;

@@ -81,7 +81,7 @@ impl Node {
         let [config, state] = ["agent.toml", "state"].map(|name| self.dir.join(name));
         let files = ["--config".as_ref(), config.as_os_str(), "--dir".as_ref(), state.as_os_str()];
         let args: Vec<&OsStr> = args.iter().map(OsStr::new).chain(files).collect();
-        Process::start_with(&self.dir, name, &self.program, (&args, &UNBOUND))
+        Process::start_with(&self.dir, name, &self.program, &args, &UNBOUND)
     }
 }
 

@@ -46,12 +46,7 @@ impl Agent {
         (self.session, self.facts) = (None, NodeFacts::default());
     }
 
-    pub async fn tick(
-        &mut self,
-        active: &[Kind],
-        aggregator: Option<&mut Aggregator>,
-        (ms, now): (u64, Now),
-    ) {
+    pub async fn tick(&mut self, active: &[Kind], aggregator: Option<&mut Aggregator>, ms: u64, now: Now) {
         let busy_ms = if active.contains(&Kind::CpuHigh(self.name)) { TICK_MS - 10 } else { 20 };
         self.cpu_ms = [self.cpu_ms[0] + busy_ms, self.cpu_ms[1] + TICK_MS - busy_ms];
         let is_dead = active.contains(&Kind::NodeDead(self.name));

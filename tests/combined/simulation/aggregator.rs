@@ -129,9 +129,9 @@ impl Aggregator {
         let readable = logs.clone();
         let (alerts, engine) =
             Engine::open_with_logs(inputs, Logs::new(move || readable.snapshot())).await.unwrap();
-        let (transitions, nodes, judged) =
+        let (transitions, nodes, rule_status) =
             (alerts.transitions(), in_maintenance.subscribe(), (rules, alerts.shown()));
-        let inputs = task::Inputs { transitions, nodes, judged, clock: clock.clone() };
+        let inputs = task::Inputs { transitions, nodes, judged: rule_status, clock: clock.clone() };
         let (notify, dispatcher) = task::open(notify_settings(&config.notify), inputs).await.unwrap();
         let (intake, reports) = (Arc::new(Intake::new(store.clone())), Records::default());
         let quota = Arc::new(SeriesQuota::new(SERIES_MAX as usize, "the limit"));
@@ -148,7 +148,7 @@ impl Aggregator {
         };
         let (checks, mut services) = ServiceTask::open(inputs).await.unwrap();
         services.simulate(&reports);
-        let mut members = registry.roster();
+        let mut members = registry.auth_cache();
         members.mark_changed();
         Aggregator {
             registry,

@@ -171,7 +171,7 @@ fn name_seeds() -> Vec<Vec<u8>> {
 
 // ── listener: after any first bytes, the next client is still accepted ──
 
-struct Door {
+struct AccessFixture {
     address: SocketAddr,
     // Keep what the listener needs alive.
     _runtime: tokio::runtime::Runtime,
@@ -179,7 +179,7 @@ struct Door {
     _shutdown: Shutdown,
 }
 
-static DOOR: LazyLock<Door> = LazyLock::new(|| {
+static FIXTURE: LazyLock<AccessFixture> = LazyLock::new(|| {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let shutdown = Shutdown::new();
     let (config, address) = runtime.block_on(async {
@@ -196,24 +196,25 @@ static DOOR: LazyLock<Door> = LazyLock::new(|| {
         tokio::spawn(async move { while incoming.next().await.is_some() {} });
         (config, address)
     });
-    Door { address, _runtime: runtime, _config: config, _shutdown: shutdown }
+    AccessFixture { address, _runtime: runtime, _config: config, _shutdown: shutdown }
 });
 
 fn first_bytes(input: &[u8]) -> u64 {
-    let mut stream = TcpStream::connect(DOOR.address).expect("the listener lives");
+    let mut stream = TcpStream::connect(FIXTURE.address).expect("the listener lives");
     // Avoid TIME_WAIT, which would exhaust the ports.
     sockopt::set_socket_linger(&stream, Some(Duration::ZERO)).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     // The listener may close before it has read everything.
     stream.write_all(input).ok();
     stream.shutdown(Half::Write).ok();
-    let mut said = Vec::new();
-    match stream.read_to_end(&mut said) {
+    let mut output = Vec::new();
+    match stream.read_to_end(&mut output) {
         Ok(_) => {}
         Err(error) => assert!(error.kind() == std::io::ErrorKind::ConnectionReset, "not closed: {error}"),
     }
     // The TLS record type and alert code of the response.
-    said.first().map_or(0, |first| u64::from(*first)) << 8 | said.get(6).map_or(0, |alert| u64::from(*alert))
+    output.first().map_or(0, |first| u64::from(*first)) << 8
+        | output.get(6).map_or(0, |alert| u64::from(*alert))
 }
 
 fn hello_seeds() -> Vec<Vec<u8>> {

@@ -181,7 +181,7 @@ fn journal(input: &[u8]) -> u64 {
         let end = (begin + usize::from(length)).min(content.len());
         content[begin..end].iter_mut().for_each(|byte| *byte ^= by | 1);
         ways = then(ways, covered(&content));
-        whole(&content, (&records, &places), begin..end);
+        whole(&content, &records, &places, begin..end);
     }
     ways
 }
@@ -225,7 +225,8 @@ fn written(records: &[&[u8]]) -> (Vec<u8>, Vec<std::ops::Range<usize>>) {
 /// Every undamaged record is recovered, and nothing that was not written.
 fn whole(
     content: &[u8],
-    (records, places): (&[&[u8]], &[std::ops::Range<usize>]),
+    records: &[&[u8]],
+    places: &[std::ops::Range<usize>],
     damage: std::ops::Range<usize>,
 ) {
     let is_good = |place: &std::ops::Range<usize>| {

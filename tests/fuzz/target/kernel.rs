@@ -142,11 +142,11 @@ fn kernel(input: &[u8]) -> u64 {
         let (mut sink, mut is_good) = (Sink::default(), false);
         for (second, text) in (0_u64..).zip([recorded.as_slice(), content, content, recorded]) {
             std::fs::write(&place, text).unwrap();
-            let said = sampler.sample(at(second), &mut sink);
-            is_good |= second == 0 && said.is_ok();
+            let result = sampler.sample(at(second), &mut sink);
+            is_good |= second == 0 && result.is_ok();
             // The collector must recover in the next round.
-            assert!(second != 3 || said.is_ok() || !is_good, "broken for good: {:?}", said.err());
-            ways = then(ways, ended(&said, |()| 1));
+            assert!(second != 3 || result.is_ok() || !is_good, "broken for good: {:?}", result.err());
+            ways = then(ways, ended(&result, |()| 1));
             ways = then(ways, sampler.process_table().map_or(0, |table| table.len() as u64));
         }
     }

@@ -154,7 +154,7 @@ fn written(program: &str, input: &[u8]) -> std::path::PathBuf {
 }
 
 /// There is at least one error, and each has a location.
-fn judged(file: &Path, error: &ConfigError) -> u64 {
+fn check_errors(file: &Path, error: &ConfigError) -> u64 {
     let text = error.to_string();
     assert!(!error.problems.is_empty() && text.contains(&file.display().to_string()), "{text}");
     error.problems.iter().map(|problem| way(&problem.message)).fold(0, |ways, way| ways.rotate_left(3) ^ way)
@@ -164,7 +164,7 @@ fn agent_config(input: &[u8]) -> u64 {
     let file = written("agent", input);
     match load::<quorate_agent::config::Config>("agent", Some(&file), &Environment::default()) {
         Ok(loaded) => ended(&loaded.value.sample.check(), |()| 1),
-        Err(error) => judged(&file, &error),
+        Err(error) => check_errors(&file, &error),
     }
 }
 
@@ -172,7 +172,7 @@ fn aggregator_config(input: &[u8]) -> u64 {
     let file = written("aggregator", input);
     match load::<quorate_aggregator::config::Config>("aggregator", Some(&file), &Environment::default()) {
         Ok(loaded) => ended(&loaded.value.wrong().next().map_or(Ok(()), Err), |()| 1),
-        Err(error) => judged(&file, &error),
+        Err(error) => check_errors(&file, &error),
     }
 }
 
@@ -218,7 +218,7 @@ fn client_config(input: &[u8]) -> u64 {
             );
             u64::from(address.unwrap_or(0)) << 1 | u64::from(read.timeout.is_some())
         }
-        Err(ClientError::File(error)) => judged(&file, &error),
+        Err(ClientError::File(error)) => check_errors(&file, &error),
         Err(error) => panic!("a file is judged without its credential: {error}"),
     }
 }
@@ -281,11 +281,11 @@ fn notify(input: &[u8]) -> u64 {
     let path = directory.path().join("notify").display().to_string();
     let variables = [("NOTIFY_SOCKET", path.as_str()), ("WATCHDOG_USEC", &*text), ("WATCHDOG_PID", &*text)];
     let notifier = Notifier::from_environment(&variables.into_iter().collect()).unwrap();
-    notifier.tell(&[State::Status(&text), State::Watchdog]);
+    notifier.notify(&[State::Status(&text), State::Watchdog]);
     let mut datagram = [0; 8192];
     let length = socket.recv(&mut datagram).unwrap();
-    let told = std::str::from_utf8(&datagram[..length]).expect("text");
-    let lines: Vec<&str> = told.split_terminator('\n').collect();
+    let text = std::str::from_utf8(&datagram[..length]).expect("text");
+    let lines: Vec<&str> = text.split_terminator('\n').collect();
     assert!(lines.len() == 2 && lines[0].starts_with("STATUS=") && lines[1] == "WATCHDOG=1", "{told:?}");
     let named = [("NOTIFY_SOCKET", format!("@{text}"))];
     let named = Notifier::from_environment(&named.into_iter().collect());

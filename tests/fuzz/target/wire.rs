@@ -65,19 +65,19 @@ fn cells(input: &[u8]) -> u64 {
     for piece in Pieces(input).take(64) {
         let (row, sampled) =
             (decoder.row().to_vec(), (0..9).map(|group| decoder.sampled(group)).collect::<Vec<_>>());
-        let said = say(&mut decoder, piece);
-        if let Err(error) = &said {
+        let result = decode_piece(&mut decoder, piece);
+        if let Err(error) = &result {
             assert_eq!(decoder.row(), row, "changed by what was refused: {error}");
             let now = (0..9).map(|group| decoder.sampled(group)).collect::<Vec<_>>();
             assert_eq!(now, sampled, "changed by what was refused: {error}");
         }
         assert!(decoder.row().len() <= SERIES_MAX as usize);
-        ways = then(ways, ended(&said, |samples| *samples));
+        ways = then(ways, ended(&result, |samples| *samples));
     }
     ways
 }
 
-fn say(decoder: &mut Decoder, piece: &[u8]) -> Result<usize, CellError> {
+fn decode_piece(decoder: &mut Decoder, piece: &[u8]) -> Result<usize, CellError> {
     let number =
         |bytes: &[u8]| bytes.iter().take(8).rev().fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
     match piece {

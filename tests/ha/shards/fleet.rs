@@ -2,7 +2,7 @@
 
 use quorate_db::testing::TestServer;
 use quorate_proto::v1::{self, create_token_request::Subject};
-use quorate_tests::cluster::{Cluster, Doors};
+use quorate_tests::cluster::{Cluster, Ports};
 use quorate_tests::http::{self, Answer};
 use quorate_tests::pair::{Peer, until_leading};
 use quorate_tests::process::Process;
@@ -18,7 +18,7 @@ const CHECKS: &str = "[[check]]\nname = 'backup'\nurl = 'push:'\ninterval = '1h'
 pub struct Fleet {
     /// The shard `default`, at which the CLI is pointed.
     pub main: Cluster,
-    pub east: (Process, Doors),
+    pub east: (Process, Ports),
     /// An operator's API token.
     pub token: String,
     east_host: Peer,
@@ -27,8 +27,8 @@ pub struct Fleet {
     database: TestServer,
 }
 
-fn config(main: &Cluster, east: &Peer, (own, cluster): (&str, &str)) -> String {
-    let (main, east) = (&main.doors.grpc, &east.grpc);
+fn config(main: &Cluster, east: &Peer, own: &str, cluster: &str) -> String {
+    let (main, east) = (&main.ports.grpc, &east.grpc);
     format!(
         "[ha]\nshard = '{own}'\n[[shard]]\nname = 'default'\naddresses = ['{main}']\n\
          [[shard]]\nname = 'east'\naddresses = ['{east}']\nclusters = ['{cluster}']\n{CHECKS}"
@@ -49,10 +49,9 @@ impl Fleet {
         let operator = v1::HttpDeclaration { name: "robot".into(), role: v1::Role::Operator.into() };
         let token = main.token(Subject::Http(operator)).await.token;
         let east_host = Peer::provision(&main, "east").await;
-        main.configure(&(config(&main, &east_host, ("default", "db")) + &sections));
+        main.configure(&(config(&main, &east_host, "default", "db") + &sections));
         let main = main.restart_aggregator().await;
-        let east =
-            east_host.start(&variables, &(config(&main, &east_host, ("east", "db")) + &sections)).await;
+        let east = east_host.start(&variables, &(config(&main, &east_host, "east", "db") + &sections)).await;
         let fleet = Fleet { main, east, token, east_host, sections, database };
         fleet.until_connected().await;
         fleet
@@ -61,14 +60,14 @@ impl Fleet {
     /// Starts `east` again after it has ended. It believes that it has only this cluster.
     pub async fn revive_east(&mut self, cluster: &str) {
         self.east.0.ended().await;
-        let config = config(&self.main, &self.east_host, ("east", cluster)) + &self.sections;
+        let config = config(&self.main, &self.east_host, "east", cluster) + &self.sections;
         self.east = self.east_host.start(&[("DATABASE_URL", &self.database.url())], &config).await;
         self.until_connected().await;
     }
 
     async fn until_connected(&self) {
         self.east_channel().await;
-        for leader in [&self.main.doors, &self.east.1] {
+        for leader in [&self.main.ports, &self.east.1] {
             let is_up = |shard: &Value| shard["unreachable"].is_null();
             self.until(leader, "/api/v1/shards", |body| list(&body["data"]).iter().all(is_up)).await;
         }
@@ -76,7 +75,7 @@ impl Fleet {
 
     /// Restarts the shard `default` with another cluster on `east`.
     pub async fn reassign(mut self, cluster: &str) -> Fleet {
-        self.main.configure(&(config(&self.main, &self.east_host, ("default", cluster)) + &self.sections));
+        self.main.configure(&(config(&self.main, &self.east_host, "default", cluster) + &self.sections));
         self.main = self.main.restart_aggregator().await;
         self
     }
@@ -91,7 +90,7 @@ impl Fleet {
         self.main.enrol_as(v1::NodeDeclaration { name, cluster, role, ..Default::default() }).await;
     }
 
-    pub async fn http(&self, leader: &Doors, line: &str, body: &str) -> Answer {
+    pub async fn http(&self, leader: &Ports, line: &str, body: &str) -> Answer {
         let (address, token, length) = (&leader.http, &self.token, body.len());
         let head = format!(
             "{line} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\n\
@@ -101,7 +100,7 @@ impl Fleet {
     }
 
     /// Waits for a successful response whose body satisfies `holds`, and returns the body.
-    pub async fn until(&self, leader: &Doors, path: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    pub async fn until(&self, leader: &Ports, path: &str, holds: impl Fn(&Value) -> bool) -> Value {
         eventually(path, async || {
             let answer = self.http(leader, &format!("GET {path}"), "").await;
             (answer.status == 200).then(|| answer.json()).filter(&holds).ok_or(answer.body)

@@ -3,13 +3,13 @@
 use super::NODE_DOWN;
 use super::fleet::{Fleet, column};
 use quorate_proto::v1::Liveness;
-use quorate_tests::sink::{Heard, Sink, Turn, always};
+use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::WAIT_MAX;
 use std::collections::BTreeSet;
 
 /// The clusters under which `NodeDown` was notified with this status.
-fn clusters(heard: &[Heard], status: &str) -> BTreeSet<String> {
-    let alerts = heard.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
+fn clusters(received: &[Received], status: &str) -> BTreeSet<String> {
+    let alerts = received.iter().flat_map(|page| page.json()["alerts"].as_array().unwrap().clone());
     let own = alerts.filter(|alert| alert["labels"]["alertname"] == "NodeDown" && alert["status"] == status);
     own.map(|alert| alert["labels"]["cluster"].as_str().unwrap().to_owned()).collect()
 }
@@ -25,16 +25,16 @@ async fn stays_down_and_resolves_only_when_it_returns() {
     let agent = fleet.main.start_agent("n1");
     fleet.main.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     agent.kill();
-    sink.until(|heard| !clusters(heard, "firing").is_empty()).await;
+    sink.until(|received| !clusters(received, "firing").is_empty()).await;
 
     fleet.until_cli("nodes edit n1 --cluster db", 0).await;
-    sink.until(|heard| clusters(heard, "firing").contains("db")).await;
+    sink.until(|received| clusters(received, "firing").contains("db")).await;
     let fleet = fleet.reassign("db").await;
-    let main = &fleet.main.doors;
+    let main = &fleet.main.ports;
     fleet.until(main, "/api/v1/nodes/n1", |it| it["data"]["liveness"] == "down").await;
     fleet.until(main, NODE_DOWN, |it| column(&it["data"]["alerts"], "/labels/cluster") == ["db"]).await;
     assert_eq!(clusters(&sink.until(|_| true).await, "resolved"), BTreeSet::new());
 
     let _agent = fleet.main.start_agent("n1");
-    sink.until(|heard| clusters(heard, "resolved") == clusters(heard, "firing")).await;
+    sink.until(|received| clusters(received, "resolved") == clusters(received, "firing")).await;
 }

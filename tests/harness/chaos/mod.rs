@@ -35,7 +35,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 /// How new connections are handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Door {
+pub enum Admission {
     /// Forwarded to the target.
     #[default]
     Open,
@@ -55,13 +55,13 @@ pub struct Weather {
     /// From target to client.
     pub down: Way,
     /// For new connections.
-    pub door: Door,
+    pub admission: Admission,
 }
 
 impl Weather {
     /// The same faults in both directions.
     pub fn both(way: Way) -> Weather {
-        Weather { up: way, down: way, door: Door::Open }
+        Weather { up: way, down: way, admission: Admission::Open }
     }
 
     fn of(&self, side: Side) -> &Way {
@@ -182,28 +182,28 @@ impl Proxy {
         let mut connections = JoinSet::new();
         while let Ok((near, _)) = listener.accept().await {
             while connections.try_join_next().is_some() {}
-            let door = self.weather.borrow().door;
+            let listener = self.weather.borrow().admission;
             let number = self.counters.accepted.fetch_add(1, Relaxed);
-            connections.spawn(self.clone().connection(near, (number, door)));
+            connections.spawn(self.clone().connection(near, number, listener));
         }
     }
 
-    async fn connection(mut self, mut near: TcpStream, (number, door): (u64, Door)) {
+    async fn connection(mut self, mut near: TcpStream, number: u64, listener: Admission) {
         self.counters.open.fetch_add(1, Relaxed);
         let _open = Open(self.counters.clone());
         self.resets.mark_unchanged();
         let mut resets = self.resets.clone();
-        match door {
-            Door::Reset => reset(&near),
-            Door::Swallow => {
+        match listener {
+            Admission::Reset => reset(&near),
+            Admission::Swallow => {
                 tokio::select! {
                     () = swallow(&mut near) => {}
                     _ = resets.changed() => reset(&near),
                 }
             }
-            Door::Open | Door::Hold => {
-                if door == Door::Hold {
-                    self.weather.wait_for(|weather| weather.door != Door::Hold).await.ok();
+            Admission::Open | Admission::Hold => {
+                if listener == Admission::Hold {
+                    self.weather.wait_for(|weather| weather.admission != Admission::Hold).await.ok();
                 }
                 let Ok(far) = TcpStream::connect(&self.target).await else { return reset(&near) };
                 self.carry(near, far, number).await;

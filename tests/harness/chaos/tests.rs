@@ -144,7 +144,7 @@ async fn swallow_drops_data_silently() {
 #[tokio::test]
 async fn swallowing_listener_leaves_connection_half_open() {
     let through = Through::open().await;
-    through.chaos.set(Weather { door: Door::Swallow, ..Weather::default() });
+    through.chaos.set(Weather { admission: Admission::Swallow, ..Weather::default() });
     let mut near = TcpStream::connect(&through.chaos.address).await.unwrap();
     send(&mut near, "hello?").await;
     expect_nothing(&mut near).await;
@@ -160,7 +160,7 @@ async fn resets_reach_both_sides() {
     through.chaos.reset();
     expect_reset(&mut through.near).await;
     expect_reset(&mut through.far).await;
-    through.chaos.set(Weather { door: Door::Reset, ..Weather::default() });
+    through.chaos.set(Weather { admission: Admission::Reset, ..Weather::default() });
     let mut near = TcpStream::connect(&through.chaos.address).await.unwrap();
     expect_reset(&mut near).await;
 }

@@ -97,7 +97,7 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     let mut crowd = Crowd::start(plan.idle)?;
     let mut exporter = if plan.with_peer { Exporter::start().await? } else { None };
     let agent = server.start_agent(NODE, &plan.agent, &meter.address)?;
-    server.until_heard(NODE).await?;
+    server.until_stored(NODE).await?;
     tokio::time::sleep(plan.settle).await;
 
     let (begin, cpu, bytes) = (SystemClock.now().boot, usage::cpu(agent.pid)?, meter.bytes());
@@ -185,6 +185,6 @@ async fn burners(server: &Server, plan: &Plan) -> anyhow::Result<(u32, Duration)
 async fn is_right(server: &Server, burnt: &Burnt) -> anyhow::Result<bool> {
     let rows = server.processes(NODE).await?;
     let used = burnt.cpu.as_secs_f64();
-    let right = |told: f64| (told - used).abs() <= used * ERROR_MAX;
+    let right = |reported: f64| (reported - used).abs() <= used * ERROR_MAX;
     Ok(rows.iter().any(|row| row.pid == burnt.pid && right(row.cpu_seconds)))
 }

@@ -61,12 +61,12 @@ impl Burnt {
         let mut child =
             Command::new(program).arg(BURN).stdin(stdin).stdout(stdout).kill_on_drop(true).spawn()?;
         let pid = child.id().context("the burner has ended")?;
-        let mut said = [0];
+        let mut reported = [0];
         let mut stdout = child.stdout.take().context("the burner has no stdout")?;
-        tokio::time::timeout(BURN_MAX, stdout.read_exact(&mut said))
+        tokio::time::timeout(BURN_MAX, stdout.read_exact(&mut reported))
             .await
             .context("the burner timed out")??;
-        ensure!(said == [BURNT], "the burner wrote {said:?}");
+        ensure!(reported == [BURNT], "the burner wrote {said:?}");
         Ok(Burnt { pid, cpu: usage::cpu(pid)?, child })
     }
 

@@ -96,11 +96,11 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     let server = server.kill_and_restart().await?;
     let before = settled(&server, Duration::from_secs(2)).await?;
 
-    let few = start(plan, &server, (SERIES_FEW, &identities)).await?;
+    let few = start(plan, &server, SERIES_FEW, &identities).await?;
     let kib_per_stream = kib_per(plan, settled(&server, plan.window / 2).await?, before);
     few.stop().await;
 
-    let swarm = start(plan, &server, (plan.series, &identities)).await?;
+    let swarm = start(plan, &server, plan.series, &identities).await?;
     let (begin, cpu, own, counts) =
         (SystemClock.now().boot, server.cpu()?, usage::cpu(std::process::id())?, swarm.counts());
     tokio::time::sleep(plan.window).await;
@@ -147,7 +147,8 @@ fn profile(plan: &Plan, series: usize) -> Profile {
 pub async fn start(
     plan: &Plan,
     server: &Server,
-    (series, identities): (usize, &[Identity]),
+    series: usize,
+    identities: &[Identity],
 ) -> anyhow::Result<Swarm> {
     let swarm_plan = SwarmPlan {
         address: server.grpc.clone(),

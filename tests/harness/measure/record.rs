@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Decoded messages that may wait to be written.
-const TOLD_MAX: usize = 1000;
+const QUEUED_MAX: usize = 1000;
 /// Timeout for the agent's next message.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Labels that identify a machine, and their replacement values.
@@ -44,7 +44,7 @@ const PRIVATE: &[(&str, &str)] = &[
 
 /// A message decoded by the relay.
 #[derive(Debug)]
-pub enum Told {
+pub enum Decoded {
     /// Series that begin or end.
     Register(Register),
     /// One frame, its cells decoded.
@@ -60,10 +60,10 @@ pub enum Told {
     },
 }
 
-impl Told {
+impl Decoded {
     /// A frame with its decoded contents.
-    pub fn frame(frame: &Frame, sampled: &[u32], cells: &[(u32, i64)]) -> Told {
-        Told::Frame {
+    pub fn frame(frame: &Frame, sampled: &[u32], cells: &[(u32, i64)]) -> Decoded {
+        Decoded::Frame {
             at: Now { boot: BootTime(frame.boot_ns), wall: WallTime(frame.wall_ns) },
             next_due_ms: frame.next_due_ms,
             sampled: sampled.to_vec(),
@@ -92,14 +92,14 @@ pub async fn record(plan: &Plan, wanted: Wanted) -> anyhow::Result<usize> {
     let tls = server.enrol(NODE).await?;
     let target = channel(&server.grpc, tls, Options::AGENT).await?;
     let shutdown = Shutdown::new();
-    let (tell, mut told) = mpsc::channel(TOLD_MAX);
-    let (address, tally) = relay(&server, target, &shutdown, Some(tell)).await?;
-    let mut book = Book::create(&into, renamed)?;
+    let (sender, mut decoded) = mpsc::channel(QUEUED_MAX);
+    let (address, tally) = relay(&server, target, &shutdown, Some(sender)).await?;
+    let mut transcript = Transcript::create(&into, renamed)?;
     let agent = server.start_agent(NODE, &plan.agent, &address)?;
     let followed = async {
-        while book.writer.ticks() < ticks {
-            let next = tokio::time::timeout(SILENCE_MAX, told.recv()).await;
-            book.take(next.context("the agent is silent")?.context("the relay ended")?)?;
+        while transcript.writer.ticks() < ticks {
+            let next = tokio::time::timeout(SILENCE_MAX, decoded.recv()).await;
+            transcript.take(next.context("the agent is silent")?.context("the relay ended")?)?;
         }
         Ok(())
     };
@@ -107,8 +107,8 @@ pub async fn record(plan: &Plan, wanted: Wanted) -> anyhow::Result<usize> {
     let tally = tally.borrow().clone();
     agent.release().await;
     shutdown.ask();
-    let (recorded, series) = (book.writer.ticks(), book.cells.len());
-    book.writer.finish()?;
+    let (recorded, series) = (transcript.writer.ticks(), transcript.cells.len());
+    transcript.writer.finish()?;
     ended.with_context(|| format!("{recorded} ticks were recorded, {tally:?}"))?;
     let Tally { sessions, broken, .. } = &tally;
     ensure!((*sessions, broken) == (1, &None), "the session broke: {tally:?}");
@@ -117,7 +117,7 @@ pub async fn record(plan: &Plan, wanted: Wanted) -> anyhow::Result<usize> {
 }
 
 /// Assembles messages into ticks.
-struct Book {
+struct Transcript {
     writer: Writer,
     renamed: Vec<(String, String)>,
     groups: u32,
@@ -126,19 +126,19 @@ struct Book {
     open: Tick,
 }
 
-impl Book {
-    fn create(path: &Path, renamed: Vec<(String, String)>) -> anyhow::Result<Book> {
+impl Transcript {
+    fn create(path: &Path, renamed: Vec<(String, String)>) -> anyhow::Result<Transcript> {
         let (writer, open) = (Writer::create(path)?, Tick::default());
-        Ok(Book { writer, renamed, groups: 0, cells: Vec::new(), open })
+        Ok(Transcript { writer, renamed, groups: 0, cells: Vec::new(), open })
     }
 
-    fn take(&mut self, told: Told) -> anyhow::Result<()> {
-        match told {
-            Told::Register(register) => {
+    fn take(&mut self, truth: Decoded) -> anyhow::Result<()> {
+        match truth {
+            Decoded::Register(register) => {
                 self.flush()?;
                 self.register(register)
             }
-            Told::Frame { at, next_due_ms, sampled, cells } => {
+            Decoded::Frame { at, next_due_ms, sampled, cells } => {
                 if at != self.open.at {
                     self.flush()?;
                 }

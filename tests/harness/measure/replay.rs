@@ -104,7 +104,7 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     let mut watched = Vec::new();
     for Stretch { node, meter, tally, rounds, player } in stretches {
         let clock = Arc::new(SystemClock);
-        feeds.push(tokio::spawn(feed(player, rounds, (begin, clock), plan.settle + plan.window)));
+        feeds.push(tokio::spawn(feed(player, rounds, begin, clock, plan.settle + plan.window)));
         watched.push((node, meter, tally));
     }
     let look = || watched.iter().map(|(_, meter, tally)| (tally.borrow().clone(), meter.bytes())).collect();
@@ -188,7 +188,8 @@ pub fn idle(shutdown: &Shutdown) -> anyhow::Result<sample::Sampling> {
 pub async fn feed(
     mut player: Player,
     rounds: mpsc::Sender<Round>,
-    (begin, clock): (BootTime, Arc<dyn Clock>),
+    begin: BootTime,
+    clock: Arc<dyn Clock>,
     ticks: u32,
 ) -> anyhow::Result<Values> {
     let mut shift = None;

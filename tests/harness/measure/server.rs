@@ -237,10 +237,10 @@ impl Server {
     }
 
     /// Waits until samples of a node are stored.
-    pub async fn until_heard(&self, name: &str) -> anyhow::Result<()> {
+    pub async fn until_stored(&self, name: &str) -> anyhow::Result<()> {
         let mut client = ClusterServiceClient::new(self.admin.clone());
         let mut interval = tokio::time::interval(SWEEP);
-        let heard = async {
+        let received = async {
             loop {
                 interval.tick().await;
                 let found = client.get_node(v1::GetNodeRequest { name: name.to_owned() }).await;
@@ -250,7 +250,7 @@ impl Server {
                 }
             }
         };
-        tokio::time::timeout(WAIT_MAX, heard).await.with_context(|| format!("`{name}` sent nothing"))
+        tokio::time::timeout(WAIT_MAX, received).await.with_context(|| format!("`{name}` sent nothing"))
     }
 
     /// Starts an enrolled node's real agent, connecting to `address`.
@@ -259,7 +259,7 @@ impl Server {
         std::fs::write(quorate_agent::enrol::paths(&state).aggregators, format!("{address}\n"))?;
         let args = [OsStr::new("run"), "--stop-on-stdin-eof".as_ref(), "--dir".as_ref(), state.as_ref()];
         // No budget, so the agent cannot improve its figure by sampling less.
-        Ok(Process::start_with(self.dir.path(), "agent", program, (&args, &UNBOUND)))
+        Ok(Process::start_with(self.dir.path(), "agent", program, &args, &UNBOUND))
     }
 
     /// The aggregator's TLS configuration for its gRPC port.

@@ -12,7 +12,7 @@
 use super::agent::{NODE, Plan};
 use super::crowd::Crowd;
 use super::meter::{Bytes, Meter};
-use super::record::Told;
+use super::record::Decoded;
 use super::server::Server;
 use anyhow::ensure;
 use futures_util::stream::{BoxStream, StreamExt, TryStreamExt};
@@ -173,7 +173,7 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     let meter = Meter::start(address).await?;
     let mut crowd = Crowd::start(plan.idle)?;
     let agent = server.start_agent(NODE, &plan.agent, &meter.address)?;
-    server.until_heard(NODE).await?;
+    server.until_stored(NODE).await?;
     tokio::time::sleep(plan.settle).await;
 
     between_ticks().await;
@@ -205,14 +205,14 @@ pub async fn relay(
     server: &Server,
     target: Channel,
     shutdown: &Shutdown,
-    told: Option<mpsc::Sender<Told>>,
+    decoded: Option<mpsc::Sender<Decoded>>,
 ) -> anyhow::Result<(String, watch::Receiver<Tally>)> {
     let tcp = TcpListener::bind("127.0.0.1:0").await?;
     let address = tcp.local_addr()?.to_string();
     let (_, tls) = watch::channel(Arc::new(server.tls()?));
     let incoming = Listener::new("relay", tcp, tls, ListenerLimits::default()).start(shutdown);
     let (publish, tally) = watch::channel(Tally::default());
-    let relay = IngestServiceServer::new(Relay { target, publish, told });
+    let relay = IngestServiceServer::new(Relay { target, publish, decoded });
     shutdown.spawn("relay", serve(incoming, move |_| relay.clone(), shutdown.clone()));
     Ok((address, tally))
 }
@@ -220,7 +220,7 @@ pub async fn relay(
 struct Relay {
     target: Channel,
     publish: watch::Sender<Tally>,
-    told: Option<mpsc::Sender<Told>>,
+    decoded: Option<mpsc::Sender<Decoded>>,
 }
 
 #[tonic::async_trait]
@@ -235,7 +235,7 @@ impl IngestService for Relay {
         let (outbox, messages) = mpsc::channel(RELAYED_MAX);
         let publish = self.publish.clone();
         publish.send_modify(|tally| tally.sessions += 1);
-        let mut reader = Reader { told: self.told.clone(), ..Reader::default() };
+        let mut reader = Reader { decoded: self.decoded.clone(), ..Reader::default() };
         // Ends with either stream.
         tokio::spawn(async move {
             while let Ok(Some(message)) = inbound.message().await {
@@ -280,14 +280,14 @@ struct Reader {
     row: Vec<i64>,
     /// Time of the newest tick: the frames of one tick have one time.
     tick: u64,
-    told: Option<mpsc::Sender<Told>>,
+    decoded: Option<mpsc::Sender<Decoded>>,
 }
 
 impl Default for Reader {
     fn default() -> Reader {
         let decoder = Decoder::new(SERIES_MAX as u32, GROUPS_MAX);
         let messages = SessionReader::new(RegisterLimits { series_max: SERIES_MAX });
-        Reader { messages, decoder, row: Vec::new(), tick: 0, told: None }
+        Reader { messages, decoder, row: Vec::new(), tick: 0, decoded: None }
     }
 }
 
@@ -314,7 +314,7 @@ impl Reader {
     }
 
     fn register(&mut self, register: Register, tally: &mut Tally) -> anyhow::Result<()> {
-        self.tell(|| Told::Register(register.clone()))?;
+        self.record(|| Decoded::Register(register.clone()))?;
         for index in register.retire {
             self.decoder.retire(index)?;
         }
@@ -331,7 +331,7 @@ impl Reader {
         if let Some(window) = frame.window {
             self.cells(frame, window, tally)?;
         } else {
-            self.tell(|| Told::frame(frame, &[], &[]))?;
+            self.record(|| Decoded::frame(frame, &[], &[]))?;
         }
         tally.ticks += u64::from(frame.boot_ns != self.tick);
         self.tick = frame.boot_ns;
@@ -344,8 +344,8 @@ impl Reader {
         let head = FrameHead { seq: frame.seq, predecessor: frame.predecessor, window };
         let decoded = self.decoder.decode(head, &frame.groups, &frame.cells)?;
         tally.samples += decoded.samples;
-        if let Some(told) = &self.told {
-            told.try_send(Told::frame(frame, decoded.groups, decoded.changed))?;
+        if let Some(decoded_messages) = &self.decoded {
+            decoded_messages.try_send(Decoded::frame(frame, decoded.groups, decoded.changed))?;
         }
         let cells = self.row.iter().zip(self.decoder.row());
         tally.changed += cells.filter(|(old, new)| old != new).count() as u64;
@@ -353,9 +353,9 @@ impl Reader {
         Ok(())
     }
 
-    fn tell(&self, what: impl FnOnce() -> Told) -> anyhow::Result<()> {
-        match &self.told {
-            Some(told) => Ok(told.try_send(what())?),
+    fn record(&self, what: impl FnOnce() -> Decoded) -> anyhow::Result<()> {
+        match &self.decoded {
+            Some(decoded) => Ok(decoded.try_send(what())?),
             None => Ok(()),
         }
     }

@@ -135,13 +135,13 @@ impl Year {
 
     /// Checks one series against the raw samples.
     pub fn check(&self, slot: usize, hours: &[Vec<Point>]) -> anyhow::Result<()> {
-        let told = |point: &Point| (WallTime(FROM.0 + i64::from(point.step) * HOUR), point.value);
+        let describe = |point: &Point| (WallTime(FROM.0 + i64::from(point.step) * HOUR), point.value);
         let (hours, expect) = (hours.get(slot), self.expect.get(slot));
         let is_right = hours
             .zip(expect)
-            .is_some_and(|(hours, expect)| hours.iter().map(told).eq(expect.iter().copied()));
+            .is_some_and(|(hours, expect)| hours.iter().map(describe).eq(expect.iter().copied()));
         let count = |list: Option<usize>| list.unwrap_or_default();
-        let (told, wanted) = (count(hours.map(Vec::len)), count(expect.map(Vec::len)));
+        let (reported, wanted) = (count(hours.map(Vec::len)), count(expect.map(Vec::len)));
         ensure!(is_right, "series {slot} of the year is wrong: {told} hours of {wanted}");
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! A scripted mock of Slack, PagerDuty, a webhook or a mail server that records what it receives.
 //!
 //! ```text
-//!   script: each request ─► Turn        record: Heard, in the order in which requests were complete
+//!   script: each request ─► Turn        record: Received, in the order in which requests were complete
 //! ```
 //!
 //! A request is recorded before it is answered, so it is known even if the sender gets no response.
@@ -55,7 +55,7 @@ pub enum Turn {
 
 /// A received request or mail.
 #[derive(Clone, Debug)]
-pub struct Heard {
+pub struct Received {
     /// When it was complete.
     pub at: Now,
     /// `POST /path` for a request; the `MAIL` command for a mail.
@@ -90,7 +90,7 @@ pub type Script = Box<dyn FnMut() -> Turn + Send>;
 #[derive(Clone)]
 struct Record {
     script: Arc<Mutex<Script>>,
-    heard: watch::Sender<Vec<Heard>>,
+    received: watch::Sender<Vec<Received>>,
 }
 
 impl Turn {
@@ -110,7 +110,7 @@ impl Turn {
     }
 }
 
-impl Heard {
+impl Received {
     /// The value of a header; its name in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
@@ -175,7 +175,7 @@ impl Sink {
     {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let record = Record { script: Arc::new(Mutex::new(script)), heard: watch::Sender::default() };
+        let record = Record { script: Arc::new(Mutex::new(script)), received: watch::Sender::default() };
         let (shared, mut tasks) = (record.clone(), JoinSet::new());
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
@@ -196,15 +196,15 @@ impl Sink {
     }
 
     /// The requests received so far.
-    pub fn heard(&self) -> Vec<Heard> {
-        self.record.heard.borrow().clone()
+    pub fn received(&self) -> Vec<Received> {
+        self.record.received.borrow().clone()
     }
 
     /// Waits until the received requests satisfy `holds`, and returns them.
-    pub async fn until(&self, holds: impl Fn(&[Heard]) -> bool) -> Vec<Heard> {
-        let mut heard = self.record.heard.subscribe();
-        let found = tokio::time::timeout(WAIT_MAX, heard.wait_for(|heard| holds(heard))).await;
-        found.unwrap_or_else(|_| panic!("timed out; received: {:#?}", self.heard())).unwrap().clone()
+    pub async fn until(&self, holds: impl Fn(&[Received]) -> bool) -> Vec<Received> {
+        let mut received = self.record.received.subscribe();
+        let found = tokio::time::timeout(WAIT_MAX, received.wait_for(|received| holds(received))).await;
+        found.unwrap_or_else(|_| panic!("timed out; received: {:#?}", self.received())).unwrap().clone()
     }
 }
 
@@ -215,8 +215,8 @@ impl Record {
     }
 
     fn push(&self, turn: Turn, head: String, headers: Vec<(String, String)>, body: String) {
-        let heard = Heard { at: SystemClock.now(), head, headers, body, turn };
-        self.heard.send_modify(|all| all.push(heard));
+        let request = Received { at: SystemClock.now(), head, headers, body, turn };
+        self.received.send_modify(|all| all.push(request));
     }
 }
 

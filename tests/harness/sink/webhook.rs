@@ -1,15 +1,15 @@
 //! Reads the bodies that a webhook receiver has received.
 
-use super::Heard;
+use super::Received;
 use serde_json::Value;
 
 /// The alerts that each notification was sent for, in order.
 ///
 /// A body also lists the other open alerts of its group, which are left out. A body with nothing new is a duplicate or
 /// a reminder, and all its alerts count again.
-pub fn notified_alerts(heard: &[Heard]) -> Vec<Value> {
+pub fn notified_alerts(received: &[Received]) -> Vec<Value> {
     let mut notified: Vec<Value> = Vec::new();
-    for page in heard {
+    for page in received {
         let Value::Array(listed) = page.json()["alerts"].take() else { panic!("no alerts in {page:?}") };
         let is_new = |alert: &&Value| {
             let is_same =

@@ -3,7 +3,7 @@
 use super::Standing;
 use super::count::Counters;
 use super::link::{FAREWELL, Link, LinkError, OUTBOX_MAX};
-use super::machine::{Heard, Machine, MachineError};
+use super::machine::{Machine, MachineError, Reply};
 use quorate_agent::send::{Dialled, Failure, Route, dial};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
@@ -78,7 +78,7 @@ impl Agent {
             };
             let (address, mut was_live) = (dialled.address.clone(), false);
             let ended = match Link::new(dialled) {
-                Ok(link) => self.session(link, (&mut was_live, lost_at), &stop).await,
+                Ok(link) => self.session(link, &mut was_live, lost_at, &stop).await,
                 Err(error) => {
                     self.counters.unreachable();
                     Err(error.into())
@@ -88,7 +88,7 @@ impl Agent {
             match ended {
                 Ok(None) => return,
                 Ok(successor) => found = successor,
-                Err(ended) => wait = self.rest((&ended, address.as_deref()), was_live, &mut backoff),
+                Err(ended) => wait = self.rest(&ended, address.as_deref(), was_live, &mut backoff),
             }
             if was_live {
                 lost_at = Some(now().boot);
@@ -99,11 +99,12 @@ impl Agent {
     /// Counts the end of a session and returns the delay before the next attempt.
     fn rest(
         &mut self,
-        (ended, address): (&Ended, Option<&str>),
+        ended: &Ended,
+        address: Option<&str>,
         was_live: bool,
         backoff: &mut Backoff,
     ) -> Duration {
-        self.standing.say(ended.to_string());
+        self.standing.set_status(ended.to_string());
         if matches!(ended, Ended::Link(error) if error.is_refusal()) {
             self.counters.refused();
         }
@@ -119,7 +120,8 @@ impl Agent {
     async fn session(
         &mut self,
         mut link: Link,
-        (was_live, lost_at): (&mut bool, Option<BootTime>),
+        was_live: &mut bool,
+        lost_at: Option<BootTime>,
         stop: &Shutdown,
     ) -> Result<Option<Dialled>, Ended> {
         let (mut alive, mut search, mut pause) = (None, None::<Search>, Duration::ZERO);
@@ -132,7 +134,7 @@ impl Agent {
             if *was_live && search.is_none() {
                 search = self.search(&link, std::mem::take(&mut pause));
             }
-            let heard = tokio::select! {
+            let request = tokio::select! {
                 message = link.next() => Some(self.machine.receive(&message?, now().boot)?),
                 () = tokio::time::sleep(self.machine.next(before).since(before)) => None,
                 Some(dialled) = async { Some(search.as_mut()?.await) } => {
@@ -152,21 +154,21 @@ impl Agent {
             self.standing.durable.store(self.machine.durable(), Relaxed);
             self.standing.forgotten.store(self.machine.forgotten(), Relaxed);
             let now = now().boot;
-            match heard {
+            match request {
                 None => self.machine.check(now)?,
-                Some(Heard::Question) => {}
-                Some(Heard::Welcome) => {
+                Some(Reply::Question) => {}
+                Some(Reply::Welcome) => {
                     *was_live = true;
                     self.route.welcomed(&link.address, link.lease.term, link.lease.lease_lost);
                     self.counters.live(lost_at.map(|at| now.since(at)));
                     self.live.send_modify(|live| *live += 1);
                     alive = Some(Alive { live: self.live.clone() });
                 }
-                Some(Heard::Ack) => {
+                Some(Reply::Ack) => {
                     self.counters.ack(acked_at.replace(now).map(|at| now.since(at)));
                     self.standing.acknowledged.store(self.machine.received(), Relaxed);
                 }
-                Some(Heard::Drain) => {
+                Some(Reply::Drain) => {
                     drop(alive.take());
                     link.close(AgentMessage::Bye(ByeReason::Drain), FAREWELL).await;
                     return Err(Ended::Drained);

@@ -45,7 +45,7 @@ pub async fn enrol(admin: &Channel, nodes: Vec<v1::NodeDeclaration>) -> anyhow::
     let waiting = Arc::new(Mutex::new((0u64..).zip(nodes).collect::<VecDeque<_>>()));
     let mut workers = JoinSet::new();
     for _ in 0..AT_ONCE.min(count) {
-        let worker = Worker { admin: AdminServiceClient::new(admin.clone()), door: None };
+        let worker = Worker { admin: AdminServiceClient::new(admin.clone()), enrolment: None };
         workers.spawn(worker.run(waiting.clone()));
     }
     let mut identities = Vec::with_capacity(count);
@@ -59,7 +59,7 @@ pub async fn enrol(admin: &Channel, nodes: Vec<v1::NodeDeclaration>) -> anyhow::
 struct Worker {
     admin: AdminServiceClient<Channel>,
     /// The connection to the enrolment port, and when it was opened.
-    door: Option<(EnrolmentServiceClient<Channel>, BootTime)>,
+    enrolment: Option<(EnrolmentServiceClient<Channel>, BootTime)>,
 }
 
 type Waiting = Arc<Mutex<VecDeque<(u64, v1::NodeDeclaration)>>>;
@@ -85,7 +85,7 @@ impl Worker {
         let csr = CertificateParams::default().serialize_request(&key)?.der().to_vec();
         let token_secret = token.secret.expose().to_vec();
         let request = v1::EnrolRequest { token_id: token.id.clone(), token_secret, csr };
-        let answer = self.door(&token).await?.enrol(request).await?.into_inner();
+        let answer = self.enrolment(&token).await?.enrol(request).await?.into_inner();
         let issued = answer.issued.context("the answer holds no certificate")?;
         let chain = certificates_from_pem(issued.certificate_chain_pem.as_bytes(), "the answer")?;
         let roots = certificates_from_pem(issued.roots_pem.as_bytes(), "the answer")?;
@@ -94,16 +94,16 @@ impl Worker {
     }
 
     /// A connection that is not about to be closed.
-    async fn door(&mut self, token: &Token) -> anyhow::Result<&mut EnrolmentServiceClient<Channel>> {
+    async fn enrolment(&mut self, token: &Token) -> anyhow::Result<&mut EnrolmentServiceClient<Channel>> {
         let now = SystemClock.now().boot;
-        let door = match self.door.take() {
-            Some(door) if now.since(door.1) < CONNECTION_AGE_MAX => door,
+        let enrolment = match self.enrolment.take() {
+            Some(enrolment) if now.since(enrolment.1) < CONNECTION_AGE_MAX => enrolment,
             _ => {
                 let pinned = Arc::new(tls::pinned_config(token.root_spki_sha256)?);
                 let address = token.addresses.first().context("the token names no address")?;
                 (EnrolmentServiceClient::new(channel(address, pinned, Options::CALL).await?), now)
             }
         };
-        Ok(&mut self.door.insert(door).0)
+        Ok(&mut self.enrolment.insert(enrolment).0)
     }
 }

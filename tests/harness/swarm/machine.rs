@@ -25,7 +25,7 @@ const DURABLE_DEADLINE: Duration = Duration::from_secs(15);
 
 /// The kind of message received from the aggregator.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum Reply {
     /// The session is live.
     Welcome,
     /// Something was acknowledged.
@@ -90,7 +90,7 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// Creates a node whose tick 1 is at `first`. `order` is its epoch order.
-    pub(crate) fn new(profile: &Profile, (node, order): (u64, u64), first: Now) -> Machine {
+    pub(crate) fn new(profile: &Profile, node: u64, order: u64, first: Now) -> Machine {
         Machine {
             script: Script::new(profile, node, order),
             phase: Phase::Closed,
@@ -134,7 +134,7 @@ impl Machine {
         &mut self,
         message: &AggregatorMessage,
         now: BootTime,
-    ) -> Result<Heard, MachineError> {
+    ) -> Result<Reply, MachineError> {
         match (self.phase, message) {
             (Phase::Greeting, AggregatorMessage::Welcome(Welcome { durable, above, .. })) => {
                 // Durable ticks must stay durable.
@@ -143,7 +143,7 @@ impl Machine {
                 self.phase = Phase::Unregistered;
                 self.sent = self.oldest - 1;
                 (self.waiting_since, self.progress_at) = (None, now);
-                Ok(Heard::Welcome)
+                Ok(Reply::Welcome)
             }
             (_, AggregatorMessage::Welcome(_)) => Err(MachineError::OutOfTurn("a welcome")),
             (Phase::Greeting | Phase::Closed, _) => Err(MachineError::OutOfTurn("a message")),
@@ -155,12 +155,12 @@ impl Machine {
                 self.echo = *echo;
                 self.received = self.received.max(*received);
                 self.waiting_since = (self.received < self.sent).then_some(now);
-                Ok(Heard::Ack)
+                Ok(Reply::Ack)
             }
             (_, AggregatorMessage::Request(request)) if request.kind == RequestKind::Drain => {
-                Ok(Heard::Drain)
+                Ok(Reply::Drain)
             }
-            (_, AggregatorMessage::Request(_)) => Ok(Heard::Question),
+            (_, AggregatorMessage::Request(_)) => Ok(Reply::Question),
         }
     }
 
@@ -299,7 +299,7 @@ mod tests {
 
     fn machine() -> Machine {
         let first = Now { boot: BootTime(START), wall: WallTime(1_000_000_000_000) };
-        Machine::new(&profile(), (4, 1), first)
+        Machine::new(&profile(), 4, 1, first)
     }
 
     /// The time `seconds` after tick 1.
@@ -342,7 +342,7 @@ mod tests {
         let AgentMessage::Hello(hello) = machine.begin(now(seconds)) else { panic!("a hello comes first") };
         assert_eq!(hello.held.len(), 1);
         assert!(machine.due(at(seconds)).unwrap().is_none(), "nothing before the welcome");
-        assert_eq!(machine.receive(&welcome(durable), at(seconds)).unwrap(), Heard::Welcome);
+        assert_eq!(machine.receive(&welcome(durable), at(seconds)).unwrap(), Reply::Welcome);
         all_due(machine, seconds)
     }
 

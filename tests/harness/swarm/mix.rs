@@ -124,7 +124,7 @@ pub struct Source {
 
 impl Source {
     /// Creates the data for node number `node` from `seed`.
-    pub fn new(layout: Arc<Layout>, mix: Mix, (seed, node): (u64, u64)) -> Source {
+    pub fn new(layout: Arc<Layout>, mix: Mix, seed: u64, node: u64) -> Source {
         Source { layout, mix, seed: scramble(scramble(seed).wrapping_add(node)) }
     }
 
@@ -240,7 +240,7 @@ mod tests {
     const TICKS: u64 = 200;
 
     fn source(mix: Mix, node: u64) -> Source {
-        Source::new(Arc::new(Layout::new(SERIES)), mix, (7, node))
+        Source::new(Arc::new(Layout::new(SERIES)), mix, 7, node)
     }
 
     #[test]

@@ -123,7 +123,7 @@ struct Standing {
 }
 
 impl Standing {
-    fn say(&self, word: String) {
+    fn set_status(&self, word: String) {
         *self.last_word.lock().unwrap_or_else(PoisonError::into_inner) = word;
     }
 }
@@ -158,7 +158,7 @@ impl Swarm {
             let mut route = Route::default();
             route.configure(&addresses);
             let agent = Agent {
-                machine: Machine::new(&plan.profile, (node, order), first),
+                machine: Machine::new(&plan.profile, node, order, first),
                 route,
                 options: Options { source: plan.callers.address(at), ..Options::AGENT },
                 tls,

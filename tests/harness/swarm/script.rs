@@ -43,7 +43,7 @@ impl Profile {
 
     /// The data of one node.
     pub fn source(&self, node: u64) -> Source {
-        Source::new(self.layout.clone(), self.mix, (self.seed, node))
+        Source::new(self.layout.clone(), self.mix, self.seed, node)
     }
 }
 

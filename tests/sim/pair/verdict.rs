@@ -33,10 +33,10 @@ impl Pair {
             let collected = collected.ok_or_else(|| format!("series {series} was not {value} at {at:?}"))?;
             *present.entry(collected.epoch).or_default() += 1;
         }
-        for (epoch, told) in self.truth.epochs() {
+        for (epoch, truth) in self.truth.epochs() {
             let tally = leader.aggregator.store.durable(NODE, *epoch).tally();
             let (collected, present) =
-                (told.totals.last().copied().unwrap_or(0), present.get(epoch).copied().unwrap_or(0));
+                (truth.totals.last().copied().unwrap_or(0), present.get(epoch).copied().unwrap_or(0));
             let is_lossless = self.exports && self.is_roomy;
             let problem = if tally.stored > present {
                 "samples count as stored and are gone"

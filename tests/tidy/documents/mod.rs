@@ -14,7 +14,7 @@ mod options;
 mod page;
 mod receiver;
 
-use crate::tree::{Tree, judge, root};
+use crate::tree::{Tree, assert_none, root};
 use quorate_aggregator::config::Config;
 use quorate_common::config::Environment;
 
@@ -46,7 +46,9 @@ fn generated_files_are_up_to_date() {
     }
     let differs = |path: &String, text: &String| tree.0.get(path) != Some(text);
     let stale = written.iter().filter(|(path, text)| differs(path, text));
-    judge(stale.map(|(path, _)| format!("{path}: differs from the code, run `make documents`")).collect());
+    assert_none(
+        stale.map(|(path, _)| format!("{path}: differs from the code, run `make documents`")).collect(),
+    );
 }
 
 /// The profile is an overlay on a complete configuration.

@@ -138,7 +138,7 @@ impl Family<'_> {
         let finite = bounds.into_iter().zip(cumulative).filter(|(bound, _)| *bound < f64::INFINITY);
         let buckets = finite.chain([(f64::INFINITY, count as f64)]).collect();
         let sum = point.sum.or((mode == Mode::Stale).then_some(0.0));
-        let samples = self.distribution(point.attributes, (count, sum), ("_bucket", "le"), buckets)?;
+        let samples = self.distribution(point.attributes, (count, sum), "_bucket", "le", buckets)?;
         let span = Span { start_ns: point.start_time_unix_nano, end_ns: point.time_unix_nano };
         Ok(Point { samples, mode, span })
     }
@@ -146,7 +146,7 @@ impl Family<'_> {
     pub(crate) fn summary(&self, point: SummaryPoint) -> Result<Point, PointError> {
         let quantiles = point.quantile_values.iter().map(|it| (it.quantile, it.value)).collect();
         let totals = (point.count, Some(point.sum));
-        let samples = self.distribution(point.attributes, totals, ("", "quantile"), quantiles)?;
+        let samples = self.distribution(point.attributes, totals, "", "quantile", quantiles)?;
         Ok(Point {
             samples,
             mode: self.mode(point.flags),
@@ -159,7 +159,8 @@ impl Family<'_> {
         &self,
         attributes: Vec<KeyValue>,
         (count, sum): (u64, Option<f64>),
-        (suffix, label): (&str, &str),
+        suffix: &str,
+        label: &str,
         parts: Vec<(f64, f64)>,
     ) -> Result<Vec<(SeriesSpec, f64)>, PointError> {
         if parts.len() > BUCKETS_MAX {

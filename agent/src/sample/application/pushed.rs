@@ -53,7 +53,8 @@ impl PushedSeries {
     pub(crate) fn apply(
         &mut self,
         samples: Samples,
-        (table, stale): (&mut SeriesTable, &mut Vec<u32>),
+        table: &mut SeriesTable,
+        stale: &mut Vec<u32>,
         new_group: &mut dyn FnMut() -> u32,
     ) -> Vec<u32> {
         let arrived = self.sort_by_group(samples);

@@ -105,7 +105,7 @@ impl Sampler for Cgroups {
             io_room = left;
             for device in &usage.devices {
                 for (def, value) in IO.into_iter().zip(device.counters) {
-                    series.set_with(def, ("device", &devices[&device.number]), value as f64);
+                    series.set_with(def, "device", &devices[&device.number], value as f64);
                 }
             }
         }
@@ -119,7 +119,7 @@ impl Sampler for Cgroups {
 
 fn set_usage(series: &mut Object<'_>, usage: &Usage) {
     if let Some(seconds) = usage.cpu {
-        series.set_with(&catalog::CONTAINER_CPU_USAGE, ("cpu", "total"), seconds);
+        series.set_with(&catalog::CONTAINER_CPU_USAGE, "cpu", "total", seconds);
     }
     let quota = usage.quota.as_ref();
     let seconds = [

@@ -74,7 +74,7 @@ struct Kernel;
 impl Filesystem {
     /// Reads below `root`, every `interval_ms`. All network mounts share the timeout `patience`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32, patience: Duration) -> Filesystem {
-        Filesystem::with(Arc::new(Kernel), root, (interval_ms, patience))
+        Filesystem::with(Arc::new(Kernel), root, interval_ms, patience)
     }
 
     /// Selects mounts as configured.
@@ -84,11 +84,7 @@ impl Filesystem {
         self
     }
 
-    fn with(
-        kernel: Arc<dyn Statvfs>,
-        root: &HostPaths,
-        (interval_ms, patience): (u32, Duration),
-    ) -> Filesystem {
+    fn with(kernel: Arc<dyn Statvfs>, root: &HostPaths, interval_ms: u32, patience: Duration) -> Filesystem {
         let files = ["proc/1/mounts", "proc/self/mounts"].map(|path| File::new(root, path));
         let workers = Workers::new(Arc::clone(&kernel));
         let (root, mounts) = (root.clone(), Keyed::default());
@@ -190,8 +186,8 @@ impl Sampler for Filesystem {
             out.prioritize(mount.priority());
             let series = self.mounts.entry(&mount.key(), || Series::begin(mount, out))?;
             series.was_writable |= !mount.is_read_only;
-            let is_forced = is_forced_read_only(&self.root, (mount, &writable), series.was_writable);
-            series.say(answer, (is_forced, is_duplicate), out);
+            let is_forced = is_forced_read_only(&self.root, mount, &writable, series.was_writable);
+            series.write(answer, is_forced, is_duplicate, out);
         }
         self.mounts.finish(|mut series| {
             series.end_numbers(out);
@@ -225,7 +221,8 @@ fn duplicates(mounts: &[Mount], answers: &[Answer]) -> Vec<bool> {
 /// mount of the device. An administrator who remounts a whole device looks the same.
 fn is_forced_read_only(
     root: &HostPaths,
-    (mount, writable): (&Mount, &HashSet<&[u8]>),
+    mount: &Mount,
+    writable: &HashSet<&[u8]>,
     was_writable: bool,
 ) -> bool {
     let Some(device) = mount.device.strip_prefix(b"/dev/").filter(|_| mount.is_read_only) else {
@@ -265,7 +262,7 @@ impl Series {
         })
     }
 
-    fn say(&mut self, answer: Answer, (is_forced_read_only, is_duplicate): (bool, bool), out: &mut Sink) {
+    fn write(&mut self, answer: Answer, is_forced_read_only: bool, is_duplicate: bool, out: &mut Sink) {
         out.set(self.error, i64::from(answer.is_err()));
         let is_inaccessible = answer == Err(Failure::Inaccessible);
         if is_inaccessible && self.inaccessible.is_none() {

@@ -160,7 +160,7 @@ mod tests {
             parse(Lines::new(Path::new("mounts"), text.as_bytes()), None, |_| true, &mut Sink::default())
                 .unwrap()
                 .mounts;
-        let said = mounts.iter().map(|mount| {
+        let describe = mounts.iter().map(|mount| {
             let key = String::from_utf8(mount.key()).unwrap().replace('\n', " ");
             key + if mount.is_remote() { ", remote" } else { "" }
         });
@@ -173,7 +173,7 @@ mod tests {
             "/dev/vdd /a b\\ btrfs",
             "/dev/é! /é vfat",
         ];
-        assert_eq!(said.collect::<Vec<_>>(), expect);
+        assert_eq!(describe.collect::<Vec<_>>(), expect);
     }
 
     #[test]

@@ -51,7 +51,7 @@ impl Host {
     fn new(mounts: &str, patience: Duration) -> Host {
         let (tree, fake) = (Tree::empty(), Arc::<Fake>::default());
         tree.write("proc/1/mounts", mounts);
-        let filesystem = Filesystem::with(fake.clone(), tree.root(), (10_000, patience));
+        let filesystem = Filesystem::with(fake.clone(), tree.root(), 10_000, patience);
         Host { tree, fake, filesystem, board: Board::default() }
     }
 
@@ -61,9 +61,9 @@ impl Host {
 
     /// Mount points with numbers, and those in error.
     fn round(&mut self) -> (Vec<String>, Vec<String>) {
-        let said = sample(&mut self.filesystem, &mut self.board).unwrap();
+        let text = sample(&mut self.filesystem, &mut self.board).unwrap();
         let points = |start: &str, end: &str| {
-            let lines = said.lines().filter(|line| line.starts_with(start) && line.ends_with(end));
+            let lines = text.lines().filter(|line| line.starts_with(start) && line.ends_with(end));
             lines
                 .map(|line| {
                     line.split("mountpoint=\"/").nth(1).unwrap().split('"').next().unwrap().to_owned()
@@ -239,8 +239,8 @@ fn distinguishes_forced_from_deliberate_read_only() {
     std::os::unix::fs::symlink("../dm-0", host.place("dev/mapper/old")).unwrap();
     let mut forced = |mounts: &[&str]| {
         host.tree.write("proc/1/mounts", &(mounts.join("\n") + "\n"));
-        let said = sample(&mut host.filesystem, &mut host.board).unwrap();
-        let lines = said.lines().filter(|line| line.starts_with("quorate_filesystem_forced_readonly{"));
+        let text = sample(&mut host.filesystem, &mut host.board).unwrap();
+        let lines = text.lines().filter(|line| line.starts_with("quorate_filesystem_forced_readonly{"));
         lines.map(|line| line.rsplit('"').nth(1).unwrap().to_owned()).collect::<Vec<_>>()
     };
     let (root, image) = ("/dev/a / ext4 rw,errors=remount-ro", "/dev/image /image ext4 ro");

@@ -86,7 +86,7 @@ impl Process {
     }
 
     /// Applies a reading. Returns whether it is the first, or the process used CPU time since the last.
-    pub(crate) fn update(&mut self, name: &[u8], stat: Stat, (last, watch): (Option<u64>, &Watch)) -> bool {
+    pub(crate) fn update(&mut self, name: &[u8], stat: Stat, last: Option<u64>, watch: &Watch) -> bool {
         let is_new = self.round == 0 || self.stat.start_ticks != stat.start_ticks;
         if is_new {
             self.io = Traffic::Unread;

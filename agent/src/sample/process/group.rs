@@ -304,10 +304,10 @@ mod tests {
 
     fn round(groups: &mut Groups, second: u64, table: &[Fake]) -> String {
         groups.round(second * 1000, table.iter().map(reading));
-        let said = |(name, group): (&str, &Group)| {
+        let describe = |(name, group): (&str, &Group)| {
             format!("{name} {} {}", group.level.processes, group.usage.user_centis)
         };
-        groups.series().map(said).collect::<Vec<_>>().join(", ")
+        groups.series().map(describe).collect::<Vec<_>>().join(", ")
     }
 
     fn centis_in_all(groups: &Groups) -> u64 {

@@ -260,7 +260,7 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn write(tree: &Tree, pid: u32, name: &str, (start, ticks): (u64, u64)) {
+    fn write(tree: &Tree, pid: u32, name: &str, start: u64, ticks: u64) {
         let text = format!("{pid} ({name}) S 1 0 0 0 -1 0 5 0 1 0 {ticks} 7 0 0 20 0 3 0 {start} 8192 2 0\n");
         tree.write(&format!("proc/{pid}/stat"), &text);
         tree.write(&format!("proc/{pid}/io"), &format!("read_bytes: {ticks}\nwrite_bytes: 4096\n"));
@@ -278,10 +278,10 @@ mod tests {
         tree.write("etc/passwd", "root:x:0:0::/:/bin/sh\n");
         let config = ProcessConfig { enter_life_ms: 1000, ..ProcessConfig::default() };
         let mut process = Process::new(tree.root(), 1000, &config);
-        write(&tree, 7, "db", (1500, 100));
+        write(&tree, 7, "db", 1500, 100);
         process.sample(after(0), &mut sink.sink).unwrap();
         assert!(show(&mut sink).contains("namedprocess_namegroup_num_procs{groupname=\"other\"} 1\n"));
-        write(&tree, 7, "db", (1500, 150));
+        write(&tree, 7, "db", 1500, 150);
         process.sample(after(1), &mut sink.sink).unwrap();
         let text = show(&mut sink);
         for line in [

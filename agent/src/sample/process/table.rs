@@ -156,7 +156,7 @@ impl Table {
         let bytes = &self.file[..length];
         let parsed = stat::parse(Path::new(""), bytes);
         let (name, stat) = parsed.or_else(|_| stat::parse(&self.path(process.pid, "stat"), bytes))?;
-        let has_run = process.update(name, stat, (self.last_ticks, &self.watch));
+        let has_run = process.update(name, stat, self.last_ticks, &self.watch);
         let is_new = process.round == 0;
         process.round = self.round;
         // On a malformed file, keep the previous values: the process still exists.

@@ -82,16 +82,12 @@ impl Systemd {
         totals.set(&catalog::SYSTEMD_RUNNING, f64::from(snapshot.is_running));
         totals.set(&catalog::SYSTEMD_UNITS_OMITTED, snapshot.omitted as f64);
         for (state, count) in STATES.into_iter().zip(snapshot.counts) {
-            totals.set_with(&catalog::SYSTEMD_UNITS, ("state", state), count as f64);
+            totals.set_with(&catalog::SYSTEMD_UNITS, "state", state, count as f64);
         }
         for unit in &snapshot.units {
             let mut series = self.series.object(&unit.name_and_type, out);
             for state in STATES {
-                series.set_with(
-                    &catalog::SYSTEMD_UNIT_STATE,
-                    ("state", state),
-                    f64::from(unit.state == state),
-                );
+                series.set_with(&catalog::SYSTEMD_UNIT_STATE, "state", state, f64::from(unit.state == state));
             }
             let mut series = self.series.object(&unit.name, out);
             if let Some(restarts) = unit.restarts {

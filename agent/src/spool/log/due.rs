@@ -1,6 +1,6 @@
 //! Selects what to backfill next.
 
-use super::{Log, told};
+use super::{Log, check_io};
 use crate::spool::segment::{self, Entry, Open};
 use quorate_common::compress::pack;
 use quorate_common::model::backfill::{self, Backfill, Loss, LossCause};
@@ -12,7 +12,7 @@ impl Log {
     pub fn due(&mut self) -> Option<Backfill> {
         self.declare_unwritten();
         if let Some(loss) = self.missing() {
-            told("record a loss", &self.directory, self.losses.add(loss));
+            check_io("record a loss", &self.directory, self.losses.add(loss));
         }
         if !self.closed.iter().any(|entry| self.is_due(entry)) && self.is_due_open() {
             self.close();
@@ -94,7 +94,7 @@ impl Log {
                 self.unwritten.push_front(Loss { first: old + 1, ..loss });
                 (loss.last, loss.collected_total) = (old, 0);
             }
-            told("record a loss", &self.directory, self.losses.add(loss));
+            check_io("record a loss", &self.directory, self.losses.add(loss));
         }
     }
 

@@ -371,7 +371,7 @@ fn reports_losses_of_many_epochs() {
     (1..=300).for_each(|order| push(&mut open(&disk, order, 1_000), 1..=1));
     let mut log = open(&disk, 301, 1_000);
     push(&mut log, 1..=1);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     while let Some(message) = log.due() {
         let named = named(&log);
         let epoch = match message {
@@ -386,10 +386,10 @@ fn reports_losses_of_many_epochs() {
             }
         };
         assert!(named.contains(&epoch), "{epoch:?} is sent, and may be ended");
-        told.push(epoch);
+        reported.push(epoch);
         log.known(Known { epoch, durable: 1, ..Known::default() });
     }
-    assert_eq!(told, (1..=300).map(epoch).collect::<Vec<_>>());
+    assert_eq!(reported, (1..=300).map(epoch).collect::<Vec<_>>());
 }
 
 #[test]

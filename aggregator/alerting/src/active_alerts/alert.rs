@@ -62,7 +62,7 @@ pub(crate) fn new(rule: &Arc<str>, labels: &LabelSet, began: WallTime, draft: &A
 }
 
 /// The same alert with updated content.
-pub(crate) fn say(before: &Alert, draft: &AlertContent) -> Alert {
+pub(crate) fn with_content(before: &Alert, draft: &AlertContent) -> Alert {
     let AlertContent { labels, annotations, severity, value } = draft.clone();
     Alert { labels, annotations, severity, value, ..before.clone() }
 }

@@ -42,17 +42,17 @@ fn evaluates_backfill_once_complete() {
     let rules = rules.map(|(id, expr)| (rule(id, expr, None), 5_000)).into();
     let stretch = BackfillJob { member, span, rules, external: Arc::default(), world };
     let tools = WorkerContext { store, clock: Arc::new(SystemClock), shutdown: Shutdown::new() };
-    let pasts = judge(&stretch, &tools);
+    let pasts = evaluate(&stretch, &tools);
     let found: Vec<_> =
         pasts.iter().map(|past| (&*past.rule, past.began, past.ended, past.draft.value)).collect();
     assert_eq!(found, [("high", at(20), at(40), 9.0)]);
 
-    let mut book = ActiveAlerts::default();
-    let alert = book.remember(&pasts[0]).unwrap();
+    let mut active = ActiveAlerts::default();
+    let alert = active.remember(&pasts[0]).unwrap();
     assert_eq!((alert.state, alert.fired), (AlertState::Resolved, None));
     assert_eq!((alert.since, alert.resolved), (at(20), Some((at(40), Ending::DetectedLate))));
-    assert_eq!(book.journal.take_told(), [], "past alerts send no pages");
-    let batch = book.journal.take(Moment::default()).unwrap();
+    assert_eq!(active.journal.take_transitions(), [], "past alerts send no pages");
+    let batch = active.journal.take(Moment::default()).unwrap();
     assert_eq!((batch.alerts.len(), &batch.alerts[0].memory), (1, &None));
 }
 
@@ -74,13 +74,13 @@ fn skips_alerts_that_were_already_active() {
             ended: at(ended),
         }
     };
-    let mut book = ActiveAlerts::default();
+    let mut active = ActiveAlerts::default();
     let drafts = HashMap::from([(labels.clone(), past(0, 0).draft)]);
     let now = Moment { own_ms: 0, at: at(100) };
     let holds = |_: &LabelSet, _: Option<f64>, _: &Lifecycle| Event::Seen(Finding::Holds);
-    book.judge((&"r".into(), RuleTimings::default()), drafts, &holds, now);
+    active.apply_evaluation((&"r".into(), RuleTimings::default()), drafts, &holds, now);
     for (began, ended, is_new) in [(10, 50, true), (90, 110, false), (120, 130, false)] {
-        assert_eq!(book.remember(&past(began, ended)).is_some(), is_new, "{began} to {ended}");
+        assert_eq!(active.remember(&past(began, ended)).is_some(), is_new, "{began} to {ended}");
     }
 }
 

@@ -11,7 +11,7 @@ fn labels(text: &str) -> LabelSet {
 }
 
 /// Series that were read: `labels @ age`.
-fn sight(ground: DataSource, inputs: &[(&str, f64)]) -> EvalResult {
+fn result(data_source: DataSource, inputs: &[(&str, f64)]) -> EvalResult {
     let mut read = Inputs::default();
     for (text, age) in inputs {
         let mut labels = labels(text);
@@ -21,7 +21,13 @@ fn sight(ground: DataSource, inputs: &[(&str, f64)]) -> EvalResult {
         let node = labels.get("node").to_owned();
         read.by_node.entry(node).or_default().push(Input { labels, age: *age, is_past: false });
     }
-    EvalResult { ground, rows: Vec::new(), recovered: None, inputs: read, written: HashMap::new() }
+    EvalResult {
+        ground: data_source,
+        rows: Vec::new(),
+        recovered: None,
+        inputs: read,
+        written: HashMap::new(),
+    }
 }
 
 fn open() -> Lifecycle {
@@ -31,7 +37,7 @@ fn open() -> Lifecycle {
 struct Case<'a> {
     nodes: &'a str,
     mass_loss: Option<&'a str>,
-    sight: EvalResult,
+    result: EvalResult,
     is_mass_loss: bool,
     life: Lifecycle,
 }
@@ -40,7 +46,7 @@ impl Case<'_> {
     fn check(&self, of: &str, value: Option<f64>, expect: Event) {
         let world = ClusterContext::new(Arc::new(snapshot(1, self.nodes, self.mass_loss)));
         let verdicts =
-            ConditionEvaluator { sight: &self.sight, world: &world, is_mass_loss: self.is_mass_loss };
+            ConditionEvaluator { sight: &self.result, world: &world, is_mass_loss: self.is_mass_loss };
         assert_eq!(verdicts.of(&labels(of), value, &self.life), expect, "{}, {of}, {value:?}", self.nodes);
     }
 }
@@ -64,8 +70,9 @@ fn node_metrics_are_unknown_unless_node_is_up() {
         ("left", UNKNOWN, UNKNOWN),
     ] {
         let nodes = format!("a {liveness}, old up");
-        let sight = sight(DataSource::History, &read);
-        let case = Case { nodes: &nodes, mass_loss: None, sight, is_mass_loss: false, life: open() };
+        let evaluation = result(DataSource::History, &read);
+        let case =
+            Case { nodes: &nodes, mass_loss: None, result: evaluation, is_mass_loss: false, life: open() };
         case.check("node=a", Some(1.0), holds);
         case.check("node=a", None, clear);
         case.check("node=a", Some(f64::NAN), if liveness == "up" { MISSING } else { holds });
@@ -79,14 +86,12 @@ fn node_metrics_are_unknown_unless_node_is_up() {
 
 #[test]
 fn newest_series_of_each_metric_determines_staleness() {
-    let check = |read: &[(&str, f64)], of: &str, expect| {
-        let sight = sight(DataSource::History, read);
-        Case { nodes: "a up", mass_loss: None, sight, is_mass_loss: false, life: open() }.check(
-            of,
-            Some(1.0),
-            expect,
-        );
-    };
+    let check =
+        |read: &[(&str, f64)], of: &str, expect| {
+            let evaluation = result(DataSource::History, read);
+            Case { nodes: "a up", mass_loss: None, result: evaluation, is_mass_loss: false, life: open() }
+                .check(of, Some(1.0), expect);
+        };
     check(&[("node=a disk=x", 9.0), ("node=a disk=y", 0.5)], "node=a", HOLDS);
     check(&[("node=a disk=x", 9.0), ("node=a disk=y", 0.5)], "node=a disk=x", UNKNOWN);
     check(&[("node=a disk=x", 9.0), ("node=a disk=y", 0.5)], "node=a disk=y", HOLDS);
@@ -98,9 +103,15 @@ fn newest_series_of_each_metric_determines_staleness() {
 #[test]
 fn one_fresh_input_suffices_without_node() {
     let check = |read: &[(&str, f64)], is_hidden, expect: [Event; 2]| {
-        let mut sight = sight(DataSource::History, read);
-        sight.inputs.is_hidden = is_hidden;
-        let case = Case { nodes: "a up, b down", mass_loss: None, sight, is_mass_loss: false, life: open() };
+        let mut evaluation = result(DataSource::History, read);
+        evaluation.inputs.is_hidden = is_hidden;
+        let case = Case {
+            nodes: "a up, b down",
+            mass_loss: None,
+            result: evaluation,
+            is_mass_loss: false,
+            life: open(),
+        };
         case.check("", Some(1.0), expect[0]);
         case.check("", None, expect[1]);
     };
@@ -121,10 +132,15 @@ fn stopped_writer_does_not_resolve_alert() {
     };
     let check = |trace, read: &[(&str, f64)], life: Lifecycle, expect| {
         for of in ["instance=x", "instance=x node=of-others"] {
-            let mut sight = sight(DataSource::History, read);
-            sight.written.insert(labels(of), trace);
-            let case =
-                Case { nodes: "a up", mass_loss: None, sight, is_mass_loss: false, life: life.clone() };
+            let mut evaluation = result(DataSource::History, read);
+            evaluation.written.insert(labels(of), trace);
+            let case = Case {
+                nodes: "a up",
+                mass_loss: None,
+                result: evaluation,
+                is_mass_loss: false,
+                life: life.clone(),
+            };
             case.check(of, None, expect);
         }
     };
@@ -141,9 +157,9 @@ fn stopped_writer_does_not_resolve_alert() {
 
 #[test]
 fn stays_open_between_thresholds_unless_series_end() {
-    let mut sight = sight(DataSource::History, &[("node=a disk=x", 1.0), ("node=a disk=y", 1.0)]);
-    sight.recovered = Some(HashSet::from([labels("node=a disk=y")]));
-    let case = Case { nodes: "a up", mass_loss: None, sight, is_mass_loss: false, life: open() };
+    let mut evaluation = result(DataSource::History, &[("node=a disk=x", 1.0), ("node=a disk=y", 1.0)]);
+    evaluation.recovered = Some(HashSet::from([labels("node=a disk=y")]));
+    let case = Case { nodes: "a up", mass_loss: None, result: evaluation, is_mass_loss: false, life: open() };
     case.check("node=a disk=x", None, BETWEEN);
     case.check("node=a disk=y", None, CLEAR);
     case.check("node=a disk=z", None, CLEAR);
@@ -153,8 +169,8 @@ fn stays_open_between_thresholds_unless_series_end() {
 #[test]
 fn health_rules_evaluate_down_nodes() {
     let case = |nodes, mass_loss, is_mass_loss, life| {
-        let sight = sight(DataSource::Verdicts, &[]);
-        Case { nodes, mass_loss, sight, is_mass_loss, life }
+        let evaluation = result(DataSource::Verdicts, &[]);
+        Case { nodes, mass_loss, result: evaluation, is_mass_loss, life }
     };
     let (none, loss) = (None, Some("2 of 3"));
     let all = case("a down, b suspect, d unknown, e left, f up", none, false, Lifecycle::default());
@@ -182,8 +198,9 @@ fn a_mass_loss_explains_only_the_nodes_in_it() {
     let check = |is_folded, of: &str, expect| {
         let mut snapshot = snapshot(1, "a down, b down, d up", Some("2 of 3"));
         snapshot.nodes[0].is_folded = is_folded;
-        let (sight, world) = (sight(DataSource::Verdicts, &[]), ClusterContext::new(Arc::new(snapshot)));
-        let verdicts = ConditionEvaluator { sight: &sight, world: &world, is_mass_loss: false };
+        let (evaluation, world) =
+            (result(DataSource::Verdicts, &[]), ClusterContext::new(Arc::new(snapshot)));
+        let verdicts = ConditionEvaluator { sight: &evaluation, world: &world, is_mass_loss: false };
         assert_eq!(verdicts.mass_loss(&labels(of)), expect, "{of}");
     };
     check(true, "cluster=c node=a", Some("2 of 3"));
@@ -198,8 +215,9 @@ fn lost_agents_do_not_explain_a_dead_service() {
     for (state, expect) in [(VoteState::Unreachable, Some("2 of 3")), (VoteState::Dead, None)] {
         let mut snapshot = snapshot(1, "a down, b down, d up", Some("2 of 3"));
         snapshot.nodes[0].set_findings(checked(state));
-        let (sight, world) = (sight(DataSource::Verdicts, &[]), ClusterContext::new(Arc::new(snapshot)));
-        let verdicts = ConditionEvaluator { sight: &sight, world: &world, is_mass_loss: false };
+        let (evaluation, world) =
+            (result(DataSource::Verdicts, &[]), ClusterContext::new(Arc::new(snapshot)));
+        let verdicts = ConditionEvaluator { sight: &evaluation, world: &world, is_mass_loss: false };
         assert_eq!(verdicts.mass_loss(&labels("cluster=c")), expect);
     }
 }
@@ -212,8 +230,9 @@ fn stored_lines_count_whatever_the_state_of_their_node() {
         ("left", UNKNOWN, CLEAR),
         ("unknown", UNKNOWN, UNKNOWN),
     ] {
-        let (nodes, sight) = (format!("a {liveness}"), sight(DataSource::Logs, &[]));
-        let case = Case { nodes: &nodes, mass_loss: None, sight, is_mass_loss: false, life: open() };
+        let (nodes, evaluation) = (format!("a {liveness}"), result(DataSource::Logs, &[]));
+        let case =
+            Case { nodes: &nodes, mass_loss: None, result: evaluation, is_mass_loss: false, life: open() };
         case.check("node=a", Some(1.0), HOLDS);
         case.check("node=a", None, of_node);
         case.check("job=x", Some(1.0), HOLDS);

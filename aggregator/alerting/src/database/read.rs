@@ -174,12 +174,17 @@ impl Database {
     ///
     /// # Errors
     /// The read fails or a row is invalid.
-    pub async fn told(&self, span: Span, limit: u32) -> Result<Vec<AlertTimestamps>, DatabaseError> {
+    pub async fn fired_alerts(&self, span: Span, limit: u32) -> Result<Vec<AlertTimestamps>, DatabaseError> {
         let sql = "SELECT severity, state, fired_ms, resolved_ms, (SELECT MIN(at_ms) FROM transitions \
                    WHERE alert = alerts.id AND change = 'acknowledged') AS acked_ms \
                    FROM alerts WHERE fired_ms >= $1 AND fired_ms < $2 ORDER BY fired_ms DESC LIMIT $3";
         let query = db::query(sql).bind(span.from.as_millis()).bind(span.to.as_millis());
-        query.bind(i64::from(limit)).fetch_all(&self.reader).await?.iter().map(told).collect()
+        query.bind(i64::from(limit)).fetch_all(&self.reader).await?.iter().map(fired_alerts).collect()
+    }
+
+    #[doc(hidden)]
+    pub async fn told(&self, span: Span, limit: u32) -> Result<Vec<AlertTimestamps>, DatabaseError> {
+        self.fired_alerts(span, limit).await
     }
 }
 
@@ -192,7 +197,7 @@ fn transition(row: &Row) -> Result<Transition, DatabaseError> {
     })
 }
 
-fn told(row: &Row) -> Result<AlertTimestamps, DatabaseError> {
+fn fired_alerts(row: &Row) -> Result<AlertTimestamps, DatabaseError> {
     let severity = usize::try_from(row.try_get::<i64>("severity")?).unwrap_or(usize::MAX);
     Ok(AlertTimestamps {
         severity: Severity::ALL.get(severity).copied().unwrap_or(Severity::Critical),

@@ -89,8 +89,9 @@ async fn filters_paginates_and_expires_past_alerts() {
     check(Filter { rule: Some("x".into()), ..Filter::default() }, 9, &[]).await;
     let (from, to) = (Some(WallTime(SECOND)), Some(WallTime(2 * SECOND)));
     check(Filter { from, to, ..Filter::default() }, 9, &["a"]).await;
-    let told = database.told(Span { from: WallTime(0), to: WallTime(2 * SECOND) }, 9).await.unwrap();
-    assert_eq!((told[0].acked_ms, told[0].resolved_ms, told.len()), (Some(1000), Some(6000), 1));
+    let firings =
+        database.fired_alerts(Span { from: WallTime(0), to: WallTime(2 * SECOND) }, 9).await.unwrap();
+    assert_eq!((firings[0].acked_ms, firings[0].resolved_ms, firings.len()), (Some(1000), Some(6000), 1));
     assert_eq!(database.expire(WallTime(7 * SECOND)).await.unwrap(), 1);
     check(Filter::default(), 9, &["c", "b"]).await;
     assert_eq!(database.since(0, 9).await.unwrap(), []);

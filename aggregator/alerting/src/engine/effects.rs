@@ -37,14 +37,14 @@ impl Engine {
             held: None,
             is_prompt: false,
         };
-        if self.judged_ms.is_none() && workers.give(first.clone()) {
-            self.judged_ms = Some(now.own_ms);
+        if self.health_evaluated_ms.is_none() && workers.give(first.clone()) {
+            self.health_evaluated_ms = Some(now.own_ms);
         }
         while let Some(at) = self.next_group(workers) {
             let is_prompt = !self.due.remove(&at);
             self.prompt.remove(&at);
             let Some(group) = self.rules.groups.get(at) else { continue };
-            let known = group.rules.iter().map(|rule| self.book.labels_of(&rule.id)).collect();
+            let known = group.rules.iter().map(|rule| self.active.labels_of(&rule.id)).collect();
             let held = Some(GroupEvalState { glance: group.glance.clone(), known });
             let (rules, mut offset_ms, limit) = (group.rules.clone(), group.offset_ms, group.limit);
             if reads_logs(&rules) {
@@ -71,10 +71,10 @@ impl Engine {
     /// Starts writing pending changes and publishes them.
     pub(super) fn publish(&mut self) {
         let now = self.now();
-        let told = self.book.journal.take_told();
-        log(&told);
+        let transitions = self.active.journal.take_transitions();
+        log(&transitions);
         if self.write.is_none() && now.own_ms >= self.paused_ms {
-            self.write = self.book.journal.take(now).map(|batch| {
+            self.write = self.active.journal.take(now).map(|batch| {
                 let (database, recent) = (self.inputs.database.clone(), self.recent.clone());
                 tokio::spawn(
                     async move { database.write(&batch).await.map(|()| recent.push(&batch.transitions)) },
@@ -82,36 +82,37 @@ impl Engine {
             });
         }
         // Publish the snapshot first: the dispatcher reads both, and must not take a new alert for a lapsed one.
-        if self.book.take_changed() | self.rules.take_changed() {
+        if self.active.take_changed() | self.rules.take_changed() {
             self.show();
         }
-        let news = self.book.journal.news(now);
+        let news = self.active.journal.news(now);
         self.news.send_if_modified(|old| {
             let is_new = *old != news;
             *old = news;
             is_new
         });
         let is_due = now.own_ms.saturating_sub(self.recorded_ms) >= RECORD_EVERY_MS;
-        if is_due || !told.is_empty() {
+        if is_due || !transitions.is_empty() {
             self.recorded_ms = now.own_ms;
             self.inputs.record.record("alerts", now.at, series(&self.shown.borrow().alerts));
         }
-        let journal = &self.book.journal;
-        let is_over = |one: &mut Waiting| journal.has(one.said) || journal.is_overdue(one.since_ms, now);
+        let journal = &self.active.journal;
+        let is_over =
+            |one: &mut Waiting| journal.has(one.change_count) || journal.is_overdue(one.since_ms, now);
         for one in self.waiting.extract_if(.., is_over) {
-            let answer = if journal.has(one.said) { Ok(one.alert) } else { Err(AlertError::NotKept) };
+            let answer = if journal.has(one.change_count) { Ok(one.alert) } else { Err(AlertError::NotKept) };
             one.answer.send(answer).ok();
         }
     }
 
     pub(super) fn show(&mut self) {
-        let alerts = self.book.alerts().cloned().collect();
-        let (rules, is_failing) = (self.rules.evaluated.clone(), self.book.journal.is_failing());
+        let alerts = self.active.alerts().cloned().collect();
+        let (rules, is_failing) = (self.rules.evaluated.clone(), self.active.journal.is_failing());
         let mut shown = AlertSnapshot::new(alerts, rules, is_failing);
         shown.late = (self.due.len(), self.rules.groups.len());
-        shown.lapsed = Arc::new(self.book.lapsed());
+        shown.lapsed = Arc::new(self.active.lapsed());
         let now = self.now();
-        shown.damped = Arc::new(self.book.damped(now));
+        shown.damped = Arc::new(self.active.damped(now));
         self.shown.send_replace(Arc::new(shown));
     }
 
@@ -121,9 +122,9 @@ impl Engine {
         let last = async {
             if self.write.is_some() {
                 let written = wait(&mut self.write).await;
-                self.book.journal.settle(written.is_ok());
+                self.active.journal.settle(written.is_ok());
             }
-            if let Some(batch) = self.book.journal.take(now) {
+            if let Some(batch) = self.active.journal.take(now) {
                 self.inputs.database.write(&batch).await?;
             }
             Ok::<_, DatabaseError>(())
@@ -149,8 +150,8 @@ pub(super) async fn wait(write: &mut Option<JoinHandle<Result<(), DatabaseError>
     }
 }
 
-fn log(told: &[Transition]) {
-    for Transition { change, alert, .. } in told.iter().take(LOGGED_MAX) {
+fn log(transitions: &[Transition]) {
+    for Transition { change, alert, .. } in transitions.iter().take(LOGGED_MAX) {
         let (id, labels, severity, value) = (&*alert.id, &alert.labels, alert.severity, alert.value);
         match change {
             Change::Fired => tracing::warn!(class = "health", id, %labels, %severity, value, "alert fired"),
@@ -160,7 +161,7 @@ fn log(told: &[Transition]) {
             }
         }
     }
-    if told.len() > LOGGED_MAX {
-        tracing::warn!(class = "health", more = told.len() - LOGGED_MAX, "more alerts changed");
+    if transitions.len() > LOGGED_MAX {
+        tracing::warn!(class = "health", more = transitions.len() - LOGGED_MAX, "more alerts changed");
     }
 }

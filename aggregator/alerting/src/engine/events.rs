@@ -42,7 +42,7 @@ impl Engine {
                 self.recheck_liveness_alerts();
             }
             self.world = Some(Arc::new(ClusterContext::new(snapshot)));
-            self.judged_ms = None;
+            self.health_evaluated_ms = None;
         }
     }
 
@@ -51,7 +51,7 @@ impl Engine {
     fn recheck_liveness_alerts(&mut self) {
         let has_liveness_alert = |rule: &Arc<Rule>| {
             let mut names = rule.expr.selections().into_iter().filter_map(|(selection, _)| selection.name);
-            !self.book.labels_of(&rule.id).is_empty() && names.any(|name| is_about_liveness(&name))
+            !self.active.labels_of(&rule.id).is_empty() && names.any(|name| is_about_liveness(&name))
         };
         let groups = self.rules.groups.iter().enumerate();
         self.due
@@ -74,8 +74,8 @@ impl Engine {
             }
         }
         let rules = &self.rules;
-        self.book.retain(&|id| rules.has(id), now);
-        self.judged_ms = None;
+        self.active.retain(&|id| rules.has(id), now);
+        self.health_evaluated_ms = None;
         self.due.clear();
         self.prompt.clear();
         self.deferred.clear();
@@ -89,12 +89,15 @@ impl Engine {
         let now = self.now();
         self.due.extend(self.rules.schedule.due(now.at.as_millis()));
         if is_whole {
-            self.book.pass(now);
+            self.active.pass(now);
             let prompt = self.rules.groups.iter().enumerate().filter(|(_, group)| group.has_plain);
             self.prompt.extend(prompt.map(|(at, _)| at));
         }
-        if self.judged_ms.is_some_and(|judged| now.own_ms.saturating_sub(judged) >= VERDICTS_EVERY_MS) {
-            self.judged_ms = None;
+        if self
+            .health_evaluated_ms
+            .is_some_and(|evaluated| now.own_ms.saturating_sub(evaluated) >= VERDICTS_EVERY_MS)
+        {
+            self.health_evaluated_ms = None;
         }
         if now.own_ms.saturating_sub(self.expired_ms) >= EXPIRE_EVERY_MS {
             self.expired_ms = now.own_ms;
@@ -124,7 +127,7 @@ impl Engine {
     /// Stores alerts found in backfilled data, without notifying.
     pub(super) fn remember(&mut self, pasts: Vec<BackfilledAlert>) {
         for past in pasts {
-            if let Some(alert) = self.book.remember(&past) {
+            if let Some(alert) = self.active.remember(&past) {
                 tracing::info!(class = "health", id = &*alert.id, labels = %alert.labels, "alert detected late");
             }
         }
@@ -133,14 +136,14 @@ impl Engine {
     pub(super) fn answer(&mut self, EngineRequest { ask, answer }: EngineRequest) {
         let now = self.now();
         let alert = match ask {
-            EngineCommand::Say(said) => {
-                self.say(said.into_iter().map(|(draft, event)| (draft, event, None)), now)
+            EngineCommand::Say(alerts) => {
+                self.apply_posted(alerts.into_iter().map(|(draft, event)| (draft, event, None)), now)
             }
-            EngineCommand::Post(posted) => self.say(posted, now),
-            EngineCommand::Change(id, event, ack) => Ok(self.book.change(&id, event, Some(ack), now)),
+            EngineCommand::Post(posted) => self.apply_posted(posted, now),
+            EngineCommand::Change(id, event, ack) => Ok(self.active.change(&id, event, Some(ack), now)),
             EngineCommand::Check => {
                 self.due.extend(0..self.rules.groups.len());
-                self.judged_ms = None;
+                self.health_evaluated_ms = None;
                 let groups = self.due.iter().copied().map(Some).chain([None]).collect();
                 self.checks.push(Check { since: now.at, groups, answer });
                 return;
@@ -148,7 +151,7 @@ impl Engine {
         };
         match alert {
             Ok(alert) => self.waiting.push(Waiting {
-                said: self.book.journal.said(),
+                change_count: self.active.journal.change_count(),
                 since_ms: now.own_ms,
                 alert,
                 answer,
@@ -158,18 +161,18 @@ impl Engine {
     }
 
     /// Applies API alerts and returns the last one. Those over the limit are rejected; the rest still apply.
-    fn say(
+    fn apply_posted(
         &mut self,
-        said: impl IntoIterator<Item = (AlertContent, Event, Option<WallTime>)>,
+        posted: impl IntoIterator<Item = (AlertContent, Event, Option<WallTime>)>,
         now: Moment,
     ) -> Result<Option<Arc<Alert>>, AlertError> {
         let (mut alert, mut refused) = (None, 0);
         let nodes = self.inputs.snapshots.borrow().clone();
-        for (mut draft, event, start) in said {
-            if self.book.has_room(&draft.labels) {
+        for (mut draft, event, start) in posted {
+            if self.active.has_room(&draft.labels) {
                 let labels = node_labels::completed(&draft.labels, &nodes);
                 let key = std::mem::replace(&mut draft.labels, labels);
-                alert = self.book.say_since((&key, &draft, start), event, now);
+                alert = self.active.apply_posted_since(&key, &draft, start, event, now);
             } else {
                 refused += 1;
             }
@@ -201,11 +204,12 @@ impl Engine {
             }
             match found {
                 Ok(RuleOutput::Series(series)) => made.extend(series),
-                Ok(RuleOutput::Alerts(drafts, mut sight)) => {
-                    if sight.ground == DataSource::History
+                Ok(RuleOutput::Alerts(drafts, mut evaluation)) => {
+                    if evaluation.ground == DataSource::History
                         && let Some(starting) = PartialData::after_start(rule, self.started, now)
                     {
-                        sight.inputs.partial = Some(starting.with_takeover(sight.inputs.partial.take()));
+                        evaluation.inputs.partial =
+                            Some(starting.with_takeover(evaluation.inputs.partial.take()));
                     }
                     let terms = self.rules.timings(&job, rule);
                     // Use the current health state for rules on stored series: a node may have failed meanwhile.
@@ -215,12 +219,17 @@ impl Engine {
                         self.world.as_ref().unwrap_or(&job.world)
                     };
                     let verdicts =
-                        ConditionEvaluator { sight: &sight, world, is_mass_loss: is_mass_loss(rule) };
-                    verdicts.apply(&mut self.book, (&rule.id, terms), drafts, now);
+                        ConditionEvaluator { sight: &evaluation, world, is_mass_loss: is_mass_loss(rule) };
+                    verdicts.apply(&mut self.active, (&rule.id, terms), drafts, now);
                 }
                 Err(error) if is_remote || Incomplete::of(&error).is_some() => {
                     let rule = (&rule.id, terms(rule));
-                    self.book.judge(rule, HashMap::new(), &|_, _, _| Event::Seen(Finding::Unknown), now);
+                    self.active.apply_evaluation(
+                        rule,
+                        HashMap::new(),
+                        &|_, _, _| Event::Seen(Finding::Unknown),
+                        now,
+                    );
                 }
                 Err(_) => {}
             }
@@ -246,8 +255,8 @@ impl Engine {
     /// Handles the result of a write.
     pub(super) fn settle(&mut self, written: Result<(), String>) {
         self.write = None;
-        let was_failing = self.book.journal.is_failing();
-        self.book.journal.settle(written.is_ok());
+        let was_failing = self.active.journal.is_failing();
+        self.active.journal.settle(written.is_ok());
         if let Err(error) = written {
             self.paused_ms = self.now().own_ms + PAUSE_MS;
             if !was_failing {

@@ -27,7 +27,7 @@ impl Engine {
     pub(super) fn give_deferred(&mut self, workers: &mut Workers) {
         while let Some(place) = self.deferred.iter().position(|job| workers.can_read_remotely(job.group)) {
             let job = self.deferred.remove(place);
-            let known = job.rules.iter().map(|rule| self.book.labels_of(&rule.id)).collect();
+            let known = job.rules.iter().map(|rule| self.active.labels_of(&rule.id)).collect();
             // The fast path has only local samples.
             workers.give_remote(Job { held: Some(GroupEvalState { glance: Arc::default(), known }), ..job });
         }

@@ -75,15 +75,15 @@ impl Rules {
     /// Arranges `set` for evaluation.
     pub fn new(set: &RuleSet, revision: u64, now: WallTime) -> Rules {
         let all = || set.groups.iter().flat_map(|group| &group.rules);
-        let is_prompt = |rule: &&Arc<Rule>| worker::ground(rule) == DataSource::Verdicts;
+        let is_prompt = |rule: &&Arc<Rule>| worker::data_source(rule) == DataSource::Verdicts;
         let parts =
             set.groups.iter().flat_map(|group| [(group, DataSource::History), (group, DataSource::Logs)]);
         let memory = MemoryPool::default();
         let groups = parts.map(|(group, source)| {
             let rules: Arc<[Arc<Rule>]> =
-                group.rules.iter().filter(|rule| worker::ground(rule) == source).cloned().collect();
-            let glance = FastPath::with_memory(&rules, &memory);
-            let (has_plain, glance) = (glance.has_plain(), Arc::new(Mutex::new(glance)));
+                group.rules.iter().filter(|rule| worker::data_source(rule) == source).cloned().collect();
+            let fast_path = FastPath::with_memory(&rules, &memory);
+            let (has_plain, fast_path) = (fast_path.has_plain(), Arc::new(Mutex::new(fast_path)));
             let (suffix, offset_ms) = match source {
                 DataSource::Logs => (", logs", group.offset_ms.max(log_eval::OFFSET_MS_MIN)),
                 _ => ("", group.offset_ms),
@@ -91,7 +91,7 @@ impl Rules {
             let maker =
                 format!("{}, every {} ms, {:?}{suffix}", group.name, group.interval_ms, group.origin).into();
             let limit = group.limit;
-            (Group { maker, offset_ms, limit, rules, has_plain, glance }, group.interval_ms)
+            (Group { maker, offset_ms, limit, rules, has_plain, glance: fast_path }, group.interval_ms)
         });
         let groups: Vec<(Group, u32)> = groups.filter(|(group, _)| !group.rules.is_empty()).collect();
         let timed = |(group, interval_ms): &(Group, u32)| {

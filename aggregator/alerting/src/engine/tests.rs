@@ -66,12 +66,13 @@ async fn start(dir: &tempfile::TempDir, store: Disk) -> Running {
 }
 
 async fn start_on(dir: &tempfile::TempDir, store: Arc<dyn Select>, groups: Vec<Group>) -> Running {
-    start_with_logs(dir, (store, Logs::default()), groups).await
+    start_with_logs(dir, store, Logs::default(), groups).await
 }
 
 async fn start_with_logs(
     dir: &tempfile::TempDir,
-    (store, logs): (Arc<dyn Select>, Logs),
+    store: Arc<dyn Select>,
+    logs: Logs,
     groups: Vec<Group>,
 ) -> Running {
     let database =
@@ -96,7 +97,7 @@ async fn start_with_logs(
 }
 
 impl Running {
-    fn judge(&self, revision: u64, nodes: &str) {
+    fn set_health(&self, revision: u64, nodes: &str) {
         self.snapshots.send_replace(Arc::new(snapshot(revision, nodes, None)));
     }
 
@@ -126,15 +127,15 @@ async fn node_down_fires_while_store_hangs() {
     let (disk, mut reads, release) = hanging();
     let running = start(&dir, disk).await;
     // Series of a node that is not up are read too.
-    running.judge(1, "a up, b suspect");
+    running.set_health(1, "a up, b suspect");
     reads.recv().await.unwrap();
-    running.judge(2, "a up, b down");
+    running.set_health(2, "a up, b down");
     let alert = running.wait("down", AlertState::Firing).await;
     assert_eq!(alert.labels.get("node"), "b");
     let mut transitions = running.alerts.transitions();
     while transitions.changed().await.unwrap().seq == 0 {}
-    let told = transitions.since(0, 9).await.unwrap();
-    assert_eq!((told.len(), told[0].change, &told[0].alert.id), (1, Change::Fired, &alert.id));
+    let notified = transitions.since(0, 9).await.unwrap();
+    assert_eq!((notified.len(), notified[0].change, &notified[0].alert.id), (1, Change::Fired, &alert.id));
     drop(release);
     running.stop().await;
 }
@@ -154,11 +155,11 @@ async fn rules_on_metrics_fire_while_log_rules_of_their_group_hang() {
         Group::new(name, (&Origin::Shipped, 1), [quiet].into_iter().chain(others).collect())
     };
     let store = Arc::new(Disk { hangs: None });
-    let running = start_with_logs(&dir, (store, logs), ["x", "y", "z"].map(group).into()).await;
-    running.judge(1, "a up, b up");
+    let running = start_with_logs(&dir, store, logs, ["x", "y", "z"].map(group).into()).await;
+    running.set_health(1, "a up, b up");
     reads.recv().await.unwrap();
     running.wait("z", AlertState::Firing).await;
-    running.judge(2, "a up, b down");
+    running.set_health(2, "a up, b down");
     running.wait("down z", AlertState::Firing).await;
     drop(release);
     running.wait("call/z", AlertState::Firing).await;
@@ -169,7 +170,7 @@ async fn rules_on_metrics_fire_while_log_rules_of_their_group_hang() {
 async fn restart_resumes_without_renotifying() {
     let dir = tempfile::tempdir().unwrap();
     let mut running = start(&dir, Disk { hangs: None }).await;
-    running.judge(1, "a down, b up");
+    running.set_health(1, "a down, b up");
     let alert = running.wait("down", AlertState::Firing).await;
     let ack = NewAck { by: "ada".into(), message: "on it".into(), ..NewAck::default() };
     let acked = running.alerts.acknowledge(&alert.id, &ack).await.unwrap();
@@ -178,11 +179,11 @@ async fn restart_resumes_without_renotifying() {
     assert_eq!((&*line.actor, line.action, &*line.subject), ("ada", "acknowledge_alert", &*alert.id));
     running.stop().await;
     let running = start(&dir, Disk { hangs: None }).await;
-    running.judge(1, "a down, b up");
+    running.set_health(1, "a down, b up");
     running.alerts.check_now().await.unwrap();
     let shown = running.alerts.get(&alert.id).await.unwrap();
     assert_eq!((shown.state, &shown.ack), (AlertState::Acknowledged, &acked.ack));
-    running.judge(2, "a up, b up");
+    running.set_health(2, "a up, b up");
     running.wait("down", AlertState::Resolved).await;
     let mut transitions = running.alerts.transitions();
     let mut history: Vec<Change> = Vec::new();
@@ -199,7 +200,7 @@ async fn notifies_from_memory_while_writes_block() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(&dir, Disk { hangs: None }).await;
     let writer = running.database.write_pool().begin().await.unwrap();
-    running.judge(1, "a down, b up");
+    running.set_health(1, "a down, b up");
     let mut transitions = running.alerts.transitions();
     let news = loop {
         let news = transitions.changed().await.unwrap();
@@ -262,8 +263,8 @@ async fn ignores_duplicate_and_late_requests() {
     assert_eq!(changes, [Change::Fired, Change::Acknowledged, Change::Resolved]);
     let list = alerts.list(&Filter { rule: Some(String::new()), ..Filter::default() }, 9).await.unwrap();
     assert_eq!((list.alerts, list.has_more), (vec![over], false));
-    let told = alerts.statistic(Span { from: WallTime(0), to: WallTime(i64::MAX) }).await.unwrap();
-    assert_eq!((told.total, told.to_acknowledge.unwrap().count), (1, 1));
+    let reported = alerts.statistic(Span { from: WallTime(0), to: WallTime(i64::MAX) }).await.unwrap();
+    assert_eq!((reported.total, reported.to_acknowledge.unwrap().count), (1, 1));
     running.stop().await;
 }
 
@@ -273,7 +274,7 @@ async fn fast_path_rule_ignores_group_interval() {
     let rules = vec![rule("high", "g > 5", None)];
     let hourly = Group::new("hourly", (&Origin::Shipped, 3_600_000), rules);
     let running = start_on(&dir, store.clone(), vec![hourly]).await;
-    running.judge(1, "a up, b up");
+    running.set_health(1, "a up, b up");
     let mut feed = Feed::begin(&store, (NodeId(2), Lane::Live));
     feed.register(&store, 0, vec![spec("g", 1)]);
     feed.row[0] = 9;

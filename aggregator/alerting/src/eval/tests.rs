@@ -48,13 +48,13 @@ fn seen(node: &str) -> LabelSet {
 fn check(nodes: &str, ages: &[i64], (expr, recover): (&str, Option<&str>), expect: &[(&str, Finding)]) {
     let world = ClusterContext::new(Arc::new(snapshot(1, nodes, None)));
     let store = Loads(ages.iter().zip(1..).map(|(age, id)| (NodeId(id), *age)).collect());
-    let scene = EvalContext { world: &world, store: &store, at_ms: NOW_MS, made: &[] };
+    let context = EvalContext { world: &world, store: &store, at_ms: NOW_MS, made: &[] };
     let (query, recover) = (Query::parse(expr).unwrap(), recover.map(|text| Query::parse(text).unwrap()));
-    let sight =
-        look(scene, (&query, recover.as_ref()), &mut Budget::new(Default::default(), &|| None)).unwrap();
-    let verdicts = ConditionEvaluator { sight: &sight, world: &world, is_mass_loss: false };
+    let evaluation =
+        look(context, (&query, recover.as_ref()), &mut Budget::new(Default::default(), &|| None)).unwrap();
+    let verdicts = ConditionEvaluator { sight: &evaluation, world: &world, is_mass_loss: false };
     for (node, finding) in expect {
-        let labels = sight.rows.iter().find(|(labels, _)| labels.get("node") == *node);
+        let labels = evaluation.rows.iter().find(|(labels, _)| labels.get("node") == *node);
         let value = labels.map(|(_, value)| *value);
         let labels = labels.map_or_else(|| seen(node), |(labels, _)| labels.clone());
         assert_eq!(
@@ -105,13 +105,16 @@ fn absent_is_unknown_while_node_is_down() {
 #[test]
 fn health_rules_need_no_store() {
     let world = ClusterContext::new(Arc::new(snapshot(1, "a up, b down", None)));
-    let scene = EvalContext { world: &world, store: &Loads(Vec::new()), at_ms: NOW_MS, made: &[] };
+    let context = EvalContext { world: &world, store: &Loads(Vec::new()), at_ms: NOW_MS, made: &[] };
     let ask = |text: &str, made| {
         let query = Query::parse(text).unwrap();
         let mut budget = Budget::new(Default::default(), &|| None);
-        let sight = look(EvalContext { made, ..scene }, (&query, None), &mut budget);
-        sight.map(|sight| {
-            (sight.ground, sight.rows.iter().map(|(labels, _)| labels.to_string()).collect::<Vec<_>>())
+        let evaluation = look(EvalContext { made, ..context }, (&query, None), &mut budget);
+        evaluation.map(|evaluation| {
+            (
+                evaluation.ground,
+                evaluation.rows.iter().map(|(labels, _)| labels.to_string()).collect::<Vec<_>>(),
+            )
         })
     };
     let down = r#"{cluster="c", node="b"}"#.to_owned();
@@ -158,6 +161,6 @@ fn a_node_that_never_connected_hides_nothing() {
     snapshot.nodes[1].last_heard = None;
     assert_eq!(health_series::series(&snapshot, "quorate_healthy_nodes").len(), 1);
     let world = ClusterContext::new(Arc::new(snapshot));
-    let scene = EvalContext { world: &world, store: &Loads(Vec::new()), at_ms: NOW_MS, made: &[] };
-    assert!(!is_hidden(scene, &Query::parse("absent(load)").unwrap()));
+    let context = EvalContext { world: &world, store: &Loads(Vec::new()), at_ms: NOW_MS, made: &[] };
+    assert!(!is_hidden(context, &Query::parse("absent(load)").unwrap()));
 }

@@ -38,31 +38,31 @@ pub enum WriterActivity {
 
 /// The series state for each alert in `known` that has no result and depends on stored series from a non-node writer.
 pub fn written(
-    (scene, query): (EvalContext<'_>, &Query),
-    (sight, known): (&EvalResult, &[LabelSet]),
+    (context, query): (EvalContext<'_>, &Query),
+    (evaluation, known): (&EvalResult, &[LabelSet]),
 ) -> HashMap<LabelSet, WriterActivity> {
-    let results: HashSet<&LabelSet> = sight.rows.iter().map(|(labels, _)| labels).collect();
+    let results: HashSet<&LabelSet> = evaluation.rows.iter().map(|(labels, _)| labels).collect();
     let over: Vec<&LabelSet> = known.iter().filter(|labels| !results.contains(labels)).collect();
     let mut traces = HashMap::new();
-    if over.is_empty() || sight.ground != DataSource::History {
+    if over.is_empty() || evaluation.ground != DataSource::History {
         return traces;
     }
     let own = [Writer::own(), Writer::local(Writer::SERVICES)].map(|it| it.id());
     let [checks, scrape] = [Writer::CHECKS, Writer::SCRAPE].map(|name| Writer::local(name).id());
     for selector in query.selections().into_iter().map(|(selection, _)| Selector::from(selection)) {
-        for writer in owners(&[], scene.store).filter(|writer| !own.contains(&writer.id())) {
-            let found = selector.select(scene.store, writer);
+        for writer in owners(&[], context.store).filter(|writer| !own.contains(&writer.id())) {
+            let found = selector.select(context.store, writer);
             for alert in &over {
-                let behind = found.iter().filter(|(_, spec)| is_behind((writer, spec), alert));
+                let behind = found.iter().filter(|(_, spec)| is_behind(writer, spec, alert));
                 let (behind, specs): (Vec<SeriesId>, Vec<_>) = behind.map(|(id, spec)| (*id, spec)).unzip();
                 if behind.is_empty() {
                     continue;
                 }
                 let trace = traces.entry((*alert).clone()).or_insert(WriterActivity::Lost);
-                let was_read = || sight.inputs.behind(alert).any(|input| !input.is_past);
-                if is_there(scene, (writer, &behind)).unwrap_or_else(was_read)
-                    || writer.id() == checks && !has_service(scene, &specs)
-                    || writer.id() == scrape && !is_between_scrapes(scene, &behind)
+                let was_read = || evaluation.inputs.behind(alert).any(|input| !input.is_past);
+                if is_there(context, writer, &behind).unwrap_or_else(was_read)
+                    || writer.id() == checks && !has_service(context, &specs)
+                    || writer.id() == scrape && !is_between_scrapes(context, &behind)
                 {
                     *trace = WriterActivity::There;
                 }
@@ -73,7 +73,7 @@ pub fn written(
 }
 
 /// Whether a series can be an input of an alert: their labels do not conflict.
-fn is_behind((writer, spec): (Owner<'_>, &SeriesSpec), alert: &LabelSet) -> bool {
+fn is_behind(writer: Owner<'_>, spec: &SeriesSpec, alert: &LabelSet) -> bool {
     let is_same = |(name, value): (&str, &str)| match value_of(writer, spec, name) {
         "" => name != "node",
         own => own == value,
@@ -83,20 +83,20 @@ fn is_behind((writer, spec): (Owner<'_>, &SeriesSpec), alert: &LabelSet) -> bool
 
 /// Whether any of these series is fresh or has a staleness marker; `None` if none has a sample in the lookback period.
 /// A short range selector runs empty long before that.
-fn is_there(scene: EvalContext<'_>, (writer, series): (Owner<'_>, &[SeriesId])) -> Option<bool> {
-    let (from, to) = lookback(scene);
-    let lists = series.chunks(TOGETHER).flat_map(|some| scene.store.samples(writer.id(), some, from, to));
+fn is_there(context: EvalContext<'_>, writer: Owner<'_>, series: &[SeriesId]) -> Option<bool> {
+    let (from, to) = lookback(context);
+    let lists = series.chunks(TOGETHER).flat_map(|some| context.store.samples(writer.id(), some, from, to));
     let mut lists = lists.filter(|list| !list.is_empty()).peekable();
     lists.peek()?;
-    Some(lists.any(|list| age_at(&list, scene.at_ms).is_none_or(|age| age <= AGE_MAX)))
+    Some(lists.any(|list| age_at(&list, context.at_ms).is_none_or(|age| age <= AGE_MAX)))
 }
 
 /// Whether any of these scraped series has not ended, and its next sample is not yet overdue.
-fn is_between_scrapes(scene: EvalContext<'_>, series: &[SeriesId]) -> bool {
-    let (writer, (_, to)) = (Writer::local(Writer::SCRAPE).id(), lookback(scene));
+fn is_between_scrapes(context: EvalContext<'_>, series: &[SeriesId]) -> bool {
+    let (writer, (_, to)) = (Writer::local(Writer::SCRAPE).id(), lookback(context));
     let from = WallTime(to.0.saturating_sub(SLOW_SCRAPE_LOOKBACK_MS * 1_000_000));
-    let mut lists = series.chunks(TOGETHER).flat_map(|some| scene.store.samples(writer, some, from, to));
-    lists.any(|list| age_at(&list, scene.at_ms).is_some_and(|age| age <= AGE_MAX))
+    let mut lists = series.chunks(TOGETHER).flat_map(|some| context.store.samples(writer, some, from, to));
+    lists.any(|list| age_at(&list, context.at_ms).is_some_and(|age| age <= AGE_MAX))
 }
 
 fn age_at(samples: &[quorate_tsdb::Sample], at_ms: i64) -> Option<f64> {
@@ -108,19 +108,19 @@ fn age_at(samples: &[quorate_tsdb::Sample], at_ms: i64) -> Option<f64> {
 
 /// Whether the service of any of these series of checks still has a status. The marker that ended the series of a removed
 /// check may be older than the lookback, or in another leader's store.
-fn has_service(scene: EvalContext<'_>, series: &[&SeriesSpec]) -> bool {
+fn has_service(context: EvalContext<'_>, series: &[&SeriesSpec]) -> bool {
     let services: HashSet<Option<&str>> = series.iter().map(|spec| spec.labels.get("service")).collect();
     let is_status = |spec: &SeriesSpec| {
         *spec.metric.name == *catalog::SERVICE_STATUS.name && services.contains(&spec.labels.get("service"))
     };
-    let (writer, (from, to)) = (Writer::local(Writer::SERVICES).id(), lookback(scene));
-    let ids: Vec<SeriesId> = scene.store.find(writer, &is_status).iter().map(|(id, _)| *id).collect();
-    scene.store.samples(writer, &ids, from, to).iter().any(|samples| !samples.is_empty())
+    let (writer, (from, to)) = (Writer::local(Writer::SERVICES).id(), lookback(context));
+    let ids: Vec<SeriesId> = context.store.find(writer, &is_status).iter().map(|(id, _)| *id).collect();
+    context.store.samples(writer, &ids, from, to).iter().any(|samples| !samples.is_empty())
 }
 
-fn lookback(scene: EvalContext<'_>) -> (WallTime, WallTime) {
+fn lookback(context: EvalContext<'_>) -> (WallTime, WallTime) {
     let at = |ms: i64| WallTime(ms.saturating_mul(1_000_000));
-    (at(scene.at_ms - Options::instant(0).lookback_ms), at(scene.at_ms))
+    (at(context.at_ms - Options::instant(0).lookback_ms), at(context.at_ms))
 }
 
 #[cfg(test)]

@@ -133,8 +133,12 @@ impl LeafCache {
     }
 
     /// Gathers the series of the active leaves; `None` after the deadline, or if the store does not support observers.
-    pub(crate) fn read(&mut self, scene: EvalContext<'_>, is_late: &dyn Fn() -> bool) -> Option<Prefetched> {
-        let EvalContext { world, store, at_ms, .. } = scene;
+    pub(crate) fn read(
+        &mut self,
+        context: EvalContext<'_>,
+        is_late: &dyn Fn() -> bool,
+    ) -> Option<Prefetched> {
+        let EvalContext { world, store, at_ms, .. } = context;
         self.terms.iter().find(|term| term.is_active)?;
         // A window must not return samples that retention has deleted from the store.
         let retained_ms = store.thinned(None).as_millis();
@@ -144,7 +148,7 @@ impl LeafCache {
         let mut prefetcher = Prefetcher::new(leaves, at_ms, is_late);
         retain_members(&mut self.nodes, &world.members);
         for member in &world.members {
-            if !self.read_node(member, scene, &mut prefetcher)? {
+            if !self.read_node(member, context, &mut prefetcher)? {
                 self.exclude_oversized(&prefetcher)?;
             }
         }
@@ -182,13 +186,13 @@ impl LeafCache {
     fn read_node(
         &mut self,
         member: &Member,
-        scene: EvalContext<'_>,
+        context: EvalContext<'_>,
         prefetcher: &mut Prefetcher<'_>,
     ) -> Option<bool> {
         if prefetcher.is_late() {
             return None;
         }
-        let has_series = |term: &Term| term.is_active && term.selector.has_any(scene.store, member);
+        let has_series = |term: &Term| term.is_active && term.selector.has_any(context.store, member);
         if !self.nodes.contains_key(&member.id)
             && self.terms.len() <= SEARCHED_LEAVES_MAX
             && !self.terms.iter().any(has_series)
@@ -199,8 +203,8 @@ impl LeafCache {
             let state = NodeState::new(member.clone());
             Node { state, labels: Vec::new(), label_bytes: 0, memory: self.pool.reservation() }
         });
-        if node.state.update(&self.terms, (member, scene.store), scene.at_ms)? == Update::Reloaded {
-            node.build_labels(&self.terms, member, scene.store);
+        if node.state.update(&self.terms, member, context.store, context.at_ms)? == Update::Reloaded {
+            node.build_labels(&self.terms, member, context.store);
         }
         let is_kept = node.memory.resize(node.state.bytes() + node.label_bytes);
         for ((part, window), labels) in node.state.parts().zip(&node.labels) {
@@ -208,7 +212,7 @@ impl LeafCache {
                 let view = prefetcher.view(picks.first()?.term, window);
                 for pick in picks {
                     if let Some(Some(labels)) = labels.get(pick.column) {
-                        prefetcher.add(pick.term, labels, (&view, pick.column), is_kept);
+                        prefetcher.add(pick.term, labels, &view, pick.column, is_kept);
                     }
                 }
             }

@@ -71,19 +71,19 @@ impl FastPath {
     }
 
     /// Evaluates the threshold rules; `None` for the others. `known` has the labels of each rule's alerts.
-    pub fn look(&mut self, scene: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
-        self.thresholds.evaluate(scene, known)
+    pub fn look(&mut self, context: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
+        self.thresholds.evaluate(context, known)
     }
 
     /// Reads the series of the rules that have no result yet. Gives up once `is_late` returns true.
     pub(crate) fn prefetch(
         &mut self,
-        scene: EvalContext<'_>,
+        context: EvalContext<'_>,
         results: &[Option<EvalResult>],
         is_late: &dyn Fn() -> bool,
     ) -> Prefetched {
         self.leaves.activate(|rule| results.get(rule).is_none_or(Option::is_none));
-        self.leaves.read(scene, is_late).unwrap_or_default()
+        self.leaves.read(context, is_late).unwrap_or_default()
     }
 }
 

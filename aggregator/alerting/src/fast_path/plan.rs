@@ -97,11 +97,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// Plans for a node with the given frame layout.
-    pub(crate) fn new(
-        terms: &[Term],
-        (member, store): (&Member, &dyn Select),
-        layout: &SessionLayout,
-    ) -> Plan {
+    pub(crate) fn new(terms: &[Term], member: &Member, store: &dyn Select, layout: &SessionLayout) -> Plan {
         let mut selected = Vec::new();
         let mut retentions: HashMap<SeriesId, Retention> = HashMap::new();
         let is_needed = |(_, term): &(usize, &Term)| term.is_active && term.selector.may_match(member);

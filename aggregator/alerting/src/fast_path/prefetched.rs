@@ -90,7 +90,8 @@ impl<'a> Prefetcher<'a> {
         &mut self,
         leaf: usize,
         labels: &LabelSet,
-        (view, column): (&View<'_>, usize),
+        view: &View<'_>,
+        column: usize,
         is_kept: bool,
     ) {
         let Some(leaf) = self.leaves.get_mut(leaf).filter(|_| view.has_samples(column)) else { return };
@@ -170,7 +171,8 @@ impl Prefetched {
     pub(crate) fn samples(
         &self,
         selection: &Selection,
-        (from_ms, to_ms): (i64, i64),
+        from_ms: i64,
+        to_ms: i64,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<SourceSeries>>, Error> {
         let Some((shape, series)) = self.series(selection) else { return Ok(None) };
@@ -192,7 +194,7 @@ impl Prefetched {
     }
 
     /// Adds the reduced series that may be inputs of a rule's results, or of its alerts with the `known` labels.
-    pub(crate) fn add_inputs(&self, (rule, known): (&Rule, &[LabelSet]), result: &mut EvalResult) {
+    pub(crate) fn add_inputs(&self, rule: &Rule, known: &[LabelSet], result: &mut EvalResult) {
         let alerts = result.rows.iter().map(|(labels, _)| labels).chain(known);
         let nodes: HashSet<&str> = alerts.map(|labels| labels.get("node")).collect();
         if nodes.is_empty() {

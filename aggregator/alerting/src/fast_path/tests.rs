@@ -91,30 +91,25 @@ fn known(store: &Db, world: &ClusterContext, rng: &mut SeededRng) -> Vec<LabelSe
     known
 }
 
-fn rows(sight: &EvalResult) -> Vec<(LabelSet, u64)> {
+fn rows(evaluation: &EvalResult) -> Vec<(LabelSet, u64)> {
     let mut rows: Vec<_> =
-        sight.rows.iter().map(|(labels, value)| (labels.clone(), value.to_bits())).collect();
+        evaluation.rows.iter().map(|(labels, value)| (labels.clone(), value.to_bits())).collect();
     rows.sort();
     rows
 }
 
 /// Asserts equal results, and equal findings for them and for the alerts with the `known` labels.
-fn assert_same(
-    (seen, read): (&EvalResult, &EvalResult),
-    known: &[LabelSet],
-    world: &ClusterContext,
-    text: &str,
-) {
+fn assert_same(seen: &EvalResult, read: &EvalResult, known: &[LabelSet], world: &ClusterContext, text: &str) {
     assert_eq!(rows(seen), rows(read), "{text}");
     let open =
         step(&Lifecycle::default(), Event::Seen(Finding::Holds), &RuleTimings::default(), Moment::default())
             .0;
-    let verdicts = |sight| ConditionEvaluator { sight, world, is_mass_loss: false };
+    let verdicts = |evaluation| ConditionEvaluator { sight: evaluation, world, is_mass_loss: false };
     let all = read.rows.iter().map(|(labels, value)| (labels, Some(*value)));
     let is_over = |labels: &&LabelSet| !read.rows.iter().any(|(own, _)| own == *labels);
     for (labels, value) in all.chain(known.iter().filter(is_over).map(|labels| (labels, None))) {
         for life in [&Lifecycle::default(), &open] {
-            let [own, expect] = [seen, read].map(|sight| verdicts(sight).of(labels, value, life));
+            let [own, expect] = [seen, read].map(|evaluation| verdicts(evaluation).of(labels, value, life));
             assert_eq!(own, expect, "{text} of {labels}, {value:?}");
         }
     }
@@ -122,18 +117,18 @@ fn assert_same(
 
 /// Evaluates once with both paths and compares the results.
 fn compare(
-    glance: &mut FastPath,
-    scene: EvalContext<'_>,
+    fast_path: &mut FastPath,
+    context: EvalContext<'_>,
     known: Vec<LabelSet>,
     rules: &[Arc<Rule>],
 ) -> usize {
-    let sights = glance.look(scene, &vec![known.clone(); rules.len()]);
+    let evaluations = fast_path.look(context, &vec![known.clone(); rules.len()]);
     let mut compared = 0;
-    for (rule, seen) in rules.iter().zip(&sights) {
+    for (rule, seen) in rules.iter().zip(&evaluations) {
         let Some(seen) = seen else { continue };
         let mut budget = Budget::new(Default::default(), &|| None);
-        let read = look(scene, (&rule.expr, rule.recovery()), &mut budget).unwrap();
-        assert_same((seen, &read), &known, scene.world, &rule.text);
+        let read = look(context, (&rule.expr, rule.recovery()), &mut budget).unwrap();
+        assert_same(seen, &read, &known, context.world, &rule.text);
         compared += 1;
     }
     compared
@@ -146,7 +141,7 @@ fn simulate(seed: u64, rules: &[Arc<Rule>]) -> usize {
     let nodes: Vec<NodeId> = world.members.iter().map(|member| member.id).collect();
     let mut feeds: Vec<Feed> =
         nodes.iter().map(|node| begin(&store, (*node, Lane::Live), &mut rng)).collect();
-    let (mut glance, mut now_ms, mut compared) = (FastPath::new(rules), BEGIN_MS, 0);
+    let (mut fast_path, mut now_ms, mut compared) = (FastPath::new(rules), BEGIN_MS, 0);
     for _ in 0..40 {
         let longest = [400, 5_000, 40_000][rng.below(3) as usize];
         now_ms += 1 + rng.below(longest) as i64;
@@ -169,8 +164,8 @@ fn simulate(seed: u64, rules: &[Arc<Rule>]) -> usize {
             }
             6..=12 => {
                 let at_ms = now_ms - rng.below(2) as i64 * 300;
-                let scene = EvalContext { world: &world, store: &store, at_ms, made: &[] };
-                compared += compare(&mut glance, scene, known(&store, &world, &mut rng), rules);
+                let context = EvalContext { world: &world, store: &store, at_ms, made: &[] };
+                compared += compare(&mut fast_path, context, known(&store, &world, &mut rng), rules);
             }
             _ => feeds.iter_mut().for_each(|feed| frames(feed, &store, now_ms, &mut rng)),
         }
@@ -200,8 +195,8 @@ fn retired_series_stops_matching_with_the_next_frame() {
     for is_warm in [true, false] {
         let (store, mut fast) = (Db::default(), FastPath::new(&rules));
         let mut matches = |at_ms| {
-            let scene = EvalContext { world: &world, store: &store, at_ms, made: &[] };
-            fast.look(scene, &[Vec::new()]).remove(0).unwrap().rows.len()
+            let context = EvalContext { world: &world, store: &store, at_ms, made: &[] };
+            fast.look(context, &[Vec::new()]).remove(0).unwrap().rows.len()
         };
         let mut feed = Feed::begin(&store, (world.members[0].id, Lane::Live));
         feed.register(&store, 0, vec![spec("g", 1), spec("g", 2)]);
@@ -229,8 +224,8 @@ fn sees_a_series_that_returns_and_ends_between_evaluations() {
         feed.frame(&store, at_ms, (Window::Short, &[0]));
         feed.retire(&store, 2 * turn);
         feed.frame(&store, at_ms + 1_000, (Window::Short, &[0]));
-        let scene = EvalContext { world: &world, store: &store, at_ms: at_ms + 1_000, made: &[] };
-        fast.look(scene, &[Vec::new()]).remove(0).unwrap().rows.len()
+        let context = EvalContext { world: &world, store: &store, at_ms: at_ms + 1_000, made: &[] };
+        fast.look(context, &[Vec::new()]).remove(0).unwrap().rows.len()
     });
     assert_eq!(matches, [0, 1]);
 }
@@ -241,11 +236,11 @@ fn skips_rules_that_do_not_qualify() {
         .map(|(expr, recover)| rule(expr, expr, recover));
     let world = ClusterContext::new(Arc::new(snapshot(1, NODES, None)));
     let store = Db::default();
-    let scene = EvalContext { world: &world, store: &store, at_ms: BEGIN_MS, made: &[] };
-    let mut glance = FastPath::new(&rules);
+    let context = EvalContext { world: &world, store: &store, at_ms: BEGIN_MS, made: &[] };
+    let mut fast_path = FastPath::new(&rules);
     let mut seen = |known: Vec<LabelSet>| {
         let known: Vec<_> = std::iter::repeat_n(known, rules.len()).collect();
-        glance.look(scene, &known).iter().map(Option::is_some).collect::<Vec<_>>()
+        fast_path.look(context, &known).iter().map(Option::is_some).collect::<Vec<_>>()
     };
     assert_eq!(seen(Vec::new()), [true, false, false, false]);
     assert_eq!(seen(vec![LabelSet::new([("x", "1")])]), [false; 4], "an alert without a node");

@@ -95,10 +95,10 @@ impl Thresholds {
     /// Evaluates each rule; `None` for those that need the evaluator. `known` has the labels of each rule's alerts.
     pub(crate) fn evaluate(
         &mut self,
-        scene: EvalContext<'_>,
+        context: EvalContext<'_>,
         known: &[Vec<LabelSet>],
     ) -> Vec<Option<EvalResult>> {
-        let mut results = self.empty_results(scene.store, known);
+        let mut results = self.empty_results(context.store, known);
         if results.iter().all(Option::is_none) {
             self.nodes.clear();
             return results;
@@ -108,10 +108,10 @@ impl Thresholds {
         for (rule, labels) in known.iter().enumerate() {
             labels.iter().for_each(|labels| alerting.entry(labels.get("node")).or_default().push(rule));
         }
-        retain_members(&mut self.nodes, &scene.world.members);
+        retain_members(&mut self.nodes, &context.world.members);
         let mut bytes = 0;
-        for member in &scene.world.members {
-            let own = self.update(member, scene);
+        for member in &context.world.members {
+            let own = self.update(member, context);
             bytes += own.unwrap_or_default();
             let Some(node) = self.nodes.get(&member.id).filter(|_| own.is_some() && bytes <= BYTES_MAX)
             else {
@@ -127,12 +127,12 @@ impl Thresholds {
             };
             node.twins.iter().for_each(|rule| results.get_mut(*rule).into_iter().for_each(|it| *it = None));
             let mut rules = alerting.get(member.name.as_str()).cloned().unwrap_or_default();
-            self.find_matches(&node.state, scene.at_ms, &mut rules);
+            self.find_matches(&node.state, context.at_ms, &mut rules);
             rules.sort_unstable();
             rules.dedup();
             for rule in rules {
                 if let Some(Some(result)) = results.get_mut(rule) {
-                    self.add_node((member, &node.state), rule, scene, result);
+                    self.add_node(member, &node.state, rule, context, result);
                 }
             }
         }
@@ -158,12 +158,12 @@ impl Thresholds {
     }
 
     /// Updates a node's windows and returns their size; `None` if the store does not support observers.
-    fn update(&mut self, member: &Member, scene: EvalContext<'_>) -> Option<usize> {
+    fn update(&mut self, member: &Member, context: EvalContext<'_>) -> Option<usize> {
         let new = || Node { state: NodeState::new(member.clone()), twins: Vec::new() };
         let node = self.nodes.entry(member.id).or_insert_with(new);
-        if node.state.update(&self.terms, (member, scene.store), scene.at_ms)? == Update::Reloaded {
+        if node.state.update(&self.terms, member, context.store, context.at_ms)? == Update::Reloaded {
             let all = self.thresholds.iter().zip(&self.terms);
-            let twins = all.filter(|(_, term)| has_twins(&term.selector, member, scene.store));
+            let twins = all.filter(|(_, term)| has_twins(&term.selector, member, context.store));
             node.twins = twins.map(|(threshold, _)| threshold.rule).collect();
         }
         Some(node.state.bytes())
@@ -193,23 +193,24 @@ impl Thresholds {
     /// Adds a rule's results and inputs on a node, with full labels.
     fn add_node(
         &self,
-        (member, node): (&Member, &NodeState),
+        member: &Member,
+        node: &NodeState,
         rule: usize,
-        scene: EvalContext<'_>,
+        context: EvalContext<'_>,
         result: &mut EvalResult,
     ) {
         for (place, threshold) in self.of_rule(rule) {
             let Some(term) = self.terms.get(place) else { continue };
-            let specs: HashMap<_, _> = term.selector.select(scene.store, member).into_iter().collect();
+            let specs: HashMap<_, _> = term.selector.select(context.store, member).into_iter().collect();
             for (part, window) in node.parts() {
-                let view = window.view((scene.at_ms.saturating_sub(term.retention.back_ms), scene.at_ms));
+                let view = window.view((context.at_ms.saturating_sub(term.retention.back_ms), context.at_ms));
                 let from = part.picks.partition_point(|pick| pick.term < place);
                 for pick in part.picks.iter().skip(from).take_while(|pick| pick.term == place) {
                     let Some(spec) = part.columns.get(pick.column).and_then(|it| specs.get(&it.id)) else {
                         continue;
                     };
                     let labels = LabelSet::new(seen(member, spec));
-                    threshold.add(result, (&labels, &view.to_vec(pick.column)), scene.at_ms);
+                    threshold.add(result, &labels, &view.to_vec(pick.column), context.at_ms);
                 }
             }
         }
@@ -218,7 +219,7 @@ impl Thresholds {
 
 impl Threshold {
     /// Adds a series as an input, and its result if it has one.
-    fn add(&self, result: &mut EvalResult, (labels, samples): (&LabelSet, &[Sample]), at_ms: i64) {
+    fn add(&self, result: &mut EvalResult, labels: &LabelSet, samples: &[Sample], at_ms: i64) {
         if let Some(value) = self.plain.result(self.plain.see(samples, at_ms)) {
             let labels = labels.ignore(&[]);
             match &mut result.recovered {

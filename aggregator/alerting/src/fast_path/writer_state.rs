@@ -131,7 +131,7 @@ impl WriterState {
             if prefetcher.is_late() {
                 break;
             }
-            read((store, self.id), &self.collector, batch, at_ms);
+            read(store, self.id, &self.collector, batch, at_ms);
             for series in batch.iter_mut() {
                 series.window.iter_mut().for_each(|window| window.expire(at_ms));
                 if series.has_ended() {
@@ -146,7 +146,7 @@ impl WriterState {
             for Series { terms, labels, window, .. } in batch.iter() {
                 let Some((labels, window)) = labels.as_ref().zip(window.as_ref()) else { continue };
                 for term in terms {
-                    prefetcher.add(*term, labels, (&prefetcher.view(*term, window), 0), is_kept);
+                    prefetcher.add(*term, labels, &prefetcher.view(*term, window), 0, is_kept);
                 }
             }
             if is_kept {
@@ -166,12 +166,7 @@ impl WriterState {
 }
 
 /// Reads the series that have no window.
-fn read(
-    (store, writer): (&dyn Select, NodeId),
-    collector: &SampleCollector,
-    batch: &mut [Series],
-    at_ms: i64,
-) {
+fn read(store: &dyn Select, writer: NodeId, collector: &SampleCollector, batch: &mut [Series], at_ms: i64) {
     let mut missing: Vec<&mut Series> = batch.iter_mut().filter(|series| series.window.is_none()).collect();
     missing.sort_by_key(|series| series.retention);
     for alike in missing.chunk_by_mut(|one, next| one.retention == next.retention) {

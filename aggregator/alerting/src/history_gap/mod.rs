@@ -19,7 +19,7 @@ pub(crate) use analysis::operands;
 use crate::eval::{EvalContext, Inputs};
 use crate::health_series::{self, DataSource};
 use crate::state::{Lifecycle, Moment};
-use crate::worker::{RuleOutput, ground};
+use crate::worker::{RuleOutput, data_source};
 use analysis::{Read, Shape};
 use quorate_common::catalog;
 use quorate_common::model::time::WallTime;
@@ -124,7 +124,8 @@ impl PartialData {
     pub(crate) fn keeps(
         &self,
         inputs: &Inputs,
-        (labels, life): (&LabelSet, &Lifecycle),
+        labels: &LabelSet,
+        life: &Lifecycle,
         is_forgotten: bool,
     ) -> bool {
         let is_read =
@@ -141,12 +142,13 @@ impl HistoryGap {
     /// Evaluates a rule, whose alerts have the `known` labels. `evaluate` gets the extent of remote reads, if any.
     pub(crate) fn evaluate(
         &self,
-        (rule, known): (&Rule, &[LabelSet]),
-        scene: EvalContext<'_>,
+        rule: &Rule,
+        known: &[LabelSet],
+        context: EvalContext<'_>,
         mut evaluate: impl FnMut(Option<Extent>) -> Result<RuleOutput, Error>,
     ) -> Result<RuleOutput, Error> {
-        let Some(coverage) = Coverage::of(scene.store) else { return evaluate(None) };
-        let (output, partial) = match self.strategy((rule, known), scene, coverage) {
+        let Some(coverage) = Coverage::of(context.store) else { return evaluate(None) };
+        let (output, partial) = match self.strategy(rule, known, context, coverage) {
             Strategy::Local(partial) => (evaluate(None), partial),
             Strategy::Remote(..) if !self.is_remote_thread => {
                 return Err(Error::Source(Incomplete::Deferred.into()));
@@ -165,7 +167,7 @@ impl HistoryGap {
             self.unrecorded
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .insert(rule.name.clone(), scene.at_ms);
+                .insert(rule.name.clone(), context.at_ms);
         }
         output.map(|mut output| {
             if let RuleOutput::Alerts(_, result) = &mut output {
@@ -177,16 +179,17 @@ impl HistoryGap {
 
     fn strategy(
         &self,
-        (rule, known): (&Rule, &[LabelSet]),
-        scene: EvalContext<'_>,
+        rule: &Rule,
+        known: &[LabelSet],
+        context: EvalContext<'_>,
         coverage: &Coverage,
     ) -> Strategy {
-        let is_early = takeover_after(scene.store, scene.at_ms.saturating_sub(lookback_ms())).is_some();
+        let is_early = takeover_after(context.store, context.at_ms.saturating_sub(lookback_ms())).is_some();
         let partial = |since, proof| PartialData { since, proof, is_early, is_for_aggregates: false };
         if let Some(logql) = &rule.logql {
             let queries = [&logql.condition].into_iter().chain(logql.recover.iter().map(|it| &it.operand));
             let from_ms =
-                scene.at_ms.saturating_sub(queries.map(|query| query.lookback_ms()).max().unwrap_or(0));
+                context.at_ms.saturating_sub(queries.map(|query| query.lookback_ms()).max().unwrap_or(0));
             return match coverage.since.filter(|since| from_ms < since.as_millis()) {
                 None => Strategy::Local(None),
                 Some(since) if analysis::is_monotonic_log_alert(rule) => {
@@ -195,13 +198,13 @@ impl HistoryGap {
                 Some(since) => Strategy::Unknown(Incomplete::Takeover(since)),
             };
         }
-        let mut reads = analysis::reads(rule, scene.at_ms);
-        let is_fleet_wide = reads_recent(scene.store) && !stays_on_its_shard(rule, &reads);
+        let mut reads = analysis::reads(rule, context.at_ms);
+        let is_fleet_wide = reads_recent(context.store) && !stays_on_its_shard(rule, &reads);
         reads.retain(|read| read.is_past || !is_current(&read.selection));
-        let stored = TsdbSource { members: &scene.world.members, store: scene.store };
+        let stored = TsdbSource { members: &context.world.members, store: context.store };
         let is_missing = |read: &&Read| {
-            let span_ms = (read.from_ms, scene.at_ms);
-            takeover_after(scene.store, read.from_ms).is_some()
+            let span_ms = (read.from_ms, context.at_ms);
+            takeover_after(context.store, read.from_ms).is_some()
                 || stored.remote_part(Some(&read.selection), span_ms, (Extent::Missing, None)).is_some()
         };
         let missing: Vec<&Read> = reads.iter().filter(is_missing).collect();
@@ -213,7 +216,7 @@ impl HistoryGap {
         let or_unknown = |partial: Option<_>, reason| {
             partial.map_or(Strategy::Unknown(reason), |it| Strategy::Local(Some(it)))
         };
-        if let Some(name) = self.unrecorded(&reads, scene.at_ms) {
+        if let Some(name) = self.unrecorded(&reads, context.at_ms) {
             return or_unknown(local(ALWAYS), Incomplete::Recorded(name));
         }
         if is_fleet_wide {
@@ -221,7 +224,7 @@ impl HistoryGap {
         }
         if missing.is_empty() {
             return Strategy::Local(
-                coverage.since.and_then(|since| unseen_inputs(&reads, known, (scene, since))),
+                coverage.since.and_then(|since| unseen_inputs(&reads, known, context, since)),
             );
         }
         match (&coverage.remote, coverage.since.unwrap_or(ALWAYS)) {
@@ -269,7 +272,7 @@ fn stays_on_its_shard(rule: &Rule, reads: &[Read]) -> bool {
 /// Whether a user's rule combines several series of the health state, which covers one shard even with `read_recent`.
 pub fn aggregates_health_state(rule: &Rule) -> bool {
     !is_shipped_name(&rule.name)
-        && ground(rule) == DataSource::Verdicts
+        && data_source(rule) == DataSource::Verdicts
         && Shape::of(rule.expr.expr(), &|_| false) > Shape::PerSeries
 }
 
@@ -277,21 +280,22 @@ pub fn aggregates_health_state(rule: &Rule) -> bool {
 fn unseen_inputs(
     reads: &[Read],
     known: &[LabelSet],
-    (scene, since): (EvalContext<'_>, WallTime),
+    context: EvalContext<'_>,
+    since: WallTime,
 ) -> Option<PartialData> {
     known.iter().find(|labels| labels.get("node").is_empty())?;
     let selectors: Vec<Selector> = reads.iter().map(|read| read.selection.clone().into()).collect();
-    let mut absent = scene.world.absent().filter(|node| !node.never_connected());
+    let mut absent = context.world.absent().filter(|node| !node.never_connected());
     let is_unseen = absent.any(|node| {
         let (all, mut has_series) = (Search { name: None, exact: &[], scope: None, distinct: None }, false);
-        scene.store.search(node.member.id, all, &mut |_, _| {
+        context.store.search(node.member.id, all, &mut |_, _| {
             has_series = true;
             false
         });
         !has_series && selectors.iter().any(|selector| selector.may_match(&node.member))
     });
     let is_stored = |selector: &Selector| {
-        owners(&scene.world.members, scene.store).any(|owner| selector.has_any(scene.store, owner))
+        owners(&context.world.members, context.store).any(|owner| selector.has_any(context.store, owner))
     };
     let partial = PartialData { since, proof: None, is_early: false, is_for_aggregates: true };
     (is_unseen && !selectors.iter().all(is_stored)).then_some(partial)

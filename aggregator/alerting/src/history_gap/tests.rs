@@ -38,7 +38,7 @@ impl Leader {
         }
     }
 
-    fn scene(&self, minutes: i64) -> EvalContext<'_> {
+    fn context(&self, minutes: i64) -> EvalContext<'_> {
         EvalContext {
             world: &self.world,
             store: &self.store,
@@ -48,7 +48,7 @@ impl Leader {
     }
 
     fn strategy(&self, rule: &Rule, known: &[LabelSet], minutes: i64) -> &'static str {
-        match self.gap.strategy((rule, known), self.scene(minutes), Coverage::of(&self.store).unwrap()) {
+        match self.gap.strategy(rule, known, self.context(minutes), Coverage::of(&self.store).unwrap()) {
             Strategy::Local(None) => "local",
             Strategy::Local(Some(_)) => "partial",
             Strategy::Remote(..) => "remote",
@@ -122,7 +122,7 @@ fn rules_on_a_recording_rule_wait_for_it() {
         ["job:a > 1", "absent(job:a)"].map(|expr| leader.strategy(&rule("r", expr, None), &[], minutes))
     };
     assert_eq!(strategies(30), ["local", "local"]);
-    leader.gap.evaluate((&record, &[]), leader.scene(30), |_| unreachable!()).unwrap_err();
+    leader.gap.evaluate(&record, &[], leader.context(30), |_| unreachable!()).unwrap_err();
     assert_eq!([strategies(31), strategies(35)], [["partial", "unknown"], ["local", "local"]]);
 }
 

@@ -55,9 +55,9 @@ impl Fixture {
         let context = EvalContext { world: &world, store: &self.store, at_ms: self.at_ms + 1, made: &[] };
         let options = EvalOptions { limit: 0, external: &External::default() };
         let output = evaluate((&self.rule, &self.alerts.labels_of("r")), context, options, &|| None);
-        let Ok(RuleOutput::Alerts(results, sight)) = output else { panic!("{output:?}") };
+        let Ok(RuleOutput::Alerts(results, evaluation)) = output else { panic!("{output:?}") };
         let now = Moment { own_ms: self.at_ms as u64, at: WallTime(self.at_ms * 1_000_000) };
-        let evaluator = ConditionEvaluator { sight: &sight, world: &world, is_mass_loss: false };
+        let evaluator = ConditionEvaluator { sight: &evaluation, world: &world, is_mass_loss: false };
         evaluator.apply(&mut self.alerts, (&self.rule.id, RuleTimings::default()), results, now);
         self.alerts.alerts().filter(|alert| alert.state == AlertState::Firing).cloned().collect()
     }

@@ -36,33 +36,33 @@ impl Rig {
     }
 }
 
-fn in_force(book: &RuleManager) -> Vec<String> {
-    let rules = book.in_force().borrow().clone();
+fn in_force(manager: &RuleManager) -> Vec<String> {
+    let rules = manager.in_force().borrow().clone();
     rules.groups.iter().flat_map(|group| &group.rules).map(|rule| rule.name.to_string()).collect()
 }
 
 #[tokio::test]
 async fn api_rule_changes_persist_across_restart() {
     let rig = Rig::new();
-    let book = rig.open().await;
-    let (group, rule) = book.create(definition(HIGH_CPU), "otto").await.unwrap();
+    let rules = rig.open().await;
+    let (group, rule) = rules.create(definition(HIGH_CPU), "otto").await.unwrap();
     assert_eq!((&group.origin, &*rule.id), (&Origin::Call, "call/High CPU Usage"));
-    assert_eq!(in_force(&book), ["Mine", "High CPU Usage"]);
+    assert_eq!(in_force(&rules), ["Mine", "High CPU Usage"]);
     let changes = definition(r#"{"severity": "critical", "cooldown_minutes": null}"#);
-    book.update("High CPU Usage", changes, "otto").await.unwrap();
-    book.update("call/High CPU Usage", definition(r#"{"name": "Hot"}"#), "otto").await.unwrap();
-    drop(book);
-    let book = rig.open().await;
-    assert_eq!(in_force(&book), ["Mine", "Hot"]);
-    let made = book.made().await;
+    rules.update("High CPU Usage", changes, "otto").await.unwrap();
+    rules.update("call/High CPU Usage", definition(r#"{"name": "Hot"}"#), "otto").await.unwrap();
+    drop(rules);
+    let rules = rig.open().await;
+    assert_eq!(in_force(&rules), ["Mine", "Hot"]);
+    let made = rules.made().await;
     assert_eq!(
         (&made["Hot"].0["severity"], made["Hot"].0.get("cooldown_minutes")),
         (&json!("critical"), None)
     );
-    book.delete("Hot", "otto").await.unwrap();
-    assert_eq!(in_force(&book), ["Mine"]);
+    rules.delete("Hot", "otto").await.unwrap();
+    assert_eq!(in_force(&rules), ["Mine"]);
     let filter = quorate_identity::registry::AuditFilter::default();
-    let lines = book.registry.list_audit(&filter, 9).await.unwrap();
+    let lines = rules.registry.list_audit(&filter, 9).await.unwrap();
     let lines: Vec<_> = lines.iter().map(|line| (line.action.as_str(), line.subject.as_str())).collect();
     let expect = [
         ("delete_rule", "Hot"),
@@ -76,43 +76,43 @@ async fn api_rule_changes_persist_across_restart() {
 #[tokio::test]
 async fn errors_state_the_cause() {
     let rig = Rig::new();
-    let book = rig.open().await;
-    book.create(definition(HIGH_CPU), "otto").await.unwrap();
+    let rules = rig.open().await;
+    rules.create(definition(HIGH_CPU), "otto").await.unwrap();
     let check = |error: RuleError, kind: Kind, expect: &str| {
         assert_eq!((error.kind(), error.to_string().as_str()), (kind, expect));
     };
-    let error = book.create(definition(HIGH_CPU), "otto").await.unwrap_err();
+    let error = rules.create(definition(HIGH_CPU), "otto").await.unwrap_err();
     check(error, Kind::Conflict, "rule `High CPU Usage` already exists");
     let of_file = "rule `Mine` is defined in `/etc/own.json`: change it there";
     let mine = definition(r#"{"name": "Mine", "expr": "up"}"#);
-    check(book.create(mine, "otto").await.unwrap_err(), Kind::Conflict, of_file);
-    check(book.delete("Mine", "otto").await.unwrap_err(), Kind::Conflict, of_file);
-    let error = book.update("Mine", Definition::default(), "otto").await.unwrap_err();
+    check(rules.create(mine, "otto").await.unwrap_err(), Kind::Conflict, of_file);
+    check(rules.delete("Mine", "otto").await.unwrap_err(), Kind::Conflict, of_file);
+    let error = rules.update("Mine", Definition::default(), "otto").await.unwrap_err();
     check(error, Kind::Conflict, of_file);
-    check(book.delete("Odd", "otto").await.unwrap_err(), Kind::NotFound, "rule `Odd` is not known");
-    let error = book.create(definition(r#"{"name": "Odd", "expr": "up ="}"#), "otto").await.unwrap_err();
+    check(rules.delete("Odd", "otto").await.unwrap_err(), Kind::NotFound, "rule `Odd` is not known");
+    let error = rules.create(definition(r#"{"name": "Odd", "expr": "up ="}"#), "otto").await.unwrap_err();
     assert_eq!(error.kind(), Kind::Invalid);
     assert!(error.to_string().contains("`expr` of rule `Odd`"), "{error}");
-    assert_eq!(in_force(&book), ["Mine", "High CPU Usage"]);
+    assert_eq!(in_force(&rules), ["Mine", "High CPU Usage"]);
 }
 
 #[tokio::test]
 async fn file_rule_shadows_api_rule_until_removed() {
     let rig = Rig::new();
-    let book = rig.open().await;
-    book.create(definition(HIGH_CPU), "otto").await.unwrap();
+    let manager = rig.open().await;
+    manager.create(definition(HIGH_CPU), "otto").await.unwrap();
     let shutdown = Shutdown::new();
-    let mut rules = book.in_force();
-    drop(tokio::spawn(book.clone().run(shutdown.clone())));
+    let mut rules = manager.in_force();
+    drop(tokio::spawn(manager.clone().run(shutdown.clone())));
     rules.mark_unchanged();
     rig.files.send_replace(files(&["High CPU Usage"]));
     rules.changed().await.unwrap();
-    let (group, _) = book.find("High CPU Usage").unwrap();
+    let (group, _) = manager.find("High CPU Usage").unwrap();
     assert_eq!(group.origin, Origin::File("/etc/own.json".into()));
     rules.mark_unchanged();
     rig.files.send_replace(files(&["Mine"]));
     rules.changed().await.unwrap();
-    assert_eq!(in_force(&book), ["Mine", "High CPU Usage"]);
+    assert_eq!(in_force(&manager), ["Mine", "High CPU Usage"]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use quorate_common::rng::{Rng, SeededRng};
 /// Counts the events in a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EventCounts {
-    pub told: u64,
+    pub notified: u64,
     pub from_memory: u64,
     pub kills: u64,
     pub losses: u64,
@@ -22,7 +22,7 @@ pub(crate) struct EventCounts {
 impl EventCounts {
     fn all(&mut self) -> [&mut u64; 11] {
         let EventCounts {
-            told,
+            notified: reported,
             from_memory,
             kills,
             losses,
@@ -34,7 +34,7 @@ impl EventCounts {
             dismissals,
             flapping,
         } = self;
-        [told, from_memory, kills, losses, refused, unclear, hung, edits, acks, dismissals, flapping]
+        [reported, from_memory, kills, losses, refused, unclear, hung, edits, acks, dismissals, flapping]
     }
 
     /// Adds another run's counts.

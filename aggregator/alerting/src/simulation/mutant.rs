@@ -37,9 +37,9 @@ mutants! {
     /// An unknown condition counts as holding.
     UnknownHolds,
     /// Notifications wait for the write indefinitely.
-    NobodyIsToldFromMemory,
+    NeverNotifiedFromMemory,
     /// A sequence number is published before it is durable.
-    ToldBeforeWritten,
+    PublishedBeforeWritten,
     /// Acknowledgements are not written.
     AcksNotWritten,
     /// An edited rule gets a new id.

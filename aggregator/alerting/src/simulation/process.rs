@@ -23,7 +23,7 @@ pub(crate) enum SimWriteResult {
 
 /// One run of the process.
 pub(crate) struct Process {
-    pub book: ActiveAlerts,
+    pub active: ActiveAlerts,
     own: EvalClock,
     flight: Option<(Arc<Batch>, SimWriteResult, u64)>,
 }
@@ -33,7 +33,7 @@ impl Process {
     pub(crate) fn start(disk: &Disk, down_ms: u64, now: Now) -> Process {
         let (mark, kept) = disk.load(down_ms);
         Process {
-            book: ActiveAlerts::restore(mark, kept),
+            active: ActiveAlerts::restore(mark, kept),
             own: EvalClock::new(mark.own_ms, now),
             flight: None,
         }
@@ -48,28 +48,29 @@ impl Process {
     pub(crate) fn publish(
         &mut self,
         disk: &mut Disk,
-        (now, run_ms): (Now, u64),
+        now: Now,
+        run_ms: u64,
         fate: &mut dyn FnMut() -> (SimWriteResult, u64),
     ) -> TransitionUpdate {
         if let Some((batch, fate, _)) = self.flight.take_if(|(_, _, due_ms)| *due_ms <= run_ms) {
             if fate != SimWriteResult::Refused {
                 disk.write(&batch);
             }
-            self.book
+            self.active
                 .journal
                 .settle(fate == SimWriteResult::Written || disk.mutant == Some(Mutant::FailedIsWritten));
         }
         let now = self.now(now);
         if self.flight.is_none()
-            && let Some(batch) = self.book.journal.take(now)
+            && let Some(batch) = self.active.journal.take(now)
         {
             let (fate, takes_ms) = fate();
             self.flight = Some((batch, fate, run_ms + takes_ms));
         }
-        let mut news = self.book.journal.news(now);
+        let mut news = self.active.journal.news(now);
         match (disk.mutant, &self.flight) {
-            (Some(Mutant::NobodyIsToldFromMemory), _) => news.unkept = Arc::default(),
-            (Some(Mutant::ToldBeforeWritten), Some((batch, ..))) => news.seq = batch.mark.seq,
+            (Some(Mutant::NeverNotifiedFromMemory), _) => news.unkept = Arc::default(),
+            (Some(Mutant::PublishedBeforeWritten), Some((batch, ..))) => news.seq = batch.mark.seq,
             _ => {}
         }
         news
@@ -80,6 +81,6 @@ impl Process {
         if let Some((batch, ..)) = self.flight.filter(|_| has_arrived) {
             disk.write(&batch);
         }
-        !self.book.journal.has(self.book.journal.said())
+        !self.active.journal.has(self.active.journal.change_count())
     }
 }

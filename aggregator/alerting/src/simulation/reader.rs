@@ -14,9 +14,9 @@ pub(crate) struct Reader {
     /// The last handled sequence number. Survives restarts.
     seq: u64,
     /// Notified from memory. Lost on restart.
-    unkept: HashSet<Key>,
+    uncommitted: HashSet<Key>,
     /// Notified with a sequence number.
-    told: HashMap<Key, u64>,
+    notified: HashMap<Key, u64>,
     /// Whether each alert is open, by durable transitions only.
     open: BTreeMap<Arc<str>, bool>,
     /// The last durable transition of each alert, and when it last fired.
@@ -34,13 +34,13 @@ impl Reader {
         let behind = self.seq;
         for one in disk.transitions.iter().filter(|one| one.seq > behind && one.seq <= news.seq) {
             self.follow(one)?;
-            if !self.unkept.remove(&one.key()) {
+            if !self.uncommitted.remove(&one.key()) {
                 new.push((one.clone(), false));
             }
         }
         self.seq = self.seq.max(news.seq);
         for one in news.unkept.iter() {
-            if self.unkept.insert(one.key()) {
+            if self.uncommitted.insert(one.key()) {
                 new.push((one.clone(), true));
             }
         }
@@ -49,7 +49,7 @@ impl Reader {
 
     /// Drops the state that a kill loses.
     pub(crate) fn forget(&mut self) {
-        self.unkept.clear();
+        self.uncommitted.clear();
     }
 
     /// Alerts notified as firing and not yet as resolved.
@@ -58,7 +58,7 @@ impl Reader {
     }
 
     fn follow(&mut self, one: &Transition) -> Result<(), String> {
-        if let Some(before) = self.told.insert(one.key(), one.seq) {
+        if let Some(before) = self.notified.insert(one.key(), one.seq) {
             return Err(format!("told twice, as {before} and {}: {one:?}", one.seq));
         }
         let is_open = self.open.entry(one.alert.id.clone()).or_default();

@@ -22,7 +22,7 @@ const LABELS: usize = 2;
 const STEPS: u64 = 150;
 const EVERY: u64 = 5;
 /// Maximum notification delay.
-const TOLD_WITHIN_MS: i64 = 3_000;
+const NOTIFIED_WITHIN_MS: i64 = 3_000;
 
 struct Rule {
     terms: RuleTimings,
@@ -91,7 +91,7 @@ impl World {
         self.start(0)?;
         for step in 0..STEPS {
             self.turn_conditions();
-            self.mishap()?;
+            self.inject_fault()?;
             self.step(step, 1_000)?;
         }
         self.is_calm = true;
@@ -139,7 +139,7 @@ impl World {
     }
 
     /// Randomly kills the process, edits a rule or makes a user request.
-    fn mishap(&mut self) -> Result<(), String> {
+    fn inject_fault(&mut self) -> Result<(), String> {
         match self.rng.below(60) {
             0 => self.kill()?,
             1 | 2 => self.edit(),
@@ -175,7 +175,7 @@ impl World {
             self.disk.transitions.iter().map(|one| (&one.alert.id, one.change)).collect();
         let acked = last.iter().filter(|(_, change)| **change == Change::Acknowledged);
         for (id, _) in acked {
-            let alert = process.book.get(id).ok_or_else(|| format!("{id} was acknowledged and is lost"))?;
+            let alert = process.active.get(id).ok_or_else(|| format!("{id} was acknowledged and is lost"))?;
             if alert.state != AlertState::Acknowledged || alert.ack.is_none() {
                 return Err(format!("{alert:?} lost its acknowledgement"));
             }
@@ -207,7 +207,7 @@ impl World {
         let now = self.now();
         if let Some(process) = &mut self.process {
             let now = process.now(now);
-            process.book.retain(&|id| ids.contains(id), now);
+            process.active.retain(&|id| ids.contains(id), now);
         }
     }
 
@@ -225,13 +225,13 @@ impl World {
         let Some(process) = &mut self.process else { return };
         let is_open =
             |alert: &&Arc<Alert>| matches!(alert.state, AlertState::Firing | AlertState::Acknowledged);
-        let mut open: Vec<Arc<Alert>> = process.book.alerts().filter(is_open).cloned().collect();
+        let mut open: Vec<Arc<Alert>> = process.active.alerts().filter(is_open).cloned().collect();
         open.sort_by(|a, b| a.id.cmp(&b.id));
         let Some(alert) = open.get(which % open.len().max(1)) else { return };
         let ack = Ack { by: "ada".into(), message: "".into(), is_auto: false, at: now.wall, until };
         let event = if wants_end { Event::Dismissed } else { Event::Acknowledged(until) };
         let now = process.now(now);
-        process.book.change(&alert.id, event, Some(ack), now);
+        process.active.change(&alert.id, event, Some(ack), now);
         if wants_end {
             self.met.dismissals += 1;
             let (rule, label) = place(alert);
@@ -246,14 +246,14 @@ impl World {
         self.run_ms += ms;
         for rule in 0..RULES {
             if step % EVERY == rule as u64 && self.rules[rule].is_on {
-                self.judge(rule)?;
+                self.evaluate(rule)?;
             }
         }
         self.publish()
     }
 
     /// Evaluates a rule and checks the result.
-    fn judge(&mut self, at: usize) -> Result<(), String> {
+    fn evaluate(&mut self, at: usize) -> Result<(), String> {
         let (id, now, run_ms) = (Arc::<str>::from(self.id(at)), self.now(), self.run_ms);
         let rule = &mut self.rules[at];
         rule.conditions.iter_mut().for_each(|one| one.see(run_ms));
@@ -273,7 +273,7 @@ impl World {
         let terms = rule.terms;
         let Some(process) = &mut self.process else { return Ok(()) };
         let now = process.now(now);
-        process.book.judge((&id, terms), drafts, &verdict, now);
+        process.active.apply_evaluation((&id, terms), drafts, &verdict, now);
         self.check_held(at, now)
     }
 
@@ -284,11 +284,11 @@ impl World {
         for (label, one) in rule.conditions.iter().enumerate() {
             let held_ms = one.held_ms(self.run_ms).saturating_sub(one.lost_ms);
             let is_due = one.finding == Finding::Holds && !one.is_free && held_ms >= rule.terms.for_ms;
-            let is_told = |alert: &Arc<Alert>| {
+            let is_reported = |alert: &Arc<Alert>| {
                 place(alert) == (at, label)
                     && matches!(alert.state, AlertState::Firing | AlertState::Acknowledged)
             };
-            if is_due && !process.book.alerts().any(is_told) {
+            if is_due && !process.active.alerts().any(is_reported) {
                 return Err(format!(
                     "rule {at}, label {label} has held for {held_ms} ms at {now:?}: {:?}",
                     rule.terms
@@ -303,21 +303,21 @@ impl World {
         let (now, run_ms) = (self.now(), self.run_ms);
         let Some(mut process) = self.process.take() else { return Ok(()) };
         let moment = process.now(now);
-        process.book.pass(moment);
-        for one in process.book.journal.take_told() {
+        process.active.pass(moment);
+        for one in process.active.journal.take_transitions() {
             self.check_reason(&one)?;
         }
-        self.met.flapping += process.book.alerts().filter(|alert| alert.is_flapping).count() as u64;
+        self.met.flapping += process.active.alerts().filter(|alert| alert.is_flapping).count() as u64;
         let (rng, met, is_calm) = (&mut self.rng, &mut self.met, self.is_calm);
         let mut fate = || if is_calm { (SimWriteResult::Written, 0) } else { met.fate(rng) };
-        let news = process.publish(&mut self.disk, (now, run_ms), &mut fate);
+        let news = process.publish(&mut self.disk, now, run_ms, &mut fate);
         self.process = Some(process);
         for (one, is_from_memory) in self.reader.read(&self.disk, &news)? {
-            self.met.told += 1;
+            self.met.notified += 1;
             self.met.from_memory += u64::from(is_from_memory);
             let late_ms = now.wall.as_millis() - one.at.as_millis();
             let is_of_this_run = one.at.as_millis() >= self.started_ms.cast_signed();
-            if is_of_this_run && late_ms > TOLD_WITHIN_MS {
+            if is_of_this_run && late_ms > NOTIFIED_WITHIN_MS {
                 return Err(format!("told {late_ms} ms late: {one:?}"));
             }
         }

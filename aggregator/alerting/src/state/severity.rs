@@ -22,7 +22,8 @@ impl Lifecycle {
     /// and ends its acknowledgement, which was given for a lesser problem.
     pub(crate) fn track_severity(
         &mut self,
-        (before, after): (Severity, Severity),
+        before: Severity,
+        after: Severity,
         change: Option<Change>,
         now: Moment,
     ) -> Option<Change> {

@@ -168,12 +168,12 @@ fn is_forgettable_after_cooldown_and_flap_window() {
 /// The transitions that a sequence of events produces.
 fn changes(terms: &RuleTimings, events: impl Iterator<Item = char>) -> Vec<(Change, WallTime)> {
     let mut life = Lifecycle::default();
-    let told = events.zip(0..).filter_map(|(letter, round)| {
+    let describe = events.zip(0..).filter_map(|(letter, round)| {
         let (next, change) = step(&life, event(letter, round), terms, at(round));
         life = next;
         change.map(|change| (change, life.began))
     });
-    told.collect()
+    describe.collect()
 }
 
 /// All sequences of seven evaluations, under all short timings.
@@ -217,13 +217,13 @@ proptest! {
     #[test]
     fn at_most_four_transitions_in_five_minutes(events in "[hc]{0,200}") {
         let mut life = Lifecycle::default();
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         for (letter, round) in events.chars().zip(0_u64..) {
             let (next, change) = step(&life, event(letter, round), &RuleTimings::default(), at(round));
             life = next;
-            told.extend(change.map(|_| round));
+            reported.extend(change.map(|_| round));
         }
-        for some in told.windows(5) {
+        for some in reported.windows(5) {
             prop_assert!(some[4] - some[0] > 30, "{some:?}");
         }
     }

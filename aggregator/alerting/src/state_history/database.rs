@@ -80,9 +80,14 @@ impl StateHistory {
     ///
     /// # Errors
     /// The read fails.
-    pub async fn judged(&self) -> Result<Option<WallTime>, DatabaseError> {
+    pub async fn last_evaluation(&self) -> Result<Option<WallTime>, DatabaseError> {
         let row = db::query("SELECT at_ms FROM judged").fetch_optional(self.0.write_pool()).await?;
         Ok(row.map(|row| row.try_get("at_ms")).transpose()?.map(from_millis))
+    }
+
+    #[doc(hidden)]
+    pub async fn judged(&self) -> Result<Option<WallTime>, DatabaseError> {
+        self.last_evaluation().await
     }
 
     /// Deletes events and superseded states older than `before`.

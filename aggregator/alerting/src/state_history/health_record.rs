@@ -63,10 +63,10 @@ impl HealthRecord {
         let nodes = snapshot.nodes.iter().map(|node| (node.member.name.as_str().into(), portrait(node)));
         let clusters = snapshot.clusters.iter().map(|cluster| (cluster.name.clone(), cluster.clone()));
         let bare = |one: &StoredNodeState| StoredNodeState { reasons: Vec::new(), ..one.clone() };
-        let mut entries = follow(&mut self.nodes, nodes.collect(), (Kind::Node, snapshot.at), bare)?;
+        let mut entries = follow(&mut self.nodes, nodes.collect(), Kind::Node, snapshot.at, bare)?;
         let bare =
             |one: &ClusterVerdict| ClusterVerdict { reasons: Vec::new(), since: WallTime(0), ..one.clone() };
-        entries.extend(follow(&mut self.clusters, clusters.collect(), (Kind::Cluster, snapshot.at), bare)?);
+        entries.extend(follow(&mut self.clusters, clusters.collect(), Kind::Cluster, snapshot.at, bare)?);
         Ok(entries)
     }
 
@@ -88,7 +88,8 @@ fn set<T>(all: &mut BTreeMap<Arc<str>, T>, name: &Arc<str>, one: Option<T>) {
 fn follow<T: PartialEq + serde::Serialize>(
     old: &mut BTreeMap<Arc<str>, T>,
     new: BTreeMap<Arc<str>, T>,
-    (kind, at): (Kind, WallTime),
+    kind: Kind,
+    at: WallTime,
     bare: impl Fn(&T) -> T,
 ) -> Result<Vec<Entry>, serde_json::Error> {
     let is_new = |(name, one): &(&Arc<str>, &T)| old.get(*name).is_none_or(|known| bare(known) != bare(one));

@@ -17,43 +17,43 @@ async fn open(dir: &std::path::Path) -> StateHistory {
 #[tokio::test]
 async fn rebuilds_past_state_from_changes() {
     let dir = tempfile::tempdir().unwrap();
-    let chronicle = open(dir.path()).await;
+    let history = open(dir.path()).await;
     let mut picture = HealthRecord::default();
     let states = [(10, "a up, b up"), (20, "a up, b suspect"), (30, "a up, b down"), (40, "a up")];
     for (ms, nodes) in states {
-        let judged = Snapshot { at: at(ms), ..snapshot(1, nodes, None) };
-        let entries = picture.follow(&judged).unwrap();
+        let snapshot = Snapshot { at: at(ms), ..snapshot(1, nodes, None) };
+        let entries = picture.follow(&snapshot).unwrap();
         assert!(entries.len() < 4, "only changes: {entries:?}");
-        chronicle.write(&entries).await.unwrap();
-        assert_eq!(picture.follow(&judged).unwrap(), []);
+        history.write(&entries).await.unwrap();
+        assert_eq!(picture.follow(&snapshot).unwrap(), []);
     }
     let check = async |from, to, expect: &[(i64, &str)]| {
-        let timeline = Timeline::read(&chronicle, Span { from: at(from), to: at(to) }).await.unwrap();
-        let told = timeline.worlds(at(from)).map(|(at, world)| {
+        let timeline = Timeline::read(&history, Span { from: at(from), to: at(to) }).await.unwrap();
+        let describe = timeline.worlds(at(from)).map(|(at, world)| {
             let nodes = world.snapshot.nodes.iter();
             let nodes = nodes.map(|node| format!("{} {}", node.member.name, node.liveness));
             (at.as_millis(), nodes.collect::<Vec<_>>().join(", "))
         });
-        let told: Vec<(i64, String)> = told.collect();
-        let told: Vec<(i64, &str)> = told.iter().map(|(ms, text)| (*ms, &**text)).collect();
-        assert_eq!(told, expect, "{from} to {to}");
+        let reported: Vec<(i64, String)> = describe.collect();
+        let reported: Vec<(i64, &str)> = reported.iter().map(|(ms, text)| (*ms, &**text)).collect();
+        assert_eq!(reported, expect, "{from} to {to}");
     };
     check(5, 9, &[(5, "")]).await;
     check(25, 30, &[(25, "a up, b suspect"), (30, "a up, b down")]).await;
     check(30, 99, &[(30, "a up, b down"), (40, "a up")]).await;
-    chronicle.expire(at(35)).await.unwrap();
+    history.expire(at(35)).await.unwrap();
     check(35, 99, &[(35, "a up, b down"), (40, "a up")]).await;
-    assert_eq!(chronicle.begins(Kind::Node).await.unwrap(), Some(at(10)), "current state is not expired");
+    assert_eq!(history.begins(Kind::Node).await.unwrap(), Some(at(10)), "current state is not expired");
 }
 
 #[test]
 fn health_state_round_trips() {
     let mut picture = HealthRecord::default();
-    let judged = snapshot(1, "a up, b down, c unknown", Some("many"));
-    let entries = picture.follow(&judged).unwrap();
+    let health = snapshot(1, "a up, b down, c unknown", Some("many"));
+    let entries = picture.follow(&health).unwrap();
     let mut read = HealthRecord::default();
     entries.iter().for_each(|entry| read.set(entry));
-    assert_eq!(read.snapshot(at(0)), judged);
+    assert_eq!(read.snapshot(at(0)), health);
     assert_eq!(read.snapshot(at(0)).node("b").unwrap().liveness, Liveness::Down);
 }
 

@@ -45,15 +45,15 @@ impl Timeline {
     ///
     /// # Errors
     /// The read fails or a row is invalid.
-    pub async fn read(chronicle: &StateHistory, span: Span) -> Result<Timeline, DatabaseError> {
+    pub async fn read(history: &StateHistory, span: Span) -> Result<Timeline, DatabaseError> {
         let mut first = HealthRecord::default();
         let mut changes = Vec::new();
         for kind in [Kind::Node, Kind::Cluster] {
-            chronicle.held(kind, span.from).await?.iter().for_each(|entry| first.set(entry));
-            changes.extend(chronicle.during(kind, span).await?);
+            history.held(kind, span.from).await?.iter().for_each(|entry| first.set(entry));
+            changes.extend(history.during(kind, span).await?);
         }
         changes.sort_by_key(|entry| entry.at);
-        let runs = chronicle.during(Kind::Run, span).await?;
+        let runs = history.during(Kind::Run, span).await?;
         let pauses = runs.iter().filter_map(|run| Some(Pause { from: run.read()?, to: run.at })).collect();
         Ok(Timeline { first, changes, pauses })
     }

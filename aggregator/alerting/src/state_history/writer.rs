@@ -22,7 +22,7 @@ const AGAIN_EVERY: Duration = Duration::from_secs(5);
 
 /// The task that writes the state history.
 pub struct Writer {
-    chronicle: StateHistory,
+    history: StateHistory,
     snapshots: watch::Receiver<Arc<Snapshot>>,
     rules: watch::Receiver<Arc<RuleSet>>,
     clock: Arc<dyn Clock>,
@@ -42,23 +42,23 @@ impl Writer {
     /// # Errors
     /// The stored state cannot be read.
     pub async fn open(
-        chronicle: StateHistory,
+        history: StateHistory,
         snapshots: watch::Receiver<Arc<Snapshot>>,
         rules: watch::Receiver<Arc<RuleSet>>,
         clock: Arc<dyn Clock>,
     ) -> Result<Writer, DatabaseError> {
         let now = clock.now().wall;
-        let ended = chronicle.judged().await?.unwrap_or(now);
+        let ended = history.last_evaluation().await?.unwrap_or(now);
         let begun = Some(Entry::new(now, (Kind::Run, &"".into()), &ended)?);
         let mut picture = HealthRecord::default();
         for kind in [Kind::Node, Kind::Cluster] {
-            chronicle.held(kind, now).await?.iter().for_each(|entry| picture.set(entry));
+            history.held(kind, now).await?.iter().for_each(|entry| picture.set(entry));
         }
-        let known = chronicle.held(Kind::Rule, now).await?;
+        let known = history.held(Kind::Rule, now).await?;
         let words = known.iter().filter_map(|entry| Some((entry.subject.clone(), entry.read()?))).collect();
         let (revision, is_failing) = (0, false);
         let mut writer =
-            Writer { chronicle, snapshots, rules, clock, picture, revision, words, begun, is_failing };
+            Writer { history, snapshots, rules, clock, picture, revision, words, begun, is_failing };
         // Write the rules now, so that the first `explain` request finds them.
         let loaded = writer.load().await;
         writer.note(loaded);
@@ -82,7 +82,7 @@ impl Writer {
                 _ = expiry.tick() => {
                     let (now, kept) = (self.clock.now().wall, self.clock.retention(KEPT));
                     let before = WallTime(now.0.saturating_sub(i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX)));
-                    self.chronicle.expire(before).await
+                    self.history.expire(before).await
                 }
                 _ = again.tick(), if self.is_failing => match self.load().await {
                     Ok(()) => self.look().await,
@@ -105,7 +105,7 @@ impl Writer {
     async fn write(&mut self, entries: Vec<Entry>) -> Result<(), DatabaseError> {
         let entries: Vec<Entry> = self.begun.iter().cloned().chain(entries).collect();
         if !entries.is_empty() {
-            self.chronicle.write(&entries).await?;
+            self.history.write(&entries).await?;
             self.begun = None;
         }
         Ok(())

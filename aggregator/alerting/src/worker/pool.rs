@@ -129,7 +129,7 @@ fn work(
 ) {
     let _stop = StopOnPanic(&tools.shutdown);
     while let Some(mut job) = jobs.blocking_recv() {
-        let found = run(&mut job, tools, (logs, gap));
+        let found = run(&mut job, tools, logs, gap);
         if outcomes.blocking_send(Outcome { worker, job, found }).is_err() {
             return;
         }

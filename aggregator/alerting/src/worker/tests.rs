@@ -36,11 +36,11 @@ fn evaluated(rules: &Value) -> Vec<Result<Vec<AlertContent>, String>> {
     let mut groups =
         quorate_rules::parse(Path::new("a.json"), &rules.to_string(), &Config::default()).unwrap();
     let rules: Arc<[Arc<Rule>]> = groups.remove(0).rules.into();
-    let glance = Arc::new(Mutex::new(FastPath::new(&rules)));
+    let fast_path = Arc::new(Mutex::new(FastPath::new(&rules)));
     let mut job = Job {
         revision: 0,
         group: Some(0),
-        held: Some(GroupEvalState { glance, known: vec![Vec::new(); rules.len()] }),
+        held: Some(GroupEvalState { glance: fast_path, known: vec![Vec::new(); rules.len()] }),
         rules,
         world: Arc::new(ClusterContext::new(Arc::new(snapshot(1, "a up", None)))),
         at: WallTime(1_700_000_000_000_000_000),
@@ -59,7 +59,7 @@ fn evaluated(rules: &Value) -> Vec<Result<Vec<AlertContent>, String>> {
         Ok(RuleOutput::Series(_)) => panic!("not an alerting rule"),
         Err(error) => Err(error.to_string()),
     };
-    judge(&mut job, &tools).into_iter().map(drafts).collect()
+    evaluate_group(&mut job, &tools).into_iter().map(drafts).collect()
 }
 
 /// An expression with this many results.
@@ -120,9 +120,9 @@ fn a_log_query_past_its_deadline_fails_with_advice() {
     let rule =
         quorate_rules::called(&rule.to_string(), &Config::default()).unwrap().remove(0).rules.remove(0);
     let world = ClusterContext::new(Arc::new(snapshot(1, "a up", None)));
-    let scene = EvalContext { world: &world, store: &PanickingStore, at_ms: 0, made: &[] };
+    let context = EvalContext { world: &world, store: &PanickingStore, at_ms: 0, made: &[] };
     let options = EvalOptions { limit: 0, external: &External::default() };
     let (rule, stop) = ((&*rule, rule.logql.as_ref().unwrap(), &[][..]), || Some(Stop::Deadline));
-    let error = evaluate_logs(rule, (scene, &Logs::default()), options, &stop).unwrap_err().to_string();
+    let error = evaluate_logs(rule, context, &Logs::default(), options, &stop).unwrap_err().to_string();
     assert!(error.starts_with("the log query took more than 30s: select fewer streams"), "{error}");
 }

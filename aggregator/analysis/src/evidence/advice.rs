@@ -76,20 +76,25 @@ fn most(evidence: &Evidence, of: impl Fn(&Program) -> Option<f64>) -> Option<(&P
     all.max_by(|a, b| a.1.total_cmp(&b.1))
 }
 
-fn each(evidence: &Evidence, is_meant: impl Fn(&Mount) -> bool, what: &str) -> Vec<String> {
-    evidence.mounts.iter().filter(|one| is_meant(one)).map(|one| format!("{}: {what}", mount(one))).collect()
+fn each(evidence: &Evidence, is_selected: impl Fn(&Mount) -> bool, what: &str) -> Vec<String> {
+    evidence
+        .mounts
+        .iter()
+        .filter(|one| is_selected(one))
+        .map(|one| format!("{}: {what}", mount(one)))
+        .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use crate::evidence::analysis::analyse;
-    use crate::evidence::test_util::exhibit;
+    use crate::evidence::test_util::snapshot_of;
     use quorate_common::model::evidence::Vital;
 
     #[test]
     fn names_responsible_process_or_mount() {
         let check = |signs: &[(Vital, f64)], expect: &[&str]| {
-            assert_eq!(analyse(&exhibit(signs).evidence).recommendations, expect);
+            assert_eq!(analyse(&snapshot_of(signs).evidence).recommendations, expect);
         };
         let full = "/var 97 % full: free up space or grow the filesystem";
         let burner = "burner (7) uses 199 % CPU: stop, limit or move it";
@@ -101,7 +106,7 @@ mod tests {
 
     #[test]
     fn an_idle_process_is_not_blamed() {
-        let mut evidence = exhibit(&[(Vital::CpuBusy, 100.0), (Vital::MemoryUsed, 99.0)]).evidence;
+        let mut evidence = snapshot_of(&[(Vital::CpuBusy, 100.0), (Vital::MemoryUsed, 99.0)]).evidence;
         for program in &mut evidence.programs {
             (program.cpu_percent, program.memory_bytes) = (Some(0.3), Some(2 << 20));
         }

@@ -104,7 +104,7 @@ pub fn analyse(evidence: &Evidence) -> Analysis {
     let found = CHECKS.iter().filter_map(|check| Some((check, value(evidence, check.vital)?)));
     let found: Vec<(&Check, f64)> = found.collect();
     let mut bottlenecks: Vec<Bottleneck> =
-        found.iter().filter_map(|(check, value)| check.judge(*value)).chain(mounts(evidence)).collect();
+        found.iter().filter_map(|(check, value)| check.evaluate(*value)).chain(mounts(evidence)).collect();
     bottlenecks.sort_by(|a, b| b.points.total_cmp(&a.points));
     let lost: f64 = bottlenecks.iter().map(|one| one.points).sum();
     let seconds = evidence.curves.iter().map(|curve| curve.values.len()).max().unwrap_or(0);
@@ -125,7 +125,7 @@ fn value(evidence: &Evidence, vital: Vital) -> Option<f64> {
 }
 
 impl Check {
-    fn judge(&self, value: f64) -> Option<Bottleneck> {
+    fn evaluate(&self, value: f64) -> Option<Bottleneck> {
         let share = ((value - self.from) / (self.to - self.from)).min(1.0);
         (value >= self.from).then(|| Bottleneck {
             resource: self.resource,
@@ -158,15 +158,15 @@ fn mounts(evidence: &Evidence) -> Vec<Bottleneck> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::test_util::exhibit;
+    use crate::evidence::test_util::snapshot_of;
     use quorate_common::model::evidence::Mount;
 
     /// `resource symptom points` of each bottleneck, and the score.
     fn check(signs: &[(Vital, f64)], mounts: Vec<Mount>, expect: (&[&str], Option<f64>)) {
-        let analysis = analyse(&Evidence { mounts, ..exhibit(signs).evidence });
-        let told = |one: &Bottleneck| format!("{} {} {}", one.resource, one.symptom, one.points);
-        let told: Vec<String> = analysis.bottlenecks.iter().map(told).collect();
-        assert_eq!((told, analysis.score), (expect.0.iter().map(ToString::to_string).collect(), expect.1));
+        let analysis = analyse(&Evidence { mounts, ..snapshot_of(signs).evidence });
+        let describe = |one: &Bottleneck| format!("{} {} {}", one.resource, one.symptom, one.points);
+        let lines: Vec<String> = analysis.bottlenecks.iter().map(describe).collect();
+        assert_eq!((lines, analysis.score), (expect.0.iter().map(ToString::to_string).collect(), expect.1));
         assert_eq!(analysis.recommendations.is_empty(), expect.0.is_empty());
     }
 
@@ -188,7 +188,7 @@ mod tests {
         let mounts = vec![mount(95.0, false), mount(10.0, true)];
         check(&[(Vital::DiskBusy, 1.0)], mounts, (&["disk errors 20", "disk utilisation 15"], Some(65.0)));
         let all: Vec<(Vital, f64)> = Vital::ALL.iter().map(|vital| (*vital, 1e9)).collect();
-        let analysis = analyse(&exhibit(&all).evidence);
+        let analysis = analyse(&snapshot_of(&all).evidence);
         assert_eq!((analysis.bottlenecks.len(), analysis.score), (13, Some(0.0)));
         assert_eq!(analysis.duration_ms, 10_000);
     }

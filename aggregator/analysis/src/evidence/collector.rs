@@ -42,13 +42,13 @@ impl Inquiry {
     /// The agent does not respond and the node has no stored series.
     pub async fn look(&self, node: &NodeVerdict) -> Result<EvidenceSnapshot, AgentRequestError> {
         let (id, name) = (node.member.id, &node.member.name);
-        let exhibit = |evidence, reason| {
+        let snapshot = |evidence, reason| {
             let (node, at) = (name.as_str().into(), self.clock.now().wall);
             EvidenceSnapshot { node, at, reason, evidence, error_lines: Vec::new() }
         };
         let error = if node.liveness == Liveness::Up {
             match self.agents.ask(id, name, RequestKind::Snapshot, ASK_DEADLINE).await {
-                Ok(ResponseBody::Evidence(evidence)) => return Ok(exhibit(*evidence, None)),
+                Ok(ResponseBody::Evidence(evidence)) => return Ok(snapshot(*evidence, None)),
                 Ok(_) => AgentRequestError::Failed(name.clone(), "sent an unexpected response".to_owned()),
                 Err(error) => error,
             }
@@ -59,6 +59,6 @@ impl Inquiry {
         let store = self.store.clone();
         let known = tokio::task::spawn_blocking(move || history::last_minute(&*store, id)).await;
         let evidence = known.ok().flatten().ok_or_else(|| error.clone())?;
-        Ok(exhibit(evidence, Some(error.to_string())))
+        Ok(snapshot(evidence, Some(error.to_string())))
     }
 }

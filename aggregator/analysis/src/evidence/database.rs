@@ -10,7 +10,7 @@ use quorate_common::model::time::WallTime;
 use quorate_db::{self as db, Row};
 
 /// Maximum stored snapshots: about 50 MB.
-const EXHIBITS_MAX: i64 = 10_000;
+const SNAPSHOTS_MAX: i64 = 10_000;
 /// Grace period for evidence without an alert, which may be written later.
 const ORPHAN_MS: i64 = 3_600_000;
 /// Maximum uncompressed size of a snapshot.
@@ -32,17 +32,17 @@ impl EvidenceStore {
     /// The write fails.
     pub async fn keep(
         &self,
-        told: &EvidenceSummary,
-        exhibit: &EvidenceSnapshot,
+        summary: &EvidenceSummary,
+        snapshot: &EvidenceSnapshot,
         cases: &[EvidenceSubject],
     ) -> Result<(), DatabaseError> {
-        let body = pack(&serde_json::to_vec(exhibit)?).map_err(sqlx::Error::Io)?;
+        let body = pack(&serde_json::to_vec(snapshot)?).map_err(sqlx::Error::Io)?;
         let sql = "INSERT INTO evidence (key, at_ms, lines, body) VALUES ($1, $2, $3, $4) \
                    ON CONFLICT (key) DO UPDATE SET lines = $3, body = $4";
-        let query = db::query(sql).bind(&*told.key).bind(exhibit.at.as_millis());
-        query.bind(&*told.lines).bind(body).execute(self.0.write_pool()).await?;
+        let query = db::query(sql).bind(&*summary.key).bind(snapshot.at.as_millis());
+        query.bind(&*summary.lines).bind(body).execute(self.0.write_pool()).await?;
         let links: Vec<(EvidenceSubject, EvidenceSummary)> =
-            cases.iter().map(|case| (case.clone(), told.clone())).collect();
+            cases.iter().map(|case| (case.clone(), summary.clone())).collect();
         self.link(&links).await
     }
 
@@ -54,8 +54,8 @@ impl EvidenceStore {
         let mut change = self.0.write_pool().begin().await?;
         let sql = "INSERT INTO alert_evidence (alert, occasion, evidence) VALUES ($1, $2, $3) \
                    ON CONFLICT (alert, occasion) DO UPDATE SET evidence = $3";
-        for (case, told) in links {
-            let query = db::query(sql).bind(&*case.alert).bind(case.occasion.as_str()).bind(&*told.key);
+        for (case, summary) in links {
+            let query = db::query(sql).bind(&*case.alert).bind(case.occasion.as_str()).bind(&*summary.key);
             query.execute(&mut change).await?;
         }
         Ok(change.commit().await?)
@@ -81,7 +81,7 @@ impl EvidenceStore {
     ///
     /// # Errors
     /// The read fails or a row is invalid.
-    pub async fn told(&self) -> Result<Vec<(EvidenceSubject, EvidenceSummary)>, DatabaseError> {
+    pub async fn summaries(&self) -> Result<Vec<(EvidenceSubject, EvidenceSummary)>, DatabaseError> {
         let sql = "SELECT alert, occasion, key, lines FROM alert_evidence \
                    JOIN evidence ON key = evidence JOIN alerts ON id = alert WHERE resolved_ms IS NULL";
         let rows = db::query(sql).fetch_all(self.0.write_pool()).await?;
@@ -101,7 +101,7 @@ impl EvidenceStore {
         let mut change = self.0.write_pool().begin().await?;
         let old = "DELETE FROM evidence WHERE at_ms < \
                    (SELECT at_ms FROM evidence ORDER BY at_ms DESC LIMIT 1 OFFSET $1)";
-        db::query(old).bind(EXHIBITS_MAX - 1).execute(&mut change).await?;
+        db::query(old).bind(SNAPSHOTS_MAX - 1).execute(&mut change).await?;
         let orphans = "DELETE FROM alert_evidence WHERE evidence NOT IN (SELECT key FROM evidence) OR \
                        NOT EXISTS (SELECT 1 FROM alerts WHERE id = alert) AND \
                        evidence IN (SELECT key FROM evidence WHERE at_ms < $1)";
@@ -119,7 +119,7 @@ fn occasion(row: &Row) -> Result<Occasion, DatabaseError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::test_util::exhibit;
+    use crate::evidence::test_util::snapshot_of;
     use quorate_alerting::database::{Batch, StoredAlert};
     use quorate_alerting::test_util::alert;
     use std::sync::Arc;
@@ -128,7 +128,7 @@ mod tests {
         EvidenceSubject { alert: alert.into(), occasion }
     }
 
-    fn told(key: &str) -> EvidenceSummary {
+    fn summaries(key: &str) -> EvidenceSummary {
         EvidenceSummary { key: key.into(), lines: format!("lines of {key}").into(), was_up: false }
     }
 
@@ -138,28 +138,30 @@ mod tests {
         let database = Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await)
             .await
             .unwrap();
-        let exhibits = EvidenceStore::new(database.clone());
+        let store = EvidenceStore::new(database.clone());
         let alerts = vec![StoredAlert { alert: Arc::new(alert("a")), memory: None }];
         database.write(&Batch { alerts, ..Batch::default() }).await.unwrap();
-        let (first, second) =
-            (exhibit(&[]), EvidenceSnapshot { at: WallTime(1_795_201_595_000_000_000), ..exhibit(&[]) });
+        let (first, second) = (
+            snapshot_of(&[]),
+            EvidenceSnapshot { at: WallTime(1_795_201_595_000_000_000), ..snapshot_of(&[]) },
+        );
         let cases = [case("a", Occasion::Pending), case("gone", Occasion::Pending)];
-        exhibits.keep(&told("k1"), &first, &cases).await.unwrap();
-        exhibits.keep(&told("k2"), &second, &[case("gone", Occasion::Firing)]).await.unwrap();
-        exhibits.link(&[(case("a", Occasion::Firing), told("k1"))]).await.unwrap();
+        store.keep(&summaries("k1"), &first, &cases).await.unwrap();
+        store.keep(&summaries("k2"), &second, &[case("gone", Occasion::Firing)]).await.unwrap();
+        store.link(&[(case("a", Occasion::Firing), summaries("k1"))]).await.unwrap();
 
-        let found = exhibits.of_alert("a").await.unwrap();
+        let found = store.of_alert("a").await.unwrap();
         assert_eq!(found, [(Occasion::Pending, first.clone()), (Occasion::Firing, first.clone())]);
-        assert_eq!(exhibits.of_alert("gone").await.unwrap().len(), 2);
-        let mut shown = exhibits.told().await.unwrap();
+        assert_eq!(store.of_alert("gone").await.unwrap().len(), 2);
+        let mut shown = store.summaries().await.unwrap();
         shown.sort_by(|left, right| left.0.cmp(&right.0));
-        assert_eq!(shown, [Occasion::Pending, Occasion::Firing].map(|it| (case("a", it), told("k1"))));
+        assert_eq!(shown, [Occasion::Pending, Occasion::Firing].map(|it| (case("a", it), summaries("k1"))));
 
-        exhibits.expire(second.at).await.unwrap();
-        assert_eq!(exhibits.of_alert("gone").await.unwrap().len(), 2, "its alert may still be written");
-        exhibits.expire(WallTime(second.at.0 + 2 * ORPHAN_MS * 1_000_000)).await.unwrap();
-        assert_eq!(exhibits.of_alert("gone").await.unwrap(), []);
-        assert_eq!(exhibits.of_alert("a").await.unwrap().len(), 2);
+        store.expire(second.at).await.unwrap();
+        assert_eq!(store.of_alert("gone").await.unwrap().len(), 2, "its alert may still be written");
+        store.expire(WallTime(second.at.0 + 2 * ORPHAN_MS * 1_000_000)).await.unwrap();
+        assert_eq!(store.of_alert("gone").await.unwrap(), []);
+        assert_eq!(store.of_alert("a").await.unwrap().len(), 2);
         database.expire(WallTime(i64::MAX)).await.unwrap();
     }
 }

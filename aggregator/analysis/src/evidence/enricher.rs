@@ -55,15 +55,16 @@ impl Enricher {
             return page;
         }
         let is_of_node = |alert: &&Arc<Alert>| !alert.labels.get("node").is_empty();
-        let is_told = |lines: &Lines| {
-            let told = |alert: &Arc<Alert>| lines.get(&alert.id).is_some_and(|it| it.0 == Occasion::Firing);
-            page.alerts.iter().filter(is_of_node).all(told)
+        let is_reported = |lines: &Lines| {
+            let describe =
+                |alert: &Arc<Alert>| lines.get(&alert.id).is_some_and(|it| it.0 == Occasion::Firing);
+            page.alerts.iter().filter(is_of_node).all(describe)
         };
         let mut lines = self.lines.clone();
         let waited_ns = self.clock.now().wall.0.saturating_sub(page.at.0);
         let left = MOMENT.saturating_sub(Duration::from_nanos(waited_ns.try_into().unwrap_or(0)));
         // On timeout, use the evidence there is.
-        drop(tokio::time::timeout(left, lines.wait_for(is_told)).await);
+        drop(tokio::time::timeout(left, lines.wait_for(is_reported)).await);
         self.annotate(&mut page.alerts);
         page
     }
@@ -72,8 +73,9 @@ impl Enricher {
     fn annotate(&self, alerts: &mut [Arc<Alert>]) {
         let lines = self.lines.borrow();
         for alert in alerts {
-            let told = lines.get(&alert.id).map(|(_, told)| &told.lines).filter(|text| !text.is_empty());
-            if let Some(text) = told {
+            let reported =
+                lines.get(&alert.id).map(|(_, summary)| &summary.lines).filter(|text| !text.is_empty());
+            if let Some(text) = reported {
                 let annotation = (NAME.into(), text.clone());
                 Arc::make_mut(alert).annotations.push(annotation);
             }
@@ -153,13 +155,13 @@ mod tests {
         Enricher { lines, clock: Arc::new(SystemClock) }
     }
 
-    fn told(lines: &str) -> EvidenceSummary {
+    fn summary(lines: &str) -> EvidenceSummary {
         EvidenceSummary { key: "k".into(), lines: lines.into(), was_up: true }
     }
 
     /// The evidence annotations of a page, if `later` arrives after sending starts.
     async fn sent(kind: Kind, known: Option<(Occasion, &str)>, later: Option<&str>) -> Vec<String> {
-        let known = known.map(|(occasion, lines)| ("x".into(), (occasion, told(lines))));
+        let known = known.map(|(occasion, lines)| ("x".into(), (occasion, summary(lines))));
         let (lines, witness) = watch::channel(Lines::from_iter(known));
         let (sink, mut pages) = mpsc::channel(1);
         let receivers = BTreeMap::from([("r".into(), Arc::new(Sink(sink)) as Arc<dyn Receiver>)]);
@@ -170,12 +172,12 @@ mod tests {
             ..Page::test(&"r".into(), SystemClock.now().wall)
         };
         let sending = settings.receivers["r"].send(&page, Duration::from_secs(1));
-        let telling = async {
+        let reporting = async {
             if let Some(later) = later {
-                lines.send_modify(|lines| drop(lines.insert("x".into(), (Occasion::Firing, told(later)))));
+                lines.send_modify(|lines| drop(lines.insert("x".into(), (Occasion::Firing, summary(later)))));
             }
         };
-        tokio::join!(sending, telling).0.unwrap();
+        tokio::join!(sending, reporting).0.unwrap();
         let page = pages.recv().await.unwrap();
         let texts = page.alerts[0].annotations.iter().filter(|(name, _)| **name == *NAME);
         texts.map(|(_, text)| text.to_string()).collect()

@@ -147,7 +147,7 @@ impl Visitor for Newest<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::test_util::exhibit;
+    use crate::evidence::test_util::snapshot_of;
     use quorate_logs::{Batch, MemorySource};
 
     const SECOND: i64 = 1_000_000_000;
@@ -169,14 +169,14 @@ mod tests {
         entries.push(("n2", 0, Level::Error, "other node".into()));
         entries.push(("n1", 0, Level::Warn, "warning".into()));
         entries.push(("n1", 0, Level::Fatal, format!("x{}", "é".repeat(LINE_BYTES_MAX))));
-        let lines = added(exhibit(&[]), &entries).await;
+        let lines = added(snapshot_of(&[]), &entries).await;
         assert_eq!(lines[..9], ["9", "8", "7", "6", "5", "4", "3", "2", "1"]);
         assert_eq!(lines[9..], [format!("x{}…", "é".repeat(LINE_BYTES_MAX / 2 - 1))]);
     }
 
     #[tokio::test]
     async fn a_dead_node_shows_the_errors_before_its_last_sample() {
-        let mut snapshot = exhibit(&[]);
+        let mut snapshot = snapshot_of(&[]);
         snapshot.at.0 += 7_200 * SECOND;
         let entries = [("n1", 899, Level::Error, "recent".into()), ("n1", 901, Level::Error, "old".into())];
         assert_eq!(added(snapshot, &entries).await, ["recent"]);
@@ -184,8 +184,8 @@ mod tests {
 
     #[test]
     fn evidence_without_error_lines_loads() {
-        let stored = serde_json::to_string(&exhibit(&[])).unwrap();
+        let stored = serde_json::to_string(&snapshot_of(&[])).unwrap();
         assert!(!stored.contains("error_lines"));
-        assert_eq!(serde_json::from_str::<EvidenceSnapshot>(&stored).unwrap(), exhibit(&[]));
+        assert_eq!(serde_json::from_str::<EvidenceSnapshot>(&stored).unwrap(), snapshot_of(&[]));
     }
 }

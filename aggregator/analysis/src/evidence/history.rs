@@ -88,8 +88,8 @@ mod tests {
             group(&catalog::GROUP_MEMORY, "busy", ("memtype", "resident"), &[1.0, 4096.0]),
         ];
         assert!(groups.iter().all(|one| is_of_group(&one.spec)));
-        let told: Vec<_> =
+        let reported: Vec<_> =
             programs(&groups).into_iter().map(|it| (it.name, it.cpu_percent, it.memory_bytes)).collect();
-        assert_eq!(told, [("busy".into(), Some(100.0), Some(4096)), ("idle".into(), Some(0.0), None)]);
+        assert_eq!(reported, [("busy".into(), Some(100.0), Some(4096)), ("idle".into(), Some(0.0), None)]);
     }
 }

@@ -66,7 +66,7 @@ pub mod test_util {
     use quorate_common::model::evidence::{Curve, Mount, Program, Vital};
 
     /// A host with one busy program, and the given values for each of the last ten seconds.
-    pub fn exhibit(signs: &[(Vital, f64)]) -> EvidenceSnapshot {
+    pub fn snapshot_of(signs: &[(Vital, f64)]) -> EvidenceSnapshot {
         let program = |name: &str, pid, cpu_percent, memory_bytes| Program {
             name: name.into(),
             pid: Some(pid),

@@ -75,12 +75,12 @@ pub fn occasion(alert: &Alert) -> Option<Occasion> {
 impl Scheduler {
     /// Resumes with the alerts that already have evidence.
     pub fn new(known: impl IntoIterator<Item = EvidenceSubject>) -> Scheduler {
-        let mut docket = Scheduler::default();
+        let mut scheduler = Scheduler::default();
         for EvidenceSubject { alert, occasion } in known {
-            let known = docket.known.entry(alert).or_insert(occasion);
+            let known = scheduler.known.entry(alert).or_insert(occasion);
             *known = occasion.max(*known);
         }
-        docket
+        scheduler
     }
 
     /// Updates from the current alerts, and returns those that can reuse recent evidence. `is_up` is a node's liveness.
@@ -105,8 +105,8 @@ impl Scheduler {
             }
             self.known.insert(alert.id.clone(), occasion);
             let case = EvidenceSubject { alert: alert.id.clone(), occasion };
-            match self.fresh.get(node).filter(|(told, _)| told.was_up == is_up(node)) {
-                Some((told, _)) => shared.push((case, told.clone())),
+            match self.fresh.get(node).filter(|(summary, _)| summary.was_up == is_up(node)) {
+                Some((summary, _)) => shared.push((case, summary.clone())),
                 None => self.questions.entry(node.into()).or_default().cases.push(case),
             }
         }
@@ -149,10 +149,10 @@ impl Scheduler {
     pub fn answered(
         &mut self,
         node: &Arc<str>,
-        told: &EvidenceSummary,
+        summary: &EvidenceSummary,
         now: BootTime,
     ) -> Vec<EvidenceSubject> {
-        self.fresh.insert(node.clone(), (told.clone(), now));
+        self.fresh.insert(node.clone(), (summary.clone(), now));
         self.responses.entry(node.clone()).or_default().push(now);
         self.questions.remove(node).map(|question| question.cases).unwrap_or_default()
     }
@@ -192,42 +192,55 @@ mod tests {
 
     #[test]
     fn storm_causes_one_request_per_node() {
-        let mut docket = Scheduler::default();
+        let mut scheduler = Scheduler::default();
         let storm: Vec<String> = (0..300).map(|id| format!("a{id} n{} firing", id % 3)).collect();
-        assert_eq!(docket.look(&alerts(&storm.join(", ")), up, at(0)), []);
-        assert_eq!(docket.ask(), ["n0".into(), "n1".into(), "n2".into()]);
-        let told = EvidenceSummary { key: "k".into(), lines: "l".into(), was_up: true };
+        assert_eq!(scheduler.look(&alerts(&storm.join(", ")), up, at(0)), []);
+        assert_eq!(scheduler.ask(), ["n0".into(), "n1".into(), "n2".into()]);
+        let summary = EvidenceSummary { key: "k".into(), lines: "l".into(), was_up: true };
         let late = format!("{}, late n0 pending", storm.join(", "));
-        assert_eq!(docket.look(&alerts(&late), up, at(1)), []);
-        assert_eq!(docket.ask(), [], "it is being asked");
-        assert_eq!(docket.answered(&"n0".into(), &told, at(2)).len(), 101);
+        assert_eq!(scheduler.look(&alerts(&late), up, at(1)), []);
+        assert_eq!(scheduler.ask(), [], "it is being asked");
+        assert_eq!(scheduler.answered(&"n0".into(), &summary, at(2)).len(), 101);
         let later = format!("{late}, later n0 pending");
-        let shared = docket.look(&alerts(&later), up, at(16));
-        assert_eq!(shared, [(EvidenceSubject { alert: "later".into(), occasion: Occasion::Pending }, told)]);
-        docket.look(&alerts(&format!("{later}, last n0 pending")), up, at(17));
-        assert_eq!(docket.ask(), ["n0".into()], "what it said is too old");
+        let shared = scheduler.look(&alerts(&later), up, at(16));
+        assert_eq!(
+            shared,
+            [(EvidenceSubject { alert: "later".into(), occasion: Occasion::Pending }, summary)]
+        );
+        scheduler.look(&alerts(&format!("{later}, last n0 pending")), up, at(17));
+        assert_eq!(scheduler.ask(), ["n0".into()], "what it said is too old");
     }
 
     #[test]
     fn does_not_reuse_evidence_after_node_fails() {
-        let mut docket = Scheduler::default();
-        docket.look(&alerts("a n firing"), up, at(0));
-        docket.ask();
-        docket.answered(&"n".into(), &EvidenceSummary { was_up: true, ..EvidenceSummary::default() }, at(1));
+        let mut scheduler = Scheduler::default();
+        scheduler.look(&alerts("a n firing"), up, at(0));
+        scheduler.ask();
+        scheduler.answered(
+            &"n".into(),
+            &EvidenceSummary { was_up: true, ..EvidenceSummary::default() },
+            at(1),
+        );
         let both = alerts("a n firing, b n firing");
-        assert_eq!((docket.look(&both, |_| false, at(2)), docket.ask()), (Vec::new(), vec!["n".into()]));
+        assert_eq!(
+            (scheduler.look(&both, |_| false, at(2)), scheduler.ask()),
+            (Vec::new(), vec!["n".into()])
+        );
     }
 
     #[test]
     fn an_alert_can_require_new_evidence_once() {
-        let mut docket = Scheduler::default();
-        docket.answered(&"n".into(), &EvidenceSummary::default(), at(0));
+        let mut scheduler = Scheduler::default();
+        scheduler.answered(&"n".into(), &EvidenceSummary::default(), at(0));
         let firing = alerts("a n firing");
-        docket.require_new(&firing[0]);
-        assert_eq!((docket.look(&firing, |_| false, at(1)), docket.ask()), (Vec::new(), vec!["n".into()]));
-        docket.answered(&"n".into(), &EvidenceSummary::default(), at(1));
-        docket.require_new(&firing[0]);
-        assert_eq!(docket.look(&alerts("a n firing, b n firing"), |_| false, at(2)).len(), 1);
+        scheduler.require_new(&firing[0]);
+        assert_eq!(
+            (scheduler.look(&firing, |_| false, at(1)), scheduler.ask()),
+            (Vec::new(), vec!["n".into()])
+        );
+        scheduler.answered(&"n".into(), &EvidenceSummary::default(), at(1));
+        scheduler.require_new(&firing[0]);
+        assert_eq!(scheduler.look(&alerts("a n firing, b n firing"), |_| false, at(2)).len(), 1);
     }
 
     /// Whether an alert on `n` that began at second `since` causes a request at second `now`. `n` responds at once.
@@ -263,13 +276,13 @@ mod tests {
 
     #[test]
     fn collects_when_pending_and_when_firing() {
-        let mut docket = Scheduler::default();
+        let mut scheduler = Scheduler::default();
         let mut step = |text: &str, seconds, expect: &[&str]| {
-            docket.look(&alerts(text), up, at(seconds));
-            let cases: Vec<EvidenceSubject> = docket
+            scheduler.look(&alerts(text), up, at(seconds));
+            let cases: Vec<EvidenceSubject> = scheduler
                 .ask()
                 .iter()
-                .flat_map(|node| docket.answered(node, &EvidenceSummary::default(), at(seconds)))
+                .flat_map(|node| scheduler.answered(node, &EvidenceSummary::default(), at(seconds)))
                 .collect();
             assert_eq!(ids(&cases), expect, "{text} at {seconds}");
         };
@@ -284,20 +297,20 @@ mod tests {
 
     #[test]
     fn limits_concurrent_requests() {
-        let mut docket = Scheduler::default();
+        let mut scheduler = Scheduler::default();
         let storm: Vec<String> = (10..30).map(|id| format!("a{id} n{id} firing")).collect();
-        docket.look(&alerts(&storm.join(", ")), up, at(0));
-        assert_eq!((docket.ask().len(), docket.ask().len()), (TOGETHER, 0));
-        docket.answered(&"n10".into(), &EvidenceSummary::default(), at(1));
-        assert_eq!(docket.ask(), ["n14".into()]);
+        scheduler.look(&alerts(&storm.join(", ")), up, at(0));
+        assert_eq!((scheduler.ask().len(), scheduler.ask().len()), (TOGETHER, 0));
+        scheduler.answered(&"n10".into(), &EvidenceSummary::default(), at(1));
+        assert_eq!(scheduler.ask(), ["n14".into()]);
     }
 
     #[test]
     fn restart_does_not_repeat_requests() {
         let case = |occasion| EvidenceSubject { alert: "a".into(), occasion };
-        let mut docket = Scheduler::new([case(Occasion::Firing), case(Occasion::Pending)]);
-        docket.look(&alerts("a n firing, b n pending"), up, at(0));
-        assert_eq!(docket.ask().len(), 1);
-        assert_eq!(ids(&docket.answered(&"n".into(), &EvidenceSummary::default(), at(0))), ["b pending"]);
+        let mut scheduler = Scheduler::new([case(Occasion::Firing), case(Occasion::Pending)]);
+        scheduler.look(&alerts("a n firing, b n pending"), up, at(0));
+        assert_eq!(scheduler.ask().len(), 1);
+        assert_eq!(ids(&scheduler.answered(&"n".into(), &EvidenceSummary::default(), at(0))), ["b pending"]);
     }
 }

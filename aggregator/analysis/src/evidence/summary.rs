@@ -8,13 +8,13 @@ use quorate_common::model::evidence::{Evidence, Mount, Program, Vital};
 const NAMED: usize = 3;
 
 /// Top CPU users, top memory users and host usage. Lines without data are omitted.
-pub fn lines(exhibit: &EvidenceSnapshot) -> Vec<String> {
-    let evidence = &exhibit.evidence;
+pub fn lines(snapshot: &EvidenceSnapshot) -> Vec<String> {
+    let evidence = &snapshot.evidence;
     let busy = top(evidence, |program| program.cpu_percent.filter(|percent| *percent >= 1.0));
     let busy = busy.iter().map(|(one, percent)| format!("{} {percent:.0} %", name(one)));
     let large = top(evidence, |program| program.memory_bytes.map(|bytes| bytes as f64));
     let large = large.iter().map(|(one, bytes)| format!("{} {}", name(one), size(*bytes)));
-    let then = exhibit.reason.as_ref().map(|_| format!("last seen at {}: ", evidence.at));
+    let then = snapshot.reason.as_ref().map(|_| format!("last seen at {}: ", evidence.at));
     let host = host(evidence);
     [("CPU: ", busy.collect()), ("memory: ", large.collect()), ("host: ", host)]
         .into_iter()
@@ -76,11 +76,11 @@ pub fn size(bytes: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::test_util::exhibit;
+    use crate::evidence::test_util::snapshot_of;
 
     #[test]
     fn summarizes_cpu_memory_and_host() {
-        let live = exhibit(&[(Vital::CpuBusy, 99.4), (Vital::MemoryUsed, 25.0)]);
+        let live = snapshot_of(&[(Vital::CpuBusy, 99.4), (Vital::MemoryUsed, 25.0)]);
         let expect = [
             "CPU: burner (7) 199 %, java (8) 3 %",
             "memory: java (8) 3.0 GiB, burner (7) 1.0 MiB",

@@ -41,8 +41,8 @@ type Answer = (Arc<str>, bool, Option<EvidenceSnapshot>);
 /// The evidence task.
 pub struct Owner {
     inputs: Inputs,
-    exhibits: EvidenceStore,
-    docket: Scheduler,
+    store: EvidenceStore,
+    scheduler: Scheduler,
     rules: watch::Receiver<Arc<RuleSet>>,
     lines: watch::Sender<Lines>,
     asked: JoinSet<Answer>,
@@ -54,15 +54,15 @@ pub struct Owner {
 /// # Errors
 /// The read fails or a row is invalid.
 pub async fn open(database: Database, inputs: Inputs) -> Result<(Enricher, Owner), DatabaseError> {
-    let exhibits = EvidenceStore::new(database);
-    let known = exhibits.told().await?;
-    let docket = Scheduler::new(known.iter().map(|(case, _)| case.clone()));
-    let (lines, told) = watch::channel(Lines::new());
+    let store = EvidenceStore::new(database);
+    let known = store.summaries().await?;
+    let scheduler = Scheduler::new(known.iter().map(|(case, _)| case.clone()));
+    let (lines, summaries) = watch::channel(Lines::new());
     let (asked, writes) = (JoinSet::new(), JoinSet::new());
     let (_, rules) = watch::channel(Arc::default());
-    let owner = Owner { inputs, exhibits, docket, rules, lines, asked, writes };
-    owner.tell(&known);
-    Ok((Enricher { lines: told, clock: owner.inputs.inquiry.clock.clone() }, owner))
+    let owner = Owner { inputs, store, scheduler, rules, lines, asked, writes };
+    owner.publish(&known);
+    Ok((Enricher { lines: summaries, clock: owner.inputs.inquiry.clock.clone() }, owner))
 }
 
 impl Owner {
@@ -83,8 +83,8 @@ impl Owner {
                 Some(Ok(answer)) = self.asked.join_next() => self.take(answer),
                 Some(written) = self.writes.join_next() => complain(written.unwrap_or(Ok(()))),
                 _ = hour.tick() => {
-                    let (exhibits, now) = (self.exhibits.clone(), self.inputs.inquiry.clock.now().wall);
-                    self.writes.spawn(async move { exhibits.expire(now).await });
+                    let (store, now) = (self.store.clone(), self.inputs.inquiry.clock.now().wall);
+                    self.writes.spawn(async move { store.expire(now).await });
                 }
             }
             self.ask();
@@ -112,23 +112,23 @@ impl Owner {
             rules.groups.iter().flat_map(|group| &group.rules).filter(|rule| rule.logql.is_some());
         let log_rules: HashSet<&Arc<str>> = log_rules.map(|rule| &rule.id).collect();
         for alert in shown.alerts.iter().filter(|alert| log_rules.contains(&alert.rule)) {
-            self.docket.require_new(alert);
+            self.scheduler.require_new(alert);
         }
         let now = self.inputs.inquiry.clock.now();
         for alert in &shown.alerts {
-            self.docket.discard_older_than(alert, now);
+            self.scheduler.discard_older_than(alert, now);
         }
-        let shared = self.docket.look(&shown.alerts, is_up, now.boot);
+        let shared = self.scheduler.look(&shown.alerts, is_up, now.boot);
         if !shared.is_empty() {
-            self.tell(&shared);
-            let exhibits = self.exhibits.clone();
-            let shared: Vec<_> = shared.into_iter().filter(|(_, told)| !told.key.is_empty()).collect();
-            self.writes.spawn(async move { exhibits.link(&shared).await });
+            self.publish(&shared);
+            let store = self.store.clone();
+            let shared: Vec<_> = shared.into_iter().filter(|(_, summary)| !summary.key.is_empty()).collect();
+            self.writes.spawn(async move { store.link(&shared).await });
         }
     }
 
     fn ask(&mut self) {
-        let nodes = self.docket.ask();
+        let nodes = self.scheduler.ask();
         let snapshot = self.inputs.snapshots.borrow().clone();
         for name in nodes {
             let (inquiry, node) = (self.inputs.inquiry.clone(), snapshot.node(&name).cloned());
@@ -141,37 +141,37 @@ impl Owner {
         }
     }
 
-    fn take(&mut self, (node, was_up, exhibit): Answer) {
-        let key = exhibit.as_ref().map(|exhibit| format!("{node}/{}", exhibit.at.as_millis()));
-        let lines = exhibit.as_ref().map(|exhibit| summary::lines(exhibit).join("\n"));
+    fn take(&mut self, (node, was_up, snapshot): Answer) {
+        let key = snapshot.as_ref().map(|snapshot| format!("{node}/{}", snapshot.at.as_millis()));
+        let lines = snapshot.as_ref().map(|snapshot| summary::lines(snapshot).join("\n"));
         let (key, lines) = (key.unwrap_or_default().into(), lines.unwrap_or_default().into());
-        let told = EvidenceSummary { key, lines, was_up };
-        let cases = self.docket.answered(&node, &told, self.inputs.inquiry.clock.now().boot);
+        let summary = EvidenceSummary { key, lines, was_up };
+        let cases = self.scheduler.answered(&node, &summary, self.inputs.inquiry.clock.now().boot);
         let links: Vec<(EvidenceSubject, EvidenceSummary)> =
-            cases.iter().map(|case| (case.clone(), told.clone())).collect();
-        self.tell(&links);
-        if let Some(exhibit) = exhibit {
-            let (exhibits, error_lines) = (self.exhibits.clone(), self.inputs.inquiry.error_lines.clone());
+            cases.iter().map(|case| (case.clone(), summary.clone())).collect();
+        self.publish(&links);
+        if let Some(snapshot) = snapshot {
+            let (store, error_lines) = (self.store.clone(), self.inputs.inquiry.error_lines.clone());
             self.writes.spawn(async move {
                 // A slow log search must not delay the rest of the evidence.
-                exhibits.keep(&told, &exhibit, &cases).await?;
-                let exhibit = error_lines.add_to(exhibit).await;
-                if exhibit.error_lines.is_empty() {
+                store.keep(&summary, &snapshot, &cases).await?;
+                let snapshot = error_lines.add_to(snapshot).await;
+                if snapshot.error_lines.is_empty() {
                     Ok(())
                 } else {
-                    exhibits.keep(&told, &exhibit, &[]).await
+                    store.keep(&summary, &snapshot, &[]).await
                 }
             });
         }
     }
 
-    fn tell(&self, links: &[(EvidenceSubject, EvidenceSummary)]) {
+    fn publish(&self, links: &[(EvidenceSubject, EvidenceSummary)]) {
         self.lines.send_modify(|lines| {
-            for (case, told) in links {
+            for (case, summary) in links {
                 let known = lines.get(&case.alert).map(|(occasion, _)| *occasion);
                 // An alert may fire before the request from its pending state completes.
                 if known.is_none_or(|known| known <= case.occasion) {
-                    lines.insert(case.alert.clone(), (case.occasion, told.clone()));
+                    lines.insert(case.alert.clone(), (case.occasion, summary.clone()));
                 }
             }
         });

@@ -16,16 +16,16 @@ pub(crate) fn reasons(steps: &[DeliveryLogEntry], silences: Silences<'_>) -> Vec
 
 /// The overall result of the events; `None` if there are none.
 pub(crate) fn outcome(steps: &[DeliveryLogEntry]) -> Option<Outcome> {
-    let has = |deed: DeliveryEvent| steps.iter().any(|step| step.deed == deed);
+    let has = |event: DeliveryEvent| steps.iter().any(|step| step.deed == event);
     let last = |deeds: &[DeliveryEvent]| {
         steps.iter().rev().find(|step| deeds.contains(&step.deed)).map(|step| step.deed)
     };
-    let is_muted = last(&[DeliveryEvent::Muted, DeliveryEvent::Heard]) == Some(DeliveryEvent::Muted);
+    let is_muted = last(&[DeliveryEvent::Muted, DeliveryEvent::UNMUTED]) == Some(DeliveryEvent::Muted);
     Some(match () {
         () if steps.is_empty() => return None,
-        () if has(DeliveryEvent::Sent) => Outcome::Told,
+        () if has(DeliveryEvent::Sent) => Outcome::DELIVERED,
         () if has(DeliveryEvent::Dead) => Outcome::Undelivered,
-        () if has(DeliveryEvent::Told) => Outcome::Waiting,
+        () if has(DeliveryEvent::QUEUED) => Outcome::Waiting,
         () if is_muted => Outcome::Muted,
         () if steps.iter().all(|step| {
             step.deed != DeliveryEvent::Routed || step.route.is_empty() || *step.text == *NO_RECEIVERS
@@ -72,8 +72,8 @@ fn reason(step: &DeliveryLogEntry, silences: Silences<'_>) -> Reason {
             Reason::new(Stage::Route, Mark::Pass, format!("route `{}` matched{others}", step.route))
         }
         DeliveryEvent::Muted => muted(step, silences),
-        DeliveryEvent::Heard => Reason::new(Stage::Mute, Mark::Pass, "no longer muted"),
-        DeliveryEvent::Told => {
+        DeliveryEvent::UNMUTED => Reason::new(Stage::Mute, Mark::Pass, "no longer muted"),
+        DeliveryEvent::QUEUED => {
             let others = if step.others > 0 { format!(", with {} more", step.others) } else { String::new() };
             page(Mark::Note, format!("page `{kind}` queued for {receiver}{others}, key {}", step.page))
         }

@@ -50,13 +50,13 @@ impl<'a> Failure<'a> {
         let start = recurred.unwrap_or(fired);
         let queued = account.steps.iter().filter(|step| {
             let is_firing = matches!(step.kind, Some(Kind::Firing | Kind::Reminder | Kind::Escalation));
-            step.deed == DeliveryEvent::Told && is_firing && since(start, step.at)
+            step.deed == DeliveryEvent::QUEUED && is_firing && since(start, step.at)
         });
         let pages: Vec<_> = queued.map(|step| &step.page).collect();
         let steps = account.steps.iter().filter(|step| match step.deed {
             DeliveryEvent::Routed => since(fired, step.at),
             // A mute is logged when it begins, which may be during an earlier failure.
-            DeliveryEvent::Muted | DeliveryEvent::Heard => true,
+            DeliveryEvent::Muted | DeliveryEvent::UNMUTED => true,
             _ => pages.contains(&&step.page),
         });
         let mut latest: Vec<&Hold> = Vec::new();
@@ -83,7 +83,7 @@ impl<'a> Failure<'a> {
         };
         let reasons = delivery::reasons(&self.steps, self.account.silences);
         let stop = reasons.iter().rfind(|reason| reason.mark == Mark::Stop).map_or("", |it| &it.text);
-        let step = |deed| self.steps.iter().find(|step| step.deed == deed);
+        let step = |event| self.steps.iter().find(|step| step.deed == event);
         let held = self.holds.iter().rfind(|hold| hold.cause != HoldCause::Schedule);
         let held = held.map_or_else(|| "awaiting delivery".to_owned(), |hold| reason(hold).text);
         let outcome = delivery::outcome(&self.steps).unwrap_or(Outcome::Fired);
@@ -92,7 +92,7 @@ impl<'a> Failure<'a> {
                 let since = stopped_by.map(|text| format!("; {text}")).unwrap_or_default();
                 format!(", and {} was notified at {}{since}", sent.receiver, sent.at)
             }
-            (Outcome::Waiting, _, Some(text)) if step(DeliveryEvent::Told).is_none() => {
+            (Outcome::Waiting, _, Some(text)) if step(DeliveryEvent::QUEUED).is_none() => {
                 return (Outcome::Muted, format!("{began}, and no page was sent: {text}"));
             }
             (Outcome::Waiting, ..) => format!(", and its page is {held}"),
@@ -115,7 +115,7 @@ impl<'a> Failure<'a> {
             return Some(format!("it resolved at {}", last.at));
         }
         let recovery = self.holds.last().filter(|hold| hold.cause == HoldCause::FlapRecovery)?;
-        let is_over = |step: &DeliveryLogEntry| step.deed == DeliveryEvent::Told && step.at > recovery.at;
+        let is_over = |step: &DeliveryLogEntry| step.deed == DeliveryEvent::QUEUED && step.at > recovery.at;
         (!self.steps.iter().any(is_over))
             .then(|| format!("it recovered at {}, and stays open because it is flapping", recovery.at))
     }

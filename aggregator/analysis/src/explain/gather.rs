@@ -100,7 +100,7 @@ impl Explainer {
     pub async fn explain(&self, question: ExplainQuery) -> Result<Explanation, ExplainError> {
         let (asked, at) = self.moment(&question).await?;
         let wanted = asked.as_ref().map_or(&*question.rule, |alert| &*alert.rule);
-        let (rule, told) = match self.told(wanted, at).await? {
+        let (rule, definition) = match self.rule_at(wanted, at).await? {
             Some(found) => found,
             // It was created through the API, or its rule was deleted.
             None if asked.is_some() => (wanted.into(), RuleAtTime::Absent(None)),
@@ -112,7 +112,7 @@ impl Explainer {
         };
         let named = || LabelSet::new(question.labels.iter().map(|(name, value)| (&**name, &**value)));
         let labels = alert.as_ref().map_or_else(named, |alert| alert.labels.clone());
-        let (seen, labels, world) = self.look((&rule, &told), labels, at).await?;
+        let (seen, labels, world) = self.look(&rule, &definition, labels, at).await?;
         let node = world.and_then(|world| world.snapshot.node(labels.get("node")).cloned());
         let (history, steps) = match &alert {
             Some(alert) => self.way(alert).await?,
@@ -123,7 +123,8 @@ impl Explainer {
             None => Vec::new(),
         };
         let silences = &self.silences.borrow().clone();
-        let account = Account { at, rule, told, labels, node, seen, alert, history, steps, silences };
+        let account =
+            Account { at, rule, told: definition, labels, node, seen, alert, history, steps, silences };
         // Without an explicit time, include all later events.
         let until = question.at.unwrap_or(WallTime(i64::MAX));
         holds.retain(|hold| hold.at <= until);
@@ -152,12 +153,13 @@ impl Explainer {
     /// Evaluates the rule at `at` on a blocking thread. Returns the result, its labels and the cluster state.
     async fn look(
         &self,
-        (rule, told): (&Arc<str>, &RuleAtTime),
+        rule: &Arc<str>,
+        definition: &RuleAtTime,
         about: LabelSet,
         at: WallTime,
     ) -> Result<(ConditionResult, LabelSet, Option<Arc<ClusterContext>>), ExplainError> {
-        let (timeline, from) = self.timeline(told, at).await?;
-        let (store, rule, words) = (self.store.clone(), rule.clone(), told.words().cloned());
+        let (timeline, from) = self.timeline(definition, at).await?;
+        let (store, rule, words) = (self.store.clone(), rule.clone(), definition.words().cloned());
         let (logs, clock) = (self.alerts.logs().clone(), self.clock.clone());
         let look = move || {
             let (logs, began) = (logs.snapshot(), clock.now().boot);
@@ -165,9 +167,9 @@ impl Explainer {
             let stop =
                 || (reads_logs && clock.now().boot.since(began) > LOGS_DEADLINE).then_some(Stop::Deadline);
             let span = Span { from, to: at };
-            let glance =
+            let evaluation =
                 PastEvaluation { store: &*store, logs: &*logs, timeline: &timeline, span, stop: &stop };
-            glance.seen(words.and_then(|words| Some((words.rule(&rule)?, words))), about)
+            evaluation.seen(words.and_then(|words| Some((words.rule(&rule)?, words))), about)
         };
         tokio::task::spawn_blocking(look).await.map_err(|_| ExplainError::Slow)
     }
@@ -188,7 +190,7 @@ impl Explainer {
     }
 
     /// The definition at `at` of the rule with this id or name.
-    async fn told(
+    async fn rule_at(
         &self,
         wanted: &str,
         at: WallTime,
@@ -205,8 +207,9 @@ impl Explainer {
         let is_known = self.chronicle.begins(Kind::Rule).await?.is_some_and(|begin| begin <= at);
         let now = find(self.chronicle.held(Kind::Rule, self.clock.now().wall).await?);
         Ok(now.map(|(words, entry)| {
-            let told = if is_known { RuleAtTime::Absent(Some(entry.at)) } else { RuleAtTime::Now(words) };
-            (entry.subject, told)
+            let definition =
+                if is_known { RuleAtTime::Absent(Some(entry.at)) } else { RuleAtTime::Now(words) };
+            (entry.subject, definition)
         }))
     }
 
@@ -230,8 +233,12 @@ impl Explainer {
     }
 
     /// The health timeline for the period in which the condition may have begun to hold.
-    async fn timeline(&self, told: &RuleAtTime, at: WallTime) -> Result<(Timeline, WallTime), DatabaseError> {
-        let alert = told.words().and_then(|words| words.alert.as_ref());
+    async fn timeline(
+        &self,
+        definition: &RuleAtTime,
+        at: WallTime,
+    ) -> Result<(Timeline, WallTime), DatabaseError> {
+        let alert = definition.words().and_then(|words| words.alert.as_ref());
         let back_ms = alert.map_or(0, |alert| alert.for_ms).saturating_add(BEFORE_MS).min(BEFORE_MS_MAX);
         let from = WallTime(at.0.saturating_sub(back_ms.cast_signed().saturating_mul(1_000_000)));
         let from = self.chronicle.begins(Kind::Node).await?.map_or(from, |begin| begin.max(from)).min(at);
@@ -247,7 +254,7 @@ impl Explainer {
         let mut steps = self.read((Kind::Alert, &alert.id)).await?;
         let mut pages: Vec<Arc<str>> = steps
             .iter()
-            .filter(|step| step.deed == DeliveryEvent::Told)
+            .filter(|step| step.deed == DeliveryEvent::QUEUED)
             .map(|step| step.page.clone())
             .collect();
         pages.sort_unstable();
@@ -263,9 +270,9 @@ impl Explainer {
 
     /// The holds of an alert and of its undelivered pages, oldest first.
     async fn holds(&self, alert: &Alert, steps: &[DeliveryLogEntry]) -> Result<Vec<Hold>, DatabaseError> {
-        let pages = |deed| steps.iter().filter(|step| step.deed == deed).map(|step| &*step.page).collect();
+        let pages = |event| steps.iter().filter(|step| step.deed == event).map(|step| &*step.page).collect();
         let (queued, sent): (BTreeSet<&str>, BTreeSet<&str>) =
-            (pages(DeliveryEvent::Told), pages(DeliveryEvent::Sent));
+            (pages(DeliveryEvent::QUEUED), pages(DeliveryEvent::Sent));
         let mut subjects = vec![(Kind::Alert, hold::subject(&alert.id))];
         subjects.extend(queued.difference(&sent).map(|page| (Kind::Page, hold::subject(page))));
         let mut holds = Vec::new();

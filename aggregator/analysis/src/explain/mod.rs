@@ -29,7 +29,7 @@ use std::sync::Arc;
 words! {
     /// The overall result.
     Outcome {
-        /// A page was delivered.
+        #[doc(hidden)]
         Told = "told",
         /// It fired, but was muted.
         Muted = "muted",
@@ -50,6 +50,11 @@ words! {
         /// The rule was not active.
         Absent = "absent",
     }
+}
+
+impl Outcome {
+    /// A page was delivered.
+    pub const DELIVERED: Outcome = Outcome::Told;
 }
 
 words! {

@@ -42,15 +42,15 @@ impl PastEvaluation<'_> {
             return (ConditionResult::default(), about, world);
         };
         let at_ms = self.span.to.as_millis() - i64::from(words.offset_ms);
-        let scene = EvalContext { world: &world, store: self.store, at_ms, made: &[] };
+        let context = EvalContext { world: &world, store: self.store, at_ms, made: &[] };
         let result = match &rule.logql {
             Some(logql) => {
                 log_eval::evaluate((logql, &[]), (self.logs, &world.snapshot), at_ms, &mut self.budget())
             }
-            None => look(scene, (&rule.expr, rule.recovery()), &mut self.budget()),
+            None => look(context, (&rule.expr, rule.recovery()), &mut self.budget()),
         };
-        let mut sight = match result {
-            Ok(sight) => sight,
+        let mut evaluation = match result {
+            Ok(evaluation) => evaluation,
             Err(error) => {
                 let error = format!("evaluation failed: {}", quorate_common::error::chain(&error));
                 return (ConditionResult { error, ..ConditionResult::default() }, about, Some(world));
@@ -64,7 +64,7 @@ impl PastEvaluation<'_> {
             })
         };
         let stable = about.only(|name| !is_editable(name));
-        let row = sight
+        let row = evaluation
             .rows
             .iter()
             .find(|(labels, _)| agree(&completed(labels, &world.snapshot), &stable))
@@ -73,27 +73,27 @@ impl PastEvaluation<'_> {
             || (stable.without("alertname").without("severity"), None),
             |(labels, value)| (labels, Some(value)),
         );
-        sight.written = written((scene, &rule.expr), (&sight, std::slice::from_ref(&labels)));
+        evaluation.written = written((context, &rule.expr), (&evaluation, std::slice::from_ref(&labels)));
         let is_mass_loss = is_mass_loss(&rule.expr);
-        let verdicts = ConditionEvaluator { sight: &sight, world: &world, is_mass_loss };
+        let verdicts = ConditionEvaluator { sight: &evaluation, world: &world, is_mass_loss };
         let event = verdicts.of(
             &labels,
             value.map(|value| terms(&rule).deciding_value(value)),
             &Lifecycle::default(),
         );
-        let is_lost = sight.written.get(&labels) == Some(&WriterActivity::Lost);
+        let is_lost = evaluation.written.get(&labels) == Some(&WriterActivity::Lost);
         let is_unknown = is_lost || matches!(event, Event::Seen(Finding::Unknown | Finding::Missing));
         let is_gone = matches!(event, Event::Gone(_));
         let seen = ConditionResult {
-            parts: self.measure(&rule, (scene, sight.ground), &labels),
+            parts: self.measure(&rule, context, evaluation.ground, &labels),
             holds: (!is_unknown).then_some(value.is_some() && !is_gone),
             doubt: match () {
-                () if is_unknown => doubt(&sight, &world, &labels),
+                () if is_unknown => doubt(&evaluation, &world, &labels),
                 () if is_gone => format!("{} was not an enrolled node", labels.get("node")),
                 () => String::new(),
             },
             error: String::new(),
-            pending: self.pending((rule, &words), &labels),
+            pending: self.pending(rule, &words, &labels),
         };
         let labels = if about.iter().next().is_some() { about } else { labels };
         (seen, labels, Some(world))
@@ -107,7 +107,8 @@ impl PastEvaluation<'_> {
     fn measure(
         &self,
         rule: &Rule,
-        (scene, source): (EvalContext<'_>, DataSource),
+        context: EvalContext<'_>,
+        source: DataSource,
         labels: &LabelSet,
     ) -> Vec<Measured> {
         let matching = |rows: Vec<(LabelSet, f64)>| -> Vec<_> {
@@ -115,11 +116,11 @@ impl PastEvaluation<'_> {
         };
         if let Some(logql) = &rule.logql {
             return vec![Measured::of_logs(&logql.condition, |expr| {
-                matching(expr.instant(self.logs, scene.at_ms, &mut self.budget()).unwrap_or_default())
+                matching(expr.instant(self.logs, context.at_ms, &mut self.budget()).unwrap_or_default())
             })];
         }
         let measure = |text: &str| {
-            let from = |source| ask(scene, source, text, &mut self.budget());
+            let from = |source| ask(context, source, text, &mut self.budget());
             // A plain number reads no health series, so a health rule's source refuses it.
             matching(from(source).or_else(|_| from(DataSource::History)).unwrap_or_default())
         };
@@ -131,7 +132,7 @@ impl PastEvaluation<'_> {
     }
 
     /// Since when the alert was pending, if it was. Pending alerts leave no record, so the rule is replayed.
-    fn pending(&self, (rule, words): (Rule, &RuleVersion), labels: &LabelSet) -> Option<WallTime> {
+    fn pending(&self, rule: Rule, words: &RuleVersion, labels: &LabelSet) -> Option<WallTime> {
         let world = self.timeline.worlds(self.span.from).last()?.1;
         let stage = PlanContext {
             past: RecordedData { members: &world.members, store: self.store },
@@ -144,7 +145,7 @@ impl PastEvaluation<'_> {
         let group =
             Group { offset_ms: words.offset_ms, ..Group::new(&words.group, origin, vec![Arc::new(rule)]) };
         let set = Arc::new(RuleSet { groups: vec![group], ..RuleSet::default() });
-        let sides = rehearse_with_logs((&stage, self.logs), &[set], self.span, &mut |_| ()).ok()?;
+        let sides = rehearse_with_logs(&stage, self.logs, &[set], self.span, &mut |_| ()).ok()?;
         let alerts = sides.first()?.alerts();
         let pending = alerts.iter().filter(|alert| alert.state == AlertState::Pending);
         pending.filter(|alert| agree(&alert.labels, labels)).map(|alert| alert.since).next()

@@ -55,9 +55,9 @@ fn words() -> RuleVersion {
     words
 }
 
-fn step(second: i64, deed: DeliveryEvent) -> DeliveryLogEntry {
+fn step(second: i64, event: DeliveryEvent) -> DeliveryLogEntry {
     let text = serde_json::json!({
-        "deed": deed, "page": "k", "kind": Kind::Firing, "receiver": "team", "incident": "i", "route": "ops",
+        "deed": event, "page": "k", "kind": Kind::Firing, "receiver": "team", "incident": "i", "route": "ops",
         "others": 0, "muted": null, "text": "",
     });
     DeliveryLogEntry { at: at(second), ..serde_json::from_value(text).unwrap() }
@@ -98,31 +98,35 @@ fn check(account: &Account<'_>, outcome: Outcome, summary: &str) -> Explanation 
 
 #[test]
 fn explains_delivery_outcomes() {
-    let (routed, told) = (step(100, DeliveryEvent::Routed), step(101, DeliveryEvent::Told));
+    let (routed, reported) = (step(100, DeliveryEvent::Routed), step(101, DeliveryEvent::QUEUED));
     let begun = "r (node=n1) fired at 1970-01-01T00:01:40.000Z, and";
-    let says = |steps: Vec<DeliveryLogEntry>, outcome, rest: &str| {
+    let reports = |steps: Vec<DeliveryLogEntry>, outcome, rest: &str| {
         check(&account(steps, Some(fired())), outcome, &format!("{begun} {rest}"))
     };
-    let sent = vec![routed.clone(), told.clone(), step(102, DeliveryEvent::Sent)];
-    let explained = says(sent, Outcome::Told, "team was notified at 1970-01-01T00:01:42.000Z");
+    let sent = vec![routed.clone(), reported.clone(), step(102, DeliveryEvent::Sent)];
+    let explained = reports(sent, Outcome::DELIVERED, "team was notified at 1970-01-01T00:01:42.000Z");
     let stages: Vec<Stage> = explained.reasons.iter().map(|reason| reason.stage).collect();
     let (page, first) = (Stage::Page, [Stage::Rule, Stage::Node, Stage::For, Stage::Alert, Stage::Route]);
     assert_eq!(stages, [&first[..], &[page, page]].concat());
-    let sent = vec![routed.clone(), told.clone(), step(102, DeliveryEvent::Sent)];
+    let sent = vec![routed.clone(), reported.clone(), step(102, DeliveryEvent::Sent)];
     let then = account(sent, Some(fired())).until(at(101));
     check(&then, Outcome::Waiting, &format!("{begun} its page is awaiting delivery"));
     let refused = DeliveryLogEntry { text: "status 500".into(), ..step(102, DeliveryEvent::Refused) };
-    says(vec![routed.clone(), told.clone(), refused], Outcome::Waiting, "its page is awaiting delivery");
+    reports(
+        vec![routed.clone(), reported.clone(), refused],
+        Outcome::Waiting,
+        "its page is awaiting delivery",
+    );
     let dead = DeliveryLogEntry { text: "status 404".into(), ..step(102, DeliveryEvent::Dead) };
     let rest = "delivery failed: gave up sending `firing` to team: status 404";
-    says(vec![routed.clone(), told, dead], Outcome::Undelivered, rest);
+    reports(vec![routed.clone(), reported, dead], Outcome::Undelivered, rest);
     let nowhere = DeliveryLogEntry { route: "".into(), ..routed.clone() };
-    says(vec![nowhere], Outcome::Unrouted, "no page was sent: no route matched");
+    reports(vec![nowhere], Outcome::Unrouted, "no page was sent: no route matched");
     let muted = |why| DeliveryLogEntry { muted: Some(why), ..step(101, DeliveryEvent::Muted) };
     let rest = "no page was sent: n1 is in maintenance";
-    says(vec![routed.clone(), muted(MuteReason::Maintenance("n1".into()))], Outcome::Muted, rest);
+    reports(vec![routed.clone(), muted(MuteReason::Maintenance("n1".into()))], Outcome::Muted, rest);
     let inhibited = muted(MuteReason::Inhibited("00ff".into()));
-    says(
+    reports(
         vec![routed.clone(), inhibited.clone()],
         Outcome::Muted,
         "no page was sent: inhibited by alert 00ff",
@@ -130,7 +134,7 @@ fn explains_delivery_outcomes() {
     let source = LabelSet::new([("alertname", "NodeDown"), ("cluster", "eu"), ("node", "n3")]);
     let named = DeliveryLogEntry { text: super::delivery::inhibitor(&source).into(), ..inhibited };
     let rest = "no page was sent: inhibited by NodeDown (node=n3), alert 00ff";
-    says(vec![routed.clone(), named], Outcome::Muted, rest);
+    reports(vec![routed.clone(), named], Outcome::Muted, rest);
     let silence = Silence {
         id: "s1".into(),
         matchers: Vec::new(),
@@ -219,8 +223,8 @@ fn names_what_holds_a_page_and_until_when() {
 
 #[test]
 fn a_page_for_an_earlier_failure_does_not_count() {
-    let steps = [(100, DeliveryEvent::Routed), (100, DeliveryEvent::Told), (101, DeliveryEvent::Sent)];
-    let mut account = account(steps.map(|(second, deed)| step(second, deed)).to_vec(), Some(fired()));
+    let steps = [(100, DeliveryEvent::Routed), (100, DeliveryEvent::QUEUED), (101, DeliveryEvent::Sent)];
+    let mut account = account(steps.map(|(second, event)| step(second, event)).to_vec(), Some(fired()));
     let flaps = [hold(103, "flap_recovery", "ops", None), hold(105, "flap_recurrence", "ops", Some(165))];
     assert_eq!(
         brief(&account, &flaps[..1]),

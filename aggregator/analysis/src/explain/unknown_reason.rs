@@ -9,7 +9,7 @@ use quorate_promql::LabelSet;
 const AGE_MAX: f64 = 2.5;
 
 /// The reason, in one line.
-pub(crate) fn doubt(sight: &EvalResult, world: &ClusterContext, labels: &LabelSet) -> String {
+pub(crate) fn doubt(evaluation: &EvalResult, world: &ClusterContext, labels: &LabelSet) -> String {
     let node = world.snapshot.node(labels.get("node"));
     match node {
         Some(node) if node.is_departed() => {
@@ -22,33 +22,33 @@ pub(crate) fn doubt(sight: &EvalResult, world: &ClusterContext, labels: &LabelSe
         Some(node) if node.liveness == Liveness::Suspect || node.is_awaited() => {
             format!("{} was {}: its state was not confirmed yet", node.member.name, node.liveness)
         }
-        Some(node) if node.liveness != Liveness::Up && sight.ground == DataSource::History => {
+        Some(node) if node.liveness != Liveness::Up && evaluation.ground == DataSource::History => {
             format!("{} was {}: its metrics were unavailable", node.member.name, node.liveness)
         }
-        Some(node) if node.liveness != Liveness::Up && sight.ground == DataSource::Logs => {
+        Some(node) if node.liveness != Liveness::Up && evaluation.ground == DataSource::Logs => {
             format!("{} was {}: its logs may not have arrived", node.member.name, node.liveness)
         }
-        _ => old(sight, labels),
+        _ => old(evaluation, labels),
     }
 }
 
-fn old(sight: &EvalResult, labels: &LabelSet) -> String {
-    if sight.written.get(labels) == Some(&WriterActivity::Lost) {
+fn old(evaluation: &EvalResult, labels: &LabelSet) -> String {
+    if evaluation.written.get(labels) == Some(&WriterActivity::Lost) {
         return "the remote writer of its series had stopped sending: the alert is stale until samples resume or \
                 it is resolved manually"
             .to_owned();
     }
-    if sight.rows.iter().any(|(own, value)| own == labels && value.is_nan()) {
+    if evaluation.rows.iter().any(|(own, value)| own == labels && value.is_nan()) {
         return "its result was NaN".to_owned();
     }
     let node = labels.get("node");
-    let inputs = sight.inputs.by_node.iter().filter(|(of, _)| node.is_empty() || *of == node);
+    let inputs = evaluation.inputs.by_node.iter().filter(|(of, _)| node.is_empty() || *of == node);
     let inputs = inputs.flat_map(|(_, inputs)| inputs).filter(|input| input.age > AGE_MAX);
     match inputs.max_by(|one, other| one.age.total_cmp(&other.age)) {
         Some(input) => {
             format!("the newest sample of `{}` was {:.0} intervals old", metric(input), input.age)
         }
-        None if sight.ground == DataSource::Logs => "agents were still reconnecting".to_owned(),
+        None if evaluation.ground == DataSource::Logs => "agents were still reconnecting".to_owned(),
         None => "the series it needs are on nodes that were not up".to_owned(),
     }
 }

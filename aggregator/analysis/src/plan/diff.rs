@@ -90,7 +90,7 @@ pub struct Difference {
 }
 
 impl Totals {
-    fn tell(&mut self, kind: Kind) {
+    fn count_page(&mut self, kind: Kind) {
         match kind {
             Kind::Firing | Kind::Reminder | Kind::Escalation => self.pages += 1,
             Kind::Resolved | Kind::Acknowledged => self.endings += 1,
@@ -115,13 +115,13 @@ impl Difference {
                 rules.of(lived.alert.labels.get("alertname"), is_after).alerts += 1;
             }
             for page in &log.pages {
-                side.tell(page.kind);
-                receivers.of(&page.receiver, is_after).tell(page.kind);
+                side.count_page(page.kind);
+                receivers.of(&page.receiver, is_after).count_page(page.kind);
                 let mut names: Vec<&str> =
                     page.alerts.iter().map(|alert| alert.labels.get("alertname")).collect();
                 names.sort_unstable();
                 names.dedup();
-                names.into_iter().for_each(|name| rules.of(name, is_after).tell(page.kind));
+                names.into_iter().for_each(|name| rules.of(name, is_after).count_page(page.kind));
             }
         }
         (difference.rules, difference.receivers) = (rules.list(), receivers.list());
@@ -201,16 +201,16 @@ fn compare(before: &SimulatedAlert, after: &SimulatedAlert) -> Change {
 }
 
 fn pages(before: &Log, after: &Log) -> Vec<PlannedPage> {
-    let said = |page: &SimulatedPage| {
+    let describe = |page: &SimulatedPage| {
         let mut alerts: Vec<LabelSet> = page.alerts.iter().map(|alert| known(alert)).collect();
         alerts.sort();
         (page.receiver.clone(), page.kind, alerts)
     };
     let mut old: BTreeMap<_, Vec<&SimulatedPage>> = BTreeMap::new();
-    before.pages.iter().rev().for_each(|page| old.entry(said(page)).or_default().push(page));
+    before.pages.iter().rev().for_each(|page| old.entry(describe(page)).or_default().push(page));
     let mut all = Vec::new();
     for page in &after.pages {
-        let is_known = old.get_mut(&said(page)).and_then(Vec::pop).is_some();
+        let is_known = old.get_mut(&describe(page)).and_then(Vec::pop).is_some();
         all.push(PlannedPage {
             change: if is_known { Change::Same } else { Change::New },
             page: page.clone(),

@@ -67,17 +67,18 @@ pub fn rehearse<'a>(
     stage: &'a PlanContext<'a>,
     sets: &[Arc<RuleSet>],
     span: Span,
-    tell: &mut dyn FnMut(f64),
+    report: &mut dyn FnMut(f64),
 ) -> Result<Vec<Simulation<'a>>, Stop> {
-    rehearse_with_logs((stage, &NO_LOGS), sets, span, tell)
+    rehearse_with_logs(stage, &NO_LOGS, sets, span, report)
 }
 
 /// Like [`rehearse`], with the logs that log rules read.
 pub(crate) fn rehearse_with_logs<'a>(
-    (stage, logs): (&'a PlanContext<'a>, &'a dyn LogSource),
+    stage: &'a PlanContext<'a>,
+    logs: &'a dyn LogSource,
     sets: &[Arc<RuleSet>],
     span: Span,
-    tell: &mut dyn FnMut(f64),
+    report: &mut dyn FnMut(f64),
 ) -> Result<Vec<Simulation<'a>>, Stop> {
     let (begin, end) = (span.from.as_millis(), span.to.as_millis());
     let mut sides: Vec<Simulation<'a>> =
@@ -94,7 +95,7 @@ pub(crate) fn rehearse_with_logs<'a>(
         for side in &mut sides {
             side.play(&stretch, &mut courses)?;
         }
-        tell((to - begin) as f64 / (end - begin) as f64);
+        report((to - begin) as f64 / (end - begin) as f64);
         from = to;
     }
     Ok(sides)

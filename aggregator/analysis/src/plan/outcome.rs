@@ -53,7 +53,7 @@ pub struct Log {
 
 impl Log {
     /// Records an alert transition.
-    pub fn hear(&mut self, transition: &Transition) {
+    pub fn record(&mut self, transition: &Transition) {
         let Transition { at, change, alert, .. } = transition;
         if let Some(known) = self.alerts.get_mut(&alert.id) {
             known.alert = alert.clone();
@@ -64,6 +64,11 @@ impl Log {
         } else {
             self.left_out += 1;
         }
+    }
+
+    #[doc(hidden)]
+    pub fn hear(&mut self, transition: &Transition) {
+        self.record(transition)
     }
 
     /// Records a page.

@@ -186,18 +186,18 @@ impl Planner {
         let timeline = Timeline::read(&self.chronicle, Span { from: begin, to }).await?;
         let span = Span { from: from_known, to };
         let work = Work { planner: self.clone(), sets, timeline, span, begin, notes, slot };
-        let (tell, news) = mpsc::channel(WAITING_MAX);
-        std::thread::Builder::new().name("plan".into()).spawn(move || work.run(&tell))?;
+        let (sender, news) = mpsc::channel(WAITING_MAX);
+        std::thread::Builder::new().name("plan".into()).spawn(move || work.run(&sender))?;
         Ok(news)
     }
 }
 
 impl Work {
-    fn run(self, tell: &mpsc::Sender<PlanUpdate>) {
+    fn run(self, sender: &mpsc::Sender<PlanUpdate>) {
         // If this is not permitted, the plan runs at normal priority.
         rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE).ok();
         let shutdown = self.planner.shutdown.clone();
-        let stop = || (tell.is_closed() || shutdown.is_asked()).then_some(Stop::Cancelled);
+        let stop = || (sender.is_closed() || shutdown.is_asked()).then_some(Stop::Cancelled);
         let (settings, silences) = (self.planner.notify.settings(), self.planner.notify.silences());
         let (terms, silences) = (settings.borrow().terms.clone(), silences.borrow().clone());
         let members = self.timeline.members();
@@ -205,12 +205,12 @@ impl Work {
         let logs = self.planner.book.logs().snapshot();
         let stage = PlanContext { past, timeline: &self.timeline, silences, terms, stop: &stop };
         let mut progress = |done| {
-            if tell.capacity() > PROGRESS_MAX {
-                tell.try_send(PlanUpdate::Progress(done)).ok();
+            if sender.capacity() > PROGRESS_MAX {
+                sender.try_send(PlanUpdate::Progress(done)).ok();
             }
         };
         let stretch = Span { from: self.begin, to: self.span.to };
-        let Ok(sides) = rehearse_with_logs((&stage, &*logs), &self.sets, stretch, &mut progress) else {
+        let Ok(sides) = rehearse_with_logs(&stage, &*logs, &self.sets, stretch, &mut progress) else {
             return;
         };
         let mut logs = sides.into_iter().map(|side| side.into_log(self.span.from));
@@ -220,7 +220,7 @@ impl Work {
         // The client may ask for its next plan before this low-priority thread runs again.
         drop(self.slot);
         // Fails only if the client has disconnected.
-        tell.blocking_send(PlanUpdate::Done(Box::new(Plan { span: self.span, difference, notes }))).ok();
+        sender.blocking_send(PlanUpdate::Done(Box::new(Plan { span: self.span, difference, notes }))).ok();
     }
 }
 

@@ -70,16 +70,16 @@ pub(crate) type Outcome = Result<Vec<RangeEval>, Error>;
 /// # Errors
 /// The plan is stopped. Rule errors are returned in the outcome.
 pub(crate) fn courses(
-    ledge: PlanSource<'_>,
+    source: PlanSource<'_>,
     (rule, grid, is_open): (&Rule, Grid, bool),
     (known, stop): (&mut Courses, &dyn Fn() -> Option<Stop>),
 ) -> Result<Arc<Outcome>, Stop> {
     let reads_made = |query: &Query| {
         let selections = query.selections();
-        selections.iter().any(|(one, _)| one.name.as_deref().is_some_and(|name| ledge.made.0.contains(name)))
+        selections.iter().any(|(one, _)| one.name.as_deref().is_some_and(|name| source.made.0.contains(name)))
     };
     let is_own =
-        !ledge.made.0.is_empty() && (reads_made(&rule.expr) || rule.recovery().is_some_and(reads_made));
+        !source.made.0.is_empty() && (reads_made(&rule.expr) || rule.recovery().is_some_and(reads_made));
     let recover = rule.recovery_text().unwrap_or_default();
     let key =
         (format!("{}\n{}\n{recover}", rule.language(), rule.text), grid.start_ms, grid.step_ms, is_open);
@@ -87,7 +87,7 @@ pub(crate) fn courses(
         return Ok(found.clone());
     }
     let mut all = Vec::new();
-    let outcome = match fill(ledge, (rule, grid, is_open), stop, &mut all) {
+    let outcome = match fill(source, (rule, grid, is_open), stop, &mut all) {
         Ok(()) => Ok(all),
         Err(error) => match stop() {
             Some(stop) => return Err(stop),
@@ -102,19 +102,19 @@ pub(crate) fn courses(
 }
 
 fn fill(
-    ledge: PlanSource<'_>,
+    source: PlanSource<'_>,
     (rule, grid, is_open): (&Rule, Grid, bool),
     stop: &dyn Fn() -> Option<Stop>,
     all: &mut Vec<RangeEval>,
 ) -> Result<(), Error> {
-    let course = RangeEval::of(ledge, (rule, grid, is_open), stop);
+    let course = RangeEval::of(source, rule, grid, is_open, stop);
     let is_long = grid.count > STEPS_MAX || matches!(course, Err(Error::Overrun(_)));
     if is_long && grid.count > 1 && stop().is_none() {
         let half = grid.count / 2;
         let step = i64::try_from(half).unwrap_or(i64::MAX).saturating_mul(grid.step_ms);
         let later = Grid { start_ms: grid.start_ms + step, count: grid.count - half, ..grid };
-        fill(ledge, (rule, Grid { count: half, ..grid }, is_open), stop, all)?;
-        return fill(ledge, (rule, later, is_open), stop, all);
+        fill(source, (rule, Grid { count: half, ..grid }, is_open), stop, all)?;
+        return fill(source, (rule, later, is_open), stop, all);
     }
     all.push(course?);
     Ok(())
@@ -122,16 +122,18 @@ fn fill(
 
 impl RangeEval {
     fn of(
-        ledge: PlanSource<'_>,
-        (rule, grid, is_open): (&Rule, Grid, bool),
+        source: PlanSource<'_>,
+        rule: &Rule,
+        grid: Grid,
+        is_open: bool,
         stop: &dyn Fn() -> Option<Stop>,
     ) -> Result<RangeEval, Error> {
         if let Some(logql) = &rule.logql {
             let mut budget = Budget::new(LIMITS, stop);
-            let rows = logql.condition.range(ledge.logs, grid.bounded()?, &mut budget)?;
+            let rows = logql.condition.range(source.logs, grid.bounded()?, &mut budget)?;
             let recover = logql.recover.as_ref().filter(|_| is_open || !rows.is_empty());
             let recovered =
-                recover.map(|recover| recover.operand.range(ledge.logs, grid, &mut budget)).transpose()?;
+                recover.map(|recover| recover.operand.range(source.logs, grid, &mut budget)).transpose()?;
             return Ok(RangeEval { grid, rows, recovered, reads: Vec::new() });
         }
         let ask = |watched: &RecordingSource<'_>| {
@@ -142,7 +144,7 @@ impl RangeEval {
                 recover.map(|recover| rows_of(recover, watched, grid, &mut budget)).transpose()?;
             Ok::<_, Error>((rows, recovered))
         };
-        let mut watched = RecordingSource { ledge, reads: None };
+        let mut watched = RecordingSource { source, reads: None };
         let (mut rows, mut recovered) = ask(&watched)?;
         if is_open || !rows.is_empty() {
             watched.reads = Some(RefCell::default());
@@ -180,18 +182,19 @@ impl RangeEval {
     }
 
     /// One evaluation as the live engine would have seen it, with the inputs of the nodes that `matters` accepts.
-    pub fn sight(
+    pub fn result_at(
         &self,
         round: usize,
-        scene: EvalContext<'_>,
-        (expr, matters): (&Query, &dyn Fn(&str) -> bool),
+        context: EvalContext<'_>,
+        expr: &Query,
+        matters: &dyn Fn(&str) -> bool,
     ) -> EvalResult {
-        let mut inputs = Inputs { is_hidden: is_hidden(scene, expr), ..Inputs::default() };
+        let mut inputs = Inputs { is_hidden: is_hidden(context, expr), ..Inputs::default() };
         for read in &self.reads {
-            let from_ms = read.from_ms + (scene.at_ms - self.grid.start_ms);
-            let to_ms = read.to_ms - (self.grid.end_ms() - scene.at_ms);
+            let from_ms = read.from_ms + (context.at_ms - self.grid.start_ms);
+            let to_ms = read.to_ms - (self.grid.end_ms() - context.at_ms);
             for (labels, samples) in read.series.iter().filter(|(labels, _)| matters(labels.get("node"))) {
-                inputs.add((labels, cut(samples, from_ms, to_ms)), to_ms, scene.at_ms);
+                inputs.add((labels, cut(samples, from_ms, to_ms)), to_ms, context.at_ms);
             }
         }
         let has = |series: &&Series| !is_absent(series.at(round));
@@ -233,7 +236,7 @@ fn rows_of(
 
 /// A simulation's query source, which can record the series it returns.
 struct RecordingSource<'a> {
-    ledge: PlanSource<'a>,
+    source: PlanSource<'a>,
     reads: Option<RefCell<Vec<Read>>>,
 }
 
@@ -245,9 +248,9 @@ impl Source for RecordingSource<'_> {
         to_ms: i64,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        let (names, made) = self.ledge.made;
+        let (names, made) = self.source.made;
         let is_made = selection.name.as_deref().is_some_and(|name| names.contains(name));
-        let RecordedData { members, store } = self.ledge.past;
+        let RecordedData { members, store } = self.source.past;
         let series = match is_made {
             true => made.select(selection, from_ms, to_ms, budget)?,
             false => {

@@ -66,7 +66,7 @@ pub struct Simulation<'a> {
     records: Vec<(usize, Arc<Rule>)>,
     /// Their metric names and output.
     made: (HashSet<Arc<str>>, MemorySource),
-    book: ActiveAlerts,
+    active: ActiveAlerts,
     pager: Dispatcher,
     log: Log,
     world: Arc<ClusterContext>,
@@ -109,7 +109,7 @@ impl<'a> Simulation<'a> {
             rules,
             made: (records.iter().map(|(_, rule)| rule.name.clone()).collect(), MemorySource::default()),
             records,
-            book: ActiveAlerts::default(),
+            active: ActiveAlerts::default(),
             pager: Dispatcher::new(Default::default(), Arc::new(terms), at),
             log: Log::default(),
             world: Arc::new(ClusterContext::new(Arc::new(Snapshot::empty()))),
@@ -130,7 +130,7 @@ impl<'a> Simulation<'a> {
 
     /// The current alerts, including pending ones.
     pub fn alerts(&self) -> Vec<Arc<Alert>> {
-        self.book.alerts().cloned().collect()
+        self.active.alerts().cloned().collect()
     }
 
     /// Simulates the next time range.
@@ -160,10 +160,12 @@ impl<'a> Simulation<'a> {
             for (_, event) in moment {
                 match event {
                     Event::World(world) => self.look(world, at_ms)?,
-                    Event::Round(played, course, round) => self.judge(played, (course, *round), at_ms),
+                    Event::Round(played, course, round) => {
+                        self.apply_evaluation(played, course, *round, at_ms)
+                    }
                 }
             }
-            self.tell(at_ms);
+            self.dispatch(at_ms);
         }
         self.wait(stretch.to)
     }
@@ -171,26 +173,26 @@ impl<'a> Simulation<'a> {
     /// Whether an event has no effect: there is no result, and no alert to resolve.
     fn is_idle(&self, event: &Event<'_>) -> bool {
         let Event::Round(played, course, round) = event else { return false };
-        !course.holds(*round) && self.book.labels_of(&played.rule.id).is_empty()
+        !course.holds(*round) && self.active.labels_of(&played.rule.id).is_empty()
     }
 
     /// Evaluates the recording rules.
     fn record(&mut self, stretch: &TimeSlice<'_>, known: &mut Courses) -> Result<(), Stop> {
         for (group, rule) in self.records.clone() {
-            let Some((grid, offset_ms)) = self.grid((group, i64::MAX), stretch) else { continue };
+            let Some((grid, offset_ms)) = self.grid(group, i64::MAX, stretch) else { continue };
             let (outcome, limit) = (self.course(&rule, grid, known)?, self.limit(group));
-            outcome.iter().flatten().for_each(|course| self.keep(&rule, (offset_ms, limit), course));
+            outcome.iter().flatten().for_each(|course| self.keep(&rule, offset_ms, limit, course));
         }
         Ok(())
     }
 
-    fn keep(&mut self, rule: &Rule, (offset_ms, limit): (i64, u32), course: &RangeEval) {
+    fn keep(&mut self, rule: &Rule, offset_ms: i64, limit: u32, course: &RangeEval) {
         let mut before: HashSet<LabelSet> = HashSet::new();
         for (at_ms, round) in course.rounds() {
             let none = |_: &str| {
                 Err("template queries are not supported in recording rules during a plan".to_owned())
             };
-            let rows = self.rows(rule, (course, round), limit).unwrap_or_default();
+            let rows = self.rows(rule, course, round, limit).unwrap_or_default();
             let external = self.rules.external.clone();
             let mut expander = Expander::new(rule, &external);
             let series = rows.iter().map(|(labels, value)| expander.series((labels, *value), &none));
@@ -213,7 +215,7 @@ impl<'a> Simulation<'a> {
                 (group.rules.clone(), group.limit, group.is_prompt(self.stage.past.store));
             for (rule, is_prompt) in rules.iter().zip(is_prompt).filter(|(rule, _)| !is_record(rule)) {
                 let most_ms = if is_prompt { PROMPT_MS } else { i64::MAX };
-                let Some((grid, offset_ms)) = self.grid((at, most_ms), stretch) else { continue };
+                let Some((grid, offset_ms)) = self.grid(at, most_ms, stretch) else { continue };
                 let outcome = self.course(rule, grid, known)?;
                 played.push(EvaluatedRule { rule: rule.clone(), offset_ms, limit, outcome });
             }
@@ -229,7 +231,8 @@ impl<'a> Simulation<'a> {
     fn rows(
         &mut self,
         rule: &Rule,
-        (course, round): (&RangeEval, usize),
+        course: &RangeEval,
+        round: usize,
         limit: u32,
     ) -> Option<Vec<(LabelSet, f64)>> {
         let rows = course.at(round);
@@ -243,7 +246,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// A group's query times in a range, at most `most_ms` apart, and its query offset.
-    fn grid(&self, (group, most_ms): (usize, i64), stretch: &TimeSlice<'_>) -> Option<(Grid, i64)> {
+    fn grid(&self, group: usize, most_ms: i64, stretch: &TimeSlice<'_>) -> Option<(Grid, i64)> {
         let (next, interval) = self.rules.schedule.rounds().nth(group)?;
         let interval = interval.min(most_ms);
         let offset_ms = i64::from(self.rules.groups.get(group)?.offset_ms);
@@ -254,9 +257,10 @@ impl<'a> Simulation<'a> {
     }
 
     fn course(&mut self, rule: &Rule, grid: Grid, known: &mut Courses) -> Result<Arc<Outcome>, Stop> {
-        let is_open = self.book.alerts().any(|alert| alert.rule == rule.id);
-        let ledge = PlanSource { past: self.stage.past, logs: self.logs, made: (&self.made.0, &self.made.1) };
-        let outcome = courses(ledge, (rule, grid, is_open), (known, self.stage.stop))?;
+        let is_open = self.active.alerts().any(|alert| alert.rule == rule.id);
+        let source =
+            PlanSource { past: self.stage.past, logs: self.logs, made: (&self.made.0, &self.made.1) };
+        let outcome = courses(source, (rule, grid, is_open), (known, self.stage.stop))?;
         if let Err(error) = &*outcome {
             self.fail(rule, error);
         }
@@ -268,25 +272,28 @@ impl<'a> Simulation<'a> {
         let nodes = world.members.iter().filter(|member| member.maintenance.is_some());
         let nodes: BTreeSet<Arc<str>> = nodes.map(|member| member.name.as_str().into()).collect();
         (self.world, self.quiet.nodes) = (world.clone(), Arc::new(nodes));
-        self.judge_verdicts(at_ms)
+        self.evaluate_health_rules(at_ms)
     }
 
     /// Evaluates the health rules.
-    fn judge_verdicts(&mut self, at_ms: i64) -> Result<(), Stop> {
+    fn evaluate_health_rules(&mut self, at_ms: i64) -> Result<(), Stop> {
         if let Some(stop) = (self.stage.stop)() {
             return Err(stop);
         }
         let Some(now) = self.clock.moment(at_ms) else { return Ok(()) };
         let (world, rules, external) =
             (self.world.clone(), self.rules.on_verdicts.clone(), self.rules.external.clone());
-        let manner = EvalOptions { limit: 0, external: &external };
-        let scene = EvalContext { world: &world, store: self.stage.past.store, at_ms, made: &[] };
+        let options = EvalOptions { limit: 0, external: &external };
+        let context = EvalContext { world: &world, store: self.stage.past.store, at_ms, made: &[] };
         for rule in rules.iter() {
-            match evaluate((rule, &[]), scene, manner, self.stage.stop) {
-                Ok(RuleOutput::Alerts(drafts, sight)) => {
-                    let verdicts =
-                        ConditionEvaluator { sight: &sight, world: &world, is_mass_loss: is_mass_loss(rule) };
-                    verdicts.apply(&mut self.book, (&rule.id, terms(rule)), drafts, now);
+            match evaluate((rule, &[]), context, options, self.stage.stop) {
+                Ok(RuleOutput::Alerts(drafts, evaluation)) => {
+                    let verdicts = ConditionEvaluator {
+                        sight: &evaluation,
+                        world: &world,
+                        is_mass_loss: is_mass_loss(rule),
+                    };
+                    verdicts.apply(&mut self.active, (&rule.id, terms(rule)), drafts, now);
                 }
                 Ok(RuleOutput::Series(_)) => {}
                 Err(error) => self.fail(rule, &error),
@@ -296,15 +303,15 @@ impl<'a> Simulation<'a> {
     }
 
     /// Applies one evaluation of a rule.
-    fn judge(&mut self, played: &EvaluatedRule, (course, round): (&RangeEval, usize), at_ms: i64) {
+    fn apply_evaluation(&mut self, played: &EvaluatedRule, course: &RangeEval, round: usize, at_ms: i64) {
         let rule = &*played.rule;
         let (Kind::Alert(condition), Some(now)) = (&rule.kind, self.clock.moment(at_ms)) else { return };
-        let Some(rows) = self.rows(rule, (course, round), played.limit) else { return };
+        let Some(rows) = self.rows(rule, course, round, played.limit) else { return };
         let world = self.world.clone();
-        let scene = EvalContext { world: &world, store: self.stage.past.store, at_ms, made: &[] };
+        let context = EvalContext { world: &world, store: self.stage.past.store, at_ms, made: &[] };
         let (stop, external) = (self.stage.stop, self.rules.external.clone());
         let ask = |text: &str| {
-            template_query(scene, DataSource::History, text, &mut Budget::new(Limits::default(), stop))
+            template_query(context, DataSource::History, text, &mut Budget::new(Limits::default(), stop))
         };
         let mut expander = Expander::new(rule, &external).with_nodes(&world.snapshot);
         let drafts = rows.iter().map(|(key, value)| {
@@ -315,7 +322,7 @@ impl<'a> Simulation<'a> {
             Ok(drafts) => drafts,
             Err(error) => return self.fail(rule, &error),
         };
-        let (sight, known) = (OnceCell::new(), self.book.labels_of(&rule.id));
+        let (evaluation, known) = (OnceCell::new(), self.active.labels_of(&rule.id));
         let all = known.iter().chain(rows.iter().map(|(labels, _)| labels));
         let nodes: HashSet<&str> = all.map(|labels| labels.get("node")).collect();
         let matters = |node: &str| nodes.contains("") || nodes.contains(node);
@@ -323,15 +330,16 @@ impl<'a> Simulation<'a> {
             if let Some(logql) = &rule.logql {
                 return course.log_result(round, logql, &known);
             }
-            let mut sight = course.sight(round, scene, (&rule.expr, &matters));
-            sight.written = written((scene, &rule.expr), (&sight, &known));
-            sight
+            let mut evaluation = course.result_at(round, context, &rule.expr, &matters);
+            evaluation.written = written((context, &rule.expr), (&evaluation, &known));
+            evaluation
         };
         let verdict = |labels: &LabelSet, value: Option<f64>, life: &Lifecycle| {
-            let sight = sight.get_or_init(look);
-            ConditionEvaluator { sight, world: &world, is_mass_loss: false }.of(labels, value, life)
+            let evaluation = evaluation.get_or_init(look);
+            ConditionEvaluator { sight: evaluation, world: &world, is_mass_loss: false }
+                .of(labels, value, life)
         };
-        self.book.judge((&rule.id, terms(rule)), drafts, &verdict, now);
+        self.active.apply_evaluation((&rule.id, terms(rule)), drafts, &verdict, now);
     }
 
     /// Advances the clock and runs due timers.
@@ -341,10 +349,10 @@ impl<'a> Simulation<'a> {
             let before_ms = self.at_ms;
             self.at_ms = until_ms.min(before_ms + step);
             if before_ms.div_euclid(CALM_MS) != self.at_ms.div_euclid(CALM_MS) {
-                self.judge_verdicts(self.at_ms)?;
+                self.evaluate_health_rules(self.at_ms)?;
             }
             if self.at_ms < until_ms {
-                self.tell(self.at_ms);
+                self.dispatch(self.at_ms);
             }
         }
         self.at_ms = until_ms;
@@ -353,27 +361,27 @@ impl<'a> Simulation<'a> {
 
     /// Whether any timer may be pending.
     fn is_awake(&self) -> bool {
-        let (book, outbox) = self.pager.parts();
+        let (incidents, outbox) = self.pager.parts();
         let is_on_verdicts = |id: &str| self.rules.on_verdicts.iter().any(|rule| *rule.id == *id);
-        !book.cases.all().is_empty()
+        !incidents.cases.all().is_empty()
             || outbox.waiting().next().is_some()
-            || self.book.alerts().any(|alert| alert.resolved.is_none() && is_on_verdicts(&alert.rule))
+            || self.active.alerts().any(|alert| alert.resolved.is_none() && is_on_verdicts(&alert.rule))
     }
 
     /// Passes transitions to the dispatcher and records its pages.
-    fn tell(&mut self, at_ms: i64) {
+    fn dispatch(&mut self, at_ms: i64) {
         let Some(now) = self.clock.moment(at_ms) else { return };
-        self.book.pass(now);
-        if let Some(batch) = self.book.journal.take(now) {
-            self.book.journal.settle(true);
+        self.active.pass(now);
+        if let Some(batch) = self.active.journal.take(now) {
+            self.active.journal.settle(true);
             if !batch.transitions.is_empty() {
                 self.lively_ms = at_ms;
             }
-            batch.transitions.iter().for_each(|transition| self.log.hear(transition));
-            self.pager.hear(&batch.transitions);
+            batch.transitions.iter().for_each(|transition| self.log.record(transition));
+            self.pager.process(&batch.transitions);
         }
-        self.pager.set_lapsed(Arc::new(self.book.lapsed()));
-        self.pager.set_damped(Arc::new(self.book.damped(now)));
+        self.pager.set_lapsed(Arc::new(self.active.lapsed()));
+        self.pager.set_damped(Arc::new(self.active.damped(now)));
         loop {
             self.pager.advance(&self.quiet, now.at);
             self.pager.take();

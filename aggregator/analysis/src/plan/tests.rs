@@ -77,11 +77,11 @@ fn range_evaluation_matches_instant_evaluation() {
         rule("f", "count(load) < 2", None),
     ];
     let world = ClusterContext::new(Arc::new(snapshot(1, "a up, b up, c down", None)));
-    let sorted = |mut sight: EvalResult| {
-        sight.rows.sort_by(|one, other| one.0.cmp(&other.0));
+    let sorted = |mut evaluation: EvalResult| {
+        evaluation.rows.sort_by(|one, other| one.0.cmp(&other.0));
         let age = |input: &quorate_alerting::eval::Input| (input.labels.clone(), input.age.to_bits());
-        sight.inputs.by_node.values_mut().for_each(|inputs| inputs.sort_by_key(age));
-        sight
+        evaluation.inputs.by_node.values_mut().for_each(|inputs| inputs.sort_by_key(age));
+        evaluation
     };
     for seed in 0..20 {
         let mut rng = SeededRng::new(seed);
@@ -90,15 +90,15 @@ fn range_evaluation_matches_instant_evaluation() {
         let past = RecordedData { members: &world.members, store: &store };
         let grid = Grid::range(10 * MINUTE + 7, 29 * MINUTE, 15_000).unwrap();
         for rule in &rules {
-            let ledge = PlanSource { past, logs: &NO_LOGS, made: (&names, &made) };
+            let source = PlanSource { past, logs: &NO_LOGS, made: (&names, &made) };
             let stop: &dyn Fn() -> Option<Stop> = &|| None;
-            let found = courses(ledge, (rule, grid, true), (&mut Courses::default(), stop)).unwrap();
+            let found = courses(source, (rule, grid, true), (&mut Courses::default(), stop)).unwrap();
             let [course] = found.as_ref().as_ref().unwrap().as_slice() else { panic!("one is enough") };
             for (at_ms, round) in course.rounds() {
-                let scene = EvalContext { world: &world, store: &store, at_ms, made: &[] };
+                let context = EvalContext { world: &world, store: &store, at_ms, made: &[] };
                 let mut budget = Budget::new(Limits::default(), stop);
-                let expect = look(scene, (&rule.expr, rule.recovery()), &mut budget).unwrap();
-                let got = course.sight(round, scene, (&rule.expr, &|_| true));
+                let expect = look(context, (&rule.expr, rule.recovery()), &mut budget).unwrap();
+                let got = course.result_at(round, context, &rule.expr, &|_| true);
                 assert_eq!(sorted(got), sorted(expect), "seed {seed}, {} at {at_ms}", rule.text);
             }
         }
@@ -118,9 +118,9 @@ fn set(text: &str) -> Arc<RuleSet> {
 
 /// Simulates an hour. `nodes` has the node states from each given minute on.
 fn rehearsed(rules: &str, nodes: &[(i64, &str)], silenced: Option<&str>) -> Log {
-    let judged =
+    let snapshot =
         |(minute, nodes): &(i64, &str)| Snapshot { at: at(minute * MINUTE), ..snapshot(1, nodes, None) };
-    let timeline = Timeline::of(&nodes.iter().map(judged).collect::<Vec<_>>());
+    let timeline = Timeline::of(&nodes.iter().map(snapshot).collect::<Vec<_>>());
     // From the 20th to the 30th minute the load of `a` is 9, else 1; there is a sample every ten seconds.
     let load = |ms: i64| if (20 * MINUTE..30 * MINUTE).contains(&ms) { 9.0 } else { 1.0 };
     let loads = (0..360).map(|step| (step * 10_000, load(step * 10_000))).collect();
@@ -143,7 +143,7 @@ fn rehearsed(rules: &str, nodes: &[(i64, &str)], silenced: Option<&str>) -> Log 
     };
     let span = Span { from: at(0), to: at(60 * MINUTE) };
     let logs = errors();
-    let mut sides = rehearse_with_logs((&stage, &logs), &[set(rules)], span, &mut |_| ()).unwrap();
+    let mut sides = rehearse_with_logs(&stage, &logs, &[set(rules)], span, &mut |_| ()).unwrap();
     sides.remove(0).into_log(at(0))
 }
 

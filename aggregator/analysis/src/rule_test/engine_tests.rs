@@ -8,7 +8,7 @@ use quorate_alerting::eval::ClusterContext;
 use quorate_alerting::state::Moment;
 use quorate_alerting::test_util::feed::{Feed, spec};
 use quorate_alerting::test_util::snapshot;
-use quorate_alerting::worker::{GroupEvalState, Job, RuleOutput, WorkerContext, judge};
+use quorate_alerting::worker::{GroupEvalState, Job, RuleOutput, WorkerContext, evaluate_group};
 use quorate_common::clock::SystemClock;
 use quorate_common::model::alert::AlertState;
 use quorate_common::model::node::NodeId;
@@ -72,7 +72,7 @@ fn engine_alerts(world: &Arc<ClusterContext>) -> Vec<Value> {
             held: Some(GroupEvalState { glance: group.glance.clone(), known }),
             is_prompt: false,
         };
-        for (rule, (_, output)) in group.rules.iter().zip(judge(&mut job, &context)) {
+        for (rule, (_, output)) in group.rules.iter().zip(evaluate_group(&mut job, &context)) {
             let RuleOutput::Alerts(contents, result) = output.unwrap() else { continue };
             let now = Moment { own_ms: elapsed_s.unsigned_abs() * 1_000, at };
             let evaluator = ConditionEvaluator { sight: &result, world, is_mass_loss: false };

@@ -67,7 +67,7 @@ fn run_text(file: &Path, text: &str) -> Result<Outcome, ConfigError> {
     let (mut checks, mut failures) = (0, Findings::of(file));
     for test in &script.tests {
         checks += test.alerts.len() + test.queries.len();
-        run_test(test, (&groups, script.interval_ms), &mut failures);
+        run_test(test, &groups, script.interval_ms, &mut failures);
     }
     Ok(Outcome { checks, failures: failures.problems })
 }
@@ -86,7 +86,7 @@ fn groups(file: &Path, script: &Script) -> Result<Vec<Group>, ConfigError> {
     quorate_rules::read(&config)
 }
 
-fn run_test(test: &Test, (groups, interval_ms): (&[Group], i64), failures: &mut Findings<'_>) {
+fn run_test(test: &Test, groups: &[Group], interval_ms: i64, failures: &mut Findings<'_>) {
     let ends = test.alerts.iter().map(|case| case.at_ms).chain(test.queries.iter().map(|case| case.at_ms));
     let last_ms = ends.max().unwrap_or(0);
     if last_ms / interval_ms > ROUNDS_MAX {
@@ -107,7 +107,7 @@ fn run_test(test: &Test, (groups, interval_ms): (&[Group], i64), failures: &mut 
         let Some(next_ms) = at_ms.checked_add(interval_ms) else { break };
         at_ms = next_ms;
     }
-    test.queries.iter().for_each(|case| compare_query(case, (&runner, test.start_ms), failures));
+    test.queries.iter().for_each(|case| compare_query(case, &runner, test.start_ms, failures));
 }
 
 fn compare_alerts(case: &AlertCase, mut got: Vec<RenderedAlert>, failures: &mut Findings<'_>) {
@@ -127,7 +127,7 @@ fn compare_alerts(case: &AlertCase, mut got: Vec<RenderedAlert>, failures: &mut 
     }
 }
 
-fn compare_query(case: &QueryCase, (runner, start_ms): (&Runner<'_>, i64), failures: &mut Findings<'_>) {
+fn compare_query(case: &QueryCase, runner: &Runner<'_>, start_ms: i64, failures: &mut Findings<'_>) {
     let mut got = match runner.query(&case.text, start_ms.saturating_add(case.at_ms)) {
         Ok(got) => got,
         Err(message) => return failures.add(case.place, format_args!("`{}`: {message}", case.text)),

@@ -135,14 +135,15 @@ impl<'a> Runner<'a> {
                 (Expander::new(rule, &self.test.external), |text: &str| self.query(text, at_ms));
             return rows.iter().map(|(labels, value)| expander.series((labels, *value), &query)).collect();
         };
-        self.update_alerts(state, (condition, &rows), at_ms, now)?;
+        self.update_alerts(state, condition, &rows, at_ms, now)?;
         Ok(recording::series(&state.active))
     }
 
     fn update_alerts(
         &self,
         state: &mut RuleState<'_>,
-        (condition, rows): (&Condition, &Rows),
+        condition: &Condition,
+        rows: &Rows,
         at_ms: i64,
         now: Moment,
     ) -> Result<(), Error> {
@@ -174,7 +175,7 @@ impl<'a> Runner<'a> {
                 None => Finding::Between,
             })
         };
-        state.alerts.judge((&rule.id, terms(rule)), contents, &event, now);
+        state.alerts.apply_evaluation((&rule.id, terms(rule)), contents, &event, now);
         state.alerts.pass(now);
         state.alerts.journal = Default::default();
         // promtool has no flap damping, so an alert that only damping keeps open gets the state it would have without.

@@ -119,9 +119,9 @@ tests:
 fn rejects_invalid_test_file_with_positions() {
     let text = "test: []\ntests:\n  - input_series: [{series: 'a b', values: 'x'}]\n    alert_rule_test: [{eval_time: 1}]";
     let error = run_text(Path::new("t.yml"), text).unwrap_err();
-    let told: Vec<String> = error.problems.iter().map(Problem::to_string).collect();
+    let lines: Vec<String> = error.problems.iter().map(Problem::to_string).collect();
     assert_eq!(
-        told,
+        lines,
         [
             "t.yml:1:1: unknown key `test` in the file, did you mean `tests`?",
             "t.yml:3:29: `series` of a series: expected a series such as up{job=\"a\"}, got `a b`",

@@ -110,12 +110,12 @@ fn system_alert(alert: &Alert, rule: Option<&Rule>, snapshot: &Snapshot) -> Syst
 
 /// A one-line description of an alert.
 pub fn message(alert: &Alert) -> String {
-    let said = |wanted: &str| {
+    let describe = |wanted: &str| {
         let found = alert.annotations.iter().find(|(name, text)| **name == *wanted && !text.is_empty());
         found.map(|(_, text)| text.to_string())
     };
     let name = || format!("{} is {}", alert.labels.get("alertname"), alert.state);
-    said("summary").or_else(|| said("description")).unwrap_or_else(name)
+    describe("summary").or_else(|| describe("description")).unwrap_or_else(name)
 }
 
 /// `NodeDown` and `Node Down` become `node_down`.

@@ -32,7 +32,7 @@ const SOURCE: &str = "metrics";
 
 impl Metrics {
     /// Periodically passes all metrics to `keeper`, until shutdown.
-    pub async fn keep(self, keeper: InternalWriter, shutdown: Shutdown) {
+    pub async fn keep(self, writer: InternalWriter, shutdown: Shutdown) {
         let mut period = tokio::time::interval(EVERY);
         period.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let rounds = Slots::default();
@@ -49,13 +49,13 @@ impl Metrics {
             scraped = snapshots.borrow().clone();
             let Some(slot) = rounds.take(1) else { continue };
             let known = self.agents.roll().await;
-            let (metrics, keeper) = (self.clone(), keeper.clone());
+            let (metrics, writer) = (self.clone(), writer.clone());
             let (leftovers, snapshot) = (leftovers.clone(), scraped.clone());
             let gather = move || {
                 let mut round = metrics.round(&known);
                 let mut leftovers = leftovers.lock().unwrap_or_else(PoisonError::into_inner);
                 leftovers.get_or_insert_with(|| metrics.leftovers()).end(&mut round.values, &snapshot);
-                keeper.keep(round);
+                writer.keep(round);
                 drop(slot);
             };
             if let Err(error) = thread::Builder::new().name("own metrics".into()).spawn(gather) {

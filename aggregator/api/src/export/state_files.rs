@@ -42,7 +42,7 @@ pub struct StateFiles {
 /// A file, its last written content and the time of that write.
 struct StateFile {
     name: &'static str,
-    said: Value,
+    written: Value,
     at: WallTime,
 }
 
@@ -65,17 +65,17 @@ impl StateFiles {
                 continue;
             }
             let shown = self.shown.borrow_and_update().clone();
-            let mut told = [Value::Null, states(&shown), alerts(&shown)];
+            let mut reported = [Value::Null, states(&shown), alerts(&shown)];
             // Describing a large fleet every second would cost more than evaluating it.
             let current = (snapshot.revision, service_states(&services.borrow()));
             if was_failing || last_health.as_ref() != Some(&current) {
-                told[0] = health(&snapshot);
-                told[0]["services"] = current.1.clone();
+                reported[0] = health(&snapshot);
+                reported[0]["services"] = current.1.clone();
                 last_health = Some(current);
             }
             let (dir, now) = (self.dir.clone(), self.clock.now().wall);
             let written = tokio::task::spawn_blocking(move || {
-                let written = write(&dir, &mut files, told, now);
+                let written = write(&dir, &mut files, reported, now);
                 (files, written)
             });
             let Ok((back, written)) = written.await else { return };
@@ -96,24 +96,25 @@ impl StateFiles {
 
 impl StateFile {
     fn new(name: &'static str) -> StateFile {
-        StateFile { name, said: Value::Null, at: WallTime(0) }
+        StateFile { name, written: Value::Null, at: WallTime(0) }
     }
 }
 
 /// Replaces the files whose content changed. `Null` stands for unchanged content.
-fn write(dir: &Path, files: &mut [StateFile; 3], told: [Value; 3], now: WallTime) -> io::Result<()> {
-    let is_news = files.iter().zip(&told).any(|(file, told)| file.name == STATES && file.said != *told);
-    for (file, told) in files.iter_mut().zip(told) {
+fn write(dir: &Path, files: &mut [StateFile; 3], reported: [Value; 3], now: WallTime) -> io::Result<()> {
+    let is_news =
+        files.iter().zip(&reported).any(|(file, body)| file.name == STATES && file.written != *body);
+    for (file, body) in files.iter_mut().zip(reported) {
         let is_early = file.name == ALERTS && !is_news && now.0 - file.at.0 < VALUES_EVERY_NS;
-        if told.is_null() || file.said == told || is_early {
+        if body.is_null() || file.written == body || is_early {
             continue;
         }
-        let mut whole = told.clone();
+        let mut whole = body.clone();
         whole["timestamp"] = json!(now.to_string());
         let mut text = serde_json::to_vec_pretty(&whole)?;
         text.push(b'\n');
         atomic_file::replace(&dir.join(file.name), &text, atomic_file::PUBLIC)?;
-        (file.said, file.at) = (told, now);
+        (file.written, file.at) = (body, now);
     }
     Ok(())
 }
@@ -121,21 +122,21 @@ fn write(dir: &Path, files: &mut [StateFile; 3], told: [Value; 3], now: WallTime
 /// Cluster and node health. Omits reasons, because some contain elapsed times that change every second.
 fn health(snapshot: &Snapshot) -> Value {
     let clusters = snapshot.clusters.iter().map(|cluster| {
-        let mut told = cluster_health(cluster, snapshot.at);
-        if let Some(told) = told.as_object_mut() {
-            told.remove("reasons");
-            told.remove("timestamp");
+        let mut body = cluster_health(cluster, snapshot.at);
+        if let Some(reported) = body.as_object_mut() {
+            reported.remove("reasons");
+            reported.remove("timestamp");
         }
-        (cluster.name.to_string(), told)
+        (cluster.name.to_string(), body)
     });
     let node = |node: &NodeVerdict| {
-        let told = json!({
+        let body = json!({
             "cluster": &*node.member.cluster,
             "status": node.health.as_str(),
             "liveness": node.liveness.as_str(),
             "since": node.since.to_string(),
         });
-        (node.member.name.to_string(), told)
+        (node.member.name.to_string(), body)
     };
     let nodes: Map<String, Value> = snapshot.nodes.iter().map(node).collect();
     json!({ "clusters": clusters.collect::<Map<_, _>>(), "nodes": nodes })
@@ -155,7 +156,7 @@ fn service_states(services: &[Service]) -> Value {
 fn states(shown: &AlertSnapshot) -> Value {
     let active = shown.alerts.iter().filter(|alert| alert.state != AlertState::Resolved);
     let state = active.map(|alert| {
-        let told = json!({
+        let body = json!({
             "name": alert.labels.get("alertname"),
             "node": node_of(alert),
             "severity": alert.severity,
@@ -163,7 +164,7 @@ fn states(shown: &AlertSnapshot) -> Value {
             "since": alert.since.to_string(),
             "acknowledged_by": alert.ack.as_ref().map(|ack| &*ack.by),
         });
-        (alert.id.to_string(), told)
+        (alert.id.to_string(), body)
     });
     json!({ "alerts": state.collect::<Map<_, _>>() })
 }
@@ -187,14 +188,14 @@ mod tests {
         let read = |name: &str| -> Value {
             serde_json::from_slice(&std::fs::read(dir.path().join(name)).unwrap()).unwrap()
         };
-        let told = |a: u32| [json!({"a": a}), json!({}), json!({})];
-        write(dir.path(), &mut files, told(1), WallTime(0)).unwrap();
-        write(dir.path(), &mut files, told(2), WallTime(1_000_000_000)).unwrap();
+        let describe = |a: u32| [json!({"a": a}), json!({}), json!({})];
+        write(dir.path(), &mut files, describe(1), WallTime(0)).unwrap();
+        write(dir.path(), &mut files, describe(2), WallTime(1_000_000_000)).unwrap();
         assert_eq!(read("a"), json!({"a": 2, "timestamp": "1970-01-01T00:00:01.000Z"}));
         assert_eq!(read("b"), json!({"timestamp": "1970-01-01T00:00:00.000Z"}));
         std::fs::remove_dir_all(dir.path()).unwrap();
-        assert!(write(dir.path(), &mut files, told(3), WallTime(0)).is_err());
-        assert_eq!(files[0].said, json!({"a": 2}), "it is tried again");
+        assert!(write(dir.path(), &mut files, describe(3), WallTime(0)).is_err());
+        assert_eq!(files[0].written, json!({"a": 2}), "it is tried again");
     }
 
     #[test]
@@ -202,8 +203,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut files = ["a", STATES, ALERTS].map(StateFile::new);
         let mut check = |second: i64, (state, value): (u32, u32), expect: u32| {
-            let told = [json!({}), json!({"state": state}), json!({"value": value})];
-            write(dir.path(), &mut files, told, WallTime(second * 1_000_000_000)).unwrap();
+            let reported = [json!({}), json!({"state": state}), json!({"value": value})];
+            write(dir.path(), &mut files, reported, WallTime(second * 1_000_000_000)).unwrap();
             let read: Value =
                 serde_json::from_slice(&std::fs::read(dir.path().join(ALERTS)).unwrap()).unwrap();
             assert_eq!(read["value"], expect, "{second}");

@@ -64,8 +64,8 @@ pub struct Admin {
 }
 
 impl Admin {
-    pub(crate) fn roster(&self) -> Arc<AuthCache> {
-        self.registry.roster().borrow().clone()
+    pub(crate) fn auth_cache(&self) -> Arc<AuthCache> {
+        self.registry.auth_cache().borrow().clone()
     }
 
     fn node_id(&self, name: &str) -> Option<NodeId> {
@@ -73,8 +73,8 @@ impl Admin {
     }
 
     fn member(&self, name: &str) -> Option<(NodeId, NodeName)> {
-        let roster = self.roster();
-        let member = roster.members().iter().find(|member| member.name.as_str() == name);
+        let auth_cache = self.auth_cache();
+        let member = auth_cache.members().iter().find(|member| member.name.as_str() == name);
         member.map(|member| (member.id, member.name.clone()))
     }
 }
@@ -102,7 +102,7 @@ impl AdminService for Admin {
             let new = self.registry.create_access(&actor, &wanted, now).await.map_err(|e| refused(&e))?;
             return Ok(Response::new(api_token::made(&new)?));
         }
-        enrolment_token::create(self, &actor, (request.subject, lifetime), now).await.map(Response::new)
+        enrolment_token::create(self, &actor, request.subject, lifetime, now).await.map(Response::new)
     }
 
     async fn list_tokens(
@@ -112,7 +112,7 @@ impl AdminService for Admin {
         let now = self.clock.now().wall;
         let mut tokens = enrolment_token::list(&self.registry, now).await.map_err(|error| refused(&error))?;
         let mut http: Vec<_> =
-            self.roster().grants().map(|grant| (grant.created, api_token::listed(grant, now))).collect();
+            self.auth_cache().grants().map(|grant| (grant.created, api_token::listed(grant, now))).collect();
         http.sort_by_key(|(created, _)| *created);
         tokens.extend(http.into_iter().map(|(_, token)| token));
         Ok(Response::new(v1::ListTokensResponse { tokens }))
@@ -132,7 +132,8 @@ impl AdminService for Admin {
         revoked.map_err(|error| refused(&error))?;
         // Read after the revocation, so that an enrolment just before it is reported too.
         let row = self.registry.find_token(&id, now).await.map_err(|error| refused(&error))?;
-        let warnings = row.and_then(|row| user::remaining_access(&self.roster(), &row)).into_iter().collect();
+        let warnings =
+            row.and_then(|row| user::remaining_access(&self.auth_cache(), &row)).into_iter().collect();
         Ok(Response::new(v1::RevokeTokenResponse { warnings }))
     }
 
@@ -159,7 +160,7 @@ impl AdminService for Admin {
         let v1::RevokeNodeRequest { name, reason } = request.into_inner();
         let now = self.clock.now().wall;
         let revoked = self.registry.revoke_node(&actor, &name, &reason, now).await;
-        revoked.map_err(|error| user::node_error(&self.roster(), &error))?;
+        revoked.map_err(|error| user::node_error(&self.auth_cache(), &error))?;
         if let Some(id) = self.node_id(&name) {
             self.agents.end(id, false).await;
         }
@@ -186,7 +187,7 @@ impl AdminService for Admin {
         let id = self.node_id(&name);
         let now = self.clock.now().wall;
         let forgotten = self.registry.forget_node(&actor, &name, now).await;
-        forgotten.map_err(|error| user::node_error(&self.roster(), &error))?;
+        forgotten.map_err(|error| user::node_error(&self.auth_cache(), &error))?;
         if let Some(id) = id {
             self.agents.end(id, true).await;
             self.live.forget(id);
@@ -275,7 +276,7 @@ impl AdminService for Admin {
             }
             noted => noted.map_err(|error| refused(&error))?,
         }
-        Ok(Response::new(self.links.make(&caller, &self.roster(), (now, most))?))
+        Ok(Response::new(self.links.make(&caller, &self.auth_cache(), now, most)?))
     }
 }
 

@@ -34,13 +34,13 @@ pub(crate) fn question(request: v1::ListAuditRequest) -> Result<(AuditFilter, u3
     {
         return Err(status::field("until", "field `until`: must not be before `since`"));
     }
-    let said = |text: String| Some(text).filter(|text| !text.is_empty());
+    let describe = |text: String| Some(text).filter(|text| !text.is_empty());
     let filter = AuditFilter {
         since,
         until,
-        actor: said(actor),
-        subject: said(subject),
-        action: said(action),
+        actor: describe(actor),
+        subject: describe(subject),
+        action: describe(action),
         before,
     };
     Ok((filter, page_size))

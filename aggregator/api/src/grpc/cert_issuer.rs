@@ -31,9 +31,9 @@ impl Issuer {
         now: WallTime,
     ) -> Result<v1::Issued, Status> {
         let mut issued = self.issue(request, subject, now)?;
-        let roster = registry.roster().borrow().clone();
-        if let Some(placement) = roster.placement().filter(|_| role == Role::Agent) {
-            let owner = roster.foreign_member(name).map(|member| placement.owner(&member.cluster));
+        let auth_cache = registry.auth_cache().borrow().clone();
+        if let Some(placement) = auth_cache.placement().filter(|_| role == Role::Agent) {
+            let owner = auth_cache.foreign_member(name).map(|member| placement.owner(&member.cluster));
             let shard = owner.or_else(|| placement.shards().find(|shard| shard.name == placement.own()));
             issued.aggregators = shard.map_or(issued.aggregators, |shard| shard.addresses.clone());
         }

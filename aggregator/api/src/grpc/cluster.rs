@@ -55,9 +55,9 @@ impl Clusters {
     }
 
     fn identity(&self, name: &str) -> Option<v1::NodeIdentity> {
-        let roster = self.registry.roster();
-        let roster = roster.borrow();
-        let entry = roster.node(name)?;
+        let auth_cache = self.registry.auth_cache();
+        let auth_cache = auth_cache.borrow();
+        let entry = auth_cache.node(name)?;
         let IdentityKeys::Keys(keys) = &entry.held else { return None };
         let enrolled = WallTime(keys.generation.enrolment.saturating_mul(1_000_000));
         Some(v1::NodeIdentity {
@@ -78,8 +78,9 @@ impl Clusters {
     }
 
     fn components(&self, node: &NodeVerdict) -> Vec<ComponentHealth> {
-        let heard = self.live.get(node.member.id).map(|row| row.facts());
-        let at = heard.as_ref().and_then(|heard| heard.last_frame).map_or(node.since, |now| now.wall);
+        let activity = self.live.get(node.member.id).map(|row| row.facts());
+        let at =
+            activity.as_ref().and_then(|activity| activity.last_frame).map_or(node.since, |now| now.wall);
         let component = |name: String, status, details| ComponentHealth {
             component: name,
             node: node.member.name.clone(),
@@ -96,7 +97,7 @@ impl Clusters {
         if let Some(facts) = &node.facts {
             details.insert("version".to_owned(), facts.agent_version.clone());
         }
-        let failing = heard.map(|heard| heard.failing).unwrap_or_default();
+        let failing = activity.map(|activity| activity.failing).unwrap_or_default();
         let collectors = failing.into_iter().map(|(name, rounds)| {
             let details = BTreeMap::from([("failed_rounds".to_owned(), rounds.to_string())]);
             component(format!("collector/{name}"), Health::Degraded, details)

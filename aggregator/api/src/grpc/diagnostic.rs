@@ -124,7 +124,7 @@ impl DiagnosticService for Diagnostics {
             resident_bytes: resident_bytes(),
             configuration: Some(configuration(&self.configuration.borrow())),
             certificates: self.certificates.borrow().iter().map(certificate).collect(),
-            doors: self.doors.iter().map(door).collect(),
+            doors: self.doors.iter().map(listener_message).collect(),
             limits: limits.into_iter().map(|bound| self.limit(&bound)).collect(),
             refused: refused.map(|(reason, count)| (reason.to_string(), count)).collect(),
             newer_agents: self.newer_agents(),
@@ -141,8 +141,8 @@ impl DiagnosticService for Diagnostics {
     ) -> Result<Response<v1::GetSnapshotResponse>, Status> {
         let snapshot = self.snapshots.borrow().clone();
         let looked = self.inquiry.snapshot(known_node(&snapshot, &request.into_inner().node, "node")?).await;
-        let exhibit = looked.map_err(|error| status::of(error.kind(), &error))?;
-        Ok(Response::new(v1::GetSnapshotResponse { snapshot: Some(convert::snapshot(exhibit, None)) }))
+        let snapshot = looked.map_err(|error| status::of(error.kind(), &error))?;
+        Ok(Response::new(v1::GetSnapshotResponse { snapshot: Some(convert::snapshot(snapshot, None)) }))
     }
 
     async fn get_debug_trace(
@@ -201,25 +201,25 @@ fn certificate(validity: &Validity) -> v1::Certificate {
 
 fn history(condition: DiskStatus) -> v1::StoredHistory {
     let DiskStatus { files, bytes, verified, damaged, quarantined, is_failing } = condition;
-    let spoilt = |(name, bytes)| v1::SpoiltFile { name, bytes };
+    let corrupt = |(name, bytes)| v1::SpoiltFile { name, bytes };
     v1::StoredHistory {
         files,
         bytes,
         verified,
-        damaged: damaged.into_iter().map(spoilt).collect(),
-        quarantined: quarantined.into_iter().map(spoilt).collect(),
+        damaged: damaged.into_iter().map(corrupt).collect(),
+        quarantined: quarantined.into_iter().map(corrupt).collect(),
         is_failing,
     }
 }
 
-fn door(door: &ListenerInfo) -> v1::Door {
+fn listener_message(listener: &ListenerInfo) -> v1::Door {
     v1::Door {
-        name: door.name.to_owned(),
-        address: door.address.to_string(),
-        open: door.connections.count() as u64,
-        accepted: door.counters.accepted(),
-        handshakes: door.counters.opened(),
-        accept_errors: door.counters.accept_errors(),
+        name: listener.name.to_owned(),
+        address: listener.address.to_string(),
+        open: listener.connections.count() as u64,
+        accepted: listener.counters.accepted(),
+        handshakes: listener.counters.opened(),
+        accept_errors: listener.counters.accept_errors(),
     }
 }
 

@@ -27,7 +27,8 @@ const CLUSTER_DEFAULT: &str = "default";
 pub(super) async fn create(
     admin: &Admin,
     actor: &str,
-    (mut wanted, lifetime): (Option<Wanted>, Option<Duration>),
+    mut wanted: Option<Wanted>,
+    lifetime: Option<Duration>,
     now: WallTime,
 ) -> Result<v1::CreateTokenResponse, Status> {
     let registry = &admin.registry;
@@ -49,7 +50,7 @@ pub(super) async fn create(
         let (subject, labels) = subject(wanted)?;
         let new = registry.create_labelled_token(actor, (&subject, &labels), lifetime, now).await;
         let new = new.map_err(|error| refused(&error))?;
-        let mut warnings = user::enrolment_warnings(&registry.roster().borrow(), &subject, now);
+        let mut warnings = user::enrolment_warnings(&registry.auth_cache().borrow(), &subject, now);
         warnings.extend(changes);
         (new.expires, new.into_token(&subject, root, addresses), warnings)
     };

@@ -77,15 +77,15 @@ pub(crate) async fn of(
 }
 
 /// Adds gaps to a range result. Unfilled gaps of whole nodes become warnings; the others become infos.
-pub(crate) fn tell(end: &mut v1::RangeEnd, names: &Names, gaps: &[(NodeId, Gap)]) {
+pub(crate) fn add_to_result(end: &mut v1::RangeEnd, names: &Names, gaps: &[(NodeId, Gap)]) {
     let named = || gaps.iter().filter_map(|(node, gap)| Some((names.get(node)?, gap)));
     let is_missing = |gap: &Gap| gap.filled.is_none() && gap.collector.is_none();
     let sentences = |is_wanted: bool| {
         let wanted: Vec<_> = named().filter(|(_, gap)| is_missing(gap) == is_wanted).collect();
         let rest = wanted.len().saturating_sub(SENTENCES_MAX);
         let more = (rest > 0).then(|| format!("{rest} more gaps, see ListGaps"));
-        let told = wanted.into_iter().take(SENTENCES_MAX).map(|(name, gap)| sentence(name, gap));
-        told.chain(more).collect::<Vec<_>>()
+        let describe = wanted.into_iter().take(SENTENCES_MAX).map(|(name, gap)| sentence(name, gap));
+        describe.chain(more).collect::<Vec<_>>()
     };
     end.warnings.extend(sentences(true));
     end.infos.extend(sentences(false));
@@ -139,7 +139,7 @@ mod tests {
         let collector = Gap { cause: GapCause::CollectorTimeout, ..collector };
         let of = |gap: &Gap| (NodeId(1), gap.clone());
         let mut end = v1::RangeEnd::default();
-        tell(&mut end, &names, &[of(&gap), of(&filled), of(&collector), (NodeId(2), gap.clone())]);
+        add_to_result(&mut end, &names, &[of(&gap), of(&filled), of(&collector), (NodeId(2), gap.clone())]);
         let span = "1970-01-01T00:00:05.000Z..1970-01-01T00:00:09.500Z";
         assert_eq!(end.warnings, [format!("node n1: no samples {span}, overflow, 7 samples")]);
         assert_eq!(
@@ -152,7 +152,7 @@ mod tests {
         );
         assert_eq!(end.gaps.len(), 3);
         let mut end = v1::RangeEnd::default();
-        tell(&mut end, &names, &vec![of(&gap); 25]);
+        add_to_result(&mut end, &names, &vec![of(&gap); 25]);
         assert_eq!((end.warnings.len(), end.gaps.len()), (21, 25));
         assert_eq!(end.warnings[20], "5 more gaps, see ListGaps");
     }

@@ -71,7 +71,7 @@ impl LogService for Logs {
                 result = forward(messages, &sender) => result.err(),
                 () = sender.closed() => None,
                 () = shutdown.asked() => Some(ended(TailEnd::Shutdown)),
-                reason = ending.told() => Some(ended(TailEnd::Credential(reason))),
+                reason = ending.reason() => Some(ended(TailEnd::Credential(reason))),
             };
             finish.send(error).ok();
             drop(slot);

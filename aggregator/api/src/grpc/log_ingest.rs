@@ -61,7 +61,7 @@ impl LogIngestService for LogIngest {
         self.shutdown.spawn("log ingest", async move {
             let ended = tokio::select! {
                 biased;
-                reason = ending.told() => Err(Status::unauthenticated(&*reason)),
+                reason = ending.reason() => Err(Status::unauthenticated(&*reason)),
                 () = shutdown.asked() => Err(Status::unavailable("the aggregator is stopping")),
                 ended = receive(&store, Batches { node, requests }, &replies) => ended,
             };

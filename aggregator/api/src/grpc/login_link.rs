@@ -25,10 +25,11 @@ impl Links {
     pub(crate) fn make(
         &self,
         caller: &Principal,
-        roster: &AuthCache,
-        (now, max): (Now, u32),
+        auth_cache: &AuthCache,
+        now: Now,
+        max: u32,
     ) -> Result<v1::CreateWebLinkResponse, Status> {
-        let made = self.sessions.link(caller, roster, (now.boot, max));
+        let made = self.sessions.link(caller, auth_cache, (now.boot, max));
         let secret = made.map_err(|error| status::of(kind(&error), &error))?;
         let text =
             std::str::from_utf8(secret.expose()).map_err(|error| status::of(Kind::Internal, &error))?;

@@ -36,7 +36,7 @@ impl NotifyHandler {
     }
 
     /// Writes an audit entry. The change is already applied, so a failure is only logged.
-    pub(crate) async fn note(&self, did: (&str, &'static str), (subject, detail): (&str, &str)) {
+    pub(crate) async fn note(&self, did: (&str, &'static str), subject: &str, detail: &str) {
         let detail = detail.chars().take(DETAIL_CHARS_MAX).collect();
         if let Err(error) = self.registry.note_done(did, (subject, detail), self.now()).await {
             let (error, action) = (chain(&error), did.1);
@@ -75,13 +75,13 @@ impl NotifyService for NotifyHandler {
         let name = request.into_inner().receiver;
         finish(async move {
             let sent = calls.notify.test(&name, calls.now()).await;
-            let told = match &sent {
+            let text = match &sent {
                 // Not audited: nothing was sent, and the name is arbitrary input.
                 Err(error @ NotifyError::Receiver(_)) => return Err(refused(error)),
                 Err(error) => chain(error),
                 Ok(_) => "delivered".to_owned(),
             };
-            calls.note((&by, "send_test"), (&name, &told)).await;
+            calls.note((&by, "send_test"), &name, &text).await;
             sent.map_err(|error| refused(&error))?;
             Ok(Response::new(v1::SendTestResponse {}))
         })

@@ -75,13 +75,13 @@ impl QueryService for Queries {
     ) -> Result<Response<v1::QueryLatestResponse>, Status> {
         let request = request.into_inner();
         let limit = within("limit", request.limit, 1000, 10_000)? as usize;
-        let told = |found: &Found<'_>| v1::LatestSeries {
+        let describe = |found: &Found<'_>| v1::LatestSeries {
             labels: labels(found.labels()),
             sample: found.samples.first().map(sample),
         };
         let (series, left_out) = self.ask(&request.selector, |source, selector| {
             let answer = latest_of_all(source, selector, limit);
-            (answer.series.iter().map(told).collect(), answer.left_out)
+            (answer.series.iter().map(describe).collect(), answer.left_out)
         })?;
         Ok(Response::new(v1::QueryLatestResponse { series, left_out, warnings: warnings(left_out) }))
     }
@@ -94,13 +94,13 @@ impl QueryService for Queries {
         let limit = within("limit", request.limit, 100, 1000)? as usize;
         let seconds = within("seconds", request.seconds, 300, RECENT_SECONDS_MAX)?;
         let span = Duration::from_secs(u64::from(seconds));
-        let told = |found: &Found<'_>| v1::RecentSeries {
+        let describe = |found: &Found<'_>| v1::RecentSeries {
             labels: labels(found.labels()),
             samples: found.samples.iter().map(sample).collect(),
         };
         let (series, left_out) = self.ask(&request.selector, |source, selector| {
             let answer = recent_of_all(source, selector, span, limit);
-            (answer.series.iter().map(told).collect(), answer.left_out)
+            (answer.series.iter().map(describe).collect(), answer.left_out)
         })?;
         Ok(Response::new(v1::QueryRecentResponse { series, left_out, warnings: warnings(left_out) }))
     }

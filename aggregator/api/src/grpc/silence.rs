@@ -38,7 +38,7 @@ impl SilenceService for NotifyHandler {
             let action = if silence.id.is_empty() { "create_silence" } else { "change_silence" };
             let kept = calls.notify.silence(silence.clone(), is_forced, now).await;
             silence.id = kept.map_err(|error| refused(&error))?;
-            calls.note((&silence.by, action), (&silence.id, &told(&silence))).await;
+            calls.note((&silence.by, action), &silence.id, &audit_detail(&silence)).await;
             Ok(Response::new(v1::CreateSilenceResponse {
                 silence: Some(message(&silence, now)),
                 ..Default::default()
@@ -56,7 +56,7 @@ impl SilenceService for NotifyHandler {
         finish(async move {
             let ended = calls.notify.end_silence(&id, calls.now()).await;
             ended.map_err(|error| refused(&error))?;
-            calls.note((&by, "end_silence"), (&id, "")).await;
+            calls.note((&by, "end_silence"), &id, "").await;
             Ok(Response::new(v1::EndSilenceResponse::default()))
         })
         .await
@@ -81,7 +81,7 @@ fn wanted(request: v1::CreateSilenceRequest, by: Arc<str>, now: WallTime) -> Res
 }
 
 /// The audit detail of a silence: `node="db-3" until …: disk is replaced`.
-pub(crate) fn told(silence: &Silence) -> String {
+pub(crate) fn audit_detail(silence: &Silence) -> String {
     let matchers: Vec<String> = silence.matchers.iter().map(ToString::to_string).collect();
     format!("{} until {}: {}", matchers.join(" "), silence.until, silence.comment)
 }
@@ -208,6 +208,6 @@ mod tests {
 
     #[test]
     fn audit_detail_has_matchers_end_and_comment() {
-        assert_eq!(told(&silence("a", 0, 0)), "node=\"a\" until 1970-01-01T00:16:40.000Z: disk");
+        assert_eq!(audit_detail(&silence("a", 0, 0)), "node=\"a\" until 1970-01-01T00:16:40.000Z: disk");
     }
 }

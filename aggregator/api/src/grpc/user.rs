@@ -40,7 +40,7 @@ pub(crate) async fn revoke(
     };
     revocation.map(|revocation| response(revocation, now)).map_err(|error| match error {
         RegistryError::NotFound { .. } => {
-            let hint = not_a_user(&registry.roster().borrow(), &name, now);
+            let hint = not_a_user(&registry.auth_cache().borrow(), &name, now);
             Status::not_found(format!("{error}{hint}"))
         }
         _ => refused(&error),
@@ -60,21 +60,21 @@ fn lockout(caller: &str, users: &[UserRow]) -> String {
 }
 
 /// A suffix for the error about an unknown user.
-fn not_a_user(roster: &AuthCache, name: &str, now: WallTime) -> String {
-    if roster.node(name).is_some() {
+fn not_a_user(auth_cache: &AuthCache, name: &str, now: WallTime) -> String {
+    if auth_cache.node(name).is_some() {
         return format!("; it is a node: use `quorate nodes revoke {name}`");
     }
     let label = name.strip_prefix("token:").unwrap_or(name);
-    match roster.grants().find(|grant| &*grant.name == label && grant.admit(roster, now).is_ok()) {
+    match auth_cache.grants().find(|grant| &*grant.name == label && grant.admit(auth_cache, now).is_ok()) {
         Some(grant) => format!("; it is an API token: use `quorate token revoke {}`", grant.id),
         None => String::new(),
     }
 }
 
 /// The status of a failed change to a node, with a hint if the name is a user's.
-pub(crate) fn node_error(roster: &AuthCache, error: &RegistryError) -> Status {
+pub(crate) fn node_error(auth_cache: &AuthCache, error: &RegistryError) -> Status {
     match error {
-        RegistryError::NotFound { name, .. } if roster.user(name).is_some() => {
+        RegistryError::NotFound { name, .. } if auth_cache.user(name).is_some() => {
             Status::not_found(format!("{error}; it is a user: use `quorate users revoke {name}`"))
         }
         _ => refused(error),
@@ -82,9 +82,9 @@ pub(crate) fn node_error(roster: &AuthCache, error: &RegistryError) -> Status {
 }
 
 /// What using a new enrolment token will do to an existing user of that name.
-pub(crate) fn enrolment_warnings(roster: &AuthCache, subject: &Subject, now: WallTime) -> Vec<String> {
+pub(crate) fn enrolment_warnings(auth_cache: &AuthCache, subject: &Subject, now: WallTime) -> Vec<String> {
     let Subject::User(name, role) = subject else { return Vec::new() };
-    let Some(entry) = roster.user(name) else { return Vec::new() };
+    let Some(entry) = auth_cache.user(name) else { return Vec::new() };
     if let Some(at) = entry.revoked {
         return vec![format!("user {name} was revoked at {at}: this token gives that name access again")];
     }
@@ -93,7 +93,8 @@ pub(crate) fn enrolment_warnings(roster: &AuthCache, subject: &Subject, now: Wal
          sessions stop working",
         entry.role
     );
-    let owned = roster.grants().filter(|grant| *grant.owner == **name && grant.admit(roster, now).is_ok());
+    let owned =
+        auth_cache.grants().filter(|grant| *grant.owner == **name && grant.admit(auth_cache, now).is_ok());
     let mut lost: Vec<String> = owned
         .filter(|grant| rank(grant.role) > rank(*role))
         .map(|grant| {
@@ -105,14 +106,17 @@ pub(crate) fn enrolment_warnings(roster: &AuthCache, subject: &Subject, now: Wal
 }
 
 /// The access that remains after revoking an enrolment token.
-pub(crate) fn remaining_access(roster: &AuthCache, token: &TokenRow) -> Option<String> {
+pub(crate) fn remaining_access(auth_cache: &AuthCache, token: &TokenRow) -> Option<String> {
     let name = &token.name;
     if name == ANY_NAME {
         let advice = "nodes that joined with it keep their access: `quorate audit --action enrol` lists them";
         return Some(advice.to_owned());
     }
-    let (kind, entry) =
-        if token.role == Role::Agent { ("node", roster.node(name)?) } else { ("user", roster.user(name)?) };
+    let (kind, entry) = if token.role == Role::Agent {
+        ("node", auth_cache.node(name)?)
+    } else {
+        ("user", auth_cache.user(name)?)
+    };
     (token.state == TokenState::Used && entry.revoked.is_none()).then(|| {
         format!(
             "the token was already used, and {kind} {name} keeps its access: remove it with \

@@ -184,7 +184,7 @@ impl<F: WatchSource> Watcher<F> {
         let peer = self.peer.clone();
         let reason = tokio::select! {
             reason = self.carry() => reason,
-            reason = peer.ending.told() => Some(Status::unauthenticated(&*reason)),
+            reason = peer.ending.reason() => Some(Status::unauthenticated(&*reason)),
         };
         let Some(status) = reason else { return };
         let slow = status.code() == tonic::Code::ResourceExhausted;

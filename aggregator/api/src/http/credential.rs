@@ -112,15 +112,15 @@ impl Credential {
     /// Resolves the credential to a principal, if it is valid at `now`.
     pub fn admit(
         &self,
-        roster: &AuthCache,
+        auth_cache: &AuthCache,
         sessions: &Sessions,
         now: Now,
     ) -> Result<Principal, AccessDenied> {
         match self {
             Credential::Token(hash) => {
-                roster.grant(hash).ok_or(AccessDenied::Unknown)?.admit(roster, now.wall)
+                auth_cache.grant(hash).ok_or(AccessDenied::Unknown)?.admit(auth_cache, now.wall)
             }
-            Credential::Session(hash) => sessions.admit(hash, roster, now.boot),
+            Credential::Session(hash) => sessions.admit(hash, auth_cache, now.boot),
         }
     }
 }

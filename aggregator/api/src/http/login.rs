@@ -80,14 +80,14 @@ async fn who(Extension(principal): Extension<Principal>) -> Success<CurrentUser>
 
 async fn begin(
     State(login): State<Login>,
-    Extension(roster): Extension<Arc<AuthCache>>,
+    Extension(auth_cache): Extension<Arc<AuthCache>>,
     body: String,
 ) -> Result<Success<NewWebSession>, Failure> {
     let Link { link } =
         serde_json::from_str(&body).map_err(|_| Failure::bad("expected {\"link\": \"qrl_…\"}"))?;
     let (token, owner) = login.sessions.begin(&link, login.now()).map_err(|error| failure(&error))?;
     let session = sha256(token.expose());
-    if let Err(refused) = login.sessions.admit(&session, &roster, login.clock.now().boot) {
+    if let Err(refused) = login.sessions.admit(&session, &auth_cache, login.clock.now().boot) {
         login.sessions.end(&session);
         return Err(Failure::new(FailureKind::Unauthorized, refused.to_string()));
     }

@@ -24,29 +24,29 @@ pub(crate) fn paths() -> Map<String, Value> {
     let session = object(&json!({"token": text, "expires_in_s": seconds, "name": text, "role": role}));
     let ticket = object(&json!({"ticket": text, "expires_in_s": seconds}));
     let all = json!({
-        "/-/healthy": {"get": one("Liveness probe; needs no authentication", ("200", TEXT), &[])},
-        "/-/ready": {"get": one("Readiness probe; needs no authentication", ("200", TEXT), &[])},
+        "/-/healthy": {"get": one("Liveness probe; needs no authentication", "200", TEXT, &[])},
+        "/-/ready": {"get": one("Readiness probe; needs no authentication", "200", TEXT, &[])},
         "/auth/session": {
             "post": sent(returning("Logs in with a link from `quorate web`", &session), JSON, &link),
             "get": returning("Gets the current user", &user),
-            "delete": one("Logs out", ("200", JSON), &[]),
+            "delete": one("Logs out", "200", JSON, &[]),
         },
         "/auth/ticket": {"post": returning("Creates a single-use ticket for a WebSocket", &ticket)},
-        "/ws": {"get": one("WebSocket stream of current state, then its changes", ("101", ""), &WISH)},
-        "/api/v1/events": {"get": one("Updates as server-sent events", ("200", "text/event-stream"), &WISH)},
+        "/ws": {"get": one("WebSocket stream of current state, then its changes", "101", "", &WISH)},
+        "/api/v1/events": {"get": one("Updates as server-sent events", "200", "text/event-stream", &WISH)},
         "/api/v1/write": {
-            "post": sent(one("Remote write, 1.0 and 2.0", ("204", ""), &[]), "application/x-protobuf", &bytes),
+            "post": sent(one("Remote write, 1.0 and 2.0", "204", "", &[]), "application/x-protobuf", &bytes),
         },
-        "/metrics": {"get": one("Metrics of the aggregator and its fleet", ("200", TEXT), &[])},
+        "/metrics": {"get": one("Metrics of the aggregator and its fleet", "200", TEXT, &[])},
         "/federate": {
-            "get": one("Latest values", ("200", TEXT), &[("match[]!", "Series selectors; any one must match")]),
+            "get": one("Latest values", "200", TEXT, &[("match[]!", "Series selectors; any one must match")]),
         },
     });
     if let Value::Object(paths) = all { paths } else { Map::new() }
 }
 
 /// Builds an operation with its response status and media type. A parameter name ending in `!` is required.
-fn one(about: &str, (status, kind): (&str, &str), parameters: &[(&str, &str)]) -> Value {
+fn one(about: &str, status: &str, kind: &str, parameters: &[(&str, &str)]) -> Value {
     let parameter = |(name, about): &(&str, &str)| {
         let (bare, is_needed) = (name.trim_end_matches('!'), name.ends_with('!'));
         json!({"name": bare, "in": "query", "required": is_needed, "description": about, "schema": {"type": "string"}})
@@ -65,7 +65,7 @@ fn one(about: &str, (status, kind): (&str, &str), parameters: &[(&str, &str)]) -
 
 /// Builds an operation that responds with `data` in the JSON envelope.
 fn returning(about: &str, data: &Value) -> Value {
-    let mut operation = one(about, ("200", JSON), &[]);
+    let mut operation = one(about, "200", JSON, &[]);
     operation["responses"]["200"]["content"][JSON]["schema"] = object(&json!({"data": data}));
     operation
 }

@@ -114,7 +114,7 @@ impl HttpServerStats {
 /// Serves `router` until shutdown.
 pub fn serve(port: Port, router: Router, gate: AuthContext, served: &HttpServerStats, shutdown: &Shutdown) {
     let predicate = DefaultPredicate::new().and(SizeAbove::new(COMPRESSED_BYTES_MIN));
-    let door = Arc::new(HttpServer {
+    let server = Arc::new(HttpServer {
         router: router.layer(CompressionLayer::new().compress_when(predicate)),
         tls: port.tls,
         calls: InFlightRequests::default(),
@@ -129,9 +129,9 @@ pub fn serve(port: Port, router: Router, gate: AuthContext, served: &HttpServerS
         counters: served.counters.clone(),
         gate,
     });
-    shutdown.spawn("http credentials", in_flight::enforce(door.clone()));
-    shutdown.spawn("http uses", note_uses(door.clone()));
-    shutdown.spawn("http", accept::run(port.tcp, door));
+    shutdown.spawn("http credentials", in_flight::enforce(server.clone()));
+    shutdown.spawn("http uses", note_uses(server.clone()));
+    shutdown.spawn("http", accept::run(port.tcp, server));
 }
 
 impl HttpServer {
@@ -145,17 +145,17 @@ impl HttpServer {
 }
 
 /// Persists the last-use times of API tokens. They only help to find unused tokens, so rare writes suffice.
-async fn note_uses(door: Arc<HttpServer>) {
+async fn note_uses(server: Arc<HttpServer>) {
     let mut period = tokio::time::interval(NOTE_EVERY);
     loop {
         let ends = tokio::select! {
-            () = door.shutdown.asked() => true,
+            () = server.shutdown.asked() => true,
             _ = period.tick() => false,
         };
-        let used = std::mem::take(&mut *door.used.lock().unwrap_or_else(PoisonError::into_inner));
+        let used = std::mem::take(&mut *server.used.lock().unwrap_or_else(PoisonError::into_inner));
         let used: Vec<_> = used.into_iter().collect();
         if !used.is_empty()
-            && let Err(error) = door.gate.registry.note_access(&used).await
+            && let Err(error) = server.gate.registry.note_access(&used).await
         {
             tracing::error!(class = "failure", error = chain(&error), "failed to record token usage");
         }

@@ -84,8 +84,8 @@ struct State {
 
 impl Owner {
     /// Whether the user still has this key and at least this role.
-    fn is_active(&self, roster: &AuthCache) -> bool {
-        roster.person(&self.name, self.role) == Some(self.key)
+    fn is_active(&self, auth_cache: &AuthCache) -> bool {
+        auth_cache.person(&self.name, self.role) == Some(self.key)
     }
 }
 
@@ -104,8 +104,10 @@ impl<T: PartialEq> ExpiringMap<T> {
     fn put(
         &mut self,
         (hash, value): (Hash, T),
-        (life, of_one_max): (Duration, usize),
-        (now, max): (BootTime, u32),
+        life: Duration,
+        of_one_max: usize,
+        now: BootTime,
+        max: u32,
     ) -> Result<(), SessionError> {
         self.0.retain(|_, (_, until)| now < *until);
         let own = || self.0.iter().filter(|(_, (other, _))| *other == value);
@@ -154,13 +156,13 @@ impl Sessions {
     pub fn link(
         &self,
         caller: &Principal,
-        roster: &AuthCache,
+        auth_cache: &AuthCache,
         (now, max): (BootTime, u32),
     ) -> Result<Secret, SessionError> {
-        let key = roster.person(&caller.name, caller.role).ok_or(SessionError::Nobody)?;
+        let key = auth_cache.person(&caller.name, caller.role).ok_or(SessionError::Nobody)?;
         let text = secret_text("qrl_")?;
         let owner = Owner { name: caller.name.clone(), role: caller.role, key };
-        self.state().links.put((sha256(text.expose()), owner), (LINK_LIFE, LINKS_OF_ONE_MAX), (now, max))?;
+        self.state().links.put((sha256(text.expose()), owner), LINK_LIFE, LINKS_OF_ONE_MAX, now, max)?;
         Ok(text)
     }
 
@@ -170,7 +172,7 @@ impl Sessions {
         let mut state = self.state();
         let owner = state.links.take(&sha256(link.as_bytes()), now).ok_or(SessionError::Unknown)?;
         let new = (sha256(text.expose()), owner.clone());
-        state.sessions.put(new, (lifetime, SESSIONS_OF_ONE_MAX), (now, max))?;
+        state.sessions.put(new, lifetime, SESSIONS_OF_ONE_MAX, now, max)?;
         Ok((text, owner))
     }
 
@@ -187,7 +189,7 @@ impl Sessions {
     ) -> Result<Secret, SessionError> {
         let text = secret_text("qrw_")?;
         let new = (sha256(text.expose()), credential);
-        self.state().tickets.put(new, (TICKET_LIFE, TICKETS_OF_ONE_MAX), (now, max))?;
+        self.state().tickets.put(new, TICKET_LIFE, TICKETS_OF_ONE_MAX, now, max)?;
         Ok(text)
     }
 
@@ -200,12 +202,12 @@ impl Sessions {
     pub fn admit(
         &self,
         session: &Hash,
-        roster: &AuthCache,
+        auth_cache: &AuthCache,
         now: BootTime,
     ) -> Result<Principal, AccessDenied> {
         let state = self.state();
         let owner = state.sessions.get(session, now).ok_or(AccessDenied::Unknown)?;
-        if state.revoked.contains(session) || !owner.is_active(roster) {
+        if state.revoked.contains(session) || !owner.is_active(auth_cache) {
             return Err(AccessDenied::Owner);
         }
         Ok(Principal { role: owner.role, name: owner.name.clone(), node: None })
@@ -223,7 +225,7 @@ mod tests {
         BootTime(AT.0 + life.as_nanos() as u64)
     }
 
-    pub(super) fn roster(key: u8) -> AuthCache {
+    pub(super) fn auth_cache(key: u8) -> AuthCache {
         let held = IdentityKeys::Key([key; 32]);
         let entry =
             Entry { role: Role::Operator, held, revoked: None, frozen: None, certified: None, node: None };
@@ -241,19 +243,19 @@ mod tests {
     #[test]
     fn link_is_single_use_and_expires() {
         let sessions = Sessions::default();
-        let link = text(&sessions.link(&ann(), &roster(1), (AT, 9)).unwrap());
+        let link = text(&sessions.link(&ann(), &auth_cache(1), (AT, 9)).unwrap());
         let (session, owner) = sessions.begin(&link, (AT, 9)).unwrap();
         assert_eq!((&*owner.name, owner.role), ("ann", Role::Operator));
         assert!(matches!(sessions.begin(&link, (AT, 9)), Err(SessionError::Unknown)));
-        let late = text(&sessions.link(&ann(), &roster(1), (AT, 9)).unwrap());
+        let late = text(&sessions.link(&ann(), &auth_cache(1), (AT, 9)).unwrap());
         assert!(matches!(sessions.begin(&late, (later(LINK_LIFE), 9)), Err(SessionError::Unknown)));
         let hash = sha256(session.expose());
-        assert_eq!(sessions.admit(&hash, &roster(1), AT), Ok(ann()));
-        assert_eq!(sessions.admit(&hash, &roster(2), AT), Err(AccessDenied::Owner));
+        assert_eq!(sessions.admit(&hash, &auth_cache(1), AT), Ok(ann()));
+        assert_eq!(sessions.admit(&hash, &auth_cache(2), AT), Err(AccessDenied::Owner));
         assert_eq!(sessions.admit(&hash, &AuthCache::default(), AT), Err(AccessDenied::Owner));
-        assert_eq!(sessions.admit(&hash, &roster(1), later(SESSION_LIFE)), Err(AccessDenied::Unknown));
+        assert_eq!(sessions.admit(&hash, &auth_cache(1), later(SESSION_LIFE)), Err(AccessDenied::Unknown));
         assert!(sessions.end(&hash) && !sessions.end(&hash));
-        assert_eq!(sessions.admit(&hash, &roster(1), AT), Err(AccessDenied::Unknown));
+        assert_eq!(sessions.admit(&hash, &auth_cache(1), AT), Err(AccessDenied::Unknown));
     }
 
     #[test]
@@ -261,13 +263,13 @@ mod tests {
         let sessions = Sessions::default();
         let begin = |at: u64| {
             let at = BootTime(AT.0 + at);
-            let link = text(&sessions.link(&ann(), &roster(1), (at, 99)).unwrap());
+            let link = text(&sessions.link(&ann(), &auth_cache(1), (at, 99)).unwrap());
             sha256(sessions.begin(&link, (at, 99)).unwrap().0.expose())
         };
-        let unused = text(&sessions.link(&ann(), &roster(1), (AT, 99)).unwrap());
+        let unused = text(&sessions.link(&ann(), &auth_cache(1), (AT, 99)).unwrap());
         let all: Vec<Hash> = (0..=SESSIONS_OF_ONE_MAX as u64).map(begin).collect();
         assert!(matches!(sessions.begin(&unused, (AT, 99)), Err(SessionError::Unknown)));
-        let is_good = |hash: &Hash| sessions.admit(hash, &roster(1), AT).is_ok();
+        let is_good = |hash: &Hash| sessions.admit(hash, &auth_cache(1), AT).is_ok();
         assert!(!is_good(&all[0]) && all[1..].iter().all(is_good), "the oldest session is evicted");
     }
 
@@ -283,6 +285,6 @@ mod tests {
         let late = text(&sessions.ticket(credential, (AT, 1)).unwrap());
         assert_eq!(sessions.redeem(&late, later(TICKET_LIFE)), None);
         let nobody = Principal { name: "token:x".into(), ..ann() };
-        assert!(matches!(sessions.link(&nobody, &roster(1), (AT, 1)), Err(SessionError::Nobody)));
+        assert!(matches!(sessions.link(&nobody, &auth_cache(1), (AT, 1)), Err(SessionError::Nobody)));
     }
 }

@@ -35,29 +35,29 @@ impl AlertReporter {
                 changed = self.shown.changed() => if changed.is_err() { return },
             }
             let next = self.shown.borrow_and_update().clone();
-            tell(&self.feed, (&last, &next), self.clock.now().wall);
+            publish_changes(&self.feed, &last, &next, self.clock.now().wall);
             last = next;
         }
     }
 }
 
 /// Publishes the changes between two snapshots. Skips pending alerts, which may never fire.
-pub(crate) fn tell(feed: &Feed, (last, next): (&AlertSnapshot, &AlertSnapshot), at: WallTime) {
+pub(crate) fn publish_changes(feed: &Feed, last: &AlertSnapshot, next: &AlertSnapshot, at: WallTime) {
     for alert in changed(last, next).filter(|alert| alert.state != AlertState::Pending) {
-        say(feed, alert, at);
+        publish_alert(feed, alert, at);
     }
     for alert in gone(last, next).filter(|alert| alert.state != AlertState::Pending) {
         // The alert was resolved and removed between the two snapshots.
-        say(feed, &Alert { state: AlertState::Resolved, ..(**alert).clone() }, at);
+        publish_alert(feed, &Alert { state: AlertState::Resolved, ..(**alert).clone() }, at);
     }
 }
 
-fn say(feed: &Feed, alert: &Alert, at: WallTime) {
+fn publish_alert(feed: &Feed, alert: &Alert, at: WallTime) {
     let cluster = Some(alert.labels.get("cluster")).filter(|name| !name.is_empty()).map(str::to_owned);
     let subject = Subject { cluster, node: node_of(alert), part: alert.id.to_string().into() };
     let mut record = json!(AlertRecord::from(alert));
     record["timestamp"] = Value::String(at.to_string());
-    feed.say(Topic::Alerts, subject, at, record, alert.state != AlertState::Resolved);
+    feed.publish(Topic::Alerts, subject, at, record, alert.state != AlertState::Resolved);
 }
 
 #[cfg(test)]
@@ -77,19 +77,21 @@ mod tests {
         let states =
             [AlertState::Pending, AlertState::Firing, AlertState::Acknowledged, AlertState::Resolved];
         for next in states.map(|state| shown(&[of(state)])) {
-            tell(&feed, (&last, &next), WallTime(0));
+            publish_changes(&feed, &last, &next, WallTime(0));
             last = next;
         }
-        tell(&feed, (&shown(&[alert("n2")]), &shown(&[])), WallTime(0));
-        let FeedBacklog::Messages(said) = feed.after(0, &[Topic::Alerts]) else { panic!("messages evicted") };
-        let said: Vec<_> = said
+        publish_changes(&feed, &shown(&[alert("n2")]), &shown(&[]), WallTime(0));
+        let FeedBacklog::Messages(messages) = feed.after(0, &[Topic::Alerts]) else {
+            panic!("messages evicted")
+        };
+        let reported: Vec<_> = messages
             .iter()
             .map(|message| (message.subject.node.as_deref(), message.record["status"].as_str()))
             .collect();
         let of = |node, status| (Some(node), Some(status));
         let expect =
             [of("n1", "firing"), of("n1", "acknowledged"), of("n1", "resolved"), of("n2", "resolved")];
-        assert_eq!(said, expect);
+        assert_eq!(reported, expect);
         assert!(feed.state(&[Topic::Alerts]).1.is_empty(), "no alert remains in the state");
     }
 }

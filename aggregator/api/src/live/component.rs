@@ -50,7 +50,7 @@ impl ComponentReporter {
 
     async fn follow(mut self) {
         loop {
-            self.feed.demand.heard(Topic::Performance, true).await;
+            self.feed.demand.wait_for_subscribers(Topic::Performance, true).await;
             // On the blocking pool, because a fleet can have many records.
             let published = tokio::task::spawn_blocking(move || {
                 self.publish();
@@ -74,14 +74,14 @@ impl ComponentReporter {
             for (part, record) in self.records(&node.member) {
                 let subject = Subject { part: format!("{PART}{part}").into(), ..of_node(&node.member) };
                 if published.remove(&subject) != Some(&record) {
-                    self.feed.say(Topic::Performance, subject, now, record, true);
+                    self.feed.publish(Topic::Performance, subject, now, record, true);
                 }
             }
         }
         for (subject, record) in published {
             let mut record = record.clone();
             record["removed"] = true.into();
-            self.feed.say(Topic::Performance, subject.clone(), now, record, false);
+            self.feed.publish(Topic::Performance, subject.clone(), now, record, false);
         }
     }
 

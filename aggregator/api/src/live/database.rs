@@ -27,7 +27,7 @@ pub async fn publish_database(feed: Feed, lease: LeaseSource, clock: Arc<dyn Clo
             record["message"] = if is_failing { DATABASE_LOST } else { "PostgreSQL has recovered" }.into();
             record["context"]["store"] = "database".into();
             let subject = Subject { part: "database".into(), ..Subject::default() };
-            feed.say(Topic::PersistenceFailure, subject, at, record, is_failing);
+            feed.publish(Topic::PersistenceFailure, subject, at, record, is_failing);
         }
     }
 }

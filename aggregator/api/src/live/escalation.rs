@@ -28,18 +28,18 @@ impl EscalationReporter {
                 changed = self.pages.changed() => if changed.is_err() { return },
             }
             let next = self.pages.borrow_and_update().clone();
-            tell(&self.feed, &last.escalations, &next.escalations);
+            publish_new(&self.feed, &last.escalations, &next.escalations);
             last = next;
         }
     }
 }
 
 /// Publishes new escalations. They are events and are not retained as state.
-fn tell(feed: &Feed, last: &[Escalation], next: &[Escalation]) {
+fn publish_new(feed: &Feed, last: &[Escalation], next: &[Escalation]) {
     for one in next.iter().filter(|one| !last.contains(one)) {
         let node = Some(one.node.to_string()).filter(|node| !node.is_empty());
         let subject = Subject { cluster: None, node, part: one.alert.to_string().into() };
-        feed.say(Topic::Escalations, subject, one.at, json!(AlertEscalation::from(one)), false);
+        feed.publish(Topic::Escalations, subject, one.at, json!(AlertEscalation::from(one)), false);
     }
 }
 
@@ -60,10 +60,10 @@ mod tests {
             reason: "no acknowledgment after 15m".into(),
         };
         let feed = Feed::new(WallTime(0));
-        tell(&feed, &[], &[of(1)]);
-        tell(&feed, &[of(1)], &[of(1), of(2)]);
-        let FeedBacklog::Messages(said) = feed.after(0, &[Topic::Escalations]) else { panic!("evicted") };
-        let levels: Vec<_> = said.iter().map(|one| one.record["escalation_level"].as_u64()).collect();
+        publish_new(&feed, &[], &[of(1)]);
+        publish_new(&feed, &[of(1)], &[of(1), of(2)]);
+        let FeedBacklog::Messages(messages) = feed.after(0, &[Topic::Escalations]) else { panic!("evicted") };
+        let levels: Vec<_> = messages.iter().map(|one| one.record["escalation_level"].as_u64()).collect();
         assert_eq!(levels, [Some(1), Some(2)]);
         let expect = json!({
             "original_alert_id": "a1",
@@ -73,6 +73,6 @@ mod tests {
             "node": "n1",
             "timestamp": "1970-01-01T00:00:00.000Z",
         });
-        assert_eq!(said[0].record, expect);
+        assert_eq!(messages[0].record, expect);
     }
 }

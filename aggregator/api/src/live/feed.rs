@@ -86,7 +86,7 @@ impl Feed {
     }
 
     /// Publishes a message. If `holds`, it becomes the subject's state; otherwise that state is cleared.
-    pub fn say(&self, topic: Topic, subject: Subject, at: WallTime, record: Value, holds: bool) {
+    pub fn publish(&self, topic: Topic, subject: Subject, at: WallTime, record: Value, holds: bool) {
         let mut state = self.lock();
         state.last += 1;
         let message = Arc::new(Message { number: state.last, topic, subject, at, record });
@@ -100,6 +100,11 @@ impl Feed {
         state.rings.entry(topic).or_default().push(message);
         drop(state);
         self.newest.send_replace(number);
+    }
+
+    #[doc(hidden)]
+    pub fn say(&self, topic: Topic, subject: Subject, at: WallTime, record: Value, holds: bool) {
+        self.publish(topic, subject, at, record, holds)
     }
 
     /// Drops state for which `stays` is false, without publishing a message.
@@ -174,18 +179,18 @@ mod tests {
         Subject { node: Some(node.to_owned()), ..Subject::default() }
     }
 
-    fn say(feed: &Feed, topic: Topic, node: &str, holds: bool) -> u64 {
-        feed.say(topic, subject(node), START, Value::Null, holds);
+    fn publish(feed: &Feed, topic: Topic, node: &str, holds: bool) -> u64 {
+        feed.publish(topic, subject(node), START, Value::Null, holds);
         feed.state(&[]).0
     }
 
     #[test]
     fn state_has_latest_message_per_subject() {
         let feed = Feed::new(START);
-        say(&feed, Performance, "a", true);
-        let newer = say(&feed, Performance, "a", true);
-        say(&feed, Performance, "b", true);
-        say(&feed, Performance, "b", false);
+        publish(&feed, Performance, "a", true);
+        let newer = publish(&feed, Performance, "a", true);
+        publish(&feed, Performance, "b", true);
+        publish(&feed, Performance, "b", false);
         let (last, holds) = feed.state(&[Performance]);
         assert_eq!((last, holds.len(), holds[0].number), (newer + 2, 1, newer));
         assert!(feed.state(&[ClusterHealth]).1.is_empty());
@@ -196,8 +201,8 @@ mod tests {
     #[test]
     fn topics_evict_independently() {
         let feed = Feed::new(START);
-        let first = say(&feed, ClusterHealth, "a", true);
-        let numbers: Vec<u64> = (0..RING_MAX + 3).map(|_| say(&feed, Performance, "a", true)).collect();
+        let first = publish(&feed, ClusterHealth, "a", true);
+        let numbers: Vec<u64> = (0..RING_MAX + 3).map(|_| publish(&feed, Performance, "a", true)).collect();
         assert_eq!(feed.after(first - 1, &[Performance]), FeedBacklog::Gone(Some(3)));
         assert_eq!(feed.after(numbers[1], &[Performance]), FeedBacklog::Gone(Some(1)));
         let FeedBacklog::Messages(all) = feed.after(numbers[2], &[Performance]) else {
@@ -213,7 +218,7 @@ mod tests {
     #[test]
     fn numbers_from_another_run_are_unknown() {
         let feed = Feed::new(START);
-        let last = say(&feed, Performance, "a", true);
+        let last = publish(&feed, Performance, "a", true);
         assert_eq!(feed.after(0, &[Performance]), FeedBacklog::Gone(None));
         assert_eq!(feed.after(last + 1, &[Performance]), FeedBacklog::Gone(None));
         assert_eq!(feed.after(last, &[Performance]), FeedBacklog::Messages(Vec::new()));

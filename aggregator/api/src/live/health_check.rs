@@ -23,23 +23,23 @@ pub async fn publish_services(feed: Feed, checks: Checks, clock: Arc<dyn Clock>,
             changed = services.changed() => if changed.is_err() { return },
         }
         let next = services.borrow_and_update().clone();
-        publish(&feed, (&last, &next), clock.now().wall);
+        publish(&feed, &last, &next, clock.now().wall);
         last = next;
     }
 }
 
-fn publish(feed: &Feed, (last, next): (&Arc<[Service]>, &Arc<[Service]>), at: WallTime) {
+fn publish(feed: &Feed, last: &Arc<[Service]>, next: &Arc<[Service]>, at: WallTime) {
     for old in last.iter() {
         let new = find(next, &old.name);
         if new.is_none() {
             let record = json!({"check_name": old.name, "removed": true, "timestamp": at.to_string()});
-            feed.say(Topic::Services, subject(old), at, record, false);
+            feed.publish(Topic::Services, subject(old), at, record, false);
         } else if new.is_some_and(|new| (&new.node, &new.cluster) != (&old.node, &old.cluster)) {
             feed.keep(|topic, held| topic != Topic::Services || held.part != old.name);
         }
     }
     for new in next.iter().filter(|new| find(last, &new.name) != Some(*new)) {
-        feed.say(Topic::Services, subject(new), at, record(new, at), true);
+        feed.publish(Topic::Services, subject(new), at, record(new, at), true);
     }
 }
 

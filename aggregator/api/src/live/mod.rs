@@ -61,7 +61,7 @@ const HEARTBEAT_EVERY: Duration = Duration::from_secs(15);
 /// How long a disconnected subscriber has to receive the close reason.
 const FAREWELL: Duration = Duration::from_secs(2);
 /// Maximum size of an incoming WebSocket message. Their content is ignored.
-const HEARD_BYTES_MAX: usize = 4096;
+const INCOMING_BYTES_MAX: usize = 4096;
 
 /// Serves live update streams.
 #[derive(Clone)]
@@ -108,8 +108,8 @@ impl Updates {
     ) -> Result<Response, Failure> {
         let slot = updates.slot()?;
         let listener = Subscriber::new(&updates.feed, wish)?;
-        let upgrade = upgrade.max_message_size(HEARD_BYTES_MAX);
-        Ok(upgrade.on_upgrade(move |socket| updates.talk(socket, listener, (ending, slot))))
+        let upgrade = upgrade.max_message_size(INCOMING_BYTES_MAX);
+        Ok(upgrade.on_upgrade(move |socket| updates.talk(socket, listener, ending, slot)))
     }
 
     async fn events(
@@ -129,7 +129,7 @@ impl Updates {
         let shutdown = updates.shutdown.clone();
         shutdown.spawn("events", async move {
             let event = |update: Update| Event::default().id(update.number.to_string()).data(update.text());
-            if let Some(cut) = updates.pour((&sender, event), listener, &ending).await {
+            if let Some(cut) = updates.pour(&sender, event, listener, &ending).await {
                 timeout(FAREWELL, sender.send(Event::default().event("end").data(cut.to_string())))
                     .await
                     .ok();
@@ -158,7 +158,7 @@ impl Updates {
     async fn ended(&self, ending: &Ending) -> StreamEndReason {
         tokio::select! {
             biased;
-            reason = ending.told() => StreamEndReason::Credential(reason),
+            reason = ending.reason() => StreamEndReason::Credential(reason),
             () = self.shutdown.asked() => StreamEndReason::Stop,
         }
     }
@@ -166,7 +166,8 @@ impl Updates {
     /// Forwards updates to a queue. Returns the reason for ending the stream, or `None` if the client disconnected.
     async fn pour<T>(
         &self,
-        (queue, said): (&mpsc::Sender<T>, impl Fn(Update) -> T),
+        queue: &mpsc::Sender<T>,
+        describe: impl Fn(Update) -> T,
         mut listener: Subscriber,
         ending: &Ending,
     ) -> Option<StreamEndReason> {
@@ -177,7 +178,7 @@ impl Updates {
                 updates = listener.next(|| self.clock.now().wall) => updates,
             };
             for update in updates {
-                let Ok(sent) = timeout(self.stall(), queue.send(said(update))).await else {
+                let Ok(sent) = timeout(self.stall(), queue.send(describe(update))).await else {
                     return Some(self.slow());
                 };
                 sent.ok()?;
@@ -192,18 +193,18 @@ impl Updates {
     }
 
     /// Sends frames until the client disconnects or stalls, its credential ends, or the server shuts down.
-    async fn talk(self, mut socket: WebSocket, mut listener: Subscriber, (ending, _slot): (Ending, Slot)) {
+    async fn talk(self, mut socket: WebSocket, mut listener: Subscriber, ending: Ending, _slot: Slot) {
         let mut heartbeat = tokio::time::interval(HEARTBEAT_EVERY);
         loop {
             let frames: Vec<Frame> = tokio::select! {
                 cut = self.ended(&ending) => return close(&mut socket, cut).await,
-                heard = socket.recv() => match heard {
+                received = socket.recv() => match received {
                     // Incoming messages are ignored; the WebSocket library answers pings.
                     Some(Ok(Frame::Close(_)) | Err(_)) | None => return,
                     Some(Ok(_)) => continue,
                 },
                 _ = heartbeat.tick() => vec![Frame::Ping(Vec::new().into())],
-                told = listener.next(|| self.clock.now().wall) => told.into_iter().map(frame).collect(),
+                reported = listener.next(|| self.clock.now().wall) => reported.into_iter().map(frame).collect(),
             };
             for frame in frames {
                 match timeout(self.stall(), socket.send(frame)).await {

@@ -52,7 +52,7 @@ impl Performance {
     pub async fn resources(self, shutdown: Shutdown) {
         tokio::select! {
             () = shutdown.asked() => {}
-            () = self.follow(Topic::Performance, (RESOURCES_EVERY, Performance::measure)) => {}
+            () = self.follow(Topic::Performance, RESOURCES_EVERY, Performance::measure) => {}
         }
     }
 
@@ -60,21 +60,21 @@ impl Performance {
     pub async fn analyses(self, shutdown: Shutdown) {
         tokio::select! {
             () = shutdown.asked() => {}
-            () = self.follow(Topic::PerformanceAnalysis, (ANALYSES_EVERY, Performance::analyse)) => {}
+            () = self.follow(Topic::PerformanceAnalysis, ANALYSES_EVERY, Performance::analyse) => {}
         }
     }
 
     /// Computes a topic when the first subscriber arrives and then periodically. Clears it when the last one leaves.
-    async fn follow(&self, topic: Topic, (every, tell): (Duration, PublishFn)) {
+    async fn follow(&self, topic: Topic, every: Duration, report: PublishFn) {
         loop {
             self.feed.forget(topic);
-            self.feed.demand.heard(topic, true).await;
+            self.feed.demand.wait_for_subscribers(topic, true).await;
             let mut period = tokio::time::interval(every);
             period.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 tokio::select! {
-                    () = self.feed.demand.heard(topic, false) => break,
-                    _ = period.tick() => self.read(tell).await,
+                    () = self.feed.demand.wait_for_subscribers(topic, false) => break,
+                    _ = period.tick() => self.read(report).await,
                 }
                 self.feed.demand.fulfil(topic);
             }
@@ -82,13 +82,13 @@ impl Performance {
     }
 
     /// Runs on the blocking pool, because there can be many series.
-    async fn read(&self, tell: PublishFn) {
+    async fn read(&self, report: PublishFn) {
         let (own, snapshot) = (self.clone(), self.snapshots.borrow().clone());
-        let told = tokio::task::spawn_blocking(move || {
+        let reported = tokio::task::spawn_blocking(move || {
             let up = snapshot.nodes.iter().filter(|node| node.liveness == Liveness::Up);
-            tell(&own, &up.map(|node| node.member.clone()).collect::<Vec<_>>());
+            report(&own, &up.map(|node| node.member.clone()).collect::<Vec<_>>());
         });
-        told.await.ok();
+        reported.await.ok();
     }
 
     fn measure(&self, members: &[Member]) {
@@ -98,15 +98,16 @@ impl Performance {
             let source = Source { members, live: &self.live, store: &*self.store, now };
             for used in usage(source, member) {
                 let subject = Subject { part: part(&used).into(), ..of_node(member) };
-                self.feed.say(Topic::Performance, subject, now, record::resource_usage(&used), true);
+                self.feed.publish(Topic::Performance, subject, now, record::resource_usage(&used), true);
             }
         }
     }
 
     /// Publishes a node's analysis if its set of bottlenecks has changed.
     fn analyse(&self, members: &[Member]) {
-        let (_, said) = self.feed.state(&[Topic::PerformanceAnalysis]);
-        let said: BTreeMap<&Subject, &Value> = said.iter().map(|it| (&it.subject, &it.record)).collect();
+        let (_, messages) = self.feed.state(&[Topic::PerformanceAnalysis]);
+        let reported: BTreeMap<&Subject, &Value> =
+            messages.iter().map(|it| (&it.subject, &it.record)).collect();
         for member in members {
             let Some(evidence) = last_minute(&*self.store, member.id) else { continue };
             let (node, at, subject) = (member.name.as_str().into(), self.clock.now().wall, of_node(member));
@@ -117,8 +118,8 @@ impl Performance {
                 evidence,
                 error_lines: Vec::new()
             }));
-            if said.get(&subject).is_none_or(|said| measures(said) != measures(&record)) {
-                self.feed.say(Topic::PerformanceAnalysis, subject, at, record, true);
+            if reported.get(&subject).is_none_or(|reported| measures(reported) != measures(&record)) {
+                self.feed.publish(Topic::PerformanceAnalysis, subject, at, record, true);
             }
         }
     }
@@ -142,12 +143,12 @@ fn part(usage: &ResourceUsage) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_analysis::evidence::test_util::exhibit;
+    use quorate_analysis::evidence::test_util::snapshot_of;
     use quorate_common::model::evidence::Vital;
 
     #[test]
     fn ignores_changes_in_bottleneck_magnitude() {
-        let analysis = |busy| json!(PerformanceAnalysis::of(&exhibit(&[(Vital::CpuBusy, busy)])));
+        let analysis = |busy| json!(PerformanceAnalysis::of(&snapshot_of(&[(Vital::CpuBusy, busy)])));
         let (idle, busy, busier) = (analysis(1.0), analysis(90.0), analysis(99.0));
         assert_eq!(measures(&busy), measures(&busier));
         assert_ne!(measures(&busy), measures(&idle));

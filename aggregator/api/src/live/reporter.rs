@@ -43,7 +43,7 @@ impl Reporter {
                 () = shutdown.asked() => return,
                 Ok(()) = self.snapshots.changed() => {
                     let now = self.snapshots.borrow_and_update().clone();
-                    judged(&self.feed, &seen, &now, &self.outages(&seen, &now).await);
+                    publish_changes(&self.feed, &seen, &now, &self.outages(&seen, &now).await);
                     seen = now;
                 }
                 Ok(()) = self.commits.changed() => {
@@ -80,7 +80,7 @@ pub(super) fn of_node(member: &Member) -> Subject {
 }
 
 /// Publishes the changes between two snapshots.
-fn judged(feed: &Feed, before: &Snapshot, now: &Snapshot, outages: &HashMap<NodeId, f64>) {
+fn publish_changes(feed: &Feed, before: &Snapshot, now: &Snapshot, outages: &HashMap<NodeId, f64>) {
     // Drop the state of clusters and nodes that no longer exist.
     feed.keep(|topic, subject| match (topic, &subject.cluster, &subject.node) {
         (Topic::ClusterHealth, Some(cluster), _) => now.cluster(cluster).is_some(),
@@ -96,7 +96,7 @@ fn judged(feed: &Feed, before: &Snapshot, now: &Snapshot, outages: &HashMap<Node
         if before.cluster(&cluster.name).is_none_or(|before| has_changed(before, cluster)) {
             let subject = Subject { cluster: Some(cluster.name.to_string()), ..Subject::default() };
             let record = record::cluster_health(cluster, now.at);
-            feed.say(Topic::ClusterHealth, subject, now.at, record, true);
+            feed.publish(Topic::ClusterHealth, subject, now.at, record, true);
         }
     }
     for node in &now.nodes {
@@ -115,7 +115,7 @@ fn judged(feed: &Feed, before: &Snapshot, now: &Snapshot, outages: &HashMap<Node
 fn fail(feed: &Feed, node: &NodeVerdict, now: &Snapshot, outage_s: Option<f64>) {
     let record = record::node_failure(node, now.cluster(&node.member.cluster), outage_s, now.at);
     let holds = node.liveness != Liveness::Up;
-    feed.say(Topic::NodeFailure, of_node(&node.member), now.at, record, holds);
+    feed.publish(Topic::NodeFailure, of_node(&node.member), now.at, record, holds);
 }
 
 /// Ignores fields that change merely as time passes.
@@ -133,6 +133,6 @@ pub(crate) fn committed(feed: &Feed, was_failing: bool, now: Commits, at: WallTi
     if was_failing != now.is_failing {
         let subject = Subject { part: "history".into(), ..Subject::default() };
         let record = record::persistence_failure(now.is_failing, now.failed, at);
-        feed.say(Topic::PersistenceFailure, subject, at, record, now.is_failing);
+        feed.publish(Topic::PersistenceFailure, subject, at, record, now.is_failing);
     }
 }

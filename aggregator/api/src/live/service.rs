@@ -9,7 +9,7 @@ use quorate_proto::convert::json::structure;
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1;
 use quorate_proto::v1::live_service_server::LiveService;
-use quorate_proto::v1::watch_topics_response::Update as Said;
+use quorate_proto::v1::watch_topics_response::Update as UpdateMessage;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -33,7 +33,7 @@ impl LiveService for Updates {
         let listener = listener.map_err(|failure| Status::invalid_argument(failure.error))?;
         let (updates, (sender, stream)) = (self.clone(), mpsc::channel(1));
         self.shutdown.spawn("topics", async move {
-            let cut = updates.pour((&sender, |update| Ok(message(update))), listener, &peer.ending).await;
+            let cut = updates.pour(&sender, |update| Ok(message(update)), listener, &peer.ending).await;
             // A client that cannot receive the final status is not reading this connection at all.
             if let Some(cut) = cut
                 && timeout(FAREWELL, sender.send(Err(status(&cut)))).await.is_err()
@@ -49,9 +49,9 @@ impl LiveService for Updates {
 fn message(Update { number, topic, at, content }: Update) -> v1::WatchTopicsResponse {
     let record = |message: &Arc<Message>| message.record.as_object().map(structure).unwrap_or_default();
     let update = Some(match content {
-        Content::Change(message) => Said::Change(record(&message)),
+        Content::Change(message) => UpdateMessage::Change(record(&message)),
         Content::State { holds, missed } => {
-            Said::State(v1::TopicState { records: holds.iter().map(record).collect(), missed })
+            UpdateMessage::State(v1::TopicState { records: holds.iter().map(record).collect(), missed })
         }
     });
     v1::WatchTopicsResponse {

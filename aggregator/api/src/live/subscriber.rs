@@ -67,15 +67,15 @@ impl Subscriber {
             self.newest.mark_unchanged();
             // A new subscriber has missed nothing.
             let begins = FeedBacklog::Gone(Some(0));
-            let told = match self.after.map_or(begins, |number| self.feed.after(number, &self.topics)) {
+            let reported = match self.after.map_or(begins, |number| self.feed.after(number, &self.topics)) {
                 FeedBacklog::Messages(messages) => self.changes(&messages),
                 FeedBacklog::Gone(missed) => {
                     self.feed.demand.current(&self.topics).await;
                     self.state(missed, now())
                 }
             };
-            if !told.is_empty() {
-                return told;
+            if !reported.is_empty() {
+                return reported;
             }
             // Cannot fail, because `self.feed` holds the sender.
             self.newest.changed().await.ok();

@@ -43,10 +43,10 @@ impl Subscriptions {
     }
 
     /// Waits until the topic has subscribers (`is_heard`) or has none.
-    pub async fn heard(&self, topic: Topic, is_heard: bool) {
+    pub async fn wait_for_subscribers(&self, topic: Topic, is_wanted: bool) {
         let has_any = |state: &State| state.listeners.get(&topic).is_some_and(|count| *count > 0);
         // Cannot fail, because `self` holds the sender.
-        self.0.subscribe().wait_for(|state| has_any(state) == is_heard).await.ok();
+        self.0.subscribe().wait_for(|state| has_any(state) == is_wanted).await.ok();
     }
 
     /// Marks a topic as stale, so that new subscribers wait for it.
@@ -88,7 +88,7 @@ mod tests {
         let (demand, topic) = (Subscriptions::default(), Topic::Performance);
         demand.forget(topic);
         let listening = demand.listen(&[topic, Topic::Alerts]);
-        demand.heard(topic, true).await;
+        demand.wait_for_subscribers(topic, true).await;
         let topics = [topic];
         let mut waiting = std::pin::pin!(demand.current(&topics));
         tokio::select! {
@@ -100,6 +100,6 @@ mod tests {
         demand.fulfil(topic);
         timeout(PATIENCE / 2, waiting).await.expect("it was read");
         drop(listening);
-        demand.heard(topic, false).await;
+        demand.wait_for_subscribers(topic, false).await;
     }
 }

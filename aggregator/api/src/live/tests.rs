@@ -39,10 +39,10 @@ fn updates(call: CallLimits) -> Updates {
     }
 }
 
-fn say(updates: &Updates, topic: Topic, node: &str) {
+fn publish(updates: &Updates, topic: Topic, node: &str) {
     let subject = Subject { cluster: Some("default".into()), node: Some(node.into()), part: "".into() };
     let record = serde_json::json!({ "node": node });
-    updates.feed.say(topic, subject, WallTime(2_000_000_000), record, true);
+    updates.feed.publish(topic, subject, WallTime(2_000_000_000), record, true);
 }
 
 async fn open(updates: &Updates, path: &str, last: Option<&str>) -> Response {
@@ -71,8 +71,8 @@ async fn event(body: &mut Body) -> (String, Value) {
 #[tokio::test]
 async fn sends_full_state_then_changes() {
     let updates = updates(CallLimits::default());
-    say(&updates, Topic::Performance, "n1");
-    say(&updates, Topic::Performance, "n2");
+    publish(&updates, Topic::Performance, "n1");
+    publish(&updates, Topic::Performance, "n2");
     let answer = open(&updates, "/api/v1/events?topics=performance,performance_analysis&node=n1", None).await;
     let mut body = answer.into_body();
     let (id, state) = event(&mut body).await;
@@ -80,17 +80,17 @@ async fn sends_full_state_then_changes() {
     assert_eq!((&state["kind"], &state["missed"]), (&"state".into(), &0.into()));
     let (_, silent) = event(&mut body).await;
     assert_eq!(silent["records"], serde_json::json!([]), "no task computes this topic: {silent}");
-    say(&updates, Topic::Performance, "n2");
-    say(&updates, Topic::Performance, "n1");
+    publish(&updates, Topic::Performance, "n2");
+    publish(&updates, Topic::Performance, "n1");
     let (later, change) = event(&mut body).await;
     assert_eq!((&change["kind"], &change["record"]["node"]), (&"change".into(), &"n1".into()));
     assert_eq!(later.parse::<u64>().unwrap(), id.parse::<u64>().unwrap() + 2, "that of n2 was not wanted");
     drop(body);
-    say(&updates, Topic::Performance, "n1");
+    publish(&updates, Topic::Performance, "n1");
     let mut back = open(&updates, "/api/v1/events?topics=performance", Some(&later)).await.into_body();
     let (_, missed) = event(&mut back).await;
     assert_eq!(missed["kind"], "change", "what was missed is still there: {missed}");
-    (0..RING_MAX + 1).for_each(|_| say(&updates, Topic::Performance, "n1"));
+    (0..RING_MAX + 1).for_each(|_| publish(&updates, Topic::Performance, "n1"));
     let mut late = open(&updates, "/api/v1/events?topics=performance", Some(&later)).await.into_body();
     let (_, state) = event(&mut late).await;
     assert_eq!((&state["kind"], &state["missed"]), (&"state".into(), &2.into()), "{state}");
@@ -138,7 +138,7 @@ async fn sends_reason_on_revocation_and_shutdown() {
     let path = "/api/v1/events?topics=performance";
     let mut body = open_until(&updates, path, None, ending.clone()).await.into_body();
     event(&mut body).await;
-    ending.tell("the token was revoked");
+    ending.set_reason("the token was revoked");
     let rest = body.collect().await.unwrap().to_bytes();
     assert_eq!(rest, "event: end\ndata: the token was revoked\n\n");
     let mut body = open(&updates, path, None).await.into_body();
@@ -171,7 +171,8 @@ async fn grpc_reports_slow_consumer_and_revocation() {
         (Code::ResourceExhausted, "slow consumer: nothing read for 50ms")
     );
     let revoked =
-        last_word(&updates(CallLimits::default()), async |peer| assert!(peer.ending.tell("revoked"))).await;
+        last_word(&updates(CallLimits::default()), async |peer| assert!(peer.ending.set_reason("revoked")))
+            .await;
     assert_eq!((revoked.code(), revoked.message()), (Code::Unauthenticated, "revoked"));
 }
 

@@ -101,7 +101,7 @@ impl Logs {
             let update = tokio::select! {
                 biased;
                 () = shutdown.asked() => Err(TailEnd::Shutdown),
-                reason = ending.told() => Err(TailEnd::Credential(reason)),
+                reason = ending.reason() => Err(TailEnd::Credential(reason)),
                 update = tail.next() => update,
             };
             let state = update.is_ok().then_some((tail, ending));

@@ -42,7 +42,8 @@ pub(crate) struct CpuBudget<'a> {
 impl<'a> CpuBudget<'a> {
     /// Starts tracking.
     pub(crate) fn begin(
-        (weight, turn): (Weight, OwnedSemaphorePermit),
+        weight: Weight,
+        turn: OwnedSemaphorePermit,
         long: &'a SlowLane,
         is_left: &'a AtomicBool,
     ) -> CpuBudget<'a> {

@@ -186,7 +186,7 @@ where
                 Either::Left(self.inner.call(request))
             }
             Err(status) => {
-                self.gate.tell(peer.as_deref(), request.uri().path(), &status);
+                self.gate.audit_denial(peer.as_deref(), request.uri().path(), &status);
                 Either::Right(ready(Ok(status.into_http())))
             }
         }
@@ -195,10 +195,10 @@ where
 
 impl Gate {
     /// Audits only denials of authenticated callers. The listener handles unknown peers.
-    fn tell(&self, peer: Option<&Peer>, path: &str, status: &Status) {
+    fn audit_denial(&self, peer: Option<&Peer>, path: &str, status: &Status) {
         let certificate = peer.and_then(|peer| peer.certificate.as_ref());
         if let Some(certificate) = certificate.filter(|_| status.code() == Code::PermissionDenied) {
-            self.refusals.tell(
+            self.refusals.report(
                 &certificate.identity.name,
                 path,
                 &format!("role {}", certificate.identity.role),
@@ -210,15 +210,15 @@ impl Gate {
 /// Closes connections whose certificate is no longer accepted: immediately when the auth cache changes, and within
 /// seconds of expiry.
 pub async fn enforce(connections: Arc<Connections>, gate: Gate, shutdown: Shutdown) {
-    let mut roster = gate.roster.clone();
+    let mut auth_cache = gate.roster.clone();
     let mut period = tokio::time::interval(EXPIRY_PERIOD);
     loop {
         tokio::select! {
             () = shutdown.asked() => return,
             _ = period.tick() => {}
-            Ok(()) = roster.changed() => {}
+            Ok(()) = auth_cache.changed() => {}
         }
-        roster.mark_unchanged();
+        auth_cache.mark_unchanged();
         for peer in connections.peers() {
             if let Some(reason) = gate.objection(&peer) {
                 tracing::warn!(address = %peer.address, reason, "connection closed");

@@ -40,24 +40,24 @@ struct DeniedCall {
 pub struct Refusals {
     queue: mpsc::Sender<DeniedCall>,
     /// Denials that did not fit into the queue.
-    untold: Arc<AtomicU64>,
+    dropped: Arc<AtomicU64>,
 }
 
 impl Refusals {
     /// Starts the task that writes them.
     pub fn start(registry: Registry, clock: Arc<dyn Clock>, shutdown: &Shutdown) -> Refusals {
         let (queue, inbox) = mpsc::channel(QUEUE_MAX);
-        let untold = Arc::new(AtomicU64::new(0));
-        let writer = Writer { registry, clock, window: Window::default(), untold: untold.clone() };
+        let unreported = Arc::new(AtomicU64::new(0));
+        let writer = Writer { registry, clock, window: Window::default(), dropped: unreported.clone() };
         shutdown.spawn("refusals", writer.run(inbox, shutdown.clone()));
-        Refusals { queue, untold }
+        Refusals { queue, dropped: unreported }
     }
 
     /// Reports a denial without blocking.
-    pub fn tell(&self, actor: &str, subject: &str, detail: &str) {
+    pub fn report(&self, actor: &str, subject: &str, detail: &str) {
         let refused = DeniedCall { actor: actor.into(), subject: subject.into(), detail: detail.into() };
         if self.queue.try_send(refused).is_err() {
-            self.untold.fetch_add(1, Ordering::Relaxed);
+            self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
@@ -66,7 +66,7 @@ struct Writer {
     registry: Registry,
     clock: Arc<dyn Clock>,
     window: Window,
-    untold: Arc<AtomicU64>,
+    dropped: Arc<AtomicU64>,
 }
 
 impl Writer {
@@ -94,8 +94,8 @@ impl Writer {
     }
 
     async fn close(&mut self) {
-        let untold = self.untold.swap(0, Ordering::Relaxed);
-        for line in self.window.close(untold) {
+        let unreported = self.dropped.swap(0, Ordering::Relaxed);
+        for line in self.window.close(unreported) {
             self.write(line).await;
         }
     }
@@ -132,7 +132,7 @@ impl Window {
     }
 
     /// Ends the window and returns summary entries for the denials that were only counted.
-    fn close(&mut self, untold: u64) -> Vec<DeniedCall> {
+    fn close(&mut self, unreported: u64) -> Vec<DeniedCall> {
         let minutes = WINDOW.as_secs() / 60;
         let mut lines: Vec<DeniedCall> = std::mem::take(&mut self.again)
             .into_iter()
@@ -144,7 +144,7 @@ impl Window {
             })
             .collect();
         lines.sort_by(|a, b| (&a.actor, &a.subject).cmp(&(&b.actor, &b.subject)));
-        let others = std::mem::take(&mut self.others).saturating_add(untold);
+        let others = std::mem::take(&mut self.others).saturating_add(unreported);
         if others > 0 {
             let detail = format!("{others} more for other callers or subjects within {minutes} min");
             lines.push(DeniedCall { actor: "aggregator".into(), subject: "calls".into(), detail });
@@ -202,19 +202,19 @@ mod tests {
         let shutdown = Shutdown::new();
         let refusals = Refusals::start(registry.clone(), Arc::new(SystemClock), &shutdown);
         let total = QUEUE_MAX + 10;
-        (0..total).for_each(|_| refusals.tell("vera", "/a", "role viewer"));
+        (0..total).for_each(|_| refusals.report("vera", "/a", "role viewer"));
         // The task has not run yet: what did not fit is counted, and the rest is read before it stops.
         shutdown.ask();
         assert!(shutdown.finished(Duration::from_secs(30)).await);
         let lines = registry.list_audit(&AuditFilter::default(), 9).await.unwrap();
         assert!(lines.iter().all(|line| line.action == REFUSED));
-        let told: Vec<_> = lines.iter().map(|line| (&*line.actor, &*line.detail)).collect();
+        let reported: Vec<_> = lines.iter().map(|line| (&*line.actor, &*line.detail)).collect();
         let counted = format!("{} more times within 10 min", QUEUE_MAX - 1);
         let expect = [
             ("aggregator", "10 more for other callers or subjects within 10 min"),
             ("vera", counted.as_str()),
             ("vera", "role viewer"),
         ];
-        assert_eq!(told, expect);
+        assert_eq!(reported, expect);
     }
 }

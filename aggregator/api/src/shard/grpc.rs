@@ -53,8 +53,8 @@ impl Shards {
 
     /// The refusal for a node of another shard.
     fn redirect(&self, node: &str) -> Option<Status> {
-        let roster = self.roster();
-        let cluster = &roster.foreign_member(node)?.cluster;
+        let auth_cache = self.auth_cache();
+        let cluster = &auth_cache.foreign_member(node)?.cluster;
         let (owner, own) = (self.placement.owner(cluster), self.placement.own());
         let addresses = owner.addresses.join(",");
         let mut status = Status::failed_precondition(format!(

@@ -133,7 +133,7 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
         Route::List(list) => {
             let remote: Vec<_> = shards.links.iter().map(|link| ask(link, &forward, LIST_DEADLINE)).collect();
             let (local, remote) = join(local, join_all(remote)).await;
-            merged(&shards, (list, &uri), local, remote).await
+            merged(&shards, list, &uri, local, remote).await
         }
         Route::Lookup => lookup(&shards, &forward, local.await).await,
         Route::ReadSilences => with_header(local.await, &shards.unreachable()),
@@ -195,7 +195,7 @@ fn not_found(local: Response, unreachable: &[UnreachableShard]) -> Response {
     with_header(Failure::new(FailureKind::Unavailable, message).into_response(), unreachable)
 }
 
-async fn merged(shards: &Shards, (list, uri): (List, &Uri), local: Response, remote: Vec<Reply>) -> Response {
+async fn merged(shards: &Shards, list: List, uri: &Uri, local: Response, remote: Vec<Reply>) -> Response {
     let (mut bodies, mut unreachable) = (Vec::new(), Vec::new());
     for (link, reply) in shards.links.iter().zip(remote) {
         match reply {

@@ -74,7 +74,7 @@ pub(super) mod tests {
     use std::sync::Arc;
 
     /// As shard `a` sees it. Each node is in the cluster that its last letter names, and so is each shard.
-    pub(crate) fn roster(names: &[&str]) -> Arc<AuthCache> {
+    pub(crate) fn auth_cache(names: &[&str]) -> Arc<AuthCache> {
         let member = |(name, id): (&&str, i64)| Member {
             id: NodeId(id),
             name: name.parse().unwrap(),
@@ -92,8 +92,8 @@ pub(super) mod tests {
         };
         let placement = Placement::new(&["a", "b", "c"].map(shard), "a").unwrap();
         let members = names.iter().zip(1..).map(member).collect();
-        let roster = AuthCache::new("q", members, Default::default(), Default::default());
-        Arc::new(roster.with_placement(Some(Arc::new(placement))))
+        let auth_cache = AuthCache::new("q", members, Default::default(), Default::default());
+        Arc::new(auth_cache.with_placement(Some(Arc::new(placement))))
     }
 
     pub(crate) fn down(name: &str) -> [v1::UnreachableShard; 1] {
@@ -103,7 +103,7 @@ pub(super) mod tests {
     #[test]
     fn node_pages_list_every_node_once_with_a_shard_down() {
         let names = ["n1b", "n2b", "n3b", "n4c", "n5a", "n6c", "n7b", "n8c", "n9c"];
-        let unknown = Unknown { roster: roster(&names), unreachable: &down("c"), now: WallTime(0) };
+        let unknown = Unknown { auth_cache: auth_cache(&names), unreachable: &down("c"), now: WallTime(0) };
         for size in 1..=10 {
             let (mut listed, mut after) = (Vec::new(), String::new());
             loop {
@@ -129,7 +129,8 @@ pub(super) mod tests {
 
     #[test]
     fn unreported_clusters_are_unknown_with_their_cause() {
-        let unknown = Unknown { roster: roster(&["n1b", "n2c"]), unreachable: &down("c"), now: WallTime(0) };
+        let unknown =
+            Unknown { auth_cache: auth_cache(&["n1b", "n2c"]), unreachable: &down("c"), now: WallTime(0) };
         let mut all = Vec::new();
         clusters(&mut all, "", &unknown);
         assert!(all.iter().all(|it| it.quorum_status() == v1::QuorumStatus::Unknown));

@@ -77,7 +77,7 @@ impl Shards {
         clock: &Arc<dyn Clock>,
         shutdown: &Shutdown,
     ) -> Option<Arc<Shards>> {
-        let placement = registry.roster().borrow().placement()?.clone();
+        let placement = registry.auth_cache().borrow().placement()?.clone();
         let others = placement.shards().filter(|shard| shard.name != placement.own());
         let links = others.map(|shard| Arc::new(Link::new(shard.clone(), clock.clone()))).collect();
         notify.replicate_silences();
@@ -134,12 +134,12 @@ impl Shards {
         self.links.iter().filter_map(|link| link.outage()).collect()
     }
 
-    fn roster(&self) -> Arc<AuthCache> {
-        self.registry.roster().borrow().clone()
+    fn auth_cache(&self) -> Arc<AuthCache> {
+        self.registry.auth_cache().borrow().clone()
     }
 
     fn unknown<'a>(&self, unreachable: &'a [UnreachableShard]) -> Unknown<'a> {
-        Unknown { roster: self.roster(), unreachable, now: self.clock.now().wall }
+        Unknown { auth_cache: self.auth_cache(), unreachable, now: self.clock.now().wall }
     }
 
     /// Covers what decides where nodes and checks are monitored.

@@ -23,9 +23,9 @@ pub(super) enum Target<'a> {
 
 impl Shards {
     pub(super) fn target(&self, language: Language, query: &str) -> Target<'_> {
-        let (roster, own) = (self.roster(), self.placement.own());
+        let (auth_cache, own) = (self.auth_cache(), self.placement.own());
         let reads_fleet = language == Language::PromQl && self.reads_fleet;
-        match owners(language, query, &roster).map(Vec::from_iter).as_deref() {
+        match owners(language, query, &auth_cache).map(Vec::from_iter).as_deref() {
             Some([]) => Target::Local(None),
             Some([owner]) => {
                 let link = self.link(owner).filter(|link| !reads_fleet || link.outage().is_none());
@@ -40,7 +40,7 @@ impl Shards {
 }
 
 /// The shards whose data a query selects; `None` if that could be any. It is empty for an invalid query.
-fn owners<'a>(language: Language, query: &str, roster: &'a AuthCache) -> Option<BTreeSet<&'a str>> {
+fn owners<'a>(language: Language, query: &str, auth_cache: &'a AuthCache) -> Option<BTreeSet<&'a str>> {
     let selections = |text: &str| Query::parse(text).map(|query| query.selections()).unwrap_or_default();
     let selections = match language {
         Language::PromQl | Language::Selector => selections(query),
@@ -50,19 +50,19 @@ fn owners<'a>(language: Language, query: &str, roster: &'a AuthCache) -> Option<
             query.selectors().iter().flat_map(|selector| selections(&format!("logs{selector}"))).collect()
         }
     };
-    let owners = selections.iter().map(|(selection, _)| owners_of(selection, roster));
+    let owners = selections.iter().map(|(selection, _)| owners_of(selection, auth_cache));
     Some(owners.collect::<Option<Vec<_>>>()?.into_iter().flatten().collect())
 }
 
 /// Names that the registry does not list may be labels of series that were written to this shard, so they are its own.
-fn owners_of<'a>(selection: &Selection, roster: &'a AuthCache) -> Option<Vec<&'a str>> {
-    let (placement, exact) = (roster.placement()?, selection.exact());
+fn owners_of<'a>(selection: &Selection, auth_cache: &'a AuthCache) -> Option<Vec<&'a str>> {
+    let (placement, exact) = (auth_cache.placement()?, selection.exact());
     let listed = |label: &str| exact.iter().find(|(name, _)| *name == label).map(|(_, values)| values.iter());
     let foreign: Vec<_> = match listed("node") {
-        Some(nodes) => nodes.map(|node| roster.foreign_member(node)).collect(),
+        Some(nodes) => nodes.map(|node| auth_cache.foreign_member(node)).collect(),
         None => {
             let any_member =
-                |cluster: &&str| roster.foreign_members().iter().find(|it| *it.cluster == **cluster);
+                |cluster: &&str| auth_cache.foreign_members().iter().find(|it| *it.cluster == **cluster);
             listed("cluster")?.map(any_member).collect()
         }
     };
@@ -74,11 +74,11 @@ fn owners_of<'a>(selection: &Selection, roster: &'a AuthCache) -> Option<Vec<&'a
 mod tests {
     use super::Language::{LogQl, PromQl};
     use super::*;
-    use crate::shard::merge::tests::roster;
+    use crate::shard::merge::tests::auth_cache;
 
     #[test]
     fn finds_the_shards_that_a_query_selects() {
-        let roster = roster(&["n1a", "n2b", "n3b", "n4c"]);
+        let members = auth_cache(&["n1a", "n2b", "n3b", "n4c"]);
         for (language, query, expect) in [
             (PromQl, r#"up{node="n2b"}"#, Some("b")),
             (PromQl, r#"rate(a{node=~"n2b|n3b"}[5m]) / on() b{cluster="b"}"#, Some("b")),
@@ -92,7 +92,7 @@ mod tests {
             (LogQl, r#"sum(count_over_time({node="n4c", unit="a \"b\""} |= "x" [1m]))"#, Some("c")),
             (LogQl, r#"{} | node="n4c""#, None),
         ] {
-            let found = owners(language, query, &roster).map(|owners| Vec::from_iter(owners).join(" "));
+            let found = owners(language, query, &members).map(|owners| Vec::from_iter(owners).join(" "));
             assert_eq!(found.as_deref(), expect, "{query}");
         }
     }

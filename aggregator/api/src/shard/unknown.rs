@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 pub(super) struct Unknown<'a> {
-    pub roster: Arc<AuthCache>,
+    pub auth_cache: Arc<AuthCache>,
     pub unreachable: &'a [UnreachableShard],
     pub now: WallTime,
 }
@@ -56,7 +56,10 @@ impl Unknown<'_> {
     }
 
     fn members(&self, cluster: &str) -> impl Iterator<Item = &Member> {
-        self.roster.foreign_members().iter().filter(move |it| cluster.is_empty() || *it.cluster == *cluster)
+        self.auth_cache
+            .foreign_members()
+            .iter()
+            .filter(move |it| cluster.is_empty() || *it.cluster == *cluster)
     }
 
     fn cluster(&self, name: &str, members: &[&Member]) -> ClusterVerdict {
@@ -84,7 +87,7 @@ impl Unknown<'_> {
     }
 
     fn cause(&self, cluster: &str) -> (String, WallTime) {
-        let owner = self.roster.placement().map_or("", |placement| &placement.owner(cluster).name);
+        let owner = self.auth_cache.placement().map_or("", |placement| &placement.owner(cluster).name);
         match self.unreachable.iter().find(|shard| shard.name == owner) {
             Some(shard) => (describe(shard), shard.since.as_ref().map_or(self.now, wall_time)),
             None => {

@@ -36,8 +36,8 @@ trait FleetState: Send + 'static {
 
 pub(super) async fn clusters(call: Call, request: Bytes) -> Result<Messages, Status> {
     let v1::WatchRequest { cluster } = decode(&request)?;
-    let roster = call.shards.roster();
-    if !cluster.is_empty() && !roster.foreign_members().iter().any(|member| *member.cluster == *cluster) {
+    let auth_cache = call.shards.auth_cache();
+    if !cluster.is_empty() && !auth_cache.foreign_members().iter().any(|member| *member.cluster == *cluster) {
         return Ok(call.open_local(request).await?.boxed());
     }
     // Shards refuse to watch a cluster that they lack, so the filter is applied here.
@@ -271,7 +271,7 @@ impl FleetState for Alerts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::merge::tests::{down, roster};
+    use crate::shard::merge::tests::{auth_cache, down};
     use quorate_common::model::time::WallTime;
 
     fn changes(nodes: &[&str], removed: &[&str]) -> Bytes {
@@ -313,7 +313,7 @@ mod tests {
         let mut state = Alerts::default();
         state.receive(1, &full(false, Vec::new())).unwrap();
         state.lose(1);
-        let unknown = Unknown { roster: roster(&[]), unreachable: &down("b"), now: WallTime(0) };
+        let unknown = Unknown { auth_cache: auth_cache(&[]), unreachable: &down("b"), now: WallTime(0) };
         assert_eq!(state.full(0, &unknown), full(true, down("b").into()));
     }
 }

@@ -21,7 +21,7 @@ impl ServiceTask {
     /// Applies changes of the checks and nodes, and evaluates. Call it while a request waits for that.
     #[doc(hidden)]
     pub fn apply_changes(&mut self) {
-        if self.roster.has_changed().unwrap_or(false) || self.defined.has_changed().unwrap_or(false) {
+        if self.auth_cache.has_changed().unwrap_or(false) || self.defined.has_changed().unwrap_or(false) {
             self.place();
             self.runner.set([]);
         }

@@ -16,7 +16,7 @@ fn repeat(world: &mut World, pattern: &str, interval_s: i64, seconds: i64) -> Ve
             's' => reason::SLOW,
             _ => PASS,
         };
-        world.run(0, (0, 0), failure);
+        world.run(0, 0, 0, failure);
         for _ in 0..interval_s {
             let before = world.open(Kind::Degraded);
             world.pass(1);
@@ -70,7 +70,7 @@ fn a_restart_does_not_end_a_pattern() {
 fn naming_another_node_replaces_the_alert() {
     let mut world = world("labels = { node = 'n1' }\nfor = '0s'");
     let state = |world: &mut World| {
-        world.run(0, (0, 0), "status");
+        world.run(0, 0, 0, "status");
         world.pass(2);
         let problem = world.evaluator.problems.open.values().next().unwrap();
         (problem.node.clone(), problem.edits)
@@ -106,7 +106,7 @@ fn an_edit_replaces_an_alert_whose_failure_is_not_current() {
         let mut world = world("interval = '3s'\nlabels = { node = 'n1' }");
         repeat(&mut world, pattern, 3, 120);
         if kind == Kind::Down {
-            world.run(0, (0, 0), reason::NOT_ALLOWED);
+            world.run(0, 0, 0, reason::NOT_ALLOWED);
         }
         world.central = self::world("interval = '3s'\nlabels = { node = 'n2' }").central;
         assert_ne!(world.pass(3), Status::Down);
@@ -120,7 +120,7 @@ fn an_edit_replaces_an_alert_whose_failure_is_not_current() {
 fn a_problem_keeps_its_node_while_the_address_comes_and_goes() {
     let mut world = World::new(&[check("web", "http://shop.test/", "for = '0s'")]);
     for (address, node) in [("10.0.0.2:80", "n2"), ("", "n2"), ("10.0.0.3:80", "n3"), ("10.9.9.9:80", "")] {
-        world.run(0, (0, 0), reason::STATUS);
+        world.run(0, 0, 0, reason::STATUS);
         let reports = world.sent.values_mut().flat_map(BTreeMap::values_mut);
         reports.for_each(|report| report.address = address.parse().ok());
         world.pass(2);

@@ -132,7 +132,7 @@ mod tests {
     }
 
     /// Round `number` runs at second `1000 + number`.
-    fn take(progress: &mut Progress, number: u64, (from, to): (i64, i64)) -> bool {
+    fn take(progress: &mut Progress, number: u64, from: i64, to: i64) -> bool {
         progress.begin(Round { number, since: wall(999 + number as i64) });
         progress.add(NODE, &TimeRanges::of((wall(from), wall(to))))
     }
@@ -146,7 +146,7 @@ mod tests {
         let mut progress = Progress::default();
         for number in 1..=3 {
             let second = 1000 + number as i64;
-            assert!(take(&mut progress, number, (second, second)));
+            assert!(take(&mut progress, number, second, second));
             progress.accept(&[(NODE, wall(second))], boot(second));
         }
         progress.confirm(boot(1010), FLUSH);
@@ -166,9 +166,9 @@ mod tests {
     #[test]
     fn backlog_holds_back_the_watermarks_and_lag_counts_from_arrival() {
         let mut progress = Progress::default();
-        take(&mut progress, 1, (0, 500));
+        take(&mut progress, 1, 0, 500);
         assert_eq!(progress.waiting_since(), Some(wall(1000)), "back-fill has only just arrived");
-        assert!(!take(&mut progress, 900, (1001, 1900)));
+        assert!(!take(&mut progress, 900, 1001, 1900));
         progress.accept(&[(NODE, wall(1500))], boot(1900));
         progress.confirm(boot(2000), FLUSH);
         assert_eq!((marks(&progress), progress.waiting_since()), ((0, 0), Some(WallTime(wall(1500).0 + 1))));

@@ -33,7 +33,7 @@ pub(super) struct Survey<'a> {
 impl Survey<'_> {
     /// Runs the quorum check or the leader check on the voter at index `at`.
     pub(super) fn evidence(&self, at: usize, is_leader_check: bool, sweep: &mut Sweep<'_>) -> Evidence {
-        let mut evidence = self.gather(at, (is_leader_check, false), sweep);
+        let mut evidence = self.gather(at, is_leader_check, false, sweep);
         let best = evidence.results.iter().map(|(_, outcome)| outcome.status).min();
         if !is_leader_check && self.check.has_fallback() && best == Some(Status::Failed) {
             for (_, outcome) in evidence.results.iter_mut().filter(|(it, _)| *it != Vantage::AgentCheck) {
@@ -41,18 +41,13 @@ impl Survey<'_> {
                     outcome.error = error.into();
                 }
             }
-            let fallback = self.gather(at, (false, true), sweep).results.into_iter();
+            let fallback = self.gather(at, false, true, sweep).results.into_iter();
             evidence.results.extend(fallback.filter(|(_, outcome)| outcome.status == Status::Passed));
         }
         evidence
     }
 
-    fn gather(
-        &self,
-        at: usize,
-        (is_leader_check, is_fallback): (bool, bool),
-        sweep: &mut Sweep<'_>,
-    ) -> Evidence {
+    fn gather(&self, at: usize, is_leader_check: bool, is_fallback: bool, sweep: &mut Sweep<'_>) -> Evidence {
         let (check, node) = (self.check, self.voters[at]);
         let member = &node.verdict.member;
         let mut evidence = Evidence::default();

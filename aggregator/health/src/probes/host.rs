@@ -100,7 +100,7 @@ impl Hosts {
                 Ok(_) if free == 0 => continue,
                 Ok(host) => {
                     free -= 1;
-                    lost.round = Some(round(node, host, lost.rounds, (nodes, sweep)));
+                    lost.round = Some(round(node, host, lost.rounds, nodes, sweep));
                     lost.rounds += 1;
                 }
                 Err(problem) => {
@@ -122,7 +122,8 @@ fn round(
     node: &EvaluatedNode,
     host: Host,
     rounds: usize,
-    (nodes, sweep): (&[EvaluatedNode], &Sweep<'_>),
+    nodes: &[EvaluatedNode],
+    sweep: &Sweep<'_>,
 ) -> Round {
     let member = &node.verdict.member;
     let peers = nodes

@@ -61,7 +61,7 @@ impl Links {
         for from in 0..voters.len() {
             for (to, endpoint) in endpoints.iter().enumerate().filter(|(to, _)| *to != from) {
                 let Some(endpoint) = endpoint else { continue };
-                if let Some(state) = self.follow((voters[from], voters[to]), endpoint, sweep) {
+                if let Some(state) = self.follow(voters[from], voters[to], endpoint, sweep) {
                     let peer = voters[to].verdict.member.name.clone();
                     voters[from].findings.links.insert(peer, state);
                 }
@@ -71,7 +71,8 @@ impl Links {
 
     fn follow(
         &mut self,
-        (from, to): (&EvaluatedNode, &EvaluatedNode),
+        from: &EvaluatedNode,
+        to: &EvaluatedNode,
         endpoint: &Endpoint,
         sweep: &mut Sweep<'_>,
     ) -> Option<LinkState> {
@@ -91,7 +92,7 @@ impl Links {
                 let since = *link.failing_since.get_or_insert(now);
                 // A peer that has just died is not out yet; a later heartbeat shows that it is alive.
                 let is_explained =
-                    is_out(to) || to.verdict.last_heard.is_some_and(|heard| heard > since.wall);
+                    is_out(to) || to.verdict.last_heard.is_some_and(|last_frame| last_frame > since.wall);
                 if is_explained && now.boot >= sweep.lateness.deadline(since.boot, BROKEN_AFTER) {
                     let has_worked = matches!(link.state, Some(LinkState::Reachable | LinkState::Broken));
                     link.state = Some(if has_worked { LinkState::Broken } else { LinkState::Blocked });

@@ -115,7 +115,7 @@ impl Probes {
                 &config.address_label,
             );
             if let Some(check) = check {
-                self.votes.evaluate(&mut voters, (check, &addresses), &mut sweep);
+                self.votes.evaluate(&mut voters, check, &addresses, &mut sweep);
             }
             if has_matrix {
                 self.links.evaluate(&mut voters, &addresses, &mut sweep);

@@ -316,7 +316,7 @@ fn maintenance_accounts_for_the_member_that_it_leaves_without_quorum() {
 }
 
 #[test]
-fn probes_tell_three_outages_apart_without_delaying_them() {
+fn probes_distinguish_three_outages_without_delaying_them() {
     for (cuts, agents_allow, expect) in [
         (&[][..], false, Liveness::AgentDead),
         (&[0], true, Liveness::Isolated),

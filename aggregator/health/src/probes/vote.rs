@@ -51,7 +51,8 @@ impl Votes {
     pub(super) fn evaluate(
         &mut self,
         voters: &mut [&mut EvaluatedNode],
-        (check, addresses): (&Definition, &Addresses<'_>),
+        check: &Definition,
+        addresses: &Addresses<'_>,
         sweep: &mut Sweep<'_>,
     ) {
         let mut trackers: Vec<Tracker> =

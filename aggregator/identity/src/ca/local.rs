@@ -215,9 +215,10 @@ mod tests {
         assert_eq!(renewed, [false, true, false, true]);
         let peer = peer_identity(&load_certificates(&paths.admin_chain).unwrap()).unwrap();
         assert_eq!(peer.not_after, after(490));
-        let roster = Registry::open(&paths.registry, "quorate").await.unwrap().roster().borrow().clone();
+        let auth_cache =
+            Registry::open(&paths.registry, "quorate").await.unwrap().auth_cache().borrow().clone();
         let seen = ConnectionTimes { opened: after(400), now: after(400) };
-        assert_eq!(roster.authorize(&peer, seen).unwrap().principal.role, Role::Admin);
+        assert_eq!(auth_cache.authorize(&peer, seen).unwrap().principal.role, Role::Admin);
         std::fs::remove_file(&paths.admin_key).unwrap();
         assert!(!renew_admin(&authority, &paths, after(600)).unwrap());
     }

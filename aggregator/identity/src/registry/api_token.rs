@@ -202,10 +202,10 @@ mod tests {
         let hash = sha256(new.text.expose());
         registry.note_access(&[(hash, NOW)]).await.unwrap();
         let admit = || {
-            let roster = registry.roster().borrow().clone();
-            let grant = roster.grant(&hash).unwrap();
+            let auth_cache = registry.auth_cache().borrow().clone();
+            let grant = auth_cache.grant(&hash).unwrap();
             assert_eq!(grant.used, Some(NOW));
-            grant.admit(&roster, NOW).map(|principal| principal.role)
+            grant.admit(&auth_cache, NOW).map(|principal| principal.role)
         };
         assert_eq!(admit(), Ok(Role::Viewer));
         registry.revoke_access("ann", &new.id, NOW).await.unwrap();

@@ -15,8 +15,8 @@ const EXPIRED_NODES_MAX: i64 = 10_000;
 impl Registry {
     /// Removes an ephemeral node from its cluster. Returns false if it has been removed or enrolled again meanwhile.
     pub async fn expire_node(&self, member: &Member, now: WallTime) -> Result<bool, RegistryError> {
-        let roster = self.roster.borrow().clone();
-        if !roster.members().contains(member) {
+        let auth_cache = self.auth_cache.borrow().clone();
+        if !auth_cache.members().contains(member) {
             return Ok(false);
         }
         let mut change = self.begin().await?;

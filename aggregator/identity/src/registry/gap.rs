@@ -1,7 +1,7 @@
 //! Stores gaps and the state needed to resume gap tracking after a restart. Not audited, since no user acts.
 
 use super::{Registry, RegistryError, from_millis, word};
-use quorate_common::model::gap::{Gap, GapCause, LastHeard};
+use quorate_common::model::gap::{Gap, GapCause, LastFrame};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::session::Epoch;
 use quorate_common::model::time::WallTime;
@@ -29,7 +29,7 @@ pub struct SavedGaps {
     /// The last time it is known to have been running.
     pub ran: Option<WallTime>,
     /// The last frame received from each node.
-    pub heard: HashMap<NodeId, LastHeard>,
+    pub heard: HashMap<NodeId, LastFrame>,
     /// Each node's newest unfilled gaps with their part numbers, oldest first.
     pub open: HashMap<NodeId, Vec<(u64, Gap)>>,
     /// The first unused part number.
@@ -63,7 +63,7 @@ impl Registry {
         let mut change = self.pool.begin().await?;
         let next: Option<i64> = db::query_scalar("SELECT MAX(id) FROM gaps").fetch_one(&mut change).await?;
         let ran: Option<i64> = db::query_scalar("SELECT at_ms FROM ran").fetch_optional(&mut change).await?;
-        let heard = db::query("SELECT * FROM heard").fetch_all(&mut change).await?;
+        let last_frames = db::query("SELECT * FROM heard").fetch_all(&mut change).await?;
         let sql = "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY node ORDER BY from_ms DESC) AS place \
                    FROM gaps WHERE filled_ms IS NULL AND (to_ms IS NULL OR to_ms >= $1)) AS ranked \
                    WHERE place <= $2 ORDER BY from_ms, id";
@@ -72,7 +72,7 @@ impl Registry {
         self.has_old_parts.store(true, Ordering::Relaxed);
         let mut memory = SavedGaps {
             ran: ran.map(from_millis),
-            heard: heard.iter().map(last_heard).collect::<Result<_, _>>()?,
+            heard: last_frames.iter().map(last_frame).collect::<Result<_, _>>()?,
             next: next.unwrap_or(0).max(0).cast_unsigned() + 1,
             ..SavedGaps::default()
         };
@@ -88,7 +88,7 @@ impl Registry {
     pub async fn write_gaps(
         &self,
         parts: &[GapPart],
-        heard: &[(NodeId, LastHeard)],
+        last_frames: &[(NodeId, LastFrame)],
         now: WallTime,
     ) -> Result<(), RegistryError> {
         let mut change = self.pool.begin().await?;
@@ -98,7 +98,7 @@ impl Registry {
         for part in parts {
             write_part(&mut change, part).await?;
         }
-        write_heard(&mut change, heard).await?;
+        write_last_frames(&mut change, last_frames).await?;
         super::clock::advance(&mut change, now).await?;
         change.commit().await?;
         self.has_old_parts.store(false, Ordering::Relaxed);
@@ -202,7 +202,10 @@ async fn write_part(change: &mut Transaction, part: &GapPart) -> Result<(), Regi
 }
 
 /// Writes all rows in one statement. One each would wake the database thread for every node, every few seconds.
-async fn write_heard(change: &mut Transaction, heard: &[(NodeId, LastHeard)]) -> Result<(), RegistryError> {
+async fn write_last_frames(
+    change: &mut Transaction,
+    last_frames: &[(NodeId, LastFrame)],
+) -> Result<(), RegistryError> {
     let source = if change.is_postgres() { "jsonb_array_elements($1::jsonb)" } else { "json_each($1)" };
     let [node, at, due, order, nonce] =
         [0, 1, 2, 3, 4].map(|index| format!("CAST(value ->> {index} AS BIGINT)"));
@@ -213,12 +216,12 @@ async fn write_heard(change: &mut Transaction, heard: &[(NodeId, LastHeard)]) ->
          ON CONFLICT (node) DO UPDATE SET at_ms = excluded.at_ms, due_ms = excluded.due_ms, \
          epoch_order = excluded.epoch_order, epoch_nonce = excluded.epoch_nonce, boot_id = excluded.boot_id"
     );
-    let row = |(node, last): &(NodeId, LastHeard)| {
+    let row = |(node, last): &(NodeId, LastFrame)| {
         let (at_ms, due_ms, boot_id) = (last.at.as_millis(), last.due_ms, u128::from_be_bytes(last.boot_id));
         let (order, nonce) = (last.epoch.order.cast_signed(), last.epoch.nonce.cast_signed());
         format!("[{},{at_ms},{due_ms},{order},{nonce},\"{boot_id:032x}\"]", node.0)
     };
-    let rows: Vec<String> = heard.iter().map(row).collect();
+    let rows: Vec<String> = last_frames.iter().map(row).collect();
     db::query(sql).bind(format!("[{}]", rows.join(","))).execute(&mut *change).await?;
     Ok(())
 }
@@ -236,12 +239,12 @@ fn gap(row: &Row) -> Result<(NodeId, Gap), RegistryError> {
     Ok((NodeId(row.try_get("node")?), gap))
 }
 
-fn last_heard(row: &Row) -> Result<(NodeId, LastHeard), RegistryError> {
+fn last_frame(row: &Row) -> Result<(NodeId, LastFrame), RegistryError> {
     let number = |column| Ok::<_, RegistryError>(row.try_get::<i64>(column)?.cast_unsigned());
     let boot: &str = row.try_get("boot_id")?;
     let boot_id =
         boot_id(boot).ok_or_else(|| RegistryError::Row { what: "boot_id", value: boot.to_owned() })?;
-    let last = LastHeard {
+    let last = LastFrame {
         at: from_millis(row.try_get("at_ms")?),
         due_ms: u32::try_from(number("due_ms")?).unwrap_or(u32::MAX),
         epoch: Epoch { order: number("epoch_order")?, nonce: number("epoch_nonce")? },

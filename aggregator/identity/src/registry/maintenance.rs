@@ -34,17 +34,21 @@ impl Registry {
             .bind(maintenance.map(|maintenance| &*maintenance.reason))
             .bind(name);
         found(update.execute(&mut change).await?, "node", name)?;
-        let line =
-            Audit { actor, action: "set_maintenance", subject: name, detail: told(maintenance, reason) };
+        let line = Audit {
+            actor,
+            action: "set_maintenance",
+            subject: name,
+            detail: audit_detail(maintenance, reason),
+        };
         self.commit(change, line, now).await
     }
 
     /// Ends all expired maintenance. Checks the auth cache first, so it is cheap to call often.
     pub async fn end_maintenance(&self, now: WallTime) -> Result<(), RegistryError> {
         let is_over = |maintenance: &Maintenance| maintenance.until.is_some_and(|until| until <= now);
-        let roster = self.roster.borrow().clone();
+        let auth_cache = self.auth_cache.borrow().clone();
         for member in
-            roster.members().iter().filter(|member| member.maintenance.as_ref().is_some_and(is_over))
+            auth_cache.members().iter().filter(|member| member.maintenance.as_ref().is_some_and(is_over))
         {
             let mut change = self.begin().await?;
             // It may have been extended meanwhile.
@@ -72,7 +76,7 @@ pub(super) fn read(row: &Row) -> Result<Option<Maintenance>, RegistryError> {
     Ok(Some(Maintenance { until, reason }))
 }
 
-fn told(maintenance: Option<&Maintenance>, reason: &str) -> String {
+fn audit_detail(maintenance: Option<&Maintenance>, reason: &str) -> String {
     let mut text = if maintenance.is_some() { "on" } else { "off" }.to_owned();
     // Writing to a String cannot fail.
     if let Some(until) = maintenance.and_then(|maintenance| maintenance.until) {

@@ -64,7 +64,7 @@ pub struct Registry {
     /// How long a node's previous key stays valid.
     grace: Duration,
     placement: Option<Arc<Placement>>,
-    roster: watch::Sender<Arc<AuthCache>>,
+    auth_cache: watch::Sender<Arc<AuthCache>>,
     expired: watch::Sender<Arc<[Member]>>,
     /// Held while loading and publishing a view, so that an older one never replaces a newer one. Contains the number of
     /// reload requests that the published view covers.
@@ -77,7 +77,7 @@ pub struct Registry {
     /// The result of the last poll.
     revisions: watch::Sender<Revisions>,
     /// The revision that the published view includes.
-    roster_revision: Arc<AtomicI64>,
+    auth_revision: Arc<AtomicI64>,
 }
 
 /// Why a registry operation failed.
@@ -187,14 +187,14 @@ impl Registry {
             trust_domain: trust_domain.into(),
             grace: GRACE_MAX,
             placement: None,
-            roster: watch::Sender::new(Arc::default()),
+            auth_cache: watch::Sender::new(Arc::default()),
             expired: watch::Sender::default(),
             publishing: Arc::default(),
             reload_requests: Arc::default(),
             has_old_parts: Arc::default(),
             gap_revision: Arc::default(),
             revisions: watch::Sender::default(),
-            roster_revision: Arc::default(),
+            auth_revision: Arc::default(),
         };
         registry.reload().await?;
         Ok(registry)
@@ -217,8 +217,13 @@ impl Registry {
     }
 
     /// Subscribes to the auth cache.
+    pub fn auth_cache(&self) -> watch::Receiver<Arc<AuthCache>> {
+        self.auth_cache.subscribe()
+    }
+
+    #[doc(hidden)]
     pub fn roster(&self) -> watch::Receiver<Arc<AuthCache>> {
-        self.roster.subscribe()
+        self.auth_cache()
     }
 
     /// Rebuilds the auth cache from the database, for example after `init --recover` changed it.
@@ -236,10 +241,10 @@ impl Registry {
         let nodes = rows.iter().map(|row| (row.member.name.as_str().into(), row.entry())).collect();
         let members: Vec<Member> = rows.into_iter().map(|row| row.member).collect();
         let people = self.people().await?;
-        let roster =
+        let auth_cache =
             AuthCache::new(&self.trust_domain, members, nodes, people).with_grants(self.grants().await?);
-        self.roster.send_replace(Arc::new(roster.with_placement(self.placement.clone())));
-        self.roster_revision.store(revision, Ordering::SeqCst);
+        self.auth_cache.send_replace(Arc::new(auth_cache.with_placement(self.placement.clone())));
+        self.auth_revision.store(revision, Ordering::SeqCst);
         *published = covered;
         Ok(())
     }

@@ -69,7 +69,7 @@ impl Registry {
         if revocation.already_revoked && revocation.enrolment_tokens.is_empty() {
             return Ok(revocation);
         }
-        revoke_tokens(&mut change, &mut revocation, (actor, name), now).await?;
+        revoke_tokens(&mut change, &mut revocation, actor, name, now).await?;
         if let Some(user) = revocation.user.as_mut().filter(|user| user.revoked.is_none()) {
             revoke_certificates(&mut change, name, reason, now).await?;
             user.revoked = Some(super::from_millis(now.as_millis()));
@@ -104,7 +104,8 @@ async fn affected(change: &mut Transaction, name: &str, now: WallTime) -> Result
 async fn revoke_tokens(
     change: &mut Transaction,
     revocation: &mut Revocation,
-    (actor, name): (&str, &str),
+    actor: &str,
+    name: &str,
     now: WallTime,
 ) -> Result<(), RegistryError> {
     let detail = || format!("with user {name}");
@@ -194,9 +195,9 @@ mod tests {
             assert_eq!(redeem(&registry, token, 5).await, Err(format!("token for {name} was revoked")));
         }
         redeem(&registry, &namesake, 6).await.expect("a node of the same name is unaffected");
-        let roster = registry.roster().borrow().clone();
-        let grant = roster.grant(&sha256(api.text.expose())).unwrap();
-        assert_eq!(grant.admit(&roster, LATER), Err(AccessDenied::Revoked(LATER)));
+        let auth_cache = registry.auth_cache().borrow().clone();
+        let grant = auth_cache.grant(&sha256(api.text.expose())).unwrap();
+        assert_eq!(grant.admit(&auth_cache, LATER), Err(AccessDenied::Revoked(LATER)));
     }
 
     #[tokio::test]

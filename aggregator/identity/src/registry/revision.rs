@@ -31,7 +31,7 @@ impl Registry {
     /// Reloads the auth cache if it is out of date, and publishes the revisions.
     pub async fn poll(&self) -> Result<(), RegistryError> {
         let revisions = self.read_revisions().await?;
-        if revisions.roster != self.roster_revision.load(Ordering::SeqCst) {
+        if revisions.roster != self.auth_revision.load(Ordering::SeqCst) {
             self.reload().await?;
         }
         self.revisions.send_replace(revisions);
@@ -70,7 +70,7 @@ impl Registry {
             return Ok(Revisions::default());
         }
         let row = db::query_as("SELECT roster, rules, checks FROM revisions");
-        let (roster, rules, checks) = row.fetch_one(&self.pool).await?;
-        Ok(Revisions { roster, rules, checks })
+        let (auth_revision, rules, checks) = row.fetch_one(&self.pool).await?;
+        Ok(Revisions { roster: auth_revision, rules, checks })
     }
 }

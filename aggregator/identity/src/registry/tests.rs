@@ -34,13 +34,13 @@ fn certificate(role: Role, name: &str, key: [u8; 32]) -> PeerCertificate {
 }
 
 fn access(registry: &Registry, name: &str, key: [u8; 32]) -> String {
-    access_as(registry, name, (FIRST, key))
+    access_as(registry, name, FIRST, key)
 }
 
-fn access_as(registry: &Registry, name: &str, (generation, key): (Generation, [u8; 32])) -> String {
-    let roster = registry.roster().borrow().clone();
+fn access_as(registry: &Registry, name: &str, generation: Generation, key: [u8; 32]) -> String {
+    let auth_cache = registry.auth_cache().borrow().clone();
     let own = PeerCertificate { generation: Some(generation), ..certificate(Role::Agent, name, key) };
-    roster.authorize(&own, SEEN).map_or_else(|denied| denied.to_string(), |_| "allowed".to_owned())
+    auth_cache.authorize(&own, SEEN).map_or_else(|denied| denied.to_string(), |_| "allowed".to_owned())
 }
 
 pub(super) async fn enrol(
@@ -138,7 +138,7 @@ async fn enrolled_name_requires_replace() {
     let id = registry.list_nodes().await.unwrap()[0].member.id;
     let again = enrol(&registry, node("n1", true), OTHER).await.unwrap().generation.unwrap();
     assert_eq!(access(&registry, "n1", KEY), "node n1 was enrolled again with another key");
-    assert_eq!(access_as(&registry, "n1", (again, OTHER)), "allowed");
+    assert_eq!(access_as(&registry, "n1", again, OTHER), "allowed");
     let row = &registry.list_nodes().await.unwrap()[0];
     assert_eq!((row.member.id, row.keys.generation), (id, again), "its history stays its own");
 }
@@ -147,20 +147,20 @@ async fn enrolled_name_requires_replace() {
 async fn revoked_node_stays_a_member_and_removed_node_does_not() {
     let dir = tempfile::tempdir().unwrap();
     let registry = open(&dir).await;
-    let mut roster = registry.roster();
+    let mut auth_cache = registry.auth_cache();
     enrol(&registry, node("n1", false), KEY).await.unwrap();
-    roster.mark_unchanged();
+    auth_cache.mark_unchanged();
     registry.revoke_node("admin", "n1", "sold", NOW).await.unwrap();
-    assert!(roster.has_changed().unwrap(), "every change is published");
+    assert!(auth_cache.has_changed().unwrap(), "every change is published");
     registry.revoke_node("admin", "n1", "again", later(LIFETIME_DEFAULT)).await.unwrap();
     assert_eq!(access(&registry, "n1", KEY), format!("node n1 revoked at {NOW}"));
     assert_eq!(registry.list_nodes().await.unwrap()[0].revoke_reason, "sold", "the first reason stands");
-    assert_eq!(roster.borrow().members().len(), 1);
+    assert_eq!(auth_cache.borrow().members().len(), 1);
     registry.forget_node("admin", "n1", NOW).await.unwrap();
     assert_eq!(access(&registry, "n1", KEY), "node n1 is not enrolled");
-    assert!(roster.borrow().members().is_empty());
+    assert!(auth_cache.borrow().members().is_empty());
     enrol(&registry, node("n1", false), KEY).await.unwrap();
-    assert_eq!(roster.borrow().members()[0].id.0, 2, "a number is never given twice");
+    assert_eq!(auth_cache.borrow().members()[0].id.0, 2, "a number is never given twice");
     for absent in ["n2", "'; DROP TABLE nodes; --"] {
         let error = registry.revoke_node("admin", absent, "", NOW).await.unwrap_err();
         assert_eq!(error.to_string(), format!("node `{absent}` is not known"));
@@ -178,20 +178,20 @@ async fn identities_survive_restart() {
     registry.set_maintenance(("alice", "new disk"), "n1", Some(&disk), NOW).await.unwrap();
     registry.revoke_node("admin", "n2", "", NOW).await.unwrap();
     assert_eq!(registry.note_boot(NodeId(1), "b1").await.unwrap(), None);
-    let before = registry.roster().borrow().members().to_vec();
+    let before = registry.auth_cache().borrow().members().to_vec();
     registry.close().await;
 
     let registry = open(&dir).await;
-    assert_eq!(registry.roster().borrow().members(), before);
+    assert_eq!(registry.auth_cache().borrow().members(), before);
     assert_eq!(before[0].maintenance, Some(disk));
     assert!(before[0].weight == 2 && before[0].zone.as_deref() == Some("rack-a"));
     assert_eq!(access(&registry, "n1", KEY), "allowed");
     assert_eq!(access(&registry, "n2", OTHER), format!("node n2 revoked at {NOW}"));
     let alice = certificate(Role::Viewer, "alice", [3; 32]);
-    assert_eq!(registry.roster().borrow().authorize(&alice, SEEN).unwrap().principal.role, Role::Viewer);
+    assert_eq!(registry.auth_cache().borrow().authorize(&alice, SEEN).unwrap().principal.role, Role::Viewer);
     assert_eq!(registry.note_boot(NodeId(1), "b2").await.unwrap().as_deref(), Some("b1"));
     registry.revoke_user("admin", "alice", "left", NOW).await.unwrap();
-    let denied = registry.roster().borrow().authorize(&alice, SEEN).unwrap_err().to_string();
+    let denied = registry.auth_cache().borrow().authorize(&alice, SEEN).unwrap_err().to_string();
     assert_eq!(denied, format!("viewer alice revoked at {NOW}"));
 }
 
@@ -296,7 +296,7 @@ async fn rotates_keys_and_freezes_clones() {
     let registry = open(&dir).await;
     assert!(access(&registry, "n1", [3; 32]).starts_with("node n1 frozen at"), "also after a restart");
     let fresh = enrol(&registry, node("n1", true), OTHER).await.unwrap().generation.unwrap();
-    assert_eq!(access_as(&registry, "n1", (fresh, OTHER)), "allowed", "enrolling again thaws it");
+    assert_eq!(access_as(&registry, "n1", fresh, OTHER), "allowed", "enrolling again thaws it");
 }
 
 #[tokio::test]
@@ -313,7 +313,7 @@ async fn restored_registry_catches_up_with_newer_keys() {
 }
 
 /// The newest audit entries, without timestamps.
-async fn told(registry: &Registry, filter: AuditFilter) -> Vec<String> {
+async fn audit_entries(registry: &Registry, filter: AuditFilter) -> Vec<String> {
     let lines = registry.list_audit(&filter, 100).await.unwrap();
     let brief =
         |line: &AuditLine| format!("{} {} {}: {}", line.actor, line.action, line.subject, line.detail);
@@ -325,7 +325,7 @@ async fn maintenance_expires_unless_extended() {
     let dir = tempfile::tempdir().unwrap();
     let registry = open(&dir).await;
     enrol(&registry, node("n1", false), KEY).await.unwrap();
-    let shown = || registry.roster().borrow().members()[0].maintenance.clone();
+    let shown = || registry.auth_cache().borrow().members()[0].maintenance.clone();
     let set = async |by: u64, reason: &str| {
         let until = Some(later(Duration::from_secs(by)));
         let wanted = Maintenance { until, reason: reason.into() };
@@ -349,7 +349,8 @@ async fn maintenance_expires_unless_extended() {
     assert_eq!(shown(), None);
     let long = registry.set_maintenance(("otto", &"x".repeat(1025)), "n1", None, NOW).await.unwrap_err();
     assert_eq!(long.to_string(), "reason is longer than 1024 bytes");
-    let lines = told(&registry, AuditFilter { subject: Some("n1".into()), ..AuditFilter::default() }).await;
+    let lines =
+        audit_entries(&registry, AuditFilter { subject: Some("n1".into()), ..AuditFilter::default() }).await;
     let expect = [
         "otto set_maintenance n1: off: done".to_owned(),
         "otto set_maintenance n1: on".to_owned(),
@@ -410,7 +411,7 @@ async fn repeatable_actions_do_not_evict_changes() {
     }
     assert_eq!(registry.trim_audit(AuditRetention::default(), NOW).await.unwrap(), 0);
     assert_eq!(registry.trim_audit(AuditRetention { changes: 3, passing: 3 }, NOW).await.unwrap(), 10);
-    let lines = told(&registry, AuditFilter::default()).await;
+    let lines = audit_entries(&registry, AuditFilter::default()).await;
     let trimmed = "aggregator trim_audit audit: removed 0 old change entries and 10 call entries";
     let link = "vera create_web_link vera: ";
     let kept =
@@ -419,7 +420,8 @@ async fn repeatable_actions_do_not_evict_changes() {
     assert_eq!(lines.len(), 13, "{lines:?}");
     assert_eq!(registry.trim_audit(AuditRetention { changes: 3, passing: 3 }, NOW).await.unwrap(), 1);
     let lines =
-        told(&registry, AuditFilter { action: Some("create_token".into()), ..Default::default() }).await;
+        audit_entries(&registry, AuditFilter { action: Some("create_token".into()), ..Default::default() })
+            .await;
     assert!(lines.len() == 2 && lines[1].contains(" n2: "), "the oldest goes first: {lines:?}");
 }
 
@@ -438,6 +440,6 @@ async fn migrates_old_audit_log() {
     pool.close().await;
     let registry = Registry::open(&file, "q").await.unwrap();
     let lines = registry.list_audit(&AuditFilter::default(), 9).await.unwrap();
-    let told: Vec<_> = lines.iter().map(|line| (line.id, line.at.as_millis(), &*line.detail)).collect();
-    assert_eq!(told, [(2, 2, "d"), (1, 1, "d")]);
+    let reported: Vec<_> = lines.iter().map(|line| (line.id, line.at.as_millis(), &*line.detail)).collect();
+    assert_eq!(reported, [(2, 2, "d"), (1, 1, "d")]);
 }

@@ -243,7 +243,7 @@ impl Registry {
         }
         if let Some(used_by) = token.used_spki {
             drop(change);
-            return self.repeat(token.kind, name, (&used_by, spki_sha256));
+            return self.repeat(token.kind, name, &used_by, spki_sha256);
         }
         // The `used_ms IS NULL` condition settles races on any database.
         let claim = "UPDATE tokens SET used_ms = $1, used_spki = $2 WHERE id = $3 AND used_ms IS NULL";
@@ -264,7 +264,7 @@ impl Registry {
             }
             role => {
                 user::check_key(&mut change, spki_sha256).await?;
-                user::put(&mut change, (&name, role.as_str()), spki_sha256, now).await?;
+                user::put(&mut change, &name, role.as_str(), spki_sha256, now).await?;
             }
         }
         let detail = format!("{}, id {id}, key {}", token.kind, to_hex(spki_sha256));
@@ -299,13 +299,14 @@ impl Registry {
         &self,
         role: Role,
         name: String,
-        (used_by, key): (&[u8; 32], &[u8; 32]),
+        used_by: &[u8; 32],
+        key: &[u8; 32],
     ) -> Result<Redeemed, RedeemError> {
         if used_by != key {
             return Err(RedeemError::Used(name));
         }
-        let roster = self.roster.borrow();
-        let Some(entry) = roster.holder(role, &name, key) else { return Err(RedeemError::Gone(name)) };
+        let auth_cache = self.auth_cache.borrow();
+        let Some(entry) = auth_cache.holder(role, &name, key) else { return Err(RedeemError::Gone(name)) };
         let generation = match &entry.held {
             IdentityKeys::Keys(keys) => Some(keys.generation),
             IdentityKeys::Key(_) => None,

@@ -34,7 +34,7 @@ impl Registry {
         now: WallTime,
     ) -> Result<(), RegistryError> {
         let mut change = self.begin().await?;
-        put(&mut change, (name, role.as_str()), spki_sha256, now).await?;
+        put(&mut change, name, role.as_str(), spki_sha256, now).await?;
         self.commit(change, Audit { actor, action, subject: name, detail: role.to_string() }, now).await
     }
 
@@ -113,7 +113,8 @@ pub(super) async fn check_key(change: &mut Transaction, spki_sha256: &[u8; 32]) 
 /// Inserts or updates a user's row within a transaction.
 pub(super) async fn put(
     change: &mut Transaction,
-    (name, role): (&str, &str),
+    name: &str,
+    role: &str,
     spki_sha256: &[u8; 32],
     now: WallTime,
 ) -> Result<(), RegistryError> {

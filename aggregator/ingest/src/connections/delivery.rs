@@ -13,7 +13,7 @@ mod offset;
 pub use frame::{Arrival, Content, FrameCounts};
 
 use super::gap::GapReporter;
-use epoch_state::Heard;
+use epoch_state::EpochFrames;
 use fence::Fence;
 use offset::Offset;
 use quorate_common::ledger::{Admission, LedgerError};
@@ -69,7 +69,7 @@ impl fmt::Debug for Delivery {
 
 #[derive(Debug, Default)]
 struct Inner {
-    epochs: BTreeMap<Epoch, Heard>,
+    epochs: BTreeMap<Epoch, EpochFrames>,
     /// The totals of ended epochs that were evicted.
     past: Tally,
     /// The time of the latest backfilled frame, while the agent holds undelivered frames.
@@ -85,11 +85,11 @@ const NOTED_NS: i64 = 20_000_000;
 
 impl Inner {
     fn forget_oldest(&mut self) {
-        let closed = self.epochs.iter().filter(|(_, heard)| heard.ledger.is_closed());
+        let closed = self.epochs.iter().filter(|(_, request)| request.ledger.is_closed());
         let mut closed: Vec<Epoch> = closed.map(|(epoch, _)| *epoch).collect();
         closed.truncate(closed.len().saturating_sub(ENDED_MAX));
-        for heard in closed.iter().filter_map(|epoch| self.epochs.remove(epoch)) {
-            self.past.add(&heard.settled.unwrap_or_else(|| heard.ledger.tally()));
+        for request in closed.iter().filter_map(|epoch| self.epochs.remove(epoch)) {
+            self.past.add(&request.settled.unwrap_or_else(|| request.ledger.tally()));
         }
     }
 }
@@ -101,7 +101,7 @@ impl Delivery {
         let offsets = store.boots(node).into_iter().map(known).collect();
         let mut inner = Inner { offsets, ..Inner::default() };
         for (epoch, range) in store.spoilt(node) {
-            inner.epochs.entry(epoch).or_default().spoilt.push(range);
+            inner.epochs.entry(epoch).or_default().unreadable.push(range);
         }
         let inner = Mutex::new(inner);
         let (gaps, fence, has_new_frames) = Default::default();
@@ -117,7 +117,7 @@ impl Delivery {
             for lost in unreplicated {
                 inner.epochs.entry(lost.epoch).or_default().unreplicated = Some(lost);
             }
-            inner.epochs.values_mut().for_each(|heard| heard.is_inherited = true);
+            inner.epochs.values_mut().for_each(|request| request.is_inherited = true);
         });
     }
 
@@ -129,14 +129,15 @@ impl Delivery {
             for one in held {
                 inner.epochs.entry(one.epoch).or_default();
             }
-            for (known, heard) in inner.epochs.iter_mut().filter(|(_, heard)| !heard.ledger.is_closed()) {
+            for (known, request) in inner.epochs.iter_mut().filter(|(_, request)| !request.ledger.is_closed())
+            {
                 let ranges = held.iter().filter(|held| held.epoch == *known);
-                let lost = heard.hold(ranges.map(|held| (held.first, held.last)).collect());
-                lost.into_iter().for_each(|range| self.miss(*known, heard, range));
+                let lost = request.hold(ranges.map(|held| (held.first, held.last)).collect());
+                lost.into_iter().for_each(|range| self.miss(*known, request, range));
             }
             let is_held = |known: &Epoch| *known == epoch || held.iter().any(|held| held.epoch == *known);
             let ended = inner.epochs.iter_mut().filter(|(known, _)| !is_held(known));
-            ended.for_each(|(known, heard)| self.end(*known, heard));
+            ended.for_each(|(known, request)| self.end(*known, request));
             inner.forget_oldest();
         });
     }
@@ -146,10 +147,10 @@ impl Delivery {
         self.with(|inner| inner.epochs.contains_key(&epoch))
     }
 
-    fn end(&self, epoch: Epoch, heard: &mut Heard) {
-        if !heard.ledger.is_closed() {
-            heard.is_over = true;
-            heard.ledger.close(heard.cause);
+    fn end(&self, epoch: Epoch, request: &mut EpochFrames) {
+        if !request.ledger.is_closed() {
+            request.is_over = true;
+            request.ledger.close(request.cause);
             self.store.end(self.node, epoch);
         }
     }
@@ -157,15 +158,15 @@ impl Delivery {
     /// The offset from this boot's clock to aggregator time, in nanoseconds, updated with a message that was sent at
     /// the host's `boot_ns` and received `now`.
     pub fn offset(&self, boot_id: [u8; 16], boot_ns: u64, now: Now) -> i64 {
-        self.measure(boot_id, (boot_ns, now), false)
+        self.measure(boot_id, boot_ns, now, false)
     }
 
     /// Like `offset`, for the first message of a session.
     pub fn greet(&self, boot_id: [u8; 16], boot_ns: u64, now: Now) -> i64 {
-        self.measure(boot_id, (boot_ns, now), true)
+        self.measure(boot_id, boot_ns, now, true)
     }
 
-    fn measure(&self, boot_id: [u8; 16], (boot_ns, now): (u64, Now), is_greeting: bool) -> i64 {
+    fn measure(&self, boot_id: [u8; 16], boot_ns: u64, now: Now, is_greeting: bool) -> i64 {
         let measured = now.wall.0.saturating_sub_unsigned(boot_ns);
         self.with(|inner| {
             let is_new = !inner.offsets.contains_key(&boot_id);
@@ -208,26 +209,26 @@ impl Delivery {
             {
                 *behind = *at;
             }
-            let heard = inner.epochs.entry(epoch).or_default();
+            let request = inner.epochs.entry(epoch).or_default();
             if let Some(cause) = frame.outside {
                 if let Some(content) = content {
                     self.keep(content, None);
                 }
                 let range = SeqRange { first: frame.seq, last: frame.seq };
-                self.lose((epoch, cause), heard, range, frame.collected_total);
+                self.lose(epoch, cause, request, range, frame.collected_total);
                 return Ok(Arrival::Known);
             }
-            let (arrival, lost) = heard.arrive(frame.seq, &frame.origin(epoch))?;
+            let (arrival, lost) = request.arrive(frame.seq, &frame.origin(epoch))?;
             let origin = (arrival == Arrival::New).then(|| frame.origin(epoch));
             let is_taken = match (content, origin) {
                 (Some(content), origin) => self.keep(content, origin),
                 (None, Some(origin)) => self.store.beat(self.node, frame.seq, origin),
                 (None, None) => true,
             };
-            lost.into_iter().for_each(|range| self.miss(epoch, heard, range));
+            lost.into_iter().for_each(|range| self.miss(epoch, request, range));
             if origin.is_some() && !is_taken {
                 self.set_back_to_store(inner);
-                return Ok(Arrival::Unkept);
+                return Ok(Arrival::NotStored);
             }
             Ok(arrival)
         })
@@ -243,23 +244,30 @@ impl Delivery {
     pub fn lost(&self, loss: Loss) {
         let Loss { epoch, first, last, collected_total, cause } = loss;
         self.with(|inner| {
-            let heard = inner.epochs.entry(epoch).or_default();
-            heard.cause = cause.into();
-            self.lose((epoch, heard.cause), heard, SeqRange { first, last }, collected_total);
+            let request = inner.epochs.entry(epoch).or_default();
+            request.cause = cause.into();
+            self.lose(epoch, request.cause, request, SeqRange { first, last }, collected_total);
         });
     }
 
     /// Records frames that are lost without a declared cause.
-    fn miss(&self, epoch: Epoch, heard: &mut Heard, range: SeqRange) {
-        for (part, cause) in heard.blamed(range) {
-            let known = heard.unreplicated.filter(|lost| lost.range.last == part.last);
-            self.lose((epoch, cause), heard, part, known.map_or(0, |lost| lost.collected_total));
+    fn miss(&self, epoch: Epoch, request: &mut EpochFrames, range: SeqRange) {
+        for (part, cause) in request.blamed(range) {
+            let known = request.unreplicated.filter(|lost| lost.range.last == part.last);
+            self.lose(epoch, cause, request, part, known.map_or(0, |lost| lost.collected_total));
         }
     }
 
-    fn lose(&self, (epoch, cause): (Epoch, Cause), heard: &mut Heard, range: SeqRange, collected_total: u64) {
+    fn lose(
+        &self,
+        epoch: Epoch,
+        cause: Cause,
+        request: &mut EpochFrames,
+        range: SeqRange,
+        collected_total: u64,
+    ) {
         // If the ledger has too many holes, the range is closed with its neighbours when the agent declares it again.
-        if range.first <= range.last && heard.ledger.lose(range, cause, collected_total).is_ok() {
+        if range.first <= range.last && request.ledger.lose(range, cause, collected_total).is_ok() {
             self.store.close(self.node, Lost { epoch, range, cause, collected_total });
         }
     }
@@ -274,8 +282,8 @@ impl Delivery {
     pub fn counts(&self) -> Counts {
         self.with(|inner| {
             let mut all = inner.past;
-            inner.epochs.values().for_each(|heard| all.add(&heard.ledger.tally()));
-            let waiting: u64 = inner.epochs.values().map(|heard| heard.ledger.waiting()).sum();
+            inner.epochs.values().for_each(|request| all.add(&request.ledger.tally()));
+            let waiting: u64 = inner.epochs.values().map(|request| request.ledger.waiting()).sum();
             Counts { collected: all.all() + waiting, stored: all.stored, dropped: all.dropped().collect() }
         })
     }
@@ -284,11 +292,11 @@ impl Delivery {
     pub fn durable_counts(&self) -> Counts {
         self.with(|inner| {
             let (mut all, mut waiting) = (inner.past, 0);
-            for (epoch, heard) in &mut inner.epochs {
-                let tally = heard.settled.unwrap_or_else(|| {
+            for (epoch, request) in &mut inner.epochs {
+                let tally = request.settled.unwrap_or_else(|| {
                     let ledger = self.store.durable(self.node, *epoch);
                     waiting += ledger.waiting();
-                    heard.settled = ledger.is_closed().then(|| ledger.tally());
+                    request.settled = ledger.is_closed().then(|| ledger.tally());
                     ledger.tally()
                 });
                 all.add(&tally);
@@ -302,7 +310,7 @@ impl Delivery {
     pub fn lag(&self, now: WallTime) -> Duration {
         let is_ours = self.store.commits().borrow().is_failing;
         self.with(|inner| {
-            if is_ours || !inner.epochs.values().any(Heard::is_behind) {
+            if is_ours || !inner.epochs.values().any(EpochFrames::is_behind) {
                 inner.behind = None;
                 return Duration::ZERO;
             }
@@ -317,19 +325,19 @@ impl Delivery {
     }
 
     fn set_back_to_store(&self, inner: &mut Inner) {
-        inner.epochs.values_mut().for_each(|heard| heard.ledger = Default::default());
+        inner.epochs.values_mut().for_each(|request| request.ledger = Default::default());
         for (epoch, ledger) in self.store.known(self.node) {
             inner.epochs.entry(epoch).or_default().ledger = ledger;
         }
         // Reapply the losses implied by the last Hello, which is not repeated.
-        for (epoch, heard) in &mut inner.epochs {
-            for range in heard.unheld.clone() {
-                if heard.ledger.admit(range.first, range.last) != Admission::Known {
-                    self.miss(*epoch, heard, range);
+        for (epoch, request) in &mut inner.epochs {
+            for range in request.unheld.clone() {
+                if request.ledger.admit(range.first, range.last) != Admission::Known {
+                    self.miss(*epoch, request, range);
                 }
             }
-            if heard.is_over {
-                self.end(*epoch, heard);
+            if request.is_over {
+                self.end(*epoch, request);
             }
         }
     }
@@ -439,7 +447,7 @@ mod tests {
             delivery.arrive(EPOCH, frame, None).unwrap()
         };
         assert!((1..=64).all(|n| arrive(2 * n) == Arrival::New));
-        assert_eq!((arrive(130), arrive(129)), (Arrival::Unkept, Arrival::New), "129 touches 128");
+        assert_eq!((arrive(130), arrive(129)), (Arrival::NotStored, Arrival::New), "129 touches 128");
         assert_eq!((arrive(1), arrive(131)), (Arrival::New, Arrival::New), "there is room again");
     }
 

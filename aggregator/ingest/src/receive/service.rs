@@ -147,7 +147,7 @@ impl Ingest {
         let arrival = Arrival { from: peer.address, at: now.boot };
         let Some(mut attached) = self.agents.attach(node, arrival).await else { return };
         if let Some(swaps) = attached.flapping {
-            self.tell_flapping(&caller, swaps);
+            self.log_flapping(&caller, swaps);
         }
         let handle =
             NodeHandle { id: node, row: self.live.row(node, name), delivery: attached.delivery.clone() };
@@ -186,7 +186,7 @@ impl Ingest {
         let limits_of_messages = RegisterLimits { series_max: limits.indices_max() as usize };
         let mut reader = SessionReader::new(limits_of_messages);
         let mut stopping = pin!(self.shutdown.asked());
-        let mut expelled = pin!(caller.peer.ending.told());
+        let mut expelled = pin!(caller.peer.ending.reason());
         let mut hello = pin!(tokio::time::sleep(millis(limits.hello_deadline_ms)));
         let mut records: Option<Replication> = None;
         let mut buffer = BufferPin::default();
@@ -263,17 +263,17 @@ impl Ingest {
             // The first acknowledgement ends the exchange that opens a session.
             caller.peer.allow_read_delay();
         }
-        let bites = session.take_bites();
-        if !bites.metrics.is_empty() {
-            let (name, metrics) = (&caller.name, bites.metrics.join(", "));
+        let hits = session.take_limit_hits();
+        if !hits.metrics.is_empty() {
+            let (name, metrics) = (&caller.name, hits.metrics.join(", "));
             tracing::warn!(%name, metrics, "node is over its series limit, dropping the excess");
         }
-        self.refusals.count(Reason::Series, bites.series);
-        self.refusals.count(Reason::Interval, bites.intervals);
+        self.refusals.count(Reason::Series, hits.series);
+        self.refusals.count(Reason::Interval, hits.intervals);
         step.map_err(refuse)
     }
 
-    fn tell_flapping(&self, caller: &Caller, swaps: usize) {
+    fn log_flapping(&self, caller: &Caller, swaps: usize) {
         let Caller { name, peer, .. } = caller;
         let detail = format!(
             "{swaps} sessions of {name} replaced each other within a minute: do two hosts share its credential?"

@@ -117,7 +117,7 @@ pub struct Session {
     limits: Limits,
     bucket: Bucket,
     live: Option<LiveSession>,
-    bites: LimitHits,
+    limit_hits: LimitHits,
     has_named: bool,
 }
 
@@ -155,8 +155,8 @@ impl Session {
         now: Now,
     ) -> Session {
         let bucket = Bucket::new(limits.messages_per_s_max, limits.messages_burst_max, now.boot);
-        let (live, bites, has_named) = Default::default();
-        Session { node, number: 0, store, aggregator, limits, bucket, live, bites, has_named }
+        let (live, hits, has_named) = Default::default();
+        Session { node, number: 0, store, aggregator, limits, bucket, live, limit_hits: hits, has_named }
     }
 
     /// Sets the number that it was attached with.
@@ -181,8 +181,8 @@ impl Session {
     }
 
     /// Takes the limit hits since the last call.
-    pub fn take_bites(&mut self) -> LimitHits {
-        std::mem::take(&mut self.bites)
+    pub fn take_limit_hits(&mut self) -> LimitHits {
+        std::mem::take(&mut self.limit_hits)
     }
 
     /// Processes a message from the agent. A superseded session ignores it: the agent resends what is unacknowledged.
@@ -267,11 +267,11 @@ impl Session {
             live.cadence.register(group.interval_ms);
             let over = new.columns.iter().zip(&group.series).filter(|(column, _)| column.id.is_none());
             let mut metrics: Vec<Arc<str>> = over.map(|(_, spec)| spec.metric.name.clone()).collect();
-            self.bites.series += metrics.len() as u64;
+            self.limit_hits.series += metrics.len() as u64;
             if !metrics.is_empty() && !std::mem::replace(&mut self.has_named, true) {
                 metrics.dedup();
                 metrics.truncate(NAMED_MAX);
-                self.bites.metrics = metrics;
+                self.limit_hits.metrics = metrics;
             }
             self.node.row.register(&new, &|at| collector_of(group, at));
         }
@@ -285,15 +285,15 @@ impl Session {
         }
         let offset_ns = self.node.delivery.offset(live.boot_id, frame.boot_ns, now);
         let aligned = WallTime(offset_ns.saturating_add_unsigned(frame.boot_ns));
-        let said = live.intake.frame(live.epoch, frame, (aligned, now.wall))?;
+        let reported = live.intake.frame(live.epoch, frame, (aligned, now.wall))?;
         if frame.window.is_some() {
-            self.node.row.apply(aligned, said.groups, said.changed);
+            self.node.row.apply(aligned, reported.groups, reported.changed);
         }
-        self.bites.intervals += u64::from(frame.next_due_ms > self.limits.interval_ms_max);
+        self.limit_hits.intervals += u64::from(frame.next_due_ms > self.limits.interval_ms_max);
         let next_due_ms = frame.next_due_ms.clamp(1, self.limits.interval_ms_max);
         self.node.delivery.gaps.frame(aligned, next_due_ms);
         let interval_ms = live.cadence.observe(frame.boot_ns, next_due_ms);
-        self.node.row.heard(now, interval_ms, (frame.wall_ns.saturating_sub(aligned.0)) / 1_000_000);
+        self.node.row.record_frame(now, interval_ms, (frame.wall_ns.saturating_sub(aligned.0)) / 1_000_000);
         self.node.delivery.has_new_frames.store(true, Ordering::Relaxed);
         live.is_streaming = true;
         live.received = frame.seq;
@@ -328,8 +328,8 @@ impl Session {
 /// The collector's name, if this series is a collector's success metric.
 fn collector_of(group: &RegisterGroup, at: usize) -> Option<String> {
     let spec = group.series.get(at)?;
-    let tells = &*spec.metric.name == catalog::COLLECTOR_SUCCESS.name;
-    if tells { spec.labels.get("collector").map(str::to_owned) } else { None }
+    let reports = &*spec.metric.name == catalog::COLLECTOR_SUCCESS.name;
+    if reports { spec.labels.get("collector").map(str::to_owned) } else { None }
 }
 
 #[cfg(test)]

@@ -51,7 +51,8 @@ impl ActiveSeries {
     pub(crate) fn admit(
         &mut self,
         key: SeriesKey,
-        (series_max, now): (usize, WallTime),
+        series_max: usize,
+        now: WallTime,
         intern: impl FnOnce() -> Option<SeriesId>,
     ) -> Option<SeriesId> {
         if let Some(entry) = self.entries.get_mut(&key) {

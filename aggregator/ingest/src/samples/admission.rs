@@ -108,7 +108,7 @@ impl Outcome {
                 AppendOutcome::Conflict => Refusal::Conflict,
                 AppendOutcome::Full => Refusal::Room,
             };
-            self.refuse(reason, 1, || said(&series(), sample.at, reason));
+            self.refuse(reason, 1, || rejection_message(&series(), sample.at, reason));
         }
         self.kept += kept;
         newest
@@ -226,7 +226,9 @@ impl Intake {
                     (count, has_value) = (count + 1, has_value || !is_stale(sample.value));
                     last = if sample.at >= last.at { *sample } else { last };
                 }
-                Err(reason) => outcome.refuse(reason, 1, || said(&shortened(&spec), sample.at, reason)),
+                Err(reason) => {
+                    outcome.refuse(reason, 1, || rejection_message(&shortened(&spec), sample.at, reason))
+                }
             }
         }
         if count == 0 {
@@ -234,7 +236,7 @@ impl Intake {
         }
         let id = if has_value {
             let intern = || Some(self.store.intern(writer.id(), spec.as_ref().ok()?));
-            active.admit(key, (series_max, now), intern)
+            active.admit(key, series_max, now, intern)
         } else {
             // The series may be stored without being active, as after a restart.
             spec.as_ref().ok().and_then(|spec| self.store.series_id(writer.id(), spec))
@@ -301,18 +303,23 @@ impl Intake {
     }
 
     /// Statistics for every writer since startup, sorted by name.
-    pub fn told(&self) -> Vec<WriterStats> {
+    pub fn writer_stats(&self) -> Vec<WriterStats> {
         let writers: Vec<_> = lock(&self.writers)
             .iter()
             .map(|(writer, state)| (writer.name().clone(), state.clone()))
             .collect();
-        let tell = |(name, state): (Arc<str>, Arc<Mutex<WriterState>>)| {
+        let report = |(name, state): (Arc<str>, Arc<Mutex<WriterState>>)| {
             let state = lock(&state);
             WriterStats { name, series: state.series.count(), total: state.total.clone() }
         };
-        let mut told: Vec<WriterStats> = writers.into_iter().map(tell).collect();
-        told.sort_by(|a, b| a.name.cmp(&b.name));
-        told
+        let mut stats: Vec<WriterStats> = writers.into_iter().map(report).collect();
+        stats.sort_by(|a, b| a.name.cmp(&b.name));
+        stats
+    }
+
+    #[doc(hidden)]
+    pub fn told(&self) -> Vec<WriterStats> {
+        self.writer_stats()
     }
 
     fn state_of(&self, writer: &Writer) -> Arc<Mutex<WriterState>> {
@@ -347,7 +354,7 @@ fn shortened(spec: &Result<SeriesSpec, String>) -> String {
     text
 }
 
-fn said(series: &str, at: WallTime, reason: Refusal) -> String {
+fn rejection_message(series: &str, at: WallTime, reason: Refusal) -> String {
     let why = match reason {
         Refusal::Old => "is too old: over 1h behind the newest, or over 24h old",
         Refusal::Ahead => "is in the future",

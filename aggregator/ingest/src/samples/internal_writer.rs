@@ -64,9 +64,9 @@ impl InternalWriter {
     /// The thread cannot be spawned.
     pub fn begin(intake: Arc<Intake>, fleet: watch::Receiver<Arc<Snapshot>>) -> io::Result<InternalWriter> {
         let (rounds, inbox) = sync_channel(ROUNDS_MAX);
-        let keeper = InternalWriter { rounds, intake: intake.clone() };
+        let writer = InternalWriter { rounds, intake: intake.clone() };
         thread::Builder::new().name("own samples".into()).spawn(move || run(&inbox, &intake, &fleet))?;
-        Ok(keeper)
+        Ok(writer)
     }
 
     /// Queues a batch. Returns false if the queue is full, in which case the batch is dropped and counted.
@@ -101,12 +101,12 @@ impl Sources {
     /// The samples of a batch, plus stale markers for the series that are no longer in it.
     pub(super) fn whole(&mut self, InternalBatch { source, at, values }: InternalBatch) -> Vec<Incoming> {
         let one = |spec, value| Incoming { spec, samples: vec![Sample { at, value }] };
-        let said: Vec<Incoming> =
+        let messages: Vec<Incoming> =
             values.into_iter().map(|it| one(series(it.metric, it.labels), it.value)).collect();
-        let now: HashSet<SeriesSpec> = said.iter().map(|incoming| incoming.spec.clone()).collect();
+        let now: HashSet<SeriesSpec> = messages.iter().map(|incoming| incoming.spec.clone()).collect();
         let before = self.0.remove(&source).unwrap_or_default();
         let ended = before.into_iter().filter(|spec| !now.contains(spec)).map(|spec| one(spec, STALE));
-        let whole = said.into_iter().chain(ended).collect();
+        let whole = messages.into_iter().chain(ended).collect();
         if !now.is_empty() {
             self.0.insert(source, now);
         }

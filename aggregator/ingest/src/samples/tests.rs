@@ -72,7 +72,7 @@ fn checks_each_sample_individually() {
     );
     // An in-order sample may be older, since its sender may have been disconnected.
     let outcome = intake.take(&writer, &[incoming(2, &[(NOW_S - 7_200, 1.0), (NOW_S, 1.0)])], terms);
-    assert_eq!((outcome.kept, intake.told()[0].total.kept), (2, 7));
+    assert_eq!((outcome.kept, intake.writer_stats()[0].total.kept), (2, 7));
 }
 
 /// A flood of new series.
@@ -90,7 +90,7 @@ fn quota_limits_new_series_and_evicts_idle_ones() {
     assert_eq!(take(0..8, NOW_S + 1_800).kept, 5, "those that are there go on");
     take(0..2, NOW_S + 3_700);
     assert_eq!(take(5..9, NOW_S + 5_500).kept, 3);
-    assert_eq!(intake.told()[0].series, 5);
+    assert_eq!(intake.writer_stats()[0].series, 5);
     let other = intake.take(
         &Writer::caller("token:b"),
         &[incoming(9, &[(NOW_S, 1.0)])],
@@ -98,7 +98,7 @@ fn quota_limits_new_series_and_evicts_idle_ones() {
     );
     assert_eq!(other.kept, 1, "each has his own");
     take(0..1, NOW_S + 20_000);
-    assert_eq!(intake.told()[0].series, 1, "idle series are evicted even below the quota");
+    assert_eq!(intake.writer_stats()[0].series, 1, "idle series are evicted even below the quota");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn staleness_markers_free_the_quota_and_only_values_use_it() {
     let check = |intake: &Intake, batch: &[Incoming], kept: u64, refused: &[(Refusal, u64)], active| {
         let outcome = intake.take(&writer, batch, settings);
         assert_eq!((outcome.kept, outcome.refused), (kept, refused.iter().copied().collect()));
-        assert_eq!(intake.told()[0].series, active);
+        assert_eq!(intake.writer_stats()[0].series, active);
     };
     let one = |n, second: i64, value| incoming(n, &[(NOW_S + second, value)]);
     let intake = Intake::new(store.clone());

@@ -30,7 +30,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     plain("hasPrefix", (2, 2), |_, values| Ok(Value::Bool(text(values, 1)?.starts_with(&*text(values, 0)?)))),
     plain("hasSuffix", (2, 2), |_, values| Ok(Value::Bool(text(values, 1)?.ends_with(&*text(values, 0)?)))),
     plain("replace", (3, 3), |(_, budget), values| {
-        replace(&text(values, 2)?, (&text(values, 0)?, &text(values, 1)?), usize::MAX, budget)
+        replace(&text(values, 2)?, &text(values, 0)?, &text(values, 1)?, usize::MAX, budget)
     }),
     plain("trunc", (2, 2), |_, values| {
         let (count, text) = (integer(values, 0)?, text(values, 1)?);
@@ -58,7 +58,7 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     plain("TrimSuffix", (2, 2), |_, values| cut(values, 0, trim_suffix)),
     plain("Replace", (4, 4), |(_, budget), values| {
         let times = usize::try_from(integer(values, 3)?).unwrap_or(usize::MAX);
-        replace(&text(values, 0)?, (&text(values, 1)?, &text(values, 2)?), times, budget)
+        replace(&text(values, 0)?, &text(values, 1)?, &text(values, 2)?, times, budget)
     }),
     // Regular expressions.
     plain("count", (2, 2), |(_, budget), values| {
@@ -163,7 +163,7 @@ fn trim_suffix<'a>(text: &'a str, suffix: &str) -> &'a str {
     text.strip_suffix(suffix).unwrap_or(text)
 }
 
-fn replace(text: &str, (old, new): (&str, &str), times: usize, budget: &Budget) -> Outcome {
+fn replace(text: &str, old: &str, new: &str, times: usize, budget: &Budget) -> Outcome {
     check_length(text.matches(old).take(times).count().saturating_mul(new.len()), budget.text_bytes_max())?;
     Ok(Value::text(text.replacen(old, new, times)))
 }
@@ -176,7 +176,7 @@ fn repeat(text: &str, times: i64, budget: &Budget) -> Outcome<String> {
 
 fn indent(values: &[Value], start: &str, budget: &Budget) -> Outcome {
     let margin = repeat(" ", integer(values, 0)?, budget)?;
-    let lines = replace(&text(values, 1)?, ("\n", &format!("\n{margin}")), usize::MAX, budget)?;
+    let lines = replace(&text(values, 1)?, "\n", &format!("\n{margin}"), usize::MAX, budget)?;
     Ok(Value::text(format!("{start}{margin}{lines}")))
 }
 

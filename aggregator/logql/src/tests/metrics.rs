@@ -10,15 +10,15 @@ fn requests() -> MemorySource {
 
 fn check(source: &MemorySource, cases: &[(&str, &str)]) {
     for (text, expected) in cases {
-        assert_eq!(range(text, source, (5, 5, 1)), *expected, "{text}");
+        assert_eq!(range(text, source, 5, 5, 1), *expected, "{text}");
     }
 }
 
 #[test]
 fn answers_grafana() {
-    assert_eq!(range("vector(1)+vector(1)", &requests(), (4, 4, 1)), "{} 2");
+    assert_eq!(range("vector(1)+vector(1)", &requests(), 4, 4, 1), "{} 2");
     let volume = r#"sum by (level, detected_level) (count_over_time({job="a"} | json | drop __error__[2s]))"#;
-    assert_eq!(range(volume, &requests(), (0, 10, 2)), r#"{detected_level="info"} _ 2 2 1 _ _"#);
+    assert_eq!(range(volume, &requests(), 0, 10, 2), r#"{detected_level="info"} _ 2 2 1 _ _"#);
 }
 
 #[test]
@@ -47,8 +47,8 @@ fn range_functions() {
         ],
     );
     let absent = r#"absent_over_time({job="a", node!="x", a=~".*"} |= "PUT" [1s])"#;
-    assert_eq!(range(absent, &requests(), (2, 6, 1)), r#"{job="a"} 1 _ 1 _ 1"#);
-    assert_eq!(range(r#"absent_over_time({job="b"}[1s])"#, &requests(), (2, 3, 1)), r#"{job="b"} 1 1"#);
+    assert_eq!(range(absent, &requests(), 2, 6, 1), r#"{job="a"} 1 _ 1 _ 1"#);
+    assert_eq!(range(r#"absent_over_time({job="b"}[1s])"#, &requests(), 2, 3, 1), r#"{job="b"} 1 1"#);
 }
 
 #[test]
@@ -77,13 +77,13 @@ fn vector_operations() {
 #[test]
 fn pipeline_errors_fail_the_query_unless_it_handles_them() {
     let source = stream(&[r#"{"v":1}"#, "text", r#"{"v":"x"}"#]);
-    let message = range("sum by (v) (count_over_time({} | json [5s]))", &source, (5, 5, 1));
+    let message = range("sum by (v) (count_over_time({} | json [5s]))", &source, 5, 5, 1);
     assert!(
         message.starts_with("pipeline error: 'JSONParserErr' (the line is not a JSON object) for series: '{")
     );
     assert!(message.contains(r#"| __error__="""#), "{message}");
     for filters in [r#"| __error__="" | unwrap v"#, r#"| unwrap v | __error__!="JSONParserErr""#] {
-        let message = range(&format!("sum(sum_over_time({{}} | json {filters} [5s]))"), &source, (5, 5, 1));
+        let message = range(&format!("sum(sum_over_time({{}} | json {filters} [5s]))"), &source, 5, 5, 1);
         assert!(message.contains(r#"'SampleExtractionErr' (label v: "x" is not a number)"#), "{message}");
     }
     check(

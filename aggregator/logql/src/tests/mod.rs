@@ -70,7 +70,7 @@ fn evaluate(
 }
 
 /// A range query from and to a second, as text: `{a="b"} 1 _ 2; …`.
-fn range(text: &str, source: &dyn LogSource, (start, end, step): (i64, i64, i64)) -> String {
+fn range(text: &str, source: &dyn LogSource, start: i64, end: i64, step: i64) -> String {
     let grid = Grid::range(start * 1000, end * 1000, step * 1000).unwrap();
     let options = Options { is_instant: start == end, ..Options::range(grid) };
     let show = |(labels, values): (String, Vec<Option<f64>>)| {

@@ -140,7 +140,7 @@ fn limits_hold_on_a_small_stack() {
         let source = stream(&["a"]);
         let regex = nested("(?:b|", "a", ")", 110);
         let deepest = nested("sum(", &format!("count_over_time({{}} |~ `{regex}` [1s])"), ")", 62);
-        assert_eq!(range(&deepest, &source, (1, 1, 1)), "{} 1");
+        assert_eq!(range(&deepest, &source, 1, 1, 1), "{} 1");
         assert_eq!(
             select(&format!("{{}} | {}", nested("a=1 or ", r#"job="a""#, "", 5_000)), &source).len(),
             1

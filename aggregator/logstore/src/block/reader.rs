@@ -72,7 +72,9 @@ impl ChunkReader {
     /// Passes each entry to `visit` with the index of its run and its order, unless the text lacks the needles.
     pub(crate) fn read(
         &mut self,
-        (block, index, chunk): (&BlockFile, &Index<'_>, &Chunk),
+        block: &BlockFile,
+        index: &Index<'_>,
+        chunk: &Chunk,
         needles: &mut Needles,
         visit: impl FnMut(usize, u64, Entry<'_>),
     ) -> io::Result<()> {

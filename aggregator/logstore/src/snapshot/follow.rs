@@ -129,7 +129,7 @@ impl Snapshot {
             streams.iter().map(|labels| labels.as_ref().map(|labels| batch.stream(labels))).collect();
         let (mut reader, mut needles) = (ChunkReader::new()?, Needles::new(&[]));
         for chunk in &index.chunks {
-            let read = reader.read((&file, &index, chunk), &mut needles, |run, own, entry| {
+            let read = reader.read(&file, &index, chunk, &mut needles, |run, own, entry| {
                 if let Some(stream) = numbers[chunk.runs[run].stream].filter(|_| own >= order) {
                     batch.push(stream, entry);
                     orders.push(own);

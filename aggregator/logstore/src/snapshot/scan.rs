@@ -124,7 +124,7 @@ impl Scanner<'_> {
             self.stats.chunks += 1;
             self.stats.lines += chunk.runs.iter().map(|run| run.lines).sum::<u64>();
             self.stats.bytes += chunk.text_bytes();
-            let read = self.reader.read((&file, &index, chunk), &mut self.needles, |run, order, entry| {
+            let read = self.reader.read(&file, &index, chunk, &mut self.needles, |run, order, entry| {
                 if let Some(labels) =
                     selected[chunk.runs[run].stream].as_ref().filter(|_| is_wanted(scan, &entry))
                 {

@@ -15,7 +15,7 @@ async fn round_trips_stored_state() {
     let now = WallTime(1_000_000_000_000);
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms("")), now);
     let fired = |seq, node| Transition { seq, at: now, change: Change::Fired, alert: Arc::new(alert(node)) };
-    pager.hear(&[fired(7, "x"), fired(8, "y")]);
+    pager.process(&[fired(7, "x"), fired(8, "y")]);
     pager.advance(&MuteInputs::default(), now);
     pager.advance(&MuteInputs::default(), WallTime(now.0 + 10_000_000_000));
     let batch = pager.take().unwrap();
@@ -27,8 +27,8 @@ async fn round_trips_stored_state() {
     for (key, case) in &batch.cases {
         assert!(kept.cases.contains(&(key.clone(), case.clone().unwrap())));
     }
-    for (number, letter) in &batch.letters {
-        assert!(kept.letters.contains(&(*number, letter.clone().unwrap())));
+    for (number, queued) in &batch.letters {
+        assert!(kept.letters.contains(&(*number, queued.clone().unwrap())));
     }
     let gone = Batch { letters: vec![(1, None), (99, None)], ..Batch::default() };
     pages.write(&gone).await.unwrap();

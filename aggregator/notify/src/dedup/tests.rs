@@ -40,7 +40,12 @@ fn notified(config: &str, silenced: &str, alerts: &[Alert]) -> Vec<String> {
     let mut names = BTreeSet::new();
     for now in (0..120).map(|second| WallTime(second * SECOND)) {
         for (alert, seq) in alerts.iter().zip(1..).filter(|(alert, _)| alert.since == now) {
-            pager.hear(&[Transition { seq, at: now, change: Change::Fired, alert: Arc::new(alert.clone()) }]);
+            pager.process(&[Transition {
+                seq,
+                at: now,
+                change: Change::Fired,
+                alert: Arc::new(alert.clone()),
+            }]);
         }
         pager.advance(&quiet, now);
         pager.take();
@@ -113,7 +118,7 @@ fn overlapping_shipped_rules_notify_once_per_subject() {
 fn a_lapsed_alert_is_first_notified_when_it_holds_again_with_its_current_text() {
     let mut pager = Dispatcher::new(Default::default(), Arc::new(terms("")), WallTime(0));
     let alert = Arc::new(firing("NodeDown", 0, &[("@mass_loss", "earlier")]));
-    pager.hear(&[Transition { seq: 1, at: WallTime(0), change: Change::Fired, alert }]);
+    pager.process(&[Transition { seq: 1, at: WallTime(0), change: Change::Fired, alert }]);
     let mut sent = |is_lapsed: bool, now| {
         let current = Arc::new(firing("NodeDown", 0, &[("@quorum", "at_risk")]));
         let mut snapshot =
@@ -157,7 +162,7 @@ fn a_service_is_notified_once_it_could_be_checked_after_its_node_returned() {
     for second in 0..400 {
         let now = WallTime(second * SECOND);
         for ((_, change, alert), seq) in changes.iter().zip(1..).filter(|((at, ..), _)| *at == second) {
-            pager.hear(&[Transition { seq, at: now, change: *change, alert: Arc::new(alert.clone()) }]);
+            pager.process(&[Transition { seq, at: now, change: *change, alert: Arc::new(alert.clone()) }]);
         }
         pager.advance(&MuteInputs::default(), now);
         pager.take();
@@ -189,7 +194,7 @@ fn a_short_node_outage_sends_no_reminder_for_alerts_that_were_notified() {
                 if *change == Change::Resolved {
                     (alert.state, alert.resolved) = (AlertState::Resolved, Some((now, Ending::Recovered)));
                 }
-                pager.hear(&[Transition { seq, at: now, change: *change, alert: Arc::new(alert) }]);
+                pager.process(&[Transition { seq, at: now, change: *change, alert: Arc::new(alert) }]);
             }
             pager.advance(&MuteInputs::default(), now);
             pager.take();
@@ -224,7 +229,7 @@ fn a_silenced_recurrence_of_node_down_does_not_suppress_the_quorum_risk() {
             let now = WallTime(second * SECOND);
             for ((_, alert), seq) in events.iter().zip(1..).filter(|((at, _), _)| *at == second) {
                 let alert = Arc::new((*alert).clone());
-                pager.hear(&[Transition { seq, at: now, change: Change::Fired, alert }]);
+                pager.process(&[Transition { seq, at: now, change: Change::Fired, alert }]);
             }
             pager.advance(&quiet, now);
             pager.take();

@@ -29,12 +29,12 @@ impl Dispatcher {
             return drafts;
         }
         let mut pending: BTreeMap<&Arc<str>, BTreeMap<&Arc<str>, &Arc<str>>> = BTreeMap::new();
-        for (_, letter) in self.outbox.waiting().filter(|(_, letter)| letter.tells()) {
-            let Page { receiver, incident, .. } = &letter.page;
+        for (_, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
+            let Page { receiver, incident, .. } = &queued.page;
             let is_unknown = |key: &&Arc<str>| {
-                self.book.cases.get(key).is_some_and(|case| !case.told.contains_key(receiver))
+                self.incidents.cases.get(key).is_some_and(|case| !case.told.contains_key(receiver))
             };
-            for key in letter.cases.iter().filter(is_unknown) {
+            for key in queued.cases.iter().filter(is_unknown) {
                 pending.entry(key).or_default().entry(receiver).or_insert(incident);
             }
         }
@@ -61,17 +61,17 @@ impl Dispatcher {
 
     pub(super) fn write(&self, draft: Draft, now: WallTime) -> QueuedPage {
         let Draft { kind, receiver, incident, cases, count } = draft;
-        let rows: Vec<&RoutedAlert> = cases.iter().filter_map(|key| self.book.cases.get(key)).collect();
+        let rows: Vec<&RoutedAlert> = cases.iter().filter_map(|key| self.incidents.cases.get(key)).collect();
         let numbers = count.to_string();
         let begun =
             rows.iter().filter(|_| kind == Kind::Resolved).filter_map(|case| case.told.get(&receiver));
-        let begun = begun.map(|told| &*told.page);
+        let begun = begun.map(|delivery| &*delivery.page);
         // A case that moved to another incident counts its reminders from one again, and may rise more than once.
         let is_rise = kind == Kind::Firing && count != 0;
         let moved = rows.iter().filter(|case| is_rise || case.incident != incident);
         let moved = moved.flat_map(|case| [&*case.incident, case.alert.severity.as_str()]);
         let texts = [kind.as_str(), &*receiver, &*incident, &*numbers];
-        let group = self.book.incidents.get(&incident).map(|incident| incident.group.clone());
+        let group = self.incidents.incidents.get(&incident).map(|incident| incident.group.clone());
         let page = Page {
             key: digest(texts.into_iter().chain(cases.iter().map(|key| &**key)).chain(begun).chain(moved)),
             kind,
@@ -95,31 +95,31 @@ impl Dispatcher {
     /// Drops the resolved pages for receivers with `send_resolved = false`, and ends their alerts as a delivery would.
     /// Doing so in the outbox also covers pages that moved to a fallback.
     pub(super) fn drop_unwanted_resolved(&mut self, now: WallTime) {
-        let unwanted = self.outbox.waiting().filter(|(number, letter)| {
-            letter.page.kind == Kind::Resolved
-                && !self.terms.sends_resolved(&letter.page.receiver)
+        let unwanted = self.outbox.waiting().filter(|(number, queued)| {
+            queued.page.kind == Kind::Resolved
+                && !self.terms.sends_resolved(&queued.page.receiver)
                 && !self.outbox.in_flight().any(|flying| flying == **number)
         });
         for number in unwanted.map(|(number, _)| *number).collect::<Vec<_>>() {
-            let Some(letter) = self.outbox.letters.remove(&number) else { continue };
-            self.trail.page(&letter, (DeliveryEvent::Dropped, "`send_resolved` is false"), now);
-            self.arrived(&letter, None);
+            let Some(queued) = self.outbox.letters.remove(&number) else { continue };
+            self.trail.page(&queued, (DeliveryEvent::Dropped, "`send_resolved` is false"), now);
+            self.arrived(&queued, None);
         }
     }
 
     /// Completes a queued page with the current state.
-    pub(super) fn page(&self, letter: &QueuedPage) -> Page {
-        let known = self.deliveries(&letter.page);
-        let open = known.iter().filter(|(_, case, told)| !case.is_over() && !told.is_ended);
+    pub(super) fn page(&self, queued: &QueuedPage) -> Page {
+        let known = self.deliveries(&queued.page);
+        let open = known.iter().filter(|(_, case, delivery)| !case.is_over() && !delivery.is_ended);
         let mut page = Page {
             remaining: saturated(open.clone().count()),
             unattended: saturated(open.clone().filter(|(_, case, _)| !case.is_acked()).count()),
-            thread: known.iter().find_map(|(_, _, told)| told.thread.clone()),
-            is_possible_duplicate: letter.may_have_arrived,
-            is_durable: letter.is_kept,
-            ..letter.page.clone()
+            thread: known.iter().find_map(|(_, _, delivery)| delivery.thread.clone()),
+            is_possible_duplicate: queued.may_have_arrived,
+            is_durable: queued.is_kept,
+            ..queued.page.clone()
         };
-        let listed: BTreeSet<&Arc<str>> = letter.cases.iter().collect();
+        let listed: BTreeSet<&Arc<str>> = queued.cases.iter().collect();
         let others = open.filter(|(key, ..)| !listed.contains(key));
         let others: Vec<Arc<Alert>> = others.map(|(_, case, _)| case.alert.clone()).collect();
         match self.terms.protocol(&page.receiver) {
@@ -135,7 +135,7 @@ impl Dispatcher {
             }
             Protocol::Alertmanager => {
                 page.thread = None;
-                page.alerts.splice(..0, self.superseded(letter));
+                page.alerts.splice(..0, self.superseded(queued));
             }
         }
         page
@@ -143,21 +143,22 @@ impl Dispatcher {
 
     /// The cases that the page's receiver knows under the page's incident.
     fn deliveries(&self, page: &Page) -> Vec<Delivery<'_>> {
-        let cases = self.book.cases.all().iter();
+        let cases = self.incidents.cases.all().iter();
         let known = cases.filter_map(|(key, case)| Some((key, case, case.told.get(&page.receiver)?)));
-        known.filter(|(_, _, told)| told.incident == page.incident).collect()
+        known.filter(|(_, _, delivery)| delivery.incident == page.incident).collect()
     }
 
     /// The page's alerts under the labels that they had before a rise, as resolved. To an Alertmanager they are
     /// different alerts, which would keep firing there.
-    fn superseded(&self, letter: &QueuedPage) -> Vec<Arc<Alert>> {
+    fn superseded(&self, queued: &QueuedPage) -> Vec<Arc<Alert>> {
         let mut ended = Vec::new();
-        for (key, alert) in letter.cases.iter().zip(&letter.page.alerts) {
-            let told = self.book.cases.get(key).and_then(|case| case.told.get(&letter.page.receiver));
+        for (key, alert) in queued.cases.iter().zip(&queued.page.alerts) {
+            let delivery =
+                self.incidents.cases.get(key).and_then(|case| case.told.get(&queued.page.receiver));
             for labels in
-                told.into_iter().flat_map(DeliveryState::superseded).filter(|old| *old != alert.labels)
+                delivery.into_iter().flat_map(DeliveryState::superseded).filter(|old| *old != alert.labels)
             {
-                let (state, resolved) = (AlertState::Resolved, Some((letter.page.at, Ending::RuleGone)));
+                let (state, resolved) = (AlertState::Resolved, Some((queued.page.at, Ending::RuleGone)));
                 ended.push(Arc::new(Alert { labels, state, resolved, ..(**alert).clone() }));
             }
         }
@@ -165,25 +166,27 @@ impl Dispatcher {
     }
 
     /// Records what a receiver holds after a page that arrived, or may have. `thread` is from its receipt.
-    pub(super) fn record_receiver_state(&mut self, letter: &QueuedPage, thread: Option<&Arc<str>>) {
-        let receiver = &letter.page.receiver;
+    pub(super) fn record_receiver_state(&mut self, queued: &QueuedPage, thread: Option<&Arc<str>>) {
+        let receiver = &queued.page.receiver;
         match self.terms.protocol(receiver) {
             Protocol::Message | Protocol::Webhook => {}
             Protocol::PagerDuty if thread.is_none() => {}
             Protocol::PagerDuty => {
-                let stale = self.deliveries(&letter.page).into_iter();
-                let stale = stale.filter(|(_, _, told)| told.thread.as_ref() != thread);
+                let stale = self.deliveries(&queued.page).into_iter();
+                let stale = stale.filter(|(_, _, delivery)| delivery.thread.as_ref() != thread);
                 for key in stale.map(|(key, ..)| key.clone()).collect::<Vec<_>>() {
-                    let told = self.book.cases.change(&key).and_then(|case| case.told.get_mut(receiver));
-                    told.into_iter().for_each(|told| told.thread = thread.cloned());
+                    let delivery =
+                        self.incidents.cases.change(&key).and_then(|case| case.told.get_mut(receiver));
+                    delivery.into_iter().for_each(|delivery| delivery.thread = thread.cloned());
                 }
             }
             // The severity may have risen while the page was queued.
             Protocol::Alertmanager => {
-                for (key, sent) in letter.cases.iter().zip(&letter.page.alerts) {
-                    if self.book.cases.get(key).is_some_and(|case| case.alert.labels != sent.labels) {
-                        let told = self.book.cases.change(key).and_then(|case| case.told.get_mut(receiver));
-                        told.into_iter().for_each(|told| told.supersede(&sent.labels));
+                for (key, sent) in queued.cases.iter().zip(&queued.page.alerts) {
+                    if self.incidents.cases.get(key).is_some_and(|case| case.alert.labels != sent.labels) {
+                        let delivery =
+                            self.incidents.cases.change(key).and_then(|case| case.told.get_mut(receiver));
+                        delivery.into_iter().for_each(|delivery| delivery.supersede(&sent.labels));
                     }
                 }
             }
@@ -193,12 +196,12 @@ impl Dispatcher {
 
 /// What PagerDuty holds of an incident; `None` if it holds nothing.
 fn stored_keys(known: &[Delivery<'_>], page: &Page) -> Option<Keys> {
-    let mut live = known.iter().filter(|(_, _, told)| !told.is_past);
-    let stored = live.clone().find_map(|(_, _, told)| Keys::decode(told.thread.as_deref()));
+    let mut live = known.iter().filter(|(_, _, delivery)| !delivery.is_past);
+    let stored = live.clone().find_map(|(_, _, delivery)| Keys::decode(delivery.thread.as_deref()));
     // Older releases stored no keys, and used that of the incident.
     stored.or_else(|| {
         let severity = live.clone().map(|(_, case, _)| case.alert.severity).max()?;
-        Some(Keys::new(&page.incident, severity, live.any(|(_, _, told)| told.acked.is_some())))
+        Some(Keys::new(&page.incident, severity, live.any(|(_, _, delivery)| delivery.acked.is_some())))
     })
 }
 

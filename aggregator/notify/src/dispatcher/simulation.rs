@@ -20,23 +20,23 @@ words! {
     /// An injected bug.
     Mutant {
         /// Resolutions are dropped.
-        EndNotHeard = "end_not_heard",
+        EndMissed = "end_not_heard",
         /// Acknowledgements are dropped.
-        AckNotHeard = "ack_not_heard",
+        AckMissed = "ack_not_heard",
         /// The dispatcher misses a rise in severity.
-        RiseNotHeard = "rise_not_heard",
+        RiseMissed = "rise_not_heard",
         /// Silences are ignored.
-        SilenceNotHeard = "silence_not_heard",
+        SilenceMissed = "silence_not_heard",
         /// Uncommitted transitions are not recognized once they are committed.
-        UnkeptForgotten = "unkept_forgotten",
+        UncommittedForgotten = "unkept_forgotten",
         /// Uncommitted transitions are treated as committed.
         MemoryKept = "memory_kept",
         /// The checkpoint is not stored.
         MarkForgotten = "mark_forgotten",
         /// Queued pages are not stored.
-        LettersForgotten = "letters_forgotten",
+        PagesForgotten = "letters_forgotten",
         /// Delivery records are not stored.
-        ToldForgotten = "told_forgotten",
+        DeliveriesForgotten = "told_forgotten",
         /// A failed write is reported as successful.
         WrittenTooEarly = "written_too_early",
         /// A failed delivery is reported as successful.

@@ -32,7 +32,7 @@ fn transition(seq: u64, what: &str, id: &str, now: WallTime) -> Transition {
 
 /// Plays a script of `second what node` lines for `seconds`. All receivers accept pages except those in `refusing`.
 /// Returns the delivered pages as second, kind, receiver and nodes.
-fn play(config: &str, script: &str, (seconds, refusing): (i64, &[&str])) -> Vec<String> {
+fn play(config: &str, script: &str, seconds: i64, refusing: &[&str]) -> Vec<String> {
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms(config)), at(0));
     let (mut pages, mut silences, mut nodes, mut seq) = (Vec::new(), Vec::new(), BTreeSet::new(), 0);
     let (mut keys, mut renamed) = (BTreeSet::new(), Vec::new());
@@ -52,7 +52,7 @@ fn play(config: &str, script: &str, (seconds, refusing): (i64, &[&str])) -> Vec<
                 "maintain" => drop(nodes.insert(node.into())),
                 _ => {
                     seq += 1;
-                    pager.hear(&[transition(seq, what, node, at(second))]);
+                    pager.process(&[transition(seq, what, node, at(second))]);
                 }
             }
         }
@@ -74,7 +74,7 @@ fn play(config: &str, script: &str, (seconds, refusing): (i64, &[&str])) -> Vec<
                 );
                 if !is_refused {
                     assert!(keys.insert(page.key.clone()), "two pages have one key: {page:?}");
-                    pages.push(told(second, &page));
+                    pages.push(describe(second, &page));
                 }
             }
         }
@@ -88,7 +88,7 @@ fn silence(node: &str, second: i64) -> Silence {
     Silence { id, matchers, from: at(second), until: at(second + 100_000), by, comment }
 }
 
-fn told(second: i64, page: &Page) -> String {
+fn describe(second: i64, page: &Page) -> String {
     let name = |alert: &Arc<Alert>| match alert.labels.get("node") {
         "" => alert.labels.get("alertname").to_owned(),
         node => node.to_owned(),
@@ -97,8 +97,8 @@ fn told(second: i64, page: &Page) -> String {
     format!("{second} {} {} {}", page.kind, page.receiver, alerts.join("+"))
 }
 
-fn check(config: &str, script: &str, (seconds, refusing): (i64, &[&str]), expect: &[&str]) {
-    assert_eq!(play(config, script, (seconds, refusing)), expect, "{config}\n{script}");
+fn check(config: &str, script: &str, seconds: i64, refusing: &[&str], expect: &[&str]) {
+    assert_eq!(play(config, script, seconds, refusing), expect, "{config}\n{script}");
 }
 
 const ONE: &str = "[[route]]\nname = 'r'\nreceivers = ['a']\n";
@@ -106,15 +106,15 @@ const ONE: &str = "[[route]]\nname = 'r'\nreceivers = ['a']\n";
 #[test]
 fn groups_alerts_and_sends_critical_ones_at_once() {
     let script = "0 fire x\n4 fire y\n20 end x\n21 end y";
-    check(ONE, script, (60, &[]), &["10 firing a x+y", "20 resolved a x", "21 resolved a y"]);
-    check(ONE, "0 fire x\n1 fire crit1\n2 end x", (9, &[]), &["1 firing a crit1+x", "2 resolved a x"]);
-    check(ONE, "0 fire x\n5 end x", (60, &[]), &[]);
+    check(ONE, script, 60, &[], &["10 firing a x+y", "20 resolved a x", "21 resolved a y"]);
+    check(ONE, "0 fire x\n1 fire crit1\n2 end x", 9, &[], &["1 firing a crit1+x", "2 resolved a x"]);
+    check(ONE, "0 fire x\n5 end x", 60, &[], &[]);
 }
 
 #[test]
 fn page_lists_all_its_alerts() {
     let script: String = (0..30).map(|number| format!("0 fire n{number}\n")).collect();
-    let pages = play(ONE, &script, (12, &[]));
+    let pages = play(ONE, &script, 12, &[]);
     assert_eq!((pages.len(), pages[0].split('+').count()), (1, 30), "{pages:?}");
 }
 
@@ -122,19 +122,19 @@ fn page_lists_all_its_alerts() {
 fn silence_delays_firing_but_not_resolved() {
     let script =
         "0 silence x\n0 fire x\n0 maintain y\n0 fire y\n30 speak x\n40 silence x\n50 end x\n50 end y";
-    check(ONE, script, (90, &[]), &["30 firing a x", "50 resolved a x"]);
+    check(ONE, script, 90, &[], &["30 firing a x", "50 resolved a x"]);
     // It was notified before the silence, and still fires when that ends.
     let script = "0 fire crit1\n10 silence crit1\n2000 speak x";
-    check(ONE, script, (2010, &[]), &["0 firing a crit1", "2000 reminder a crit1"]);
+    check(ONE, script, 2010, &[], &["0 firing a crit1", "2000 reminder a crit1"]);
 }
 
 #[test]
 fn routes_and_silences_follow_edited_labels() {
     let config = format!("{ONE}match = ['node=new']");
-    check(&config, "0 fire crit1\n30 relabel crit1", (40, &[]), &["30 firing a new"]);
+    check(&config, "0 fire crit1\n30 relabel crit1", 40, &[], &["30 firing a new"]);
     let config = format!("{ONE}reminders = ['10s']");
     let script = "0 fire crit1\n5 relabel crit1\n15 silence new\n45 end crit1";
-    check(&config, script, (50, &[]), &["0 firing a crit1", "10 reminder a crit1", "45 resolved a crit1"]);
+    check(&config, script, 50, &[], &["0 firing a crit1", "10 reminder a crit1", "45 resolved a crit1"]);
 }
 
 #[test]
@@ -150,16 +150,16 @@ fn reminders_back_off_until_acknowledged() {
         "200 reminder a crit1",
         "205 resolved a crit1",
     ];
-    check(&config, script, (300, &[]), &expect);
+    check(&config, script, 300, &[], &expect);
 }
 
 #[test]
 fn late_notified_receiver_also_gets_acknowledgement() {
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms(ONE)), at(0));
-    pager.hear(&[transition(1, "fire", "crit1", at(0))]);
+    pager.process(&[transition(1, "fire", "crit1", at(0))]);
     pager.advance(&MuteInputs::default(), at(0));
     let pages = pager.send(at(2));
-    pager.hear(&[transition(2, "ack", "crit1", at(3))]);
+    pager.process(&[transition(2, "ack", "crit1", at(3))]);
     pager.advance(&MuteInputs::default(), at(3));
     pager.answer(pages[0].0, Ok(Receipt::default()), at(4));
     assert_eq!(pass(&mut pager, 4..60), ["6 acknowledged a crit1"]);
@@ -184,17 +184,17 @@ fn escalation_resumes_and_all_receivers_get_resolved() {
         "150 resolved b crit1",
         "150 resolved c crit1",
     ];
-    check(&config, script, (200, &[]), &expect);
+    check(&config, script, 200, &[], &expect);
 }
 
 #[test]
 fn new_alert_splits_from_acknowledged_incident() {
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms(ONE)), at(0));
     let mut seq = 0;
-    let mut told = |what: &str, id: &str| {
+    let mut describe = |what: &str, id: &str| {
         seq += 1;
         let now = at(seq);
-        pager.hear(&[transition(seq.unsigned_abs(), what, id, now)]);
+        pager.process(&[transition(seq.unsigned_abs(), what, id, now)]);
         pager.advance(&MuteInputs::default(), now);
         pager.take();
         pager.settle(true);
@@ -202,15 +202,15 @@ fn new_alert_splits_from_acknowledged_incident() {
         pager.answer(number, Ok(Receipt::default()), now);
         (page.incident, page.unattended)
     };
-    let (first, _) = told("fire", "crit1");
-    assert_eq!(told("fire", "crit2").0, first);
-    assert_eq!(told("ack", "crit1"), (first.clone(), 1));
-    assert_eq!(told("fire", "crit3").0, first, "one of them is still unacknowledged");
-    assert_eq!((told("ack", "crit2").1, told("ack", "crit3").1), (1, 0));
-    let (second, _) = told("fire", "crit4");
+    let (first, _) = describe("fire", "crit1");
+    assert_eq!(describe("fire", "crit2").0, first);
+    assert_eq!(describe("ack", "crit1"), (first.clone(), 1));
+    assert_eq!(describe("fire", "crit3").0, first, "one of them is still unacknowledged");
+    assert_eq!((describe("ack", "crit2").1, describe("ack", "crit3").1), (1, 0));
+    let (second, _) = describe("fire", "crit4");
     assert_ne!(second, first);
-    assert_eq!(told("fire", "crit5").0, second);
-    assert_eq!(told("end", "crit1"), (first, 0));
+    assert_eq!(describe("fire", "crit5").0, second);
+    assert_eq!(describe("end", "crit1"), (first, 0));
 }
 
 #[test]
@@ -218,15 +218,16 @@ fn records_escalation_for_each_alert() {
     let config = "[[route]]\nname = 'r'\nreceivers = ['a']\nescalation = 'e'\n[[escalation]]\nname = 'e'\n\
                   [[escalation.step]]\nafter = '15m'\nreceivers = ['b', 'c']";
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms(config)), at(0));
-    pager.hear(&[transition(1, "fire", "crit1", at(0)), transition(2, "fire", "crit2", at(0))]);
+    pager.process(&[transition(1, "fire", "crit1", at(0)), transition(2, "fire", "crit2", at(0))]);
     pager.advance(&MuteInputs::default(), at(0));
     assert_eq!(pager.take().unwrap().escalations, []);
     pager.settle(true);
     pager.advance(&MuteInputs::default(), at(900));
     let escalations = pager.take().unwrap().escalations.clone();
-    let told = |one: &Escalation| (one.alert.to_string(), one.level, one.to.len(), one.reason.to_string());
+    let describe =
+        |one: &Escalation| (one.alert.to_string(), one.level, one.to.len(), one.reason.to_string());
     let expect = |id: &str| (id.to_owned(), 1, 2, "no acknowledgment after 15m".to_owned());
-    assert_eq!(escalations.iter().map(told).collect::<Vec<_>>(), ["crit1", "crit2"].map(expect));
+    assert_eq!(escalations.iter().map(describe).collect::<Vec<_>>(), ["crit1", "crit2"].map(expect));
     pager.settle(false);
     assert_eq!(pager.take().unwrap().escalations, escalations, "the disk did not take them");
 }
@@ -235,36 +236,36 @@ fn records_escalation_for_each_alert() {
 fn failing_receiver_raises_self_alert_and_uses_fallback() {
     let config = "[[route]]\nname = 'r'\nreceivers = ['a', 'b']\nreminders = []";
     let expect = ["0 firing b crit1", "13 firing b ReceiverFailing", "20 resolved b crit1"];
-    check(config, "0 fire crit1\n20 end crit1", (30, &["a"]), &expect);
+    check(config, "0 fire crit1\n20 end crit1", 30, &["a"], &expect);
     // If the failing receiver is the route's only one, the self-alert goes to all others.
     let expect =
         ["13 firing b ReceiverFailing", "13 firing c ReceiverFailing", "13 firing d ReceiverFailing"];
-    check(ONE, "0 fire crit1", (30, &["a"]), &expect);
+    check(ONE, "0 fire crit1", 30, &["a"], &expect);
     // A self-alert cannot be acknowledged, so it is notified only once.
-    check(&format!("{ONE}reminders = ['10s']"), "0 fire crit1", (60, &["a"]), &expect);
+    check(&format!("{ONE}reminders = ['10s']"), "0 fire crit1", 60, &["a"], &expect);
     // If no route matches it, it also goes to all others.
     let expect = ["3 firing b ReceiverFailing", "3 firing c ReceiverFailing", "3 firing d ReceiverFailing"];
-    check(&format!("{ONE}severity_min = 'critical'"), "0 fire crit1", (30, &["a"]), &expect);
+    check(&format!("{ONE}severity_min = 'critical'"), "0 fire crit1", 30, &["a"], &expect);
 }
 
 #[test]
 fn long_retry_after_moves_pages_to_fallback() {
     let config = "[[route]]\nname = 'r'\nreceivers = ['e']\n[receiver.e]\nfallback = 'b'";
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms(config)), at(0));
-    pager.hear(&[transition(1, "fire", "crit1", at(0))]);
+    pager.process(&[transition(1, "fire", "crit1", at(0))]);
     pager.advance(&MuteInputs::default(), at(0));
     let class = Class::Retry { after: Some(std::time::Duration::from_secs(3600)) };
     for (number, _) in pager.send(at(2)) {
         pager.answer(number, Err(DeliveryError { class, may_have_arrived: false, text: "no".into() }), at(2));
     }
-    pager.hear(&[transition(2, "fire", "crit2", at(3))]);
+    pager.process(&[transition(2, "fire", "crit2", at(3))]);
     assert_eq!(pass(&mut pager, 3..10), ["4 firing b crit1", "6 firing b crit2"]);
 }
 
 #[test]
 fn removed_receiver_raises_no_self_alert() {
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms("[receiver.e]")), at(0));
-    pager.hear(&[transition(1, "fire", "crit1", at(0))]);
+    pager.process(&[transition(1, "fire", "crit1", at(0))]);
     pager.advance(&MuteInputs::default(), at(0));
     pager.set_terms(Arc::new(terms("")), at(1));
     for (number, page) in pager.send(at(2)) {
@@ -278,12 +279,12 @@ fn removed_receiver_raises_no_self_alert() {
 fn renotified_receiver_gets_resolved_again() {
     let config = "[[route]]\nname = 'r'\nreceivers = ['b', 'e']\n[receiver.e]\nfallback = 'b'";
     let expect = ["0 firing b crit1", "2 resolved b crit1", "3 firing b crit1", "3 resolved b crit1"];
-    check(config, "0 fire crit1\n2 end crit1", (9, &["e"]), &expect);
+    check(config, "0 fire crit1\n2 end crit1", 9, &["e"], &expect);
 }
 
 #[test]
 fn unrouted_alert_is_not_notified() {
-    check("[[route]]\nname = 'r'\nreceivers = ['a']\nseverity_min = 'critical'", "0 fire x", (60, &[]), &[]);
+    check("[[route]]\nname = 'r'\nreceivers = ['a']\nseverity_min = 'critical'", "0 fire x", 60, &[], &[]);
 }
 
 #[test]
@@ -291,8 +292,8 @@ fn uncommitted_transition_is_notified_once_and_stored_after_commit() {
     let terms = Arc::new(terms(ONE));
     let mut pager = Dispatcher::new(StoredNotifyState::default(), terms.clone(), at(0));
     let fired = transition(0, "fire", "crit1", at(0));
-    pager.hear_unkept(std::slice::from_ref(&fired));
-    pager.hear_unkept(std::slice::from_ref(&fired));
+    pager.process_uncommitted(std::slice::from_ref(&fired));
+    pager.process_uncommitted(std::slice::from_ref(&fired));
     pager.advance(&MuteInputs::default(), at(0));
     assert_eq!(pager.take(), None, "the alert engine may never tell of it again");
     let pages = pager.send(at(0));
@@ -302,11 +303,11 @@ fn uncommitted_transition_is_notified_once_and_stored_after_commit() {
         "it waited for the disk before it was processed"
     );
     pager.answer(pages[0].0, Ok(Receipt::default()), at(0));
-    pager.hear(&[Transition { seq: 1, ..fired }]);
+    pager.process(&[Transition { seq: 1, ..fired }]);
     assert_eq!((pass(&mut pager, 1..9), pager.seq()), (vec![], 1));
     // The delivery records survive a restart.
     let mut pager = Dispatcher::new(kept(&pager.take().unwrap()), terms, at(10));
-    pager.hear(&[transition(2, "end", "crit1", at(10))]);
+    pager.process(&[transition(2, "end", "crit1", at(10))]);
     assert_eq!(pass(&mut pager, 10..20), ["12 resolved a crit1"]);
 }
 
@@ -315,9 +316,9 @@ fn kept(batch: &Batch) -> StoredNotifyState {
     fn there<K: Clone, V: Clone>(rows: &Changes<K, V>) -> Vec<(K, V)> {
         rows.iter().filter_map(|(key, row)| Some((key.clone(), row.clone()?))).collect()
     }
-    let Batch { seq, incidents, cases, letters, .. } = batch;
-    let (incidents, cases, letters) = (there(incidents), there(cases), there(letters));
-    StoredNotifyState { seq: *seq, incidents, cases, letters }
+    let Batch { seq, incidents, cases, letters: queued_pages, .. } = batch;
+    let (incidents, cases, queued_pages) = (there(incidents), there(cases), there(queued_pages));
+    StoredNotifyState { seq: *seq, incidents, cases, letters: queued_pages }
 }
 
 /// The pages delivered during `seconds` while nothing is written to disk.
@@ -326,7 +327,7 @@ fn pass(pager: &mut Dispatcher, seconds: std::ops::Range<i64>) -> Vec<String> {
     for second in seconds {
         pager.advance(&MuteInputs::default(), at(second));
         for (number, page) in pager.send(at(second)) {
-            pages.push(told(second, &page));
+            pages.push(describe(second, &page));
             pager.answer(number, Ok(Receipt::default()), at(second));
         }
     }
@@ -337,27 +338,27 @@ fn pass(pager: &mut Dispatcher, seconds: std::ops::Range<i64>) -> Vec<String> {
 fn uncommitted_resolution_is_forgotten_on_restart() {
     let terms = Arc::new(terms(ONE));
     let mut pager = Dispatcher::new(StoredNotifyState::default(), terms.clone(), at(0));
-    pager.hear(&[transition(1, "fire", "crit1", at(0))]);
+    pager.process(&[transition(1, "fire", "crit1", at(0))]);
     assert_eq!(pass(&mut pager, 0..3), ["2 firing a crit1"]);
     let kept = kept(&pager.take().unwrap());
     pager.settle(true);
-    pager.hear_unkept(&[transition(0, "end", "crit1", at(3))]);
+    pager.process_uncommitted(&[transition(0, "end", "crit1", at(3))]);
     assert_eq!((pass(&mut pager, 3..9), pager.take()), (vec!["3 resolved a crit1".to_owned()], None));
     // The alert engine restarts with the alert firing, and so does the dispatcher.
     let mut pager = Dispatcher::new(kept, terms, at(10));
     assert_eq!(pass(&mut pager, 10..910), ["902 reminder a crit1"]);
-    pager.hear(&[transition(2, "end", "crit1", at(910))]);
+    pager.process(&[transition(2, "end", "crit1", at(910))]);
     assert_eq!(pass(&mut pager, 910..920), ["912 resolved a crit1"]);
 }
 
 #[test]
 fn sends_canary_every_minute() {
-    let pages = play("canary = 'b'", "", (150, &[]));
+    let pages = play("canary = 'b'", "", 150, &[]);
     assert_eq!(pages, ["0 test b ", "20 test b ", "80 test b ", "140 test b "]);
     // The receiver fails, and after three minutes the others are notified that the alerting path is broken.
-    let told = |second: i64, name: &str| ["a", "c", "d"].map(|to| format!("{second} firing {to} {name}"));
-    let expect = [told(13, "ReceiverFailing"), told(140, "AlertPathBroken")].concat();
-    assert_eq!(play("canary = 'b'", "", (150, &["b"])), expect);
+    let describe = |second: i64, name: &str| ["a", "c", "d"].map(|to| format!("{second} firing {to} {name}"));
+    let expect = [describe(13, "ReceiverFailing"), describe(140, "AlertPathBroken")].concat();
+    assert_eq!(play("canary = 'b'", "", 150, &["b"]), expect);
     let mut pager =
         Dispatcher::new(StoredNotifyState::default(), Arc::new(terms("[receiver.h.heartbeat]")), at(0));
     let mut sings = |is_blind| {
@@ -371,7 +372,7 @@ fn sends_canary_every_minute() {
 /// A dispatcher that notified an alert and then had its config reloaded twice.
 fn changed(before: &str, after: &str) -> Dispatcher {
     let mut pager = Dispatcher::new(StoredNotifyState::default(), Arc::new(terms(before)), at(0));
-    pager.hear(&[transition(1, "fire", "crit1", at(0))]);
+    pager.process(&[transition(1, "fire", "crit1", at(0))]);
     assert!(!pass(&mut pager, 0..4).is_empty());
     [4, 5].into_iter().for_each(|second| pager.set_terms(Arc::new(terms(after)), at(second)));
     pager
@@ -381,7 +382,7 @@ fn changed(before: &str, after: &str) -> Dispatcher {
 fn reroutes_alert_when_route_is_removed() {
     let mut pager = changed(ONE, "[[route]]\nname = 'other'\nreceivers = ['b']");
     assert_eq!(pass(&mut pager, 5..910), ["7 firing b crit1", "907 reminder b crit1"]);
-    pager.hear(&[transition(2, "end", "crit1", at(910))]);
+    pager.process(&[transition(2, "end", "crit1", at(910))]);
     assert_eq!(pass(&mut pager, 910..920), ["912 resolved a crit1", "912 resolved b crit1"]);
     assert_eq!(pass(&mut changed(ONE, ONE), 5..910), ["902 reminder a crit1"]);
 }
@@ -397,7 +398,7 @@ fn replacement_receiver_gets_reminders() {
 fn alert_resolves_with_its_notified_labels() {
     let (mut pager, mut end) = (changed(ONE, ONE), transition(2, "end", "crit1", at(5)));
     Arc::make_mut(&mut end.alert).labels.set("team", "db");
-    pager.hear(&[end]);
+    pager.process(&[end]);
     pager.advance(&MuteInputs::default(), at(5));
     assert_eq!(pager.send(at(7))[0].1.alerts[0].labels, alert("crit1").labels);
 }

@@ -104,7 +104,7 @@ pub(crate) fn special(address: IpAddr) -> Option<&'static str> {
 }
 
 /// Unwraps an IPv4 address that is embedded in an IPv6 address.
-pub(crate) fn meant(address: IpAddr) -> IpAddr {
+pub(crate) fn embedded_ipv4(address: IpAddr) -> IpAddr {
     let IpAddr::V6(v6) = address else { return address };
     let [a, b, c, d, e, f, high, low] = v6.segments();
     let v4 = |high: u16, low: u16| IpAddr::V4(Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)));
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn classifies_addresses_in_every_notation() {
         let check = |address: &str, expect: Option<&str>| {
-            assert_eq!(special(meant(address.parse().unwrap())), expect, "{address}");
+            assert_eq!(special(embedded_ipv4(address.parse().unwrap())), expect, "{address}");
         };
         for address in ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1", "::127.0.0.1", "64:ff9b::7f00:1"]
         {

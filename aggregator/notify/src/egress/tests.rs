@@ -33,7 +33,7 @@ fn special_addresses_are_denied_by_default() {
         ("169.254.169.254", "169.254.169.254 (link-local)"),
         ("10.1.2.3", "10.1.2.3 (private)"),
     ] {
-        assert_eq!(closed.judge(address.parse().unwrap()).unwrap_err().to_string(), denied(expect));
+        assert_eq!(closed.check_address(address.parse().unwrap()).unwrap_err().to_string(), denied(expect));
     }
 }
 

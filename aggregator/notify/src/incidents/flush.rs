@@ -17,7 +17,7 @@ const RECURRENCE_WAIT: Duration = Duration::from_secs(90);
 
 /// One flush of one incident.
 pub(super) struct Turn<'a> {
-    pub(super) book: &'a mut Incidents,
+    pub(super) incidents: &'a mut Incidents,
     pub(super) terms: &'a RoutingConfig,
     pub(super) waiting: &'a BTreeSet<Arc<str>>,
     pub(super) context: &'a AlertContext,
@@ -27,12 +27,12 @@ pub(super) struct Turn<'a> {
 impl Turn<'_> {
     /// `cases` are the incident's unmuted alerts.
     pub(super) fn take(self, key: &Arc<str>, cases: &[Arc<str>], holds: &mut Holds) -> Vec<Draft> {
-        let Some(incident) = self.book.incidents.get(key).cloned() else { return Vec::new() };
+        let Some(incident) = self.incidents.incidents.get(key).cloned() else { return Vec::new() };
         let Some(route) = self.terms.route(&incident.route) else { return Vec::new() };
-        let open = cases.iter().filter_map(|key| Some((key, self.book.cases.get(key)?)));
+        let open = cases.iter().filter_map(|key| Some((key, self.incidents.cases.get(key)?)));
         // A self-alert is notified only once: the alert engine does not know it, so it cannot be acknowledged.
-        let is_said = |case: &RoutedAlert| case.is_called && self_alerts::about(&case.alert).is_some();
-        let open = open.filter(|(_, case)| case.is_open() && !is_said(case));
+        let is_duplicate = |case: &RoutedAlert| case.is_called && self_alerts::about(&case.alert).is_some();
+        let open = open.filter(|(_, case)| case.is_open() && !is_duplicate(case));
         let (called, mut new): (Vec<_>, Vec<_>) =
             open.partition(|(_, case)| case.is_called && !case.has_risen());
         // Between the failures of a flapping alert its timers keep running, and what falls due waits for the next one.
@@ -41,7 +41,10 @@ impl Turn<'_> {
         new.retain(is_failing);
         let mut clock = incident.clock.clone();
         clock.notified_early.retain(|key| {
-            self.book.cases.get(key).is_some_and(|case| case.is_open() && !self.context.has_recovered(case))
+            self.incidents
+                .cases
+                .get(key)
+                .is_some_and(|case| case.is_open() && !self.context.has_recovered(case))
         });
         let mut drafts = Vec::new();
         if called.is_empty() {
@@ -54,18 +57,18 @@ impl Turn<'_> {
                 clock.postpone_reminder(route, later(soon, RECURRENCE_WAIT), self.now);
             }
             for due in clock.turn(route, self.now) {
-                drafts.extend(self.again(key, &failing, (route, due)));
+                drafts.extend(self.again(key, &failing, route, due));
             }
         }
         let mut fresh = Vec::new();
         // The `due` of a notified case is the time of its notification.
         let last = called.iter().map(|(_, case)| case.due).max().filter(|_| !route.group_interval.is_zero());
-        match new.iter().map(|(key, case)| release(route, (key, case), last)).min() {
+        match new.iter().map(|(key, case)| release(route, key, case, last)).min() {
             Some((at, cause)) if at > self.now => {
-                new.iter().for_each(|(_, case)| holds.add((&case.alert.id, &route.name), cause, Some(at)));
+                new.iter().for_each(|(_, case)| holds.add(&case.alert.id, &route.name, cause, Some(at)));
             }
             Some(_) => {
-                clock.told(route, self.now);
+                clock.start(route, self.now);
                 drafts.extend(self.announce(key, &new, &route.audience(clock.steps)));
                 // The snapshot may still show the recurrence that a risen case is being notified of.
                 let early =
@@ -76,11 +79,15 @@ impl Turn<'_> {
             None => {}
         }
         for key in &fresh {
-            let case = self.book.cases.change(key);
+            let case = self.incidents.cases.change(key);
             case.into_iter().for_each(|case| (case.is_called, case.due) = (true, self.now));
         }
         if clock != incident.clock {
-            self.book.incidents.change(key).into_iter().for_each(|incident| incident.clock = clock.clone());
+            self.incidents
+                .incidents
+                .change(key)
+                .into_iter()
+                .for_each(|incident| incident.clock = clock.clone());
         }
         drafts
     }
@@ -92,11 +99,11 @@ impl Turn<'_> {
         cases: &[(&Arc<str>, &RoutedAlert)],
         audience: &BTreeSet<Arc<str>>,
     ) -> Vec<Draft> {
-        let mut pages = self.tell(incident, cases, audience);
+        let mut pages = self.address(incident, cases, audience);
         for (key, case) in cases {
-            for (receiver, told) in &case.told {
+            for (receiver, delivery) in &case.told {
                 if !audience.contains(receiver) && self.terms.receivers.contains_key(receiver) {
-                    pages.add(receiver, &told.incident, key);
+                    pages.add(receiver, &delivery.incident, key);
                 }
             }
         }
@@ -108,13 +115,14 @@ impl Turn<'_> {
         &self,
         key: &Arc<str>,
         cases: &[(&Arc<str>, &RoutedAlert)],
-        (route, due): (&Route, Due),
+        route: &Route,
+        due: Due,
     ) -> Vec<Draft> {
         match due {
             Due::Escalation(step) => {
                 let at = usize::try_from(step).unwrap_or(usize::MAX).saturating_sub(1);
                 let receivers = route.steps.get(at).map(|step| step.receivers.iter().cloned().collect());
-                let pages = self.tell(key, cases, &receivers.unwrap_or_default());
+                let pages = self.address(key, cases, &receivers.unwrap_or_default());
                 pages.drafts(Kind::Escalation, step.into())
             }
             Due::Reminder(count) => self.remind(key, cases, route).drafts(Kind::Reminder, count.into()),
@@ -124,12 +132,13 @@ impl Turn<'_> {
     /// Reminds the receivers that were notified. If there are none, or one was removed from the config, also notifies
     /// the rest of the route's audience, unless a page is already queued.
     fn remind(&self, incident: &Arc<str>, cases: &[(&Arc<str>, &RoutedAlert)], route: &Route) -> Grouped {
-        let audience = route.audience(self.book.incidents.get(incident).map_or(0, |own| own.clock.steps));
+        let audience =
+            route.audience(self.incidents.incidents.get(incident).map_or(0, |own| own.clock.steps));
         let is_there = |receiver: &Arc<str>| self.terms.receivers.contains_key(receiver);
         let mut pages = Grouped::default();
         for (key, case) in cases {
             let knowing = case.told.iter().filter(|(receiver, _)| is_there(receiver));
-            knowing.for_each(|(receiver, told)| pages.add(receiver, &told.incident, key));
+            knowing.for_each(|(receiver, delivery)| pages.add(receiver, &delivery.incident, key));
             let is_lost = case.told.is_empty() || !case.told.keys().all(is_there);
             if is_lost && !self.waiting.contains(*key) {
                 let others = audience.iter().filter(|receiver| !case.told.contains_key(*receiver));
@@ -140,7 +149,7 @@ impl Turn<'_> {
     }
 
     /// Addresses every alert to every receiver, except a self-alert to the receiver that it is about.
-    fn tell(
+    fn address(
         &self,
         incident: &Arc<str>,
         cases: &[(&Arc<str>, &RoutedAlert)],
@@ -156,7 +165,11 @@ impl Turn<'_> {
             }
             for receiver in left {
                 // A receiver gets the resolution under the incident of its first notification, so that must not change.
-                pages.add(receiver, case.told.get(receiver).map_or(incident, |told| &told.incident), key);
+                pages.add(
+                    receiver,
+                    case.told.get(receiver).map_or(incident, |delivery| &delivery.incident),
+                    key,
+                );
             }
         }
         pages
@@ -164,11 +177,7 @@ impl Turn<'_> {
 }
 
 /// When a case may be notified, and what it waits for. `last` is the time of its incident's previous firing page.
-fn release(
-    route: &Route,
-    (key, case): (&str, &RoutedAlert),
-    last: Option<WallTime>,
-) -> (WallTime, HoldCause) {
+fn release(route: &Route, key: &str, case: &RoutedAlert, last: Option<WallTime>) -> (WallTime, HoldCause) {
     let interval_end = last.filter(|_| !case.has_risen() && !route.is_urgent(&case.alert));
     if let Some(end) =
         interval_end.map(|last| later(last, route.group_interval)).filter(|end| *end > case.due)

@@ -20,7 +20,8 @@ impl Incidents {
     pub(crate) fn relabel(
         &mut self,
         snapshot: &AlertSnapshot,
-        (terms, log): (&RoutingConfig, &mut DeliveryLog),
+        terms: &RoutingConfig,
+        log: &mut DeliveryLog,
         now: WallTime,
     ) -> Relabelled {
         let open = self.cases.all().iter().filter(|(_, case)| !case.is_over());
@@ -46,7 +47,7 @@ impl Incidents {
             self.route_again(terms, now);
             let new = self.cases.all().iter().filter(|(key, _)| !known.contains(*key));
             let routed: HashSet<&str> = new.map(|(_, case)| &*case.alert.id).collect();
-            routed.into_iter().for_each(|alert| log.route_with(alert, (self, terms), now));
+            routed.into_iter().for_each(|alert| log.route_with(alert, self, terms, now));
         }
         changed
     }

@@ -58,9 +58,9 @@ impl Incidents {
             if is_notified && case.is_open() && alert.severity <= case.alert.severity {
                 continue;
             }
-            for (receiver, told) in &mut case.told {
+            for (receiver, delivery) in &mut case.told {
                 if terms.protocol(receiver) == Protocol::Alertmanager {
-                    told.supersede(&case.alert.labels);
+                    delivery.supersede(&case.alert.labels);
                 }
             }
             (case.alert, case.due) = (alert.clone(), RISEN);
@@ -76,7 +76,7 @@ impl Incidents {
         };
         for ((key, _), route) in misplaced.zip(routes.iter().filter(is_vacant)) {
             let seed = format!("{key}/{}/{}", transition.at.as_millis(), route.name);
-            let incident = self.incident((&route.name, route.group(alert)), &seed, &BTreeSet::new());
+            let incident = self.incident(&route.name, route.group(alert), &seed, &BTreeSet::new());
             self.cases.change(key).into_iter().for_each(|case| case.incident = incident.clone());
         }
         self.enter(transition, terms);

@@ -17,15 +17,16 @@ impl Incidents {
             let Some(Incident { route, group, .. }) = self.incidents.get(&incident).cloned() else {
                 continue;
             };
-            let incident = self.incident((&route, group), &key, &attended);
+            let incident = self.incident(&route, group, &key, &attended);
             self.cases.change(&key).into_iter().for_each(|case| case.incident = incident.clone());
         }
     }
 
     /// Incidents whose notified alerts are all acknowledged.
     fn attended(&self) -> BTreeSet<Arc<str>> {
-        let told = self.cases.all().values().filter(|case| case.is_called && !case.is_over());
-        let (acked, open): (Vec<&RoutedAlert>, Vec<&RoutedAlert>) = told.partition(|case| case.is_acked());
+        let describe = self.cases.all().values().filter(|case| case.is_called && !case.is_over());
+        let (acked, open): (Vec<&RoutedAlert>, Vec<&RoutedAlert>) =
+            describe.partition(|case| case.is_acked());
         let open: BTreeSet<&Arc<str>> = open.into_iter().map(|case| &case.incident).collect();
         let acked = acked.into_iter().map(|case| &case.incident);
         acked.filter(|incident| !open.contains(incident)).cloned().collect()

@@ -4,7 +4,7 @@ fn at(text: &str) -> WallTime {
     WallTime(text.parse::<Timestamp>().unwrap().as_nanosecond().try_into().unwrap())
 }
 
-fn schedule((days, dates): (&[Day], &[u8]), (from, to): (&str, &str), zone: &str) -> Schedule {
+fn schedule(days: &[Day], dates: &[u8], from: &str, to: &str, zone: &str) -> Schedule {
     Schedule::new(&ScheduleSpec { days, dates, from, to, zone }).unwrap()
 }
 
@@ -17,7 +17,7 @@ fn next(schedule: &Schedule, now: &str, count: usize) -> Vec<String> {
 
 #[test]
 fn window_may_span_midnight() {
-    let weekend = schedule((&[Day::Saturday], &[]), ("22:00", "02:00"), "Europe/Berlin");
+    let weekend = schedule(&[Day::Saturday], &[], "22:00", "02:00", "Europe/Berlin");
     let expect = ["2026-12-19T21:00/2026-12-20T01:00", "2026-12-26T21:00/2026-12-27T01:00"];
     assert_eq!(next(&weekend, "2026-12-18T00:00Z", 2), expect);
     assert_eq!(next(&weekend, "2026-12-20T00:59Z", 2), expect, "it is open");
@@ -35,7 +35,7 @@ fn window_may_span_midnight() {
 
 #[test]
 fn follows_dst_transitions() {
-    let daily = |from, to| schedule((&[], &[]), (from, to), "Europe/Berlin");
+    let daily = |from, to| schedule(&[], &[], from, to, "Europe/Berlin");
     let check = |from, to, now: &str, expect: &str| {
         assert_eq!(next(&daily(from, to), now, 1), [expect], "{from} to {to}, {now}");
     };
@@ -52,10 +52,10 @@ fn follows_dst_transitions() {
 #[test]
 fn weekday_and_date_must_both_match() {
     let first: Vec<u8> = (1..=7).collect();
-    let patch_day = schedule((&[Day::Tuesday], &first), ("00:00", "00:00"), "UTC");
+    let patch_day = schedule(&[Day::Tuesday], &first, "00:00", "00:00", "UTC");
     let expect = ["2026-12-01T00:00/2026-12-02T00:00", "2027-01-05T00:00/2027-01-06T00:00"];
     assert_eq!(next(&patch_day, "2026-11-20T00:00Z", 2), expect);
-    let leap = schedule((&[], &[31]), ("10:00", "11:00"), "UTC");
+    let leap = schedule(&[], &[31], "10:00", "11:00", "UTC");
     assert_eq!(next(&leap, "2026-11-01T00:00Z", 1), ["2026-12-31T10:00/2026-12-31T11:00"]);
 }
 

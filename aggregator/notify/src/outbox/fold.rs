@@ -38,27 +38,27 @@ impl QueuedPage {
 impl Outbox {
     /// Adds a page, or folds it into another if the receiver's rate limit requires it. Returns the key of the resulting
     /// page.
-    pub fn add(&mut self, letter: QueuedPage, pages_per_minute_max: usize) -> Arc<str> {
-        self.enqueue(letter, pages_per_minute_max, Folding::AcrossIncidents)
+    pub fn add(&mut self, queued: QueuedPage, pages_per_minute_max: usize) -> Arc<str> {
+        self.enqueue(queued, pages_per_minute_max, Folding::AcrossIncidents)
     }
 
     /// [`Outbox::add`] with a choice of what may be folded.
-    pub(crate) fn enqueue(&mut self, letter: QueuedPage, most: usize, folding: Folding) -> Arc<str> {
-        self.queue(&letter.page.receiver);
-        let target = self.fold_target(&letter, most, folding);
+    pub(crate) fn enqueue(&mut self, queued: QueuedPage, most: usize, folding: Folding) -> Arc<str> {
+        self.queue(&queued.page.receiver);
+        let target = self.fold_target(&queued, most, folding);
         if let Some(other) = target.and_then(|number| self.letters.change(&number)) {
-            other.fold(letter);
+            other.fold(queued);
             return other.page.key.clone();
         }
         let number = self.letters.all().last_key_value().map_or(1, |(last, _)| last + 1);
-        let key = letter.page.key.clone();
-        self.letters.put(number, letter);
+        let key = queued.page.key.clone();
+        self.letters.put(number, queued);
         key
     }
 
     /// The newest waiting page that this one can be folded into, if the receiver has no room for another.
-    fn fold_target(&self, letter: &QueuedPage, most: usize, folding: Folding) -> Option<u64> {
-        let (receiver, now) = (&letter.page.receiver, letter.page.at);
+    fn fold_target(&self, queued: &QueuedPage, most: usize, folding: Folding) -> Option<u64> {
+        let (receiver, now) = (&queued.page.receiver, queued.page.at);
         let queue: &Queue = self.queues.get(receiver)?;
         let waiting: Vec<_> = self.waiting().filter(|(_, other)| other.page.receiver == *receiver).collect();
         if waiting.len() < queue.room(most, now).max(1) {
@@ -68,17 +68,17 @@ impl Outbox {
         // as the reserve can carry them.
         let urgent = waiting.iter().filter(|(_, other)| other.urgent_clusters().next().is_some());
         let is_crowded = urgent.count() >= queue.room_with_reserve(most, now).max(1);
-        let cluster = letter.urgent_clusters().next();
+        let cluster = queued.urgent_clusters().next();
         let is_alike = |other: &QueuedPage| {
             let theirs = other.urgent_clusters().next();
             theirs == cluster || (is_crowded && theirs.is_some() && cluster.is_some())
         };
-        let may_mix = folding == Folding::AcrossIncidents && letter.tells();
-        let cases: BTreeSet<&Arc<str>> = letter.cases.iter().collect();
+        let may_mix = folding == Folding::AcrossIncidents && queued.reports_firing();
+        let cases: BTreeSet<&Arc<str>> = queued.cases.iter().collect();
         for (&number, other) in waiting.into_iter().rev() {
             let is_open = other.is_fresh() && queue.in_flight != Some(number);
-            let is_related = || other.page.incident == letter.page.incident || (may_mix && is_alike(other));
-            if is_open && other.page.kind == letter.page.kind && is_related() {
+            let is_related = || other.page.incident == queued.page.incident || (may_mix && is_alike(other));
+            if is_open && other.page.kind == queued.page.kind && is_related() {
                 return Some(number);
             }
             // An update must not overtake an older one about the same alert, such as its acknowledgement.

@@ -21,7 +21,7 @@ const SHARES: usize = 4;
 /// The oldest waiting page of an incident. It inherits the priority of the pages behind it, which cannot pass it.
 struct Head<'a> {
     number: u64,
-    letter: &'a QueuedPage,
+    queued: &'a QueuedPage,
     severity: Severity,
     clusters: BTreeSet<&'a str>,
 }
@@ -69,14 +69,14 @@ impl Outbox {
         now: WallTime,
     ) -> Vec<u64> {
         let (idle, mut best) = (Queue::default(), BTreeMap::new());
-        for Head { number, letter, severity, clusters } in self.heads(is_held) {
-            let receiver = &letter.page.receiver;
+        for Head { number, queued, severity, clusters } in self.heads(is_held) {
+            let receiver = &queued.page.receiver;
             let queue = self.queues.get(receiver).unwrap_or(&idle);
             let used = clusters.iter().map(|cluster| queue.used_by(cluster, now)).min();
-            let is_ready = letter.is_kept || is_failing || later(letter.not_before, DISK_WAIT) <= now;
+            let is_ready = queued.is_kept || is_failing || later(queued.not_before, DISK_WAIT) <= now;
             let may_go =
                 receivers.get(receiver).is_none_or(|one| queue.admits(one.pages_per_minute_max, used, now));
-            if is_ready && may_go && letter.not_before <= now {
+            if is_ready && may_go && queued.not_before <= now {
                 let rank = (used.map(Reverse), severity, Reverse(number));
                 let chosen = best.entry(receiver).or_insert(rank);
                 *chosen = rank.max(*chosen);
@@ -88,28 +88,28 @@ impl Outbox {
     /// Why a page cannot be sent now, and the earliest time at which it can.
     pub(crate) fn hold(
         &self,
-        letter: &QueuedPage,
+        queued: &QueuedPage,
         policy: &ReceiverPolicy,
         now: WallTime,
     ) -> Option<(HoldCause, WallTime)> {
-        let queue = self.queues.get(&letter.page.receiver);
-        let retry = queue.map_or(letter.not_before, |queue| queue.not_before.max(letter.not_before));
+        let queue = self.queues.get(&queued.page.receiver);
+        let retry = queue.map_or(queued.not_before, |queue| queue.not_before.max(queued.not_before));
         if retry > now {
             return Some((HoldCause::Retry, retry));
         }
         let (queue, most) = (queue.filter(|queue| queue.in_flight.is_none())?, policy.pages_per_minute_max);
         let (oldest, _) = queue.tried.iter().rev().nth(most.saturating_sub(1))?;
-        let used = letter.urgent_clusters().map(|cluster| queue.used_by(cluster, now)).min();
+        let used = queued.urgent_clusters().map(|cluster| queue.used_by(cluster, now)).min();
         (!queue.is_within_limit(most, used, now)).then(|| (HoldCause::RateLimit, later(*oldest, MINUTE)))
     }
 
     fn heads(&self, is_held: &dyn Fn(&QueuedPage) -> bool) -> Vec<Head<'_>> {
         let mut heads = BTreeMap::new();
-        for (&number, letter) in self.waiting().filter(|(_, letter)| !is_held(letter)) {
-            let first = Head { number, letter, severity: Severity::Info, clusters: BTreeSet::new() };
-            let head = heads.entry((&letter.page.receiver, &letter.page.incident)).or_insert(first);
-            head.severity = head.severity.max(letter.severity());
-            head.clusters.extend(letter.urgent_clusters());
+        for (&number, queued) in self.waiting().filter(|(_, queued)| !is_held(queued)) {
+            let first = Head { number, queued, severity: Severity::Info, clusters: BTreeSet::new() };
+            let head = heads.entry((&queued.page.receiver, &queued.page.incident)).or_insert(first);
+            head.severity = head.severity.max(queued.severity());
+            head.clusters.extend(queued.urgent_clusters());
         }
         heads.into_values().collect()
     }

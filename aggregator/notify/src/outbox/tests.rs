@@ -10,7 +10,7 @@ fn at(second: i64) -> WallTime {
 }
 
 /// A page of an incident, created at `second`.
-fn letter(receiver: &str, incident: &str, second: i64) -> QueuedPage {
+fn queued_page(receiver: &str, incident: &str, second: i64) -> QueuedPage {
     let alerts = vec![Arc::new(alert(incident))];
     let page = Page {
         kind: Kind::Firing,
@@ -45,12 +45,14 @@ impl Outbox {
 #[test]
 fn sends_one_page_per_receiver_most_severe_first() {
     let mut outbox = Outbox::default();
-    let mut urgent = letter("a", "y", 0);
+    let mut urgent = queued_page("a", "y", 0);
     urgent.page.alerts =
         vec![Arc::new(quorate_alerting::Alert { severity: Severity::Critical, ..alert("y") })];
-    let unkept = QueuedPage { is_kept: false, ..letter("c", "z", 0) };
-    for letter in [letter("a", "x", 0), urgent, letter("b", "x", 0), letter("a", "y", 0), unkept] {
-        outbox.add(letter, 20);
+    let uncommitted = QueuedPage { is_kept: false, ..queued_page("c", "z", 0) };
+    for queued in
+        [queued_page("a", "x", 0), urgent, queued_page("b", "x", 0), queued_page("a", "y", 0), uncommitted]
+    {
+        outbox.add(queued, 20);
     }
     assert_eq!(outbox.now(0), [2, 3], "the disk does not have the last one");
     outbox.leave(2, at(0));
@@ -62,11 +64,11 @@ fn sends_one_page_per_receiver_most_severe_first() {
 #[test]
 fn failed_page_backs_off_and_lets_others_pass() {
     let mut outbox = Outbox::default();
-    outbox.add(letter("a", "x", 0), 20);
-    outbox.add(letter("a", "x", 0), 20);
+    outbox.add(queued_page("a", "x", 0), 20);
+    outbox.add(queued_page("a", "x", 0), 20);
     assert_eq!(outbox.refuse(0, LATER, None), [FailureOutcome::Waits]);
     assert_eq!((outbox.now(0), outbox.now(1)), (vec![], vec![1]), "in order");
-    outbox.add(letter("a", "y", 1), 20);
+    outbox.add(queued_page("a", "y", 1), 20);
     outbox.refuse(1, LATER, None);
     assert_eq!((outbox.now(2), outbox.now(3)), (vec![], vec![1]));
     outbox.refuse(3, Class::Retry { after: Some(Duration::from_secs(7200)) }, None);
@@ -81,11 +83,11 @@ fn failed_page_backs_off_and_lets_others_pass() {
 #[test]
 fn failing_receiver_moves_pages_to_fallback() {
     let mut outbox = Outbox::default();
-    outbox.add(letter("a", "x", 0), 20);
+    outbox.add(queued_page("a", "x", 0), 20);
     outbox.refuse(0, LATER, Some("b"));
     outbox.refuse(1, LATER, Some("b"));
     assert!(
-        matches!(&outbox.refuse(3, LATER, Some("b"))[..], [FailureOutcome::Moved(letter)] if &*letter.page.receiver == "a")
+        matches!(&outbox.refuse(3, LATER, Some("b"))[..], [FailureOutcome::Moved(queued)] if &*queued.page.receiver == "a")
     );
     let (_, moved) = outbox.waiting().next().unwrap();
     assert_eq!((&*moved.page.receiver, moved.page.instead_of.as_deref()), ("b", Some("a")));
@@ -98,7 +100,7 @@ fn failing_receiver_moves_pages_to_fallback() {
 fn permanent_error_or_long_backoff_fails_receiver_at_once() {
     let check = |class: Class, expect: Option<bool>| {
         let mut outbox = Outbox::default();
-        outbox.add(letter("a", "x", 0), 20);
+        outbox.add(queued_page("a", "x", 0), 20);
         outbox.refuse(0, class, None);
         assert_eq!(outbox.queues()["a"].is_failing(at(0)), expect, "{class:?}");
     };
@@ -111,8 +113,8 @@ fn permanent_error_or_long_backoff_fails_receiver_at_once() {
 #[test]
 fn long_backoff_releases_pages_to_fallback() {
     let mut outbox = Outbox::default();
-    outbox.add(letter("a", "x", 0), 20);
-    outbox.add(letter("a", "y", 0), 20);
+    outbox.add(queued_page("a", "x", 0), 20);
+    outbox.add(queued_page("a", "y", 0), 20);
     let hour = Class::Retry { after: Some(Duration::from_secs(3600)) };
     assert!(matches!(outbox.refuse(0, hour, Some("b"))[..], [FailureOutcome::Moved(_)]));
     assert_eq!((outbox.stranded(at(0)), outbox.stranded(at(3540))), (vec![2], vec![]), "a minute is no time");
@@ -133,7 +135,7 @@ fn failed_canary_leaves_no_dead_letter() {
 #[test]
 fn gives_up_after_a_day() {
     let mut outbox = Outbox::default();
-    outbox.add(letter("a", "x", 0), 20);
+    outbox.add(queued_page("a", "x", 0), 20);
     assert_eq!(outbox.refuse(86_399, LATER, None), [FailureOutcome::Waits]);
     assert!(matches!(outbox.refuse(86_401, LATER, None)[..], [FailureOutcome::Dead(_)]));
 }
@@ -142,16 +144,16 @@ fn gives_up_after_a_day() {
 fn folds_pages_over_rate_limit() {
     let mut outbox = Outbox::default();
     for number in 0..40 {
-        outbox.add(letter("a", &format!("i{number}"), 0), 3);
+        outbox.add(queued_page("a", &format!("i{number}"), 0), 3);
     }
     let pages: Vec<(usize, u32)> =
-        outbox.waiting().map(|(_, letter)| (letter.page.alerts.len(), letter.page.folded)).collect();
+        outbox.waiting().map(|(_, queued)| (queued.page.alerts.len(), queued.page.folded)).collect();
     assert_eq!(pages, [(1, 0), (1, 0), (38, 0)]);
     outbox.letters.all().keys().copied().collect::<Vec<_>>().iter().for_each(|number| {
         outbox.leave(*number, at(0));
         outbox.taken(*number).unwrap();
     });
-    outbox.add(letter("a", "later", 1), 3);
+    outbox.add(queued_page("a", "later", 1), 3);
     let few = ReceiverPolicy { fallback: None, pages_per_minute_max: 3, is_heartbeat: false };
     let few = BTreeMap::from([("a".into(), few)]);
     let next = |second| outbox.next(&few, (true, &|_| false), at(second));
@@ -162,9 +164,9 @@ fn folds_pages_over_rate_limit() {
 fn folding_keeps_order_of_updates_for_an_alert() {
     let mut outbox = Outbox::default();
     let of_kind = |kind| {
-        let mut letter = letter("a", "x", 0);
-        letter.page.kind = kind;
-        letter
+        let mut queued = queued_page("a", "x", 0);
+        queued.page.kind = kind;
+        queued
     };
     for kind in [Kind::Firing, Kind::Firing, Kind::Acknowledged, Kind::Firing] {
         outbox.add(of_kind(kind), 1);

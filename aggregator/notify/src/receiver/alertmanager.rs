@@ -94,7 +94,7 @@ impl Receiver for Alertmanager {
             let resolved = Some((page.at, Ending::Recovered));
             let test = test_alert(page).map(|alert| Arc::new(Alert { resolved, ..alert }));
             let alerts: Vec<Arc<Alert>> = page.alerts.iter().cloned().chain(test).collect();
-            self.shared.tell(&page.key, &alerts).await?;
+            self.shared.post_alerts(&page.key, &alerts).await?;
             Ok(Receipt::default())
         }))
     }
@@ -160,14 +160,14 @@ impl Shared {
     /// Returns whether the alerts were accepted; `None` if there are none.
     async fn resend(&self) -> Option<bool> {
         let alerts = Some(self.resends().next()).filter(|alerts| !alerts.is_empty())?;
-        let sent = self.tell("", &alerts).await;
+        let sent = self.post_alerts("", &alerts).await;
         if let Err(refused) = &sent {
             tracing::warn!(%refused, alerts = alerts.len(), "failed to resend alerts to Alertmanager");
         }
         Some(sent.is_ok())
     }
 
-    async fn tell(&self, key: &str, alerts: &[Arc<Alert>]) -> Result<(), DeliveryError> {
+    async fn post_alerts(&self, key: &str, alerts: &[Arc<Alert>]) -> Result<(), DeliveryError> {
         let token = bearer(&self.config.token_file).await?;
         let now = SystemClock.now().wall;
         let body: Vec<Value> = alerts.iter().map(|alert| one(alert, &self.links, now)).collect();
@@ -186,7 +186,7 @@ async fn repeat(shared: Weak<Shared>) {
 
 pub(super) fn one(alert: &Alert, links: &Links, now: WallTime) -> Value {
     let end = alert.resolved.map_or(WallTime(now.0.saturating_add(LASTS_NS)), |(at, _)| at);
-    let mut told = json!({
+    let mut body = json!({
         "labels": object(&alert.labels),
         "annotations": object(&LabelSet::new(alert.annotations.clone())),
         "startsAt": alert.since.to_string(),
@@ -196,13 +196,13 @@ pub(super) fn one(alert: &Alert, links: &Links, now: WallTime) -> Value {
     let source = source(alert).filter(|source| is_link(source));
     let source = source.map_or_else(|| links.generator_url(alert), str::to_owned);
     if !source.is_empty() {
-        told["generatorURL"] = source.into();
+        body["generatorURL"] = source.into();
     }
     // Alertmanager drops unknown fields, and `generatorURL` may point elsewhere.
     if let Some(url) = links.alert(alert) {
-        told["annotations"]["quorate_url"] = url.into();
+        body["annotations"]["quorate_url"] = url.into();
     }
-    told
+    body
 }
 
 #[cfg(test)]

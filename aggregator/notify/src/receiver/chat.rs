@@ -11,7 +11,7 @@
 use super::Links;
 use super::escape::{cut, is_link, line, lines};
 use super::summary::{
-    Gist, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
+    Summary, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
 };
 use crate::page::{Kind, Page};
 use quorate_alerting::Alert;
@@ -64,7 +64,7 @@ pub(super) fn fit(page: &Page, links: &Links, render: impl Fn(&Message) -> (Valu
     let budget = |alerts, chars| Budget { alerts, chars, url_bytes: URL_BYTES_MAX };
     let shorter = [3000, 1500, 700, 400].map(|chars| budget(most, chars));
     let fewer = (1..=most).rev().map(|alerts| budget(alerts, 250));
-    let render = |budget| render(&message(page, (&alerts, &shared), links, budget));
+    let render = |budget| render(&message(page, &alerts, &shared, links, budget));
     let fitting =
         shorter.into_iter().chain(fewer).chain([budget(1, 100)]).map(render).find(|(_, fits)| *fits);
     // Small enough for every service, whatever the texts are.
@@ -95,8 +95,8 @@ impl Budget {
     }
 }
 
-fn message(page: &Page, (alerts, shared): (&[&Alert], &LabelSet), links: &Links, budget: Budget) -> Message {
-    let gist = Gist::of(page);
+fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, budget: Budget) -> Message {
+    let summary = Summary::of(page);
     let total = alerts.len().saturating_add(usize::try_from(page.folded).unwrap_or(usize::MAX));
     let listed = alerts.iter().take(budget.alerts);
     let mut sections: Vec<Vec<Line>> = listed
@@ -104,7 +104,7 @@ fn message(page: &Page, (alerts, shared): (&[&Alert], &LabelSet), links: &Links,
         .collect();
     let unlisted = total.saturating_sub(sections.len());
     if alerts.is_empty() {
-        sections.push(vec![Line::Heading(gist.message.to_string(), None)]);
+        sections.push(vec![Line::Heading(summary.message.to_string(), None)]);
     }
     let shared = labels_beyond_title(shared);
     let evidence =
@@ -133,8 +133,8 @@ fn message(page: &Page, (alerts, shared): (&[&Alert], &LabelSet), links: &Links,
         ("More", Some(links.custom.clone())),
     ];
     Message {
-        title: title(page, &gist, total),
-        severity: (!matches!(page.kind, Kind::Resolved | Kind::Acknowledged)).then_some(gist.severity),
+        title: title(page, &summary, total),
+        severity: (!matches!(page.kind, Kind::Resolved | Kind::Acknowledged)).then_some(summary.severity),
         sections,
         links: all.into_iter().filter_map(|(label, url)| Some((label, budget.url(url)?))).collect(),
     }
@@ -146,8 +146,8 @@ fn labels_beyond_title(labels: &LabelSet) -> String {
 }
 
 /// What a phone shows on its lock screen, such as `🚨 [critical] NodeDown on web-1`.
-fn title(page: &Page, gist: &Gist<'_>, total: usize) -> String {
-    let (icon, severity) = (emoji(gist.severity), gist.severity.as_str());
+fn title(page: &Page, summary: &Summary<'_>, total: usize) -> String {
+    let (icon, severity) = (emoji(summary.severity), summary.severity.as_str());
     let state = match page.kind {
         Kind::Firing => format!("{icon} [{severity}]"),
         Kind::Reminder => format!("{icon} [{severity}, reminder]"),
@@ -156,24 +156,25 @@ fn title(page: &Page, gist: &Gist<'_>, total: usize) -> String {
         Kind::Resolved => "✅ [resolved]".to_owned(),
         Kind::Test => format!("{icon} [test]"),
     };
-    let node = if gist.node.is_empty() { String::new() } else { format!(" on {}", gist.node) };
+    let node = if summary.node.is_empty() { String::new() } else { format!(" on {}", summary.node) };
     let more = if total > 1 { format!(" (and {} more)", total - 1) } else { String::new() };
-    format!("{state} {}{more}", cut(&line(&format!("{}{node}", gist.name)), TITLE_CHARS_MAX))
+    format!("{state} {}{more}", cut(&line(&format!("{}{node}", summary.name)), TITLE_CHARS_MAX))
 }
 
 /// One alert, with the labels that set it apart. A resolved one needs no instructions.
 fn section(alert: &Alert, shared: &LabelSet, url: Option<String>, budget: Budget) -> Vec<Line> {
-    let gist = Gist::of_alert(alert);
-    let summary = Some(line(&gist.message)).filter(|text| !text.is_empty());
+    let page_summary = Summary::of_alert(alert);
+    let summary = Some(line(&page_summary.message)).filter(|text| !text.is_empty());
     let mut section = vec![Line::Heading(cut(summary.as_deref().unwrap_or("Alert"), budget.chars), url)];
     section.extend(budget.field("Labels", &line(&labels_beyond(alert, shared))));
     if let Some(lasted) = lasted(alert) {
         section.push(Line::Field("Resolved after", lasted));
         return section;
     }
-    section.extend(budget.field("Description", gist.description));
-    let runbook = budget.url(Some(gist.runbook.trim().to_owned())).map(|url| Line::Url("Runbook", url));
-    section.extend(runbook.or_else(|| budget.field("Runbook", gist.runbook)));
-    section.push(Line::Field("Since", gist.at.to_string()));
+    section.extend(budget.field("Description", page_summary.description));
+    let runbook =
+        budget.url(Some(page_summary.runbook.trim().to_owned())).map(|url| Line::Url("Runbook", url));
+    section.extend(runbook.or_else(|| budget.field("Runbook", page_summary.runbook)));
+    section.push(Line::Field("Since", page_summary.at.to_string()));
     section
 }

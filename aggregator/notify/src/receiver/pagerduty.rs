@@ -9,7 +9,7 @@ mod keys;
 pub(crate) use keys::Keys;
 
 use super::post::{post, secret_text, within};
-use super::summary::{Gist, common_labels, is_over, labels_beyond, others, ranked, rest};
+use super::summary::{Summary, common_labels, is_over, labels_beyond, others, ranked, rest};
 use super::{DeliveryError, Links, Receipt, Receiver, escape};
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
@@ -94,7 +94,7 @@ impl Receiver for PagerDuty {
 /// The events of a page in order, and the receipt for when all of them are accepted.
 pub(crate) fn events(page: &Page, routing_key: &str, links: &Links) -> (Vec<Value>, Receipt) {
     let keys = Keys::decode(page.thread.as_deref());
-    let mut keys = keys.unwrap_or_else(|| Keys::new(&page.incident, Gist::of(page).severity, false));
+    let mut keys = keys.unwrap_or_else(|| Keys::new(&page.incident, Summary::of(page).severity, false));
     let mut events = Vec::new();
     for &action in actions(page) {
         let mut first = event(action, &keys.current, routing_key);
@@ -146,8 +146,8 @@ fn event_links(page: &Page, links: &Links) -> Vec<Value> {
     let pages = [(links.leading(page), "View in Quorate"), (links.list(page), "All alerts in Quorate")];
     let pages = pages.iter().filter_map(|(url, text)| Some((url.as_deref()?, (*text).to_owned())));
     let mut seen = BTreeSet::new();
-    let named = ranked(page).into_iter().take(1 + OTHERS_MAX).map(Gist::of_alert);
-    let runbooks = named.map(|gist| (gist.runbook.trim(), format!("Runbook: {}", name(gist.name))));
+    let named = ranked(page).into_iter().take(1 + OTHERS_MAX).map(Summary::of_alert);
+    let runbooks = named.map(|summary| (summary.runbook.trim(), format!("Runbook: {}", name(summary.name))));
     let all = pages.chain(runbooks).chain([(links.custom.as_str(), "More".to_owned())]);
     let usable =
         all.filter(|(href, _)| escape::is_link(href) && href.len() <= LINK_BYTES_MAX && seen.insert(*href));
@@ -159,24 +159,24 @@ fn name(text: &str) -> String {
 }
 
 fn payload(page: &Page, links: &Links) -> Value {
-    let gist = Gist::of(page);
+    let summary = Summary::of(page);
     let or = |text: &str, other: &str| name(if text.is_empty() { other } else { text });
     let more = match others(page) {
         0 => String::new(),
         more => format!(" (and {more} more)"),
     };
-    let message = escape::cut(&escape::line(&gist.message), SUMMARY_CHARS_MAX - more.len());
+    let message = escape::cut(&escape::line(&summary.message), SUMMARY_CHARS_MAX - more.len());
     let mut payload = json!({
         "summary": message + &more,
-        "severity": severity(gist.severity),
-        "source": or(gist.node, or(gist.cluster, "quorate").as_str()),
-        "timestamp": gist.at.to_string(),
-        "class": name(gist.name),
-        "component": or(gist.component, gist.name),
+        "severity": severity(summary.severity),
+        "source": or(summary.node, or(summary.cluster, "quorate").as_str()),
+        "timestamp": summary.at.to_string(),
+        "class": name(summary.name),
+        "component": or(summary.component, summary.name),
         "custom_details": details(page, links),
     });
-    if !gist.cluster.is_empty() {
-        payload["group"] = name(gist.cluster).into();
+    if !summary.cluster.is_empty() {
+        payload["group"] = name(summary.cluster).into();
     }
     payload
 }
@@ -223,12 +223,12 @@ fn details(page: &Page, links: &Links) -> Value {
 
 fn other(alert: &Alert, shared: &LabelSet, links: &Links) -> String {
     let url = links.alert(alert).unwrap_or_default();
-    let (gist, labels) = (Gist::of_alert(alert), labels_beyond(alert, shared));
+    let (summary, labels) = (Summary::of_alert(alert), labels_beyond(alert, shared));
     let fields = [
-        ("", &*gist.message),
+        ("", &*summary.message),
         ("Labels: ", &*labels),
-        ("Description: ", gist.description),
-        ("Runbook: ", gist.runbook),
+        ("Description: ", summary.description),
+        ("Runbook: ", summary.runbook),
         ("View: ", &*url),
     ];
     let line =

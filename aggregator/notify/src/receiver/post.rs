@@ -22,7 +22,7 @@ use std::time::Duration;
 /// The longest wait that a receiver can ask for.
 const AFTER_MAX: Duration = Duration::from_secs(3600);
 /// How much of a response body an error quotes.
-const TOLD_CHARS_MAX: usize = 200;
+const QUOTED_CHARS_MAX: usize = 200;
 /// Stable across retries of a page, so that the server can discard duplicates.
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
 
@@ -168,11 +168,11 @@ impl Reply {
             Class::Permanent
         };
         let body = self.secrets.redact(&String::from_utf8_lossy(body));
-        let told = match escape::cut(&escape::line(&body), TOLD_CHARS_MAX) {
+        let message = match escape::cut(&escape::line(&body), QUOTED_CHARS_MAX) {
             _ if status.is_redirection() => ": redirects are not followed".to_owned(),
             _ if is_from_proxy => ": check the proxy's user name and password".to_owned(),
-            told if told.is_empty() => String::new(),
-            told => format!(": {told}"),
+            message if message.is_empty() => String::new(),
+            message => format!(": {told}"),
         };
         let status = status.as_u16();
         let text = Reason::new(Some(status), format!("{} answered {status}{told}", self.origin));

@@ -1,7 +1,7 @@
 //! Renders a page as JSON records, one per alert, for the log and Redis receivers.
 
 use super::Links;
-use super::summary::Gist;
+use super::summary::Summary;
 use super::webhook::object;
 use crate::page::Page;
 use quorate_alerting::Alert;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// One record per alert, or a single record for a page without alerts.
 pub(crate) fn records(page: &Page, links: &Links) -> Vec<Value> {
     if page.alerts.is_empty() {
-        return vec![linked(base(page, &Gist::of(page)), links.page(page))];
+        return vec![linked(base(page, &Summary::of(page)), links.page(page))];
     }
     page.alerts.iter().map(|alert| linked(of_alert(page, alert), links.alert(alert))).collect()
 }
@@ -23,17 +23,17 @@ fn linked(mut record: Value, url: Option<String>) -> Value {
     record
 }
 
-fn base(page: &Page, gist: &Gist<'_>) -> Value {
+fn base(page: &Page, summary: &Summary<'_>) -> Value {
     json!({
         "timestamp": page.at.to_string(),
         "event": page.kind,
         "key": &*page.key,
         "incident": &*page.incident,
-        "severity": gist.severity,
-        "alert_type": gist.name,
-        "message": gist.message,
-        "node": gist.node,
-        "cluster": gist.cluster,
+        "severity": summary.severity,
+        "alert_type": summary.name,
+        "message": summary.message,
+        "node": summary.node,
+        "cluster": summary.cluster,
         "folded": page.folded,
         "possible_duplicate": page.is_possible_duplicate,
         "durable": page.is_durable,
@@ -41,7 +41,7 @@ fn base(page: &Page, gist: &Gist<'_>) -> Value {
 }
 
 fn of_alert(page: &Page, alert: &Alert) -> Value {
-    let mut record = base(page, &Gist::of_alert(alert));
+    let mut record = base(page, &Summary::of_alert(alert));
     record["alert_id"] = (*alert.id).into();
     record["rule"] = (*alert.rule).into();
     record["state"] = alert.state.as_str().into();

@@ -10,7 +10,7 @@
 use super::pacer::Pacer;
 use super::post::{address, bearer, post, within};
 use super::summary::{
-    Gist, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
+    Summary, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
     rest,
 };
 use super::{Class, DeliveryError, Links, Receipt, Receiver, escape};
@@ -129,22 +129,22 @@ impl Slack {
                 at("channel").zip(at("ts")).map(|(channel, stamp)| format!("{channel} {stamp}").into());
             return Ok(Receipt { thread });
         };
-        let mut said = message(page, channel, &self.links);
+        let mut reported = message(page, channel, &self.links);
         if is_over(page) {
-            let mut over = said.clone();
+            let mut over = reported.clone();
             over["ts"] = stamp.into();
-            over["text"] = fit_for_update(said["text"].as_str().unwrap_or_default()).into();
+            over["text"] = fit_for_update(reported["text"].as_str().unwrap_or_default()).into();
             match self.call(page, "/chat.update", &over).await {
                 // The first message was probably deleted. Reply in the thread anyway.
                 Err(DeliveryError { class: Class::Permanent, .. }) | Ok(_) => {}
                 Err(refused) => return Err(refused),
             }
         }
-        said["thread_ts"] = stamp.into();
+        reported["thread_ts"] = stamp.into();
         // Broadcast to the channel, because only users who work on the incident follow its thread.
         let is_for_all = matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation);
-        said["reply_broadcast"] = is_for_all.into();
-        self.call(page, "/chat.postMessage", &said).await?;
+        reported["reply_broadcast"] = is_for_all.into();
+        self.call(page, "/chat.postMessage", &reported).await?;
         Ok(Receipt { thread: page.thread.clone() })
     }
 
@@ -168,7 +168,7 @@ fn verdict(answer: &EgressResponse) -> Result<Value, DeliveryError> {
         return Ok(body);
     }
     let error = body.get("error").and_then(Value::as_str).unwrap_or("no reason");
-    let told = format!("Slack answered `{}`", escape::cut(&escape::line(error), SHORT_CHARS_MAX));
+    let text = format!("Slack answered `{}`", escape::cut(&escape::line(error), SHORT_CHARS_MAX));
     let passing = [
         "ratelimited",
         "rate_limited",
@@ -177,7 +177,7 @@ fn verdict(answer: &EgressResponse) -> Result<Value, DeliveryError> {
         "request_timeout",
         "service_unavailable",
     ];
-    Err(if passing.contains(&error) { DeliveryError::retry(told) } else { DeliveryError::permanent(told) })
+    Err(if passing.contains(&error) { DeliveryError::retry(text) } else { DeliveryError::permanent(text) })
 }
 
 pub(super) fn message(page: &Page, channel: &str, links: &Links) -> Value {
@@ -206,33 +206,33 @@ pub(super) fn message(page: &Page, channel: &str, links: &Links) -> Value {
 
 /// The end of an incident: a line for each alert, without instructions.
 fn over(page: &Page, links: &Links) -> String {
-    let (gist, alerts) = (Gist::of(page), ranked(page));
+    let (summary, alerts) = (Summary::of(page), ranked(page));
     let after = alerts.iter().find_map(|alert| lasted(alert));
     let after = after.map_or_else(String::new, |lasted| format!(" (after {lasted})"));
     let labels =
         alerts.first().map(|alert| labels_beyond(alert, &alert.labels.only(|name| name == "severity")));
     let labels = field("*Labels:*", &labels.unwrap_or_default(), LABELS_CHARS_MAX);
-    let message = linked(links.leading(page), &short(&gist.message));
+    let message = linked(links.leading(page), &short(&summary.message));
     format!("✅ *Resolved:* {message}{after}{labels}{}", list(page, links))
 }
 
 fn alert(page: &Page, links: &Links) -> String {
-    let gist = Gist::of(page);
+    let summary = Summary::of(page);
     let (emoji, state) = match page.kind {
-        Kind::Firing | Kind::Test => (emoji(gist.severity), String::new()),
-        Kind::Reminder => (emoji(gist.severity), " (reminder)".to_owned()),
-        Kind::Escalation => (emoji(gist.severity), " (escalated: not acknowledged)".to_owned()),
+        Kind::Firing | Kind::Test => (emoji(summary.severity), String::new()),
+        Kind::Reminder => (emoji(summary.severity), " (reminder)".to_owned()),
+        Kind::Escalation => (emoji(summary.severity), " (escalated: not acknowledged)".to_owned()),
         Kind::Acknowledged => ("👀", format!(" ({})", short(&acknowledged(page)))),
         Kind::Resolved => ("✅", format!(" (resolved, {} left)", page.remaining)),
     };
     // Slack collapses long messages, which hides the links at the end.
     let mut text = format!("{emoji} {}{state}", linked(links.leading(page), "*Quorate Alert*"));
-    let (message, at) = (escape::slack_within(&gist.message, LONG_CHARS_MAX), gist.at.to_string());
+    let (message, at) = (escape::slack_within(&summary.message, LONG_CHARS_MAX), summary.at.to_string());
     for (name, value) in [
-        ("Severity", gist.severity.as_str().to_owned()),
-        ("Type", short(gist.name)),
+        ("Severity", summary.severity.as_str().to_owned()),
+        ("Type", short(summary.name)),
         ("Message", message),
-        ("Node", short(gist.node)),
+        ("Node", short(summary.node)),
         ("Time", at),
     ] {
         if !value.is_empty() {
@@ -244,8 +244,8 @@ fn alert(page: &Page, links: &Links) -> String {
         let shown = alert.labels.only(|name| ["alertname", "severity", "node"].contains(&name));
         text += &field("*Labels:*", &labels_beyond(alert, &shown), 2 * LABELS_CHARS_MAX);
     }
-    text += &field("*Description:*", gist.description, LONG_CHARS_MAX);
-    text += &runbook("*Runbook:*", gist.runbook);
+    text += &field("*Description:*", summary.description, LONG_CHARS_MAX);
+    text += &runbook("*Runbook:*", summary.runbook);
     let evidence = leading.map_or("", |alert| annotation(alert, "evidence"));
     if !evidence.is_empty() {
         write!(text, "\n```\n{}\n```", escape::slack_within(evidence, LONG_CHARS_MAX)).ok();
@@ -257,14 +257,14 @@ fn alert(page: &Page, links: &Links) -> String {
 fn list(page: &Page, links: &Links) -> String {
     let ((named, left), shared) = (rest(page, NAMED_MAX), common_labels(page));
     let entry = |alert: &Alert| {
-        let gist = Gist::of_alert(alert);
+        let summary = Summary::of_alert(alert);
         let labels = field("    Labels:", &labels_beyond(alert, &shared), LABELS_CHARS_MAX);
-        let message = linked(links.alert(alert), &short(&gist.message));
+        let message = linked(links.alert(alert), &short(&summary.message));
         if alert.resolved.is_some() {
             return format!("\n• ✅ {message}{labels}");
         }
-        let description = field("    Description:", gist.description, DESCRIPTION_CHARS_MAX);
-        let runbook = runbook("    Runbook:", gist.runbook);
+        let description = field("    Description:", summary.description, DESCRIPTION_CHARS_MAX);
+        let runbook = runbook("    Runbook:", summary.runbook);
         format!("\n• {} {message}{labels}{description}{runbook}", emoji(alert.severity))
     };
     named.into_iter().map(entry).collect::<String>() + &more(left)

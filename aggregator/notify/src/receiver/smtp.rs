@@ -97,7 +97,7 @@ impl Default for Config {
 const GREETING: &str = "the greeting";
 const STARTTLS: &str = "STARTTLS";
 /// Without a reply to this step, the mail may have arrived.
-const LETTER: &str = "the mail";
+const MAIL: &str = "the mail";
 /// The default for the greeting and each command: some servers delay their replies on purpose.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the connection stays open for the reply to QUIT.
@@ -178,10 +178,10 @@ impl Receiver for Smtp {
             if to.is_empty() {
                 return Err(DeliveryError::permanent(NO_RECIPIENT));
             }
-            let letter = message::write(page, &self.from, &self.to, &self.links)
+            let mail = message::write(page, &self.from, &self.to, &self.links)
                 .map_err(|error| DeliveryError::permanent(format!("failed to build the email: {error}")))?;
             let mut server = self.connect().await?;
-            let rejected = self.hand_over(&mut server, &to, &letter.formatted()).await;
+            let rejected = self.hand_over(&mut server, &to, &mail.formatted()).await;
             // The outcome is decided, so it must not wait for QUIT.
             tokio::spawn(async move { tokio::time::timeout(QUIT_TIMEOUT, server.quit()).await.ok() });
             Ok(Delivery { receipt: Receipt::default(), rejected: rejected? })
@@ -236,7 +236,7 @@ impl Smtp {
         &self,
         server: &mut AsyncSmtpConnection,
         recipients: &[&Address],
-        letter: &[u8],
+        mail: &[u8],
     ) -> Result<Vec<(String, DeliveryError)>, DeliveryError> {
         self.step("MAIL", server.command(Mail::new(Some(self.from.email.clone()), vec![]))).await?;
         let mut rejected = Vec::new();
@@ -254,7 +254,7 @@ impl Smtp {
             return Err(refused.clone());
         }
         self.step("DATA", server.command(Data)).await?;
-        self.step(LETTER, server.message(letter)).await?;
+        self.step(MAIL, server.message(mail)).await?;
         Ok(rejected)
     }
 
@@ -264,12 +264,11 @@ impl Smtp {
         what: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, DeliveryError> {
         let host = &self.config.host;
-        let timeout =
-            if name == LETTER { self.config.data_timeout.duration() } else { self.egress.timeout() };
+        let timeout = if name == MAIL { self.config.data_timeout.duration() } else { self.egress.timeout() };
         match tokio::time::timeout(timeout, what).await {
             Ok(done) => done.map_err(|error| refused(host, name, &error)),
             Err(_) => Err(DeliveryError {
-                may_have_arrived: name == LETTER,
+                may_have_arrived: name == MAIL,
                 ..DeliveryError::retry(format!(
                     "`{host}` at {name}: no answer within {} s",
                     timeout.as_secs()
@@ -300,7 +299,7 @@ fn refused(host: &str, step: &str, error: &Error) -> DeliveryError {
     let class = if error.is_permanent() { Class::Permanent } else { Class::Retry { after: None } };
     let text = super::escape::cut(&super::escape::line(&format!("`{host}` at {step}: {error}")), 400);
     let status = error.status().map(u16::from);
-    let may_have_arrived = step == LETTER && status.is_none();
+    let may_have_arrived = step == MAIL && status.is_none();
     DeliveryError { class, may_have_arrived, text: Reason::new(status, text) }
 }
 

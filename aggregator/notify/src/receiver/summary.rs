@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// The main fields of an alert, usually the first of a page's most severe.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Gist<'a> {
+pub(crate) struct Summary<'a> {
     /// The alert's severity.
     pub severity: Severity,
     /// The alert's name.
@@ -41,20 +41,20 @@ pub(crate) const MESSAGES: [&str; 3] = ["message", "summary", "description"];
 /// The message of a test page.
 const TEST: &str = "This is a test notification from Quorate.";
 
-impl<'a> Gist<'a> {
+impl<'a> Summary<'a> {
     /// Summarizes a page by its leading alert.
-    pub(crate) fn of(page: &'a Page) -> Gist<'a> {
-        ranked(page).first().map_or(Gist::nothing(page), |alert| Gist::of_alert(alert))
+    pub(crate) fn of(page: &'a Page) -> Summary<'a> {
+        ranked(page).first().map_or(Summary::nothing(page), |alert| Summary::of_alert(alert))
     }
 
     /// Summarizes one alert.
-    pub(crate) fn of_alert(alert: &'a Alert) -> Gist<'a> {
+    pub(crate) fn of_alert(alert: &'a Alert) -> Summary<'a> {
         let label = |names: &[&str]| first(names.iter().map(|name| alert.labels.get(name)));
         let name = label(&["alertname"]);
-        let told = MESSAGES.map(|name| annotation(alert, name));
+        let reported = MESSAGES.map(|name| annotation(alert, name));
         let (message, description) =
-            (first(told.into_iter().chain([name])), annotation(alert, "description"));
-        Gist {
+            (first(reported.into_iter().chain([name])), annotation(alert, "description"));
+        Summary {
             severity: alert.severity,
             name,
             message: if is_past(alert) && has_figure(alert, message) {
@@ -71,8 +71,8 @@ impl<'a> Gist<'a> {
         }
     }
 
-    fn nothing(page: &Page) -> Gist<'a> {
-        Gist {
+    fn nothing(page: &Page) -> Summary<'a> {
+        Summary {
             severity: Severity::Info,
             name: "Test",
             message: TEST.into(),
@@ -253,7 +253,7 @@ mod tests {
             alert.labels.set("cluster", "db");
             alert.labels.set("instance", "db-1");
             alert.annotations = vec![("summary".into(), summary.into())];
-            assert_eq!(Gist::of_alert(&alert).message, expect);
+            assert_eq!(Summary::of_alert(&alert).message, expect);
         }
     }
 }

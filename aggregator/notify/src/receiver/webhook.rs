@@ -1,7 +1,7 @@
 //! The webhook receiver. Sends Alertmanager's widely supported payload, version 4.
 
 use super::post::{address, bearer, post, within};
-use super::summary::{Gist, annotation, common, is_over, test_alert};
+use super::summary::{Summary, annotation, common, is_over, test_alert};
 use super::{DeliveryError, Links, Receipt, Receiver};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
@@ -123,7 +123,7 @@ fn one(alert: &Alert, links: &Links) -> Value {
         "fingerprint": &*alert.id,
     });
     if end.is_some() {
-        listed["resolvedSummary"] = Gist::of_alert(alert).message.into();
+        listed["resolvedSummary"] = Summary::of_alert(alert).message.into();
     }
     if let Some(ack) = &alert.ack {
         listed["acknowledgedBy"] = (*ack.by).into();

@@ -74,7 +74,7 @@ impl Check<'_> {
         }
     }
 
-    fn say(&mut self, section: &'static str, what: &str, text: impl fmt::Display) {
+    fn add_error(&mut self, section: &'static str, what: &str, text: impl fmt::Display) {
         self.wrong.push(RoutingError { section, what: what.to_owned(), text: text.to_string() });
     }
 
@@ -82,16 +82,16 @@ impl Check<'_> {
         let mut seen = BTreeSet::new();
         for name in names {
             if name.is_empty() {
-                self.say(section, section, "`name` is empty, expected a unique name");
+                self.add_error(section, section, "`name` is empty, expected a unique name");
             } else if !seen.insert(name) {
-                self.say(section, &format!("{section} {name}"), "is defined twice");
+                self.add_error(section, &format!("{section} {name}"), "is defined twice");
             }
         }
     }
 
     fn defined(&mut self, section: &'static str, what: &str, receiver: &str) -> Arc<str> {
         if !self.config.receiver.contains_key(receiver) {
-            self.say(section, what, format_args!("receiver \"{receiver}\" is not defined"));
+            self.add_error(section, what, format_args!("receiver \"{receiver}\" is not defined"));
         }
         receiver.into()
     }
@@ -99,7 +99,7 @@ impl Check<'_> {
     /// Checks that a receiver is defined and accepts alerts.
     fn person(&mut self, section: &'static str, what: &str, receiver: &str) -> Arc<str> {
         if self.is_heartbeat(receiver) {
-            self.say(
+            self.add_error(
                 section,
                 what,
                 format_args!("receiver \"{receiver}\" is a heartbeat, which cannot receive alerts"),
@@ -114,7 +114,7 @@ impl Check<'_> {
 
     fn all_defined(&mut self, section: &'static str, what: &str, receivers: &[String]) -> Vec<Arc<str>> {
         if receivers.is_empty() {
-            self.say(section, what, "`receivers` is empty, expected names of [notify.receiver.NAME]");
+            self.add_error(section, what, "`receivers` is empty, expected names of [notify.receiver.NAME]");
         }
         receivers.iter().map(|receiver| self.person(section, what, receiver)).collect()
     }
@@ -124,10 +124,10 @@ impl Check<'_> {
         let fallback =
             (!config.fallback.is_empty()).then(|| self.person("receiver", &what, &config.fallback));
         if self.leads_back(name) {
-            self.say("receiver", &what, "`fallback` forms a cycle");
+            self.add_error("receiver", &what, "`fallback` forms a cycle");
         }
         if config.pages_per_minute_max == 0 {
-            self.say("receiver", &what, "`pages_per_minute_max` is 0, expected 1 or more");
+            self.add_error("receiver", &what, "`pages_per_minute_max` is 0, expected 1 or more");
         }
         let pages_per_minute_max = usize::try_from(config.pages_per_minute_max).unwrap_or(usize::MAX);
         ReceiverPolicy { fallback, pages_per_minute_max, is_heartbeat: config.heartbeat.is_some() }
@@ -145,7 +145,7 @@ impl Check<'_> {
         let reminders: Vec<Duration> =
             route.reminders.iter().map(|one| self.lasting(&what, "reminders", *one)).collect();
         let receivers = if route.receivers == config::missing_receivers() {
-            self.say(
+            self.add_error(
                 "route",
                 &what,
                 "`receivers` is missing, expected names of receivers, or [] to notify nobody",
@@ -179,8 +179,14 @@ impl Check<'_> {
             let above = if parent.is_empty() { Some(0) } else { depths.get(parent.as_str()).copied() };
             let what = format!("route {name}");
             match above {
-                None => self.say("route", &what, format_args!("parent \"{parent}\" is not an earlier route")),
-                Some(DEPTH_MAX) => self.say("route", &what, format_args!("nests deeper than {DEPTH_MAX}")),
+                None => self.add_error(
+                    "route",
+                    &what,
+                    format_args!("parent \"{parent}\" is not an earlier route"),
+                ),
+                Some(DEPTH_MAX) => {
+                    self.add_error("route", &what, format_args!("nests deeper than {DEPTH_MAX}"))
+                }
                 Some(_) => {}
             }
             depths.insert(name, above.unwrap_or(0) + 1);
@@ -195,16 +201,16 @@ impl Check<'_> {
 
     fn time_interval(&mut self, interval: &config::TimeInterval) -> Option<TimeInterval> {
         if interval.name.is_empty() {
-            self.say("time_interval", "time_interval", "`name` is empty, expected a name");
+            self.add_error("time_interval", "time_interval", "`name` is empty, expected a name");
         }
         let what = format!("time_interval {}", interval.name);
-        TimeInterval::new(interval).map_err(|error| self.say("time_interval", &what, error)).ok()
+        TimeInterval::new(interval).map_err(|error| self.add_error("time_interval", &what, error)).ok()
     }
 
     fn intervals(&mut self, what: &str, names: &[String]) -> Vec<TimeInterval> {
         for name in names {
             if self.config.time_interval.iter().all(|interval| interval.name != *name) {
-                self.say("route", what, format_args!("time interval \"{name}\" is not defined"));
+                self.add_error("route", what, format_args!("time interval \"{name}\" is not defined"));
             }
         }
         let is_named = |interval: &&TimeInterval| names.iter().any(|name| **name == *interval.name);
@@ -213,7 +219,7 @@ impl Check<'_> {
 
     fn lasting(&mut self, what: &str, field: &str, period: Period) -> Duration {
         if period.duration().is_zero() {
-            self.say("route", what, format_args!("`{field}` has 0s, expected a duration such as 15m"));
+            self.add_error("route", what, format_args!("`{field}` has 0s, expected a duration such as 15m"));
         }
         period.duration()
     }
@@ -224,7 +230,7 @@ impl Check<'_> {
         }
         let Some(escalation) = self.config.escalation.iter().find(|escalation| escalation.name == name)
         else {
-            self.say("route", what, format_args!("escalation \"{name}\" is not defined"));
+            self.add_error("route", what, format_args!("escalation \"{name}\" is not defined"));
             return Vec::new();
         };
         let what = format!("escalation {name}");
@@ -240,7 +246,7 @@ impl Check<'_> {
         self.not_everything("window", &what, &window.r#match);
         let config::Window { days, dates, from, to, zone, .. } = window;
         let schedule = Schedule::new(&ScheduleSpec { days, dates, from, to, zone });
-        let schedule = schedule.map_err(|error| self.say("window", &what, error)).ok()?;
+        let schedule = schedule.map_err(|error| self.add_error("window", &what, error)).ok()?;
         Some(Window { name: window.name.as_str().into(), matchers: self.matchers(&window.r#match), schedule })
     }
 
@@ -253,7 +259,7 @@ impl Check<'_> {
 
     fn not_everything(&mut self, section: &'static str, what: &str, matchers: &[Matcher]) {
         if matcher::are_empty(matchers) {
-            self.say(section, what, "matches every alert; if that is intended, use alertname=~\".+\"");
+            self.add_error(section, what, "matches every alert; if that is intended, use alertname=~\".+\"");
         }
     }
 }

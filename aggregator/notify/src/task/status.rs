@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) fn status(pager: &Dispatcher, now: WallTime) -> Status {
-    let (book, outbox) = pager.parts();
+    let (incidents, outbox) = pager.parts();
     let mut receivers: BTreeMap<&Arc<str>, ReceiverStatus> = BTreeMap::new();
     for (name, queue) in outbox.queues() {
         let failing = (queue.is_failing(now) == Some(true)).then(|| queue.error.clone());
@@ -21,18 +21,18 @@ pub(super) fn status(pager: &Dispatcher, now: WallTime) -> Status {
         };
         receivers.insert(name, status);
     }
-    for (_, letter) in outbox.waiting() {
-        receivers.entry(&letter.page.receiver).or_default().waiting += 1;
+    for (_, queued) in outbox.waiting() {
+        receivers.entry(&queued.page.receiver).or_default().waiting += 1;
     }
-    let dead = outbox.letters.all().values().filter_map(|letter| {
-        let (page, reason) = (&letter.page, letter.dead.clone()?);
+    let dead = outbox.letters.all().values().filter_map(|queued| {
+        let (page, reason) = (&queued.page, queued.dead.clone()?);
         let (key, receiver) = (page.key.clone(), page.receiver.clone());
         Some(DeadLetter { key, receiver, kind: page.kind, at: page.at, reason })
     });
     Status {
         dead: dead.collect(),
         escalations: pager.escalations().newest().iter().cloned().collect(),
-        incidents: book.incidents.all().len(),
+        incidents: incidents.incidents.all().len(),
         receivers: receivers
             .into_iter()
             .map(|(name, status)| ReceiverStatus { name: name.clone(), ..status })

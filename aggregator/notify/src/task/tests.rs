@@ -52,16 +52,16 @@ impl Bench {
         let database = Database::open_at(&quorate_db::testing::location(&dir.path().join("alerts.db")).await)
             .await
             .unwrap();
-        let (news, heard) = watch::channel(TransitionUpdate::default());
+        let (news, received) = watch::channel(TransitionUpdate::default());
         let ((sink, pages), (memory, recalled)) = (mpsc::channel(100), mpsc::channel(100));
         let route = "[[route]]\nname = 'r'\nreceivers = ['a', 'b']";
         let receivers: [(Arc<str>, Arc<dyn Receiver>); 2] =
             [("a".into(), Arc::new(Hole)), ("b".into(), Arc::new(Sink(sink, memory)))];
         let settings = Settings { terms: Arc::new(terms(route)), receivers: receivers.into() };
         let (_, nodes) = watch::channel(Arc::default());
-        let transitions = Transitions::new(database.clone(), heard);
-        let judged = (watch::channel(Arc::default()).1, watch::channel(Arc::default()).1);
-        let inputs = Inputs { transitions, nodes, judged, clock: Arc::new(SystemClock) };
+        let transitions = Transitions::new(database.clone(), received);
+        let rule_status = (watch::channel(Arc::default()).1, watch::channel(Arc::default()).1);
+        let inputs = Inputs { transitions, nodes, judged: rule_status, clock: Arc::new(SystemClock) };
         let (notify, owner) = open(settings, inputs).await.unwrap();
         let shutdown = Shutdown::new();
         shutdown.spawn("pages", owner.run(shutdown.clone()));

@@ -37,7 +37,7 @@ impl Evaluator<'_, '_> {
         let mut counts = Counts::default();
         for group in groups {
             for series in group.members.iter().filter_map(|at| matrix.get(*at)) {
-                self.count(series, (group, label), &mut counts)?;
+                self.count(series, group, label, &mut counts)?;
             }
         }
         Ok(counts.series)
@@ -46,7 +46,8 @@ impl Evaluator<'_, '_> {
     fn count(
         &mut self,
         series: &Series,
-        (group, label): (&Group, &str),
+        group: &Group,
+        label: &str,
         counts: &mut Counts,
     ) -> Result<(), Error> {
         let mut last: Option<(u64, usize)> = None;
@@ -59,7 +60,7 @@ impl Evaluator<'_, '_> {
                         label,
                         &self.pool.get(*value).map_or_else(|| text_of(*value), |own| own.to_string()),
                     );
-                    counts.place((labels, group.drops_name), series.values.len(), self.budget)?
+                    counts.place(labels, group.drops_name, series.values.len(), self.budget)?
                 }
             };
             last = Some((value.to_bits(), place));
@@ -75,7 +76,8 @@ impl Counts {
     /// The index of an output series. Any sample can create a full-length series, so each is charged before allocation.
     fn place(
         &mut self,
-        (labels, drops_name): (LabelSet, bool),
+        labels: LabelSet,
+        drops_name: bool,
         steps: usize,
         budget: &mut Budget<'_>,
     ) -> Result<usize, Error> {

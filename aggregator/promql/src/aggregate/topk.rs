@@ -85,14 +85,14 @@ fn choose(op: u16, members: &[&Series], parameter: &[f64]) -> (Vec<Series>, bool
 /// Fills `order` with the members selected at a step, best first. Returns true if histograms were ignored.
 fn rank(op: u16, members: &[&Series], step: usize, parameter: f64, order: &mut Vec<usize>) -> bool {
     order.clear();
-    let is_judged = |value: f64| matches!(op, T_LIMITK | T_LIMIT_RATIO) || is_float(value);
+    let is_on_time = |value: f64| matches!(op, T_LIMITK | T_LIMIT_RATIO) || is_float(value);
     let mut has_ignored = false;
     for (at, series) in members.iter().enumerate() {
         let value = series.at(step);
-        if !is_absent(value) && is_judged(value) {
+        if !is_absent(value) && is_on_time(value) {
             order.push(at);
         }
-        has_ignored |= is_histogram(value) && !is_judged(value);
+        has_ignored |= is_histogram(value) && !is_on_time(value);
     }
     if op == T_LIMIT_RATIO {
         order.retain(|at| members.get(*at).is_some_and(|series| is_drawn(&series.labels, parameter)));

@@ -86,7 +86,7 @@ impl Evaluator<'_, '_> {
         if let Some((left, right)) = misfit {
             self.misfit(binary, left, right);
         }
-        self.say_joined(binary, joined, is_incompatible);
+        self.annotate_joined(binary, joined, is_incompatible);
         result.retain(Series::has_values);
         Ok(result)
     }

@@ -137,7 +137,7 @@ impl Evaluator<'_, '_> {
 
 impl Evaluator<'_, '_> {
     /// Adds annotations for an operation on native histograms.
-    fn say_joined(&mut self, binary: &BinaryExpr, joined: Joined, is_incompatible: bool) {
+    fn annotate_joined(&mut self, binary: &BinaryExpr, joined: Joined, is_incompatible: bool) {
         let place = start_of(self, &binary.lhs);
         let operation = if binary.op.id() == T_SUB { "subtraction" } else { "addition" };
         self.notes.joined(joined, operation, &place);

@@ -151,13 +151,13 @@ impl Evaluator<'_, '_> {
         for Range { labels, drops_name, run } in std::mem::take(&mut ranges.series) {
             self.budget.check()?;
             let (metric, samples) = (labels.name(), samples.load(&run));
-            let mut scene =
+            let mut context =
                 HistogramContext { pool: &mut self.pool, notes: &mut self.notes, metric, place: &place };
             let of = Place { ranges: &ranges, samples: samples.into(), parameters: &parameters, grid };
-            let (values, mixed) = kernel.apply(of, &mut room, Some(&mut scene), self.budget)?;
+            let (values, mixed) = kernel.apply(of, &mut room, Some(&mut context), self.budget)?;
             self.pay()?;
             if mixed {
-                kernel.say(&mut self.notes, metric, &place);
+                kernel.annotate(&mut self.notes, metric, &place);
             }
             if values.iter().any(|value| !is_absent(*value)) {
                 if !samples.has_histograms {
@@ -280,7 +280,7 @@ impl Kernel {
         &self,
         place: Place<'_>,
         room: &mut RangeScratch,
-        mut scene: Option<&mut HistogramContext<'_, '_>>,
+        mut context: Option<&mut HistogramContext<'_, '_>>,
         budget: &Budget<'_>,
     ) -> Result<(Vec<f64>, bool), Error> {
         let Place { ranges, samples, parameters, grid } = place;
@@ -297,9 +297,9 @@ impl Kernel {
             for (own, values) in on_this.iter_mut().zip(parameters) {
                 *own = on_step(values, window.step);
             }
-            let (value, mixed) = match (&mut slide, &mut scene) {
+            let (value, mixed) = match (&mut slide, &mut context) {
                 (Some(slide), _) => (slide.value(&window, on_this), false),
-                (None, Some(scene)) => self.of_window(window, on_this, floats, scene),
+                (None, Some(context)) => self.of_window(window, on_this, floats, context),
                 (None, None) => ((self.function)(&window, on_this), false),
             };
             is_mixed |= mixed;
@@ -320,7 +320,7 @@ impl Kernel {
         window: Window<'_>,
         parameters: &[f64],
         floats: &mut Floats,
-        scene: &mut HistogramContext<'_, '_>,
+        context: &mut HistogramContext<'_, '_>,
     ) -> (f64, bool) {
         let all = window.values.len();
         let (histograms, counted) = match self.mix {
@@ -334,16 +334,16 @@ impl Kernel {
         match (self.mix, self.native) {
             _ if histograms == 0 => ((self.function)(&window, parameters), false),
             (Mix::Counted, None) => ((self.function)(&window, parameters), false),
-            (Mix::Counted, Some(native)) => (native(&window, scene), false),
+            (Mix::Counted, Some(native)) => (native(&window, context), false),
             (Mix::Ignored, _) if histograms == counted => (ABSENT, false),
             (Mix::Ignored, _) => ((self.function)(&floats.of(window), parameters), true),
-            (_, Some(native)) if histograms == counted => (native(&window, scene), false),
+            (_, Some(native)) if histograms == counted => (native(&window, context), false),
             _ => (ABSENT, true),
         }
     }
 
     /// Adds the annotation for a window that mixed floats and histograms.
-    fn say(&self, notes: &mut Notes, name: &str, place: &str) {
+    fn annotate(&self, notes: &mut Notes, name: &str, place: &str) {
         if self.mix == Mix::Ignored {
             let text = "ignored histograms in a range containing both floats and histograms";
             return notes.inform(of_metric(text, name), place);

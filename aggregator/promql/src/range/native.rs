@@ -63,38 +63,42 @@ fn is_reset(before: &Marked, after: &Marked) -> bool {
 }
 
 /// The per-second rate of a counter.
-pub(crate) fn rate(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn rate(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
     let seconds = (window.end_ms - window.start_ms) as f64 / 1000.0;
-    extrapolate(window, scene, true, 1.0 / seconds)
+    extrapolate(window, context, true, 1.0 / seconds)
 }
 
 /// The increase of a counter.
-pub(crate) fn increase(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
-    extrapolate(window, scene, true, 1.0)
+pub(crate) fn increase(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
+    extrapolate(window, context, true, 1.0)
 }
 
 /// The change of a gauge.
-pub(crate) fn delta(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
-    extrapolate(window, scene, false, 1.0)
+pub(crate) fn delta(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
+    extrapolate(window, context, false, 1.0)
 }
 
 fn extrapolate(
     window: &Window<'_>,
-    scene: &mut HistogramContext<'_, '_>,
+    context: &mut HistogramContext<'_, '_>,
     is_counter: bool,
     scale: f64,
 ) -> f64 {
-    let Some(all) = scene.all(window.values).filter(|all| all.len() > 1) else { return ABSENT };
-    scene.doubt_kind(&all, is_counter);
+    let Some(all) = context.all(window.values).filter(|all| all.len() > 1) else { return ABSENT };
+    context.doubt_kind(&all, is_counter);
     let first_count = all.first().map_or(0.0, |(_, first)| first.count);
-    let Some(mut grown) = growth(&all, scene, is_counter) else { return ABSENT };
+    let Some(mut grown) = growth(&all, context, is_counter) else { return ABSENT };
     grown.scale(rate::stretch(window, is_counter, first_count, grown.count) * scale);
     grown.hint = Hint::Gauge;
-    scene.pool.put(grown)
+    context.pool.put(grown)
 }
 
 /// The last histogram minus the first, corrected for counter resets.
-fn growth(all: &[Marked], scene: &mut HistogramContext<'_, '_>, is_counter: bool) -> Option<NativeHistogram> {
+fn growth(
+    all: &[Marked],
+    context: &mut HistogramContext<'_, '_>,
+    is_counter: bool,
+) -> Option<NativeHistogram> {
     let ([first, second, ..], Some((_, last))) = (all, all.last()) else { return None };
     let mut before = first.clone();
     if is_counter && is_reset(first, second) {
@@ -102,13 +106,13 @@ fn growth(all: &[Marked], scene: &mut HistogramContext<'_, '_>, is_counter: bool
     }
     let mut grown = NativeHistogram::clone(last);
     let subtracted = grown.subtract(&before.1);
-    if !scene.joined(subtracted, "subtraction") {
+    if !context.joined(subtracted, "subtraction") {
         return None;
     }
     for after in all.iter().skip(1).filter(|_| is_counter) {
         if is_reset(&before, after) {
             let added = grown.add(&before.1);
-            if !scene.joined(added, "addition") {
+            if !context.joined(added, "addition") {
                 return None;
             }
         }
@@ -118,29 +122,29 @@ fn growth(all: &[Marked], scene: &mut HistogramContext<'_, '_>, is_counter: bool
 }
 
 /// The per-second rate between the last two samples of a counter.
-pub(crate) fn irate(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
-    between_last(window, scene, true)
+pub(crate) fn irate(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
+    between_last(window, context, true)
 }
 
 /// The difference between the last two samples.
-pub(crate) fn idelta(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
-    between_last(window, scene, false)
+pub(crate) fn idelta(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
+    between_last(window, context, false)
 }
 
-fn between_last(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>, is_rate: bool) -> f64 {
+fn between_last(window: &Window<'_>, context: &mut HistogramContext<'_, '_>, is_rate: bool) -> f64 {
     let last_two = |len: usize| len.saturating_sub(2)..len;
     let values = window.values.get(last_two(window.values.len())).unwrap_or_default();
-    let all = scene.all(values).unwrap_or_default();
+    let all = context.all(values).unwrap_or_default();
     let ([before, after], Some([from_ms, to_ms])) =
         (all.as_slice(), window.times.get(last_two(window.times.len())))
     else {
         return ABSENT;
     };
-    scene.doubt_kind(&all, is_rate);
+    context.doubt_kind(&all, is_rate);
     let mut grown = NativeHistogram::clone(&after.1);
     if !(is_rate && is_reset(before, after)) {
         let subtracted = grown.subtract(&before.1);
-        if !scene.joined(subtracted, "subtraction") {
+        if !context.joined(subtracted, "subtraction") {
             return ABSENT;
         }
     }
@@ -148,35 +152,35 @@ fn between_last(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>, is_ra
         grown.divide((to_ms - from_ms) as f64 / 1000.0);
     }
     grown.hint = Hint::Gauge;
-    scene.pool.put(grown)
+    context.pool.put(grown)
 }
 
 /// The sum.
-pub(crate) fn sum(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
-    total(window, scene).map_or(ABSENT, |total| scene.pool.put(total))
+pub(crate) fn sum(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
+    total(window, context).map_or(ABSENT, |total| context.pool.put(total))
 }
 
 /// The mean.
-pub(crate) fn mean(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
-    let Some(mut total) = total(window, scene) else { return ABSENT };
+pub(crate) fn mean(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
+    let Some(mut total) = total(window, context) else { return ABSENT };
     total.divide(window.values.len() as f64);
-    scene.pool.put(total)
+    context.pool.put(total)
 }
 
-fn total(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> Option<NativeHistogram> {
-    let all = scene.all(window.values)?;
+fn total(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> Option<NativeHistogram> {
+    let all = context.all(window.values)?;
     let (first, rest) = all.split_first()?;
     let mut total = NativeHistogram::clone(&first.1);
     for (_, own) in rest {
         let added = total.add(own);
         if let Ok(Joined { is_collided: true, .. }) = added {
-            scene.notes.joined(
+            context.notes.joined(
                 Joined { is_collided: true, is_reconciled: false },
                 "aggregation",
-                scene.place,
+                context.place,
             );
         }
-        if !scene.joined(added, "aggregation") {
+        if !context.joined(added, "aggregation") {
             return None;
         }
     }
@@ -184,19 +188,19 @@ fn total(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> Option<Na
 }
 
 /// The number of value changes. A switch between float and histogram counts.
-pub(crate) fn changes(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn changes(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
     rate::count_pairs(window.values, |before, after| match (is_histogram(before), is_histogram(after)) {
         (false, false) => rate::is_change(before, after),
-        (true, true) => !scene.pool.is_same(before, after),
+        (true, true) => !context.pool.is_same(before, after),
         _ => true,
     })
 }
 
 /// The number of counter resets. A switch between float and histogram counts.
-pub(crate) fn resets(window: &Window<'_>, scene: &mut HistogramContext<'_, '_>) -> f64 {
+pub(crate) fn resets(window: &Window<'_>, context: &mut HistogramContext<'_, '_>) -> f64 {
     rate::count_pairs(window.values, |before, after| match (is_histogram(before), is_histogram(after)) {
         (false, false) => after < before,
-        (true, true) => match scene.all(&[before, after]).as_deref() {
+        (true, true) => match context.all(&[before, after]).as_deref() {
             Some([before, after]) => is_reset(before, after),
             _ => false,
         },

@@ -85,8 +85,8 @@ impl Slide {
             }
             Slide::Pairs { is_resets, count, from, to } => {
                 *count = match is_resets {
-                    true => count_pairs(window, (*count, *from, *to), rate::is_reset),
-                    false => count_pairs(window, (*count, *from, *to), rate::is_change),
+                    true => count_pairs(window, *count, *from, *to, rate::is_reset),
+                    false => count_pairs(window, *count, *from, *to, rate::is_change),
                 };
                 (*from, *to) = (window.from, window.from + window.values.len());
                 *count
@@ -146,7 +146,9 @@ fn sort(window: &Window<'_>, values: &mut Vec<f64>, from: &mut usize, to: &mut u
 /// Counts the pairs of a window, given their count among the samples of the previous one.
 fn count_pairs(
     window: &Window<'_>,
-    (count, from, to): (f64, usize, usize),
+    count: f64,
+    from: usize,
+    to: usize,
     is_counted: impl Fn(f64, f64) -> bool + Copy,
 ) -> f64 {
     // Each sample is counted as it enters and again as it leaves, which pays only if windows mostly overlap.

@@ -32,7 +32,8 @@ struct Line {
 pub(super) fn read(
     source: &Source<'_>,
     grid: Grid,
-    (resolution, aggregate): (Resolution, Aggregate),
+    resolution: Resolution,
+    aggregate: Aggregate,
     left: &mut usize,
 ) -> Result<Vec<Vec<Point>>, RangeError> {
     let length = resolution.length_ns();

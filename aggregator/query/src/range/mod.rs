@@ -130,7 +130,7 @@ pub fn read(
 ) -> Result<Vec<Vec<Point>>, RangeError> {
     match reading {
         Reading::Samples => sample::read(source, grid, left),
-        Reading::Buckets(resolution, aggregate) => bucket::read(source, grid, (resolution, aggregate), left),
+        Reading::Buckets(resolution, aggregate) => bucket::read(source, grid, resolution, aggregate, left),
     }
 }
 

@@ -42,7 +42,7 @@ impl Select for Fixed {
 }
 
 /// The points as `step:value`, of steps in seconds.
-fn points(samples: &[(i64, f64)], (start, end, step): (i64, i64, i64), reading: Reading) -> String {
+fn points(samples: &[(i64, f64)], start: i64, end: i64, step: i64, reading: Reading) -> String {
     let store = Fixed(samples.to_vec());
     let grid = Grid::range(start * 1000, end * 1000, step * 1000).unwrap();
     let source = Source { store: &store, node: NodeId(1), series: &[SeriesId(0)], is_over: &|| false };
@@ -54,24 +54,24 @@ fn points(samples: &[(i64, f64)], (start, end, step): (i64, i64, i64), reading: 
 #[test]
 fn step_uses_latest_sample_in_lookback() {
     let samples = [(10, 1.0), (20, 2.0), (400, 3.0)];
-    assert_eq!(points(&samples, (0, 40, 10), Reading::Samples), "1:1 2:2 3:2 4:2");
+    assert_eq!(points(&samples, 0, 40, 10, Reading::Samples), "1:1 2:2 3:2 4:2");
     // Left-open: a sample exactly five minutes old is excluded.
-    assert_eq!(points(&samples, (319, 321, 1), Reading::Samples), "0:2");
-    assert_eq!(points(&samples, (0, 7200, 3600), Reading::Samples), "");
-    assert_eq!(points(&samples, (0, 1200, 600), Reading::Samples), "1:3");
-    assert_eq!(points(&samples, (399, 400, 1), Reading::Samples), "1:3");
+    assert_eq!(points(&samples, 319, 321, 1, Reading::Samples), "0:2");
+    assert_eq!(points(&samples, 0, 7200, 3600, Reading::Samples), "");
+    assert_eq!(points(&samples, 0, 1200, 600, Reading::Samples), "1:3");
+    assert_eq!(points(&samples, 399, 400, 1, Reading::Samples), "1:3");
 }
 
 #[test]
 fn stale_series_has_no_value() {
     let samples = [(10, 1.0), (20, STALE), (30, 3.0)];
-    assert_eq!(points(&samples, (10, 30, 5), Reading::Samples), "0:1 1:1 4:3");
+    assert_eq!(points(&samples, 10, 30, 5, Reading::Samples), "0:1 1:1 4:3");
 }
 
 #[test]
 fn slices_lose_nothing() {
     let samples: Vec<(i64, f64)> = (0..20_000).map(|at| (at, at as f64)).collect();
-    let shown = points(&samples, (0, 19_999, 7), Reading::Samples);
+    let shown = points(&samples, 0, 19_999, 7, Reading::Samples);
     let expect = (0..=19_999 / 7).map(|step| format!("{step}:{}", step * 7));
     assert_eq!(shown, expect.collect::<Vec<_>>().join(" "));
 }
@@ -81,7 +81,7 @@ fn step_combines_buckets_since_previous_step() {
     // Minutes 0, 1 and 2, and then nothing until minute 10.
     let samples = [(0, 1.0), (30, 3.0), (60, 5.0), (90, 9.0), (120, 4.0), (600, 8.0)];
     let of =
-        |step, aggregate| points(&samples, (0, 660, step), Reading::Buckets(Resolution::Minute, aggregate));
+        |step, aggregate| points(&samples, 0, 660, step, Reading::Buckets(Resolution::Minute, aggregate));
     assert_eq!(of(60, Aggregate::Avg), "1:2 2:7 3:4 11:8");
     assert_eq!(of(120, Aggregate::Min), "1:1 2:4");
     assert_eq!(of(120, Aggregate::Max), "1:9 2:4");
@@ -94,7 +94,7 @@ fn step_combines_buckets_since_previous_step() {
 #[test]
 fn many_buckets_come_in_slices() {
     let samples: Vec<(i64, f64)> = (0..5000).map(|at| (at * 60, at as f64)).collect();
-    let shown = points(&samples, (60, 300_000, 6000), Reading::Buckets(Resolution::Minute, Aggregate::Last));
+    let shown = points(&samples, 60, 300_000, 6000, Reading::Buckets(Resolution::Minute, Aggregate::Last));
     let expect = (0..50).map(|step| format!("{step}:{}", step * 100));
     assert_eq!(shown, expect.collect::<Vec<_>>().join(" "));
 }

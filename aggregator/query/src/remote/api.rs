@@ -135,7 +135,9 @@ impl RemoteStore {
     pub(super) fn samples(
         &self,
         selection: &Selection,
-        (need, until_ms, extent): (&Need<'_>, i64, Extent),
+        need: &Need<'_>,
+        until_ms: i64,
+        extent: Extent,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
         let selection = self.selection(Some(selection), extent);
@@ -173,7 +175,8 @@ impl RemoteStore {
     pub(super) fn series(
         &self,
         selectors: &[Selector],
-        (span_ms, extent): ((i64, i64), Extent),
+        span_ms: (i64, i64),
+        extent: Extent,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<LabelSet>, Error> {
         let mut all = Vec::new();
@@ -189,8 +192,10 @@ impl RemoteStore {
 
     pub(super) fn labels(
         &self,
-        (selectors, label): (&[Selector], Option<&str>),
-        (span_ms, extent): ((i64, i64), Extent),
+        selectors: &[Selector],
+        label: Option<&str>,
+        span_ms: (i64, i64),
+        extent: Extent,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<String>, Error> {
         let each = selectors.iter().map(|selector| Some(selector.selection()));

@@ -176,7 +176,7 @@ impl RemotePart<'_> {
         need: &Need<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        self.remote.samples(selection, (need, self.span_ms.1, self.extent), budget)
+        self.remote.samples(selection, need, self.span_ms.1, self.extent, budget)
     }
 
     /// The series that match any selector.
@@ -184,7 +184,7 @@ impl RemotePart<'_> {
     /// # Errors
     /// A limit is exceeded, or the remote store fails.
     pub fn series(&self, selectors: &[Selector], budget: &mut Budget<'_>) -> Result<Vec<LabelSet>, Error> {
-        self.remote.series(selectors, (self.span_ms, self.extent), budget)
+        self.remote.series(selectors, self.span_ms, self.extent, budget)
     }
 
     /// The values of a label, or all label names, of the series that match any selector.
@@ -196,7 +196,7 @@ impl RemotePart<'_> {
         (selectors, label): (&[Selector], Option<&str>),
         budget: &mut Budget<'_>,
     ) -> Result<Vec<String>, Error> {
-        self.remote.labels((selectors, label), (self.span_ms, self.extent), budget)
+        self.remote.labels(selectors, label, self.span_ms, self.extent, budget)
     }
 }
 

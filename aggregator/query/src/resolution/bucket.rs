@@ -55,7 +55,7 @@ impl ResolutionSource<'_> {
             let mut older = self.draw(groups, &wanted, (taken, resolution), budget)?;
             older.retain(|series| is_older(series, &begins, need, resolution));
             if !older.is_empty() {
-                self.say(selection, resolution, "older raw samples are past retention");
+                self.annotate(selection, resolution, "older raw samples are past retention");
                 found = joined(found, older, need.function.is_none());
             }
         }

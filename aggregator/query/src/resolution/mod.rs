@@ -60,7 +60,7 @@ pub struct ResolutionSource<'a> {
     samples_max: usize,
     /// The limit per selector, so that the first cannot use up the whole budget.
     each_max: usize,
-    said: RefCell<BTreeSet<String>>,
+    annotations: RefCell<BTreeSet<String>>,
     warnings: RefCell<BTreeSet<String>>,
 }
 
@@ -77,24 +77,29 @@ impl<'a> ResolutionSource<'a> {
             asked,
             samples_max,
             each_max,
-            said: RefCell::default(),
+            annotations: RefCell::default(),
             warnings: RefCell::default(),
         }
     }
 
     /// Annotations on what was read from rollups, and why.
-    pub fn said(self) -> BTreeSet<String> {
-        self.said.into_inner()
+    pub fn annotations(self) -> BTreeSet<String> {
+        self.annotations.into_inner()
     }
 
-    fn say(&self, selection: &Selection, resolution: Resolution, why: &str) {
+    #[doc(hidden)]
+    pub fn said(self) -> BTreeSet<String> {
+        self.annotations()
+    }
+
+    fn annotate(&self, selection: &Selection, resolution: Resolution, why: &str) {
         let name = selection.name.as_deref().unwrap_or("a selector without a name");
         let word = if resolution == Resolution::Minute { "1m" } else { "1h" };
-        self.said.borrow_mut().insert(format!("{name} is read from {word} rollups: {why}"));
+        self.annotations.borrow_mut().insert(format!("{name} is read from {word} rollups: {why}"));
     }
 
     /// Adds an annotation if a function that cannot use rollups may be missing the start of its range.
-    fn say_if_cut(&self, need: &Need<'_>, found: &[SharedSeries]) {
+    fn annotate_if_cut(&self, need: &Need<'_>, found: &[SharedSeries]) {
         let Some(function) = need.function.filter(|_| self.asked != RequestedResolution::Samples) else {
             return;
         };
@@ -104,7 +109,7 @@ impl<'a> ResolutionSource<'a> {
             let function = if function.is_empty() { "a range vector" } else { function };
             let text =
                 format!("{function} reads only raw samples: the start of this range may be past retention");
-            self.said.borrow_mut().insert(text);
+            self.annotations.borrow_mut().insert(text);
         }
     }
 
@@ -122,7 +127,7 @@ impl<'a> ResolutionSource<'a> {
         if budget.is_in_memory() || need.is_sparse(APART_MS) || self.samples.is_preferred(selection, need) {
             return Ok(());
         }
-        let stream = self.stored().stream(selection, (need, self.samples_max), budget)?;
+        let stream = self.stored().stream(selection, need, self.samples_max, budget)?;
         Ok(budget.clone().read(stream.map_or(0, |stream| stream.samples()))?)
     }
 
@@ -173,7 +178,7 @@ impl Source for ResolutionSource<'_> {
         }
         let max =
             if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
-        let Some(stream) = self.stored().stream(selection, (need, max), budget)? else {
+        let Some(stream) = self.stored().stream(selection, need, max, budget)? else {
             return Ok(None);
         };
         if stream.samples() > max {
@@ -186,7 +191,7 @@ impl Source for ResolutionSource<'_> {
             reduced => {
                 let (series, samples) = reduced?;
                 *budget = trial;
-                self.samples.note_streamed(selection, need, (series.len(), samples));
+                self.samples.note_streamed(selection, need, series.len(), samples);
                 Ok(Some(series))
             }
         }
@@ -203,7 +208,7 @@ impl Source for ResolutionSource<'_> {
         }
         let taken = RollupStatistic::of(need.function).filter(|_| self.asked != RequestedResolution::Samples);
         if let (Some(taken), RequestedResolution::Buckets(resolution)) = (taken, self.asked) {
-            self.say(selection, resolution, "requested resolution");
+            self.annotate(selection, resolution, "requested resolution");
             return self.buckets(selection, need, (taken, resolution), budget);
         }
         if taken.is_none() {
@@ -211,7 +216,9 @@ impl Source for ResolutionSource<'_> {
         }
         let count = self.weigh(selection, need, budget)?;
         let Some(taken) = taken else {
-            return self.read(selection, need, count, budget).inspect(|found| self.say_if_cut(need, found));
+            return self
+                .read(selection, need, count, budget)
+                .inspect(|found| self.annotate_if_cut(need, found));
         };
         if count <= self.each_max {
             let mut trial = budget.clone();
@@ -226,7 +233,7 @@ impl Source for ResolutionSource<'_> {
             }
         }
         let resolution = self.fitting(selection, need, budget)?;
-        self.say(selection, resolution, "too many raw samples");
+        self.annotate(selection, resolution, "too many raw samples");
         let found = self.buckets(selection, need, (taken, resolution), budget)?;
         self.with_older(found, (selection, Some(resolution)), (need, taken), budget)
     }

@@ -149,9 +149,9 @@ fn drawn_past(rng: &mut SeededRng) -> Past {
         for at in (0..3_600).filter(|at| !(1_000..1_100).contains(at)) {
             let dice = rng.below(1_000);
             value = if dice < 5 { 0.0 } else { value + (dice % 7) as f64 };
-            let told = if dice > 990 { STALE } else { value };
+            let reported = if dice > 990 { STALE } else { value };
             if !dice.is_multiple_of(50) {
-                own.push(Sample { at_ms: at * 10_000 + (dice % 9_000) as i64, value: told });
+                own.push(Sample { at_ms: at * 10_000 + (dice % 9_000) as i64, value: reported });
             }
         }
     }
@@ -222,8 +222,9 @@ fn wave(at: i64) -> f64 {
 type AnnotatedValues = (Vec<(i64, f64)>, Vec<String>);
 
 /// Runs a range query that returns one series. Times are in seconds.
-fn told(
-    (text, asked): (&str, RequestedResolution),
+fn run_range(
+    text: &str,
+    asked: RequestedResolution,
     (from_s, to_s, step_s): (i64, i64, i64),
     samples_max: usize,
 ) -> Result<AnnotatedValues, Error> {
@@ -235,7 +236,7 @@ fn told(
     let rows = ask(&source, text, Options::range(grid), samples_max)?;
     let values = rows.into_iter().flat_map(|(_, own)| grid.times().zip(own).collect::<Vec<_>>());
     let values = values.filter(|(_, value)| !is_absent(*value)).map(|(at, value)| (at / 1000, value));
-    Ok((values.collect(), source.said().into_iter().collect()))
+    Ok((values.collect(), source.annotations().into_iter().collect()))
 }
 
 const MANY: usize = 10_000_000;
@@ -246,51 +247,51 @@ fn reads_rollups_past_retention_with_annotation() {
     // From before the oldest raw sample until now.
     let (from, to) = (DAY_S, 3 * DAY_S - 600);
     for text in [r#"rate(x{a="0"}[5m])"#, r#"rate(x{a="0"}[61s])"#, r#"irate(x{a="0"}[10s])"#] {
-        let (rates, said) = told((text, RequestedResolution::Auto), (from, to, 600), MANY).unwrap();
+        let (rates, lines) = run_range(text, RequestedResolution::Auto, (from, to, 600), MANY).unwrap();
         assert_eq!(
-            (rates.len() as i64, &*said),
+            (rates.len() as i64, &*lines),
             ((to - from) / 600 + 1, &old.map(str::to_owned)[..]),
             "{text}"
         );
         assert!(rates.iter().all(|(_, rate)| (rate - 1.0).abs() < 0.01), "{text}: {rates:?}");
     }
-    let (values, said) = told((r#"x{a="1"}"#, RequestedResolution::Auto), (from, to, 600), MANY).unwrap();
-    assert_eq!(said, old);
+    let (values, lines) = run_range(r#"x{a="1"}"#, RequestedResolution::Auto, (from, to, 600), MANY).unwrap();
+    assert_eq!(lines, old);
     // A bucket holds only samples before its end, while a raw sample may be at the step itself.
     let expect = |at: i64| if at < 2 * DAY_S { wave(at - 10) } else { wave(at) };
     assert_eq!(values, (from..=to).step_by(600).map(|at| (at, expect(at))).collect::<Vec<_>>());
-    let (values, said) =
-        told((r#"x{a="1"}"#, RequestedResolution::Auto), (DAY_S + 30, DAY_S + 30, 1), MANY).unwrap();
-    assert_eq!((values, said.len()), (vec![(DAY_S + 30, wave(DAY_S - 10))], 1));
-    let (values, said) =
-        told((r#"x{a="1"}"#, RequestedResolution::Samples), (from, from + 60, 1), MANY).unwrap();
-    assert_eq!((values, said), (vec![], vec![]));
+    let (values, lines) =
+        run_range(r#"x{a="1"}"#, RequestedResolution::Auto, (DAY_S + 30, DAY_S + 30, 1), MANY).unwrap();
+    assert_eq!((values, lines.len()), (vec![(DAY_S + 30, wave(DAY_S - 10))], 1));
+    let (values, lines) =
+        run_range(r#"x{a="1"}"#, RequestedResolution::Samples, (from, from + 60, 1), MANY).unwrap();
+    assert_eq!((values, lines), (vec![], vec![]));
 }
 
 #[test]
 fn annotates_function_limited_to_raw_samples() {
-    let said =
-        |text: &str| told((text, RequestedResolution::Auto), (3 * DAY_S, 3 * DAY_S, 1), MANY).unwrap().1;
+    let describe =
+        |text: &str| run_range(text, RequestedResolution::Auto, (3 * DAY_S, 3 * DAY_S, 1), MANY).unwrap().1;
     let cut = "count_over_time reads only raw samples: the start of this range may be past retention";
-    assert_eq!(said("count_over_time(x[2d])"), [cut]);
-    assert_eq!(said("count_over_time(x[12h])"), [""; 0]);
+    assert_eq!(describe("count_over_time(x[2d])"), [cut]);
+    assert_eq!(describe("count_over_time(x[12h])"), [""; 0]);
 }
 
 #[test]
 fn falls_back_to_rollups_above_sample_limit() {
     let day = (2 * DAY_S + 3_600, 3 * DAY_S - 600, 600);
-    let ask = |text: &str, samples_max: usize| told((text, RequestedResolution::Auto), day, samples_max);
+    let ask = |text: &str, samples_max: usize| run_range(text, RequestedResolution::Auto, day, samples_max);
     let mean = r#"avg_over_time(x{a="1"}[10m])"#;
-    let (exact, said) = ask(mean, MANY).unwrap();
-    assert_eq!(said, Vec::<String>::new());
-    let (rolled, said) = ask(mean, 3_000).unwrap();
-    assert_eq!(said, ["x is read from 1m rollups: too many raw samples"]);
+    let (exact, lines) = ask(mean, MANY).unwrap();
+    assert_eq!(lines, Vec::<String>::new());
+    let (rolled, lines) = ask(mean, 3_000).unwrap();
+    assert_eq!(lines, ["x is read from 1m rollups: too many raw samples"]);
     // Windows include their end and buckets their start, so one of sixty samples differs.
     let is_near =
         |((at, one), (same, other)): (&(i64, f64), &(i64, f64))| at == same && (one - other).abs() <= 6.0;
     assert!(exact.len() > 100 && exact.len() == rolled.len() && exact.iter().zip(&rolled).all(is_near));
-    let (_, said) = ask(mean, 300).unwrap();
-    assert_eq!(said, ["x is read from 1h rollups: too many raw samples"]);
+    let (_, lines) = ask(mean, 300).unwrap();
+    assert_eq!(lines, ["x is read from 1h rollups: too many raw samples"]);
     for text in [r#"changes(x{a="1"}[10m])"#, r#"count_over_time(x{a="1"}[10m])"#] {
         let error = ask(text, 3_000).unwrap_err();
         assert!(matches!(error, Error::Overrun(Overrun::Samples(3_000))), "{text}: {error}");
@@ -301,15 +302,15 @@ fn falls_back_to_rollups_above_sample_limit() {
 fn uses_requested_rollup_resolution() {
     let (from, to) = (2 * DAY_S + 3_600, 2 * DAY_S + 7_200);
     let ask = |text: &str, resolution| {
-        told((text, RequestedResolution::Buckets(resolution)), (from, to, 3_600), MANY).unwrap()
+        run_range(text, RequestedResolution::Buckets(resolution), (from, to, 3_600), MANY).unwrap()
     };
-    let (greatest, said) = ask(r#"max_over_time(x{a="1"}[1h])"#, Resolution::Hour);
+    let (greatest, lines) = ask(r#"max_over_time(x{a="1"}[1h])"#, Resolution::Hour);
     assert_eq!(
-        (greatest, &*said[0]),
+        (greatest, &*lines[0]),
         (vec![(from, 359.0), (to, 359.0)], "x is read from 1h rollups: requested resolution")
     );
     let (sum, _) = ask(r#"sum_over_time(x{a="1"}[1h])"#, Resolution::Minute);
     assert_eq!(sum, [(from, 64_620.0), (to, 64_620.0)]);
-    let (count, said) = ask(r#"count_over_time(x{a="1"}[1h])"#, Resolution::Minute);
-    assert_eq!((count, said), (vec![(from, 360.0), (to, 360.0)], vec![]), "needs raw samples");
+    let (count, lines) = ask(r#"count_over_time(x{a="1"}[1h])"#, Resolution::Minute);
+    assert_eq!((count, lines), (vec![(from, 360.0), (to, 360.0)], vec![]), "needs raw samples");
 }

@@ -91,7 +91,7 @@ fn stream(
         None
     };
     let mut budget = Budget::new(Limits { samples_max, ..Limits::default() }, &stop);
-    (ask(&source, text, options, &mut budget), source.said().len(), checks.get())
+    (ask(&source, text, options, &mut budget), source.annotations().len(), checks.get())
 }
 
 #[test]

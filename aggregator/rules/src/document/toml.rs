@@ -38,7 +38,7 @@ pub(crate) fn read(text: &str) -> Result<Node, Vec<DocumentError>> {
 fn parse(text: &str, lines: &Lines<'_>) -> Result<Node, Vec<DocumentError>> {
     let (document, errors) = DeTable::parse_recoverable(text);
     if errors.is_empty() {
-        return table(document.get_ref(), (lines.place(0), lines), 0).map_err(|broken| vec![broken]);
+        return table(document.get_ref(), lines.place(0), lines, 0).map_err(|broken| vec![broken]);
     }
     let broken = |error: &toml::de::Error| DocumentError {
         place: lines.place(error.span().map_or(0, |span| span.start)),
@@ -51,11 +51,7 @@ fn parse(text: &str, lines: &Lines<'_>) -> Result<Node, Vec<DocumentError>> {
     Err(all)
 }
 
-fn table(
-    table: &DeTable<'_>,
-    (place, lines): (Place, &Lines<'_>),
-    depth: usize,
-) -> Result<Node, DocumentError> {
+fn table(table: &DeTable<'_>, place: Place, lines: &Lines<'_>, depth: usize) -> Result<Node, DocumentError> {
     if depth == DEPTH_MAX {
         return Err(DocumentError { place, message: format!("nests deeper than {DEPTH_MAX}") });
     }
@@ -75,7 +71,7 @@ fn node(spanned: &Spanned<DeValue<'_>>, lines: &Lines<'_>, depth: usize) -> Resu
         DeValue::Float(number) => number.to_string(),
         DeValue::Boolean(truth) => truth.to_string(),
         DeValue::Datetime(time) => time.to_string(),
-        DeValue::Table(inner) => return table(inner, (place, lines), depth),
+        DeValue::Table(inner) => return table(inner, place, lines, depth),
         DeValue::Array(_) if depth == DEPTH_MAX => {
             return Err(DocumentError { place, message: format!("nests deeper than {DEPTH_MAX}") });
         }

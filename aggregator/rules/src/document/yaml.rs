@@ -118,8 +118,8 @@ impl Builder {
                 }
                 self.put(node, 0, nodes)
             }
-            Event::SequenceStart { anchor_id, .. } => self.open((place, anchor_id), false),
-            Event::MappingStart { anchor_id, .. } => self.open((place, anchor_id), true),
+            Event::SequenceStart { anchor_id, .. } => self.open(place, anchor_id, false),
+            Event::MappingStart { anchor_id, .. } => self.open(place, anchor_id, true),
             Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close(),
             Event::DocumentEnd { .. } => {
                 self.roots.extend(self.root.take());
@@ -129,7 +129,7 @@ impl Builder {
         }
     }
 
-    fn open(&mut self, (place, anchor): (Place, usize), is_table: bool) -> Result<(), String> {
+    fn open(&mut self, place: Place, anchor: usize, is_table: bool) -> Result<(), String> {
         if self.open.len() == DEPTH_MAX {
             return Err(format!("nests deeper than {DEPTH_MAX}"));
         }

@@ -256,7 +256,7 @@ fn reports_all_invalid_files_together() {
     let mut config = Config { off: vec!["NodeDwon".to_owned()], ..config };
     config.files.push(format!("{}/none.yml", dir.path().display()));
     let error = load(&config).unwrap_err();
-    let told: Vec<String> = error
+    let lines: Vec<String> = error
         .problems
         .iter()
         .map(|it| it.to_string().replace(&format!("{}/", dir.path().display()), ""))
@@ -269,9 +269,9 @@ fn reports_all_invalid_files_together() {
         "none.yml: failed to read: No such file or directory (os error 2)",
         "rules.disabled: unknown rule `NodeDwon`, did you mean `NodeDown`?",
     ];
-    assert_eq!(told.len(), expect.len(), "{told:?}");
-    for (told, expect) in told.iter().zip(expect) {
-        assert!(told.starts_with(expect), "{told}");
+    assert_eq!(lines.len(), expect.len(), "{told:?}");
+    for (text, expect) in lines.iter().zip(expect) {
+        assert!(text.starts_with(expect), "{told}");
     }
 }
 

@@ -119,14 +119,14 @@ impl Template {
     }
 
     /// Renders the template.
-    pub fn render(&self, scene: &TemplateData<'_>) -> String {
-        self.render_within(scene, &mut Budget::default())
+    pub fn render(&self, data: &TemplateData<'_>) -> String {
+        self.render_within(data, &mut Budget::default())
     }
 
     /// Like [`Template::render`], with a budget shared between the templates of one rule evaluation.
-    pub(crate) fn render_within(&self, scene: &TemplateData<'_>, budget: &mut Budget) -> String {
+    pub(crate) fn render_within(&self, data: &TemplateData<'_>, budget: &mut Budget) -> String {
         let Form::Parsed(parsed, _) = &self.0 else { return self.text().to_owned() };
-        let rendered = parsed.render(scene, budget).unwrap_or_else(|error| {
+        let rendered = parsed.render(data, budget).unwrap_or_else(|error| {
             let error: String = error.chars().take(ERROR_CHARS_MAX).collect();
             format!("<error expanding template: {error}>")
         });

@@ -16,14 +16,14 @@ fn render(value: f64, text: &str) -> String {
 fn render_parsed(value: f64, template: Result<Template, TemplateError>) -> String {
     let labels = LabelSet::new([(NAME, "v"), ("instance", "h:1"), ("job", "node")]);
     let external_labels = LabelSet::new([("region", "eu")]);
-    let scene = TemplateData {
+    let data = TemplateData {
         labels: &labels,
         value,
         external_labels: &external_labels,
         external_url: "https://q",
         query: &query,
     };
-    template.map_or_else(|error| error.to_string(), |template| template.render(&scene))
+    template.map_or_else(|error| error.to_string(), |template| template.render(&data))
 }
 
 #[test]

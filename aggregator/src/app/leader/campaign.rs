@@ -38,7 +38,7 @@ pub(super) async fn run(
 ) -> Elected {
     let (mut candidate, mut announced) = (Candidate::new(connection.timing), BootTime::default());
     loop {
-        let polled = poll(&mut connection, &mut candidate, (&name, &mut announced)).await;
+        let polled = poll(&mut connection, &mut candidate, &name, &mut announced).await;
         let error = match polled {
             Ok(Some((claim, began))) => return Elected { connection, claim, began },
             Ok(None) => None,
@@ -65,7 +65,8 @@ pub(super) async fn run(
 async fn poll(
     connection: &mut LeaseConnection,
     candidate: &mut Candidate,
-    (name, announced): (&str, &mut BootTime),
+    name: &str,
+    announced: &mut BootTime,
 ) -> Result<Option<(Claim, BootTime)>, String> {
     let lease = connection.run(|client| Box::pin(client.read())).await?;
     let (name, duration) = (name.to_owned(), connection.timing.lease);

@@ -53,7 +53,8 @@ struct Renewal {
 pub(super) fn start(
     elected: Elected,
     name: String,
-    (dir, program): (&Path, PathBuf),
+    dir: &Path,
+    program: PathBuf,
     shutdown: &Shutdown,
 ) -> Leader {
     let Elected { connection, claim, began } = elected;

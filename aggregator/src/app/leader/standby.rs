@@ -78,12 +78,12 @@ impl Standby<'_> {
         LeaseClient::prepare(&postgres).await.map_err(|error| Failure::failed(&error))?;
         let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
         let connection = LeaseConnection::new(postgres, timing);
-        let Some(elected) = self.wait(connection, (&listeners, &mut compiled), shutdown).await? else {
-            self.notifier.tell(&[systemd::State::Stopping]);
+        let Some(elected) = self.wait(connection, &listeners, &mut compiled, shutdown).await? else {
+            self.notifier.notify(&[systemd::State::Stopping]);
             return Ok(None);
         };
-        let leader = Some(renewal::start(elected, name(&listeners), (&dir, program), shutdown));
-        self.notifier.tell(&[systemd::State::Status("taking over")]);
+        let leader = Some(renewal::start(elected, name(&listeners), &dir, program, shutdown));
+        self.notifier.notify(&[systemd::State::Status("taking over")]);
         self.reload(&listeners, &mut compiled);
         Ok(Some(Promotion { leader, lock: Some(lock), listeners: Some(listeners), compiled: Some(compiled) }))
     }
@@ -91,7 +91,8 @@ impl Standby<'_> {
     async fn wait(
         &mut self,
         connection: LeaseConnection,
-        (listeners, compiled): (&Listeners, &mut Compiled),
+        listeners: &Listeners,
+        compiled: &mut Compiled,
         shutdown: &Shutdown,
     ) -> Result<Option<Elected>, Failure> {
         let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
@@ -121,11 +122,11 @@ impl Standby<'_> {
                     }
                 }
                 Some(()) = self.hangups.recv(), if is_ready => {
-                    self.notifier.tell(&[systemd::State::Reloading { at_us: monotonic_us() }]);
+                    self.notifier.notify(&[systemd::State::Reloading { at_us: monotonic_us() }]);
                     if self.reload(listeners, compiled) {
                         tracing::info!(class = "success", what = "configuration", "reloaded");
                     }
-                    self.notifier.tell(&[systemd::State::Ready]);
+                    self.notifier.notify(&[systemd::State::Ready]);
                 }
                 _ = renew.tick() => listeners.certificate.renew(self.now()),
                 _ = &mut ports => {}

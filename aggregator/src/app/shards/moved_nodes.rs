@@ -45,7 +45,7 @@ struct LastFrame {
 
 /// The nodes that have left this shard while they had alerts.
 pub(crate) struct DepartedNodes {
-    roster: AssertUnwindSafe<watch::Receiver<Arc<AuthCache>>>,
+    auth_cache: AssertUnwindSafe<watch::Receiver<Arc<AuthCache>>>,
     state: Mutex<State>,
 }
 
@@ -59,9 +59,10 @@ struct State {
 impl DepartedNodes {
     /// Starts following them; `None` without `[[shard]]`.
     pub(crate) fn start(registry: &Registry, pool: Pool, shutdown: &Shutdown) -> Option<Arc<DepartedNodes>> {
-        let roster = registry.roster();
-        roster.borrow().placement()?;
-        let departed = Arc::new(DepartedNodes { roster: AssertUnwindSafe(roster), state: Mutex::default() });
+        let auth_cache = registry.auth_cache();
+        auth_cache.borrow().placement()?;
+        let departed =
+            Arc::new(DepartedNodes { auth_cache: AssertUnwindSafe(auth_cache), state: Mutex::default() });
         let (own, stop) = (departed.clone(), shutdown.clone());
         shutdown.spawn("departed nodes", async move {
             let mut reader = Reader { pool, failures: 0 };
@@ -81,7 +82,7 @@ impl DepartedNodes {
 
 impl MovedNodes for DepartedNodes {
     fn is_missing(&self, node: &str, since: WallTime) -> bool {
-        let Some(id) = self.roster.borrow().foreign_member(node).map(|member| member.id) else {
+        let Some(id) = self.auth_cache.borrow().foreign_member(node).map(|member| member.id) else {
             return false;
         };
         let mut state = self.state();
@@ -115,7 +116,11 @@ pub(super) async fn adopt_outages(clusters: Clusters, pool: Pool, shutdown: Shut
         for (member, frame) in unseen.iter().filter_map(|member| Some((member, down.get(&member.id)?))) {
             let row = clusters.live.row(member.id, &member.name);
             if row.facts().last_frame.is_none() {
-                row.heard(frame.local_time(now), u32::try_from(frame.interval_ms).unwrap_or(u32::MAX), 0);
+                row.record_frame(
+                    frame.local_time(now),
+                    u32::try_from(frame.interval_ms).unwrap_or(u32::MAX),
+                    0,
+                );
             }
         }
     }

@@ -46,7 +46,8 @@ impl PairOracle {
     pub(super) fn receive(
         &mut self,
         page: &Page,
-        (is_superseded, could_know): (bool, bool),
+        is_superseded: bool,
+        could_know: bool,
         episode: &Episode,
         ms: u64,
     ) -> Result<(), String> {

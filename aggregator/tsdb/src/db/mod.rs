@@ -83,7 +83,7 @@ impl Db {
 
     /// Chunks that could not be read since the start.
     pub fn damaged(&self) -> u64 {
-        self.engine.as_ref().map_or(0, |engine| engine.shelf.damaged())
+        self.engine.as_ref().map_or(0, |engine| engine.blocks.damaged())
     }
 
     /// What retention has deleted since the start.
@@ -106,10 +106,10 @@ impl Db {
         let engine = self.engine.as_ref()?;
         let quarantined = engine.writer().quarantined();
         Some(DiskStatus {
-            files: engine.shelf.all().len() as u64,
+            files: engine.blocks.all().len() as u64,
             bytes: engine.bytes(),
             verified: engine.verified(),
-            damaged: engine.shelf.spoilt(),
+            damaged: engine.blocks.corrupt_files(),
             quarantined,
             is_failing: engine.commits.borrow().is_failing,
         })
@@ -216,8 +216,8 @@ impl Append for Db {
         decoder: &Decoder,
     ) -> bool {
         let taken = self.with(node, |history| {
-            let taken = history.frame((lane, origin), record, decoder, self.log());
-            history.tell(lane, record, decoder);
+            let taken = history.frame(lane, origin, record, decoder, self.log());
+            history.notify_observers(lane, record, decoder);
             taken
         });
         if let (None, Some(origin), false) = (&self.engine, origin, record.again) {
@@ -265,7 +265,7 @@ impl Append for Db {
     }
 
     fn spoilt(&self, node: NodeId) -> Vec<(Epoch, SeqRange)> {
-        self.ledgers().spoilt(node)
+        self.ledgers().unreadable(node)
     }
 
     fn known(&self, node: NodeId) -> Vec<(Epoch, Ledger)> {
@@ -281,7 +281,7 @@ impl Append for Db {
     }
 
     fn hurry(&self) {
-        self.log().into_iter().for_each(Log::hurry);
+        self.log().into_iter().for_each(Log::request_commit);
     }
 
     fn commits(&self) -> watch::Receiver<Commits> {

@@ -157,7 +157,7 @@ fn spec(n: u32) -> SeriesSpec {
 
 impl Feed {
     fn begin(store: &Db, node: i64, order: u64) -> Feed {
-        Feed::on(store, (node, Lane::Live), order)
+        Feed::on(store, node, Lane::Live, order)
     }
 
     /// A feed without a ledger. Its sequence numbers are seconds, which would leave too many holes.
@@ -165,7 +165,7 @@ impl Feed {
         Feed { is_counted: false, ..Feed::begin(store, node, order) }
     }
 
-    fn on(store: &Db, (node, lane): (i64, Lane), order: u64) -> Feed {
+    fn on(store: &Db, node: i64, lane: Lane, order: u64) -> Feed {
         let (encoder, decoder) = (Encoder::new(), Decoder::new(1_000, 10));
         let epoch = Epoch { order, nonce: 9 };
         let mut feed = Feed {
@@ -186,15 +186,10 @@ impl Feed {
     }
 
     fn register(&mut self, store: &Db, series: std::ops::Range<u32>) {
-        self.register_as(store, series, (0, SeriesClass::System));
+        self.register_as(store, series, 0, SeriesClass::System);
     }
 
-    fn register_as(
-        &mut self,
-        store: &Db,
-        series: std::ops::Range<u32>,
-        (group, class): (GroupId, SeriesClass),
-    ) {
+    fn register_as(&mut self, store: &Db, series: std::ops::Range<u32>, group: GroupId, class: SeriesClass) {
         let (window, first) = (Window::Short, self.row.len() as u32);
         if !self.groups.contains(&group) {
             self.groups.push(group);
@@ -338,8 +333,8 @@ fn corruption_loses_frames_only_up_to_the_next_base() {
         assert!(lost.contains(&0), "byte {at}: {lost:?}");
         assert!(lost.iter().sum::<usize>() <= 60, "byte {at}: {lost:?}");
         assert!(!world.report.damaged.is_empty() || world.report.torn_bytes > 0, "byte {at} is declared");
-        let told: u64 = world.report.lost.values().sum();
-        assert!(lost.iter().sum::<usize>() as u64 <= told + 1, "byte {at}: {lost:?}, told {told}");
+        let reported: u64 = world.report.lost.values().sum();
+        assert!(lost.iter().sum::<usize>() as u64 <= reported + 1, "byte {at}: {lost:?}, told {told}");
     }
     for length in (0..whole.len()).step_by(1_997) {
         disk.write_atomic(&log, &whole[..length]).unwrap();
@@ -407,13 +402,13 @@ fn stores_backfill_alongside_live_frames() {
     let world = World::new(1);
     let mut live = Feed::begin(&world.store, 1, 1);
     (101..=110).for_each(|seq| live.frame(&world.store, seq));
-    let mut late = Feed::on(&world.store, (1, Lane::Late), 1);
+    let mut late = Feed::on(&world.store, 1, Lane::Late, 1);
     late.register(&world.store, SERIES + 1..SERIES + 2);
     for seq in 1..=100 {
         late.frame(&world.store, seq);
         live.frame(&world.store, 110 + seq);
     }
-    let mut late = Feed::on(&world.store, (1, Lane::Late), 1);
+    let mut late = Feed::on(&world.store, 1, Lane::Late, 1);
     (101..=101).for_each(|seq| late.frame(&world.store, seq + 110));
     let series = |world: &World| {
         let found = world.store.find(NodeId(1), &|spec| *spec != self::spec(SERIES + 1));
@@ -590,7 +585,7 @@ fn snapshot_is_unaffected_by_later_writes() {
         let mut rng = SeededRng::new(seed);
         let world = World::new(seed);
         let mut feeds = [1, 2].map(|node| Feed::begin(&world.store, node, 1));
-        let mut late = Feed::on(&world.store, (1, Lane::Late), 2);
+        let mut late = Feed::on(&world.store, 1, Lane::Late, 2);
         let taken_at = 200 + rng.below(1_000);
         for seq in 1..=taken_at {
             feeds.iter_mut().for_each(|feed| feed.frame(&world.store, seq));

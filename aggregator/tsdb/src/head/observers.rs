@@ -26,7 +26,7 @@ impl Head {
     }
 
     /// Notifies observers of a frame that was just stored.
-    pub(crate) fn tell(&mut self, lane: Lane, record: FrameRecord<'_>, decoder: &Decoder) {
+    pub(crate) fn notify_observers(&mut self, lane: Lane, record: FrameRecord<'_>, decoder: &Decoder) {
         if self.listeners.is_empty() || record.again {
             return;
         }

@@ -41,17 +41,17 @@ impl ReadPlan<'_> {
         };
         let (wanted, mut framed) = (ids.iter().copied().collect::<Projection>(), vec![Vec::new(); ids.len()]);
         segments.iter().for_each(|segment| segment.read(&wanted, (from, to), &mut framed));
-        let shelf = self.db.engine.as_ref().map(|engine| &engine.shelf);
+        let blocks = self.db.engine.as_ref().map(|engine| &engine.blocks);
         // A seal since the planning has moved samples from the head to a block that the plan lacks.
-        let again = shelf.filter(|shelf| shelf.generation() != self.generation).map(|shelf| {
+        let again = blocks.filter(|blocks| blocks.generation() != self.generation).map(|blocks| {
             let mut again = OwnerPlan::new(owner.node, 0, &ids);
-            locate(shelf, std::slice::from_mut(&mut again), &[(from, to)], u64::MAX);
+            locate(blocks, std::slice::from_mut(&mut again), &[(from, to)], u64::MAX);
             again
         });
         buffers.open.clear();
         for (at, ((place, framed), unframed)) in places.iter().zip(framed).zip(unframed).enumerate() {
             let (plan, position) = again.as_ref().map_or((owner, *place), |again| (again, at));
-            let ordered = buffers.load(shelf, plan, &plan.series[position], (from, to));
+            let ordered = buffers.load(blocks, plan, &plan.series[position], (from, to));
             let ReadBuffers { times, values, timed, .. } = buffers;
             times.extend(framed.iter().map(|sample| sample.at.as_millis()));
             values.extend(framed.iter().map(|sample| sample.value));
@@ -73,7 +73,7 @@ impl ReadBuffers {
     /// Replaces the samples with a series' sealed ones. Returns how many of the first are known to be in order.
     fn load(
         &mut self,
-        shelf: Option<&BlockStore>,
+        blocks: Option<&BlockStore>,
         plan: &OwnerPlan,
         series: &SeriesPlan,
         range: Range,
@@ -82,10 +82,10 @@ impl ReadBuffers {
         let (before, mut reused) = (std::mem::take(&mut self.open), 0);
         for (chunk, column) in &series.columns {
             let (block, entry) = &plan.chunks[*chunk as usize];
-            let Some(shelf) = shelf.filter(|_| entry.touches(range.0, range.1)) else { continue };
+            let Some(blocks) = blocks.filter(|_| entry.touches(range.0, range.1)) else { continue };
             let known = before.binary_search_by_key(chunk, |(number, _)| *number).ok();
             let reader =
-                known.map(|at| before[at].1.clone()).or_else(|| shelf.reader(block, entry).map(Rc::new));
+                known.map(|at| before[at].1.clone()).or_else(|| blocks.reader(block, entry).map(Rc::new));
             let Some(reader) = reader else { continue };
             let (length, column) = (self.values.len(), usize::from(*column));
             let is_own = reader.series.get(column).is_some_and(|(id, _)| *id == series.id);
@@ -96,7 +96,7 @@ impl ReadBuffers {
                 }
                 _ => {
                     self.values.truncate(length);
-                    shelf.skip_corrupt(block, entry);
+                    blocks.skip_corrupt(block, entry);
                 }
             }
         }

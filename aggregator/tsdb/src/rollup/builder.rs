@@ -39,21 +39,22 @@ impl Engine {
     pub(crate) fn build(
         &self,
         nodes: &Nodes,
-        (shelved, period): (&BlockSet, Period),
+        sealed: &BlockSet,
+        period: Period,
         writing: &mut Writing,
     ) -> Result<(), SealError> {
-        let chunks = self.listing(shelved, period)?;
+        let chunks = self.listing(sealed, period)?;
         chunks
             .into_iter()
-            .try_for_each(|(node, chunks)| self.build_node(nodes, (node, period), chunks, writing))
+            .try_for_each(|(node, chunks)| self.build_node(nodes, node, period, chunks, writing))
     }
 
     /// All chunks of the nodes that have data not yet rolled up.
-    fn listing(&self, shelved: &BlockSet, period: Period) -> Result<BTreeMap<NodeId, Chunks>, SealError> {
+    fn listing(&self, sealed: &BlockSet, period: Period) -> Result<BTreeMap<NodeId, Chunks>, SealError> {
         let (mut listing, mut late): (BTreeMap<NodeId, Chunks>, HashSet<NodeId>) = Default::default();
-        for volume in shelved.sources(period) {
-            let (_, entries) = self.shelf.index(volume).map_err(SealError::Read)?;
-            if shelved.is_fresh(volume, period) {
+        for volume in sealed.sources(period) {
+            let (_, entries) = self.blocks.index(volume).map_err(SealError::Read)?;
+            if sealed.is_fresh(volume, period) {
                 late.extend(entries.iter().map(|entry| entry.node));
             }
             for mut entry in entries {
@@ -69,19 +70,20 @@ impl Engine {
     fn build_node(
         &self,
         nodes: &Nodes,
-        (node, period): (NodeId, Period),
+        node: NodeId,
+        period: Period,
         mut chunks: Chunks,
         writing: &mut Writing,
     ) -> Result<(), SealError> {
         let mut forms = BTreeMap::new();
         for (volume, entry) in &mut chunks {
             self.go_on()?;
-            let Some(chunk) = self.shelf.chunk(volume, entry).map_err(SealError::Read)? else { continue };
+            let Some(chunk) = self.blocks.chunk(volume, entry).map_err(SealError::Read)? else { continue };
             entry.series = chunk.series.iter().map(|(id, _)| *id).collect();
             entry.series.sort_unstable();
             forms.extend(chunk.series);
         }
-        self.tell_forms(nodes, node, &mut forms);
+        self.fill_forms(nodes, node, &mut forms);
         let forms: Vec<(SeriesId, CellForm)> = forms.into_iter().collect();
         for (batch, own) in forms.chunks(BATCH).zip(dealt(&chunks, &forms)) {
             self.go_on()?;
@@ -100,7 +102,7 @@ impl Engine {
     }
 
     /// Takes value encodings from the dictionary, because a rollup chunk may have fallen back to floats.
-    fn tell_forms(&self, nodes: &Nodes, node: NodeId, forms: &mut BTreeMap<SeriesId, CellForm>) {
+    fn fill_forms(&self, nodes: &Nodes, node: NodeId, forms: &mut BTreeMap<SeriesId, CellForm>) {
         let nodes = nodes.read().unwrap_or_else(PoisonError::into_inner);
         let Some(history) = nodes.get(&node) else { return };
         let history = history.lock().unwrap_or_else(PoisonError::into_inner);
@@ -146,13 +148,13 @@ impl Engine {
         let count = wanted.ids().len();
         let (mut samples, mut buckets) = (vec![Vec::new(); count], vec![Vec::new(); count]);
         for (volume, entry) in chunks.iter().filter(|(_, entry)| entry.touches(from, to)) {
-            let Some(chunk) = self.shelf.chunk(volume, entry).map_err(SealError::Read)? else { continue };
+            let Some(chunk) = self.blocks.chunk(volume, entry).map_err(SealError::Read)? else { continue };
             let read = match volume.contents {
                 Contents::Raw(..) => chunk.samples(wanted, (from, to), &mut samples),
                 Contents::Rolled(_) => chunk::buckets(&chunk, wanted, (from, to), &mut buckets),
             };
             if read.is_err() {
-                self.shelf.tell_spoilt(volume, (entry.at, entry.bytes));
+                self.blocks.report_corrupt(volume, entry.at, entry.bytes);
             }
         }
         Ok((samples, buckets))

@@ -34,7 +34,7 @@ pub(crate) fn rows_of(mut set: u64) -> impl Iterator<Item = usize> {
 }
 
 /// Appends a column that has one of `cells` for each row in `present`, out of `all` rows.
-pub(crate) fn put(out: &mut Vec<u8>, (present, all): (u64, u64), cells: &[i64]) {
+pub(crate) fn put(out: &mut Vec<u8>, present: u64, all: u64, cells: &[i64]) {
     let Some((first, later)) = cells.split_first() else { return out.push(0) };
     let deltas = || later.iter().zip(cells).map(|(cell, before)| cell.wrapping_sub(*before));
     let (tag_at, bits) = (out.len(), deltas().fold(0, |bits, delta| bits | delta));

@@ -108,7 +108,7 @@ impl Packed {
             if index % PAGE_COLUMNS == 0 {
                 buffer.pages.push(buffer.bytes.len()..buffer.bytes.len());
             }
-            column::put(&mut buffer.bytes, (present, all), &cells);
+            column::put(&mut buffer.bytes, present, all, &cells);
             buffer.pages.last_mut().into_iter().for_each(|page| page.end = buffer.bytes.len());
         }
         buffer.bytes.shrink_to_fit();
@@ -132,7 +132,8 @@ impl Packed {
     /// Appends the samples of `cursors`, which ascend by index, from `from` to `to`.
     pub(super) fn read(
         &self,
-        (cursors, wait): (&[Cursor], Wait),
+        cursors: &[Cursor],
+        wait: Wait,
         (from, to): (WallTime, WallTime),
         samples: &mut [Vec<Sample>],
     ) -> io::Result<()> {

@@ -20,7 +20,7 @@ impl Segment {
     /// Appends the wanted series' samples from `from` to `to` to their lists.
     pub(crate) fn read(&self, wanted: &Projection, (from, to): Range, samples: &mut [Vec<Sample>]) {
         // An unreadable scratch file is counted, which marks the result as partial.
-        self.try_read((wanted, Wait::Allowed), (from, to), samples).ok();
+        self.try_read(wanted, Wait::Allowed, (from, to), samples).ok();
     }
 
     /// Like `read`, but returns `None` rather than wait for the disk. The lists are then incomplete.
@@ -30,19 +30,20 @@ impl Segment {
         range: Range,
         samples: &mut [Vec<Sample>],
     ) -> Option<()> {
-        self.try_read((wanted, Wait::Never), range, samples).ok()
+        self.try_read(wanted, Wait::Never, range, samples).ok()
     }
 
     fn try_read(
         &self,
-        (wanted, wait): (&Projection, Wait),
+        wanted: &Projection,
+        wait: Wait,
         range: Range,
         samples: &mut [Vec<Sample>],
     ) -> io::Result<()> {
         let mut cursors = self.cursors(wanted);
         match &self.content {
             _ if cursors.is_empty() => {}
-            Content::Packed(packed) => packed.read((&cursors, wait), range, samples)?,
+            Content::Packed(packed) => packed.read(&cursors, wait, range, samples)?,
             Content::Own(_) | Content::Log(_) => self.read_frames(&mut cursors, range, samples),
         }
         Ok(())

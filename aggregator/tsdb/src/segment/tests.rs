@@ -83,7 +83,7 @@ impl Session {
         }
         let cells = self.layout.key_frame(Window::Short, self.decoder.row()).unwrap();
         let base = Base { frame: Frame { cells: &cells, ..frame }, layout: self.layout.clone().into() };
-        *segment = Some(Segment::begin(Span::FIRST, (1, CommitId(seq)), &base));
+        *segment = Some(Segment::begin(Span::FIRST, 1, CommitId(seq), &base));
     }
 }
 

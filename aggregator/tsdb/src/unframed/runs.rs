@@ -171,7 +171,7 @@ impl EncodedRuns {
             let encoded = samples.0.split_off(..headers.small("a length")? as usize);
             times.clear();
             values.clear();
-            decode((encoded.ok_or(RecordError::Short)?, count), first, &mut times, &mut values)
+            decode(encoded.ok_or(RecordError::Short)?, count, first, &mut times, &mut values)
                 .ok_or(RecordError::Range("a sample"))?;
             let is_inside = |time: Option<&i64>| time.is_some_and(|time| (0..WINDOW_MS).contains(time));
             if !(is_inside(times.first()) && is_inside(times.last()) && times.is_sorted_by(|a, b| a < b)) {

@@ -137,7 +137,8 @@ impl Log {
     /// Buffers a record of a segment that began in file `number`.
     pub(crate) fn push(
         &self,
-        (span, number): (Span, FileNumber),
+        span: Span,
+        number: FileNumber,
         record: &Record<'_>,
         learned: Option<LedgerUpdate>,
     ) -> PushOutcome {
@@ -209,7 +210,7 @@ impl Log {
     }
 
     /// Requests an immediate commit. Records pushed during that commit are batched as usual.
-    pub(crate) fn hurry(&self) {
+    pub(crate) fn request_commit(&self) {
         let mut gathered = self.lock();
         gathered.is_awaited = !gathered.is_empty();
         self.changed.notify_all();
@@ -344,14 +345,14 @@ mod tests {
         let log = Log::new(5);
         assert_eq!(log.number(SPAN), 5);
         let learned = LedgerUpdate::Ended(NODE, Epoch::default());
-        assert_eq!(log.push((SPAN, 5), &retire(1), Some(learned)), PushOutcome::Taken(CommitId(1)));
-        assert_eq!(log.push((SPAN, 4), &retire(1), None), PushOutcome::Stale);
+        assert_eq!(log.push(SPAN, 5, &retire(1), Some(learned)), PushOutcome::Taken(CommitId(1)));
+        assert_eq!(log.push(SPAN, 4, &retire(1), None), PushOutcome::Stale);
         log.close(SPAN);
-        assert_eq!(log.push((SPAN, 5), &retire(2), None), PushOutcome::Stale);
+        assert_eq!(log.push(SPAN, 5, &retire(2), None), PushOutcome::Stale);
         assert_eq!(log.number(SPAN), 6);
-        log.push((SPAN, 6), &retire(1), Some(learned));
+        log.push(SPAN, 6, &retire(1), Some(learned));
         log.fail(&[6]);
-        assert_eq!(log.push((SPAN, 6), &retire(2), None), PushOutcome::Stale);
+        assert_eq!(log.push(SPAN, 6, &retire(2), None), PushOutcome::Stale);
         let batch = log.take().unwrap();
         assert_eq!(batch.parts.keys().copied().collect::<Vec<_>>(), [5], "what waited for 6 is gone");
         assert_eq!(*batch.lesson, [(5, learned)]);
@@ -370,13 +371,13 @@ mod tests {
         let long =
             Record::Retire { node: NODE, lane: Lane::Live, place: 1, indices: vec![u32::MAX; 1 << 20] };
         let mut taken = 0;
-        while log.push((SPAN, number), &long, None) == PushOutcome::Taken(CommitId(1)) {
+        while log.push(SPAN, number, &long, None) == PushOutcome::Taken(CommitId(1)) {
             taken += 1;
         }
         assert_eq!(taken, GATHERED_BYTES_MAX / (5 << 20) + 1);
-        assert_eq!(log.push((SPAN, number), &long, None), PushOutcome::Full);
+        assert_eq!(log.push(SPAN, number, &long, None), PushOutcome::Full);
         log.take();
-        assert_eq!(log.push((SPAN, number), &long, None), PushOutcome::Taken(CommitId(2)));
+        assert_eq!(log.push(SPAN, number, &long, None), PushOutcome::Taken(CommitId(2)));
     }
 
     #[test]
@@ -405,10 +406,10 @@ mod tests {
     #[test]
     fn flush_request_skips_the_commit_interval() {
         let log = Log::new(1);
-        log.push((SPAN, log.number(SPAN)), &retire(1), None);
+        log.push(SPAN, log.number(SPAN), &retire(1), None);
         std::thread::scope(|scope| {
             scope.spawn(|| log.linger(Duration::from_secs(3_600), COMMIT_BYTES));
-            log.hurry();
+            log.request_commit();
         });
         assert!(log.take().is_some() && !log.lock().is_awaited, "the next batch gathers again");
     }

@@ -87,7 +87,7 @@ pub(crate) enum Record<'a> {
         pieces: Vec<Piece>,
     },
     /// Durable frames that became unreadable.
-    Spoilt {
+    Unreadable {
         /// The node.
         node: NodeId,
         /// The agent run.

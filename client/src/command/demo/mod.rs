@@ -76,7 +76,7 @@ pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> 
         () = shutdown.asked() => Err(anyhow!("stopped before the cluster was up")),
     };
     let outcome = match started {
-        Ok(running) => stay(args, &running, (&mut programs, &shutdown), output).await,
+        Ok(running) => stay(args, &running, &mut programs, &shutdown, output).await,
         Err(error) => Err(error),
     };
     let stopped = programs.stop().await;
@@ -93,7 +93,8 @@ pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> 
 async fn stay(
     args: &Args,
     running: &Running,
-    (programs, shutdown): (&mut Programs, &Shutdown),
+    programs: &mut Programs,
+    shutdown: &Shutdown,
     output: &mut Output,
 ) -> anyhow::Result<(report::Done, anyhow::Result<()>)> {
     report::show(&running.ready(programs), is_json(args, output), output, report::Ready::draw)?;

@@ -94,19 +94,21 @@ impl Traffic {
         let (user, header) = (self.user(), format!("Bearer {:016x}{:016x}", self.rng.u64(), self.rng.u64()));
         request.log(
             0,
-            ("info", "user_login", "user logged in"),
+            "info",
+            "user_login",
+            "user logged in",
             json!({"user_id": user, "authorization": header}),
         );
-        request.log(1, ("debug", "session_created", "session stored"), json!({"user_id": user}));
+        request.log(1, "debug", "session_created", "session stored", json!({"user_id": user}));
         200
     }
 
     fn message(&mut self, request: &mut Request, step: u64) -> u16 {
         let id = format!("m-{}", 100_000 + self.requests);
         let ids = json!({"message_id": id, "sender_id": self.user(), "recipient_id": self.user()});
-        request.log(0, ("info", "message_sent", "message accepted"), ids.clone());
+        request.log(0, "info", "message_sent", "message accepted", ids.clone());
         if step == 31 {
-            request.log(1, ("error", "delivery_error", "database error: statement timed out"), ids);
+            request.log(1, "error", "delivery_error", "database error: statement timed out", ids);
             let (at, trace_id) = (request.at, &request.trace_id);
             let text = format!("{at} ERROR delivery of {id} failed trace_id={trace_id}\n{STACK}");
             request.records.push(Record { node: request.nodes[1], source: Source::Worker, text });
@@ -120,14 +122,16 @@ impl Traffic {
             let query = json!({"table": "messages", "duration": seconds(query_ms)});
             request.log(
                 1,
-                (level, "database_query", if is_slow { "slow query" } else { "query finished" }),
+                level,
+                "database_query",
+                if is_slow { "slow query" } else { "query finished" },
                 query,
             );
         }
-        request.log(1, ("info", "message_delivered", "message delivered"), ids);
+        request.log(1, "info", "message_delivered", "message delivered", ids);
         if is_slow || step.is_multiple_of(5) {
             let metric = json!({"metric": "delivery_seconds", "value": seconds(query_ms + 15)});
-            request.log(0, (level, "performance_metric", "delivery time"), metric);
+            request.log(0, level, "performance_metric", "delivery time", metric);
         }
         201
     }
@@ -139,7 +143,7 @@ impl Traffic {
 
 impl Request {
     /// Adds a JSON line on the first or second node.
-    fn log(&mut self, hop: usize, (level, event_type, message): (&str, &str, &str), more: Value) {
+    fn log(&mut self, hop: usize, level: &str, event_type: &str, message: &str, more: Value) {
         self.at = WallTime(self.at.0 + 3 * MILLI_NS);
         let mut line = json!({
             "timestamp": self.at.to_string(),

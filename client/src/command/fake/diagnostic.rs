@@ -115,10 +115,10 @@ impl DiagnosticService for Fake {
             not_before: at(1000),
             not_after: at(-days * 86_400),
         };
-        let limit = |key: &str, value, bitten, reason: &str| Limit {
+        let limit = |key: &str, value, hits, reason: &str| Limit {
             key: key.into(),
             value,
-            bitten,
+            bitten: hits,
             reason: reason.into(),
         };
         let text = "a.toml:1:2: evil\u{1b}[2J\nb.toml:3:4: worse".into();

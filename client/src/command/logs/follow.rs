@@ -22,7 +22,8 @@ struct Follower {
 pub(super) async fn run(
     args: &Args,
     query: LogQuery,
-    (conn, connect): (Connection, &impl AsyncFn() -> anyhow::Result<Connection>),
+    conn: Connection,
+    connect: &impl AsyncFn() -> anyhow::Result<Connection>,
     output: &mut Output,
 ) -> anyhow::Result<()> {
     let mut follower = Follower {

@@ -43,7 +43,7 @@ pub(crate) async fn run(
     } else if args.gaps {
         lists::gaps(args, query, &conn, output).await
     } else if args.follow {
-        follow::run(args, query, (conn, connect), output).await
+        follow::run(args, query, conn, connect, output).await
     } else if args.search().kind() == Kind::Metric {
         metric(args, query, &conn, output).await
     } else {

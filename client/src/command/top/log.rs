@@ -39,7 +39,8 @@ impl Log {
     pub(crate) fn change(
         &mut self,
         at: Stamp,
-        (kind, subject): (&str, &str),
+        kind: &str,
+        subject: &str,
         (from, to): (&str, &str),
         reason: &str,
     ) {

@@ -159,7 +159,7 @@ impl State {
         for node in &full.nodes {
             if let Some(old) = live.nodes.get(&node.name).filter(|old| old.liveness != node.liveness) {
                 let words = (old.liveness.as_str(), node.liveness.as_str());
-                live.log.change(now, ("node", &node.name), words, &node.reasons.join("; "));
+                live.log.change(now, "node", &node.name, words, &node.reasons.join("; "));
             }
         }
         for cluster in &full.clusters {
@@ -167,7 +167,7 @@ impl State {
                 live.clusters.get(&cluster.cluster).filter(|old| old.quorum_status != cluster.quorum_status)
             {
                 let words = (old.quorum_status.as_str(), cluster.quorum_status.as_str());
-                live.log.change(now, ("quorum", &cluster.cluster), words, "");
+                live.log.change(now, "quorum", &cluster.cluster, words, "");
             }
         }
         live.nodes = full.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
@@ -182,7 +182,8 @@ impl State {
         for step in &changes.transitions {
             live.log.change(
                 step.at.unwrap_or(now),
-                (&step.kind, &step.subject),
+                &step.kind,
+                &step.subject,
                 (&step.from, &step.to),
                 &step.reason,
             );
@@ -204,7 +205,8 @@ impl State {
                 let at = service.since.unwrap_or(now);
                 self.live.log.change(
                     at,
-                    ("service", &service.name),
+                    "service",
+                    &service.name,
                     (old.status, service.status),
                     &service.reason,
                 );

@@ -14,7 +14,7 @@ impl From<v1::GetStatusResponse> for view::Aggregator {
             resident_bytes: message.resident_bytes,
             configuration: message.configuration.map(Into::into),
             certificates: all(message.certificates),
-            doors: all(message.doors),
+            listeners: all(message.doors),
             limits: all(message.limits),
             refused: message.refused.into_iter().collect(),
             newer_agents: message.newer_agents,
@@ -43,9 +43,9 @@ impl From<v1::ShardStatus> for view::ShardStatus {
 impl From<v1::StoredHistory> for view::StoredHistory {
     fn from(message: v1::StoredHistory) -> Self {
         let v1::StoredHistory { files, bytes, verified, damaged, quarantined, is_failing } = message;
-        let spoilt = |v1::SpoiltFile { name, bytes }| view::SpoiltFile { name, bytes };
-        let damaged = damaged.into_iter().map(spoilt).collect();
-        let quarantined = quarantined.into_iter().map(spoilt).collect();
+        let corrupt = |v1::SpoiltFile { name, bytes }| view::CorruptFile { name, bytes };
+        let damaged = damaged.into_iter().map(corrupt).collect();
+        let quarantined = quarantined.into_iter().map(corrupt).collect();
         view::StoredHistory { files, bytes, verified, damaged, quarantined, is_failing }
     }
 }
@@ -70,9 +70,9 @@ impl From<v1::Certificate> for view::Certificate {
     }
 }
 
-impl From<v1::Door> for view::Door {
+impl From<v1::Door> for view::Listener {
     fn from(message: v1::Door) -> Self {
-        view::Door {
+        view::Listener {
             name: message.name,
             address: message.address,
             open: message.open,
@@ -85,6 +85,6 @@ impl From<v1::Door> for view::Door {
 
 impl From<v1::Limit> for view::Limit {
     fn from(message: v1::Limit) -> Self {
-        view::Limit { key: message.key, value: message.value, bitten: message.bitten, reason: message.reason }
+        view::Limit { key: message.key, value: message.value, hits: message.bitten, reason: message.reason }
     }
 }

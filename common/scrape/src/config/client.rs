@@ -42,17 +42,17 @@ impl ClientConfig {
         fields.flag("enable_http2")?;
         fields.parsed("proxy_from_environment", "false", |text| (text == "false").then_some(()))?;
         let (mut methods, mut username_file) = (Vec::new(), None);
-        methods.extend(credential(fields, ("bearer_token", "bearer_token_file"), dir)?.map(Auth::bearer));
+        methods.extend(credential(fields, "bearer_token", "bearer_token_file", dir)?.map(Auth::bearer));
         if let Some(mut basic) = fields.table("basic_auth")? {
             username_file = basic.nonempty("username_file")?.map(|file| Credential::File(dir.join(file)));
             let username = basic.text("username")?.unwrap_or_default().to_owned();
-            let password = credential(&mut basic, ("password", "password_file"), dir)?;
+            let password = credential(&mut basic, "password", "password_file", dir)?;
             methods.push(Auth::Basic { username, password: password.unwrap_or(Credential::Text("".into())) });
             basic.finish()?;
         }
         if let Some(mut table) = fields.table("authorization")? {
             let scheme = table.nonempty("type")?.unwrap_or("Bearer").to_owned();
-            let credentials = credential(&mut table, ("credentials", "credentials_file"), dir)?;
+            let credentials = credential(&mut table, "credentials", "credentials_file", dir)?;
             methods.extend(credentials.map(|credentials| Auth::Token { scheme, credentials }));
             table.finish()?;
         }
@@ -78,7 +78,8 @@ impl ClientConfig {
 
 fn credential(
     fields: &mut Fields,
-    (key, file_key): (&'static str, &'static str),
+    key: &'static str,
+    file_key: &'static str,
     dir: &Path,
 ) -> Result<Option<Credential>, Invalid> {
     match (fields.nonempty(key)?, fields.nonempty(file_key)?) {

@@ -77,7 +77,7 @@ impl Config {
             let place = loaded.place("scrape.scrape_configs").unwrap_or_else(|| "[scrape]".to_owned());
             for node in &self.scrape_configs {
                 let first = jobs.invalid.len();
-                jobs.add(std::slice::from_ref(node), (&place, dir), &defaults);
+                jobs.add(std::slice::from_ref(node), &place, dir, &defaults);
                 if let Some((name, problem)) = jobs.invalid.get_mut(first) {
                     problem.place = toml_place(&place, name).unwrap_or_else(|| place.clone());
                 }
@@ -168,7 +168,7 @@ impl Jobs {
 
     fn add_from_file(&mut self, mut fields: Fields, path: &Path, defaults: &Defaults) -> Result<(), Invalid> {
         let dir = path.parent().unwrap_or(Path::new(""));
-        self.add(fields.list("scrape_configs")?, (&path.display().to_string(), dir), defaults);
+        self.add(fields.list("scrape_configs")?, &path.display().to_string(), dir, defaults);
         fields.finish()
     }
 
@@ -181,7 +181,7 @@ impl Jobs {
         }
     }
 
-    fn add(&mut self, nodes: &[Node], (file, dir): (&str, &Path), defaults: &Defaults) {
+    fn add(&mut self, nodes: &[Node], file: &str, dir: &Path, defaults: &Defaults) {
         for node in nodes {
             let name = Fields::of(node, "").and_then(|mut job| job.required("job_name")).unwrap_or("");
             let job = match self.valid.iter().any(|job| job.name == name) {

@@ -71,7 +71,7 @@ pub(crate) struct Body {
 /// The body is invalid.
 pub fn parse(body: &[u8], format: Format) -> Result<Vec<(String, f64)>, String> {
     let (mut cache, labeller) = (SeriesCache::default(), Labeller::default());
-    let mut parser = Parser::new(&cache, labeller, (format, SampleLimit(usize::MAX, ""))).with_metadata(true);
+    let mut parser = Parser::new(&cache, labeller, format, SampleLimit(usize::MAX, "")).with_metadata(true);
     let parsed = parser.feed(body).and_then(|()| parser.finish());
     let applied = parsed.and_then(|mut body| body.apply(&mut cache, &labeller));
     let (values, _) = applied.map_err(|error| error.to_string())?;
@@ -105,7 +105,8 @@ impl<'a> Parser<'a> {
     pub(crate) fn new(
         cache: &'a SeriesCache,
         labeller: Labeller<'a>,
-        (format, limit): (Format, SampleLimit),
+        format: Format,
+        limit: SampleLimit,
     ) -> Parser<'a> {
         Parser {
             old: &cache.lines,

@@ -13,8 +13,8 @@ fn text(result: Result<Vec<(String, f64)>, String>) -> String {
 }
 
 /// Scrapes `body` in chunks of `chunk` bytes.
-fn scrape(cache: &mut SeriesCache, labeller: Labeller, (body, chunk): (&str, usize)) -> String {
-    let mut parser = Parser::new(cache, labeller, (Format::Prometheus, SampleLimit(8, "sample_limit")));
+fn scrape(cache: &mut SeriesCache, labeller: Labeller, body: &str, chunk: usize) -> String {
+    let mut parser = Parser::new(cache, labeller, Format::Prometheus, SampleLimit(8, "sample_limit"));
     let parsed =
         body.as_bytes().chunks(chunk).try_for_each(|part| parser.feed(part)).and_then(|()| parser.finish());
     let applied = parsed.and_then(|mut body| body.apply(cache, &labeller)).map_err(|error| error.to_string());
@@ -71,7 +71,7 @@ fn names_follow_the_validation_and_escaping_schemes() {
     let run = |settings: &str| {
         let job = job(settings);
         let accept = job.settings.accept();
-        (scrape(&mut SeriesCache::default(), labeller(&job, &[]), (body, 100)), accept)
+        (scrape(&mut SeriesCache::default(), labeller(&job, &[]), body, 100), accept)
     };
     let (series, accept) = run("");
     assert!(series.starts_with("a.\"b 1"), "{series}");
@@ -85,8 +85,8 @@ fn names_follow_the_validation_and_escaping_schemes() {
     assert!(error.contains("needs quotes") && accept.contains("escaping=underscores"), "{error} {accept}");
     assert!(run("metric_name_escaping_scheme: dots").1.contains("escaping=dots"));
     let cache = SeriesCache::default();
-    let mut parser = Parser::new(&cache, Labeller::default(), (Format::Prometheus, SampleLimit(8, "")))
-        .with_metadata(true);
+    let mut parser =
+        Parser::new(&cache, Labeller::default(), Format::Prometheus, SampleLimit(8, "")).with_metadata(true);
     parser.feed(body.as_bytes()).unwrap();
     assert_eq!(parser.finish().unwrap().families.unwrap()["a.\"b"].help, "Text.");
 }
@@ -131,16 +131,16 @@ fn applies_target_labels_relabelling_and_limits() {
         ),
         ("", &long, r#"b{job="j"} 2"#),
     ] {
-        assert_eq!(scrape(&mut SeriesCache::default(), labeller(&job(settings), &target), (body, 7)), expect);
+        assert_eq!(scrape(&mut SeriesCache::default(), labeller(&job(settings), &target), body, 7), expect);
     }
 }
 
 #[test]
 fn an_unchanged_target_keeps_its_series_list() {
     let mut cache = SeriesCache::default();
-    scrape(&mut cache, Labeller::default(), ("a 1\nb{c=\"d\"} 2\n", 100));
+    scrape(&mut cache, Labeller::default(), "a 1\nb{c=\"d\"} 2\n", 100);
     let before = cache.series.clone();
-    let mut parser = Parser::new(&cache, Labeller::default(), (Format::Prometheus, SampleLimit(8, "")));
+    let mut parser = Parser::new(&cache, Labeller::default(), Format::Prometheus, SampleLimit(8, ""));
     parser.feed(b"a 3\nb{c=\"d\"} 4\n").unwrap();
     assert!(parser.index.is_none());
     let applied = parser.finish().unwrap().apply(&mut cache, &Labeller::default()).unwrap();
@@ -161,8 +161,8 @@ proptest! {
         let (labeller, mut cache) = (labeller(&job, &[]), SeriesCache::default());
         for lines in bodies {
             let body: String = lines.iter().map(|(at, value)| format!("{} {value}\n", series[*at])).collect();
-            let fresh = scrape(&mut SeriesCache::default(), labeller, (&body, 1000));
-            prop_assert_eq!(scrape(&mut cache, labeller, (&body, chunk)), fresh);
+            let fresh = scrape(&mut SeriesCache::default(), labeller, &body, 1000);
+            prop_assert_eq!(scrape(&mut cache, labeller, &body, chunk), fresh);
         }
     }
 }

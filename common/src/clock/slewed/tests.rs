@@ -56,10 +56,10 @@ fn check_step(by: i64) {
     let before = machine.own();
     let turn = machine.step(by);
     assert_eq!(machine.own(), before, "no time has passed");
-    let is_told = by.abs() > APART_NS;
-    assert_eq!(turn, is_told.then_some(SlewEvent::Apart));
+    let is_reported = by.abs() > APART_NS;
+    assert_eq!(turn, is_reported.then_some(SlewEvent::Apart));
     assert_eq!(machine.slew.difference_ms(), by / 1_000_000);
-    let together = if is_told { vec![SlewEvent::Together] } else { vec![] };
+    let together = if is_reported { vec![SlewEvent::Together] } else { vec![] };
     assert_eq!(machine.pass(100 * by.abs() / SECOND - 1), together, "step by {by}");
     assert_ne!(machine.own(), machine.wall);
     machine.pass(1);

@@ -36,7 +36,7 @@ fn write(store: &Db, name: &str, value: f64) {
 async fn start_rules(dir: &tempfile::TempDir, store: Arc<Db>, rules: &[&str]) -> Running {
     let rules = rules.iter().map(|expr| rule(expr, expr, None)).collect();
     let running = start_on(dir, store, vec![Group::new("g", (&Origin::Call, 1), rules)]).await;
-    running.judge(1, "a up");
+    running.set_health(1, "a up");
     running
 }
 
@@ -85,9 +85,9 @@ async fn hung_remote_store_delays_only_the_rules_that_need_it() {
     reads.recv().await.unwrap();
     write(&store, "up", 0.0);
     running.wait("up == 0", AlertState::Firing).await;
-    running.judge(2, "a down");
+    running.set_health(2, "a down");
     running.wait("quorate_node_up == 0", AlertState::Firing).await;
-    running.judge(3, "a up");
+    running.set_health(3, "a up");
     drop(release);
     running.wait("absent(y)", AlertState::Firing).await;
     running.stop().await;

@@ -20,7 +20,7 @@ use std::sync::Arc;
 struct WriterFixture {
     store: Db,
     world: ClusterContext,
-    book: ActiveAlerts,
+    alerts: ActiveAlerts,
     writer: Writer,
     labels: Labels,
 }
@@ -33,7 +33,7 @@ impl WriterFixture {
     fn new(writer: Writer, labels: &[(&str, &str)]) -> WriterFixture {
         let world = ClusterContext::new(Arc::new(snapshot(1, "a up, b down", None)));
         let labels = Labels::new(labels.iter().copied()).unwrap();
-        WriterFixture { store: Db::default(), world, book: ActiveAlerts::default(), writer, labels }
+        WriterFixture { store: Db::default(), world, alerts: ActiveAlerts::default(), writer, labels }
     }
 
     fn write(&self, second: i64, value: f64) {
@@ -43,25 +43,26 @@ impl WriterFixture {
     }
 
     /// Evaluates the rule and returns its alert's state.
-    fn judge(&mut self, second: i64, expr: &str) -> String {
+    fn evaluate(&mut self, second: i64, expr: &str) -> String {
         let (rule, at) = (rule("r", expr, None), at(second));
-        let scene = EvalContext { world: &self.world, store: &self.store, at_ms: at.as_millis(), made: &[] };
-        let (known, manner) =
-            (self.book.labels_of("r"), EvalOptions { limit: 0, external: &External::default() });
-        let found = evaluate((&rule, &known), scene, manner, &|| None).unwrap();
-        let RuleOutput::Alerts(drafts, sight) = found else { panic!("it is an alert") };
-        let verdicts = ConditionEvaluator { sight: &sight, world: &self.world, is_mass_loss: false };
+        let context =
+            EvalContext { world: &self.world, store: &self.store, at_ms: at.as_millis(), made: &[] };
+        let (known, options) =
+            (self.alerts.labels_of("r"), EvalOptions { limit: 0, external: &External::default() });
+        let found = evaluate((&rule, &known), context, options, &|| None).unwrap();
+        let RuleOutput::Alerts(drafts, evaluation) = found else { panic!("it is an alert") };
+        let verdicts = ConditionEvaluator { sight: &evaluation, world: &self.world, is_mass_loss: false };
         let verdict = |labels: &_, value, life: &_| verdicts.of(labels, value, life);
         let now = Moment { own_ms: second.unsigned_abs() * 1_000, at };
-        self.book.judge((&rule.id, terms(&rule)), drafts, &verdict, now);
-        let alert = self.book.alerts().next().unwrap();
+        self.alerts.apply_evaluation((&rule.id, terms(&rule)), drafts, &verdict, now);
+        let alert = self.alerts.alerts().next().unwrap();
         format!("{}{}", alert.state, if alert.is_stale { " stale" } else { "" })
     }
 
     /// Fires within a minute of samples.
     fn fire(&mut self) {
         (0..5).for_each(|turn| self.write(turn * 15, 9.0));
-        assert_eq!(self.judge(60, "x > 5"), "firing");
+        assert_eq!(self.evaluate(60, "x > 5"), "firing");
     }
 }
 
@@ -70,46 +71,46 @@ impl WriterFixture {
 fn alert_stays_firing_when_writer_stops() {
     for labels in [&[("instance", "i")][..], &[("instance", "i"), ("node", "of-others")]] {
         let prometheus = || WriterFixture::new(Writer::caller("token:prometheus"), labels);
-        let mut tale = prometheus();
-        tale.fire();
+        let mut fixture = prometheus();
+        fixture.fire();
         for second in [120, 400, 86_400] {
-            assert_eq!(tale.judge(second, "x > 5"), "firing stale", "{labels:?} after {second} s");
+            assert_eq!(fixture.evaluate(second, "x > 5"), "firing stale", "{labels:?} after {second} s");
         }
-        tale.write(86_460, 1.0);
-        assert_eq!(tale.judge(86_460, "x > 5"), "resolved", "{labels:?}");
+        fixture.write(86_460, 1.0);
+        assert_eq!(fixture.evaluate(86_460, "x > 5"), "resolved", "{labels:?}");
 
-        let mut tale = prometheus();
-        tale.fire();
-        tale.write(75, STALE);
-        assert_eq!(tale.judge(76, "x > 5"), "resolved", "{labels:?}: its end was written");
+        let mut fixture = prometheus();
+        fixture.fire();
+        fixture.write(75, STALE);
+        assert_eq!(fixture.evaluate(76, "x > 5"), "resolved", "{labels:?}: its end was written");
 
         // An edited rule that selects another metric.
-        let mut tale = prometheus();
-        tale.fire();
-        assert_eq!(tale.judge(400, "y > 5"), "resolved", "{labels:?}");
+        let mut fixture = prometheus();
+        fixture.fire();
+        assert_eq!(fixture.evaluate(400, "y > 5"), "resolved", "{labels:?}");
     }
 }
 
 #[test]
 fn missing_internal_series_resolves_alert() {
     for writer in [Writer::own(), Writer::local(Writer::SERVICES), Writer::local(Writer::SCRAPE)] {
-        let mut tale = WriterFixture::new(writer, &[("subject", "s")]);
-        tale.fire();
-        assert_eq!(tale.judge(400, "x > 5"), "resolved");
+        let mut fixture = WriterFixture::new(writer, &[("subject", "s")]);
+        fixture.fire();
+        assert_eq!(fixture.evaluate(400, "x > 5"), "resolved");
     }
 }
 
 #[test]
 fn alert_on_a_check_stays_between_its_runs_and_resolves_without_its_service() {
-    let mut tale = WriterFixture::new(Writer::local(Writer::CHECKS), &[("service", "shop")]);
-    tale.fire();
+    let mut fixture = WriterFixture::new(Writer::local(Writer::CHECKS), &[("service", "shop")]);
+    fixture.fire();
     for (second, service, expect) in [(400, "shop", "firing stale"), (800, "cart", "resolved")] {
         let (writer, labels) =
             (Writer::local(Writer::SERVICES), Labels::new([("service", service)]).unwrap());
-        let id = tale.store.intern(writer.id(), &series("quorate_service_status".into(), labels));
+        let id = fixture.store.intern(writer.id(), &series("quorate_service_status".into(), labels));
         let sample = Sample { at: at(second - 10), value: 1.0 };
-        tale.store.put(writer.id(), SeriesClass::Other, &[UnframedSample { id, sample }]);
-        assert_eq!(tale.judge(second, "x > 5"), expect);
+        fixture.store.put(writer.id(), SeriesClass::Other, &[UnframedSample { id, sample }]);
+        assert_eq!(fixture.evaluate(second, "x > 5"), expect);
     }
 }
 
@@ -118,32 +119,32 @@ fn alert_on_a_slow_scrape_job_stays_between_its_scrapes() {
     let mut job = WriterFixture::new(Writer::local(Writer::SCRAPE), &[("instance", "i")]);
     [0, 600].into_iter().for_each(|second| job.write(second, 9.0));
     for (second, expect) in [(600, "firing"), (1_100, "firing stale"), (2_200, "resolved")] {
-        assert_eq!(job.judge(second, "x > 5"), expect, "after {second} s");
+        assert_eq!(job.evaluate(second, "x > 5"), expect, "after {second} s");
     }
 }
 
 #[test]
 fn empty_range_is_not_recovery() {
-    let (mut tale, rule) =
+    let (mut fixture, rule) =
         (WriterFixture::new(Writer::caller("token:prometheus"), &[("instance", "i")]), "rate(x[1m]) > 1");
-    (0..5).for_each(|turn| tale.write(turn * 15, turn as f64 * 150.0));
-    assert_eq!(tale.judge(60, rule), "firing");
-    assert_eq!([110, 130, 400].map(|second| tale.judge(second, rule)), ["firing stale"; 3]);
-    [405, 420].into_iter().for_each(|second| tale.write(second, 600.0));
-    assert_eq!(tale.judge(421, rule), "resolved");
+    (0..5).for_each(|turn| fixture.write(turn * 15, turn as f64 * 150.0));
+    assert_eq!(fixture.evaluate(60, rule), "firing");
+    assert_eq!([110, 130, 400].map(|second| fixture.evaluate(second, rule)), ["firing stale"; 3]);
+    [405, 420].into_iter().for_each(|second| fixture.write(second, 600.0));
+    assert_eq!(fixture.evaluate(421, rule), "resolved");
 }
 
 /// Simple rules and the full-disk rule use `offset` to check that a whole window of data exists.
 #[test]
 fn ignores_offset_samples_when_checking_staleness() {
-    let mut tale = WriterFixture::new(Writer::caller("token:prometheus"), &[]);
+    let mut fixture = WriterFixture::new(Writer::caller("token:prometheus"), &[]);
     for mode in ["idle", "user"] {
-        tale.labels = Labels::new([("instance", "i"), ("mode", mode)]).unwrap();
-        (0..=44).for_each(|turn| tale.write(turn * 15, 9.0));
+        fixture.labels = Labels::new([("instance", "i"), ("mode", mode)]).unwrap();
+        (0..=44).for_each(|turn| fixture.write(turn * 15, 9.0));
     }
     let rule = r#"sum without (mode) (x{mode="idle"}) > 5 and count without (mode) (x offset 10m)"#;
     assert_eq!(
-        [660, 900, 1_000].map(|second| tale.judge(second, rule)),
+        [660, 900, 1_000].map(|second| fixture.evaluate(second, rule)),
         ["firing", "firing stale", "firing stale"]
     );
 }

@@ -1,7 +1,7 @@
 //! Checks that rules give the same output with the leaf cache as with the store alone.
 
 use super::*;
-use crate::worker::{GroupEvalState, Job, RuleOutput, WorkerContext, judge};
+use crate::worker::{GroupEvalState, Job, RuleOutput, WorkerContext, evaluate_group};
 use quorate_common::clock::Clock;
 use quorate_common::disk::MemoryDisk;
 use quorate_common::model::label::Labels;
@@ -192,7 +192,7 @@ impl Cluster {
         let mut job = Job { revision, group, rules, world, at, offset_ms, limit, external, held, is_prompt };
         let tools =
             WorkerContext { store: self.store.clone(), clock: self.clock.clone(), shutdown: Shutdown::new() };
-        judge(&mut job, &tools).into_iter().map(|(_, output)| output).collect()
+        evaluate_group(&mut job, &tools).into_iter().map(|(_, output)| output).collect()
     }
 
     /// Evaluates with and without the cache, and stores the recorded series. Returns the number of results.
@@ -214,7 +214,7 @@ impl Cluster {
                     self.put(RECORDER, plain.iter().map(|(labels, value)| (spec(labels), at_ms, *value)));
                 }
                 (Ok(RuleOutput::Alerts(_, cached)), Ok(RuleOutput::Alerts(_, plain))) => {
-                    assert_same((&cached, &plain), &known, &self.world, &rule.text);
+                    assert_same(&cached, &plain, &known, &self.world, &rule.text);
                     compared += plain.rows.len();
                 }
                 (Err(_), Err(_)) => {}
@@ -268,12 +268,12 @@ fn steady_evaluations_do_not_read_the_store_and_ended_series_are_freed() {
         feed.row.fill(second);
         feed.frame(&cluster.store, at_ms, (Window::Short, &[0]));
         cluster.put(WRITER, (0..remote).map(|x| (spec("c", x), at_ms, second as f64)));
-        let scene = EvalContext { world: &cluster.world, store: &*store, at_ms, made: &[] };
-        let prefetched = cluster.state.lock().unwrap().prefetch(scene, &[], &|| false);
+        let context = EvalContext { world: &cluster.world, store: &*store, at_ms, made: &[] };
+        let prefetched = cluster.state.lock().unwrap().prefetch(context, &[], &|| false);
         let mut budget = Budget::new(Default::default(), &|| None);
         let queries = (&cluster.rules[0].expr, None);
         let (result, _) =
-            crate::eval::evaluate_named((scene, &prefetched, None), queries, false, &mut budget).unwrap();
+            crate::eval::evaluate_named((context, &prefetched, None), queries, false, &mut budget).unwrap();
         (result.rows.len(), store.reads.swap(0, Ordering::Relaxed), pool.used())
     };
     assert!(turn(0, 500).1 > 0);

@@ -8,10 +8,10 @@ use quorate_proto::convert::timestamp;
 use quorate_proto::v1;
 
 /// Converts a node snapshot.
-pub fn snapshot(exhibit: EvidenceSnapshot, occasion: Option<Occasion>) -> v1::Snapshot {
-    let at = Some(timestamp(exhibit.at));
-    let error_lines = exhibit.error_lines.iter().cloned().map(error_line).collect();
-    let record = SnapshotRecord::new(exhibit, occasion);
+pub fn snapshot(evidence: EvidenceSnapshot, occasion: Option<Occasion>) -> v1::Snapshot {
+    let at = Some(timestamp(evidence.at));
+    let error_lines = evidence.error_lines.iter().cloned().map(error_line).collect();
+    let record = SnapshotRecord::new(evidence, occasion);
     v1::Snapshot {
         error_lines,
         node: record.node,

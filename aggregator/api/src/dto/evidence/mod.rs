@@ -17,8 +17,8 @@ use quorate_common::error::chain;
 /// The snapshots stored with an alert, oldest first. A read error is logged and yields none, so that the alert can
 /// still be shown.
 pub async fn of_alert(board: &AlertView, alert: &str) -> Vec<(Occasion, EvidenceSnapshot)> {
-    let exhibits = EvidenceStore::new(board.alerts.transitions().database().clone());
-    exhibits.of_alert(alert).await.unwrap_or_else(|error| {
+    let store = EvidenceStore::new(board.alerts.transitions().database().clone());
+    store.of_alert(alert).await.unwrap_or_else(|error| {
         tracing::error!(class = "failure", error = chain(&error), alert, "failed to read evidence");
         Vec::new()
     })

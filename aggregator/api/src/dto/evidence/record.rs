@@ -195,11 +195,11 @@ pub struct BottleneckRecord {
 
 impl SnapshotRecord {
     /// Converts a snapshot. `occasion` is the state of the alert that it belongs to, if any.
-    pub fn new(exhibit: EvidenceSnapshot, occasion: Option<Occasion>) -> SnapshotRecord {
-        let (summary, system_state) = (summary::lines(&exhibit), SystemState::of(&exhibit));
-        let performance_analysis = PerformanceAnalysis::of(&exhibit);
-        let (snapshot_type, timestamp) = (exhibit.kind(), exhibit.at.to_string());
-        let EvidenceSnapshot { node, reason, evidence, error_lines, .. } = exhibit;
+    pub fn new(snapshot: EvidenceSnapshot, occasion: Option<Occasion>) -> SnapshotRecord {
+        let (summary, system_state) = (summary::lines(&snapshot), SystemState::of(&snapshot));
+        let performance_analysis = PerformanceAnalysis::of(&snapshot);
+        let (snapshot_type, timestamp) = (snapshot.kind(), snapshot.at.to_string());
+        let EvidenceSnapshot { node, reason, evidence, error_lines, .. } = snapshot;
         let curves = evidence.curves.iter().map(|curve| (curve.vital.as_str(), curve.values.clone()));
         SnapshotRecord {
             node: node.to_string(),
@@ -223,8 +223,8 @@ impl SnapshotRecord {
 
 impl SystemState {
     /// Extracts memory and process figures from a snapshot.
-    pub fn of(exhibit: &EvidenceSnapshot) -> SystemState {
-        let evidence = &exhibit.evidence;
+    pub fn of(snapshot: &EvidenceSnapshot) -> SystemState {
+        let evidence = &snapshot.evidence;
         let large = |one: &Program| {
             Some(LargeProcess { pid: one.pid, memory: one.memory_bytes?, name: one.name.clone() })
         };
@@ -232,9 +232,9 @@ impl SystemState {
         largest_processes.sort_by_key(|one| Reverse(one.memory));
         largest_processes.truncate(LARGEST);
         SystemState {
-            node: exhibit.node.to_string(),
-            timestamp: exhibit.at.to_string(),
-            snapshot_type: exhibit.kind(),
+            node: snapshot.node.to_string(),
+            timestamp: snapshot.at.to_string(),
+            snapshot_type: snapshot.kind(),
             state_data: StateData {
                 total_memory: evidence.memory_bytes,
                 used_memory: evidence.memory_used_bytes,
@@ -247,12 +247,12 @@ impl SystemState {
 
 impl PerformanceAnalysis {
     /// Analyses a snapshot.
-    pub fn of(exhibit: &EvidenceSnapshot) -> PerformanceAnalysis {
-        let Analysis { duration_ms, bottlenecks, recommendations, score } = analyse(&exhibit.evidence);
+    pub fn of(snapshot: &EvidenceSnapshot) -> PerformanceAnalysis {
+        let Analysis { duration_ms, bottlenecks, recommendations, score } = analyse(&snapshot.evidence);
         let bottlenecks = bottlenecks.iter().map(BottleneckRecord::from).collect();
         PerformanceAnalysis {
-            node: exhibit.node.to_string(),
-            timestamp: exhibit.at.to_string(),
+            node: snapshot.node.to_string(),
+            timestamp: snapshot.at.to_string(),
             component: "host",
             analysis_type: "bottleneck_detection",
             duration_ms,
@@ -286,13 +286,13 @@ impl From<Mount> for MountRecord {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_analysis::evidence::test_util::exhibit;
+    use quorate_analysis::evidence::test_util::snapshot_of;
     use quorate_common::model::evidence::Vital;
     use serde_json::json;
 
     #[test]
     fn serialises_expected_fields() {
-        let record = SnapshotRecord::new(exhibit(&[(Vital::CpuBusy, 100.0)]), Some(Occasion::Firing));
+        let record = SnapshotRecord::new(snapshot_of(&[(Vital::CpuBusy, 100.0)]), Some(Occasion::Firing));
         let record = serde_json::to_value(record).unwrap();
         let (node, timestamp) = ("n1", "2026-11-20T19:06:05.000Z");
         let expect = json!({"node": node, "timestamp": timestamp, "snapshot_type": "live", "state_data": {
@@ -318,7 +318,7 @@ mod tests {
     fn omits_unknown_values() {
         let reason = Some("node `n1`: is down".to_owned());
         let record = SnapshotRecord::new(
-            EvidenceSnapshot { evidence: Evidence::default(), reason, ..exhibit(&[]) },
+            EvidenceSnapshot { evidence: Evidence::default(), reason, ..snapshot_of(&[]) },
             None,
         );
         let record = serde_json::to_value(record).unwrap();

@@ -50,48 +50,48 @@ impl Fixture {
         let groups = parse(Path::new("/etc/own.toml"), RULES, &Config::default()).unwrap();
         let files = watch::Sender::new(Arc::new(RuleSet { groups, ..RuleSet::default() }));
         let clock = Arc::new(SystemClock);
-        let book = RuleManager::open(registry.clone(), files.subscribe(), clock.clone()).await.unwrap();
+        let manager = RuleManager::open(registry.clone(), files.subscribe(), clock.clone()).await.unwrap();
         let (audit, lines) = mpsc::channel(99);
         // Make the engine process the current snapshot.
-        let mut judged = snapshots.clone();
-        judged.mark_changed();
+        let mut snapshot = snapshots.clone();
+        snapshot.mark_changed();
         let inputs = Inputs {
             database: Database::open(&dir.path().join("alerts.db")).await.unwrap(),
-            rules: book.in_force(),
-            snapshots: judged,
+            rules: manager.in_force(),
+            snapshots: snapshot,
             store: Arc::new(Db::default()),
             clock: clock.clone(),
             record: Arc::new(()),
             audit,
         };
-        let (chronicle, pages) =
+        let (history, pages) =
             (StateHistory::new(inputs.database.clone()), PageStore::new(inputs.database.clone()));
         let notify =
             Notify::new(pages, Settings::default(), Vec::new(), watch::Sender::default().subscribe());
         let (alerts, engine) = Engine::open(inputs).await.unwrap();
-        let (shutdown, rules) = (Shutdown::new(), book.in_force());
+        let (shutdown, rules) = (Shutdown::new(), manager.in_force());
         let stop = shutdown.clone();
         shutdown.spawn("alerts", async move { engine.run(stop).await.unwrap() });
         let board = AlertView { alerts: alerts.clone(), rules, snapshots, registry, clock };
         let store = Arc::new(Db::default());
         let archive = Explainer {
-            chronicle: chronicle.clone(),
+            chronicle: history.clone(),
             alerts: alerts.clone(),
             silences: notify.silences(),
             store: store.clone(),
             clock: Arc::new(SystemClock),
         };
         let planner = Planner {
-            book: book.clone(),
+            book: manager.clone(),
             config: watch::Sender::default().subscribe(),
-            chronicle,
+            chronicle: history,
             notify,
             store,
             clock: Arc::new(SystemClock),
             slots: Slots::default(),
             shutdown: shutdown.clone(),
         };
-        let rules = RuleHandler { book, alerts, planner };
+        let rules = RuleHandler { book: manager, alerts, planner };
         Fixture { board, rules, archive, shutdown, _held: (dir, lines) }
     }
 }

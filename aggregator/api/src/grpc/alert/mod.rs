@@ -97,7 +97,8 @@ impl AlertService for AlertHandler {
         let system_alert = Some(convert::system(self.board.system_alert(&alert).await));
         let metric_alert = self.board.metric_alert(&alert).map(convert::metric);
         let evidence = evidence::of_alert(&self.board, &alert.id).await;
-        let evidence = evidence.into_iter().map(|(it, exhibit)| snapshot(exhibit, Some(it))).collect();
+        let evidence =
+            evidence.into_iter().map(|(it, stored_snapshot)| snapshot(stored_snapshot, Some(it))).collect();
         let alert = Some(convert::alert(&alert));
         Ok(Response::new(v1::GetAlertResponse { alert, system_alert, metric_alert, evidence }))
     }
@@ -276,11 +277,11 @@ mod tests {
     #[test]
     fn validates_list_requests() {
         let check = |request: v1::ListAlertsRequest, expect: &str| {
-            let said = filter(request).map_or_else(
+            let text = filter(request).map_or_else(
                 |error| error.message().to_owned(),
                 |filter| format!("{:?} {:?} {:?}", filter.states, filter.severities, filter.rule),
             );
-            assert_eq!(said, expect);
+            assert_eq!(text, expect);
         };
         let empty = v1::ListAlertsRequest::default;
         check(empty(), "[Pending, Firing, Acknowledged] [] None");

@@ -82,7 +82,7 @@ mod tests {
         AlertSnapshot::new(alerts.iter().cloned().map(Arc::new).collect(), Arc::default(), false)
     }
 
-    fn told(news: &mut AlertWatch) -> Option<(Vec<String>, Vec<String>)> {
+    fn next_changes(news: &mut AlertWatch) -> Option<(Vec<String>, Vec<String>)> {
         news.take()?;
         let Some(Event::Changes(changes)) = news.changes()?.event else { panic!("is no change") };
         Some((changes.alerts.into_iter().map(|alert| alert.id).collect(), changes.removed_alerts))
@@ -94,11 +94,11 @@ mod tests {
         let mut news = AlertWatch::new(show.subscribe());
         let mut step = |alerts: &[Alert], expect: Option<(&[&str], &[&str])>| {
             show.send_replace(Arc::new(shown(alerts)));
-            let told = told(&mut news);
-            let told = told.as_ref().map(|(new, gone)| (new.as_slice(), gone.as_slice()));
+            let reported = next_changes(&mut news);
+            let reported = reported.as_ref().map(|(new, gone)| (new.as_slice(), gone.as_slice()));
             let expect = expect.map(|(new, gone)| (new.to_vec(), gone.to_vec()));
             assert_eq!(
-                told.map(|(new, gone)| (new.to_vec(), gone.to_vec())),
+                reported.map(|(new, gone)| (new.to_vec(), gone.to_vec())),
                 expect.map(|(new, gone)| {
                     let own = |all: Vec<&str>| all.into_iter().map(str::to_owned).collect::<Vec<_>>();
                     (own(new), own(gone))

@@ -123,7 +123,7 @@ impl Enrolment {
         if self.count_failure(address, now) {
             tracing::warn!(%address, subject, reason, "enrolment refused");
         }
-        self.refusals.tell(&address.ip().to_string(), subject, &format!("enrolment: {reason}"));
+        self.refusals.report(&address.ip().to_string(), subject, &format!("enrolment: {reason}"));
     }
 
     /// Counts a failed attempt and returns whether it is within the limit.
@@ -197,7 +197,7 @@ impl EnrolmentService for Enrolment {
     ) -> Result<Response<v1::RejoinResponse>, Status> {
         let address = address(&request)?;
         let limits = self.limits.borrow().rejoin;
-        let issued = self.rejoin.admit(request.into_inner(), (address, &limits), self.clock.now()).await;
+        let issued = self.rejoin.admit(request.into_inner(), address, &limits, self.clock.now()).await;
         let issued = issued.inspect_err(|status| {
             tracing::warn!(%address, reason = status.message(), "rejoin refused");
         })?;

@@ -65,7 +65,8 @@ impl Rejoin {
     pub(super) async fn admit(
         &self,
         asked: v1::RejoinRequest,
-        (address, limits): (SocketAddr, &RejoinLimits),
+        address: SocketAddr,
+        limits: &RejoinLimits,
         now: Now,
     ) -> Result<v1::Issued, Status> {
         self.check_nonce(&asked.nonce, limits, now.boot)?;
@@ -75,7 +76,7 @@ impl Rejoin {
             tracing::warn!(%address, reason, "rejoin proof is invalid");
             Status::unauthenticated("the old certificate or its signature was not accepted")
         })?;
-        self.judge(&certificate, limits, now)?;
+        self.authorize(&certificate, limits, now)?;
         let name = &certificate.identity.name;
         let generation = certificate.generation;
         let generation =
@@ -106,7 +107,7 @@ impl Rejoin {
             Err(OTHER_CA) => return Ok((v1::EnrolmentState::OtherCa, None)),
             Err(_) => return Ok((v1::EnrolmentState::Denied, None)),
         };
-        let authorized = self.registry.roster().borrow().authorize(&certificate, seen);
+        let authorized = self.registry.auth_cache().borrow().authorize(&certificate, seen);
         Ok(match authorized {
             Ok(_) if check_age(certificate.not_after, limits, now.wall).is_ok() => {
                 (v1::EnrolmentState::Enrolled, Some(certificate.identity.name))
@@ -180,15 +181,20 @@ impl Rejoin {
 
     /// Checks whether the node may rejoin. It has proven possession of its key, so errors may give the reason.
     #[allow(clippy::result_large_err, reason = "tonic requires `Status` errors")]
-    fn judge(&self, certificate: &PeerCertificate, limits: &RejoinLimits, now: Now) -> Result<(), Status> {
+    fn authorize(
+        &self,
+        certificate: &PeerCertificate,
+        limits: &RejoinLimits,
+        now: Now,
+    ) -> Result<(), Status> {
         if !self.attempts.count(&certificate.identity.name, now.boot, limits) {
             let text =
                 format!("too many attempts by this node, wait {:?}", millis(limits.attempts_window_ms));
             return Err(counted(Reason::RejoinAttempts, Status::resource_exhausted(text)));
         }
         check_age(certificate.not_after, limits, now.wall)?;
-        let roster = self.registry.roster().borrow().clone();
-        match roster.authorize(certificate, ConnectionTimes { opened: now.wall, now: now.wall }) {
+        let auth_cache = self.registry.auth_cache().borrow().clone();
+        match auth_cache.authorize(certificate, ConnectionTimes { opened: now.wall, now: now.wall }) {
             // The registry checks again, and freezes a node whose key was copied.
             Ok(_) | Err(Denied::Copied { .. }) => Ok(()),
             Err(denied) => Err(Status::unauthenticated(denied.to_string())),

@@ -90,7 +90,7 @@ impl Ranges {
             let text = format!("too many range queries are running, the limit is {}", limits.ranges_max);
             counted(Reason::Ranges, Status::resource_exhausted(text))
         })?;
-        let remote = remote::read(self.promql(), &question, (&*store, &members)).await?;
+        let remote = remote::read(self.promql(), &question, &*store, &members).await?;
         // Samples that were read remotely need no coarser resolution.
         let question = Question { is_free: question.is_free && remote.series.is_none(), ..question };
         let found = MatchedSeries { remote, ..MatchedSeries::find(question, store.clone(), members).await? };
@@ -200,7 +200,7 @@ impl MatchedSeries {
         let (replies, answers) = mpsc::channel(WAITING_MAX);
         let work = async move {
             let _slot = slot;
-            let outcome = tokio::time::timeout(limit, self.fill((&store, &registry), &replies)).await;
+            let outcome = tokio::time::timeout(limit, self.fill(&store, &registry, &replies)).await;
             let late = |_| Err(Status::deadline_exceeded(format!("query did not finish within {limit:?}")));
             if let Err(status) = outcome.unwrap_or_else(late) {
                 // If the queue is full the error is dropped. The client still sees that `end` is missing.
@@ -212,7 +212,8 @@ impl MatchedSeries {
 
     async fn fill(
         mut self,
-        (store, registry): (&Arc<dyn Select>, &Registry),
+        store: &Arc<dyn Select>,
+        registry: &Registry,
         replies: &Replies,
     ) -> Result<(), Status> {
         send(replies, Part::Head(self.question.head())).await?;
@@ -250,7 +251,7 @@ impl MatchedSeries {
             Err(status) if status.code() == tonic::Code::Unavailable => {
                 end.warnings.push("gaps are not listed: the database is unavailable".to_owned());
             }
-            gaps => gap::tell(&mut end, &self.names, &gaps?),
+            gaps => gap::add_to_result(&mut end, &self.names, &gaps?),
         }
         Ok(end)
     }

@@ -27,7 +27,8 @@ pub(crate) struct Answer {
 pub(crate) async fn read(
     engine: Option<&Prometheus>,
     question: &Question,
-    (store, members): (&dyn Select, &[Member]),
+    store: &dyn Select,
+    members: &[Member],
 ) -> Result<Answer, Status> {
     let (selector, grid, reading) = (question.selector.clone(), question.grid, question.reading);
     let range = RemoteRange { stored: TsdbSource { members, store }, selector: &selector, grid, reading };

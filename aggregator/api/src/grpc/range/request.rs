@@ -37,7 +37,7 @@ impl Question {
         let moment = |stamp: &prost_types::Timestamp| wall_time(stamp).as_millis();
         let end_ms = request.end.as_ref().map_or(now.as_millis(), moment);
         let start_ms = request.start.as_ref().map_or(end_ms.saturating_sub(SPAN_DEFAULT_MS), moment);
-        let grid = grid((start_ms, end_ms), request.step.as_ref())?;
+        let grid = grid(start_ms, end_ms, request.step.as_ref())?;
         let resolution = v1::Resolution::try_from(request.resolution)
             .map_err(|_| status::field("resolution", "field `resolution`: unknown value"))?;
         let aggregate = v1::Aggregate::try_from(request.aggregate)
@@ -82,7 +82,7 @@ pub(super) fn at(ms: i64) -> WallTime {
 }
 
 /// The steps from start to end.
-fn grid((start_ms, end_ms): (i64, i64), step: Option<&prost_types::Duration>) -> Result<Grid, Status> {
+fn grid(start_ms: i64, end_ms: i64, step: Option<&prost_types::Duration>) -> Result<Grid, Status> {
     let span_ms = end_ms.saturating_sub(start_ms);
     if span_ms < 0 {
         return Err(status::field(

@@ -8,7 +8,7 @@ use quorate_alerting::handle::Alerts;
 use quorate_alerting::rule_definition::Definition;
 use quorate_alerting::rule_manager::{Placed, RuleError, RuleManager};
 use quorate_alerting::rule_notes::{Checker, Notes};
-use quorate_alerting::rule_status::{Judged, all};
+use quorate_alerting::rule_status::{RuleWithStatus, all};
 use quorate_analysis::plan::planner::Planner;
 use quorate_proto::convert::{json, timestamp};
 use quorate_proto::v1::rule_service_server::RuleService;
@@ -31,24 +31,24 @@ pub struct RuleHandler {
 
 impl RuleHandler {
     /// A rule with its latest evaluation status.
-    pub fn judged(&self, placed: Placed) -> Judged {
-        Judged::of(placed, &self.alerts.shown().borrow())
+    pub fn with_status(&self, placed: Placed) -> RuleWithStatus {
+        RuleWithStatus::of(placed, &self.alerts.shown().borrow())
     }
 
     /// All rules.
-    pub fn all(&self) -> Vec<Judged> {
+    pub fn all(&self) -> Vec<RuleWithStatus> {
         all(&self.book.in_force().borrow(), &self.alerts.shown().borrow())
     }
 
     /// The built-in rules that are not evaluated.
-    fn disabled(&self) -> Vec<Judged> {
+    fn disabled(&self) -> Vec<RuleWithStatus> {
         let active = self.book.in_force().borrow().clone();
         let set = RuleSet { groups: quorate_rules::disabled(&active), config: active.config.clone() };
         all(&set, &self.alerts.shown().borrow())
     }
 
     /// Pairs each rule with its notes. Runs on a blocking thread, because the store's index may be on disk.
-    pub(crate) async fn noted(&self, rules: Vec<Judged>) -> Vec<(Judged, Notes)> {
+    pub(crate) async fn noted(&self, rules: Vec<RuleWithStatus>) -> Vec<(RuleWithStatus, Notes)> {
         let (store, now, fleet) =
             (self.planner.store.clone(), self.planner.clock.now().wall, self.book.fleet());
         let (checked, logs) = (rules.clone(), self.book.logs().clone());
@@ -57,7 +57,7 @@ impl RuleHandler {
             let members: Vec<_> = nodes.map(|node| node.member.clone()).collect();
             let logs = logs.snapshot();
             let mut checker = Checker::new(&*store, (fleet.as_deref(), &members), now).with_logs(&*logs);
-            checked.iter().map(|judged| checker.notes(judged)).collect()
+            checked.iter().map(|evaluated| checker.notes(evaluated)).collect()
         };
         let notes = tokio::task::spawn_blocking(check).await.unwrap_or_else(|error| {
             tracing::error!(class = "failure", %error, "failed to check rules against the stored series");
@@ -66,13 +66,13 @@ impl RuleHandler {
         rules.into_iter().zip(notes).collect()
     }
 
-    async fn messages(&self, rules: Vec<Judged>) -> Vec<v1::Rule> {
+    async fn messages(&self, rules: Vec<RuleWithStatus>) -> Vec<v1::Rule> {
         let made = self.book.made().await;
-        self.noted(rules).await.into_iter().map(|(judged, notes)| rule(&judged, notes, &made)).collect()
+        self.noted(rules).await.into_iter().map(|(evaluated, notes)| rule(&evaluated, notes, &made)).collect()
     }
 
-    async fn message(&self, judged: Judged) -> Option<v1::Rule> {
-        self.messages(vec![judged]).await.pop()
+    async fn message(&self, evaluated: RuleWithStatus) -> Option<v1::Rule> {
+        self.messages(vec![evaluated]).await.pop()
     }
 }
 
@@ -93,11 +93,12 @@ impl RuleService for RuleHandler {
     ) -> Result<Response<v1::ListRulesResponse>, Status> {
         let request = request.into_inner();
         let wanted = request.origin();
-        let is_wanted =
-            |judged: &Judged| wanted == v1::RuleOrigin::Unspecified || wanted == origin(&judged.group.origin);
+        let is_wanted = |evaluated: &RuleWithStatus| {
+            wanted == v1::RuleOrigin::Unspecified || wanted == origin(&evaluated.group.origin)
+        };
         let mut rules = self.messages(self.all().into_iter().filter(is_wanted).collect()).await;
         if request.include_disabled {
-            let message = |judged| rule(&judged, Notes::default(), &BTreeMap::new());
+            let message = |evaluated| rule(&evaluated, Notes::default(), &BTreeMap::new());
             let disabled = self.disabled().into_iter().filter(is_wanted).map(message);
             rules.extend(disabled.map(|rule| v1::Rule { disabled: true, ..rule }));
         }
@@ -109,9 +110,9 @@ impl RuleService for RuleHandler {
         request: Request<v1::GetRuleRequest>,
     ) -> Result<Response<v1::GetRuleResponse>, Status> {
         let placed = self.book.find(&request.into_inner().rule_id).map_err(|error| refused(&error))?;
-        let judged = self.judged(placed);
-        let alerts = judged.alerts.iter().map(|alert| convert::alert(alert)).collect();
-        let rule = self.message(judged).await;
+        let evaluated = self.with_status(placed);
+        let alerts = evaluated.alerts.iter().map(|alert| convert::alert(alert)).collect();
+        let rule = self.message(evaluated).await;
         Ok(Response::new(v1::GetRuleResponse { rule, alerts }))
     }
 
@@ -120,9 +121,9 @@ impl RuleService for RuleHandler {
         request: Request<v1::CreateRuleRequest>,
     ) -> Result<Response<v1::CreateRuleResponse>, Status> {
         let by = actor(&request)?;
-        let definition = said(request.into_inner().definition)?;
+        let definition = definition_of(request.into_inner().definition)?;
         let made = self.book.create(definition, &by).await.map_err(|error| refused(&error))?;
-        Ok(Response::new(v1::CreateRuleResponse { rule: self.message(self.judged(made)).await }))
+        Ok(Response::new(v1::CreateRuleResponse { rule: self.message(self.with_status(made)).await }))
     }
 
     async fn update_rule(
@@ -131,9 +132,9 @@ impl RuleService for RuleHandler {
     ) -> Result<Response<v1::UpdateRuleResponse>, Status> {
         let by = actor(&request)?;
         let v1::UpdateRuleRequest { rule_id, definition } = request.into_inner();
-        let changed = self.book.update(&rule_id, said(definition)?, &by).await;
+        let changed = self.book.update(&rule_id, definition_of(definition)?, &by).await;
         let changed = changed.map_err(|error| refused(&error))?;
-        Ok(Response::new(v1::UpdateRuleResponse { rule: self.message(self.judged(changed)).await }))
+        Ok(Response::new(v1::UpdateRuleResponse { rule: self.message(self.with_status(changed)).await }))
     }
 
     async fn delete_rule(
@@ -147,9 +148,9 @@ impl RuleService for RuleHandler {
     }
 }
 
-fn said(definition: Option<prost_types::Struct>) -> Result<Definition, Status> {
+fn definition_of(definition: Option<prost_types::Struct>) -> Result<Definition, Status> {
     let missing = || status::field("definition", "field `definition` is missing");
-    definition.map(|said| Definition(json::object(said))).ok_or_else(missing)
+    definition.map(|request| Definition(json::object(request))).ok_or_else(missing)
 }
 
 fn refused(error: &RuleError) -> Status {
@@ -167,9 +168,9 @@ fn origin(origin: &Origin) -> v1::RuleOrigin {
     }
 }
 
-fn rule(judged: &Judged, notes: Notes, made: &BTreeMap<String, Definition>) -> v1::Rule {
-    let Judged { group, rule, evaluated, alerts } = judged;
-    let condition = judged.condition();
+fn rule(assessed: &RuleWithStatus, notes: Notes, made: &BTreeMap<String, Definition>) -> v1::Rule {
+    let RuleWithStatus { group, rule, evaluated, alerts } = assessed;
+    let condition = assessed.condition();
     let ms = |ms: u64| duration(Duration::from_millis(ms));
     let texts = |pairs: Vec<(&str, &str)>| {
         pairs.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
@@ -182,7 +183,7 @@ fn rule(judged: &Judged, notes: Notes, made: &BTreeMap<String, Definition>) -> v
         name: rule.name.to_string(),
         group: group.name.to_string(),
         origin: origin(&group.origin).into(),
-        file: judged.file().map(|file| file.display().to_string()).unwrap_or_default(),
+        file: assessed.file().map(|file| file.display().to_string()).unwrap_or_default(),
         line: rule.line,
         records: condition.is_none(),
         expr: rule.text.to_string(),
@@ -190,11 +191,11 @@ fn rule(judged: &Judged, notes: Notes, made: &BTreeMap<String, Definition>) -> v
         r#for: condition.and_then(|condition| ms(condition.for_ms)),
         severity: severity.unwrap_or_default().into(),
         severity_label: condition.map(|condition| condition.severity_label.to_string()).unwrap_or_default(),
-        labels: texts(judged.labels()),
-        annotations: texts(judged.annotations()),
-        state: condition.map(|_| judged.state().to_owned()).unwrap_or_default(),
-        health: judged.health().to_owned(),
-        last_error: judged.last_error().to_owned(),
+        labels: texts(assessed.labels()),
+        annotations: texts(assessed.annotations()),
+        state: condition.map(|_| assessed.state().to_owned()).unwrap_or_default(),
+        health: assessed.health().to_owned(),
+        last_error: assessed.last_error().to_owned(),
         last_evaluation: evaluated.as_ref().map(|evaluated| timestamp(evaluated.at)),
         evaluation_time: evaluated.as_ref().and_then(|evaluated| duration(evaluated.took)),
         alerts: u32::try_from(alerts.len()).unwrap_or(u32::MAX),

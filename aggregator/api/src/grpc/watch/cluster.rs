@@ -76,7 +76,7 @@ impl WatchSource for ClusterState {
         let changed =
             |node: &&NodeVerdict| last.node(node.member.name.as_str()).is_none_or(|old| differs(old, node));
         let gone = |node: &&NodeVerdict| next.node(node.member.name.as_str()).is_none();
-        let transitions = next.transitions.iter().filter(|told| self.concerns(told, last, next));
+        let transitions = next.transitions.iter().filter(|transition| self.concerns(transition, last, next));
         let changes = v1::Changes {
             revision: next.revision,
             clusters: clusters.map(|c| v1::ClusterHealth::with_voters(c, next)).collect(),

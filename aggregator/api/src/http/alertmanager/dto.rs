@@ -90,7 +90,7 @@ impl AlertmanagerView {
         let annotations = alert.annotations.iter().filter(|(name, _)| **name != *SOURCE);
         let annotations = annotations.map(|(name, text)| (name.to_string(), Value::from(&**text)));
         let ack = alert.ack.iter().flat_map(acknowledged);
-        let mut told = json!({
+        let mut body = json!({
             "annotations": annotations.chain(ack).collect::<Map<_, _>>(),
             "endsAt": WallTime(self.now.0.saturating_add(LASTS_MS.cast_signed() * 1_000_000)).to_string(),
             "fingerprint": &*alert.id,
@@ -105,9 +105,9 @@ impl AlertmanagerView {
             "labels": object(&alert.labels),
         });
         if let Some((_, source)) = alert.annotations.iter().find(|(name, _)| **name == *SOURCE) {
-            told["generatorURL"] = (&**source).into();
+            body["generatorURL"] = (&**source).into();
         }
-        told
+        body
     }
 }
 

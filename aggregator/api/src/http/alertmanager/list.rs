@@ -44,7 +44,7 @@ impl ListFilter {
             && all_match(&self.matchers, alert)
     }
 
-    fn hears(&self, receiver: &str) -> bool {
+    fn matches_receiver(&self, receiver: &str) -> bool {
         self.receiver.as_ref().is_none_or(|wanted| wanted.is_match(receiver))
     }
 }
@@ -55,14 +55,14 @@ pub(crate) async fn alerts(
     parameters: Parameters,
 ) -> Result<Response, AlertmanagerError> {
     let asked = ListFilter::read(&parameters)?;
-    look(api, move |scene| {
-        let mutes = scene.mutes();
-        let told = scene.firing().map(|alert| (alert, scene.status(alert, &mutes)));
-        let told = told.filter(|(alert, status)| {
-            let names = receivers(&scene.routes(alert));
-            asked.takes(alert, status) && names.iter().any(|name| asked.hears(name))
+    look(api, move |view| {
+        let mutes = view.mutes();
+        let describe = view.firing().map(|alert| (alert, view.status(alert, &mutes)));
+        let describe = describe.filter(|(alert, status)| {
+            let names = receivers(&view.routes(alert));
+            asked.takes(alert, status) && names.iter().any(|name| asked.matches_receiver(name))
         });
-        told.map(|(alert, status)| scene.alert(alert, &status)).collect()
+        describe.map(|(alert, status)| view.alert(alert, &status)).collect()
     })
     .await
 }
@@ -73,18 +73,18 @@ pub(crate) async fn groups(
     parameters: Parameters,
 ) -> Result<Response, AlertmanagerError> {
     let asked = ListFilter::read(&parameters)?;
-    look(api, move |scene| {
-        let mutes = scene.mutes();
+    look(api, move |view| {
+        let mutes = view.mutes();
         let mut groups: BTreeMap<(LabelSet, Arc<str>), Vec<Value>> = BTreeMap::new();
-        for alert in scene.firing() {
-            let status = scene.status(alert, &mutes);
+        for alert in view.firing() {
+            let status = view.status(alert, &mutes);
             if !asked.takes(alert, &status) {
                 continue;
             }
-            let told = scene.alert(alert, &status);
-            for route in scene.routes(alert) {
-                for name in receivers(&[route]).into_iter().filter(|name| asked.hears(name)) {
-                    groups.entry((route.group(alert), name)).or_default().push(told.clone());
+            let body = view.alert(alert, &status);
+            for route in view.routes(alert) {
+                for name in receivers(&[route]).into_iter().filter(|name| asked.matches_receiver(name)) {
+                    groups.entry((route.group(alert), name)).or_default().push(body.clone());
                 }
             }
         }

@@ -24,7 +24,7 @@ use std::sync::{Arc, PoisonError};
 /// Maximum number of alerts per request. Prometheus sends batches of 64.
 const ALERTS_MAX: usize = 10_000;
 /// Maximum number of rejection reasons in a response; the rest are only counted.
-const TOLD_MAX: usize = 20;
+const REASONS_MAX: usize = 20;
 
 /// A posted alert.
 #[derive(Deserialize)]
@@ -59,7 +59,8 @@ pub(crate) async fn take(
         }
     }
     api.alerts.post(api.timed(good.into_iter())).await.map_err(|error| refused(&error))?;
-    let refusal = malformed.or_else(|| (!invalid.is_empty()).then(|| AlertmanagerError::bad(told(&invalid))));
+    let refusal = malformed
+        .or_else(|| (!invalid.is_empty()).then(|| AlertmanagerError::bad(rejection_message(&invalid))));
     refusal.map_or(Ok(StatusCode::OK), Err)
 }
 
@@ -90,9 +91,9 @@ impl Alertmanager {
     }
 }
 
-fn told(bad: &[String]) -> String {
-    let mut texts = bad.iter().take(TOLD_MAX).cloned().collect::<Vec<_>>();
-    texts.extend((bad.len() > TOLD_MAX).then(|| format!("and {} more", bad.len() - TOLD_MAX)));
+fn rejection_message(bad: &[String]) -> String {
+    let mut texts = bad.iter().take(REASONS_MAX).cloned().collect::<Vec<_>>();
+    texts.extend((bad.len() > REASONS_MAX).then(|| format!("and {} more", bad.len() - REASONS_MAX)));
     texts.join("; ")
 }
 

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
 /// Maximum length of client input echoed in an error.
-const TOLD_CHARS_MAX: usize = 200;
+const QUOTED_CHARS_MAX: usize = 200;
 /// Code for a missing required field.
 const REQUIRED: u16 = 602;
 /// Code for a list with too few items.
@@ -62,7 +62,7 @@ impl AlertmanagerError {
 
 /// Truncates client input for use in an error message.
 pub(crate) fn short(text: &str) -> String {
-    text.chars().take(TOLD_CHARS_MAX).collect()
+    text.chars().take(QUOTED_CHARS_MAX).collect()
 }
 
 impl IntoResponse for AlertmanagerError {

@@ -4,7 +4,7 @@ use super::Alertmanager;
 use super::body::{BoundedList, OptionalTime, read};
 use super::filter::{filters, no_pattern};
 use super::refusal::{AlertmanagerError, short};
-use crate::grpc::silence::told;
+use crate::grpc::silence::audit_detail;
 use crate::http::prometheus::parameter::Parameters;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -87,8 +87,8 @@ pub(crate) async fn keep(
         let action = if silence.id.is_empty() { "create_silence" } else { "change_silence" };
         let id = pages.notify.silence(silence.clone(), true, pages.now()).await;
         let id = id.map_err(|error| refused(&error))?;
-        let detail = format!("for {}: {}", silence.by, told(&silence));
-        pages.note((&caller.name, action), (&id, &detail)).await;
+        let detail = format!("for {}: {}", silence.by, audit_detail(&silence));
+        pages.note((&caller.name, action), &id, &detail).await;
         Ok::<_, AlertmanagerError>(Json(json!({"silenceID": &*id})))
     });
     kept.await.unwrap_or_else(|error| {
@@ -109,7 +109,7 @@ pub(crate) async fn end(
     let ended = tokio::spawn(async move {
         let ended = api.pages.notify.end_silence(&id, api.pages.now()).await;
         ended.map_err(|error| refused(&error))?;
-        api.pages.note((&caller.name, "end_silence"), (&id, "")).await;
+        api.pages.note((&caller.name, "end_silence"), &id, "").await;
         Ok::<_, AlertmanagerError>(StatusCode::OK)
     });
     ended.await.unwrap_or_else(|error| {

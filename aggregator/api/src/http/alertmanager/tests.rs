@@ -35,9 +35,9 @@ async fn rig() -> Rig {
     let terms = Arc::new(RoutingConfig::new(&toml::from_str(PAGES).unwrap()).unwrap());
     let settings = Settings { terms, ..Settings::default() };
     let (_, nodes) = watch::channel(Arc::default());
-    let judged = (alerts.board.rules.clone(), alerts.board.alerts.shown());
+    let rule_status = (alerts.board.rules.clone(), alerts.board.alerts.shown());
     let transitions = alerts.board.alerts.transitions();
-    let inputs = Inputs { transitions, nodes, judged, clock: clock.clone() };
+    let inputs = Inputs { transitions, nodes, judged: rule_status, clock: clock.clone() };
     let (notify, _) = task::open(settings, inputs).await.unwrap();
     let pages = NotifyHandler { notify, registry: registry.clone(), clock };
     let api = Alertmanager::new(alerts.board.alerts.clone(), pages, snapshots.subscribe());
@@ -64,9 +64,9 @@ impl Rig {
 
     /// The `silencedBy` list of each alert, sorted for comparison.
     async fn silenced_by(&self, path: &str) -> Vec<Value> {
-        let told = self.get(path).await;
+        let body = self.get(path).await;
         let mut all: Vec<Value> =
-            told.as_array().unwrap().iter().map(|one| one["status"]["silencedBy"].clone()).collect();
+            body.as_array().unwrap().iter().map(|one| one["status"]["silencedBy"].clone()).collect();
         all.sort_by_key(ToString::to_string);
         all
     }
@@ -102,9 +102,9 @@ async fn posted_alert_becomes_native_alert() {
     };
     rig.post("/api/v2/alerts", hot(json!({"startsAt": "0001-01-01T00:00:00.000Z"}))).await;
     rig.post("/alertmanager/api/v2/alerts", hot(json!({}))).await;
-    let told = rig.get("/api/v2/alerts").await;
-    assert_eq!(told.as_array().unwrap().len(), 1, "{told}");
-    let told = &told[0];
+    let body = rig.get("/api/v2/alerts").await;
+    assert_eq!(body.as_array().unwrap().len(), 1, "{told}");
+    let body = &body[0];
     for (field, expect) in [
         ("labels", json!({"alertname": "Hot", "severity": "page"})),
         ("annotations", json!({"summary": "too hot"})),
@@ -112,16 +112,16 @@ async fn posted_alert_becomes_native_alert() {
         ("receivers", json!([{"name": "duty"}, {"name": "team"}])),
         ("status", json!({"state": "active", "silencedBy": [], "inhibitedBy": []})),
     ] {
-        assert_eq!(told[field], expect, "{told}");
+        assert_eq!(body[field], expect, "{told}");
     }
-    let ours = rig.alerts.board.alerts.get(told["fingerprint"].as_str().unwrap()).await.unwrap();
+    let ours = rig.alerts.board.alerts.get(body["fingerprint"].as_str().unwrap()).await.unwrap();
     assert_eq!((ours.severity.as_str(), ours.state.as_str()), ("critical", "firing"));
 
     let groups = rig.get("/api/v2/alerts/groups?receiver=te.m").await;
     assert_eq!(groups.as_array().unwrap().len(), 1, "{groups}");
     assert_eq!(
         (&groups[0]["labels"], &groups[0]["alerts"][0]["labels"]),
-        (&json!({"alertname": "Hot"}), &told["labels"])
+        (&json!({"alertname": "Hot"}), &body["labels"])
     );
 
     rig.post("/api/v2/alerts", hot(json!({"endsAt": "2020-01-01T00:00:00Z"}))).await;
@@ -222,8 +222,8 @@ async fn errors_match_alertmanager() {
     for (method, path, body, status, expect) in wrong {
         assert_eq!(rig.ask(method, &path, &body).await, (status, expect), "{method} {path} {body}");
     }
-    let (status, said) = rig.ask("POST", alerts, "x").await;
-    assert_eq!((status, &said["code"]), (400, &json!(400)), "{said}");
+    let (status, reported) = rig.ask("POST", alerts, "x").await;
+    assert_eq!((status, &reported["code"]), (400, &json!(400)), "{said}");
     assert_eq!(rig.ask("POST", alerts, "").await, (422, number(602, "alerts in body is required")));
     // Valid alerts in a partly invalid batch take effect.
     rig.ask("POST", alerts, r#"[{"labels":{"a":"x"}},{"labels":{"":"x"}}]"#).await;
@@ -302,12 +302,12 @@ async fn creates_updates_and_expires_silences() {
 #[tokio::test]
 async fn documents_all_paths_and_renders_routes() {
     let rig = rig().await;
-    let told = openapi::paths();
-    assert_eq!(told.len(), routes().len());
+    let reported = openapi::paths();
+    assert_eq!(reported.len(), routes().len());
     for (path, _) in routes() {
         let (status, _) = rig.ask("PUT", &path.replace("{id}", "x"), "").await;
         assert_eq!(status, u16::from(http::StatusCode::METHOD_NOT_ALLOWED), "{path}");
-        assert!(told.contains_key(path), "{path}");
+        assert!(reported.contains_key(path), "{path}");
     }
     let status = rig.get("/api/v2/status").await;
     let config: Value = serde_json::from_str(status["config"]["original"].as_str().unwrap()).unwrap();

@@ -77,7 +77,7 @@ async fn lines(
     // A query with a limit often ends early however long its range is. The scheduler demotes one that does not.
     let body = logs.read(Weight::Light, move |source, budget| {
         let Lines { lines, stats: mut scan } = match interval_ns {
-            Some(interval_ns) => thin((&query, source), &page, interval_ns, budget)?,
+            Some(interval_ns) => thin(&query, source, &page, interval_ns, budget)?,
             None => query.select(source, &page, budget)?,
         };
         scan.warnings.extend(gap_warnings(&[query.selector()], source, page.range));
@@ -95,7 +95,8 @@ async fn lines(
 
 /// Selects lines that are at least `interval_ns` apart.
 fn thin(
-    (query, source): (&LogQuery, &dyn LogSource),
+    query: &LogQuery,
+    source: &dyn LogSource,
     page: &Page,
     interval_ns: i64,
     budget: &mut Budget<'_>,

@@ -20,7 +20,7 @@ pub(crate) fn families(metrics: &Metrics, known: &[KnownNode]) -> Vec<Family> {
     families.extend(queues(&metrics.own));
     families
         .push(Family::single(&catalog::SESSIONS, known.iter().filter(|known| known.is_there).count() as f64));
-    families.extend(doors(&metrics.own));
+    families.extend(listener_families(&metrics.own));
     families.push(refusals(&metrics.own));
     families.extend(commits(metrics));
     families.extend(history(&metrics.own));
@@ -45,9 +45,9 @@ fn certificates(own: &Diagnostics) -> Family {
 }
 
 /// Skips short-lived tokens, which are meant to expire. Of tokens with the same name, the latest expiry counts.
-fn tokens(roster: &AuthCache) -> Family {
+fn tokens(auth_cache: &AuthCache) -> Family {
     let lasts = |grant: &&Grant| grant.expires.0.saturating_sub(grant.created.0) >= MONTH_NS;
-    let in_force = roster.grants().filter(|grant| grant.revoked.is_none()).filter(lasts);
+    let in_force = auth_cache.grants().filter(|grant| grant.revoked.is_none()).filter(lasts);
     let all = in_force.map(|grant| (&*grant.name, grant.expires));
     ends(Family::of(&catalog::TOKEN_END), "token", all, Ord::max)
 }
@@ -82,17 +82,17 @@ fn queues(own: &Diagnostics) -> [Family; 2] {
     [length, room]
 }
 
-fn doors(own: &Diagnostics) -> [Family; 4] {
+fn listener_families(own: &Diagnostics) -> [Family; 4] {
     let mut open = Family::of(&catalog::CONNECTIONS);
     let mut accepted = Family::of(&catalog::CONNECTIONS_ACCEPTED);
     let mut handshakes = Family::of(&catalog::HANDSHAKES);
     let mut errors = Family::of(&catalog::ACCEPT_ERRORS);
-    for door in &own.doors {
-        let labels = [("door", door.name)];
-        open.push(&labels, door.connections.count() as f64);
-        accepted.push(&labels, door.counters.accepted() as f64);
-        handshakes.push(&labels, door.counters.opened() as f64);
-        errors.push(&labels, door.counters.accept_errors() as f64);
+    for listener in &own.doors {
+        let labels = [("door", listener.name)];
+        open.push(&labels, listener.connections.count() as f64);
+        accepted.push(&labels, listener.counters.accepted() as f64);
+        handshakes.push(&labels, listener.counters.opened() as f64);
+        errors.push(&labels, listener.counters.accept_errors() as f64);
     }
     [open, accepted, handshakes, errors]
 }

@@ -19,7 +19,7 @@ impl Format {
     /// Negotiates the format from an `Accept` header. Defaults to Prometheus text.
     pub(crate) fn of(accept: &str) -> Format {
         let best = |format: Format| {
-            let weights = accept.split(',').filter(|range| format.is_meant(range)).map(weight);
+            let weights = accept.split(',').filter(|range| format.is_accepted_by(range)).map(weight);
             weights.fold(0.0_f32, f32::max)
         };
         let open = best(Format::OpenMetrics);
@@ -28,7 +28,7 @@ impl Format {
 
     /// The escaping scheme of the most preferred range of an `Accept` header that selects this format.
     pub(crate) fn escaping(self, accept: &str) -> Option<Escaping> {
-        let ranges = accept.rsplit(',').filter(|range| self.is_meant(range));
+        let ranges = accept.rsplit(',').filter(|range| self.is_accepted_by(range));
         let best = ranges.max_by(|left, right| weight(left).total_cmp(&weight(right)))?;
         best.split(';').find_map(|part| Escaping::of(part.trim().strip_prefix("escaping=")?))
     }
@@ -59,7 +59,7 @@ impl Format {
     }
 
     /// Whether a media range selects this format. Wildcards select Prometheus text.
-    fn is_meant(self, range: &str) -> bool {
+    fn is_accepted_by(self, range: &str) -> bool {
         let mut parts = range.split(';').map(str::trim);
         let media = parts.next().unwrap_or_default().to_ascii_lowercase();
         let version = parts.find_map(|part| part.strip_prefix("version="));

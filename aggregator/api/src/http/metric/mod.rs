@@ -84,12 +84,12 @@ impl Metrics {
     /// `/metrics` and `/federate`.
     pub fn router(self) -> Router {
         Router::new()
-            .route("/metrics", get(Metrics::tell))
+            .route("/metrics", get(Metrics::serve_metrics))
             .route("/federate", get(Metrics::federate))
             .with_state(Arc::new(self))
     }
 
-    async fn tell(
+    async fn serve_metrics(
         State(metrics): State<Arc<Metrics>>,
         checks: ServiceChecks,
         headers: HeaderMap,
@@ -109,7 +109,7 @@ impl Metrics {
         let snapshot = self.snapshots.borrow().clone();
         let mut families = aggregator::families(self, known);
         families.extend(page::families(&self.pages.borrow()));
-        families.extend(writer::families(&self.intake.told()));
+        families.extend(writer::families(&self.intake.writer_stats()));
         families.extend(cluster::families(&snapshot));
         families.extend(node::families(self, &snapshot, known));
         families.push(node::performance(self, &snapshot));

@@ -94,11 +94,11 @@ impl State {
             self.health.push(&labels, yes(node.health == *word));
         }
         let Some(row) = metrics.live.get(node.member.id) else { return };
-        let heard = row.facts();
+        let activity = row.facts();
         self.series.push(&[cluster, name], row.series_count() as f64);
-        self.frames.push(&[cluster, name], heard.frames as f64);
-        if heard.last_frame.is_some() {
-            self.skew.push(&[cluster, name], heard.skew_ms as f64 / 1000.0);
+        self.frames.push(&[cluster, name], activity.frames as f64);
+        if activity.last_frame.is_some() {
+            self.skew.push(&[cluster, name], activity.skew_ms as f64 / 1000.0);
         }
     }
 }

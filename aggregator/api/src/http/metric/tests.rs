@@ -123,7 +123,7 @@ fn metrics() -> Metrics {
     let (agents, task) = Agents::new(store.clone(), Gaps::default());
     tokio::spawn(task);
     let snapshots = watch::channel(Arc::new(snapshot(now))).1;
-    let judged: Queue = Arc::new(|| (3, 10));
+    let evaluated: Queue = Arc::new(|| (3, 10));
     let own = Diagnostics {
         name: "aggregator".into(),
         started: now,
@@ -140,7 +140,7 @@ fn metrics() -> Metrics {
             error_lines: ErrorLines::new(Default::default()),
             clock: clock.clone(),
         },
-        tracer: Tracer { name: "aggregator".into(), queues: vec![("judge", judged)] },
+        tracer: Tracer { name: "aggregator".into(), queues: vec![("judge", evaluated)] },
         clock: clock.clone(),
     };
     let (append, scrapes) = (store.clone(), Slots::default());
@@ -148,8 +148,8 @@ fn metrics() -> Metrics {
     let b = ReceiverStatus { name: "b".into(), waiting: 2, taken: 5, refused, ..ReceiverStatus::default() };
     let pages = watch::channel(Arc::new(Status { receivers: vec![b], ..Status::default() })).1;
     let intake = Arc::new(Intake::new(store.clone()));
-    let roster = watch::channel(Arc::new(tokens())).1;
-    Metrics { snapshots, live, store, append, agents, intake, own, roster, pages, clock, scrapes }
+    let auth_cache = watch::channel(Arc::new(tokens())).1;
+    Metrics { snapshots, live, store, append, agents, intake, own, roster: auth_cache, pages, clock, scrapes }
 }
 
 async fn get(metrics: &Metrics, path: &str, accept: &str) -> (StatusCode, String, String) {
@@ -201,9 +201,9 @@ async fn passes_promtool_check() {
         .spawn()
         .expect("promtool is installed");
     promtool.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
-    let judged = promtool.wait_with_output().unwrap();
-    let said = String::from_utf8_lossy(&[judged.stdout, judged.stderr].concat()).into_owned();
-    assert!(judged.status.success() && said.is_empty(), "{said}\n{text}");
+    let output = promtool.wait_with_output().unwrap();
+    let message = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success() && message.is_empty(), "{said}\n{text}");
     for line in [
         "quorate_healthy_nodes{cluster=\"default\"} 1",
         "quorate_pages_total{receiver=\"b\",result=\"sent\"} 5",
@@ -216,7 +216,7 @@ async fn passes_promtool_check() {
         "quorate_history_commits_total{result=\"failed\"} 0",
         "quorate_node_series{cluster=\"default\",node=\"n1\"} 2",
     ] {
-        assert!(text.lines().any(|said| said == line), "{line} is missing in\n{text}");
+        assert!(text.lines().any(|message| message == line), "{line} is missing in\n{text}");
     }
     assert!(!text.contains("component=\"cpu\""), "unknown scores are omitted");
 }
@@ -276,8 +276,8 @@ impl Prometheus {
             .expect("prometheus is installed");
         let mut lines = std::io::BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
         let address = |line: &String| {
-            let said = line.split("address=").nth(1).filter(|_| line.contains("Listening on"))?;
-            said.split([' ', '"']).find_map(|word| word.parse().ok())
+            let text = line.split("address=").nth(1).filter(|_| line.contains("Listening on"))?;
+            text.split([' ', '"']).find_map(|word| word.parse().ok())
         };
         let at = lines.by_ref().find_map(|line| address(&line)).expect("Prometheus logs its address");
         // Drain stderr, or Prometheus would block on a full pipe.

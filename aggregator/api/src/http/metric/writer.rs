@@ -6,11 +6,11 @@ use quorate_ingest::samples::Refusal;
 use quorate_ingest::samples::admission::WriterStats;
 
 /// Collects the metric families, with series for each writer.
-pub(crate) fn families(told: &[WriterStats]) -> [Family; 3] {
+pub(crate) fn families(stats: &[WriterStats]) -> [Family; 3] {
     let mut series = Family::of(&catalog::WRITER_SERIES);
     let mut written = Family::of(&catalog::WRITTEN_SAMPLES);
     let mut refused = Family::of(&catalog::WRITE_REFUSED);
-    for WriterStats { name, series: count, total } in told {
+    for WriterStats { name, series: count, total } in stats {
         series.push(&[("writer", name)], *count as f64);
         written.push(&[("writer", name)], total.kept as f64);
         // Include zero counts: `increase` misses the first event of a series that starts with it.

@@ -130,7 +130,8 @@ impl MissingData {
 /// down`. Also reports nodes that exceeded their series limit.
 pub(crate) fn sentences<'a>(
     gaps: &Gaps,
-    (from_ms, to_ms): (i64, i64),
+    from_ms: i64,
+    to_ms: i64,
     members: impl Iterator<Item = &'a Member>,
     is_asked: impl Fn(&Member) -> bool,
 ) -> Vec<String> {
@@ -151,15 +152,15 @@ pub(crate) fn sentences<'a>(
         }
     }
     let asked = members.filter(|member| lacks.contains_key(&member.id) && is_asked(member));
-    let mut said: Vec<String> = Vec::new();
+    let mut lines: Vec<String> = Vec::new();
     for member in asked.collect::<Vec<_>>() {
         let Some(lack) = lacks.get_mut(&member.id) else { continue };
-        said.push(format!("node {} {}", member.name, lack.words(to_ms - from_ms)));
+        lines.push(format!("node {} {}", member.name, lack.words(to_ms - from_ms)));
     }
-    let rest = said.len().saturating_sub(SENTENCES_MAX);
-    said.truncate(SENTENCES_MAX);
-    said.extend((rest > 0).then(|| format!("{rest} more nodes have no samples for a part of this range")));
-    said
+    let rest = lines.len().saturating_sub(SENTENCES_MAX);
+    lines.truncate(SENTENCES_MAX);
+    lines.extend((rest > 0).then(|| format!("{rest} more nodes have no samples for a part of this range")));
+    lines
 }
 
 #[cfg(test)]
@@ -183,7 +184,7 @@ pub(crate) mod tests {
         let gaps: Gaps = gaps.iter().map(|(node, gap)| (NodeId(*node), gap.clone())).collect();
         let snapshot = snapshot();
         let members = snapshot.nodes.iter().map(|node| &node.member);
-        assert_eq!(sentences(&gaps, (100_000, 200_000), members, |_| true), expect, "{gaps:?}");
+        assert_eq!(sentences(&gaps, 100_000, 200_000, members, |_| true), expect, "{gaps:?}");
     }
 
     #[test]

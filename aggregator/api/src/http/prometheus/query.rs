@@ -97,7 +97,7 @@ impl Prometheus {
         let weight = question.weight(&known)?;
         let most = self.limits.borrow().query.samples_max as usize;
         let run = move |query: &Query, work: &mut Work<'_>| {
-            encode(answer(query, &question, (&gaps, most), work)?, work)
+            encode(answer(query, &question, &gaps, most, work)?, work)
         };
         if weight == Weight::Light && known.is_tried() {
             let answered = self.at_once(|work| run(&known.query, work));
@@ -114,13 +114,14 @@ impl Prometheus {
 fn answer(
     query: &Query,
     question: &PromQueryRequest,
-    (gaps, samples_max): (&Gaps, usize),
+    gaps: &Gaps,
+    samples_max: usize,
     work: &mut Work<'_>,
 ) -> Result<QueryResult, Failure> {
     let source = ResolutionSource::new(&work.source, question.resolution, (samples_max, query.selectors()));
     let unread = work.stored.store.unread();
     let outcome = evaluate(query, &source, question.options, &mut work.budget);
-    let (incomplete, said) = (source.warnings(), source.said());
+    let (incomplete, reported) = (source.warnings(), source.annotations());
     let mut answer = outcome.map_err(|error| work.fail(&error, "query"))?;
     let Notes { warnings, infos } = std::mem::take(&mut answer.notes);
     let (grid, is_instant) = (question.options.grid, question.options.is_instant);
@@ -129,7 +130,7 @@ fn answer(
     let warnings =
         warnings.into_iter().chain(incomplete).chain(missing).chain(is_cut.then(|| TRUNCATED.to_owned()));
     let warnings = warnings.chain(unread_since(work.stored.store, unread)).collect();
-    Ok(QueryResult { values, warnings, infos: infos.into_iter().chain(said).collect() })
+    Ok(QueryResult { values, warnings, infos: infos.into_iter().chain(reported).collect() })
 }
 
 /// Builds gap warnings for the nodes whose series the query selects.
@@ -143,7 +144,7 @@ fn lacks(query: &Query, gaps: &Gaps, grid: Grid, stored: &TsdbSource<'_>) -> Vec
         selector.may_match(member) && !selector.select(stored.store, member).is_empty()
     };
     let is_asked = |member: &Member| selectors.iter().any(|selector| has_any(member, selector));
-    sentences(gaps, (grid.start_ms, grid.end_ms()), stored.members.iter(), is_asked)
+    sentences(gaps, grid.start_ms, grid.end_ms(), stored.members.iter(), is_asked)
 }
 
 /// Wraps a result in the envelope, omitting empty lists.

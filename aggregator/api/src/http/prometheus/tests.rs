@@ -308,13 +308,13 @@ async fn formats_and_parses_queries() {
 
 #[tokio::test]
 async fn openapi_paths_match_routes() {
-    let (client, told) = (Client::new(), super::openapi::paths());
+    let (client, reported) = (Client::new(), super::openapi::paths());
     let mut routed: Vec<&str> = super::api::routes().into_iter().map(|(path, _)| path).collect();
-    let mut known: Vec<&String> = told.keys().collect();
+    let mut known: Vec<&String> = reported.keys().collect();
     routed.sort_unstable();
     known.sort_unstable();
     assert_eq!(known, routed);
-    for (path, ways) in &told {
+    for (path, ways) in &reported {
         let status = client.post(&path.replace("{name}", "job"), "").await.0.as_u16();
         assert_eq!(status != 405, ways.get("post").is_some(), "{path}");
     }

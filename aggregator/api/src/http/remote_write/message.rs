@@ -153,7 +153,7 @@ impl<'a> RequestDecoder<'a, '_> {
         if self.series > SERIES_MAX {
             return Err(ReadError::Much("series"));
         }
-        let scanned = self.format.scan(message, &mut self.batch, (&mut self.label_bytes, BYTES_MAX));
+        let scanned = self.format.scan(message, &mut self.batch, &mut self.label_bytes, BYTES_MAX);
         let (key, histograms) = match scanned {
             Ok(scanned) => scanned,
             Err(SeriesError::Expansion) => return Err(ReadError::Much("bytes of labels")),

@@ -98,13 +98,13 @@ impl Writes {
         };
         // Read this before appending: any commit that fails from here on may contain this request's samples.
         let failed = writes.commits.borrow().failed;
-        let read = writes.read(Writer::caller(&principal.name), protocol, (body, room));
+        let read = writes.read(Writer::caller(&principal.name), protocol, body, room);
         let (outcome, error) = match read.await {
             Ok(done) => done,
             Err(text) => return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0),
         };
         let is_durable = outcome.kept == 0 || writes.is_durable(writes.intake.commit(), failed).await;
-        let answer = writes.tell(&outcome, error.as_ref(), is_durable);
+        let answer = writes.log_outcome(&outcome, error.as_ref(), is_durable);
         if answer.status().is_server_error() {
             let again = move || writes.intake.expect_again(&Writer::caller(&principal.name));
             tokio::task::spawn_blocking(again).await.ok();
@@ -125,7 +125,8 @@ impl Writes {
         &self,
         writer: Writer,
         protocol: Protocol,
-        (body, room): (Bytes, OwnedSemaphorePermit),
+        body: Bytes,
+        room: OwnedSemaphorePermit,
     ) -> Result<(Outcome, Option<ReadError>), String> {
         let turn = timeout(PATIENCE, self.turns.clone().acquire_owned()).await.ok().and_then(Result::ok);
         let turn = turn.ok_or_else(|| "too many concurrent remote-write requests".to_owned())?;
@@ -154,7 +155,7 @@ impl Writes {
         decided.is_ok_and(|decided| decided.is_ok_and(|commits| commits.failed == failed))
     }
 
-    fn tell(&self, outcome: &Outcome, error: Option<&ReadError>, is_durable: bool) -> Response {
+    fn log_outcome(&self, outcome: &Outcome, error: Option<&ReadError>, is_durable: bool) -> Response {
         if !is_durable || outcome.refused.contains_key(&Refusal::Room) {
             let text = "failed to write samples to disk, retry the request".to_owned();
             return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0);

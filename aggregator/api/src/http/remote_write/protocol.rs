@@ -39,8 +39,8 @@ impl Protocol {
     /// # Errors
     /// [`UnsupportedProtocol`].
     pub(crate) fn of(headers: &HeaderMap, body: &[u8]) -> Result<Protocol, UnsupportedProtocol> {
-        let said = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let (kind, encoding) = (said(header::CONTENT_TYPE), said(header::CONTENT_ENCODING));
+        let describe = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let (kind, encoding) = (describe(header::CONTENT_TYPE), describe(header::CONTENT_ENCODING));
         if !encoding.is_empty() && !encoding.eq_ignore_ascii_case("snappy") {
             return Err(UnsupportedProtocol::Encoding(encoding.to_owned()));
         }

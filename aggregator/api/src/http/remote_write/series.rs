@@ -53,7 +53,8 @@ impl<'a> Format<'a> {
         &self,
         message: &'a [u8],
         batch: &mut Batch,
-        (label_bytes, label_bytes_max): (&mut usize, usize),
+        label_bytes: &mut usize,
+        label_bytes_max: usize,
     ) -> Result<(SeriesKey, u64), SeriesError> {
         if message.len() > SERIES_BYTES_MAX {
             return Err(SeriesError::Large(message.len()));

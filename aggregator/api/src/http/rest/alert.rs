@@ -223,7 +223,10 @@ pub(crate) async fn get(
         escalations: escalations.iter().map(AlertEscalation::from).collect(),
         system_alert: rest.board.system_alert(&alert).await,
         metric_alert: rest.board.metric_alert(&alert),
-        evidence: evidence.into_iter().map(|(it, exhibit)| SnapshotRecord::new(exhibit, Some(it))).collect(),
+        evidence: evidence
+            .into_iter()
+            .map(|(it, snapshot)| SnapshotRecord::new(snapshot, Some(it)))
+            .collect(),
     }))
 }
 
@@ -234,9 +237,10 @@ pub(crate) async fn get(
 pub(crate) async fn create(
     State(rest): State<Rest>,
     Extension(caller): Extension<Principal>,
-    Body(said): Body<AlertRequest>,
+    Body(request): Body<AlertRequest>,
 ) -> Result<Success<Option<AlertRecord>>, Failure> {
-    let AlertRequest { name, severity, message, hostname, mut labels, mut annotations, value, until } = said;
+    let AlertRequest { name, severity, message, hostname, mut labels, mut annotations, value, until } =
+        request;
     if let Some(hostname) = hostname {
         let node = resolve(&rest.snapshot(), &hostname)?.member.name.to_string();
         labels.insert("node".to_owned(), node);

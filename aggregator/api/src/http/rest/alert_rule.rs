@@ -10,7 +10,7 @@ use axum::extract::State;
 use quorate_alerting::rule_definition::Definition;
 use quorate_alerting::rule_manager::{Placed, RuleError};
 use quorate_alerting::rule_notes::Notes;
-use quorate_alerting::rule_status::Judged;
+use quorate_alerting::rule_status::RuleWithStatus;
 use quorate_common::error::chain;
 use quorate_identity::auth_cache::Principal;
 use quorate_rules::{Origin, Simple};
@@ -82,7 +82,7 @@ pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<AlertRule>>, Failure> {
-    let alerting = rest.rules.all().into_iter().filter(|judged| judged.condition().is_some());
+    let alerting = rest.rules.all().into_iter().filter(|evaluated| evaluated.condition().is_some());
     Ok(Success::of(rest.rules.noted(alerting.collect()).await.iter().map(record).collect()))
 }
 
@@ -105,9 +105,9 @@ pub(crate) async fn get(
 pub(crate) async fn create(
     State(rest): State<Rest>,
     Extension(caller): Extension<Principal>,
-    Body(said): Body<Definition>,
+    Body(request): Body<Definition>,
 ) -> Result<Success<AlertRule>, Failure> {
-    answer(&rest, rest.rules.book.create(said, &caller.name).await).await
+    answer(&rest, rest.rules.book.create(request, &caller.name).await).await
 }
 
 /// Updates an API-created rule. Each key replaces the existing value; null removes it.
@@ -119,9 +119,9 @@ pub(crate) async fn change(
     State(rest): State<Rest>,
     Path(id): Path,
     Extension(caller): Extension<Principal>,
-    Body(said): Body<Definition>,
+    Body(request): Body<Definition>,
 ) -> Result<Success<AlertRule>, Failure> {
-    answer(&rest, rest.rules.book.update(&id, said, &caller.name).await).await
+    answer(&rest, rest.rules.book.update(&id, request, &caller.name).await).await
 }
 
 /// Deletes an API-created rule.
@@ -138,14 +138,14 @@ pub(crate) async fn delete(
 }
 
 async fn answer(rest: &Rest, placed: Result<Placed, RuleError>) -> Result<Success<AlertRule>, Failure> {
-    let judged = rest.rules.judged(placed.map_err(|error| refused(&error))?);
-    let name = judged.rule.name.to_string();
-    let found = rest.rules.noted(vec![judged]).await.first().map(record);
+    let evaluated = rest.rules.with_status(placed.map_err(|error| refused(&error))?);
+    let name = evaluated.rule.name.to_string();
+    let found = rest.rules.noted(vec![evaluated]).await.first().map(record);
     found.map(Success::of).ok_or_else(|| refused(&RuleError::NotFound(name)))
 }
 
-fn record((judged, notes): &(Judged, Notes)) -> AlertRule {
-    let (condition, simple) = (judged.condition(), judged.rule.simple.as_ref());
+fn record((evaluated, notes): &(RuleWithStatus, Notes)) -> AlertRule {
+    let (condition, simple) = (evaluated.condition(), evaluated.rule.simple.as_ref());
     let compared = |simple: &Simple| {
         simple.condition.iter().map(|(key, text)| (key.to_string(), value(key, text))).collect()
     };
@@ -154,21 +154,21 @@ fn record((judged, notes): &(Judged, Notes)) -> AlertRule {
         label => label,
     });
     AlertRule {
-        id: judged.rule.id.to_string(),
-        name: judged.rule.name.to_string(),
+        id: evaluated.rule.id.to_string(),
+        name: evaluated.rule.name.to_string(),
         rule_type: simple.map(|simple| simple.rule_type.to_owned()),
         condition: simple.map(compared),
-        expr: judged.rule.text.to_string(),
-        language: judged.rule.language().as_str(),
+        expr: evaluated.rule.text.to_string(),
+        language: evaluated.rule.language().as_str(),
         severity: severity.to_owned(),
         cooldown_minutes: condition.map_or(0, |condition| condition.cooldown_ms) as f64 / 60_000.0,
-        origin: match judged.group.origin {
+        origin: match evaluated.group.origin {
             Origin::Shipped => "shipped",
             Origin::File(_) => "file",
             Origin::Call => "call",
         },
-        file: judged.file().map(|file| file.display().to_string()),
-        state: judged.state(),
+        file: evaluated.file().map(|file| file.display().to_string()),
+        state: evaluated.state(),
         unmatched_selectors: Some(notes.unmatched_selectors.clone()).filter(|all| !all.is_empty()),
         replaces_shipped: notes.replaces_shipped.then_some(true),
         warnings: Some(notes.warnings.clone()).filter(|all| !all.is_empty()),
@@ -196,16 +196,19 @@ mod tests {
     #[test]
     fn shipped_simple_rule_reports_type_and_condition() {
         let groups = shipped(&Config::default()).unwrap();
-        let told = |name: &str| {
+        let describe = |name: &str| {
             let mut all = groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
             let (group, rule) = all.find(|(_, rule)| *rule.name == *name).unwrap();
-            record(&(Judged::of((group.clone(), rule.clone()), &AlertSnapshot::default()), Notes::default()))
+            record(&(
+                RuleWithStatus::of((group.clone(), rule.clone()), &AlertSnapshot::default()),
+                Notes::default(),
+            ))
         };
-        let cpu = told("High CPU Usage");
+        let cpu = describe("High CPU Usage");
         let condition = json!({"metric_type": "cpu_usage_percent", "operator": ">", "threshold": 85.0, "time_window_minutes": 5});
         assert_eq!((cpu.rule_type.as_deref(), json!(cpu.condition)), (Some("system_metric"), condition));
         let service = json!({"service_name": "chat-service", "max_response_time_ms": 5000});
-        assert_eq!(json!(told("Chat Service Down").condition), service);
-        assert_eq!(told("NodeDown").rule_type, None);
+        assert_eq!(json!(describe("Chat Service Down").condition), service);
+        assert_eq!(describe("NodeDown").rule_type, None);
     }
 }

@@ -44,7 +44,7 @@ impl Bridge<Admin> {
     /// Tokens must be created as this user, or revoking the user would miss them.
     pub(crate) fn user(&self) -> Result<Principal, Failure> {
         let Some(Credential::Token(hash)) = self.credential else { return Ok(self.caller.clone()) };
-        let owner = self.service.roster().grant(&hash).map(|grant| grant.owner.clone());
+        let owner = self.service.auth_cache().grant(&hash).map(|grant| grant.owner.clone());
         Ok(Principal { name: owner.ok_or_else(unauthenticated)?, ..self.caller.clone() })
     }
 

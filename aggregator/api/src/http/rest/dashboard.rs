@@ -68,8 +68,8 @@ fn spreads(all: &[HostStats]) -> Vec<StatisticSummary> {
         ("network_bytes_per_second", |it| it.network_bytes_per_second),
     ];
     let spread = |(name, read): (&'static str, Read)| {
-        let told: Vec<_> = all.iter().filter_map(|it| Some((read(it)?, it.node.as_str()))).collect();
-        StatisticSummary::of(name, &told)
+        let reported: Vec<_> = all.iter().filter_map(|it| Some((read(it)?, it.node.as_str()))).collect();
+        StatisticSummary::of(name, &reported)
     };
     figures.into_iter().filter_map(spread).collect()
 }
@@ -109,9 +109,9 @@ mod tests {
 
     #[test]
     fn missing_values_do_not_count_as_zero() {
-        let told =
+        let describe =
             |node: &str, cpu| HostStats { node: node.into(), cpu_usage_percent: cpu, ..HostStats::default() };
-        let all = spreads(&[told("a", Some(10.0)), told("b", None), told("c", Some(30.0))]);
+        let all = spreads(&[describe("a", Some(10.0)), describe("b", None), describe("c", Some(30.0))]);
         assert_eq!(all.len(), 1, "no node reports the other statistics");
         assert_eq!((all[0].min, all[0].avg, all[0].max, all[0].nodes), (10.0, 20.0, 30.0, 2));
         assert_eq!(all[0].max_node, "c");

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A snapshot older than this means that health evaluation has stalled.
-const JUDGED_MAX: Duration = Duration::from_secs(5);
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// Extracts the lease of an aggregator on PostgreSQL.
 pub(crate) type Lease = Option<Extension<Option<LeaseSource>>>;
@@ -87,13 +87,13 @@ impl Health {
 fn reasons(rest: &Rest) -> Vec<String> {
     let snapshot = rest.snapshot();
     let age = rest.clock.now().wall.0.saturating_sub(snapshot.at.0);
-    let judged = match (snapshot.revision, u128::try_from(age).unwrap_or(0)) {
+    let evaluated = match (snapshot.revision, u128::try_from(age).unwrap_or(0)) {
         (0, _) => Some("health has not been evaluated yet".to_owned()),
-        (_, age) if age > JUDGED_MAX.as_nanos() => Some(format!("no evaluation since {}", snapshot.at)),
+        (_, age) if age > SNAPSHOT_AGE_MAX.as_nanos() => Some(format!("no evaluation since {}", snapshot.at)),
         _ => None,
     };
     let failing = rest.commits.borrow().is_failing;
-    judged
+    evaluated
         .into_iter()
         .chain(failing.then(|| "received samples cannot be written to disk".to_owned()))
         .collect()

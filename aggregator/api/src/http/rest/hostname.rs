@@ -42,6 +42,6 @@ pub(crate) fn resolve_or_all(snapshot: &Snapshot, text: Option<&str>) -> Result<
 /// The hostname to display. Falls back to the node name until the agent reports one.
 pub(crate) fn hostname_of(node: &NodeVerdict) -> String {
     let name = || node.member.name.to_string();
-    let said = node.facts.as_ref().map(|facts| facts.hostname.clone()).filter(|said| !said.is_empty());
-    said.unwrap_or_else(name)
+    let text = node.facts.as_ref().map(|facts| facts.hostname.clone()).filter(|text| !text.is_empty());
+    text.unwrap_or_else(name)
 }

@@ -8,7 +8,7 @@ use crate::http::prometheus::parameter::Parameters;
 use axum::extract::State;
 use quorate_alerting::rule_definition::Definition;
 use quorate_alerting::rule_notes::Notes;
-use quorate_alerting::rule_status::Judged;
+use quorate_alerting::rule_status::RuleWithStatus;
 use quorate_common::model::time::WallTime;
 use quorate_common::quantity::Period;
 use quorate_rules::{Language, NoData, Origin};
@@ -132,14 +132,14 @@ pub(crate) async fn list(
         Some("true" | "1") => false,
         Some(other) => return Err(bad("exclude_alerts", other)),
     };
-    let is_wanted = |judged: &Judged| {
+    let is_wanted = |evaluated: &RuleWithStatus| {
         let fits = |name: &str, own: &str| {
             asked.all(name).next().is_none() || asked.all(name).any(|wanted| wanted == own)
         };
-        records.is_none_or(|records| records == judged.condition().is_none())
-            && fits("rule_name[]", &judged.rule.name)
-            && fits("rule_group[]", &judged.group.name)
-            && fits("file[]", &judged.place())
+        records.is_none_or(|records| records == evaluated.condition().is_none())
+            && fits("rule_name[]", &evaluated.rule.name)
+            && fits("rule_group[]", &evaluated.group.name)
+            && fits("file[]", &evaluated.place())
     };
     let wanted = rest.rules.noted(rest.rules.all().into_iter().filter(is_wanted).collect()).await;
     let submitted = rest.rules.book.made().await;
@@ -151,72 +151,78 @@ fn bad(name: &str, value: &str) -> Failure {
 }
 
 /// Expects the rules of each group to be adjacent.
-fn groups(rules: &[(Judged, Notes)], has_alerts: bool, submitted: &Submitted) -> Vec<RuleGroup> {
-    let is_same = |(one, _): &(Judged, Notes), (other, _): &(Judged, Notes)| {
+fn groups(rules: &[(RuleWithStatus, Notes)], has_alerts: bool, submitted: &Submitted) -> Vec<RuleGroup> {
+    let is_same = |(one, _): &(RuleWithStatus, Notes), (other, _): &(RuleWithStatus, Notes)| {
         (&one.group.name, &one.group.origin, one.group.interval_ms)
             == (&other.group.name, &other.group.origin, other.group.interval_ms)
     };
     rules.chunk_by(is_same).filter_map(|rules| group(rules, has_alerts, submitted)).collect()
 }
 
-fn group(rules: &[(Judged, Notes)], has_alerts: bool, submitted: &Submitted) -> Option<RuleGroup> {
+fn group(rules: &[(RuleWithStatus, Notes)], has_alerts: bool, submitted: &Submitted) -> Option<RuleGroup> {
     let (first, _) = rules.first()?;
-    let last =
-        rules.iter().filter_map(|(judged, _)| judged.evaluated.as_ref()).map(|evaluated| evaluated.at).max();
+    let last = rules
+        .iter()
+        .filter_map(|(assessed, _)| assessed.evaluated.as_ref())
+        .map(|evaluated| evaluated.at)
+        .max();
     Some(RuleGroup {
         name: first.group.name.to_string(),
         file: first.place(),
         interval: seconds(first.group.interval_ms.into()),
         limit: first.group.limit,
-        evaluation_time: rules.iter().map(|(judged, _)| took(judged)).sum(),
+        evaluation_time: rules.iter().map(|(evaluated, _)| took(evaluated)).sum(),
         last_evaluation: moment(last),
-        rules: rules.iter().map(|(judged, notes)| record(judged, notes, has_alerts, submitted)).collect(),
+        rules: rules
+            .iter()
+            .map(|(evaluated, notes)| record(evaluated, notes, has_alerts, submitted))
+            .collect(),
     })
 }
 
-fn record(judged: &Judged, notes: &Notes, has_alerts: bool, submitted: &Submitted) -> RuleRecord {
+fn record(assessed: &RuleWithStatus, notes: &Notes, has_alerts: bool, submitted: &Submitted) -> RuleRecord {
     let texts = |pairs: Vec<(&str, &str)>| {
         pairs.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
     };
-    let alerts = || judged.alerts.iter().map(|alert| AlertRecord::from(&**alert)).collect();
+    let alerts = || assessed.alerts.iter().map(|alert| AlertRecord::from(&**alert)).collect();
     RuleRecord {
-        kind: if judged.condition().is_some() { "alerting" } else { "recording" },
-        id: judged.rule.id.to_string(),
-        definition: definition(judged, submitted),
-        name: judged.rule.name.to_string(),
-        query: judged.rule.text.to_string(),
-        language: judged.rule.language().as_str(),
-        labels: texts(judged.labels()),
-        health: judged.health(),
-        last_error: judged.last_error().to_owned(),
-        evaluation_time: took(judged),
-        last_evaluation: moment(judged.evaluated.as_ref().map(|evaluated| evaluated.at)),
+        kind: if assessed.condition().is_some() { "alerting" } else { "recording" },
+        id: assessed.rule.id.to_string(),
+        definition: definition(assessed, submitted),
+        name: assessed.rule.name.to_string(),
+        query: assessed.rule.text.to_string(),
+        language: assessed.rule.language().as_str(),
+        labels: texts(assessed.labels()),
+        health: assessed.health(),
+        last_error: assessed.last_error().to_owned(),
+        evaluation_time: took(assessed),
+        last_evaluation: moment(assessed.evaluated.as_ref().map(|evaluated| evaluated.at)),
         unmatched_selectors: Some(notes.unmatched_selectors.clone()).filter(|all| !all.is_empty()),
         replaces_shipped: notes.replaces_shipped.then_some(true),
         warnings: Some(notes.warnings.clone()).filter(|all| !all.is_empty()),
-        alerting: judged.condition().map(|condition| Alerting {
-            state: judged.state(),
+        alerting: assessed.condition().map(|condition| Alerting {
+            state: assessed.state(),
             duration: seconds(condition.for_ms),
             keep_firing_for: seconds(condition.keep_firing_for_ms),
-            annotations: texts(judged.annotations()),
+            annotations: texts(assessed.annotations()),
             alerts: has_alerts.then(alerts),
         }),
     }
 }
 
-fn definition(judged: &Judged, submitted: &Submitted) -> BTreeMap<String, Value> {
+fn definition(evaluated: &RuleWithStatus, submitted: &Submitted) -> BTreeMap<String, Value> {
     if let Some(Definition(keys)) =
-        submitted.get(&*judged.rule.name).filter(|_| judged.group.origin == Origin::Call)
+        submitted.get(&*evaluated.rule.name).filter(|_| evaluated.group.origin == Origin::Call)
     {
         return keys.clone().into_iter().collect();
     }
     let language =
-        judged.rule.logql.as_ref().map(|_| ("language".to_owned(), Language::Logql.as_str().into()));
-    let Some(condition) = judged.condition() else { return language.into_iter().collect() };
+        evaluated.rule.logql.as_ref().map(|_| ("language".to_owned(), Language::Logql.as_str().into()));
+    let Some(condition) = evaluated.condition() else { return language.into_iter().collect() };
     let period = |ms: u64| (ms > 0).then(|| Period::from_millis(ms).to_string());
     let recover = condition.recover.as_ref();
     let keys = [
-        ("recover", judged.rule.recovery_text()),
+        ("recover", evaluated.rule.recovery_text()),
         ("recover_for", recover.and_then(|it| period(it.for_ms))),
         ("cooldown", period(condition.cooldown_ms)),
         ("on_no_data", (condition.on_no_data != NoData::default()).then(|| condition.on_no_data.to_string())),
@@ -224,8 +230,8 @@ fn definition(judged: &Judged, submitted: &Submitted) -> BTreeMap<String, Value>
     keys.into_iter().filter_map(|(key, text)| Some((key.to_owned(), text?.into()))).chain(language).collect()
 }
 
-fn took(judged: &Judged) -> f64 {
-    judged.evaluated.as_ref().map_or(0.0, |evaluated| evaluated.took.as_secs_f64())
+fn took(assessed: &RuleWithStatus) -> f64 {
+    assessed.evaluated.as_ref().map_or(0.0, |evaluated| evaluated.took.as_secs_f64())
 }
 
 fn seconds(ms: u64) -> f64 {

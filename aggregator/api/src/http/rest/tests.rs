@@ -85,10 +85,10 @@ async fn rig() -> Rig {
 }
 
 async fn call(rest: &Rest, method: &str, path: &str) -> (u16, http::HeaderMap, Value) {
-    send(rest, (method, path), String::new()).await
+    send(rest, method, path, String::new()).await
 }
 
-async fn send(rest: &Rest, (method, path): (&str, &str), body: String) -> (u16, http::HeaderMap, Value) {
+async fn send(rest: &Rest, method: &str, path: &str, body: String) -> (u16, http::HeaderMap, Value) {
     let mut request = http::Request::builder().method(method).uri(path).body(Body::from(body)).unwrap();
     let (role, name) = (Role::Operator, "otto".into());
     request.extensions_mut().insert(Principal { role, name, node: None });
@@ -209,9 +209,9 @@ async fn rejects_pathological_json() {
         (rules, r#"{"name": "\udc00", "expr": "up"}"#, "surrogate"),
         (rules, "\u{feff}{\"name\": \"A\", \"name\": \"B\"}", "key `name` is duplicated"),
     ] {
-        let (status, _, answer) = send(&rig.rest, ("POST", path), body.to_owned()).await;
-        let told = answer["error"].as_str().unwrap_or_default();
-        assert!(status == 400 && told.contains(text), "{text}: {status} {answer}");
+        let (status, _, answer) = send(&rig.rest, "POST", path, body.to_owned()).await;
+        let message = answer["error"].as_str().unwrap_or_default();
+        assert!(status == 400 && message.contains(text), "{text}: {status} {answer}");
     }
 }
 

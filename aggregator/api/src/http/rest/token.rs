@@ -103,8 +103,8 @@ impl From<v1::JoinDeclaration> for JoinSettings {
 }
 
 /// Converts listed tokens, and adds the owners of API tokens.
-pub(crate) fn records(tokens: Vec<v1::Token>, roster: &AuthCache) -> Vec<Token> {
-    let owners: HashMap<&str, &str> = roster.grants().map(|grant| (&*grant.id, &*grant.owner)).collect();
+pub(crate) fn records(tokens: Vec<v1::Token>, auth_cache: &AuthCache) -> Vec<Token> {
+    let owners: HashMap<&str, &str> = auth_cache.grants().map(|grant| (&*grant.id, &*grant.owner)).collect();
     let record = |token: v1::Token| Token {
         owner: owners.get(token.token_id.as_str()).map(|owner| (*owner).to_owned()),
         id: token.token_id,
@@ -129,7 +129,7 @@ pub(crate) async fn list_tokens(
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<Token>>, Failure> {
     let list = admin.service.list_tokens(admin.request(v1::ListTokensRequest {})).await.map_err(failure)?;
-    Ok(Success::of(records(list.into_inner().tokens, &admin.service.roster())))
+    Ok(Success::of(records(list.into_inner().tokens, &admin.service.auth_cache())))
 }
 
 /// Creates a token.

@@ -95,7 +95,7 @@ pub(crate) async fn revoke_user(
     Path(name): Path,
     Query(params): Query<RevokeParams>,
 ) -> Result<Success<UserRevocation>, Failure> {
-    let (caller, roster) = (admin.user()?, admin.service.roster());
+    let (caller, auth_cache) = (admin.user()?, admin.service.auth_cache());
     if *caller.name == *name {
         let text = format!(
             "`{name}` is your own user: ask another admin, or run `quorate users revoke {name} --force`"
@@ -115,6 +115,6 @@ pub(crate) async fn revoke_user(
     };
     let v1::RevokeUserResponse { user, already_revoked, tokens, enrolled_users } =
         finish(revocation).await.map_err(failure)?;
-    let (user, tokens) = (user.map(Into::into), records(tokens, &roster));
+    let (user, tokens) = (user.map(Into::into), records(tokens, &auth_cache));
     Ok(Success::of(UserRevocation { user, already_revoked, tokens, enrolled_users }))
 }

@@ -32,19 +32,19 @@ const ACCEPT_ERRORS_PER_LINE: u64 = 50;
 const PLAIN_HTTP_HINT: &str = "This port requires TLS: use https:// instead of http://.";
 
 /// Accepts connections until shutdown, then briefly drains the open ones.
-pub(super) async fn run(tcp: TcpListener, door: Arc<HttpServer>) {
+pub(super) async fn run(tcp: TcpListener, server: Arc<HttpServer>) {
     let mut open = JoinSet::new();
     let mut reserve = Reserve::take();
     loop {
         tokio::select! {
-            () = door.shutdown.asked() => break,
+            () = server.shutdown.asked() => break,
             accepted = tcp.accept() => match accepted {
-                Ok((stream, address)) => admit(&door, (stream, address), &mut open),
+                Ok((stream, address)) => admit(&server, stream, address, &mut open),
                 Err(error) => {
                     for address in reserve.shed(&tcp, &error).await {
-                        door.refuse(address, &Refusal::Descriptors);
+                        server.refuse(address, &Refusal::Descriptors);
                     }
-                    let before = door.counters.count_accept_error();
+                    let before = server.counters.count_accept_error();
                     if before.is_multiple_of(ACCEPT_ERRORS_PER_LINE) {
                         tracing::error!(listener = "http", %error, failed = before + 1, "failed to accept connections");
                     }
@@ -59,20 +59,20 @@ pub(super) async fn run(tcp: TcpListener, door: Arc<HttpServer>) {
     tokio::time::timeout(2 * LAST_WORDS, async { while open.join_next().await.is_some() {} }).await.ok();
 }
 
-fn admit(door: &Arc<HttpServer>, (stream, address): (TcpStream, SocketAddr), open: &mut JoinSet<()>) {
-    door.counters.count_accepted();
-    let limits = door.gate.limits.borrow().clone();
+fn admit(server: &Arc<HttpServer>, stream: TcpStream, address: SocketAddr, open: &mut JoinSet<()>) {
+    server.counters.count_accepted();
+    let limits = server.gate.limits.borrow().clone();
     let max = limits.http.connections_max;
     // An evicted connection holds its slot until it has closed, so its replacement briefly exceeds the limit.
-    let replace_idle = || door.slots.take(max.saturating_mul(2)).filter(|_| door.activities.evict(None));
-    let Some(slot) = door.slots.take(max).or_else(replace_idle) else {
-        return door.refuse(address, &Refusal::Connections(max));
+    let replace_idle = || server.slots.take(max.saturating_mul(2)).filter(|_| server.activities.evict(None));
+    let Some(slot) = server.slots.take(max).or_else(replace_idle) else {
+        return server.refuse(address, &Refusal::Connections(max));
     };
-    let door = door.clone();
+    let server = server.clone();
     open.spawn(async move {
-        match door.open(stream, address, (slot, limits.clone())).await {
-            Ok(wire) => Box::pin(door.carry(wire, &limits)).await,
-            Err(refusal) => door.refuse(address, &refusal),
+        match server.open(stream, address, slot, limits.clone()).await {
+            Ok(wire) => Box::pin(server.carry(wire, &limits)).await,
+            Err(refusal) => server.refuse(address, &refusal),
         }
     });
 }
@@ -101,7 +101,8 @@ impl HttpServer {
         &self,
         stream: TcpStream,
         address: SocketAddr,
-        (slot, limits): (Slot, Arc<Limits>),
+        slot: Slot,
+        limits: Arc<Limits>,
     ) -> Result<HttpStream, Refusal> {
         let activity = Activity::new(address.ip(), self.address_permit(address.ip(), &limits).await?);
         set_options(&stream).map_err(Refusal::Socket)?;
@@ -118,7 +119,7 @@ impl HttpServer {
         self.counters.count_opened();
         let peer = self.connections.add(address, None);
         let (connections, counters) = (self.connections.clone(), self.counters.clone());
-        let beginning = HttpConnectionLimits::new((peer.clone(), local), &limits, (slot, activity));
+        let beginning = HttpConnectionLimits::new(peer.clone(), local, &limits, slot, activity);
         Ok(HttpStream::new(stream, beginning, ConnectionContext { peer, connections, counters, limits }))
     }
 
@@ -129,8 +130,8 @@ impl HttpServer {
             LongUrlStream::new(wire, line.activity.clone(), limits.http.header_bytes_max as usize);
         let service = service_fn(move |mut request| {
             long_query.attach(&mut request);
-            let (door, line) = caller.clone();
-            Box::pin(async move { Ok::<_, std::convert::Infallible>(answer(&door, line, request).await) })
+            let (server, line) = caller.clone();
+            Box::pin(async move { Ok::<_, std::convert::Infallible>(answer(&server, line, request).await) })
         });
         let mut served = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(wire), service));
         let idle_timeout = millis(limits.http.idle_timeout_ms);
@@ -152,12 +153,12 @@ impl HttpServer {
         if let Err(error) = ended
             && !line.peer.close.is_cancelled()
         {
-            self.tell(&*error, line.peer.address);
+            self.report_error(&*error, line.peer.address);
         }
     }
 
     /// Reports a connection error. Timeouts and parse errors count as rejections; disconnects are routine.
-    fn tell(&self, error: &(dyn std::error::Error + 'static), address: SocketAddr) {
+    fn report_error(&self, error: &(dyn std::error::Error + 'static), address: SocketAddr) {
         let refuse = |reason| self.counters.refusals().refuse(reason, address, &error);
         match error.downcast_ref::<hyper::Error>() {
             Some(fault) if fault.is_timeout() => refuse(Reason::RequestTimeout),

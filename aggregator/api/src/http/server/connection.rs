@@ -67,9 +67,11 @@ enum Frames {
 
 impl HttpConnectionLimits {
     pub(super) fn new(
-        (peer, local): (Arc<Peer>, IpAddr),
+        peer: Arc<Peer>,
+        local: IpAddr,
         limits: &Limits,
-        (slot, activity): (Slot, Arc<Activity>),
+        slot: Slot,
+        activity: Arc<Activity>,
     ) -> HttpConnectionLimits {
         let gone = CancellationToken::new();
         HttpConnectionLimits {

@@ -50,14 +50,14 @@ enum AuthorizedAs {
 
 /// Handles one request.
 pub(super) async fn answer(
-    door: &Arc<HttpServer>,
+    server: &Arc<HttpServer>,
     line: HttpConnectionInfo,
     request: headers::Request<Incoming>,
 ) -> Response {
     line.peer.call();
     let busy = line.activity.begin_request();
-    let response = match door.gate.hosts.public_url().route(request.map(Body::new)) {
-        Routed::Request(request) => respond(door, &line, ui::opened(request)).await,
+    let response = match server.gate.hosts.public_url().route(request.map(Body::new)) {
+        Routed::Request(request) => respond(server, &line, ui::opened(request)).await,
         Routed::Redirect(location) => Redirect::temporary(&location).into_response(),
     };
     let mut response = if response.status() == StatusCode::SWITCHING_PROTOCOLS {
@@ -75,17 +75,17 @@ pub(super) async fn answer(
             }))
         })
     };
-    header::set(response.headers_mut(), door.tls.is_some());
+    header::set(response.headers_mut(), server.tls.is_some());
     response
 }
 
-async fn respond(door: &HttpServer, line: &HttpConnectionInfo, request: Request) -> Response {
+async fn respond(server: &HttpServer, line: &HttpConnectionInfo, request: Request) -> Response {
     let path: String = request.uri().path().chars().take(PATH_CHARS_MAX).collect();
     let is_write = remote_write::PATHS.contains(&request.uri().path()) || path == loki::PUSH_PATH;
-    door.answer(line, request).await.unwrap_or_else(|turned| {
+    server.answer(line, request).await.unwrap_or_else(|turned| {
         let turned = if is_write { turned.for_sender() } else { turned };
         let text = format!("{path}: {}", turned.failure.error);
-        door.gate.refusals.refuse(turned.reason, line.peer.address, &text);
+        server.gate.refusals.refuse(turned.reason, line.peer.address, &text);
         turned.into_response()
     })
 }
@@ -102,7 +102,7 @@ impl HttpServer {
             Err(HostError::Host(_)) if probe::needs_token(path) => {}
             checked => checked.map_err(|foreign| RejectedRequest::foreign(&foreign))?,
         }
-        let passed = match self.judge(least, &request) {
+        let passed = match self.authorize(least, &request) {
             Err(turned) if turned.status == StatusCode::METHOD_NOT_ALLOWED => {
                 return Err(RejectedRequest { allow: self.allowed(request.uri().clone()).await, ..turned });
             }
@@ -113,7 +113,7 @@ impl HttpServer {
         let response = match passed {
             AuthorizedAs::Nobody => {
                 // A login link is in the body, so its handler checks the user.
-                request.extensions_mut().insert(self.gate.registry.roster().borrow().clone());
+                request.extensions_mut().insert(self.gate.registry.auth_cache().borrow().clone());
                 self.hand_on(request).await
             }
             AuthorizedAs::Caller(credential, principal) => {
@@ -121,7 +121,7 @@ impl HttpServer {
                 let limits = self.gate.limits.borrow().http;
                 let call = self.calls.enter(credential, &limits).map_err(RejectedRequest::busy)?;
                 self.used(credential);
-                self.call(line, (credential, principal, call), request).await
+                self.call(line, credential, principal, call, request).await
             }
         };
         match watched.breach() {
@@ -131,7 +131,7 @@ impl HttpServer {
     }
 
     /// Authenticates before reporting 404 or 405, so unauthenticated clients cannot discover private paths.
-    fn judge(
+    fn authorize(
         &self,
         least: Result<RequiredAccess, Denied>,
         request: &Request,
@@ -142,8 +142,8 @@ impl HttpServer {
         let now = self.gate.clock.now();
         let shown = credential::shown(request.uri(), request.headers(), (&self.gate.sessions, now.boot));
         let credential = shown.map_err(|error| RejectedRequest::stranger(&error.to_string()))?;
-        let roster = self.gate.registry.roster();
-        let admitted = credential.admit(&roster.borrow(), &self.gate.sessions, now);
+        let auth_cache = self.gate.registry.auth_cache();
+        let admitted = credential.admit(&auth_cache.borrow(), &self.gate.sessions, now);
         let principal = admitted.map_err(|error| RejectedRequest::stranger(&error.to_string()))?;
         let least = least.map_err(|denied| RejectedRequest::denied(&denied))?;
         access::check(principal.role, least).map_err(|denied| RejectedRequest::denied(&denied))?;
@@ -204,7 +204,9 @@ impl HttpServer {
     async fn call(
         &self,
         line: &HttpConnectionInfo,
-        (credential, principal, call): (Credential, Principal, InFlightGuard),
+        credential: Credential,
+        principal: Principal,
+        call: InFlightGuard,
         mut request: Request,
     ) -> Response {
         let extensions = request.extensions_mut();

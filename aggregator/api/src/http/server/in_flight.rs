@@ -82,7 +82,7 @@ impl Drop for InFlightGuard {
 
 impl Open {
     fn end(self, reason: &str) {
-        if self.ending.tell(reason) {
+        if self.ending.set_reason(reason) {
             drop(tokio::spawn(async move {
                 tokio::time::sleep(FAREWELL).await;
                 self.cut.cancel();
@@ -92,25 +92,25 @@ impl Open {
 }
 
 /// Aborts requests whose credential became invalid: immediately on a registry change, otherwise within a second.
-pub(super) async fn enforce(door: Arc<HttpServer>) {
-    let mut roster = door.gate.registry.roster();
+pub(super) async fn enforce(server: Arc<HttpServer>) {
+    let mut auth_cache = server.gate.registry.auth_cache();
     let mut period = tokio::time::interval(LOOK_EVERY);
     loop {
         tokio::select! {
-            () = door.shutdown.asked() => break,
+            () = server.shutdown.asked() => break,
             _ = period.tick() => {}
-            Ok(()) = roster.changed() => {}
+            Ok(()) = auth_cache.changed() => {}
         }
-        let current = roster.borrow_and_update().clone();
-        let now = door.gate.clock.now();
-        for open in door.calls.open() {
-            if let Err(refused) = open.credential.admit(&current, &door.gate.sessions, now) {
+        let current = auth_cache.borrow_and_update().clone();
+        let now = server.gate.clock.now();
+        for open in server.calls.open() {
+            if let Err(refused) = open.credential.admit(&current, &server.gate.sessions, now) {
                 open.end(&refused.to_string());
             }
         }
     }
-    for open in door.calls.open() {
-        open.ending.tell("the aggregator is shutting down");
+    for open in server.calls.open() {
+        open.ending.set_reason("the aggregator is shutting down");
     }
 }
 
@@ -131,7 +131,7 @@ mod tests {
         drop((second, third));
         assert_eq!(calls.open().len(), 1);
         calls.open().into_iter().for_each(|open| open.end("revoked"));
-        assert_eq!(&*first.ending.told().await, "revoked");
+        assert_eq!(&*first.ending.reason().await, "revoked");
         assert!(!first.cut.is_cancelled());
         first.cut.cancelled().await;
     }

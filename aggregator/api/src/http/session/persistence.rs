@@ -39,18 +39,18 @@ impl Sessions {
     /// Ends the sessions of revoked and demoted users, and removes expired ones, until shutdown.
     pub async fn maintain(
         self,
-        mut roster: watch::Receiver<Arc<AuthCache>>,
+        mut auth_cache: watch::Receiver<Arc<AuthCache>>,
         clock: Arc<dyn Clock>,
         shutdown: Shutdown,
     ) {
         loop {
-            let current = roster.borrow_and_update().clone();
+            let current = auth_cache.borrow_and_update().clone();
             self.end_revoked(&current);
             self.save(clock.now()).await;
             tokio::select! {
                 () = shutdown.asked() => return,
                 () = tokio::time::sleep(SAVE_INTERVAL) => {}
-                Ok(()) = roster.changed() => {}
+                Ok(()) = auth_cache.changed() => {}
             }
         }
     }
@@ -69,11 +69,11 @@ impl Sessions {
     }
 
     /// Marks the sessions that `roster` refuses, so that they stay ended if the user gets the role back.
-    fn end_revoked(&self, roster: &AuthCache) {
+    fn end_revoked(&self, auth_cache: &AuthCache) {
         let mut state = self.state();
         let all = state.sessions.0.iter();
         let revoked =
-            all.filter(|(hash, (owner, _))| state.revoked.contains(*hash) || !owner.is_active(roster));
+            all.filter(|(hash, (owner, _))| state.revoked.contains(*hash) || !owner.is_active(auth_cache));
         state.revoked = revoked.map(|(hash, _)| *hash).collect();
     }
 
@@ -105,7 +105,7 @@ fn millis(duration: Duration) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{ann, roster, text};
+    use super::super::tests::{ann, auth_cache, text};
     use super::*;
     use quorate_common::model::identity::Role;
     use quorate_common::model::time::WallTime;
@@ -129,12 +129,12 @@ mod tests {
     }
 
     fn log_in(sessions: &Sessions, now: Now) -> Hash {
-        let link = text(&sessions.link(&ann(), &roster(1), (now.boot, 99)).unwrap());
+        let link = text(&sessions.link(&ann(), &auth_cache(1), (now.boot, 99)).unwrap());
         sha256(sessions.begin(&link, (now.boot, 99)).unwrap().0.expose())
     }
 
     fn is_valid(sessions: &Sessions, hash: &Hash, now: Now) -> bool {
-        sessions.admit(hash, &roster(1), now.boot) == Ok(ann())
+        sessions.admit(hash, &auth_cache(1), now.boot) == Ok(ann())
     }
 
     fn files(dir: &Path) -> Vec<PathBuf> {
@@ -170,9 +170,9 @@ mod tests {
             Entry { role: Role::Viewer, held, revoked: None, frozen: None, certified: None, node: None };
         let people = HashMap::from([("ann".into(), viewer)]);
         sessions.end_revoked(&AuthCache::new("q", Vec::new(), HashMap::new(), people));
-        sessions.end_revoked(&roster(1));
+        sessions.end_revoked(&auth_cache(1));
         sessions.save(now).await;
-        assert_eq!(sessions.admit(&hash, &roster(1), now.boot), Err(AccessDenied::Owner));
+        assert_eq!(sessions.admit(&hash, &auth_cache(1), now.boot), Err(AccessDenied::Owner));
         assert!(!is_valid(&open(dir.path(), 10, now), &hash, now));
     }
 

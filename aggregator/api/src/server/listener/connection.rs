@@ -83,7 +83,7 @@ pub struct Phases {
 }
 
 impl Phases {
-    pub(super) fn new(limits: &Limits, (slot, place): (Slot, Option<AddressPermit>)) -> Phases {
+    pub(super) fn new(limits: &Limits, slot: Slot, place: Option<AddressPermit>) -> Phases {
         Phases {
             phase: Phase::Preface,
             timer: Some(Box::pin(tokio::time::sleep(millis(limits.door.preface_deadline_ms)))),
@@ -101,18 +101,18 @@ impl Phases {
 
     /// Handles an expired timer: advances to the next phase, or returns the reason to close.
     fn over(&mut self, kept: &ConnectionContext) -> Option<Refusal> {
-        let door = &kept.limits.door;
+        let listener = &kept.limits.door;
         match self.phase {
-            Phase::Preface => Some(Refusal::Preface(millis(door.preface_deadline_ms))),
+            Phase::Preface => Some(Refusal::Preface(millis(listener.preface_deadline_ms))),
             Phase::Request if kept.peer.has_called() => {
-                let spent = door.request_deadline_ms;
-                let life = millis(door.anonymous_life_ms.saturating_sub(spent));
+                let spent = listener.request_deadline_ms;
+                let life = millis(listener.anonymous_life_ms.saturating_sub(spent));
                 let anonymous = self.place.is_some();
                 self.enter(if anonymous { Phase::Life } else { Phase::Settled }, anonymous.then_some(life));
                 None
             }
-            Phase::Request => Some(Refusal::Request(millis(door.request_deadline_ms))),
-            Phase::Life => Some(Refusal::Life(millis(door.anonymous_life_ms))),
+            Phase::Request => Some(Refusal::Request(millis(listener.request_deadline_ms))),
+            Phase::Life => Some(Refusal::Life(millis(listener.anonymous_life_ms))),
             Phase::Settled => None,
         }
     }

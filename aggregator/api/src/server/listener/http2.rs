@@ -90,7 +90,7 @@ where
         }
     };
     if let Err(error) = ended {
-        tell(&error, &peer, &refusals);
+        log_failure(&error, &peer, &refusals);
     }
 }
 
@@ -134,8 +134,8 @@ fn refusal(response: &Response) -> Option<(Reason, String)> {
     let status = Status::from_header_map(response.headers())?;
     let text = || status.message().to_owned();
     let extensions = response.extensions();
-    let said = extensions.get::<Reason>().copied();
-    if let Some(reason) = said.or_else(|| extensions.get::<Status>().and_then(quorate_limits::reason)) {
+    let reported = extensions.get::<Reason>().copied();
+    if let Some(reason) = reported.or_else(|| extensions.get::<Status>().and_then(quorate_limits::reason)) {
         return Some((reason, text()));
     }
     let broken = ["protocol error", "failed to decode", "Unexpected EOF"];
@@ -153,7 +153,7 @@ fn refusal(response: &Response) -> Option<(Reason, String)> {
 }
 
 /// Logs why a connection failed. An ordinary disconnect is logged only at debug level.
-fn tell(error: &hyper::Error, peer: &Peer, refusals: &Refusals) {
+fn log_failure(error: &hyper::Error, peer: &Peer, refusals: &Refusals) {
     if peer.close.is_cancelled() {
         // The server closed it and has already logged why.
         return;

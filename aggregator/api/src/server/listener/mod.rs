@@ -133,7 +133,7 @@ impl Listener {
             tokio::select! {
                 () = stop.asked() => break,
                 accepted = tcp.accept() => match accepted {
-                    Ok((stream, address)) => shared.admit((stream, address), &ready, &mut handshakes),
+                    Ok((stream, address)) => shared.admit(stream, address, &ready, &mut handshakes),
                     Err(error) => {
                         for address in reserve.shed(&tcp, &error).await {
                             shared.refuse(address, &Refusal::Descriptors);
@@ -151,7 +151,8 @@ impl Shared {
     /// Takes a listener-wide slot or rejects the connection immediately, so that no queue is unbounded.
     fn admit(
         self: &Arc<Self>,
-        (stream, address): (TcpStream, SocketAddr),
+        stream: TcpStream,
+        address: SocketAddr,
         ready: &mpsc::Sender<Result<Connection, Infallible>>,
         handshakes: &mut tokio::task::JoinSet<()>,
     ) {
@@ -162,7 +163,7 @@ impl Shared {
         };
         let (shared, ready) = (self.clone(), ready.clone());
         handshakes.spawn(async move {
-            match shared.open(stream, address, (slot, limits)).await {
+            match shared.open(stream, address, slot, limits).await {
                 // An error here means that the server has ended.
                 Ok(connection) => drop(ready.send(Ok(connection)).await),
                 Err(refusal) => shared.refuse(address, &refusal),
@@ -174,7 +175,8 @@ impl Shared {
         &self,
         stream: TcpStream,
         address: SocketAddr,
-        (slot, limits): (Slot, Arc<quorate_limits::Limits>),
+        slot: Slot,
+        limits: Arc<quorate_limits::Limits>,
     ) -> Result<Connection, Refusal> {
         let place = self.addresses.enter(address.ip(), &limits.door).await?;
         let deadline = millis(limits.door.handshake_deadline_ms);
@@ -182,7 +184,7 @@ impl Shared {
         let handshake = tokio::time::timeout(deadline, self.handshake(stream, &turns)).await;
         let mut stream = handshake.map_err(|_| Refusal::Slow(deadline))??;
         let certificate = peer_identity(stream.get_ref().1.peer_certificates().unwrap_or_default()).ok();
-        let phases = Phases::new(&limits, (slot, certificate.is_none().then_some(place)));
+        let phases = Phases::new(&limits, slot, certificate.is_none().then_some(place));
         self.counters.count_opened();
         let peer = self.connections.add(address, certificate);
         stream.get_mut().0.attach(peer.clone(), self.poller.clone());

@@ -34,17 +34,17 @@ struct World {
     authority: Arc<Authority>,
     shutdown: Shutdown,
     /// The mTLS listener.
-    door: Door,
-    enrolment: Door,
+    listener: RunningListener,
+    enrolment: RunningListener,
 }
 
-struct Door {
+struct RunningListener {
     address: SocketAddr,
     counters: Arc<Counters>,
     connections: Arc<Connections>,
 }
 
-impl Door {
+impl RunningListener {
     fn refused(&self, reason: &str) -> u64 {
         self.counters.refusals().counted(reason.parse().unwrap())
     }
@@ -60,14 +60,14 @@ fn now() -> WallTime {
     SystemClock.now().wall
 }
 
-async fn listen(config: ServerConfig, limits: Limits) -> (Listener, Door) {
+async fn listen(config: ServerConfig, limits: Limits) -> (Listener, RunningListener) {
     let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = tcp.local_addr().unwrap();
     // The sender can be dropped: the receiver keeps the last value.
     let (_, tls) = watch::channel(Arc::new(config));
     let listener = Listener::new("test", tcp, tls, limits);
     let (counters, connections) = (listener.counters(), listener.connections());
-    (listener, Door { address, counters, connections })
+    (listener, RunningListener { address, counters, connections })
 }
 
 async fn start(limits: Limits) -> World {
@@ -98,17 +98,17 @@ async fn start(limits: Limits) -> World {
     let server = tonic::transport::Server::builder().add_service(service.into_server());
     tokio::spawn(async move { server.serve_with_incoming_shutdown(incoming, stop.asked()).await });
 
-    let (listener, door) = listen(tls::server_config(own, &roots).unwrap(), limits).await;
+    let (listener, port) = listen(tls::server_config(own, &roots).unwrap(), limits).await;
     let (incoming, stop) = (listener.start(&shutdown), shutdown.clone());
     let (_, health) = tonic_health::server::health_reporter();
     let sightings = key_usage::start(registry.clone(), &shutdown);
-    let gate = Gate { roster: registry.roster(), sightings, clock, refusals };
+    let gate = Gate { roster: registry.auth_cache(), sightings, clock, refusals };
     let layer = AuthLayer::new(gate.clone());
     let server = tonic::transport::Server::builder().layer(layer).add_service(health);
     tokio::spawn(async move { server.serve_with_incoming_shutdown(incoming, stop.asked()).await });
-    let enforcer = enforce(door.connections.clone(), gate, shutdown.clone());
+    let enforcer = enforce(port.connections.clone(), gate, shutdown.clone());
     tokio::spawn(enforcer);
-    World { dir, made, registry, authority, shutdown, door, enrolment }
+    World { dir, made, registry, authority, shutdown, listener: port, enrolment }
 }
 
 impl World {
@@ -150,7 +150,7 @@ impl World {
         &self,
         config: Arc<ClientConfig>,
     ) -> Result<HealthClient<tonic::transport::Channel>, String> {
-        let channel = channel(&self.door.address.to_string(), config, Options::AGENT).await;
+        let channel = channel(&self.listener.address.to_string(), config, Options::AGENT).await;
         channel.map(HealthClient::new).map_err(|error| quorate_common::error::chain(&error))
     }
 
@@ -193,8 +193,8 @@ async fn enrolled_node_connects_with_agent_role_only() {
     assert_eq!(world.check(world.client(Some(credential))).await, refused);
     assert_eq!(world.check(world.client(Some(again))).await, refused);
     assert_eq!(world.check(world.client(Some(admin(&world)))).await, "ok");
-    assert_eq!(world.registry.roster().borrow().members().len(), 1);
-    let address = world.door.address.to_string();
+    assert_eq!(world.registry.auth_cache().borrow().members().len(), 1);
+    let address = world.listener.address.to_string();
     let channel = channel(&address, world.client(Some(admin(&world))), Options::CALL);
     let mut elsewhere = EnrolmentServiceClient::new(channel.await.unwrap());
     let status = elsewhere.enrol(EnrolRequest::default()).await.unwrap_err();
@@ -228,7 +228,7 @@ async fn only_the_right_secret_gets_a_reason_and_passes_the_limit() {
         assert_eq!((status.code(), status.message()), (Code::Unauthenticated, &*expect));
     }
     world.enrol(&world.token("n3").await, &other).await.unwrap();
-    assert_eq!(world.registry.roster().borrow().members().len(), 2);
+    assert_eq!(world.registry.auth_cache().borrow().members().len(), 2);
 }
 
 #[tokio::test]
@@ -273,19 +273,19 @@ async fn rejects_missing_foreign_and_expired_certificates() {
     let world = start(Limits::default()).await;
     let without = world.check(world.client(None)).await;
     assert_ne!(without, "ok");
-    until("a refusal", || world.door.refused("tls") >= 1).await;
+    until("a refusal", || world.listener.refused("tls") >= 1).await;
     // The same names, issued by another CA.
     let foreign = Authority::create(&world.dir.path().join("foreign"), "quorate", now()).unwrap();
     let issued = foreign.issue_client(&foreign.identity(Role::Admin, "admin"), now()).unwrap();
-    let seen = world.door.refused("tls");
+    let seen = world.listener.refused("tls");
     assert_ne!(world.check(world.client(Some(credential(&issued)))).await, "ok");
-    until("a refusal", || world.door.refused("tls") > seen).await;
+    until("a refusal", || world.listener.refused("tls") > seen).await;
     // Issued by this CA, but long expired.
     let old = WallTime(now().0 - 200 * 86_400 * 1_000_000_000);
     let issued = world.authority.issue_client(&world.authority.identity(Role::Admin, "admin"), old).unwrap();
-    let seen = world.door.refused("tls");
+    let seen = world.listener.refused("tls");
     assert_ne!(world.check(world.client(Some(credential(&issued)))).await, "ok");
-    until("a refusal", || world.door.refused("tls") > seen).await;
+    until("a refusal", || world.listener.refused("tls") > seen).await;
     // Issued by this CA and valid, but not in the registry.
     let issued = world.authority.issue_client(&world.authority.identity(Role::Admin, "eve"), now()).unwrap();
     let denied = world.check(world.client(Some(credential(&issued)))).await;
@@ -310,7 +310,7 @@ async fn revocation_ends_open_stream_and_rejects_later_calls() {
     let ended = tokio::time::timeout(Duration::from_secs(5), stream.message()).await;
     assert!(ended.expect("within 5 s").is_err(), "must end with an error");
     assert_eq!(world.check(config).await, format!("Unauthenticated admin admin revoked at {}", millis(at)));
-    until("the connections to close", || world.door.connections.count() == 0).await;
+    until("the connections to close", || world.listener.connections.count() == 0).await;
 }
 
 fn millis(at: WallTime) -> WallTime {
@@ -321,20 +321,20 @@ fn millis(at: WallTime) -> WallTime {
 async fn distinguishes_non_tls_from_slow_clients() {
     let limits = Limits { handshake_deadline_ms: 1000, preface_deadline_ms: 100, ..Limits::default() };
     let world = start(limits).await;
-    let connect = || tokio::net::TcpStream::connect(world.door.address);
+    let connect = || tokio::net::TcpStream::connect(world.listener.address);
     let mut plain = connect().await.unwrap();
     plain.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
     closed(&mut plain).await;
-    assert_eq!(world.door.refused("not_tls"), 1);
+    assert_eq!(world.listener.refused("not_tls"), 1);
     let mut silent = connect().await.unwrap();
     closed(&mut silent).await;
-    assert_eq!(world.door.refused("handshake_timeout"), 1);
+    assert_eq!(world.listener.refused("handshake_timeout"), 1);
     let mut slow = connect().await.unwrap();
     slow.write_all(&[first_bytes::TLS_HANDSHAKE, 3, 1]).await.unwrap();
     closed(&mut slow).await;
-    assert_eq!(world.door.refused("handshake_timeout"), 2);
+    assert_eq!(world.listener.refused("handshake_timeout"), 2);
     drop(connect().await.unwrap());
-    until("a hang-up", || world.door.refused("closed") == 1).await;
+    until("a hang-up", || world.listener.refused("closed") == 1).await;
     // TLS, and then nothing.
     let tls = tokio_rustls::TlsConnector::from(world.client(Some(admin(&world))));
     let name = rustls::pki_types::ServerName::try_from("127.0.0.1").unwrap();
@@ -343,8 +343,8 @@ async fn distinguishes_non_tls_from_slow_clients() {
     let mut bytes = Vec::new();
     let end = tokio::time::timeout(Duration::from_secs(5), mute.read_to_end(&mut bytes)).await;
     assert!(end.is_ok(), "closed at the deadline");
-    until("the preface to be missed", || world.door.refused("preface_timeout") == 1).await;
-    until("all to be closed", || world.door.connections.count() == 0).await;
+    until("the preface to be missed", || world.listener.refused("preface_timeout") == 1).await;
+    until("all to be closed", || world.listener.connections.count() == 0).await;
 }
 
 async fn closed(stream: &mut tokio::net::TcpStream) {
@@ -363,14 +363,14 @@ async fn limits_only_unauthenticated_connections_per_address() {
         ..Limits::default()
     };
     let world = start(limits).await;
-    let connect = || tokio::net::TcpStream::connect(world.door.address);
+    let connect = || tokio::net::TcpStream::connect(world.listener.address);
     let (_first, second) = (connect().await.unwrap(), connect().await.unwrap());
-    until("both to be accepted", || world.door.counters.accepted() == 2).await;
+    until("both to be accepted", || world.listener.counters.accepted() == 2).await;
     let mut third = connect().await.unwrap();
     closed(&mut third).await;
-    assert_eq!(world.door.refused("address"), 1);
+    assert_eq!(world.listener.refused("address"), 1);
     drop(second);
-    until("the hang-up to be seen", || world.door.refused("closed") == 1).await;
+    until("the hang-up to be seen", || world.listener.refused("closed") == 1).await;
     // One permit is free, and is released as soon as a certificate is verified, so ten connections can use it.
     let config = world.client(Some(admin(&world)));
     let mut open = Vec::new();
@@ -379,7 +379,7 @@ async fn limits_only_unauthenticated_connections_per_address() {
         client.check(HealthCheckRequest::default()).await.unwrap();
         open.push(client);
     }
-    assert_eq!(world.door.connections.count(), 10);
+    assert_eq!(world.listener.connections.count(), 10);
 }
 
 #[tokio::test]

@@ -75,17 +75,17 @@ async fn resumes_after_restart() {
     assert_eq!(registry.load_gaps(at(0)).await.unwrap(), SavedGaps { next: 1, ..SavedGaps::default() });
     let [n1, n2] = two_nodes(&registry).await;
     let epoch = Epoch { order: 7, nonce: u64::MAX };
-    let last = LastHeard { at: at(90), due_ms: 1000, epoch, boot_id: [0xab; 16] };
+    let last = LastFrame { at: at(90), due_ms: 1000, epoch, boot_id: [0xab; 16] };
     let filled = Gap { filled: Some(at(60)), ..stretch(11, Some(20)) };
     let parts = [
         part(n1, 5, &[filled, stretch(12, Some(13)), stretch(40, None)]),
         part(n2, 5, &[stretch(1, Some(2))]),
     ];
     registry.write_gaps(&parts, &[(n1, last), (NodeId(99), last)], at(100)).await.unwrap();
-    registry.write_gaps(&[], &[(n1, LastHeard { at: at(91), ..last })], at(101)).await.unwrap();
+    registry.write_gaps(&[], &[(n1, LastFrame { at: at(91), ..last })], at(101)).await.unwrap();
     let memory = registry.load_gaps(at(10)).await.unwrap();
     assert_eq!((memory.ran, memory.next), (Some(at(101)), 5));
-    assert_eq!(memory.heard, [(n1, LastHeard { at: at(91), ..last })].into());
+    assert_eq!(memory.heard, [(n1, LastFrame { at: at(91), ..last })].into());
     assert_eq!(memory.open, [(n1, vec![(2, stretch(12, Some(13))), (3, stretch(40, None))])].into());
 }
 

@@ -21,7 +21,7 @@ async fn create(registry: &Registry, spec: JoinSpec) -> NewToken {
 }
 
 fn members(registry: &Registry) -> Vec<Member> {
-    registry.roster().borrow().members().to_vec()
+    registry.auth_cache().borrow().members().to_vec()
 }
 
 async fn audited(registry: &Registry, action: &str) -> Vec<String> {
@@ -37,7 +37,7 @@ async fn concurrent_joins_respect_the_use_limit_and_are_published() {
     let results = futures_util::future::join_all((0..20).map(async |key| {
         let name = format!("n{key}");
         let result = join(&registry, &token, (&name, key), NOW).await;
-        assert_eq!(registry.roster().borrow().node(&name).is_some(), result == "joined");
+        assert_eq!(registry.auth_cache().borrow().node(&name).is_some(), result == "joined");
         result
     }));
     let refused = results.await.into_iter().filter(|result| result != "joined").collect::<Vec<_>>();

@@ -8,7 +8,7 @@ use quorate_tsdb::{Lost, Origin};
 
 /// The received and lost frames of one epoch.
 #[derive(Debug)]
-pub(crate) struct Heard {
+pub(crate) struct EpochFrames {
     /// The frames that are accounted for.
     pub ledger: Ledger,
     /// The cause assigned to losses that the agent did not declare.
@@ -22,7 +22,7 @@ pub(crate) struct Heard {
     pub unheld: Vec<SeqRange>,
     pub is_over: bool,
     /// Ranges that were stored but are now unreadable, ascending.
-    pub spoilt: Vec<SeqRange>,
+    pub unreadable: Vec<SeqRange>,
     /// The final sample counts, once the epoch is closed and durable.
     pub settled: Option<Tally>,
     /// The epoch was with another leader until the next Hello.
@@ -31,19 +31,19 @@ pub(crate) struct Heard {
     pub unreplicated: Option<Lost>,
 }
 
-impl Default for Heard {
+impl Default for EpochFrames {
     fn default() -> Self {
-        let (ledger, held_to, unheld, is_over, spoilt, settled) = Default::default();
+        let (ledger, held_to, unheld, is_over, unreadable, settled) = Default::default();
         let (cause, held_from) = (Cause::Earlier, u64::MAX);
         let (is_inherited, unreplicated) = Default::default();
-        Heard {
+        EpochFrames {
             ledger,
             cause,
             held_from,
             held_to,
             unheld,
             is_over,
-            spoilt,
+            unreadable,
             settled,
             is_inherited,
             unreplicated,
@@ -51,7 +51,7 @@ impl Default for Heard {
     }
 }
 
-impl Heard {
+impl EpochFrames {
     /// Records the ranges that the agent holds. Returns the lost ranges: other missing frames, up to the newest known
     /// one.
     pub(crate) fn hold(&mut self, mut ranges: Vec<(u64, u64)>) -> Vec<SeqRange> {
@@ -81,10 +81,12 @@ impl Heard {
     /// Splits a lost range by cause. Frames that were corrupted in storage are not the agent's loss.
     pub(crate) fn blamed(&self, range: SeqRange) -> Vec<(SeqRange, Cause)> {
         let (mut parts, mut next) = (Vec::new(), range.first);
-        for spoilt in
-            self.spoilt.iter().filter(|spoilt| spoilt.last >= range.first && spoilt.first <= range.last)
+        for unreadable in self
+            .unreadable
+            .iter()
+            .filter(|unreadable| unreadable.last >= range.first && unreadable.first <= range.last)
         {
-            let (first, last) = (spoilt.first.max(next), spoilt.last.min(range.last));
+            let (first, last) = (unreadable.first.max(next), unreadable.last.min(range.last));
             parts.push((SeqRange { first: next, last: first - 1 }, self.cause));
             parts.push((SeqRange { first, last }, Cause::Damaged));
             next = last.saturating_add(1);
@@ -110,7 +112,7 @@ impl Heard {
             return Ok((Arrival::Known, None));
         }
         match self.ledger.insert(seq, seq, origin.totals, origin.tally()) {
-            Err(LedgerError::Full { .. }) => return Ok((Arrival::Unkept, None)),
+            Err(LedgerError::Full { .. }) => return Ok((Arrival::NotStored, None)),
             inserted => inserted?,
         }
         // An agent that holds nothing older sends its oldest frame first.

@@ -55,5 +55,5 @@ pub enum Arrival {
     Known,
     /// Not stored, because there are too many holes below it or the store rejected it. It updates only the latest
     /// values, and the agent keeps it.
-    Unkept,
+    NotStored,
 }

@@ -22,7 +22,7 @@ pub(crate) struct Collectors {
     failing: BTreeMap<String, Failing>,
     /// Suspends tracking after a session starts, until failures are known.
     pause: Option<Pause>,
-    was_heard: bool,
+    was_reported: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -45,7 +45,7 @@ impl Collectors {
     /// Restores a gap that was open when the previous run ended.
     pub(crate) fn restore(&mut self, collector: &str, part: u64, since: WallTime) {
         self.failing.insert(collector.to_owned(), Failing { since, part: Some(part), is_old: false });
-        self.was_heard = true;
+        self.was_reported = true;
     }
 
     /// Suspends tracking at the start of a session.
@@ -54,38 +54,43 @@ impl Collectors {
     }
 
     /// The updates since the last sweep. `heard` is when the newest frame was sampled.
-    pub(crate) fn sweep(&mut self, sight: SweepInput<'_>, heard: WallTime, next: &mut u64) -> Vec<GapUpdate> {
+    pub(crate) fn sweep(
+        &mut self,
+        input: SweepInput<'_>,
+        last_frame: WallTime,
+        next: &mut u64,
+    ) -> Vec<GapUpdate> {
         match self.pause {
             Some(Pause::Begins) => {
                 let pause = i64::try_from(PAUSE.as_nanos()).unwrap_or(i64::MAX);
-                self.pause = Some(Pause::Until(WallTime(sight.now.0.saturating_add(pause))));
+                self.pause = Some(Pause::Until(WallTime(input.now.0.saturating_add(pause))));
                 return Vec::new();
             }
-            Some(Pause::Until(end)) if sight.now < end => return Vec::new(),
+            Some(Pause::Until(end)) if input.now < end => return Vec::new(),
             _ => self.pause = None,
         }
-        let is_first = !std::mem::replace(&mut self.was_heard, true);
-        let mut said = self.recovered(sight.failing, heard);
-        for (collector, rounds) in sight.failing {
+        let is_first = !std::mem::replace(&mut self.was_reported, true);
+        let mut reported = self.recovered(input.failing, last_frame);
+        for (collector, rounds) in input.failing {
             if self.failing.len() >= COLLECTORS_MAX && !self.failing.contains_key(collector) {
                 continue;
             }
-            let new = || Failing { since: heard, part: None, is_old: is_first };
+            let new = || Failing { since: last_frame, part: None, is_old: is_first };
             let failing = self.failing.entry(collector.clone()).or_insert_with(new);
             if failing.part.is_none() && !failing.is_old && *rounds >= ROUNDS {
                 failing.part = Some(*next);
-                said.push((*next, vec![gap(collector, failing.since, None)]));
+                reported.push((*next, vec![gap(collector, failing.since, None)]));
                 *next += 1;
             }
         }
-        said
+        reported
     }
 
-    fn recovered(&mut self, failing: &[(String, u32)], heard: WallTime) -> Vec<GapUpdate> {
+    fn recovered(&mut self, failing: &[(String, u32)], last_frame: WallTime) -> Vec<GapUpdate> {
         let is_failing = |name: &str| failing.iter().any(|(collector, _)| collector == name);
         let recovered = self.failing.extract_if(.., |collector, _| !is_failing(collector));
         let end = |(collector, one): (String, Failing)| {
-            Some((one.part?, vec![gap(&collector, one.since, Some(heard))]))
+            Some((one.part?, vec![gap(&collector, one.since, Some(last_frame))]))
         };
         recovered.filter_map(end).collect()
     }

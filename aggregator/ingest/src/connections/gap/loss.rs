@@ -9,7 +9,7 @@ use std::time::Duration;
 /// Losses with the same cause within this time are merged.
 const TOGETHER: Duration = Duration::from_secs(60);
 /// How often a growing loss is reported again.
-const SAY_EVERY: Duration = Duration::from_secs(10);
+const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 /// The losses of one node.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ struct Loss {
     part: u64,
     gap: Gap,
     seen: WallTime,
-    said: Option<WallTime>,
+    reported_at: Option<WallTime>,
     is_news: bool,
 }
 
@@ -36,21 +36,23 @@ impl Losses {
     /// The updates since the last sweep. `place` is the best estimate of when the samples are missing.
     pub(crate) fn sweep(
         &mut self,
-        sight: SweepInput<'_>,
+        input: SweepInput<'_>,
         place: (WallTime, WallTime),
         next: &mut u64,
     ) -> Vec<GapUpdate> {
-        for (cause, count) in sight.dropped.unwrap_or_default() {
+        for (cause, count) in input.dropped.unwrap_or_default() {
             let before = self.counted.insert(*cause, *count).unwrap_or(0);
             if *count > before {
-                self.lose((*cause, *count - before), sight.now, place, next);
+                self.lose(*cause, *count - before, input.now, place, next);
             }
         }
-        self.losses.retain(|_, loss| loss.is_news || since(loss.seen, sight.now) < TOGETHER);
-        let due = |loss: &Loss| loss.said.is_none_or(|said| since(said, sight.now) >= SAY_EVERY);
+        self.losses.retain(|_, loss| loss.is_news || since(loss.seen, input.now) < TOGETHER);
+        let due = |loss: &Loss| {
+            loss.reported_at.is_none_or(|reported_at| since(reported_at, input.now) >= REPORT_EVERY)
+        };
         let news = self.losses.values_mut().filter(|loss| loss.is_news && due(loss));
         news.map(|loss| {
-            (loss.said, loss.is_news) = (Some(sight.now), false);
+            (loss.reported_at, loss.is_news) = (Some(input.now), false);
             (loss.part, vec![loss.gap.clone()])
         })
         .collect()
@@ -58,7 +60,8 @@ impl Losses {
 
     fn lose(
         &mut self,
-        (cause, samples): (GapCause, u64),
+        cause: GapCause,
+        samples: u64,
         now: WallTime,
         place: (WallTime, WallTime),
         next: &mut u64,
@@ -68,7 +71,7 @@ impl Losses {
             let part = *next;
             *next += 1;
             let gap = Gap { collector: None, from, to: Some(to), cause, samples: 0, filled: None };
-            Loss { part, gap, seen: now, said: None, is_news: true }
+            Loss { part, gap, seen: now, reported_at: None, is_news: true }
         });
         loss.gap.samples = loss.gap.samples.saturating_add(samples);
         loss.gap.from = loss.gap.from.min(from);

@@ -16,7 +16,7 @@ mod timeline;
 pub use timeline::{GapUpdate, Run, SweepInput, Timeline};
 
 use super::delivery::Delivery;
-use quorate_common::model::gap::{GapCause, LastHeard};
+use quorate_common::model::gap::{GapCause, LastFrame};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::session::{ByeReason, Epoch};
 use quorate_common::model::time::WallTime;
@@ -30,8 +30,8 @@ pub struct SharedTimeline(Mutex<Timeline>);
 
 impl SharedTimeline {
     /// The updates since the last sweep, and the node's last live frame.
-    pub fn sweep(&self, sight: SweepInput<'_>) -> (Vec<GapUpdate>, Option<LastHeard>) {
-        self.with(|line| (line.sweep(sight), line.last()))
+    pub fn sweep(&self, input: SweepInput<'_>) -> (Vec<GapUpdate>, Option<LastFrame>) {
+        self.with(|line| (line.sweep(input), line.last()))
     }
 
     fn with<T>(&self, call: impl FnOnce(&mut Timeline) -> T) -> T {
@@ -46,25 +46,25 @@ pub struct GapReporter(OnceLock<Arc<SharedTimeline>>);
 impl GapReporter {
     /// Records the start of a session.
     pub fn opened(&self, epoch: Epoch, boot_id: [u8; 16], interval_ms: u32) {
-        self.tell(|line| line.opened(epoch, boot_id, interval_ms));
+        self.update(|line| line.opened(epoch, boot_id, interval_ms));
     }
 
     /// Records a live frame: when it was sampled, in aggregator time, and how soon the next is due.
     pub fn frame(&self, at: WallTime, due_ms: u32) {
-        self.tell(|line| line.frame(at, due_ms));
+        self.update(|line| line.frame(at, due_ms));
     }
 
     /// Records a backfilled frame.
     pub fn filled(&self, at: WallTime) {
-        self.tell(|line| line.filled(at));
+        self.update(|line| line.filled(at));
     }
 
     /// Records the agent's reason for a clean shutdown.
     pub fn farewell(&self, reason: ByeReason) {
-        self.tell(|line| line.farewell(reason));
+        self.update(|line| line.farewell(reason));
     }
 
-    fn tell(&self, call: impl FnOnce(&mut Timeline)) {
+    fn update(&self, call: impl FnOnce(&mut Timeline)) {
         if let Some(line) = self.0.get() {
             line.with(call);
         }
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn node_reports_to_its_restored_timeline() {
-        let last = LastHeard { at: WallTime(0), due_ms: 1000, epoch: Epoch::default(), boot_id: [0; 16] };
+        let last = LastFrame { at: WallTime(0), due_ms: 1000, epoch: Epoch::default(), boot_id: [0; 16] };
         let known = Timeline::restore(Run::default(), Some(last), Vec::new());
         let gaps = Gaps::new(Run::default(), [(NodeId(1), known)]);
         let delivery = |node| Arc::new(Delivery::new(node, Arc::new(Db::default())));
@@ -170,10 +170,10 @@ mod tests {
         gaps.adopt(NodeId(2), &other);
         delivery.gaps.opened(Epoch::default(), [0; 16], 1000);
         delivery.gaps.frame(WallTime(1_000_000_000), 1000);
-        let sight = SweepInput { now: WallTime(2_000_000_000), failing: &[], dropped: None };
+        let input = SweepInput { now: WallTime(2_000_000_000), failing: &[], dropped: None };
         let nodes: HashMap<_, _> = gaps.nodes().into_iter().collect();
-        let (said, last) = nodes[&NodeId(1)].line.sweep(sight);
-        assert_eq!((said, last.unwrap().at), (Vec::new(), WallTime(1_000_000_000)));
+        let (reported, last) = nodes[&NodeId(1)].line.sweep(input);
+        assert_eq!((reported, last.unwrap().at), (Vec::new(), WallTime(1_000_000_000)));
         gaps.retain(|id| id == NodeId(2));
         assert_eq!(gaps.nodes().len(), 1);
     }

@@ -40,7 +40,8 @@ impl Hole {
     /// Creates an outage with nothing backfilled.
     pub(crate) fn new(
         part: u64,
-        (from, to): (WallTime, WallTime),
+        from: WallTime,
+        to: WallTime,
         (missed, lacking): (GapCause, GapCause),
         apart: Duration,
     ) -> Hole {
@@ -125,11 +126,11 @@ mod tests {
 
     fn hole() -> Hole {
         let causes = (GapCause::LinkDown, GapCause::AgentStopped);
-        Hole::new(1, (at(100), at(200)), causes, Duration::from_secs(2))
+        Hole::new(1, at(100), at(200), causes, Duration::from_secs(2))
     }
 
     /// `from-to cause`, with a star if it was filled.
-    fn said(hole: &Hole) -> String {
+    fn describe(hole: &Hole) -> String {
         let one = |gap: Gap| {
             let (from, to) = (gap.from.0 / SECOND, gap.to.unwrap().0 / SECOND);
             format!("{from}-{to} {}{}", gap.cause, if gap.filled.is_some() { "*" } else { "" })
@@ -140,33 +141,33 @@ mod tests {
     #[test]
     fn backfill_marks_ranges_as_filled() {
         let mut hole = hole();
-        assert_eq!(said(&hole), "100-200 agent_stopped");
+        assert_eq!(describe(&hole), "100-200 agent_stopped");
         hole.filled = Some(at(300));
         for second in 101..=150 {
             assert!(hole.fill(at(second)));
         }
-        assert_eq!(said(&hole), "100-150 link_down*, 150-200 agent_stopped");
+        assert_eq!(describe(&hole), "100-150 link_down*, 150-200 agent_stopped");
         for second in (180..=199).rev() {
             assert!(hole.fill(at(second)));
         }
         assert_eq!(hole.runs.len(), 2);
-        assert_eq!(said(&hole), "100-150 link_down*, 150-180 agent_stopped, 180-200 link_down*");
+        assert_eq!(describe(&hole), "100-150 link_down*, 150-180 agent_stopped, 180-200 link_down*");
         assert!(!hole.is_full());
         assert!((151..180).all(|second| hole.fill(at(second))));
-        assert_eq!((said(&hole).as_str(), hole.is_full()), ("100-200 link_down*", true));
+        assert_eq!((describe(&hole).as_str(), hole.is_full()), ("100-200 link_down*", true));
     }
 
     #[test]
     fn ignores_frames_outside_the_outage() {
         let mut hole = hole();
         assert!(![100, 200, 99, 201].into_iter().any(|second| hole.fill(at(second))));
-        assert_eq!(said(&hole), "100-200 agent_stopped");
+        assert_eq!(describe(&hole), "100-200 agent_stopped");
     }
 
     #[test]
     fn runs_are_bounded() {
         let causes = (GapCause::LinkDown, GapCause::LinkDown);
-        let mut hole = Hole::new(1, (at(0), at(10_000)), causes, Duration::from_secs(2));
+        let mut hole = Hole::new(1, at(0), at(10_000), causes, Duration::from_secs(2));
         assert!((1..2000).all(|second| hole.fill(at(second * 5))));
         assert_eq!(hole.runs.len(), RUNS_MAX);
         assert_eq!(hole.runs.last().unwrap().1, at(1999 * 5));

@@ -11,7 +11,7 @@
 use super::collector_failure::Collectors;
 use super::loss::Losses;
 use super::outage::{Hole, is_within};
-use quorate_common::model::gap::{Gap, GapCause, LastHeard};
+use quorate_common::model::gap::{Gap, GapCause, LastFrame};
 use quorate_common::model::session::{ByeReason, Epoch};
 use quorate_common::model::time::WallTime;
 use std::collections::VecDeque;
@@ -44,7 +44,7 @@ pub type GapUpdate = (u64, Vec<Gap>);
 #[derive(Debug, Default)]
 pub struct Timeline {
     run: Run,
-    last: Option<LastHeard>,
+    last: Option<LastFrame>,
     session: Option<(Epoch, [u8; 16])>,
     /// The session's normal frame interval.
     interval_ms: u32,
@@ -86,10 +86,10 @@ impl Timeline {
     }
 
     /// Resumes from the previous run, given the node's last frame and its most recent gaps by part, oldest first.
-    pub fn restore(run: Run, last: Option<LastHeard>, said: Vec<(u64, Gap)>) -> Timeline {
+    pub fn restore(run: Run, last: Option<LastFrame>, reported: Vec<(u64, Gap)>) -> Timeline {
         let mut line = Timeline { last, ..Timeline::new(run) };
         let apart = last.map_or(Duration::from_secs(2), |last| apart(last.due_ms));
-        for (part, gap) in said {
+        for (part, gap) in reported {
             match (gap.collector, gap.to, gap.cause) {
                 (Some(collector), None, _) => line.collectors.restore(&collector, part, gap.from),
                 (None, None, cause) => line.silence = Some(Silence { part, cause: Some(cause) }),
@@ -98,7 +98,7 @@ impl Timeline {
                         GapCause::AggregatorDown => cause,
                         _ => GapCause::LinkDown,
                     };
-                    let hole = Hole::new(part, (gap.from, to), (missed, cause), apart);
+                    let hole = Hole::new(part, gap.from, to, (missed, cause), apart);
                     line.keep(Hole { is_news: false, ..hole });
                 }
                 _ => {}
@@ -123,7 +123,7 @@ impl Timeline {
     pub fn frame(&mut self, at: WallTime, due_ms: u32) {
         let Some((epoch, boot_id)) = self.session else { return };
         // A first or requested frame announces a shorter interval than the frames that would backfill an outage.
-        let now = LastHeard { at, due_ms: due_ms.max(self.interval_ms), epoch, boot_id };
+        let now = LastFrame { at, due_ms: due_ms.max(self.interval_ms), epoch, boot_id };
         match self.last {
             Some(last) if at <= last.at => return self.filled(at),
             Some(last) if !is_within(last.at, at, apart(last.due_ms)) => self.hole(last, now),
@@ -146,12 +146,12 @@ impl Timeline {
     }
 
     /// The node's last live frame.
-    pub fn last(&self) -> Option<LastHeard> {
+    pub fn last(&self) -> Option<LastFrame> {
         self.last
     }
 
     /// Records an outage between two live frames.
-    fn hole(&mut self, last: LastHeard, now: LastHeard) {
+    fn hole(&mut self, last: LastFrame, now: LastFrame) {
         let own = match now {
             now if now.boot_id != last.boot_id => GapCause::HostDown,
             now if now.epoch != last.epoch => GapCause::AgentStopped,
@@ -162,23 +162,23 @@ impl Timeline {
         let part = part.unwrap_or_else(|| self.part());
         if !self.is_ours(last) {
             let causes = (GapCause::LinkDown, own);
-            return self.keep(Hole::new(part, (last.at, now.at), causes, apart));
+            return self.keep(Hole::new(part, last.at, now.at, causes, apart));
         }
         let down = GapCause::AggregatorDown;
         let lacking = if own == GapCause::LinkDown { down } else { own };
         let is_soon = is_within(self.run.started, now.at, RETURN);
         let until = if is_soon { now.at } else { self.run.started };
-        self.keep(Hole::new(part, (last.at, until), (down, lacking), apart));
+        self.keep(Hole::new(part, last.at, until, (down, lacking), apart));
         if until < now.at {
             let part = self.part();
-            self.keep(Hole::new(part, (until, now.at), (GapCause::LinkDown, own), apart));
+            self.keep(Hole::new(part, until, now.at, (GapCause::LinkDown, own), apart));
         }
     }
 
     /// Whether a gap began because the aggregator stopped.
-    fn is_ours(&self, last: LastHeard) -> bool {
-        let was_heard = |before| is_within(last.at, before, apart(last.due_ms) + LATE);
-        last.at < self.run.started && self.run.before.is_some_and(was_heard)
+    fn is_ours(&self, last: LastFrame) -> bool {
+        let was_reported = |before| is_within(last.at, before, apart(last.due_ms) + LATE);
+        last.at < self.run.started && self.run.before.is_some_and(was_reported)
     }
 
     fn keep(&mut self, hole: Hole) {
@@ -200,24 +200,24 @@ impl Timeline {
     }
 
     /// The updates since the last sweep.
-    pub fn sweep(&mut self, sight: SweepInput<'_>) -> Vec<GapUpdate> {
-        let mut said: Vec<GapUpdate> = self.withdrawn.drain(..).map(|part| (part, Vec::new())).collect();
-        said.extend(self.silence(sight.now));
+    pub fn sweep(&mut self, input: SweepInput<'_>) -> Vec<GapUpdate> {
+        let mut reported: Vec<GapUpdate> = self.withdrawn.drain(..).map(|part| (part, Vec::new())).collect();
+        reported.extend(self.silence(input.now));
         for hole in self.holes.iter_mut().filter(|hole| hole.is_news) {
             hole.is_news = false;
-            hole.filled = (!hole.runs.is_empty()).then_some(sight.now);
-            said.push((hole.part, hole.gaps()));
+            hole.filled = (!hole.runs.is_empty()).then_some(input.now);
+            reported.push((hole.part, hole.gaps()));
         }
         let lacking = self.holes.iter().rev().find_map(|hole| hole.lacking().first().copied());
-        let heard = self.last.map_or(sight.now, |last| last.at);
-        let place = lacking.unwrap_or((heard, heard));
+        let last_frame = self.last.map_or(input.now, |last| last.at);
+        let place = lacking.unwrap_or((last_frame, last_frame));
         self.holes.retain(|hole| !hole.is_full());
         let next = &mut self.next;
-        said.extend(self.losses.sweep(sight, place, next));
+        reported.extend(self.losses.sweep(input, place, next));
         if self.session.is_some() {
-            said.extend(self.collectors.sweep(sight, heard, next));
+            reported.extend(self.collectors.sweep(input, last_frame, next));
         }
-        said
+        reported
     }
 
     fn silence(&mut self, now: WallTime) -> Option<GapUpdate> {

@@ -22,7 +22,7 @@ impl Ingest {
         replies: mpsc::Sender<Result<v1::BackfillResponse, Status>>,
     ) {
         let mut stopping = pin!(self.shutdown.asked());
-        let mut expelled = pin!(caller.peer.ending.told());
+        let mut expelled = pin!(caller.peer.ending.reason());
         let mut commits = self.store.commits();
         loop {
             let message = tokio::select! {

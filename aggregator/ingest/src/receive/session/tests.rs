@@ -170,8 +170,8 @@ fn frames_update_latest_values_and_store_in_aggregator_time() {
     assert_eq!(rig.newest(), [3.0, 7.0]);
     let samples: Vec<_> = rig.samples("g0").iter().map(|s| (s.at, s.value)).collect();
     assert_eq!(samples, [1, 2, 3].map(|n| (at(n).wall, n as f64)));
-    let heard = rig.node.row.facts();
-    assert_eq!((heard.frames, heard.skew_ms, heard.last_frame), (3, SKEW_MS, Some(at(3))));
+    let activity = rig.node.row.facts();
+    assert_eq!((activity.frames, activity.skew_ms, activity.last_frame), (3, SKEW_MS, Some(at(3))));
     let counts = rig.node.delivery.counts();
     assert_eq!((counts.collected, counts.stored, counts.open()), (6, 6, 0));
 }
@@ -205,7 +205,7 @@ fn application_series_cannot_displace_host_series() {
         let group =
             RegisterGroup { group, collector: "test".into(), interval_ms: 1000, class, first_index, series };
         rig.send(AgentMessage::Register(Register { groups: vec![group], retire: vec![] })).unwrap();
-        rig.session.take_bites().series
+        rig.session.take_limit_hits().series
     };
     assert_eq!(refused(1, SeriesClass::Other, 1..6), 1);
     assert_eq!(refused(2, SeriesClass::System, 6..8), 0);
@@ -221,8 +221,8 @@ fn drops_and_counts_series_over_quota() {
     assert_eq!(rig.newest(), [4.0, 5.0]);
     let counts = rig.node.delivery.counts();
     assert_eq!((counts.collected, counts.stored, counts.dropped[&Cause::Quota]), (6, 4, 2));
-    let bites = rig.session.take_bites();
-    assert_eq!((bites.series, bites.metrics), (1, vec!["g2".into()]), "the first are named");
+    let hits = rig.session.take_limit_hits();
+    assert_eq!((hits.series, hits.metrics), (1, vec!["g2".into()]), "the first are named");
     let many = Register {
         groups: vec![RegisterGroup {
             group: 0,
@@ -245,7 +245,11 @@ fn drops_and_counts_series_over_quota() {
         series: vec![spec("g9")],
     };
     rig.send(AgentMessage::Register(Register { groups: vec![group], retire: vec![] })).unwrap();
-    assert_eq!(rig.session.take_bites(), LimitHits { series: 1, ..LimitHits::default() }, "once a session");
+    assert_eq!(
+        rig.session.take_limit_hits(),
+        LimitHits { series: 1, ..LimitHits::default() },
+        "once a session"
+    );
 }
 
 /// The lag grows with each heartbeat while a node holds frames that it does not deliver.

@@ -45,7 +45,7 @@ impl ReceiverBehaviour {
     }
 
     /// Draws the outcome of a page that is sent now.
-    pub(crate) fn meet(self, (number, page): (u64, Page), now: i64, rng: &mut SeededRng) -> Flight {
+    pub(crate) fn meet(self, number: u64, page: Page, now: i64, rng: &mut SeededRng) -> Flight {
         let refused = |class, may_have_arrived| DeliveryError { class, may_have_arrived, text: "no".into() };
         let after = (rng.below(3) == 0).then(|| Duration::from_secs(rng.below(20)));
         let (arrives, wait, answer) = match self {
@@ -73,7 +73,7 @@ struct Rows {
     seq: u64,
     incidents: BTreeMap<Arc<str>, crate::incidents::Incident>,
     cases: BTreeMap<Arc<str>, crate::incidents::RoutedAlert>,
-    letters: BTreeMap<u64, crate::outbox::QueuedPage>,
+    pages: BTreeMap<u64, crate::outbox::QueuedPage>,
 }
 
 impl Disk {
@@ -88,14 +88,14 @@ impl Disk {
         }
         put(&mut self.rows.incidents, &batch.incidents);
         put(&mut self.rows.cases, &batch.cases);
-        put(&mut self.rows.letters, &batch.letters);
+        put(&mut self.rows.pages, &batch.letters);
         self.rows.seq = batch.seq;
     }
 
     /// Whether the stored state has everything resolved, up to this sequence number.
     pub(crate) fn is_over(&self, seq: u64) -> bool {
-        let Rows { seq: last, cases, letters, .. } = &self.rows;
-        *last == seq && cases.is_empty() && letters.values().all(|letter| letter.dead.is_some())
+        let Rows { seq: last, cases, pages, .. } = &self.rows;
+        *last == seq && cases.is_empty() && pages.values().all(|queued| queued.dead.is_some())
     }
 
     /// The state that a restart would load.
@@ -104,12 +104,14 @@ impl Disk {
             seq: self.rows.seq,
             incidents: self.rows.incidents.clone().into_iter().collect(),
             cases: self.rows.cases.clone().into_iter().collect(),
-            letters: self.rows.letters.clone().into_iter().collect(),
+            letters: self.rows.pages.clone().into_iter().collect(),
         };
         match mutant {
             Some(Mutant::MarkForgotten) => kept.seq = 0,
-            Some(Mutant::LettersForgotten) => kept.letters.clear(),
-            Some(Mutant::ToldForgotten) => kept.cases.iter_mut().for_each(|(_, case)| case.told.clear()),
+            Some(Mutant::PagesForgotten) => kept.letters.clear(),
+            Some(Mutant::DeliveriesForgotten) => {
+                kept.cases.iter_mut().for_each(|(_, case)| case.told.clear())
+            }
             _ => {}
         }
         kept

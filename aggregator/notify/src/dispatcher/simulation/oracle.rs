@@ -39,7 +39,7 @@ type PageContent = (Kind, BTreeSet<Firing>);
 pub(crate) struct Oracle {
     known: BTreeMap<(Arc<str>, Firing), Known>,
     /// The content of durable pages, by key and receiver.
-    said: BTreeMap<(Arc<str>, Arc<str>), PageContent>,
+    contents: BTreeMap<(Arc<str>, Arc<str>), PageContent>,
     /// The key of the page that notified a receiver of a transition.
     keys: BTreeMap<(Arc<str>, Firing, Kind, i64), Arc<str>>,
     /// Firings that must be notified.
@@ -61,7 +61,7 @@ pub(crate) fn acked(alert: &Alert) -> Option<i64> {
     alert.ack.as_ref().map(|ack| ack.at.as_millis())
 }
 
-fn tells(page: &Page) -> bool {
+fn reports_firing(page: &Page) -> bool {
     matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation)
 }
 
@@ -82,7 +82,7 @@ impl Oracle {
 
     /// A receiver may have got a page without the sender knowing.
     pub(crate) fn doubt(&mut self, page: &Page) {
-        for firing in firings(page).into_iter().filter(|_| tells(page)) {
+        for firing in firings(page).into_iter().filter(|_| reports_firing(page)) {
             let known = self.known(&page.receiver, firing);
             (known.may_know, known.is_doubtful, known.end) = (true, true, None);
         }
@@ -103,16 +103,16 @@ impl Oracle {
         }
         for firing in firings(page) {
             match page.kind {
-                Kind::Firing | Kind::Reminder | Kind::Escalation => self.hear_begin(page, firing),
-                Kind::Resolved => self.hear_end(page, firing)?,
-                Kind::Acknowledged => self.hear_ack(page, firing),
+                Kind::Firing | Kind::Reminder | Kind::Escalation => self.record_firing(page, firing),
+                Kind::Resolved => self.record_resolved(page, firing)?,
+                Kind::Acknowledged => self.record_ack(page, firing),
                 Kind::Test => {}
             }
         }
         Ok(())
     }
 
-    fn hear_begin(&mut self, page: &Page, firing: Firing) {
+    fn record_firing(&mut self, page: &Page, firing: Firing) {
         if let Some(first) = &page.instead_of {
             self.known(first, firing).stand_in = Some(page.receiver.clone());
         }
@@ -123,7 +123,7 @@ impl Oracle {
         known.severity = known.severity.max(listed.map(|alert| alert.severity).max());
     }
 
-    fn hear_end(&mut self, page: &Page, firing: Firing) -> Result<(), String> {
+    fn record_resolved(&mut self, page: &Page, firing: Firing) -> Result<(), String> {
         let receiver = page.instead_of.as_ref().unwrap_or(&page.receiver);
         let known = self.known(receiver, firing);
         if !known.may_know {
@@ -136,7 +136,7 @@ impl Oracle {
         Ok(())
     }
 
-    fn hear_ack(&mut self, page: &Page, firing: Firing) {
+    fn record_ack(&mut self, page: &Page, firing: Firing) {
         let newest = page.alerts.iter().filter_map(|alert| acked(alert)).max();
         let known = self.known(page.instead_of.as_ref().unwrap_or(&page.receiver), firing);
         known.ack = known.ack.max(newest);
@@ -144,9 +144,9 @@ impl Oracle {
 
     /// Keys and transitions must correspond one to one.
     fn check_keys(&mut self, page: &Page) -> Result<(), String> {
-        let (place, said) = ((page.key.clone(), page.receiver.clone()), (page.kind, firings(page)));
-        if let Some(before) = self.said.get(&place) {
-            if *before != said {
+        let (place, reported) = ((page.key.clone(), page.receiver.clone()), (page.kind, firings(page)));
+        if let Some(before) = self.contents.get(&place) {
+            if *before != reported {
                 return Err(format!("one key for two pages: {before:?}, {page:?}"));
             }
             if !page.is_possible_duplicate {
@@ -156,7 +156,7 @@ impl Oracle {
         if !page.is_durable {
             return Ok(());
         }
-        self.said.insert(place, said);
+        self.contents.insert(place, reported);
         for alert in page.alerts.iter().filter(|_| page.instead_of.is_none()) {
             let Some((firing, moment)) = firing(alert).zip(moment(page, alert)) else { continue };
             let transition = (page.receiver.clone(), firing, page.kind, moment);
@@ -189,13 +189,13 @@ impl Oracle {
     }
 
     /// The final check, when all alerts are resolved and nothing is in flight.
-    pub(crate) fn judge(&self) -> Result<(), String> {
+    pub(crate) fn verify(&self) -> Result<(), String> {
         if let Some(((receiver, firing), _)) = self.known.iter().find(|(_, known)| known.is_promised) {
             return Err(format!("{receiver} never got resolved for {firing:?}"));
         }
-        let told: BTreeSet<Firing> =
+        let reported: BTreeSet<Firing> =
             self.known.iter().filter(|(_, known)| known.may_know).map(|((_, firing), _)| *firing).collect();
-        match self.owed.difference(&told).next() {
+        match self.owed.difference(&reported).next() {
             Some(firing) => Err(format!("{firing:?} was never notified")),
             None => Ok(()),
         }

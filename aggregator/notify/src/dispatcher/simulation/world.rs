@@ -94,7 +94,7 @@ struct Truth {
     /// When it entered this state, and its previous state.
     past: Vec<(i64, AlertState)>,
     /// Since when a notification has been due.
-    heard_from: Option<i64>,
+    due_from: Option<i64>,
     /// The expected escalation: steps taken, and since when the next has been pending.
     chain: Option<(usize, i64)>,
 }
@@ -111,11 +111,11 @@ pub(crate) struct World {
     alerts: Vec<Truth>,
     log: Vec<Transition>,
     /// Uncommitted transitions.
-    unkept: Vec<Transition>,
+    uncommitted: Vec<Transition>,
     /// The alert database is stalled until then.
     stuck_until: i64,
     silence: Option<(i64, i64)>,
-    moods: BTreeMap<Arc<str>, ReceiverBehaviour>,
+    behaviours: BTreeMap<Arc<str>, ReceiverBehaviour>,
     flights: Vec<Flight>,
     oracle: Oracle,
     /// Escalation steps taken: the time, by firing and step.
@@ -131,7 +131,7 @@ impl World {
             let id = format!("n{number}");
             let severity = first_severity(number);
             let alert = Alert { state: AlertState::Resolved, fired: None, severity, ..alert(&id) };
-            Truth { alert, past: Vec::new(), heard_from: None, chain: None }
+            Truth { alert, past: Vec::new(), due_from: None, chain: None }
         };
         let now = 1_000_000_000;
         World {
@@ -144,10 +144,10 @@ impl World {
             paused: None,
             alerts: (0..ALERTS).map(truth).collect(),
             log: Vec::new(),
-            unkept: Vec::new(),
+            uncommitted: Vec::new(),
             stuck_until: 0,
             silence: None,
-            moods: OURS.receivers.keys().map(|name| (name.clone(), ReceiverBehaviour::Good)).collect(),
+            behaviours: OURS.receivers.keys().map(|name| (name.clone(), ReceiverBehaviour::Good)).collect(),
             flights: Vec::new(),
             oracle: Oracle::default(),
             steps: BTreeMap::new(),
@@ -172,35 +172,35 @@ impl World {
             self.wait_for_steps();
         }
         if self.is_steady {
-            self.judge_steps()?;
+            self.verify_steps()?;
         }
         self.rest()?;
         self.end_all();
         for round in 0..400 {
             self.round()?;
-            let (book, outbox) = self.pager.parts();
-            let is_over = book.cases.all().is_empty() && outbox.waiting().next().is_none();
+            let (incidents, outbox) = self.pager.parts();
+            let is_over = incidents.cases.all().is_empty() && outbox.waiting().next().is_none();
             if round > 5 && is_over && self.disk.is_over(self.pager.seq()) {
-                return self.oracle.judge();
+                return self.oracle.verify();
             }
             self.now += if round > 20 { 600_000 } else { 0 };
         }
-        let (book, outbox) = self.pager.parts();
-        let letters: Vec<_> = outbox.waiting().collect();
-        Err(format!("never settles: {:?} {letters:?}", book.cases.all()))
+        let (incidents, outbox) = self.pager.parts();
+        let pages: Vec<_> = outbox.waiting().collect();
+        Err(format!("never settles: {:?} {letters:?}", incidents.cases.all()))
     }
 
     fn trouble(&mut self) -> Result<(), String> {
         if self.chance(10) {
             let at = usize::try_from(self.rng.below(4)).unwrap();
-            let mood = ReceiverBehaviour::any(&mut self.rng);
+            let behaviour = ReceiverBehaviour::any(&mut self.rng);
             // The last fallback never fails permanently.
-            let is_last = at == 3 && mood == ReceiverBehaviour::Refusing;
-            self.moods
+            let is_last = at == 3 && behaviour == ReceiverBehaviour::Refusing;
+            self.behaviours
                 .values_mut()
                 .nth(at)
                 .into_iter()
-                .for_each(|old| *old = if is_last { ReceiverBehaviour::Good } else { mood });
+                .for_each(|old| *old = if is_last { ReceiverBehaviour::Good } else { behaviour });
         }
         if !self.is_steady && self.chance(30) {
             if self.chance(3) { self.take_over()? } else { self.kill()? }
@@ -222,11 +222,13 @@ impl World {
         {
             self.disk.write(&batch);
         }
-        self.forget_unkept();
+        self.forget_uncommitted();
         self.pager = Dispatcher::new(self.disk.read(self.mutant), OURS.clone(), at(self.now));
         let noted = self.pager.parts().0.cases.all().values();
-        self.oracle.doubt_unless(|receiver, told| {
-            noted.clone().any(|case| firing(&case.alert) == Some(told) && case.told.contains_key(receiver))
+        self.oracle.doubt_unless(|receiver, reported| {
+            noted
+                .clone()
+                .any(|case| firing(&case.alert) == Some(reported) && case.told.contains_key(receiver))
         });
         self.read();
         Ok(())
@@ -255,8 +257,8 @@ impl World {
             if page.is_possible_duplicate {
                 self.oracle.doubt(&page);
             }
-            let mood = self.moods.get(&page.receiver).copied().unwrap_or_default();
-            self.flights.push(mood.meet((number, page), self.now, &mut self.rng));
+            let behaviour = self.behaviours.get(&page.receiver).copied().unwrap_or_default();
+            self.flights.push(behaviour.meet(number, page, self.now, &mut self.rng));
         }
         Ok(())
     }
@@ -267,8 +269,8 @@ impl World {
             self.stuck_until = self.now + i64::try_from(self.rng.below(12)).unwrap() * ROUND_MS;
         }
         if self.is_steady || self.stuck_until <= self.now {
-            let late_ms = i64::from(self.is(Mutant::UnkeptForgotten));
-            for transition in std::mem::take(&mut self.unkept) {
+            let late_ms = i64::from(self.is(Mutant::UncommittedForgotten));
+            for transition in std::mem::take(&mut self.uncommitted) {
                 let (seq, now) = (self.log.len() as u64 + 1, transition.at.as_millis() + late_ms);
                 self.log.push(Transition { seq, at: at(now), ..transition });
             }
@@ -281,29 +283,29 @@ impl World {
         }
         self.read();
         let late = |transition: &&Transition| self.now - transition.at.as_millis() >= 2_000;
-        let unkept = self.unkept.iter().filter(late).filter(|one| self.is_heard(one));
-        let unkept: Vec<Transition> = unkept.cloned().collect();
+        let uncommitted = self.uncommitted.iter().filter(late).filter(|one| self.is_passed_on(one));
+        let uncommitted: Vec<Transition> = uncommitted.cloned().collect();
         if self.is(Mutant::MemoryKept) {
             let numbers = self.log.len() as u64 + 1..;
-            let numbered = unkept.into_iter().zip(numbers).map(|(one, seq)| Transition { seq, ..one });
-            return self.pager.hear(&numbered.collect::<Vec<_>>());
+            let numbered = uncommitted.into_iter().zip(numbers).map(|(one, seq)| Transition { seq, ..one });
+            return self.pager.process(&numbered.collect::<Vec<_>>());
         }
-        self.pager.hear_unkept(&unkept);
+        self.pager.process_uncommitted(&uncommitted);
     }
 
     /// Reads committed transitions.
     fn read(&mut self) {
         let from = usize::try_from(self.pager.seq()).unwrap().min(self.log.len());
-        let new = self.log[from..].iter().filter(|one| self.is_heard(one));
+        let new = self.log[from..].iter().filter(|one| self.is_passed_on(one));
         let new: Vec<Transition> = new.cloned().collect();
-        self.pager.hear(&new);
+        self.pager.process(&new);
     }
 
-    fn is_heard(&self, transition: &Transition) -> bool {
+    fn is_passed_on(&self, transition: &Transition) -> bool {
         match transition.change {
-            Change::Resolved => !self.is(Mutant::EndNotHeard),
-            Change::Acknowledged => !self.is(Mutant::AckNotHeard),
-            Change::Fired if transition.alert.fired != Some(transition.at) => !self.is(Mutant::RiseNotHeard),
+            Change::Resolved => !self.is(Mutant::EndMissed),
+            Change::Acknowledged => !self.is(Mutant::AckMissed),
+            Change::Fired if transition.alert.fired != Some(transition.at) => !self.is(Mutant::RiseMissed),
             _ => true,
         }
     }
@@ -320,8 +322,8 @@ impl World {
                 self.met.one("disk failed");
             }
             // Sometimes a successful write is not confirmed.
-            let is_heard = self.is_steady || !self.chance(20);
-            self.pager.settle(is_written && is_heard || self.is(Mutant::WrittenTooEarly));
+            let is_wanted = self.is_steady || !self.chance(20);
+            self.pager.settle(is_written && is_wanted || self.is(Mutant::WrittenTooEarly));
         }
         if let Some(batch) = self.pager.take() {
             let is_written = self.is_steady || !self.chance(6);
@@ -352,7 +354,7 @@ impl World {
                 Err(refused) if refused.may_have_arrived => self.oracle.doubt(&page),
                 Err(_) if self.is(Mutant::RefusalTaken) => answer = Ok(Default::default()),
                 Ok(_) if self.is(Mutant::TakenRefused) && self.chance(4) => {
-                    let failing = ReceiverBehaviour::Failing.meet((number, page), self.now, &mut self.rng);
+                    let failing = ReceiverBehaviour::Failing.meet(number, page, self.now, &mut self.rng);
                     answer = failing.answer;
                 }
                 _ => {}

@@ -83,7 +83,7 @@ impl Rig {
         let (at, state) = (at(self.second), AlertState::Resolved);
         let alert =
             Arc::new(Alert { state, resolved: Some((at, Ending::NodeGone)), ..self.alerts[node].clone() });
-        self.pager.hear(&[Transition { seq: self.pager.seq() + 1, at, change: Change::Resolved, alert }]);
+        self.pager.process(&[Transition { seq: self.pager.seq() + 1, at, change: Change::Resolved, alert }]);
     }
 
     pub(crate) fn change(&mut self, node: &str, change: Change) {
@@ -97,7 +97,7 @@ impl Rig {
             }
         }
         let alert = Arc::new(alert.clone());
-        self.pager.hear(&[Transition { seq: self.pager.seq() + 1, at: now, change, alert }]);
+        self.pager.process(&[Transition { seq: self.pager.seq() + 1, at: now, change, alert }]);
     }
 
     /// Lets time pass, and returns the pages that were accepted.

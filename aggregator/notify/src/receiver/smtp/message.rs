@@ -4,7 +4,7 @@ use crate::page::{Kind, Page};
 use crate::receiver::Links;
 use crate::receiver::escape::{cut, line, lines};
 use crate::receiver::summary::{
-    Gist, MESSAGES, acknowledged, caveats, common_labels, is_over, is_past, labels_beyond, others, ranked,
+    MESSAGES, Summary, acknowledged, caveats, common_labels, is_over, is_past, labels_beyond, others, ranked,
     rest,
 };
 use lettre::Message;
@@ -50,56 +50,56 @@ fn identifier(text: &str) -> String {
 }
 
 fn subject(page: &Page) -> String {
-    let gist = Gist::of(page);
+    let summary = Summary::of(page);
     let state = match page.kind {
         Kind::Resolved if is_over(page) => "resolved".to_owned(),
-        Kind::Firing => gist.severity.to_string(),
-        kind => format!("{kind}: {}", gist.severity),
+        Kind::Firing => summary.severity.to_string(),
+        kind => format!("{kind}: {}", summary.severity),
     };
     let more = others(page);
     let more = if more == 0 { String::new() } else { format!(" (and {more} more)") };
-    format!("[{state}] {}{more}", cut(&line(&gist.message), SUBJECT_CHARS_MAX))
+    format!("[{state}] {}{more}", cut(&line(&summary.message), SUBJECT_CHARS_MAX))
 }
 
 fn body(page: &Page, links: &Links) -> String {
-    let gist = Gist::of(page);
-    let mut text = format!("{}\n\n", cut(&lines(&gist.message), TEXT_CHARS_MAX));
-    let mut say = |name: &str, value: &str| {
+    let summary = Summary::of(page);
+    let mut text = format!("{}\n\n", cut(&lines(&summary.message), TEXT_CHARS_MAX));
+    let mut report = |name: &str, value: &str| {
         if !value.is_empty() {
             // Writing to a String cannot fail.
             writeln!(text, "{}: {}", line(name), cut(&lines(value), TEXT_CHARS_MAX)).ok();
         }
     };
-    say("View", &links.leading(page).unwrap_or_default());
-    say("All alerts", &links.list(page).unwrap_or_default());
-    say("Severity", gist.severity.as_str());
-    say("Type", gist.name);
-    say("Node", gist.node);
-    say("Time", &gist.at.to_string());
+    report("View", &links.leading(page).unwrap_or_default());
+    report("All alerts", &links.list(page).unwrap_or_default());
+    report("Severity", summary.severity.as_str());
+    report("Type", summary.name);
+    report("Node", summary.node);
+    report("Time", &summary.at.to_string());
     if page.kind == Kind::Acknowledged {
-        say("State", &acknowledged(page));
+        report("State", &acknowledged(page));
     }
     if let Some(alert) = ranked(page).first() {
         let current =
             alert.annotations.iter().filter(|(name, _)| !is_past(alert) || !MESSAGES.contains(&&**name));
-        current.for_each(|(name, value)| say(name, value));
-        alert.labels.iter().for_each(|(name, value)| say(name, value));
+        current.for_each(|(name, value)| report(name, value));
+        alert.labels.iter().for_each(|(name, value)| report(name, value));
     }
     let (named, left) = rest(page, NAMED_MAX);
     let shared = common_labels(page);
     for alert in named {
-        let other = Gist::of_alert(alert);
-        say("Also", &other.message);
-        say("- Labels", &labels_beyond(alert, &shared));
-        say("- Description", other.description);
-        say("- Runbook", other.runbook);
-        say("- View", &links.alert(alert).unwrap_or_default());
+        let other = Summary::of_alert(alert);
+        report("Also", &other.message);
+        report("- Labels", &labels_beyond(alert, &shared));
+        report("- Description", other.description);
+        report("- Runbook", other.runbook);
+        report("- View", &links.alert(alert).unwrap_or_default());
     }
     if left > 0 {
-        say("Not listed", &format!("{left} more"));
+        report("Not listed", &format!("{left} more"));
     }
-    caveats(page).iter().for_each(|caveat| say("Note", caveat));
-    say("More", &links.custom);
+    caveats(page).iter().for_each(|caveat| report("Note", caveat));
+    report("More", &links.custom);
     text
 }
 

@@ -93,8 +93,8 @@ fn starts_despite_unreadable_file() {
         let (world, name) = restart_without(world, beginning);
         assert_eq!(world.seconds(node), all[..seconds], "{beginning}");
         // The dictionary's second copy is not read.
-        let is_told = world.report.damaged.iter().any(|(file, bytes)| *file == name && *bytes > 0);
-        assert_eq!(is_told, beginning != "series-b", "{:?}", world.report);
+        let is_reported = world.report.damaged.iter().any(|(file, bytes)| *file == name && *bytes > 0);
+        assert_eq!(is_reported, beginning != "series-b", "{:?}", world.report);
         let mut feed = Feed::begin(&world.store, 2, 1);
         feed.frame(&world.store, 311);
         assert!(world.commit(), "{beginning}: it goes on");

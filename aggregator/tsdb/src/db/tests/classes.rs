@@ -8,8 +8,8 @@ const CLASSES: [SeriesClass; 3] = [SeriesClass::System, SeriesClass::Process, Se
 fn feed(world: &World, node: i64) -> Feed {
     world.clock.put(0);
     let mut feed = Feed::begin(&world.store, node, 1);
-    feed.register_as(&world.store, SERIES + 1..SERIES + 4, (1, SeriesClass::Process));
-    feed.register_as(&world.store, SERIES + 4..SERIES + 6, (2, SeriesClass::Other));
+    feed.register_as(&world.store, SERIES + 1..SERIES + 4, 1, SeriesClass::Process);
+    feed.register_as(&world.store, SERIES + 4..SERIES + 6, 2, SeriesClass::Other);
     feed
 }
 
@@ -21,7 +21,7 @@ fn is_single(world: &World, node: NodeId) -> bool {
     let history = world.store.get(node).unwrap();
     let segments = history.lock().unwrap().segments(ALL.0, ALL.1);
     segments.iter().for_each(|segment| segment.read(&wanted, ALL, &mut lists));
-    world.engine().shelf.read(node, &wanted, ALL, &mut lists);
+    world.engine().blocks.read(node, &wanted, ALL, &mut lists);
     let all: usize = lists.iter().map(Vec::len).sum();
     let once: usize = world.store.samples(node, &ids, ALL.0, ALL.1).iter().map(Vec::len).sum();
     all == once
@@ -48,7 +48,7 @@ fn each_class_has_its_own_block() {
     }
     let found: Vec<SeriesClass> = world
         .engine()
-        .shelf
+        .blocks
         .all()
         .iter()
         .map(|volume| match volume.contents {

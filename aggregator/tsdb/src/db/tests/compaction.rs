@@ -55,7 +55,7 @@ fn merges_an_hour_under_readers_and_backups() {
     let (reader, mut backup) = (plan(&world), world.store.snapshot());
     assert_eq!((reader.samples(), reader.series()), (599 * 70, 70));
     assert!(world.keep_up(700));
-    assert_eq!((counts(&world), world.engine().shelf.all().len()), ((2, 1), 1));
+    assert_eq!((counts(&world), world.engine().blocks.all().len()), ((2, 1), 1));
     for plan in [early, reader, plan(&world)] {
         assert_eq!(seconds_of(&plan), all);
     }
@@ -72,7 +72,7 @@ fn late_frames_and_rollups_follow_compaction() {
     let (world, feed) = sealed(2, (1..600).filter(|second| second % 2 == 1));
     (640..).step_by(400).take(42).for_each(|second| assert!(world.keep_up(second)));
     assert_eq!((counts(&world), world.names("chunks-minutes").len()), ((1, 1), 1));
-    let mut late = Feed { is_counted: false, ..Feed::on(&world.store, (1, Lane::Late), 2) };
+    let mut late = Feed { is_counted: false, ..Feed::on(&world.store, 1, Lane::Late, 2) };
     // Some of them are duplicates.
     (1..600)
         .filter(|second| second % 2 == 0 || second % 7 == 0)

@@ -26,7 +26,7 @@ fn decoded(world: &World, node: NodeId) -> usize {
     world.store.with(node, |head| head.dictionary.live())
 }
 
-fn searched(world: &World, (from, to): (i64, i64), live_at: i64) -> Vec<SeriesId> {
+fn searched(world: &World, from: i64, to: i64, live_at: i64) -> Vec<SeriesId> {
     let (scope, mut found) = (Some(Scope { range: (at(from), at(to)), live_at: at(live_at) }), Vec::new());
     world.store.search(WRITER, Search { name: Some("m"), scope, ..Search::default() }, &mut |id, _| {
         found.push(id);
@@ -43,10 +43,10 @@ fn a_writers_ended_series_are_archived_and_stay_readable() {
     write(&world, 0..ENDED, 20, f64::from_bits(STALE_BITS));
     write(&world, LIVE..LIVE + 1, 30, 2.0);
     assert_eq!(decoded(&world, WRITER), 1);
-    let now = searched(&world, (0, 30), 30);
+    let now = searched(&world, 0, 30, 30);
     assert!(now.contains(&SeriesId(LIVE)) && now.len() < 2_100, "{}", now.len());
     let check = |world: &World| {
-        assert_eq!(searched(world, (0, 15), 15).len(), ENDED as usize + 1, "they were live then");
+        assert_eq!(searched(world, 0, 15, 15).len(), ENDED as usize + 1, "they were live then");
         let found = world.store.exact(WRITER, ("m", &[("n", vec!["4150"])]), &|it| *it == spec(4_150));
         assert_eq!(found, [(SeriesId(4_150), spec(4_150))]);
         let samples = world.store.samples(WRITER, &[found[0].0], ALL.0, ALL.1).remove(0);
@@ -64,7 +64,7 @@ fn a_writers_ended_series_are_archived_and_stay_readable() {
         "idle series have ended too"
     );
     check(&world);
-    assert!(searched(&world, (700, 900), 0).len() < 2_100, "no block has them");
+    assert!(searched(&world, 700, 900, 0).len() < 2_100, "no block has them");
     assert_eq!(world.store.intern(WRITER, &spec(7)), SeriesId(7));
     check(&world.restart());
 }

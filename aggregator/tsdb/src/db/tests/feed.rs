@@ -54,7 +54,7 @@ fn delivers_exactly_what_is_stored_with_or_without_room() {
         agent.decoder.retire(3).unwrap();
         store.retire(NODE, Lane::Live, &[3]);
         agent.frame(&store, 2);
-        agent.register_as(&store, 100..102, (1, SeriesClass::Other));
+        agent.register_as(&store, 100..102, 1, SeriesClass::Other);
         agent.groups = vec![1];
         agent.frame(&store, 3);
         let (writer, id) = (NodeId(-1), store.intern(NodeId(-1), &spec(1)));
@@ -84,7 +84,7 @@ fn crash_keeps_unreleased_ranges_and_committed_backfill() {
     clock.put(9_000);
     feed.save(at(9_000));
     agent.frame(&store, 9_001);
-    Feed { is_counted: false, ..Feed::on(&store, (1, Lane::Late), 1) }.frame(&store, 7_000);
+    Feed { is_counted: false, ..Feed::on(&store, 1, Lane::Late, 1) }.frame(&store, 7_000);
     store.commit().unwrap();
     for mut file in store.snapshot().files {
         assert!(file.begin().unwrap());

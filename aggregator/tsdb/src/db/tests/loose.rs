@@ -249,8 +249,8 @@ fn deletion_by_size_is_detected_after_restart() {
     assert!(world.commit() && (1..9).all(|hours| world.keep_up(LATER_S + hours * 3_600)));
     let world = world.restart();
     assert!(world.store.thinned(None) < samples[0].sample.at, "nothing went");
-    let shelf = &world.engine().shelf;
-    shelf.delete(&shelf.all()[0]).unwrap();
+    let blocks = &world.engine().blocks;
+    blocks.delete(&blocks.all()[0]).unwrap();
     assert_eq!(world.restart().store.thinned(None), samples[1].sample.at);
 }
 

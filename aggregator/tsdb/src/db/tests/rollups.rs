@@ -78,7 +78,7 @@ fn buckets_match_samples_despite_failures() {
                 }
             }
             // One node backfills an earlier outage.
-            let mut late = Feed::on(&world.store, (1 + (run % 2).cast_signed(), Lane::Late), run);
+            let mut late = Feed::on(&world.store, 1 + (run % 2).cast_signed(), Lane::Late, run);
             late.modulo = 5_000;
             let mut at = rng.below(second);
             for _ in 0..rng.below(40) {
@@ -157,7 +157,7 @@ fn late_frames_supersede_the_buckets_of_their_node() {
     assert!(world.keep_up(FIRST_END_S + 1_000) && world.keep_up(FIRST_END_S + 1_500));
     assert_eq!(world.names("chunks-minutes-").len(), 1);
     let before = [1, 2].map(|node| rolled(&world, node, Resolution::Minute));
-    let mut late = Feed::on(&world.store, (2, Lane::Late), 1);
+    let mut late = Feed::on(&world.store, 2, Lane::Late, 1);
     (1..100).for_each(|frame| late.frame(&world.store, frame * 40 + 1));
     let mut rng = SeededRng::new(1);
     check(&world, 2, &mut rng, "in memory");
@@ -170,9 +170,9 @@ fn late_frames_supersede_the_buckets_of_their_node() {
     let world = world.restart();
     check(&world, 2, &mut rng, "rolled up again");
     assert_eq!([1, 2].map(|node| rolled(&world, node, Resolution::Minute)), [before[0].clone(), after]);
-    let shelved = world.engine().shelf.all();
-    let newest = shelved.iter().filter(|volume| volume.contents.span().is_none()).max_by_key(|v| v.order);
-    let (_, entries) = world.engine().shelf.index(newest.unwrap()).unwrap();
+    let sealed = world.engine().blocks.all();
+    let newest = sealed.iter().filter(|volume| volume.contents.span().is_none()).max_by_key(|v| v.order);
+    let (_, entries) = world.engine().blocks.index(newest.unwrap()).unwrap();
     assert!(entries.iter().all(|entry| entry.node == NodeId(2)));
 }
 

@@ -24,12 +24,12 @@ fn history(world: &World, n: u32) -> String {
 fn markers_survive_replay_and_sealing_and_stay_out_of_rollups() {
     for lane in [Lane::Live, Lane::Late] {
         let world = World::new(1);
-        let mut feed = Feed::on(&world.store, (1, lane), 1);
+        let mut feed = Feed::on(&world.store, 1, lane, 1);
         feed.frame(&world.store, 1);
         feed.register(&world.store, SERIES + 1..SERIES + 2);
         (2..=3).for_each(|seq| feed.frame(&world.store, seq));
         [0, 1, SERIES].into_iter().for_each(|index| retire(&mut feed, &world.store, index));
-        feed.register_as(&world.store, 1..2, (1, SeriesClass::System));
+        feed.register_as(&world.store, 1..2, 1, SeriesClass::System);
         feed.frame(&world.store, 4);
         feed.register(&world.store, 2..3);
         feed.frame(&world.store, 5);

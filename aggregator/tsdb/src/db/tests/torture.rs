@@ -34,20 +34,20 @@ fn verdict(promise: &str, figures: &str) {
 }
 
 /// An agent that resends uncommitted frames, as one with a spool does.
-struct Keeper {
+struct TestWriter {
     feed: Feed,
     order: u64,
 }
 
-impl Keeper {
-    fn begin(store: &Db, node: i64, order: u64) -> Keeper {
+impl TestWriter {
+    fn begin(store: &Db, node: i64, order: u64) -> TestWriter {
         let feed = Feed { shift: SHIFT, ..Feed::begin(store, node, order) };
-        Keeper { feed, order }
+        TestWriter { feed, order }
     }
 
     /// Starts a session and resends all uncommitted frames up to `newest`.
     fn again(&mut self, store: &Db, newest: u64) {
-        *self = Keeper::begin(store, self.feed.node.0, self.order);
+        *self = TestWriter::begin(store, self.feed.node.0, self.order);
         let durable = store.durable(self.feed.node, self.feed.epoch);
         (1..=newest).filter(|seq| !durable.contains(*seq)).for_each(|seq| self.feed.frame(store, seq));
     }
@@ -60,24 +60,24 @@ fn second(seq: u64) -> i64 {
 
 /// Two nodes sample until `LAST`, over a restart in the middle and a window that is sealed.
 fn live(mut world: World) -> World {
-    let mut keepers = [1, 2].map(|node| Keeper::begin(&world.store, node, 1));
+    let mut writers = [1, 2].map(|node| TestWriter::begin(&world.store, node, 1));
     for seq in 1..=LAST {
-        keepers.iter_mut().for_each(|keeper| keeper.feed.frame(&world.store, seq));
+        writers.iter_mut().for_each(|writer| writer.feed.frame(&world.store, seq));
         if seq % 11 == 0 && !world.commit() {
-            keepers.iter_mut().for_each(|keeper| keeper.again(&world.store, seq));
+            writers.iter_mut().for_each(|writer| writer.again(&world.store, seq));
         }
         if seq % 30 == 0 {
             world.keep_up(second(seq));
         }
         if seq == 40 {
             world = world.restart();
-            keepers.iter_mut().for_each(|keeper| keeper.again(&world.store, seq));
+            writers.iter_mut().for_each(|writer| writer.again(&world.store, seq));
         }
     }
     // The fault has cleared by the second attempt at the latest.
     for _ in 0..4 {
-        if !world.commit() || world.known(NodeId(1), keepers[0].feed.epoch) < LAST {
-            keepers.iter_mut().for_each(|keeper| keeper.again(&world.store, LAST));
+        if !world.commit() || world.known(NodeId(1), writers[0].feed.epoch) < LAST {
+            writers.iter_mut().for_each(|writer| writer.again(&world.store, LAST));
         }
         world.keep_up(second(LAST));
     }
@@ -128,13 +128,13 @@ fn full_disk_loses_nothing_once_space_returns() {
     for limit in (0..bytes).step_by(step) {
         let world = World::new(limit);
         world.disk.limit(Some(limit));
-        let mut keeper = Keeper::begin(&world.store, 1, 1);
-        let mut other = Keeper::begin(&world.store, 2, 1);
+        let mut writer = TestWriter::begin(&world.store, 1, 1);
+        let mut other = TestWriter::begin(&world.store, 2, 1);
         for seq in 1..=LAST {
-            keeper.feed.frame(&world.store, seq);
+            writer.feed.frame(&world.store, seq);
             other.feed.frame(&world.store, seq);
             if seq % 10 == 0 && !world.commit() {
-                [&mut keeper, &mut other].into_iter().for_each(|one| one.again(&world.store, seq));
+                [&mut writer, &mut other].into_iter().for_each(|one| one.again(&world.store, seq));
             }
         }
         world.disk.limit(None);
@@ -142,7 +142,7 @@ fn full_disk_loses_nothing_once_space_returns() {
             // The store checks for free space before the window ends.
             world.keep_up(second(50));
             world.commit();
-            [&mut keeper, &mut other].into_iter().for_each(|one| one.again(&world.store, LAST));
+            [&mut writer, &mut other].into_iter().for_each(|one| one.again(&world.store, LAST));
         }
         assert!(world.commit() && world.keep_up(second(LAST)), "{limit}: there is room again");
         nothing_is_missing(world, &format!("limit {limit}"));
@@ -219,22 +219,25 @@ fn missing_of(world: &World, node: NodeId, what: &str) -> (usize, BTreeSet<i64>)
 
 impl Left {
     /// Asserts that any loss was reported, is confined to one node and segment, or is requested again.
-    fn judge(&self, name: &str, what: &str) {
+    fn verify(&self, name: &str, what: &str) {
         let Left { world, missing, .. } = self;
         let report = &world.report;
-        let told = !report.damaged.is_empty()
+        let reported = !report.damaged.is_empty()
             || report.torn_bytes > 0
             || !report.lost.is_empty()
             || !report.quarantined.is_empty()
             || world.store.damaged() > 0;
-        assert!(missing.iter().sum::<usize>() == 0 || told, "{what}: {missing:?} and not a word: {report:?}");
+        assert!(
+            missing.iter().sum::<usize>() == 0 || reported,
+            "{what}: {missing:?} and not a word: {report:?}"
+        );
         if !name.starts_with("log-") && !name.starts_with("chunks-") {
             assert_eq!(*missing, [0; 2], "{what}: {report:?}");
         }
     }
 
     /// Asserts that only the tail of the file's data is missing.
-    fn judge_tail(&self, what: &str) {
+    fn verify_tail(&self, what: &str) {
         for seconds in &self.seconds {
             let gap = seconds.iter().zip(seconds.iter().skip(1)).find(|(one, next)| **next != **one + 1);
             assert_eq!(gap, None, "{what}: {seconds:?}");
@@ -264,7 +267,7 @@ fn truncation_loses_only_the_tail() {
         let what = format!("{name} cut to {length} of {}", whole.len());
         let left = directory.open(name, &whole[..*length], &what);
         // Truncation at a record boundary looks the same as a record that was never written.
-        if name.starts_with("log-") { left.judge_tail(&what) } else { left.judge(name, &what) }
+        if name.starts_with("log-") { left.verify_tail(&what) } else { left.verify(name, &what) }
     }
     verdict("P13", &format!("truncations={}", points.len()));
 }
@@ -282,14 +285,14 @@ fn bit_flip_loses_only_its_segment() {
             bytes[bit / 8] ^= 1 << (bit % 8);
             let what = format!("{name} bit {bit} of {} bytes", whole.len());
             let left = directory.open(name, &bytes, &what);
-            left.judge(name, &what);
+            left.verify(name, &what);
             assert!(left.missing.contains(&0), "{what}: {:?}", left.missing);
             let most = if name.starts_with("chunks-") { 50 } else { STRETCH };
             let seconds: usize = left.seconds.iter().map(BTreeSet::len).sum();
             assert!(seconds <= most, "{what}: {seconds} seconds are gone");
-            let told: u64 = left.world.report.lost.values().sum();
+            let reported: u64 = left.world.report.lost.values().sum();
             assert!(
-                !name.starts_with("log-") || seconds as u64 <= told + 1,
+                !name.starts_with("log-") || seconds as u64 <= reported + 1,
                 "{what}: {seconds}, told {told}"
             );
             flips += 1;
@@ -311,7 +314,7 @@ fn garbage_file_is_reported_and_never_deleted() {
             let left = directory.open(name, bytes, &what);
             // An empty file looks newly created.
             if !bytes.is_empty() {
-                left.judge(name, &what);
+                left.verify(name, &what);
             }
             let aside = left.world.disk.list(Path::new("d/quarantine")).unwrap();
             let kept = left.world.names(name).len() + aside.len();

@@ -145,7 +145,7 @@ impl<'a> Reader<'a> {
                 let (node, class) = (self.node()?, class(self.byte()?)?);
                 Record::Loose { node, class, samples: EncodedRuns::of(&self.loose()?) }
             }
-            14 => Record::Spoilt { node: self.node()?, epoch: self.epoch()?, range: self.range()? },
+            14 => Record::Unreadable { node: self.node()?, epoch: self.epoch()?, range: self.range()? },
             other => return Err(RecordError::Kind(other)),
         })
     }

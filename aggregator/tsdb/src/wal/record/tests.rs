@@ -56,7 +56,7 @@ fn records() -> Vec<Record<'static>> {
         Record::Closed { node, lost },
         Record::Ledger { node, epoch: EPOCH, pieces: vec![arrived, Piece::lost(range, Cause::Node, 0)] },
         Record::Ended { node, epoch: EPOCH },
-        Record::Spoilt { node, epoch: EPOCH, range },
+        Record::Unreadable { node, epoch: EPOCH, range },
         Record::Series { node, id: SeriesId(u32::MAX), seen: WallTime(-1), spec },
         Record::Forgotten { node, next: SeriesId(8) },
         Record::Loose {

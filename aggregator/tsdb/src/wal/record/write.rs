@@ -32,7 +32,7 @@ impl Record<'_> {
             Record::Forgotten { .. } => 10,
             Record::Boot { .. } => 11,
             Record::Loose { .. } => LOOSE,
-            Record::Spoilt { .. } => 14,
+            Record::Unreadable { .. } => 14,
         }
     }
 
@@ -85,7 +85,7 @@ impl Record<'_> {
                 put_numbers(out, [zigzag(node.0), id.0.into(), zigzag(seen.0)]);
                 put_spec(out, spec);
             }
-            Record::Spoilt { node, epoch, range } => {
+            Record::Unreadable { node, epoch, range } => {
                 put(out, zigzag(node.0));
                 put_epoch(out, *epoch);
                 put_range(out, *range);

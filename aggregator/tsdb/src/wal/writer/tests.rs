@@ -41,7 +41,7 @@ impl World {
         let record = Record::Beat { node: NODE, seq, origin };
         let number = self.log.number(Span::FIRST);
         let learned = LedgerUpdate::Frame(NODE, seq, origin);
-        let pushed = self.log.push((Span::FIRST, number), &record, Some(learned));
+        let pushed = self.log.push(Span::FIRST, number, &record, Some(learned));
         assert!(matches!(pushed, PushOutcome::Taken(_)), "{pushed:?}");
     }
 

@@ -22,7 +22,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let (rows, marks) = (state.alert_rows(search), canvas.theme.marks);
     let all = state.alert_rows(&Search::new(""));
     let summary =
-        if search.words().is_empty() { counts(&all) } else { table::summary(state, (rows.len(), all.len())) };
+        if search.words().is_empty() { counts(&all) } else { table::summary(state, rows.len(), all.len()) };
     if rows.is_empty() {
         let inner = canvas.panel(area, "Alerts", &summary);
         return canvas.message(inner, &why_empty(state, all.len()));
@@ -39,7 +39,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         right("SINCE", 6),
         left("SUMMARY", 0),
     ];
-    table::draw(canvas, inner, (columns, Rows { rows: &rows, selected, search }), |alert| {
+    table::draw(canvas, inner, columns, Rows { rows: &rows, selected, search }, |alert| {
         let is_muted = alert.state == Some(AlertState::Firing) && state.is_silenced(alert);
         let cells = [
             if is_muted { dim("silenced") } else { alert_state(alert, marks) },

@@ -63,8 +63,8 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
         return canvas.message(area, &nodes::why_empty(state));
     }
     let firing = state.firing();
-    let lines = tree((state, &firing), &nodes, theme);
-    let (columns, name_width) = fit(&lines, (&nodes, &firing), area.width);
+    let lines = tree(state, &firing, &nodes, theme);
+    let (columns, name_width) = fit(&lines, &nodes, &firing, area.width);
     let cell = |row: Rect, index: usize| Rect {
         x: row.right() - width(&columns[index..]),
         width: columns[index].2,
@@ -117,7 +117,7 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
 }
 
 /// The columns that fit into `room`, and the width of a node's name with its branch.
-fn fit(lines: &[Line], (nodes, firing): (&[&Node], &Firing), room: u16) -> (&'static [Column], usize) {
+fn fit(lines: &[Line], nodes: &[&Node], firing: &Firing, room: u16) -> (&'static [Column], usize) {
     let label_width = |line: &Line| match line {
         Line::Node(branch, node) => branch.chars().count() + 2 + node.name.len(),
         Line::Heading(_) => 0,
@@ -137,7 +137,7 @@ fn width(columns: &[Column]) -> u16 {
 }
 
 /// Clusters, their zones and their nodes. `nodes` is grouped that way.
-fn tree<'a>((state, firing): (&State, &Firing), nodes: &[&'a Node], theme: &Theme) -> Vec<Line<'a>> {
+fn tree<'a>(state: &State, firing: &Firing, nodes: &[&'a Node], theme: &Theme) -> Vec<Line<'a>> {
     let branch = |is_last| if is_last { theme.pick("└ ", "` ") } else { theme.pick("├ ", "| ") };
     let mut lines = Vec::new();
     for members in nodes.chunk_by(|a, b| a.cluster == b.cluster) {

@@ -31,7 +31,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) -> usize {
     let end =
         state.ui.log_end.as_ref().map_or(rows.len(), |end| rows.partition_point(|(at, _)| *at <= end).max(1));
     footnote(state).inspect(|text| canvas.footnote(panel, text));
-    entries(canvas, area, state, (&rows, end))
+    entries(canvas, area, state, &rows, end)
 }
 
 pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
@@ -42,7 +42,7 @@ pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
     if state.lines.error.is_some() {
         canvas.footnote(panel, "events only; view 6 says why");
     }
-    entries(canvas, area, state, (&rows, rows.len()));
+    entries(canvas, area, state, &rows, rows.len());
 }
 
 fn title(state: &State) -> &'static str {
@@ -96,10 +96,10 @@ fn why_empty(state: &State) -> String {
 }
 
 /// Fills the area with the entries before `end`, and with later ones if those run out. Returns how many it shows.
-fn entries(canvas: &mut Canvas, area: Rect, state: &State, (rows, end): (&[Row], usize)) -> usize {
+fn entries(canvas: &mut Canvas, area: Rect, state: &State, rows: &[Row], end: usize) -> usize {
     let (height, is_panel) = (usize::from(area.height), state.view != View::Logs);
     let rows_max = if is_panel { PANEL_ENTRY_ROWS_MAX } else { height };
-    let wrapped = |index: usize| wrap(canvas, rows, index, (area.width, rows_max));
+    let wrapped = |index: usize| wrap(canvas, rows, index, area.width, rows_max);
     let (mut lines, mut first, mut shown) = (Vec::new(), end, 0);
     while first > 0 && lines.len() < height {
         first -= 1;
@@ -124,7 +124,7 @@ fn entries(canvas: &mut Canvas, area: Rect, state: &State, (rows, end): (&[Row],
 }
 
 /// `[hh:mm:ss.mmm] [LEVEL] node service text`, after the date if it differs from the previous entry's.
-fn wrap(canvas: &Canvas, all: &[Row], index: usize, (width, rows_max): (u16, usize)) -> Vec<Line<'static>> {
+fn wrap(canvas: &Canvas, all: &[Row], index: usize, width: u16, rows_max: usize) -> Vec<Line<'static>> {
     let (((at, _), entry), theme) = (all[index], canvas.theme);
     let ((style, level), indent) = (level_label(entry.level), if width < WIDE { 2 } else { INDENT });
     let text_style = if entry.level >= Level::Warn && entry.source.is_empty() { style } else { Style::Plain };

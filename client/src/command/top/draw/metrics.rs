@@ -104,12 +104,12 @@ fn history_cell(state: &State, row: usize, width: u16, theme: &Theme) -> Text {
         }
         None if points.is_empty() && usize::from(width) < metric.hint.len() => dim("no data"),
         None if points.is_empty() => dim(metric.hint),
-        None => sparkline(metric, &points, (state.time(), width), theme),
+        None => sparkline(metric, &points, state.time(), width, theme),
     }
 }
 
 /// One bar per slice of the window, for its largest value. A slice without a value stays empty.
-fn sparkline(metric: &Metric, points: &[(Stamp, f64)], (end, width): (Stamp, u16), theme: &Theme) -> Text {
+fn sparkline(metric: &Metric, points: &[(Stamp, f64)], end: Stamp, width: u16, theme: &Theme) -> Text {
     let bars: Vec<char> = theme.pick("▁▂▃▄▅▆▇█", "_.-=*#").chars().collect();
     // Narrower slices than the step would look like gaps.
     let width = usize::from(width).clamp(1, (WINDOW.as_secs() / (STEP.as_secs() + 1)) as usize);

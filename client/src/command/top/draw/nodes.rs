@@ -47,7 +47,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
 }
 
 pub(crate) fn summary(state: &State, shown: usize) -> String {
-    table::summary(state, (shown, state.shown().nodes.len()))
+    table::summary(state, shown, state.shown().nodes.len())
 }
 
 pub(crate) fn why_empty(state: &State) -> String {
@@ -93,7 +93,7 @@ fn draw_table(canvas: &mut Canvas, area: Rect, state: &State, rows: Rows<&Node>)
         left("NOTES", 0).only_from(90),
     ];
     let firing = state.firing();
-    table::draw(canvas, area, (columns, rows), |node| {
+    table::draw(canvas, area, columns, rows, |node| {
         let name = clip(&node.name, usize::from(area.width / 3), theme);
         [
             if state.node.as_ref() == Some(&node.name) { bold(name) } else { Text::plain(name) },

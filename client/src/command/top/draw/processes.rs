@@ -14,7 +14,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
         (state.process_rows(), state.processes.as_ref().map(Vec::len), state.at.is_none());
     let what = if is_live { "Processes" } else { "Process groups" };
     let title = format!("{what} on {}", state.node.as_deref().unwrap_or("no node"));
-    let area = canvas.panel(panel, &title, &table::summary(state, (rows.len(), total.unwrap_or(0))));
+    let area = canvas.panel(panel, &title, &table::summary(state, rows.len(), total.unwrap_or(0)));
     if let Some(reason) = why_none(state, rows.is_empty()) {
         return canvas.message(area, &reason);
     }
@@ -36,7 +36,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
     ];
     let known = |count: Option<u64>| Text::plain(count.map_or_else(|| "-".to_owned(), bytes));
     let search = &Search::new(&state.list().filter);
-    table::draw(canvas, area, (columns, Rows { rows: &rows, selected, search }), |process| {
+    table::draw(canvas, area, columns, Rows { rows: &rows, selected, search }, |process| {
         [
             process.pid.to_string().into(),
             Text::plain(&process.user),

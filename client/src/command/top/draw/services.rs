@@ -20,7 +20,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let (rows, theme, is_live) = (state.service_rows(), canvas.theme, state.at.is_none());
     let total = state.shown().services.as_ref().map(|all| all.len());
-    let summary = table::summary(state, (rows.len(), total.unwrap_or(0)));
+    let summary = table::summary(state, rows.len(), total.unwrap_or(0));
     if rows.is_empty() {
         let inner = canvas.panel(area, "Services", &summary);
         let (slot, when_none) = if is_live {
@@ -46,7 +46,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         left("REASON", 0),
     ];
     let search = &Search::new(&state.list().filter);
-    table::draw(canvas, inner, (columns, Rows { rows: &rows, selected, search }), |service| {
+    table::draw(canvas, inner, columns, Rows { rows: &rows, selected, search }, |service| {
         let [day, week, month] = uptime_cells(state.uptimes.get(&service.name).unwrap_or(service));
         [
             Text::plain(&service.name),

@@ -63,7 +63,8 @@ impl Column {
 pub(crate) fn draw<T, const N: usize>(
     canvas: &mut Canvas,
     area: Rect,
-    (columns, rows): ([Column; N], Rows<T>),
+    columns: [Column; N],
+    rows: Rows<T>,
     cells: impl Fn(&T) -> [Text; N],
 ) {
     let first = first_visible(rows.selected, rows.rows.len(), area.height.saturating_sub(1));
@@ -88,7 +89,7 @@ pub(crate) fn first_visible(selected: usize, length: usize, height: u16) -> usiz
 }
 
 /// For a panel's title: `12 of 100 match "db", by CPU`.
-pub(crate) fn summary(state: &State, (shown, total): (usize, usize)) -> String {
+pub(crate) fn summary(state: &State, shown: usize, total: usize) -> String {
     let list = state.list();
     let count = if list.filter.is_empty() {
         total.to_string()

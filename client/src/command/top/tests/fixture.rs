@@ -98,7 +98,7 @@ impl Top {
             resident_bytes: None,
             configuration: None,
             certificates: Vec::new(),
-            doors: Vec::new(),
+            listeners: Vec::new(),
             limits: Vec::new(),
             refused: BTreeMap::new(),
             newer_agents: 0,

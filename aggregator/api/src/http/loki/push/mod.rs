@@ -75,7 +75,7 @@ pub(super) async fn receive(
     // The HTTP server enforces the body limits and reports violations itself.
     let body = to_bytes(body, usize::MAX).await.map_err(|_| LokiError::bad("the body is incomplete"))?;
     // The task outlives a client that disconnects, so that its progress is recorded.
-    let task = tokio::spawn(async move { receiver.process(head.headers, (body, reserved)).await });
+    let task = tokio::spawn(async move { receiver.process(head.headers, body, reserved).await });
     task.await.map_err(internal)?.map(|()| StatusCode::NO_CONTENT)
 }
 
@@ -89,7 +89,8 @@ impl Receiver {
     async fn process(
         &self,
         headers: HeaderMap,
-        (body, reserved): (Bytes, OwnedSemaphorePermit),
+        body: Bytes,
+        reserved: OwnedSemaphorePermit,
     ) -> Result<(), LokiError> {
         let decoder = acquire(&self.decoders, 1).await?;
         let decoded = tokio::task::spawn_blocking(move || (sha256(&body), decode(&headers, &body)));

@@ -17,7 +17,7 @@ async fn gone() -> Rig {
 }
 
 async fn ask(rig: &Rig, method: &str, path: &str, body: Value) -> (u16, Value) {
-    let (status, _, answer) = send(&rig.rest, (method, path), body.to_string()).await;
+    let (status, _, answer) = send(&rig.rest, method, path, body.to_string()).await;
     (status, answer)
 }
 
@@ -100,11 +100,11 @@ async fn creates_alert_without_rule() {
 #[tokio::test]
 async fn lists_all_active_alerts_by_default() {
     let rig = rig().await;
-    let said = |n: usize| {
+    let describe = |n: usize| {
         let labels = LabelSet::new([("alertname", "Flood".to_owned()), ("n", n.to_string())]);
         (AlertContent { labels, annotations: Vec::new(), severity: Severity::Warning, value: 1.0 }, 600_000)
     };
-    rig.rest.board.alerts.hear((0..1_500).map(said).collect()).await.unwrap();
+    rig.rest.board.alerts.post((0..1_500).map(describe).collect()).await.unwrap();
     let list = data(&rig, "/prometheus/api/v1/alerts").await;
     assert_eq!(list["alerts"].as_array().unwrap().len(), 1_500);
     let (_, _, page) = call(&rig.rest, "GET", "/api/v1/alerts?status=firing").await;

@@ -14,7 +14,7 @@ fn at(seconds: i64) -> WallTime {
 /// A node that is sampled every second, and its reported gaps.
 struct Life {
     line: Timeline,
-    said: std::collections::BTreeMap<u64, Vec<Gap>>,
+    reported: std::collections::BTreeMap<u64, Vec<Gap>>,
 }
 
 impl Life {
@@ -23,7 +23,7 @@ impl Life {
     }
 
     fn of(line: Timeline) -> Life {
-        Life { line, said: Default::default() }
+        Life { line, reported: Default::default() }
     }
 
     fn lives(mut self, epoch: Epoch, boot_id: [u8; 16], seconds: std::ops::RangeInclusive<i64>) -> Life {
@@ -46,14 +46,14 @@ impl Life {
         for (part, gaps) in
             self.line.sweep(SweepInput { now: at(now), failing: &failing, dropped: Some(dropped) })
         {
-            self.said.insert(part, gaps);
+            self.reported.insert(part, gaps);
         }
         self
     }
 
     /// Checks the current gaps, as `from-to cause` with a star if backfilled.
     fn check(self, expect: &[&str]) -> Life {
-        let mut gaps: Vec<&Gap> = self.said.values().flatten().collect();
+        let mut gaps: Vec<&Gap> = self.reported.values().flatten().collect();
         gaps.sort_by_key(|gap| gap.from);
         let one = |gap: &Gap| {
             let to = gap.to.map_or_else(|| "…".to_owned(), |to| (to.0 / SECOND).to_string());
@@ -116,9 +116,9 @@ fn backfill_may_overtake_the_first_live_frame() {
 #[test]
 fn attributes_aggregator_downtime() {
     let last = |seconds| {
-        let heard = LastHeard { at: at(seconds), due_ms: 1000, epoch: EPOCH, boot_id: BOOT };
+        let last_frame = LastFrame { at: at(seconds), due_ms: 1000, epoch: EPOCH, boot_id: BOOT };
         let run = Run { started: at(200), before: Some(at(111)), next: 1 };
-        Life::of(Timeline::restore(run, Some(heard), Vec::new()))
+        Life::of(Timeline::restore(run, Some(last_frame), Vec::new()))
     };
     let soon = last(110).seen(201).check(&["110-… aggregator_down"]).lives(EPOCH, BOOT, 203..=210);
     let soon = soon.seen(211).check(&["110-203 aggregator_down"]);
@@ -137,7 +137,7 @@ fn attributes_aggregator_downtime() {
 
 #[test]
 fn restores_gaps_after_restart() {
-    let heard = LastHeard { at: at(300), due_ms: 1000, epoch: EPOCH, boot_id: BOOT };
+    let last_frame = LastFrame { at: at(300), due_ms: 1000, epoch: EPOCH, boot_id: BOOT };
     let gap = |from, to: Option<i64>, cause, collector: Option<&str>| Gap {
         collector: collector.map(Into::into),
         from: at(from),
@@ -146,19 +146,19 @@ fn restores_gaps_after_restart() {
         samples: 0,
         filled: None,
     };
-    let said = vec![
+    let reported = vec![
         (3, gap(100, Some(120), GapCause::LinkDown, None)),
         (4, gap(200, None, GapCause::CollectorTimeout, Some("cpu"))),
         (5, gap(300, None, GapCause::Unknown, None)),
     ];
     let run = Run { started: at(400), before: Some(at(390)), next: 6 };
-    let life = Life::of(Timeline::restore(run, Some(heard), said));
+    let life = Life::of(Timeline::restore(run, Some(last_frame), reported));
     let life = life
         .sends(101..=119)
         .lives(EPOCH, BOOT, 401..=402)
         .seen(402)
         .check(&["100-120 link_down*", "300-401 link_down"]);
-    assert!(life.said.contains_key(&3) && life.said.contains_key(&5), "{:?}", life.said);
+    assert!(life.reported.contains_key(&3) && life.reported.contains_key(&5), "{:?}", life.reported);
     life.seen(425).check(&[
         "100-120 link_down*",
         "200-402 collector_timeout of cpu",
@@ -188,8 +188,9 @@ fn places_declared_losses_in_missing_range() {
     life.line.counted(&overflow(5));
     let life = life.lives(EPOCH, BOOT, 150..=151).looked(151, &[], &overflow(5));
     let life = life.check(&["110-150 link_down"]).sends(131..=149).looked(160, &[], &overflow(205));
-    let said = ["110-131 link_down", "110-131 overflow 200 samples", "131-150 link_down*", "151-… unknown"];
-    life.check(&said);
+    let reported =
+        ["110-131 link_down", "110-131 overflow 200 samples", "131-150 link_down*", "151-… unknown"];
+    life.check(&reported);
     let quota = |count| [(GapCause::Quota, count)];
     let mut life = Life::new(Run::default()).lives(EPOCH, BOOT, 100..=110);
     life.line.counted(&[]);
@@ -212,7 +213,7 @@ fn outages_are_bounded() {
     for round in 0..100 {
         life = life.lives(EPOCH, BOOT, round * 100..=round * 100 + 10).seen(round * 100 + 10);
     }
-    assert_eq!((life.line.holes.len(), life.said.len()), (HOLES_MAX, 99));
+    assert_eq!((life.line.holes.len(), life.reported.len()), (HOLES_MAX, 99));
 }
 
 impl Life {

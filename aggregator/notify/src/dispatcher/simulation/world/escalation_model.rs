@@ -18,12 +18,12 @@ impl World {
                 truth.chain = None;
                 continue;
             }
-            let is_heard = truth.alert.state == AlertState::Firing && !is_silenced;
+            let is_wanted = truth.alert.state == AlertState::Firing && !is_silenced;
             let Some((steps, since)) = &mut truth.chain else {
-                truth.chain = is_heard.then_some((0, self.now));
+                truth.chain = is_wanted.then_some((0, self.now));
                 continue;
             };
-            if !is_heard {
+            if !is_wanted {
                 *since = self.now + ROUND_MS;
             } else if STEPS_MS.get(*steps).is_some_and(|wait| self.now - *since >= *wait) {
                 (*steps, *since) = (*steps + 1, self.now);
@@ -33,7 +33,7 @@ impl World {
     }
 
     /// Checks that every step came within one iteration of its due time.
-    pub(super) fn judge_steps(&self) -> Result<(), String> {
+    pub(super) fn verify_steps(&self) -> Result<(), String> {
         let recent = self.now - 2 * ROUND_MS;
         for (step, expected) in self.expected.iter().filter(|(_, at)| **at < recent) {
             match self.steps.get(step) {

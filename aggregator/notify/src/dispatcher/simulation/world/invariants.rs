@@ -19,10 +19,10 @@ impl World {
             let is_silenced = self.is_silenced(number, self.now);
             let truth = &mut self.alerts[number];
             if truth.alert.state != AlertState::Firing || is_silenced {
-                truth.heard_from = None;
+                truth.due_from = None;
                 continue;
             }
-            let from = *truth.heard_from.get_or_insert(self.now);
+            let from = *truth.due_from.get_or_insert(self.now);
             let fired = truth.alert.fired.map_or(0, WallTime::as_millis);
             if self.now - from > 3_000 + 3 * LATE_MS {
                 self.oracle.owed.insert((number, fired));
@@ -33,7 +33,7 @@ impl World {
     /// Checks the pages created in this iteration.
     pub(super) fn watch(&mut self) -> Result<(), String> {
         let (_, outbox) = self.pager.parts();
-        let pages = outbox.waiting().map(|(_, letter)| &letter.page);
+        let pages = outbox.waiting().map(|(_, queued)| &queued.page);
         let fresh: Vec<Page> = pages.filter(|page| page.at == at(self.now)).cloned().collect();
         for page in fresh {
             for (number, fired) in firings(&page) {

@@ -62,12 +62,12 @@ impl World {
             }
             Change::Lapsed => (alert.state, alert.ack) = (AlertState::Firing, None),
         }
-        self.unkept.push(Transition { seq: 0, at: now, change, alert: Arc::new(truth.alert.clone()) });
+        self.uncommitted.push(Transition { seq: 0, at: now, change, alert: Arc::new(truth.alert.clone()) });
     }
 
     /// The alert engine also restarts from its stored state.
-    pub(super) fn forget_unkept(&mut self) {
-        for transition in std::mem::take(&mut self.unkept) {
+    pub(super) fn forget_uncommitted(&mut self) {
+        for transition in std::mem::take(&mut self.uncommitted) {
             let number: usize = transition.alert.id[1..].parse().unwrap();
             let last = self.log.iter().rev().find(|kept| kept.alert.id == transition.alert.id);
             let truth = &mut self.alerts[number];
@@ -75,7 +75,7 @@ impl World {
             let never = Alert { state: AlertState::Resolved, fired: None, ack: None, ..truth.alert.clone() };
             truth.past.push((self.now, truth.alert.state));
             truth.alert = before.unwrap_or(never);
-            truth.heard_from = None;
+            truth.due_from = None;
             if transition.change == Change::Fired {
                 self.oracle.owed.retain(|owed| Some(*owed) != firing(&transition.alert));
             }
@@ -91,7 +91,7 @@ impl World {
             by: "alice".into(),
             comment: "".into(),
         };
-        self.silence.filter(|_| !self.is(Mutant::SilenceNotHeard)).into_iter().map(silence).collect()
+        self.silence.filter(|_| !self.is(Mutant::SilenceMissed)).into_iter().map(silence).collect()
     }
 
     pub(super) fn is_silenced(&self, number: usize, now: i64) -> bool {
@@ -102,7 +102,7 @@ impl World {
     pub(super) fn mend(&mut self) {
         self.is_steady = true;
         self.silence = None;
-        self.moods.values_mut().for_each(|mood| *mood = ReceiverBehaviour::Good);
+        self.behaviours.values_mut().for_each(|behaviour| *behaviour = ReceiverBehaviour::Good);
     }
 
     /// Resolves all alerts.
