@@ -440,7 +440,7 @@ mod tests {
         spool.acknowledge(1, &[]);
         spool.push(tick(2));
         let messages = session.due(&spool, at(2)).unwrap();
-        assert!(matches!(messages[0], AgentMessage::Register(_)), "{said:?}");
+        assert!(matches!(messages[0], AgentMessage::Register(_)), "{messages:?}");
     }
 
     #[test]

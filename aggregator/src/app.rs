@@ -1,74 +1,56 @@
 //! Entry point of the aggregator: loads the configuration, builds every component and runs them.
 
-mod advertised;
-mod alert;
-mod authority;
-mod ca_bundle;
-mod cert_metrics;
-mod certificate;
-mod checkpoint;
-mod checks;
-mod clock;
-mod config_diff;
-mod config_series;
+mod alerting;
+pub(crate) mod command;
 mod configuration;
-mod database;
-mod doctor;
-mod durations;
-mod evidence;
-mod export;
-mod gap;
-mod health;
-mod host_addresses;
-mod import;
-mod ingest_routes;
-mod init;
-mod leader;
+mod ha;
 mod listeners;
-mod live;
-mod local_admin;
-mod log_export;
-mod logs;
-mod maintenance;
-mod migrate;
-mod node_expiry;
-mod pages;
-mod periodic_series;
+mod monitoring;
 mod process;
-mod public_url;
-mod reload;
-mod remote_read;
-mod removed_checks;
-mod reserve;
-mod restore;
-pub(crate) mod route_test;
-mod route_warnings;
-mod rule_test;
-mod scrape;
+mod self_metrics;
 mod services;
-mod shards;
-mod start;
-mod state;
 mod status;
 mod storage;
-mod web;
 
 #[cfg(test)]
-pub(crate) use leader::reconnect_time;
+pub(crate) use crate::app::ha::leader::reconnect_time;
 
+use crate::app::alerting::alert;
+use crate::app::alerting::evidence;
+use crate::app::alerting::pages;
+use crate::app::command::run::{open_listeners, start};
+use crate::app::configuration::reload::{Reload, ReloadTargets};
+use crate::app::ha::checkpoint;
+use crate::app::ha::leader::standby::{Compiled, Promotion};
+use crate::app::ha::leader::{Leader, NotifyGate};
+use crate::app::ha::shards;
+use crate::app::listeners::public_url::PublicUrl;
+use crate::app::monitoring::checks;
+use crate::app::monitoring::gap;
+use crate::app::monitoring::health;
+use crate::app::monitoring::maintenance;
+use crate::app::monitoring::node_expiry;
+use crate::app::monitoring::scrape;
+use crate::app::self_metrics::cert_metrics;
+use crate::app::self_metrics::config_series;
+use crate::app::storage::clock;
+use crate::app::storage::database;
+use crate::app::storage::export;
+use crate::app::storage::log_export;
+use crate::app::storage::logs;
+use crate::app::storage::remote_read;
+use crate::app::storage::reserve;
+use crate::app::storage::state::State;
 use crate::cli::{CaCommand, Cli, Command, Import, Run};
 use crate::config::Config;
 use configuration::{ConfigSource, configure, made};
 use futures_util::future::{OptionFuture, join3};
-use leader::standby::{Compiled, Promotion};
-use leader::{Leader, NotifyGate};
 use listeners::{Listeners, Services};
 use process::{runtime, write_ready};
-use public_url::PublicUrl;
 use quorate_alerting::handle::Alerts;
 use quorate_alerting::rule_manager::RuleManager;
-use quorate_api::export::state_files::StateFiles;
 use quorate_api::grpc::diagnostic::Configuration;
+use quorate_api::state_export::state_files::StateFiles;
 use quorate_common::clock::Clock;
 use quorate_common::config::Loaded;
 use quorate_common::lock::StateLock;
@@ -83,10 +65,7 @@ use quorate_health::task;
 use quorate_ingest::connections::Agents;
 use quorate_limits::Limits;
 use quorate_rules::RuleSet;
-use reload::{Reload, ReloadTargets};
 use services::Parts;
-use start::{open_listeners, start};
-use state::State;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::History;
@@ -105,17 +84,17 @@ pub(crate) fn main(mut cli: Cli, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         None => start(&cli.run, wall),
         Some(Command::Run(run)) => start(&run, wall),
         Some(Command::CheckConfig { common }) => configuration::check(&common),
-        Some(Command::TestRules { files }) => rule_test::run(&files),
-        Some(Command::TestRoutes(flags)) => route_test::run(&flags, wall.now().wall),
-        Some(Command::Import(Import::Alertmanager(flags))) => import::alertmanager(&flags),
-        Some(Command::Ca(CaCommand::Rotate(change))) => authority::change(&change),
-        Some(Command::Ca(CaCommand::Export(flags))) => ca_bundle::export(&flags),
-        Some(Command::Ca(CaCommand::Import(flags))) => ca_bundle::import(&flags, wall.now().wall),
-        Some(Command::Restore(flags)) => restore::run(&flags),
-        Some(Command::MigrateDatabase { common }) => migrate::run(&common),
+        Some(Command::TestRules { files }) => command::test_rules::run(&files),
+        Some(Command::TestRoutes(flags)) => command::test_routes::run(&flags, wall.now().wall),
+        Some(Command::Import(Import::Alertmanager(flags))) => command::import::alertmanager(&flags),
+        Some(Command::Ca(CaCommand::Rotate(change))) => command::ca::change(&change),
+        Some(Command::Ca(CaCommand::Export(flags))) => command::ca_bundle::export(&flags),
+        Some(Command::Ca(CaCommand::Import(flags))) => command::ca_bundle::import(&flags, wall.now().wall),
+        Some(Command::Restore(flags)) => command::restore::run(&flags),
+        Some(Command::MigrateDatabase { common }) => command::migrate_database::run(&common),
         Some(Command::ResetClock { force, common }) => clock::reset(&common, force, &*wall),
-        Some(Command::Init(flags)) => init::run(&flags, wall.now().wall),
-        Some(Command::Doctor { json, common }) => doctor::run(&common, json, wall.now().wall),
+        Some(Command::Init(flags)) => command::init::run(&flags, wall.now().wall),
+        Some(Command::Doctor { json, common }) => command::doctor::run(&common, json, wall.now().wall),
     }
 }
 

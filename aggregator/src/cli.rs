@@ -1,6 +1,6 @@
 //! The aggregator's command line.
 
-use crate::app::route_test::{parse_labels, parse_time};
+use crate::app::command::test_routes::{parse_labels, parse_time};
 use clap::{Args, Parser, Subcommand};
 use quorate_common::model::time::WallTime;
 use quorate_common::telemetry::{Format, Level};

@@ -260,8 +260,8 @@ pub mod serve {
         pub mod board {
             pub use quorate_api::dto::alert_view::{AlertView as Board, *};
         }
-        pub use quorate_api::export::state_files as file;
         pub use quorate_api::grpc::alert::convert as message;
+        pub use quorate_api::state_export::state_files as file;
         pub mod news {
             pub use quorate_api::grpc::alert::watch::{AlertWatch as AlertNews, *};
         }
@@ -270,7 +270,7 @@ pub mod serve {
     }
     pub use quorate_api::grpc::backup;
     pub use quorate_api::grpc::cluster;
-    pub use quorate_api::server::auth;
+    pub use quorate_api::grpc::server::auth;
     pub mod diagnostic {
         pub use quorate_api::grpc::diagnostic::{ListenerInfo as Door, ReloadOutcome as Reloaded, *};
     }
@@ -279,15 +279,15 @@ pub mod serve {
         pub use quorate_api::dto::evidence::convert as message;
         pub use quorate_api::dto::evidence::*;
     }
-    pub use quorate_api::server::call_limits as guard;
+    pub use quorate_api::grpc::server::call_limits as guard;
     pub mod http {
         pub use quorate_api::http::*;
         pub mod access {
             pub use quorate_api::http::access::{RequiredAccess as Least, *};
         }
         pub mod alertmanager {
-            pub use quorate_api::http::alertmanager::openapi as document;
-            pub use quorate_api::http::alertmanager::*;
+            pub use quorate_api::alertmanager::openapi as document;
+            pub use quorate_api::alertmanager::*;
         }
         pub mod credential {
             pub use quorate_api::http::credential::{CredentialRejection as Unreadable, *};
@@ -298,22 +298,22 @@ pub mod serve {
             };
         }
         pub mod host {
-            pub use quorate_api::http::host::{HostError as Foreign, *};
+            pub use quorate_api::http::cross_site::{HostError as Foreign, *};
         }
         pub use quorate_api::http::ui as page;
         pub mod prometheus {
-            pub use quorate_api::http::prometheus::openapi as document;
-            pub use quorate_api::http::prometheus::{GapWarnings as Missing, *};
+            pub use quorate_api::prometheus::openapi as document;
+            pub use quorate_api::prometheus::{GapWarnings as Missing, *};
         }
         pub mod rest {
-            pub use quorate_api::export::redis_keys as cache;
-            pub use quorate_api::http::rest::*;
+            pub use quorate_api::rest::*;
+            pub use quorate_api::state_export::redis_keys as cache;
         }
-        pub use quorate_api::http::remote_write as write;
+        pub use quorate_api::prometheus::remote_write as write;
     }
     pub use quorate_api::grpc::cert_issuer as issue;
     pub use quorate_api::grpc::login_link as link;
-    pub use quorate_api::server::listener as listen;
+    pub use quorate_api::grpc::server::listener as listen;
     pub mod live {
         pub use quorate_api::live::{FeedBacklog as News, *};
     }
@@ -325,7 +325,7 @@ pub mod serve {
         pub use quorate_api::grpc::range::{MatchedSeries as Found, *};
     }
     pub use quorate_api::grpc::renew;
-    pub use quorate_api::server::denial_audit as refusal;
+    pub use quorate_api::grpc::server::denial_audit as refusal;
     pub mod rule {
         pub use quorate_api::grpc::rule::{RuleHandler as RuleCalls, *};
         pub mod book {

@@ -354,7 +354,7 @@ mod tests {
         assert_eq!(receive(&socket), "STATUS=fine\nWATCHDOG=1\n");
         // The task stalls, so watchdog pings stop after its timeout.
         let lines: Vec<String> = std::iter::repeat_with(|| receive(&socket)).take(8).collect();
-        assert!(lines.len() - lines.iter().filter(|one| one.contains("WATCHDOG")).count() >= 4, "{said:?}");
+        assert!(lines.len() - lines.iter().filter(|one| one.contains("WATCHDOG")).count() >= 4, "{lines:?}");
         assert_eq!(lines[7], "STATUS=work is stalled, fine\n");
         pulse.beat();
         while receive(&socket) != "STATUS=fine\nWATCHDOG=1\n" {}

@@ -12,19 +12,18 @@
 
 mod child;
 mod ingest;
-pub mod keeper;
 pub mod query;
 pub mod remote;
 mod restart;
 pub mod rival;
 pub mod words;
+pub mod writer;
 
 pub use child::run as run_child;
 
 use crate::report::Figure;
 use anyhow::ensure;
 use ingest::{OVER, Outcome};
-use keeper::StoreWriter;
 use query::Days;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
@@ -34,6 +33,7 @@ use rival::{Fed, Make, Rival};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::path::{Path, PathBuf};
 use words::{Fleet, Recorded, SECOND, Word};
+use writer::StoreWriter;
 
 pub const MAKES: [(Make, &str); 2] = [
     (Make::Prometheus, "Prometheus 2.42 (Debian), defaults, the same samples by remote write, same run"),

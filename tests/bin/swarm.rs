@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use clap::Parser;
 use quorate_common::program::raise_descriptors;
 use quorate_proto::v1;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::oracle::Oracle;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm, enrol};

@@ -65,7 +65,7 @@ async fn restored_aggregator_resumes_from_backup() {
 
     let (code, text) = restore(&cluster, &[archive]).await;
     let running = format!("is in use by process {}", cluster.aggregator.pid);
-    assert!(code == Some(1) && text.contains(&running), "{said}");
+    assert!(code == Some(1) && text.contains(&running), "{text}");
     assert_eq!(restore(&cluster, &["--check", archive]).await.0, Some(0));
 
     let state = cluster.dir().join("aggregator");
@@ -92,11 +92,11 @@ async fn elsewhere(mut cluster: Cluster, state: &Path, archive: &str) -> Cluster
     let lost = state.with_extension("lost");
     std::fs::rename(state, &lost).unwrap();
     let (code, text) = restore(&cluster, &[archive]).await;
-    assert_eq!(code, Some(0), "{said}");
+    assert_eq!(code, Some(0), "{text}");
     // Backups do not contain the admin's credential.
     std::fs::rename(lost.join("admin"), state.join("admin")).unwrap();
     let (code, text) = restore(&cluster, &[archive]).await;
-    assert!(code == Some(1) && text.contains("is not empty"), "{said}");
+    assert!(code == Some(1) && text.contains("is not empty"), "{text}");
     cluster.revive_aggregator().await
 }
 

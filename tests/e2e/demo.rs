@@ -3,7 +3,7 @@
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::{GetHealthRequest, Health};
 use quorate_tests::cluster::now;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use quorate_tests::figure::figure;
 use quorate_tests::process::Process;
 use quorate_tests::programs;

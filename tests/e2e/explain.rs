@@ -55,8 +55,8 @@ async fn explain_and_plan_reproduce_node_failure() {
     agents[0].kill();
     sink.until(|received| !keys(received, "firing", "n1").is_empty()).await;
     let body = explained(&cluster, "n1", "told").await;
-    assert!(body["summary"].as_str().unwrap().contains("team was notified"), "{told:#}");
-    assert!(body["reasons"].as_array().unwrap().iter().all(|reason| reason["mark"] != "stop"), "{told:#}");
+    assert!(body["summary"].as_str().unwrap().contains("team was notified"), "{body:#}");
+    assert!(body["reasons"].as_array().unwrap().iter().all(|reason| reason["mark"] != "stop"), "{body:#}");
 
     client(&cluster, &["silence", "add", "node=n2", "--for", "1h", "--comment", "new disk"]).await;
     agents[1].kill();
@@ -78,7 +78,7 @@ async fn explain_and_plan_reproduce_node_failure() {
     let (plan, after) = until_some("the plan has the end", planned).await;
     assert_eq!((&after["alerts"], &after["pages"]), (&2.into(), &really[0].into()), "{plan:#}");
     assert_eq!((really, &plan["same"]), ([1, 1], &true.into()), "{plan:#}");
-    assert!(keys(&received, "firing", "n2").is_empty(), "{heard:#?}");
+    assert!(keys(&received, "firing", "n2").is_empty(), "{received:#?}");
 }
 
 #[tokio::test]

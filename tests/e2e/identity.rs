@@ -7,7 +7,7 @@ use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use quorate_proto::v1::query_service_client::QueryServiceClient;
 use quorate_proto::v1::{MemberRole, Role};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use quorate_tests::programs;
 use quorate_tests::wait::WAIT_MAX;
 use tonic::transport::Channel;

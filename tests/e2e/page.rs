@@ -52,7 +52,7 @@ async fn killed_agent_pages_once_and_resolves_once() {
     let first = pages(&received, "firing")[0].at.boot;
     figure("alert.kill_to_page_ms", first.since(killed).as_millis());
     let received = sink.until(|received| arrived(&pages(received, "firing")) > 0).await;
-    assert_eq!(keys(&pages(&received, "firing")).len(), 1, "{heard:#?}");
+    assert_eq!(keys(&pages(&received, "firing")).len(), 1, "{received:#?}");
 
     cluster.aggregator.kill();
     let cluster = cluster.revive_aggregator().await;
@@ -60,12 +60,12 @@ async fn killed_agent_pages_once_and_resolves_once() {
     let _agent = cluster.start_agent("n1");
     let received = sink.until(|received| arrived(&pages(received, "resolved")) > 0).await;
     let (fired, resolved) = (pages(&received, "firing"), pages(&received, "resolved"));
-    assert_eq!((keys(&fired).len(), keys(&resolved).len()), (1, 1), "{heard:#?}");
-    assert!(keys(&fired).is_disjoint(&keys(&resolved)), "{heard:#?}");
+    assert_eq!((keys(&fired).len(), keys(&resolved).len()), (1, 1), "{received:#?}");
+    assert!(keys(&fired).is_disjoint(&keys(&resolved)), "{received:#?}");
     // If killed between delivery and recording it, the aggregator resends with the same key and marks the repeat.
     let taken = fired.iter().filter(|page| page.turn == Turn::status(200));
     let is_reported = |page: &&&Received| page.json()["possibleDuplicate"] == true;
-    assert_eq!(taken.clone().skip(1).filter(is_reported).count(), taken.count() - 1, "{heard:#?}");
+    assert_eq!(taken.clone().skip(1).filter(is_reported).count(), taken.count() - 1, "{received:#?}");
 }
 
 /// Latency is left to `make bench`, because test machines are busy.
@@ -168,6 +168,9 @@ async fn dead_host_with_thirty_rules_pages_once() {
     let is_mark = |page: &Received| page.body.contains("\"Mark\"");
     let received = sink.until(|received| received.iter().any(is_mark)).await;
     let reported: Vec<&Received> = received.iter().filter(|page| mentions_hosts(page, &killed)).collect();
-    assert_eq!((reported.len(), pages(&received, "firing").len()), (1, 1), "{heard:#?}");
-    assert!(reported[0].body.contains("The cluster will lose quorum if one more node fails."), "{told:?}");
+    assert_eq!((reported.len(), pages(&received, "firing").len()), (1, 1), "{received:#?}");
+    assert!(
+        reported[0].body.contains("The cluster will lose quorum if one more node fails."),
+        "{reported:?}"
+    );
 }

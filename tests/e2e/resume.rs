@@ -99,7 +99,7 @@ async fn alerts_acknowledgements_and_silences_survive_kill() {
         v1::CreateAlertRequest { name: "Mark".into(), severity: "critical".into(), ..Default::default() };
     AlertServiceClient::new(cluster.channel.clone()).create_alert(mark).await.unwrap();
     let received = sink.until(|received| !pages(received, "Mark").is_empty()).await;
-    assert_eq!((pages(&received, "Known").len(), pages(&received, "Quiet").len()), (1, 0), "{heard:#?}");
+    assert_eq!((pages(&received, "Known").len(), pages(&received, "Quiet").len()), (1, 0), "{received:#?}");
     let acked = alert(&cluster, "Known", AlertState::Acknowledged).await.expect("somebody looks after it");
     assert_eq!(acked.ack.unwrap().ack_message, "mine");
     let mut silences = SilenceServiceClient::new(cluster.channel.clone());

@@ -183,7 +183,7 @@ async fn leader_notifies_while_the_database_hangs() {
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
     agent.kill();
     let received = sink.until(|received| node_down(received, "n1").is_some()).await;
-    assert_eq!(node_down(&received, "n1").unwrap().json()["durable"], false, "{heard:?}");
+    assert_eq!(node_down(&received, "n1").unwrap().json()["durable"], false, "{received:?}");
     until_logged(&cluster.aggregator, "failed to renew the lease", 1).await;
 
     // The old connections stay dead.

@@ -1,7 +1,7 @@
 //! A test cluster: one aggregator, its admin and agents, in one temporary directory.
 
 use crate::Programs;
-use crate::door::{Files, enrol_person};
+use crate::credentials::{Files, enrol_person};
 use crate::launch::{listen, reserve};
 use crate::netns::Host;
 use crate::process::{Ended, Process};
@@ -51,7 +51,7 @@ pub struct Cluster {
     /// The aggregator's environment at every start.
     variables: Vec<(String, String)>,
     /// Its ports, which stay reserved while it is down.
-    ports: [TcpSocket; 2],
+    reserved: [TcpSocket; 2],
     // Dropped last, after the processes that write to it.
     dir: TempDir,
 }
@@ -125,12 +125,12 @@ impl Cluster {
         }
         let variables: Vec<_> =
             variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let ports = [address; 2].map(reserve);
-        let [grpc, enrol] = ports.each_ref().map(|port| port.local_addr().unwrap().to_string());
+        let reserved = [address; 2].map(reserve);
+        let [grpc, enrol] = reserved.each_ref().map(|port| port.local_addr().unwrap().to_string());
         let (aggregator, addresses) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
         let channel = Files::below(&state.join("admin"), "admin").open(&addresses.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, ports, dir }
+        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, reserved, dir }
     }
 
     /// Replaces the config file. Does not trigger a reload.
@@ -166,8 +166,16 @@ impl Cluster {
 
     /// Waits for a signalled or killed aggregator to exit, then restarts it.
     pub async fn revive_aggregator(self) -> Cluster {
-        let Cluster { mut aggregator, recorder, channel, ports: addresses, programs, variables, ports, dir } =
-            self;
+        let Cluster {
+            mut aggregator,
+            recorder,
+            channel,
+            ports: addresses,
+            programs,
+            variables,
+            reserved,
+            dir,
+        } = self;
         drop((recorder, channel));
         aggregator.ended().await;
         let at = (&*addresses.grpc, &*addresses.enrol);
@@ -175,7 +183,7 @@ impl Cluster {
         let admin = Files::below(&dir.path().join("aggregator/admin"), "admin");
         let channel = admin.open(&addresses.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, ports, dir }
+        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, reserved, dir }
     }
 
     /// The cluster's temporary directory.

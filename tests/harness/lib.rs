@@ -18,12 +18,12 @@
 pub mod built_in;
 pub mod chaos;
 pub mod cluster;
+pub mod credentials;
 pub mod crossing;
 pub mod dashboard;
 pub mod delivery;
 pub mod deployment;
 pub mod detect;
-pub mod door;
 pub mod exporter;
 pub mod figure;
 pub mod http;

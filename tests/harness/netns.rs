@@ -37,7 +37,7 @@ const RULES: &str = "table inet quorate {
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
     /// A command failed, for example for lack of privileges.
-    #[error("`{command}` failed: {said}")]
+    #[error("`{command}` failed: {stderr}")]
     Command {
         /// What was run.
         command: String,

@@ -4,7 +4,7 @@
 
 use crate::Programs;
 use crate::cluster::{CONFIG, Cluster, LOOPBACK, Ports};
-use crate::door::Files;
+use crate::credentials::Files;
 use crate::launch::{listen, reserve};
 use crate::process::Process;
 use crate::wait::eventually;

@@ -5,7 +5,7 @@ use crate::hostile::raw::{self, Raw, from, plain, rest};
 use crate::hostile::siege::Siege;
 use crate::hostile::weak_crypto;
 use quorate_proto::v1::MemberRole;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use quorate_tests::wait::until_some;
 use rcgen::ExtendedKeyUsagePurpose;
 use rustls::ClientConfig;

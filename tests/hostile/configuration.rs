@@ -57,14 +57,14 @@ async fn rejects_invalid_config_files() {
     for (text, expect) in cases {
         std::fs::write(&file, text).unwrap();
         let (code, text) = check_config(dir.path(), &file).await;
-        assert_eq!(code, Some(78), "{told}");
-        assert!(text.starts_with(&format!("quorate-aggregator: {expect}")), "{told}\nexpected {expect}");
+        assert_eq!(code, Some(78), "{text}");
+        assert!(text.starts_with(&format!("quorate-aggregator: {expect}")), "{text}\nexpected {expect}");
     }
     let (code, text) = check_config(dir.path(), &dir.path().join("absent.toml")).await;
     assert_eq!(
         (code, text.contains("absent.toml: failed to read: No such file")),
         (Some(78), true),
-        "{told}"
+        "{text}"
     );
     std::fs::write(&file, b"").unwrap();
     assert_eq!(check_config(dir.path(), &file).await, (Some(0), String::new()));
@@ -199,7 +199,7 @@ async fn handles_signals_during_reload() {
         cluster.aggregator.signal(Signal::PIPE);
         if round % 10 == 0 {
             let (listener, enrol) = pair_in_force(&cluster).await;
-            assert!(listener == enrol && (1000..1100).contains(&listener), "{door} {enrol}");
+            assert!(listener == enrol && (1000..1100).contains(&listener), "{listener} {enrol}");
         }
     }
     cluster.configure(&pair(4242));

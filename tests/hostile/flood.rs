@@ -183,7 +183,7 @@ async fn descriptor_exhaustion(siege: &Siege) {
     }
     assert!(closed >= 10, "{closed} of {} were closed without an answer", callers.len());
     let reported = siege.cluster.aggregator.log().matches("failed to accept connections").count();
-    assert!((1..=2).contains(&reported), "{said} lines");
+    assert!((1..=2).contains(&reported), "{reported} lines");
     prlimit(process, Resource::Nofile, old).unwrap();
     siege.until_counted("descriptors", 10).await;
     assert_eq!(siege.raw(79).await.call(1, HEALTH, b"").await.status().0, 0, "it goes on by itself");

@@ -4,7 +4,7 @@ use crate::hostile::siege::Siege;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::identity::Generation;
 use quorate_common::tls::{Credential, client_config, load_certificates, peer_identity};
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use rcgen::{
     BasicConstraints, CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SanType, SignatureAlgorithm,

@@ -13,7 +13,7 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::door::{Files, enrol_person};
+use quorate_tests::credentials::{Files, enrol_person};
 use quorate_tests::figure::figure;
 use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustls::ClientConfig;

@@ -46,7 +46,7 @@ async fn openssl(dir: &Path, args: &[&str]) -> (bool, String) {
 
 async fn made(dir: &Path, args: &[&str]) {
     let (is_made, text) = openssl(dir, args).await;
-    assert!(is_made, "{args:?}: {said}");
+    assert!(is_made, "{args:?}: {text}");
 }
 
 /// Signs with the real CA, whose files have been copied here.
@@ -74,7 +74,7 @@ pub async fn weak_signatures_and_keys(siege: &Siege) {
         let (_, text) = openssl(&dir, &[&way[..], &own, &unguarded].concat()).await;
         assert!(
             text.contains("Verify return code: 0 (ok)") && text.contains("SSL alert number 51"),
-            "{said}"
+            "{text}"
         );
         siege.until_logged(weak.from).await;
         let log = siege.cluster.aggregator.log();

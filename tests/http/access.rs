@@ -113,7 +113,7 @@ async fn rejects_oversized_and_slow_requests() {
     stream.read_to_end(&mut output).await.ok();
     assert!(
         output.is_empty() || output.starts_with(b"HTTP/1.0 431") || output.starts_with(b"HTTP/1.1 431"),
-        "{said:?}"
+        "{output:?}"
     );
 
     let form = ("application/x-www-form-urlencoded", "x".repeat(64 << 20));

@@ -31,14 +31,14 @@ async fn amtool(url: &str, args: &[&str]) -> String {
         Command::new("amtool").arg(flag).args(args).output().await.expect("package prometheus-alertmanager");
     let written = [&output.stdout[..], &output.stderr[..]].concat();
     let text = String::from_utf8_lossy(&written).trim().to_owned();
-    assert!(output.status.success(), "{args:?}: {said}");
+    assert!(output.status.success(), "{args:?}: {text}");
     text
 }
 
 /// The names of alerts that amtool finds.
 async fn found(url: &str, args: &[&str]) -> Vec<String> {
     let text = amtool(url, &[&["alert", "query", "-o", "json"], args].concat()).await;
-    let all: Vec<Value> = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {said}"));
+    let all: Vec<Value> = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"));
     all.iter().map(|alert| alert["labels"]["alertname"].as_str().unwrap().to_owned()).collect()
 }
 
@@ -105,7 +105,7 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
     let text = format!(
         "global: {{scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}}\n\
          rule_files: ['{}']\n\
-         alerting: {{alertmanagers: [{{static_configs: [{{targets: ['{door}']}}], authorization: {{credentials: '{token}'}}}}]}}\n\
+         alerting: {{alertmanagers: [{{static_configs: [{{targets: ['{address}']}}], authorization: {{credentials: '{token}'}}}}]}}\n\
          scrape_configs: [{{job_name: shop, static_configs: [{{targets: ['{}']}}]}}]\n",
         rules.display(),
         shop.address
@@ -124,7 +124,11 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
 
     is_open.store(true, Ordering::Relaxed);
     let received = sink.until(|received| !pages(received, "resolved").is_empty()).await;
-    assert_eq!((pages(&received, "firing").len(), pages(&received, "resolved").len()), (1, 1), "{heard:#?}");
+    assert_eq!(
+        (pages(&received, "firing").len(), pages(&received, "resolved").len()),
+        (1, 1),
+        "{received:#?}"
+    );
     until("it is over", async || {
         let body = get(&cluster.ports.http, "/api/v2/alerts", &token).await.json();
         !body.to_string().contains("ShopDown")

@@ -21,22 +21,22 @@ async fn promtool_authenticates_with_token_as_password() {
     let url = format!("http://any:{viewer}@{}", cluster.ports.http);
     let text = eventually("a sample", async || {
         let (is_done, text) = promtool(&["query", "instant", &url, "node_load1"]).await;
-        assert!(is_done, "{said}");
+        assert!(is_done, "{text}");
         require(text, |text| text.contains("node_load1{"))
     })
     .await;
-    assert!(text.contains(r#"node="n1""#), "{said}");
+    assert!(text.contains(r#"node="n1""#), "{text}");
     for args in [
         vec!["query", "range", &url, "sum by (node) (node_load1)"],
         vec!["query", "series", "--match=node_load1", &url],
         vec!["query", "labels", &url, "node"],
     ] {
         let (is_done, text) = promtool(&args).await;
-        assert!(is_done && !text.trim().is_empty(), "{args:?}: {said}");
+        assert!(is_done && !text.trim().is_empty(), "{args:?}: {text}");
     }
     let (is_done, text) = promtool(&["query", "instant", &url, "rate(node_load1)"]).await;
-    assert!(!is_done && text.contains("bad_data"), "{said}");
+    assert!(!is_done && text.contains("bad_data"), "{text}");
     let wrong = format!("http://any:qrt_wrong@{}", cluster.ports.http);
     let (is_done, text) = promtool(&["query", "instant", &wrong, "1"]).await;
-    assert!(!is_done, "{said}");
+    assert!(!is_done, "{text}");
 }

@@ -38,8 +38,8 @@ async fn writer(dir: &Path, address: &str, [reader, writer]: [&str; 2]) -> Serve
     let (read, write) = (auth(reader), auth(writer));
     let text = format!(
         "global: {{scrape_interval: 1s, scrape_timeout: 1s}}\n\
-         scrape_configs: [{{job_name: quorate, static_configs: [{{targets: ['{door}']}}], basic_auth: {read}}}]\n\
-         remote_write: [{{url: 'http://{door}/prometheus/api/v1/write', basic_auth: {write}, \
+         scrape_configs: [{{job_name: quorate, static_configs: [{{targets: ['{address}']}}], basic_auth: {read}}}]\n\
+         remote_write: [{{url: 'http://{address}/prometheus/api/v1/write', basic_auth: {write}, \
          queue_config: {{min_shards: 8, max_shards: 8, batch_send_deadline: 200ms, max_backoff: 200ms}}}}]\n"
     );
     Server::prometheus(dir, &text, "").await

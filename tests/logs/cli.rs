@@ -4,7 +4,7 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{HttpDeclaration, Role};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use quorate_tests::process::Process;
 use quorate_tests::wait::eventually;
 use quorate_tests::{http, programs};

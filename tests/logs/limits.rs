@@ -10,7 +10,7 @@ use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::log_service_client::LogServiceClient;
 use quorate_proto::v1::{self, Role};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use quorate_tests::http;
 use quorate_tests::wait::{eventually, require};
 use serde_json::{Value, json};

@@ -22,7 +22,7 @@ type Check = Result<(), String>;
 /// Label sets with their point at each time.
 type Found = Vec<(LabelSet, Vec<Option<Point>>)>;
 
-pub fn evaluate(case: &Case, memory: &Memory) -> Verdict {
+pub fn verdict(case: &Case, memory: &Memory) -> Verdict {
     match check(case, ask(case, memory)) {
         Ok(()) => Verdict::Passed,
         Err(why) => Verdict::Failed(why),

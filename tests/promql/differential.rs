@@ -159,7 +159,7 @@ async fn results_match_prometheus() {
             let has_order = options.is_instant && (text.starts_with("sort") || text.starts_with("topk("));
             if !is_same(&own, &other, has_order) {
                 let shown =
-                    |reported: &QueryResult| format!("{said:?}").chars().take(500).collect::<String>();
+                    |reported: &QueryResult| format!("{reported:?}").chars().take(500).collect::<String>();
                 let (after_ms, steps) = (options.grid.start_ms - begin_ms, options.grid.count);
                 let (own, other) = (shown(&own), shown(&other));
                 differs.push(format!(

@@ -79,7 +79,7 @@ impl Client {
         let packed = snap::raw::Encoder::new().compress_vec(&body).unwrap();
         let kind = "application/x-protobuf\r\nContent-Encoding: snappy";
         let (status, text) = self.post("/api/v1/write", kind, &packed);
-        assert_eq!(status / 100, 2, "{said}");
+        assert_eq!(status / 100, 2, "{text}");
     }
 
     /// Sends a query and returns the JSON response.
@@ -90,7 +90,7 @@ impl Client {
             value.bytes().for_each(|byte| write!(form, "%{byte:02x}").unwrap());
         }
         let (_, text) = self.post(path, "application/x-www-form-urlencoded", form.as_bytes());
-        serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {said}"))
+        serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
     }
 
     fn post(&mut self, path: &str, kind: &str, body: &[u8]) -> (u16, String) {

@@ -55,7 +55,7 @@ async fn missing_response_may_have_been_delivered() {
     }
     assert_eq!(verdict(webhook.send(&firing, PATIENCE).await), "taken");
     let received = sink.received();
-    assert!(received.iter().all(|one| one.header("idempotency-key") == Some("key-firing")), "{heard:#?}");
+    assert!(received.iter().all(|one| one.header("idempotency-key") == Some("key-firing")), "{received:#?}");
     assert!(received.iter().all(|one| one.json() == received[0].json()));
 }
 
@@ -239,7 +239,10 @@ async fn alertmanager_is_tested_with_a_resolved_alert() {
     let received = sink.received();
     let test = &received[0].json()[0];
     assert_eq!((&test["labels"]["alertname"], &test["endsAt"]), (&json!("QuorateTest"), &test["startsAt"]));
-    assert!(received.iter().all(|one| one.json()[0]["generatorURL"] == "https://grafana/d/x"), "{heard:#?}");
+    assert!(
+        received.iter().all(|one| one.json()[0]["generatorURL"] == "https://grafana/d/x"),
+        "{received:#?}"
+    );
 }
 
 #[tokio::test]

@@ -137,7 +137,7 @@ async fn stolen_token_is_reported() {
     let cluster = Cluster::start(programs!()).await;
     let node = v1::NodeDeclaration { name: "n1".into(), ..Default::default() };
     let token = cluster.token(Subject::Node(node)).await.token;
-    quorate_tests::door::enrol_person(&token, &cluster.dir().join("first")).await;
+    quorate_tests::credentials::enrol_person(&token, &cluster.dir().join("first")).await;
     let dir = cluster.dir().join("thief");
     let args = ["enroll", "--token", &token, "--dir"].map(OsStr::new);
     let thief = cluster.run_agent("thief", &[&args, &[dir.as_os_str()][..]].concat()).await;

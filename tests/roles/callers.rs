@@ -8,7 +8,7 @@ use quorate_identity::ca::{Authority, Request, Subject};
 use quorate_proto::v1;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::Cluster;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use rcgen::{CertificateParams, KeyPair};
 use rustls::ClientConfig;
 use std::path::Path;
@@ -142,5 +142,5 @@ async fn revoke(cluster: &Cluster, name: &str) -> String {
 async fn replace(cluster: &Cluster, name: &str) {
     let node = v1::NodeDeclaration { name: name.into(), replace: true, ..Default::default() };
     let token = cluster.token(v1::create_token_request::Subject::Node(node)).await.token;
-    quorate_tests::door::enrol_person(&token, &cluster.dir().join("elsewhere")).await;
+    quorate_tests::credentials::enrol_person(&token, &cluster.dir().join("elsewhere")).await;
 }

@@ -3,9 +3,9 @@
 use crate::roles::call::{Outcome, Way, call};
 use crate::roles::callers::{Caller, Standing, all};
 use crate::roles::permissions::{ENROLMENT, ROWS, Row, UNKNOWN};
-use quorate_api::server::auth::{AuthLayer, Gate};
-use quorate_api::server::denial_audit::Refusals;
-use quorate_api::server::listener::Listener;
+use quorate_api::grpc::server::auth::{AuthLayer, Gate};
+use quorate_api::grpc::server::denial_audit::Refusals;
+use quorate_api::grpc::server::listener::Listener;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::identity::Role;
 use quorate_common::shutdown::Shutdown;

@@ -6,7 +6,7 @@ use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::live_service_client::LiveServiceClient;
 use quorate_proto::v1::{self, Role};
 use quorate_tests::cluster::Cluster;
-use quorate_tests::door::{Files, enrol_person};
+use quorate_tests::credentials::{Files, enrol_person};
 use quorate_tests::http::{Answer, ask, get, post};
 use quorate_tests::programs;
 use quorate_tests::wait::{eventually, require};

@@ -128,7 +128,7 @@ async fn a_required_component_pages_once_across_restarts_until_it_is_removed() {
 
     receiver.report(json!({"component": "db", "status": "healthy", "ttl": 1})).await;
     let received = sink.until(|received| !notified(received).is_empty()).await;
-    assert!(received.iter().any(|page| page.body.contains("Reason: no report for 1s.")), "{heard:?}");
+    assert!(received.iter().any(|page| page.body.contains("Reason: no report for 1s.")), "{received:?}");
     let degraded = (Health::Degraded, vec!["component db is unhealthy: no report for 1s".to_owned()]);
     until_equal(degraded.clone(), async || node_health(&cluster).await).await;
     let shown = cluster.run_client(&["node", "n1"]).await.stdout;

@@ -1,7 +1,7 @@
 //! The final check: every collected sample is stored once or declared lost.
 
 use super::aggregator::{Aggregator, NODE};
-use super::mishap::End;
+use super::faults::End;
 use super::truth::{EpochTruth, number};
 use super::world::World;
 use quorate_common::appender::STALE_BITS;

@@ -33,7 +33,7 @@ fn figures(command: &mut Command) -> Option<BTreeMap<String, String>> {
     let done = command.output().unwrap();
     let message = String::from_utf8_lossy(&done.stderr).into_owned();
     if !done.status.success() {
-        assert!(message.contains("unshare") || message.contains("mount"), "{said}");
+        assert!(message.contains("unshare") || message.contains("mount"), "{message}");
         return None;
     }
     let text = String::from_utf8(done.stdout).unwrap();

@@ -42,7 +42,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("aggregator/alerting", &["common", "tsdb", "promql", "query", "rules", "identity", "logs", "db"]),
     ("aggregator/notify", &["common", "fetch", "promql", "regexp", "rules", "alerting", "db"]),
     ("aggregator/import", &["common", "rules", "notify"]),
-    ("aggregator/checks", &["common", "probe", "promql", "identity", "ingest"]),
+    ("aggregator/checks", &["common", "probe", "tsdb", "promql", "query", "identity", "ingest"]),
     (
         "aggregator/analysis",
         &[

@@ -85,7 +85,7 @@ fn detects_planted_violations() {
     check("agent/src/spool.rs", "use crate::send::X;", &["`spool` may not import `send`"]);
     check("agent/src/spool.rs", "use super::send::X;", &["`spool` may not import `send`"]);
     check("agent/src/sample/cpu.rs", "use super::super::encode;", &["`sample` may not import `encode`"]);
-    check("agent/src/sample/mod.rs", "use super::logs::X;", &["`sample` may not import `logs`"]);
+    check("agent/src/sample.rs", "use super::logs::X;", &["`sample` may not import `logs`"]);
     check("agent/src/encode.rs", "fn f(c: crate::config::C) {}", &["`encode` may not import `config`"]);
     let receive = "use quorate_ingest::receive::X;";
     check("aggregator/api/src/grpc.rs", receive, &["the API may not import `receive`"]);

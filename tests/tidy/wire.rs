@@ -18,7 +18,7 @@ const EDGES: &[&str] = &[
     "aggregator/ingest/src/receive/service.rs",
     "aggregator/ingest/src/receive/service/",
     "aggregator/api/",
-    "aggregator/src/app/ingest_routes.rs",
+    "aggregator/src/app/listeners/ingest_routes.rs",
     "aggregator/src/app/listeners.rs",
     "client/",
 ];

@@ -218,7 +218,7 @@ async fn unusual_input_is_stored_exactly_or_rejected() {
     let text = format!("{ended:?}");
     assert!(
         text.contains("FailedPrecondition") && text.contains("sequence number 9223372036854775808"),
-        "{told}"
+        "{text}"
     );
     check(&cluster).await;
     let delivery = cluster.node(NODE).await.delivery.unwrap();

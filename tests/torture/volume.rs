@@ -130,5 +130,5 @@ impl Drop for Volume {
 fn run(program: &str, args: &[&Path]) -> Result<(), String> {
     let ended = Command::new(program).args(args).output().map_err(|error| format!("{program}: {error}"))?;
     let text = String::from_utf8_lossy(&ended.stderr).trim().to_owned();
-    if ended.status.success() { Ok(()) } else { Err(format!("{program}: {said}")) }
+    if ended.status.success() { Ok(()) } else { Err(format!("{program}: {text}")) }
 }

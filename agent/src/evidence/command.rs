@@ -152,7 +152,7 @@ mod tests {
         quorate_common::atomic_file::create(&dir.path().join("proc/7/cmdline"), text.as_bytes(), 0o600)
             .unwrap();
         let text = of(&HostPaths::below(dir.path()), 7).unwrap();
-        assert!(text.len() <= CHARS_MAX && !text.contains("hunt"), "{told}");
+        assert!(text.len() <= CHARS_MAX && !text.contains("hunt"), "{text}");
         assert_eq!(of(&HostPaths::below(dir.path()), 8), None);
     }
 }

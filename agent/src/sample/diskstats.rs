@@ -182,8 +182,8 @@ mod tests {
             tree.write("proc/diskstats", text);
             let text =
                 sample(&mut disks, &mut board).unwrap_or_else(|error| error.replace(&tree.display(), ""));
-            assert!(text.contains(expect), "{said}");
-            assert_eq!(text.lines().count(), series, "{said}");
+            assert!(text.contains(expect), "{text}");
+            assert_eq!(text.lines().count(), series, "{text}");
         };
         let old = "8 0 sda 1 2 3 4 5 6 7 8 9 10 11\n";
         check(old, 12, "node_disk_read_bytes_total{device=\"sda\"} 1536\n");
@@ -215,6 +215,6 @@ mod tests {
         let text = sample(&mut disks, &mut board).unwrap();
         assert_eq!(text.matches("node_disk_info").count(), 1);
         let expect = "{device=\"sda\",major=\"8\",minor=\"0\",model=\"M 1\",serial=\"S\",wwn=\"0x5\"} 1\n";
-        assert!(text.contains(expect), "{said}");
+        assert!(text.contains(expect), "{text}");
     }
 }

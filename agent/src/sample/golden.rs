@@ -94,7 +94,7 @@ fn check_collectors(tree: &str, is_wanted: fn(&str) -> bool) {
             let result = sample(&mut *sampler, &mut Board::default());
             let message =
                 result.unwrap_or_else(|error| error.replace(&root.display().to_string(), "") + "\n");
-            text += &format!("# {}\n{said}", sampler.name());
+            text += &format!("# {}\n{message}", sampler.name());
         }
     }
     let expect = std::fs::read_to_string(root.join("expect.txt")).unwrap();

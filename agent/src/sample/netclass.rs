@@ -143,7 +143,7 @@ mod tests {
         tree.write("sys/class/net/ê!0/speed", "-1\n");
         tree.write("sys/class/net/ê!0/operstate", "down\n");
         let text = sample(&mut netclass, &mut board).unwrap();
-        assert!(!text.contains("speed") && text.contains("node_network_up{device=\"ê!0\"} 0\n"), "{said}");
+        assert!(!text.contains("speed") && text.contains("node_network_up{device=\"ê!0\"} 0\n"), "{text}");
         assert_eq!(text.lines().count(), 3);
         std::fs::remove_dir_all(tree.root().join("sys/class/net/ê!0")).unwrap();
         assert_eq!(sample(&mut netclass, &mut board).unwrap(), "");

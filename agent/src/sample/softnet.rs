@@ -96,7 +96,7 @@ mod tests {
             tree.write("proc/net/softnet_stat", text);
             let result = sample(&mut Softnet::new(tree.root(), 1000), &mut Board::default());
             let text = result.unwrap_or_else(|error| error.replace(&tree.display(), ""));
-            assert!(text.contains(expect), "{said}");
+            assert!(text.contains(expect), "{text}");
         };
         check("0000000f 00000001 00000000\n", "node_softnet_dropped_total{cpu=\"0\"} 1\n");
         check("0 0 0\n0 0 2\n", "node_softnet_times_squeezed_total{cpu=\"1\"} 2\n");

@@ -1,6 +1,6 @@
 //! The files of Docker's `json-file` logging driver.
 
-use crate::frame::Piece;
+use crate::multiline::Piece;
 use crate::time::rfc3339;
 use quorate_common::disk::{Disk, SystemDisk};
 use serde_json::Value;

@@ -195,7 +195,7 @@ impl ActiveAlerts {
         self.apply_posted(draft, event, now)
     }
 
-    /// As [`ActiveAlerts::say`], for the alert that `key` identifies. A new alert is dated back to `start`.
+    /// As [`ActiveAlerts::apply_posted`], for the alert that `key` identifies. A new alert is dated back to `start`.
     pub(crate) fn apply_posted_since(
         &mut self,
         key: &LabelSet,

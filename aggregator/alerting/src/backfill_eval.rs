@@ -135,7 +135,7 @@ pub fn start(
     std::thread::Builder::new().name("rules-late".to_owned()).spawn(move || {
         let _stop = StopOnPanic(&tools.shutdown);
         while let Some(stretch) = queue.blocking_recv() {
-            if found.blocking_send(evaluate(&stretch, &tools)).is_err() {
+            if found.blocking_send(evaluate_range(&stretch, &tools)).is_err() {
                 return;
             }
         }
@@ -144,7 +144,7 @@ pub fn start(
 }
 
 /// The alerts that the rules would have fired in a range.
-pub fn evaluate(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAlert> {
+pub fn evaluate_range(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAlert> {
     let of_rule = |(rule, interval_ms): &(Arc<Rule>, u32)| {
         let Kind::Alert(condition) = &rule.kind else { return Vec::new() };
         if data_source(rule) != DataSource::History {
@@ -164,7 +164,7 @@ pub fn evaluate(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledA
 
 #[doc(hidden)]
 pub fn judge(stretch: &BackfillJob, tools: &WorkerContext) -> Vec<BackfilledAlert> {
-    evaluate(stretch, tools)
+    evaluate_range(stretch, tools)
 }
 
 /// The evaluation of one rule over one range.

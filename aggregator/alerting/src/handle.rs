@@ -171,23 +171,16 @@ impl Alerts {
         Ok(alert)
     }
 
-    /// Accepts externally evaluated alerts, each with the milliseconds until it expires unless repeated; 0 resolves it.
-    ///
-    /// # Errors
-    /// There are too many API alerts, or the write fails. Alerts within the limit are still applied.
-    pub async fn post(&self, posted: Vec<(AlertContent, u64)>) -> Result<(), AlertError> {
+    #[doc(hidden)]
+    pub async fn hear(&self, posted: Vec<(AlertContent, u64)>) -> Result<(), AlertError> {
         self.post(posted.into_iter().map(|(draft, lasts_ms)| (draft, lasts_ms, None)).collect()).await
     }
 
-    #[doc(hidden)]
-    pub async fn hear(&self, posted: Vec<(AlertContent, u64)>) -> Result<(), AlertError> {
-        self.post(posted).await
-    }
-
-    /// As [`Alerts::hear`], with the time at which each alert began according to its sender.
+    /// Accepts externally evaluated alerts. Each has the milliseconds until it expires unless repeated, where 0 resolves
+    /// it, and the time at which it began according to its sender.
     ///
     /// # Errors
-    /// The same.
+    /// There are too many API alerts, or the write fails. Alerts within the limit are still applied.
     pub async fn post(&self, posted: Vec<(AlertContent, u64, Option<WallTime>)>) -> Result<(), AlertError> {
         let posted =
             posted.into_iter().map(|(draft, ms, start)| (draft, Event::Repeated(ms), start)).collect();

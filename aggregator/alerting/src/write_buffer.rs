@@ -39,10 +39,10 @@ pub struct WriteBuffer {
     is_failing: bool,
     /// Counts buffered changes.
     change_count: u64,
-    /// The value of `said` up to which changes are durable.
+    /// The value of `change_count` up to which changes are durable.
     kept: u64,
     dropped: u64,
-    /// How many of the newest transitions `take_told` has not returned yet.
+    /// How many of the newest transitions `take_transitions` has not returned yet.
     unreturned: usize,
 }
 
@@ -177,7 +177,7 @@ impl WriteBuffer {
         self.change_count()
     }
 
-    /// Whether the changes up to `said` are durable.
+    /// Whether the changes up to `change_count` are durable.
     pub fn has(&self, change_count: u64) -> bool {
         self.kept >= change_count
     }

@@ -22,6 +22,7 @@ pub mod range;
 pub mod renew;
 mod replacement;
 pub mod rule;
+pub mod server;
 pub(crate) mod silence;
 pub(crate) mod user;
 pub mod watch;

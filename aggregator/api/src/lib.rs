@@ -11,14 +11,20 @@
 //! - [`dto`]: views and JSON records that these share. `scheduler`: limits concurrent queries.
 //! - [`response_memory`]: counts unsent responses towards the memory limit of queries.
 
+pub mod alertmanager;
 pub mod dto;
-pub mod export;
 pub mod grpc;
 pub mod http;
 pub mod live;
 pub mod logs;
+pub mod loki;
+pub mod prometheus;
 pub mod response_memory;
+pub mod rest;
 mod scheduler;
-pub mod server;
-mod service_history;
 pub mod shard;
+pub mod state_export;
+
+// The released paths.
+#[doc(hidden)]
+pub use crate::{grpc::server, state_export as export};

@@ -15,6 +15,7 @@ mod evaluator;
 mod finding;
 mod handle;
 mod heartbeat;
+pub mod history;
 mod host_wait;
 mod hosts;
 mod intermittent;

@@ -99,6 +99,11 @@ impl Refusals {
         }
     }
 
+    #[doc(hidden)]
+    pub async fn tell(self, shutdown: Shutdown) {
+        self.log_suppressed(shutdown).await
+    }
+
     fn is_news(&self, reason: Reason, network: IpAddr) -> bool {
         let now = self.0.clock.now().boot;
         let mut log = self.0.log.lock().unwrap_or_else(PoisonError::into_inner);

@@ -24,7 +24,7 @@ impl Uncommitted {
         self.0.is_empty()
     }
 
-    /// Tracks and returns the transitions that are new. `unkept` must be unnumbered and contiguous.
+    /// Tracks and returns the transitions that are new. `uncommitted` must be unnumbered and contiguous.
     pub fn track<'a>(&mut self, uncommitted: &'a [Transition]) -> &'a [Transition] {
         let received = match self.0.back() {
             None => 0,

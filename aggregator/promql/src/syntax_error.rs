@@ -349,7 +349,7 @@ mod tests {
         for (from, _) in text.char_indices() {
             for (to, _) in text.char_indices().filter(|(to, _)| *to >= from) {
                 let message = super::describe(&text[from..to], "invalid promql query");
-                assert!(message.contains(": parse error: "), "{told}");
+                assert!(message.contains(": parse error: "), "{message}");
             }
         }
     }

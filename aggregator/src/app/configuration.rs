@@ -6,7 +6,12 @@
 //!                                         └─► notify ┘            check-config continues past errors
 //! ```
 
-use super::{checks, pages};
+pub(crate) mod diff;
+pub(crate) mod reload;
+pub(crate) mod route_warnings;
+
+use super::alerting::pages;
+use super::monitoring::checks;
 use crate::cli::{Ca, CaCommand, CaExport, CaImport, Cli, Command, Common, Init, Restore, TestRoutes};
 use crate::config::Config;
 use quorate_common::clock::{Clock, SystemClock};
@@ -98,7 +103,7 @@ fn read(common: &Common) -> (Option<Loaded<Config>>, Vec<Problem>) {
             Ok(scrape) => loaded.value.scrape = scrape,
             Err(error) => problems.extend(error.problems),
         }
-        problems.extend(super::shards::problems(loaded));
+        problems.extend(super::ha::shards::problems(loaded));
         let wrong = loaded.value.wrong();
         problems.extend(wrong.map(|error| loaded.problem("aggregator", error.field, &error.to_string())));
         problems.extend(
@@ -190,7 +195,7 @@ pub(super) fn file_problems(loaded: &Loaded<Config>) -> Vec<Problem> {
 
 /// The warnings about rules that depend on the rest of the configuration.
 fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
-    let mut warnings = super::shards::rule_warnings(config, rules);
+    let mut warnings = super::ha::shards::rule_warnings(config, rules);
     warnings.extend(rules.overlaps(&config.host_job).iter().map(ToString::to_string));
     warnings
 }

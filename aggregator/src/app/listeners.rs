@@ -1,10 +1,18 @@
 //! Binds and serves the three listeners: gRPC with mutual TLS for enrolled callers, enrolment for callers without a
 //! certificate, and HTTP with token authentication.
 
-use super::advertised::Advertised;
-use super::certificate::{self, Certificate};
-use super::public_url::PublicUrl;
-use super::{evidence, live, web};
+pub(crate) mod advertised;
+pub(crate) mod certificate;
+pub(crate) mod ingest_routes;
+pub(crate) mod live;
+pub(crate) mod local_admin;
+pub(crate) mod public_url;
+pub(crate) mod web;
+
+use super::alerting::evidence;
+use super::listeners::advertised::Advertised;
+use super::listeners::certificate::Certificate;
+use super::listeners::public_url::PublicUrl;
 use crate::config::Config;
 use quorate_api::grpc::admin::Admin;
 use quorate_api::grpc::alert::AlertHandler;
@@ -17,16 +25,16 @@ use quorate_api::grpc::notify::NotifyHandler;
 use quorate_api::grpc::query::Queries;
 use quorate_api::grpc::renew::Renewal;
 use quorate_api::grpc::rule::RuleHandler;
-use quorate_api::http::host::Hosts;
-use quorate_api::http::server as http_door;
+use quorate_api::grpc::server::auth::{Auth, AuthLayer, Gate, METHODS, enforce};
+use quorate_api::grpc::server::call_limits::{Calls, Guard, GuardLayer};
+use quorate_api::grpc::server::denial_audit;
+use quorate_api::grpc::server::listener::{Listener, serve};
+use quorate_api::grpc::server::unsent_replies::UnsentReplies;
+use quorate_api::http::cross_site::Hosts;
+use quorate_api::http::server as http_listener;
 use quorate_api::http::session::Sessions;
 use quorate_api::live::Updates;
 use quorate_api::logs::Logs;
-use quorate_api::server::auth::{Auth, AuthLayer, Gate, METHODS, enforce};
-use quorate_api::server::call_limits::{Calls, Guard, GuardLayer};
-use quorate_api::server::denial_audit;
-use quorate_api::server::listener::{Listener, serve};
-use quorate_api::server::unsent_replies::UnsentReplies;
 use quorate_api::shard::Shards;
 use quorate_common::clock::Clock;
 use quorate_common::model::identity::Role;
@@ -236,7 +244,7 @@ impl Listeners {
         shutdown.spawn("enforce", enforce(grpc.connections(), gate.clone(), shutdown.clone()));
         let validities = self.certificate.validities();
         shutdown.spawn("certificates", certificate::warn(validities, clock.clone(), shutdown.clone()));
-        let web = http_door::HttpServerStats::new(services.refusals.clone());
+        let web = http_listener::HttpServerStats::new(services.refusals.clone());
         let served = ListenerInfo {
             name: "http",
             address: self.http.1,
@@ -262,15 +270,16 @@ impl Listeners {
             // The aggregator's own clock, whose offset the status reports.
             clock: services.clusters.clock.clone(),
         };
-        let port = http_door::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
+        let port =
+            http_listener::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
         let updates = live::updates(&services, shutdown);
         let (router, logs, memory) = web::router(&mut services, &diagnostics, updates.clone(), shutdown);
         let shards =
-            super::shards::start(&services, self.certificate.authority(), grpc.connections(), shutdown);
+            super::ha::shards::start(&services, self.certificate.authority(), grpc.connections(), shutdown);
         let shards = shards.map(|shards| (shards, router.clone()));
         let router = shards.as_ref().map_or(router, |(shards, local)| shards.http(local.clone()));
         let router = memory.clone().count_responses(router);
-        http_door::serve(port, router, http_gate(self.public_url.hosts, &services), &web, shutdown);
+        http_listener::serve(port, router, http_gate(self.public_url.hosts, &services), &web, shutdown);
         let issuer = Issuer {
             authority: self.certificate.authority(),
             aggregators: self.advertised.grpc(),
@@ -294,8 +303,8 @@ fn listener_info(name: &'static str, address: SocketAddr, listener: &Listener) -
 }
 
 /// Builds access control for the HTTP listener.
-fn http_gate(hosts: Hosts, services: &Services) -> http_door::AuthContext {
-    http_door::AuthContext {
+fn http_gate(hosts: Hosts, services: &Services) -> http_listener::AuthContext {
+    http_listener::AuthContext {
         registry: services.registry.clone(),
         sessions: services.sessions.clone(),
         hosts,
@@ -342,7 +351,7 @@ fn api(
     Ok(move |limits: &Limits| {
         let small = limits.call.request_bytes_max as usize;
         let Services { ingest, clusters, queries, admin, alerts, rules, notify, checks, .. } = &services;
-        let routes = super::ingest_routes::new(ingest, &services.logs, &limits.agent)
+        let routes = super::listeners::ingest_routes::new(ingest, &services.logs, &limits.agent)
             .add_service(RenewalServiceServer::from_arc(renewal.clone()).max_decoding_message_size(small))
             .add_service(ClusterServiceServer::new(clusters.clone()).max_decoding_message_size(small))
             .add_service(QueryServiceServer::new(queries.clone()).max_decoding_message_size(small))
@@ -359,8 +368,8 @@ fn api(
             .add_service(health_service.clone().max_decoding_message_size(small))
             .add_service(new.clone().max_decoding_message_size(small))
             .add_service(old.clone().max_decoding_message_size(small));
-        let routes = super::logs::include_in_backups(routes, &services.logs);
-        let routes = super::leader::include_in_status(routes, services.lease.as_ref());
+        let routes = super::storage::logs::include_in_backups(routes, &services.logs);
+        let routes = super::ha::leader::include_in_status(routes, services.lease.as_ref());
         let routes = match &shards {
             Some((shards, http)) => shards.grpc(routes, http.clone(), small),
             None => routes,

@@ -1,5 +1,14 @@
 //! Opens the sample and log stores before the listeners start, and closes them after they stop.
 
+pub(crate) mod clock;
+pub(crate) mod database;
+pub(crate) mod export;
+pub(crate) mod log_export;
+pub(crate) mod logs;
+pub(crate) mod remote_read;
+pub(crate) mod reserve;
+pub(crate) mod state;
+
 use crate::config::Config;
 use quorate_common::clock::{Clock, SlewedClock};
 use quorate_common::model::cluster::Snapshot;
@@ -53,7 +62,7 @@ impl History {
         if last.is_none_or(|last| report.newest.0 <= last.0.saturating_add(UNRECORDED_NS)) {
             clock.reach(report.newest);
         }
-        let logs = super::logs::open(config, clock).await?;
+        let logs = super::storage::logs::open(config, clock).await?;
         Ok(History { store, logs, running })
     }
 

@@ -7,23 +7,23 @@
 //!
 //! The commit thread and the maintenance threads call it concurrently. Sessions and readers wait for none of them.
 
-use crate::block_meta::Contents;
-use crate::block_store::BlockStore;
-use crate::block_writer::Writing;
+use crate::block::meta::Contents;
+use crate::block::store::BlockStore;
+use crate::block::writer::Writing;
 use crate::config::Config;
 use crate::db::Nodes;
 use crate::feed::CURSOR_FILE;
 use crate::head::Head;
-use crate::ledgers::Ledgers;
+use crate::head::scratch::Scratch;
+use crate::head::segment::Segment;
 use crate::maintenance::Upkeep;
-use crate::reserve::{Reserve, is_full};
-use crate::retention::Deletions;
-use crate::scratch::Scratch;
-use crate::seal;
-use crate::segment::Segment;
+use crate::maintenance::disk_reserve::{Reserve, is_full};
+use crate::maintenance::retention::Deletions;
+use crate::maintenance::seal;
+use crate::maintenance::verify::Verify;
 use crate::snapshot::Snapshot;
-use crate::verify::Verify;
 use crate::wal::buffer::{FileNumber, Log};
+use crate::wal::ledgers::Ledgers;
 use crate::wal::writer::{CommitError, Durable, Writer};
 use crate::window::Span;
 use crate::{CommitId, Commits, SeriesId};
@@ -205,7 +205,8 @@ impl Engine {
             tracing::warn!(error = chain(&error), "the snapshot omits uncommitted samples");
         }
         let mut files = writer.files();
-        let optional = [crate::format_marker::NAME, CURSOR_FILE].map(|name| self.blocks.directory.join(name));
+        let optional =
+            [crate::block::format_marker::NAME, CURSOR_FILE].map(|name| self.blocks.directory.join(name));
         files.extend(optional.into_iter().filter(|path| self.blocks.disk.length(path).is_ok()));
         Snapshot::take(&self.blocks, &files)
     }

@@ -16,10 +16,10 @@ mod ranges;
 pub(crate) use cursor::NAME as CURSOR_FILE;
 pub use ranges::{OwnerRanges, TimeRanges};
 
-use crate::block_meta::{BlockMeta, Contents};
-use crate::block_store::BlockStore;
+use crate::block::meta::{BlockMeta, Contents};
+use crate::block::store::BlockStore;
 use crate::db::Db;
-use crate::layout::Layout;
+use crate::head::layout::Layout;
 use crate::{Sample, Select, SeriesId, UnframedSample};
 use cursor::{Cursor, CursorFile};
 use quorate_common::cell::Decoder;
@@ -195,7 +195,7 @@ impl Feed {
     ) {
         let mut samples = Vec::with_capacity(layout.columns.len().saturating_sub(layout.retired.len()));
         for ((index, column), cell) in (0..).zip(&layout.columns).zip(decoder.row()) {
-            if crate::segment::has_group(sampled, column.group as usize)
+            if crate::head::segment::has_group(sampled, column.group as usize)
                 && decoder.group_of(index).is_some()
                 && let Some(id) = column.id
             {
@@ -228,7 +228,7 @@ impl Feed {
         let mut count = 0;
         for (owner, ranges) in pending.iter() {
             for entry in index.of(owner) {
-                let rows = crate::read_plan::share(entry.rows, (entry.first, entry.last), ranges.as_slice());
+                let rows = crate::read::plan::share(entry.rows, (entry.first, entry.last), ranges.as_slice());
                 count += rows * entry.series.len() as u64;
             }
         }

@@ -1,15 +1,21 @@
 //! One node's unsealed samples: a chain of segments per lane and window class, mirroring the WAL.
 
 mod ended;
+pub(crate) mod layout;
 mod observers;
+pub(crate) mod packing;
+pub(crate) mod sample_buffer;
+pub(crate) mod scratch;
+pub(crate) mod segment;
+pub(crate) mod unframed;
 
-use crate::dictionary::Dictionary;
-use crate::dictionary::interner::Pool;
 use crate::feed;
-use crate::layout::Layout;
-use crate::segment::Segment;
-use crate::staleness;
-use crate::unframed::UnframedBuffers;
+use crate::head::layout::Layout;
+use crate::head::segment::Segment;
+use crate::head::unframed::UnframedBuffers;
+use crate::series::dictionary::Dictionary;
+use crate::series::dictionary::interner::Pool;
+use crate::series::staleness;
 use crate::wal::buffer::{FileNumber, LedgerUpdate, Log, PushOutcome};
 use crate::wal::record::{Base, Frame, Record};
 use crate::window::Span;

@@ -3,7 +3,7 @@
 //! Each row belongs to one node and is written only by that node's session. Map guards and row locks never leave this
 //! file: readers get copies.
 
-use crate::interner::Alike;
+use crate::series::interner::Alike;
 use crate::{Column, NewColumns, SeriesId};
 use dashmap::DashMap;
 use quorate_common::cell::{GroupId, Index};

@@ -6,15 +6,24 @@
 //!                        └ sealing is not blocked between the two bars
 //! ```
 
-use crate::block_meta::Contents;
-use crate::block_writer::Writing;
-use crate::compaction::Schedule;
+pub(crate) mod background;
+pub(crate) mod compaction;
+pub(crate) mod disk_reserve;
+pub(crate) mod future_samples;
+pub(crate) mod retention;
+pub(crate) mod seal;
+pub(crate) mod transpose;
+pub(crate) mod verify;
+
+use crate::block::meta::Contents;
+use crate::block::writer::Writing;
 use crate::db::Nodes;
 use crate::engine::{Engine, SealError, all};
+use crate::maintenance::compaction::Schedule;
+use crate::maintenance::disk_reserve::is_full;
+use crate::maintenance::retention::Reason;
 use crate::owner::Writer;
-use crate::period::Period;
-use crate::reserve::is_full;
-use crate::retention::{self, Reason};
+use crate::rollup::period::Period;
 use crate::rollup::{self, BlockSet, rolled_into};
 use crate::wal::buffer::FileNumber;
 use crate::wal::writer::framed;

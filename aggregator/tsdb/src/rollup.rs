@@ -10,12 +10,13 @@
 
 pub(crate) mod builder;
 pub(crate) mod chunk;
+pub(crate) mod period;
 
 use crate::Resolution;
-use crate::block_meta::{BlockMeta, Contents};
+use crate::block::meta::{BlockMeta, Contents};
 use crate::config::Config;
-use crate::period::Period;
-use crate::retention::is_old;
+use crate::maintenance::retention::is_old;
+use crate::rollup::period::Period;
 use quorate_common::model::time::WallTime;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -9,8 +9,8 @@
 //! is in the snapshot, so a copy never claims more than it contains. A slow reader holds only a few open files. A
 //! failure to open a file is reported when it is read, and not retried, because the file may have grown by then.
 
-use crate::block_meta::BlockMeta;
-use crate::block_store::BlockStore;
+use crate::block::meta::BlockMeta;
+use crate::block::store::BlockStore;
 use quorate_common::disk::{Disk, Opened};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,6 @@
 //! The write-ahead log: its records, the in-memory buffer, and the thread that commits it.
 
 pub(crate) mod buffer;
+pub(crate) mod ledgers;
 pub(crate) mod record;
 pub(crate) mod writer;

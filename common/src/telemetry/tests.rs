@@ -23,7 +23,7 @@ impl Clock for Fixed {
     }
 }
 
-/// What is written while `tell` runs.
+/// What is written while `report` runs.
 fn logged(level: Level, style: Style, report: impl FnOnce()) -> String {
     let buffer = Buffer::default();
     tracing::subscriber::with_default(subscriber(targets(level), style, Fixed, buffer.clone()), report);

@@ -2,10 +2,10 @@
 
 use super::fleet::Fleet;
 use super::workload::{GROUP, Mix, Source, Workload};
-use crate::store::keeper::cpu;
 use crate::store::query::member;
 use crate::store::remote::cluster_of;
 use crate::store::words::SECOND;
+use crate::store::writer::cpu;
 use anyhow::{Context, ensure};
 use quorate_alerting::active_alerts::ActiveAlerts;
 use quorate_alerting::condition::ConditionEvaluator;

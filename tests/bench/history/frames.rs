@@ -4,8 +4,8 @@
 //! this process on a simulated clock, through every seal, compaction and rollup.
 
 use super::data::{Dataset, Generator, SERIES, collectors};
-use crate::store::keeper::{Standing, open};
 use crate::store::words::SECOND;
+use crate::store::writer::{Standing, open};
 use anyhow::bail;
 use quorate_common::cell::Encoder;
 use quorate_common::error::chain;

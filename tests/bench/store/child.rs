@@ -6,8 +6,8 @@
 //!   parent ─────────────────────────────────────→ open ── "answered" ──→ parent
 //! ```
 
-use super::keeper::{self, Standing, StoreWriter};
 use super::words::Word;
+use super::writer::{self, Standing, StoreWriter};
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
@@ -94,11 +94,11 @@ fn next(input: &mut impl Read) -> anyhow::Result<Option<(usize, Vec<u8>)>> {
 
 fn answer(directory: &Path, wall: &str, node: &str, slot: &str) -> anyhow::Result<()> {
     let begin = SystemClock.now().boot;
-    let (store, report) = keeper::open(directory, Arc::new(Standing::at(WallTime(wall.parse()?))))?;
+    let (store, report) = writer::open(directory, Arc::new(Standing::at(WallTime(wall.parse()?))))?;
     let open_ms = SystemClock.now().boot.since(begin).as_secs_f64() * 1e3;
-    let open_cpu_ms = keeper::cpu().as_secs_f64() * 1e3;
+    let open_cpu_ms = writer::cpu().as_secs_f64() * 1e3;
     let all = (WallTime(0), WallTime(i64::MAX));
-    let samples = keeper::read(&store, node.parse()?, &|spec| spec.labels.get("slot") == Some(slot), all);
+    let samples = writer::read(&store, node.parse()?, &|spec| spec.labels.get("slot") == Some(slot), all);
     let samples = samples.iter().map(|one| (one.at.0 / 1_000_000, one.value)).collect();
     write_line(&Answered { samples, open_ms, open_cpu_ms, frames: report.frames })
 }

@@ -6,8 +6,8 @@
 //!        new series a second                samples a second                  what sealing costs
 //! ```
 
-use super::keeper::{StoreWriter, cpu};
 use super::words::{Fleet, Word};
+use super::writer::{StoreWriter, cpu};
 use anyhow::ensure;
 use quorate_common::model::session::AgentMessage;
 use quorate_common::model::time::WallTime;

@@ -2,8 +2,8 @@
 //! series, and a sealed year of many.
 
 use super::ingest::OVER;
-use super::keeper::{StoreWriter, read};
 use super::words::Fleet;
+use super::writer::{StoreWriter, read};
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::node::{Member, MemberRole};

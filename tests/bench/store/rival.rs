@@ -1,9 +1,9 @@
 //! A peer: Debian's Prometheus or VictoriaMetrics with its defaults, on loopback, in its own directory. It is fed by
 //! [`Remote`], queried over HTTP, measured from outside, and killed.
 
-use super::keeper::bytes_of;
 use super::remote::{Remote, answer};
 use super::words::Word;
+use super::writer::bytes_of;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::session::AgentMessage;

@@ -6,7 +6,7 @@ use quorate_common::atomic_file;
 use quorate_db::testing::TestServer;
 use quorate_tests::Programs;
 use quorate_tests::cluster::Ports;
-use quorate_tests::door::Files;
+use quorate_tests::credentials::Files;
 use quorate_tests::launch::{listen, reserve};
 use quorate_tests::pair::until_leading;
 use quorate_tests::process::Process;

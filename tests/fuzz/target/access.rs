@@ -1,7 +1,7 @@
 //! Fuzz targets for unauthenticated input: first bytes, requests, certificates, tokens and names.
 
 use super::{Target, ended, texts, way};
-use quorate_api::server::listener::Listener;
+use quorate_api::grpc::server::listener::Listener;
 use quorate_common::model::identity::Identity;
 use quorate_common::model::node::{NodeName, is_name};
 use quorate_common::secret::Secret;

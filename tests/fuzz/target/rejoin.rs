@@ -4,7 +4,7 @@ use super::{Target, directory, ended, then, way};
 use prost::Message;
 use quorate_api::grpc::cert_issuer::Issuer;
 use quorate_api::grpc::enrol::Enrolment;
-use quorate_api::server::denial_audit::Refusals;
+use quorate_api::grpc::server::denial_audit::Refusals;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::identity::Generation;
 use quorate_common::model::node::MemberRole;

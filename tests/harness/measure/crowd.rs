@@ -66,7 +66,7 @@ impl Burnt {
         tokio::time::timeout(BURN_MAX, stdout.read_exact(&mut reported))
             .await
             .context("the burner timed out")??;
-        ensure!(reported == [BURNT], "the burner wrote {said:?}");
+        ensure!(reported == [BURNT], "the burner wrote {reported:?}");
         Ok(Burnt { pid, cpu: usage::cpu(pid)?, child })
     }
 

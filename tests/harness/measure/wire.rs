@@ -17,7 +17,7 @@ use super::server::Server;
 use anyhow::ensure;
 use futures_util::stream::{BoxStream, StreamExt, TryStreamExt};
 use prost::Message;
-use quorate_api::server::listener::{Listener, serve};
+use quorate_api::grpc::server::listener::{Listener, serve};
 use quorate_common::cell::{Decoder, FrameHead};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::series::Window;

@@ -142,7 +142,7 @@ impl Year {
             .is_some_and(|(hours, expect)| hours.iter().map(describe).eq(expect.iter().copied()));
         let count = |list: Option<usize>| list.unwrap_or_default();
         let (reported, wanted) = (count(hours.map(Vec::len)), count(expect.map(Vec::len)));
-        ensure!(is_right, "series {slot} of the year is wrong: {told} hours of {wanted}");
+        ensure!(is_right, "series {slot} of the year is wrong: {reported} hours of {wanted}");
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! The OpenAPI document, from which the web dashboard's TypeScript types are generated.
 
-use quorate_api::http::rest::openapi::whole;
+use quorate_api::rest::openapi::whole;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

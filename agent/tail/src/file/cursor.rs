@@ -5,7 +5,7 @@ use super::discover::Found;
 use super::inherit::{LastTime, Reading};
 use super::rewrite::RewriteDetector;
 use super::streams::Streams;
-use crate::frame::Framing;
+use crate::multiline::Framing;
 use crate::settings::FileSettings;
 use crate::sink::{Counts, Sink};
 use quorate_common::model::time::{BootTime, Now};

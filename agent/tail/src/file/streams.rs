@@ -3,7 +3,7 @@
 use super::cursor::Position;
 use super::inherit::Reading;
 use crate::docker::Container;
-use crate::frame::Piece;
+use crate::multiline::Piece;
 use crate::settings::{FileSettings, stream_labels};
 use crate::sink::{Counts, Line, Sink};
 use quorate_common::model::label::Labels;

@@ -42,7 +42,7 @@ fn evaluates_backfill_once_complete() {
     let rules = rules.map(|(id, expr)| (rule(id, expr, None), 5_000)).into();
     let stretch = BackfillJob { member, span, rules, external: Arc::default(), world };
     let tools = WorkerContext { store, clock: Arc::new(SystemClock), shutdown: Shutdown::new() };
-    let pasts = evaluate(&stretch, &tools);
+    let pasts = evaluate_range(&stretch, &tools);
     let found: Vec<_> =
         pasts.iter().map(|past| (&*past.rule, past.began, past.ended, past.draft.value)).collect();
     assert_eq!(found, [("high", at(20), at(40), 9.0)]);

@@ -93,6 +93,11 @@ impl EvidenceStore {
         rows.iter().map(read).collect()
     }
 
+    #[doc(hidden)]
+    pub async fn told(&self) -> Result<Vec<(EvidenceSubject, EvidenceSummary)>, DatabaseError> {
+        self.summaries().await
+    }
+
     /// Deletes snapshots without an alert, and the oldest if there are too many.
     ///
     /// # Errors

@@ -274,8 +274,8 @@ fn event(transition: &Transition, before: Option<Change>) -> Reason {
         Change::Acknowledged => {
             let ack = alert.ack.as_ref().filter(|_| alert.state == AlertState::Acknowledged);
             let (by, text) = ack.map(|ack| (&*ack.by, &*ack.message)).unwrap_or_default();
-            let text = if text.is_empty() { String::new() } else { format!(": {said}") };
-            reason(Mark::Note, format!("acknowledged by {by}{said}; reminders are paused"))
+            let text = if text.is_empty() { String::new() } else { format!(": {text}") };
+            reason(Mark::Note, format!("acknowledged by {by}{text}; reminders are paused"))
         }
         Change::Resolved => {
             let ending = alert.resolved.map(|(_, ending)| ending.to_string().replace('_', " "));

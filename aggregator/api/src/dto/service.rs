@@ -1,6 +1,6 @@
 //! Services as the HTTP API and the exports show them.
 
-use crate::service_history::{Uptime, Uptimes};
+use quorate_checks::history::{Uptime, Uptimes};
 use quorate_checks::{EndpointResult, Service, Status};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -116,7 +116,9 @@ impl ServiceRecord {
 }
 
 impl From<Uptime> for UptimeRecord {
-    fn from(Uptime { percent, since, observed_seconds, down_seconds, is_partial }: Uptime) -> UptimeRecord {
+    fn from(
+        Uptime { percent, since, observed_seconds, down_seconds, is_partial, .. }: Uptime,
+    ) -> UptimeRecord {
         UptimeRecord {
             percent,
             since: since.to_string(),

@@ -3,7 +3,7 @@
 mod uptime;
 
 use super::admin::actor;
-use crate::service_history::{
+use quorate_checks::history::{
     self, EarlierHistory, HISTORY_DEFAULT, HISTORY_MAX, OutageReport, ResponseHistory, Uptimes,
 };
 use quorate_checks::{CheckError, Checks, Definition, EndpointResult, JobRun, Service, Status as State};
@@ -75,7 +75,7 @@ impl CheckHandler {
         self.read(move |store, now, _| {
             let (names, earlier): (Vec<&str>, _) =
                 (services.iter().map(|it| &*it.name).collect(), earlier.hours());
-            let uptimes = service_history::uptimes(store, &names, &earlier, now);
+            let uptimes = history::uptimes(store, &names, &earlier, now);
             (services.iter().cloned().zip(uptimes).collect(), earlier.warning(store, now))
         })
         .await
@@ -94,7 +94,7 @@ impl CheckHandler {
         let (mut found, warning) = self.list(Some(name)).await?;
         let (service, uptimes) = found.pop().ok_or(CheckError::Stopped)?;
         self.read(move |store, now, _| {
-            let history = service_history::response_times(store, &service.name, span, now);
+            let history = history::response_times(store, &service.name, span, now);
             (service, uptimes, history, warning)
         })
         .await
@@ -117,7 +117,7 @@ impl CheckHandler {
         }
         let (own, has_check) = (name.to_owned(), self.checks.service(name).is_ok());
         let report = self.read(move |store, _, budget| {
-            service_history::outages(store, (&own, has_check), (start, end), (now, budget))
+            history::outages(store, (&own, has_check), (start, end), (now, budget))
         });
         let report = report.await?;
         if report.uptime.is_none() {
@@ -142,7 +142,7 @@ impl CheckHandler {
     ) -> Result<T, CheckError> {
         let slot = self.reads.take(READS_MAX).ok_or(CheckError::Busy)?;
         let (store, now) = (self.store.clone(), self.clock.now().wall);
-        let task = service_history::blocking(move |budget| {
+        let task = history::blocking(move |budget| {
             let _slot = slot;
             read(&*store, now, budget)
         });

@@ -3,7 +3,7 @@
 use super::cluster::known_node;
 use crate::dto::evidence::convert;
 use crate::dto::evidence::trace::Tracer;
-use crate::server::listener::{Connections, Counters};
+use crate::grpc::server::listener::{Connections, Counters};
 use quorate_analysis::evidence::collector::Inquiry;
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;

@@ -5,7 +5,7 @@ mod request;
 mod response;
 
 use crate::http::envelope::{Failure, FailureKind};
-use crate::http::prometheus::Prometheus;
+use crate::prometheus::Prometheus;
 use quorate_common::model::time::WallTime;
 use quorate_limits::{Reason, counted};
 use quorate_proto::{status, v1};

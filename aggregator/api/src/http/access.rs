@@ -169,7 +169,7 @@ fn is_plain(part: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::rest::openapi;
+    use crate::rest::openapi;
     use std::collections::BTreeSet;
 
     fn check_row(method: &Method, path: &str, expect: Result<RequiredAccess, Denied>) {

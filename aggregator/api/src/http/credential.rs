@@ -99,7 +99,7 @@ fn of(text: &str) -> Result<Credential, CredentialRejection> {
 
 /// Returns the ticket of a WebSocket path. Browsers cannot set headers on a WebSocket request.
 fn ticket(uri: &Uri) -> Option<&str> {
-    let query = uri.query().filter(|_| ["/ws", super::loki::TAIL_PATH].contains(&uri.path()))?;
+    let query = uri.query().filter(|_| ["/ws", crate::loki::TAIL_PATH].contains(&uri.path()))?;
     query.split('&').find_map(|pair| pair.strip_prefix("ticket="))
 }
 

@@ -24,10 +24,10 @@ pub use in_flight::InFlightRequests;
 pub use standby::serve_standby;
 
 use super::credential::Credential;
-use super::host::Hosts;
+use super::cross_site::Hosts;
 use super::session::Sessions;
-use crate::server::listener::Addresses;
-use crate::server::listener::{Connections, Counters};
+use crate::grpc::server::listener::Addresses;
+use crate::grpc::server::listener::{Connections, Counters};
 use axum::Router;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;

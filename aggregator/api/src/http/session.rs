@@ -198,7 +198,7 @@ impl Sessions {
         self.state().tickets.take(&sha256(ticket.as_bytes()), now)
     }
 
-    /// Returns the session's principal, if the session is unexpired and `roster` still allows the user.
+    /// Returns the session's principal, if the session is unexpired and `auth_cache` still allows the user.
     pub fn admit(
         &self,
         session: &Hash,

@@ -42,11 +42,16 @@ impl Subscriptions {
         SubscriptionGuard { demand: self.clone(), topics: topics.to_vec() }
     }
 
-    /// Waits until the topic has subscribers (`is_heard`) or has none.
+    /// Waits until the topic has subscribers (`is_wanted`) or has none.
     pub async fn wait_for_subscribers(&self, topic: Topic, is_wanted: bool) {
         let has_any = |state: &State| state.listeners.get(&topic).is_some_and(|count| *count > 0);
         // Cannot fail, because `self` holds the sender.
         self.0.subscribe().wait_for(|state| has_any(state) == is_wanted).await.ok();
+    }
+
+    #[doc(hidden)]
+    pub async fn heard(&self, topic: Topic, is_wanted: bool) {
+        self.wait_for_subscribers(topic, is_wanted).await
     }
 
     /// Marks a topic as stale, so that new subscribers wait for it.

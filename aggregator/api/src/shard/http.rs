@@ -11,12 +11,12 @@ use super::{
     LIST_DEADLINE, LOOKUP_DEADLINE, MESSAGE_BYTES_MAX, Shards, caller, describe, merge, not_found_so_far,
 };
 use crate::http::envelope::{Failure, FailureKind};
-use crate::http::prometheus::parameter::Parameters;
-use crate::http::prometheus::time::parse_time;
-use crate::http::rest::alert::AlertsParams;
-use crate::http::rest::cluster::ClusterHealth;
-use crate::http::rest::gap::GapsParams;
-use crate::http::rest::node::{Node, NodesParams};
+use crate::prometheus::parameter::Parameters;
+use crate::prometheus::time::parse_time;
+use crate::rest::alert::AlertsParams;
+use crate::rest::cluster::ClusterHealth;
+use crate::rest::gap::GapsParams;
+use crate::rest::node::{Node, NodesParams};
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, Query, Request, State};
 use axum::middleware::{Next, from_fn_with_state};

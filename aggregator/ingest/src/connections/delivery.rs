@@ -228,7 +228,7 @@ impl Delivery {
             lost.into_iter().for_each(|range| self.miss(epoch, request, range));
             if origin.is_some() && !is_taken {
                 self.set_back_to_store(inner);
-                return Ok(Arrival::NotStored);
+                return Ok(Arrival::NOT_STORED);
             }
             Ok(arrival)
         })
@@ -447,7 +447,7 @@ mod tests {
             delivery.arrive(EPOCH, frame, None).unwrap()
         };
         assert!((1..=64).all(|n| arrive(2 * n) == Arrival::New));
-        assert_eq!((arrive(130), arrive(129)), (Arrival::NotStored, Arrival::New), "129 touches 128");
+        assert_eq!((arrive(130), arrive(129)), (Arrival::NOT_STORED, Arrival::New), "129 touches 128");
         assert_eq!((arrive(1), arrive(131)), (Arrival::New, Arrival::New), "there is room again");
     }
 

@@ -185,6 +185,11 @@ impl Session {
         std::mem::take(&mut self.limit_hits)
     }
 
+    #[doc(hidden)]
+    pub fn take_bites(&mut self) -> LimitHits {
+        self.take_limit_hits()
+    }
+
     /// Processes a message from the agent. A superseded session ignores it: the agent resends what is unacknowledged.
     pub fn receive(&mut self, message: AgentMessage, now: Now) -> Result<Step, Refusal> {
         self.unless_superseded(|session| session.process(message, now)).unwrap_or(Ok(Step::Quiet))

@@ -98,7 +98,7 @@ const SPECIAL: &[(Network, &str)] = &[
     (Network::v6([0x2001, 0xdb8, 0], 0, 32), "reserved"),
 ];
 
-/// The kind of a non-public address; `None` if it is public. Normalize the address with [`meant`] first.
+/// The kind of a non-public address; `None` if it is public. Normalize the address with [`embedded_ipv4`] first.
 pub(crate) fn special(address: IpAddr) -> Option<&'static str> {
     SPECIAL.iter().find(|(network, _)| network.contains(address)).map(|(_, name)| *name)
 }

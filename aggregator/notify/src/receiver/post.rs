@@ -172,10 +172,10 @@ impl Reply {
             _ if status.is_redirection() => ": redirects are not followed".to_owned(),
             _ if is_from_proxy => ": check the proxy's user name and password".to_owned(),
             message if message.is_empty() => String::new(),
-            message => format!(": {told}"),
+            message => format!(": {message}"),
         };
         let status = status.as_u16();
-        let text = Reason::new(Some(status), format!("{} answered {status}{told}", self.origin));
+        let text = Reason::new(Some(status), format!("{} answered {status}{message}", self.origin));
         Err(DeliveryError { class, may_have_arrived: false, text })
     }
 }

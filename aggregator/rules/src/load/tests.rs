@@ -269,9 +269,9 @@ fn reports_all_invalid_files_together() {
         "none.yml: failed to read: No such file or directory (os error 2)",
         "rules.disabled: unknown rule `NodeDwon`, did you mean `NodeDown`?",
     ];
-    assert_eq!(lines.len(), expect.len(), "{told:?}");
+    assert_eq!(lines.len(), expect.len(), "{lines:?}");
     for (text, expect) in lines.iter().zip(expect) {
-        assert!(text.starts_with(expect), "{told}");
+        assert!(text.starts_with(expect), "{text}");
     }
 }
 

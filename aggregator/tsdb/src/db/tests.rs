@@ -4,7 +4,7 @@ mod torture;
 
 use super::*;
 use crate::Column;
-use crate::block_meta::Contents;
+use crate::block::meta::Contents;
 use crate::{Sample, Select};
 use quorate_common::cell::{Encoder, Form, FrameHead, GroupId};
 use quorate_common::clock::Clock;
@@ -334,7 +334,7 @@ fn corruption_loses_frames_only_up_to_the_next_base() {
         assert!(lost.iter().sum::<usize>() <= 60, "byte {at}: {lost:?}");
         assert!(!world.report.damaged.is_empty() || world.report.torn_bytes > 0, "byte {at} is declared");
         let reported: u64 = world.report.lost.values().sum();
-        assert!(lost.iter().sum::<usize>() as u64 <= reported + 1, "byte {at}: {lost:?}, told {told}");
+        assert!(lost.iter().sum::<usize>() as u64 <= reported + 1, "byte {at}: {lost:?}, told {reported}");
     }
     for length in (0..whole.len()).step_by(1_997) {
         disk.write_atomic(&log, &whole[..length]).unwrap();

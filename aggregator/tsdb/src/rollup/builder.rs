@@ -4,15 +4,15 @@
 
 use super::BlockSet;
 use super::chunk::{self, Buckets, SERIES_MAX};
-use crate::block_meta::{BlockMeta, Contents};
-use crate::block_writer::Writing;
+use crate::block::chunk_index::Entry;
+use crate::block::meta::{BlockMeta, Contents};
+use crate::block::writer::Writing;
 use crate::bucket::{roll, superseded};
-use crate::chunk_index::Entry;
 use crate::db::Nodes;
 use crate::engine::{Engine, SealError};
-use crate::period::Period;
-use crate::projection::Projection;
-use crate::select::in_order;
+use crate::read::projection::Projection;
+use crate::read::select::in_order;
+use crate::rollup::period::Period;
 use crate::{Bucket, Resolution, Sample, SeriesId};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::CellForm;

@@ -7,9 +7,9 @@
 //! For monotonic counters and constant series, most columns are all zeros and take almost no space. If a series'
 //! encoding cannot represent its buckets exactly, they are stored as floats without deltas, so storage is lossless.
 
+use crate::block::chunk::{Chunk, ChunkError, TICK_NS};
 use crate::bucket::decimal_forms;
-use crate::chunk::{Chunk, ChunkError, TICK_NS};
-use crate::projection::Projection;
+use crate::read::projection::Projection;
 use crate::{Bucket, SeriesId};
 use quorate_common::block::{self, Block, BlockError, COLUMNS_MAX, Column};
 use quorate_common::cell::Form;

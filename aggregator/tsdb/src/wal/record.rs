@@ -9,8 +9,8 @@
 //! base. Fields are varints and length-prefixed strings, and each value has one encoding. Disk contents are untrusted:
 //! any input yields either a record or an error.
 
-use crate::layout::Layout;
-use crate::unframed::EncodedRuns;
+use crate::head::layout::Layout;
+use crate::head::unframed::EncodedRuns;
 use crate::{Boot, Column, Lane, Lost, NewColumns, Origin, SeriesId};
 use quorate_common::cell::{FrameHead, Index, VarintError};
 use quorate_common::ledger::{Piece, Totals};

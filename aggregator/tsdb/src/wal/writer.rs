@@ -11,9 +11,9 @@
 
 use super::buffer::{Batch, FileNumber, Part, each, frame};
 use super::record::Record;
-use crate::dictionary::compress::{PIECE_BYTES, packed};
-use crate::ledgers::Ledgers;
-use crate::quarantine::Quarantine;
+use crate::recovery::quarantine::Quarantine;
+use crate::series::dictionary::compress::{PIECE_BYTES, packed};
+use crate::wal::ledgers::Ledgers;
 use crate::window::Span;
 use quorate_common::disk::Disk;
 use quorate_common::journal::{Journal, JournalError};

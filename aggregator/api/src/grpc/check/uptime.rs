@@ -1,7 +1,7 @@
 //! `UptimeService`: uptime with the time that it covers, and outages.
 
 use super::{CheckHandler, refused};
-use crate::service_history::Uptime;
+use quorate_checks::history::Uptime;
 use quorate_proto::convert::{timestamp, wall_time};
 use quorate_proto::v1;
 use quorate_proto::v1::uptime_service_server::UptimeService;

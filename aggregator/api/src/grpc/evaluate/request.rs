@@ -1,6 +1,6 @@
 //! Validates an `Evaluate` request and applies its defaults. Errors name the invalid field.
 
-use crate::http::prometheus::PromQueryRequest;
+use crate::prometheus::PromQueryRequest;
 use prost_types::{Duration, Timestamp};
 use quorate_promql::{Grid, Options, STEPS_MAX};
 use quorate_proto::{status, v1};

@@ -2,7 +2,7 @@
 
 use super::RESPONSE_BYTES_MAX;
 use crate::http::envelope::{Failure, FailureKind};
-use crate::http::prometheus::QueryResult;
+use crate::prometheus::QueryResult;
 use prost::Message;
 use prost_types::{Duration, Timestamp};
 use quorate_promql::cell::is_absent;

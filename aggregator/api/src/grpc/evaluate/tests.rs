@@ -1,7 +1,7 @@
 //! Tests `Evaluate` against the HTTP API over the same store.
 
 use super::*;
-use crate::http::prometheus::tests::world::{BEGIN_S, Client, NOW_S, api, store};
+use crate::prometheus::tests::world::{BEGIN_S, Client, NOW_S, api, store};
 use prost::Message;
 use prost_types::{Duration, Timestamp};
 use quorate_limits::Limits;

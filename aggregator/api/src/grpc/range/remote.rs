@@ -2,7 +2,7 @@
 
 use super::Question;
 use crate::grpc::evaluate::status_of;
-use crate::http::prometheus::Prometheus;
+use crate::prometheus::Prometheus;
 use crate::scheduler::Weight;
 use quorate_common::model::node::Member;
 use quorate_promql::LabelSet;

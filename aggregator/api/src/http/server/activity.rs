@@ -7,7 +7,7 @@
 //! A connection counts against its address only until it sends an authenticated request. The users behind a proxy are
 //! therefore limited by credential, not together.
 
-use crate::server::listener::{AddressPermit, network};
+use crate::grpc::server::listener::{AddressPermit, network};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use std::collections::HashMap;

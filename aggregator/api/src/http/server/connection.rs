@@ -8,8 +8,8 @@
 //! ```
 
 use super::activity::Activity;
-use crate::server::listener::{ConnectionContext, ConnectionPolicy, Watched};
-use crate::server::listener::{Meter, Refusal};
+use crate::grpc::server::listener::{ConnectionContext, ConnectionPolicy, Watched};
+use crate::grpc::server::listener::{Meter, Refusal};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_limits::peer::Peer;
 use quorate_limits::{Limits, Slot, millis};

@@ -68,7 +68,7 @@ impl Sessions {
         saved.unwrap_or(Saved { logins: false, logouts: false })
     }
 
-    /// Marks the sessions that `roster` refuses, so that they stay ended if the user gets the role back.
+    /// Marks the sessions that `auth_cache` refuses, so that they stay ended if the user gets the role back.
     fn end_revoked(&self, auth_cache: &AuthCache) {
         let mut state = self.state();
         let all = state.sessions.0.iter();

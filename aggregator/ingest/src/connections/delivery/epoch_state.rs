@@ -112,7 +112,7 @@ impl EpochFrames {
             return Ok((Arrival::Known, None));
         }
         match self.ledger.insert(seq, seq, origin.totals, origin.tally()) {
-            Err(LedgerError::Full { .. }) => return Ok((Arrival::NotStored, None)),
+            Err(LedgerError::Full { .. }) => return Ok((Arrival::NOT_STORED, None)),
             inserted => inserted?,
         }
         // An agent that holds nothing older sends its oldest frame first.

@@ -53,7 +53,12 @@ pub enum Arrival {
     New,
     /// A duplicate: it is decoded to continue its chain, but not stored again.
     Known,
+    #[doc(hidden)]
+    Unkept,
+}
+
+impl Arrival {
     /// Not stored, because there are too many holes below it or the store rejected it. It updates only the latest
     /// values, and the agent keeps it.
-    NotStored,
+    pub const NOT_STORED: Arrival = Arrival::Unkept;
 }

@@ -187,7 +187,7 @@ impl World {
         }
         let (incidents, outbox) = self.pager.parts();
         let pages: Vec<_> = outbox.waiting().collect();
-        Err(format!("never settles: {:?} {letters:?}", incidents.cases.all()))
+        Err(format!("never settles: {:?} {pages:?}", incidents.cases.all()))
     }
 
     fn trouble(&mut self) -> Result<(), String> {

@@ -293,7 +293,7 @@ fn bit_flip_loses_only_its_segment() {
             let reported: u64 = left.world.report.lost.values().sum();
             assert!(
                 !name.starts_with("log-") || seconds as u64 <= reported + 1,
-                "{what}: {seconds}, told {told}"
+                "{what}: {seconds}, told {reported}"
             );
             flips += 1;
         }

@@ -5,8 +5,8 @@ use super::{
     Base, Boot, Column, Epoch, Frame, Lane, Layout, Lost, Origin, Piece, Record, RecordError, SeriesId,
     Totals,
 };
-use crate::layout::Group;
-use crate::unframed::EncodedRuns;
+use crate::head::layout::Group;
+use crate::head::unframed::EncodedRuns;
 use crate::{NewColumns, Sample, UnframedSample};
 use quorate_common::cell::FrameHead;
 use quorate_common::cell::varint::{take, unzigzag};

@@ -1,7 +1,7 @@
 //! Records round-trip. Truncated, extended or corrupt input yields an error or another record, never a panic.
 
 use super::*;
-use crate::layout::Group;
+use crate::head::layout::Group;
 use crate::{Sample, UnframedSample};
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::{CellForm, Metric, MetricKind, SeriesClass, Window};

@@ -1,7 +1,7 @@
 //! Serializes records. Infallible, and needs no allocation per frame.
 
 use super::{Base, Boot, Column, Epoch, Frame, Lane, Layout, Lost, Origin, Piece, Record};
-use crate::layout::Group;
+use crate::head::layout::Group;
 use quorate_common::cell::varint::{put, zigzag};
 use quorate_common::model::series::{CellForm, MetricKind, SeriesClass, SeriesSpec, Window};
 use quorate_common::model::session::SeqRange;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::Origin;
-use crate::ledgers::ReplayedEpoch;
 use crate::wal::buffer::{LedgerUpdate, Log, PushOutcome};
+use crate::wal::ledgers::ReplayedEpoch;
 use crate::window::Span;
 use quorate_common::disk::{Fault, MemoryDisk, Operation};
 use quorate_common::journal::{Piece, parse_name, pieces};

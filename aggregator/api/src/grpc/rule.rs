@@ -1,0 +1,214 @@
+//! `RuleService`: lists rules with their status, manages API-created rules and runs plans.
+
+pub mod plan_convert;
+
+use super::admin::actor;
+use super::alert::convert::{self, duration};
+use quorate_alerting::handle::Alerts;
+use quorate_alerting::rule_definition::Definition;
+use quorate_alerting::rule_manager::{Placed, RuleError, RuleManager};
+use quorate_alerting::rule_notes::{Checker, Notes};
+use quorate_alerting::rule_status::{RuleWithStatus, all};
+use quorate_analysis::plan::planner::Planner;
+use quorate_proto::convert::{json, timestamp};
+use quorate_proto::v1::rule_service_server::RuleService;
+use quorate_proto::{status, v1};
+use quorate_rules::{Origin, RuleSet, preset};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tonic::{Request, Response, Status};
+
+/// Implements `RuleService`.
+#[derive(Clone)]
+pub struct RuleHandler {
+    /// The rule manager.
+    pub book: RuleManager,
+    /// Provides their evaluation status and alerts.
+    pub alerts: Alerts,
+    /// Runs plans.
+    pub planner: Planner,
+}
+
+impl RuleHandler {
+    /// A rule with its latest evaluation status.
+    pub fn with_status(&self, placed: Placed) -> RuleWithStatus {
+        RuleWithStatus::of(placed, &self.alerts.shown().borrow())
+    }
+
+    #[doc(hidden)]
+    pub fn judged(&self, placed: Placed) -> RuleWithStatus {
+        self.with_status(placed)
+    }
+
+    /// All rules.
+    pub fn all(&self) -> Vec<RuleWithStatus> {
+        all(&self.book.in_force().borrow(), &self.alerts.shown().borrow())
+    }
+
+    /// The built-in rules that are not evaluated.
+    fn disabled(&self) -> Vec<RuleWithStatus> {
+        let active = self.book.in_force().borrow().clone();
+        let set = RuleSet { groups: quorate_rules::disabled(&active), config: active.config.clone() };
+        all(&set, &self.alerts.shown().borrow())
+    }
+
+    /// Pairs each rule with its notes. Runs on a blocking thread, because the store's index may be on disk.
+    pub(crate) async fn noted(&self, rules: Vec<RuleWithStatus>) -> Vec<(RuleWithStatus, Notes)> {
+        let (store, now, fleet) =
+            (self.planner.store.clone(), self.planner.clock.now().wall, self.book.fleet());
+        let (checked, logs) = (rules.clone(), self.book.logs().clone());
+        let check = move || {
+            let nodes = fleet.iter().flat_map(|snapshot| &snapshot.nodes);
+            let members: Vec<_> = nodes.map(|node| node.member.clone()).collect();
+            let logs = logs.snapshot();
+            let mut checker = Checker::new(&*store, (fleet.as_deref(), &members), now).with_logs(&*logs);
+            checked.iter().map(|evaluated| checker.notes(evaluated)).collect()
+        };
+        let notes = tokio::task::spawn_blocking(check).await.unwrap_or_else(|error| {
+            tracing::error!(class = "failure", %error, "failed to check rules against the stored series");
+            vec![Notes::default(); rules.len()]
+        });
+        rules.into_iter().zip(notes).collect()
+    }
+
+    async fn messages(&self, rules: Vec<RuleWithStatus>) -> Vec<v1::Rule> {
+        let made = self.book.made().await;
+        self.noted(rules).await.into_iter().map(|(evaluated, notes)| rule(&evaluated, notes, &made)).collect()
+    }
+
+    async fn message(&self, evaluated: RuleWithStatus) -> Option<v1::Rule> {
+        self.messages(vec![evaluated]).await.pop()
+    }
+}
+
+#[tonic::async_trait]
+impl RuleService for RuleHandler {
+    type PlanRulesStream = plan_convert::Answers;
+
+    async fn plan_rules(
+        &self,
+        request: Request<v1::PlanRulesRequest>,
+    ) -> Result<Response<Self::PlanRulesStream>, Status> {
+        plan_convert::answer(&self.planner, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_rules(
+        &self,
+        request: Request<v1::ListRulesRequest>,
+    ) -> Result<Response<v1::ListRulesResponse>, Status> {
+        let request = request.into_inner();
+        let wanted = request.origin();
+        let is_wanted = |evaluated: &RuleWithStatus| {
+            wanted == v1::RuleOrigin::Unspecified || wanted == origin(&evaluated.group.origin)
+        };
+        let mut rules = self.messages(self.all().into_iter().filter(is_wanted).collect()).await;
+        if request.include_disabled {
+            let message = |evaluated| rule(&evaluated, Notes::default(), &BTreeMap::new());
+            let disabled = self.disabled().into_iter().filter(is_wanted).map(message);
+            rules.extend(disabled.map(|rule| v1::Rule { disabled: true, ..rule }));
+        }
+        Ok(Response::new(v1::ListRulesResponse { rules }))
+    }
+
+    async fn get_rule(
+        &self,
+        request: Request<v1::GetRuleRequest>,
+    ) -> Result<Response<v1::GetRuleResponse>, Status> {
+        let placed = self.book.find(&request.into_inner().rule_id).map_err(|error| refused(&error))?;
+        let evaluated = self.with_status(placed);
+        let alerts = evaluated.alerts.iter().map(|alert| convert::alert(alert)).collect();
+        let rule = self.message(evaluated).await;
+        Ok(Response::new(v1::GetRuleResponse { rule, alerts }))
+    }
+
+    async fn create_rule(
+        &self,
+        request: Request<v1::CreateRuleRequest>,
+    ) -> Result<Response<v1::CreateRuleResponse>, Status> {
+        let by = actor(&request)?;
+        let definition = definition_of(request.into_inner().definition)?;
+        let made = self.book.create(definition, &by).await.map_err(|error| refused(&error))?;
+        Ok(Response::new(v1::CreateRuleResponse { rule: self.message(self.with_status(made)).await }))
+    }
+
+    async fn update_rule(
+        &self,
+        request: Request<v1::UpdateRuleRequest>,
+    ) -> Result<Response<v1::UpdateRuleResponse>, Status> {
+        let by = actor(&request)?;
+        let v1::UpdateRuleRequest { rule_id, definition } = request.into_inner();
+        let changed = self.book.update(&rule_id, definition_of(definition)?, &by).await;
+        let changed = changed.map_err(|error| refused(&error))?;
+        Ok(Response::new(v1::UpdateRuleResponse { rule: self.message(self.with_status(changed)).await }))
+    }
+
+    async fn delete_rule(
+        &self,
+        request: Request<v1::DeleteRuleRequest>,
+    ) -> Result<Response<v1::DeleteRuleResponse>, Status> {
+        let by = actor(&request)?;
+        let deleted = self.book.delete(&request.into_inner().rule_id, &by).await;
+        deleted.map_err(|error| refused(&error))?;
+        Ok(Response::new(v1::DeleteRuleResponse {}))
+    }
+}
+
+fn definition_of(definition: Option<prost_types::Struct>) -> Result<Definition, Status> {
+    let missing = || status::field("definition", "field `definition` is missing");
+    definition.map(|request| Definition(json::object(request))).ok_or_else(missing)
+}
+
+fn refused(error: &RuleError) -> Status {
+    match error {
+        RuleError::Invalid(problem) => status::field("definition", format!("field `definition`: {problem}")),
+        error => status::of(error.kind(), error),
+    }
+}
+
+fn origin(origin: &Origin) -> v1::RuleOrigin {
+    match origin {
+        Origin::Shipped => v1::RuleOrigin::Shipped,
+        Origin::File(_) => v1::RuleOrigin::File,
+        Origin::Call => v1::RuleOrigin::Call,
+    }
+}
+
+fn rule(assessed: &RuleWithStatus, notes: Notes, made: &BTreeMap<String, Definition>) -> v1::Rule {
+    let RuleWithStatus { group, rule, evaluated, alerts } = assessed;
+    let condition = assessed.condition();
+    let ms = |ms: u64| duration(Duration::from_millis(ms));
+    let texts = |pairs: Vec<(&str, &str)>| {
+        pairs.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
+    };
+    let severity = condition.map(|condition| v1::Severity::from(condition.severity));
+    let definition = made.get(&*rule.name).filter(|_| group.origin == Origin::Call);
+    v1::Rule {
+        language: rule.language().to_string(),
+        id: rule.id.to_string(),
+        name: rule.name.to_string(),
+        group: group.name.to_string(),
+        origin: origin(&group.origin).into(),
+        file: assessed.file().map(|file| file.display().to_string()).unwrap_or_default(),
+        line: rule.line,
+        records: condition.is_none(),
+        expr: rule.text.to_string(),
+        interval: ms(group.interval_ms.into()),
+        r#for: condition.and_then(|condition| ms(condition.for_ms)),
+        severity: severity.unwrap_or_default().into(),
+        severity_label: condition.map(|condition| condition.severity_label.to_string()).unwrap_or_default(),
+        labels: texts(assessed.labels()),
+        annotations: texts(assessed.annotations()),
+        state: condition.map(|_| assessed.state().to_owned()).unwrap_or_default(),
+        health: assessed.health().to_owned(),
+        last_error: assessed.last_error().to_owned(),
+        last_evaluation: evaluated.as_ref().map(|evaluated| timestamp(evaluated.at)),
+        evaluation_time: evaluated.as_ref().and_then(|evaluated| duration(evaluated.took)),
+        alerts: u32::try_from(alerts.len()).unwrap_or(u32::MAX),
+        definition: definition.map(|definition| json::structure(&definition.0)),
+        unmatched_selectors: notes.unmatched_selectors,
+        replaces_shipped: notes.replaces_shipped,
+        warnings: notes.warnings,
+        preset: preset::of(group, &rule.name).unwrap_or_default().to_owned(),
+        disabled: false,
+    }
+}

@@ -1,0 +1,43 @@
+//! The Prometheus HTTP API, as Grafana and promtool call it, at the root and under `/prometheus`.
+//!
+//! ```text
+//!   request ─ parameters ─ parse ─► small and in memory? ─ yes ─► evaluate ─ JSON ─────────────► response
+//!                                     │ no                                                          ▲
+//!                                     └► scheduler ─ permit ─► worker thread: evaluate ─ JSON ──────┘
+//!                                         └ stops at the deadline or on client disconnect
+//! ```
+//!
+//! Error messages match Prometheus', because clients depend on them. Data that Quorate does not have is returned empty,
+//! never made up.
+
+mod alertmanagers;
+mod api;
+mod ast;
+mod exemplar;
+pub mod exposition;
+mod failure;
+mod format;
+mod gap_warnings;
+mod label;
+mod metadata;
+pub mod openapi;
+pub(crate) mod parameter;
+mod parse_cache;
+mod query;
+pub mod remote_write;
+mod result;
+pub(crate) mod rules;
+mod scrape_reports;
+mod series;
+mod status;
+mod target;
+pub(crate) mod time;
+mod value;
+
+pub use api::Prometheus;
+pub use gap_warnings::GapWarnings;
+pub(crate) use query::{PromQueryRequest, QueryResult};
+pub(crate) use result::ResultEncoder;
+
+#[cfg(test)]
+pub(crate) mod tests;

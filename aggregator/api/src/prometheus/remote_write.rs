@@ -1,0 +1,201 @@
+//! Receives Prometheus remote write, versions 1.0 and 2.0.
+//!
+//! ```text
+//!   reserve memory ─→ body ─ protocol? ─→ permit ─→ decompress, decode ─→ admission ─→ durable? ─→ 204
+//!        503                    415         503          413 400           400 503       └ 503, sender retries
+//! ```
+//!
+//! 204 means that every sample is on disk. Other responses report the number of written samples in their headers, and
+//! the error names the first rejected sample. After a 503 the sender retries; samples that were already stored are
+//! recognized and remain stored.
+
+pub(crate) mod message;
+mod protocol;
+mod series;
+#[cfg(test)]
+mod tests;
+
+use crate::http::envelope::{Failure, FailureKind};
+use axum::Extension;
+use axum::Router;
+use axum::body::{Bytes, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::post;
+use message::ReadError;
+use protocol::Protocol;
+use quorate_common::clock::Clock;
+use quorate_common::error::chain;
+use quorate_identity::auth_cache::Principal;
+use quorate_ingest::samples::{Intake, Outcome, Refusal, WriteSettings};
+use quorate_limits::{Current, Reason, Refusals};
+use quorate_tsdb::owner::Writer;
+use quorate_tsdb::{CommitId, Commits};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::timeout;
+
+/// The remote-write endpoints.
+pub const PATHS: [&str; 2] = ["/api/v1/write", "/prometheus/api/v1/write"];
+/// Memory budget for buffered bodies, in KiB: the largest allowed `limits.http.body_bytes_max`. Further bodies stay
+/// unread. The budget counts bytes rather than requests, so that a slow sender does not block small requests.
+const ROOM_KIB: u32 = 64 * 1024;
+/// Maximum number of requests decoded concurrently. Each takes a thread and up to a few hundred megabytes.
+const TURNS: usize = 2;
+/// Timeout for each of the three waits: memory, permit and commit. Senders time out after 30 seconds.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// The `Retry-After` value, in seconds.
+const AGAIN_S: &str = "5";
+
+/// The remote-write receiver.
+#[derive(Clone)]
+pub struct Writes {
+    intake: Arc<Intake>,
+    commits: watch::Receiver<Commits>,
+    clock: Arc<dyn Clock>,
+    limits: Current,
+    refusals: Refusals,
+    room: Arc<Semaphore>,
+    turns: Arc<Semaphore>,
+}
+
+impl Writes {
+    /// Creates the receiver. `commits` reports the store's commit progress.
+    pub fn new(
+        (intake, commits): (Arc<Intake>, watch::Receiver<Commits>),
+        clock: Arc<dyn Clock>,
+        (limits, refusals): (Current, Refusals),
+    ) -> Writes {
+        let room = Arc::new(Semaphore::new(ROOM_KIB as usize));
+        Writes { intake, commits, clock, limits, refusals, room, turns: Arc::new(Semaphore::new(TURNS)) }
+    }
+
+    /// Builds the router. It relies on the HTTP server for authorization.
+    pub fn router(self) -> Router {
+        let route = |router: Router<Writes>, path| router.route(path, post(Writes::take));
+        PATHS.into_iter().fold(Router::new(), route).with_state(self)
+    }
+
+    async fn take(
+        State(writes): State<Writes>,
+        Extension(principal): Extension<Principal>,
+        request: Request,
+    ) -> Response {
+        let (head, body) = request.into_parts();
+        let length = http_body::Body::size_hint(&body).upper();
+        let Some(room) = writes.room(length).await else {
+            return answer(StatusCode::SERVICE_UNAVAILABLE, "remote-write buffer is full".to_owned(), 0);
+        };
+        // The HTTP server enforces the body limits and reports violations itself.
+        let Ok(body) = to_bytes(body, usize::MAX).await else {
+            return answer(StatusCode::BAD_REQUEST, "the body is incomplete".to_owned(), 0);
+        };
+        let protocol = match Protocol::of(&head.headers, &body) {
+            Ok(protocol) => protocol,
+            Err(foreign) => return answer(StatusCode::UNSUPPORTED_MEDIA_TYPE, foreign.to_string(), 0),
+        };
+        // Read this before appending: any commit that fails from here on may contain this request's samples.
+        let failed = writes.commits.borrow().failed;
+        let read = writes.read(Writer::caller(&principal.name), protocol, body, room);
+        let (outcome, error) = match read.await {
+            Ok(done) => done,
+            Err(text) => return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0),
+        };
+        let is_durable = outcome.kept == 0 || writes.is_durable(writes.intake.commit(), failed).await;
+        let answer = writes.log_outcome(&outcome, error.as_ref(), is_durable);
+        if answer.status().is_server_error() {
+            let again = move || writes.intake.expect_again(&Writer::caller(&principal.name));
+            tokio::task::spawn_blocking(again).await.ok();
+        }
+        answer
+    }
+
+    /// Reserves memory for a body. One of unknown length reserves the maximum body size.
+    async fn room(&self, length: Option<u64>) -> Option<OwnedSemaphorePermit> {
+        let max = self.limits.borrow().http.body_bytes_max;
+        let length = length.and_then(|length| u32::try_from(length).ok()).unwrap_or(max);
+        let room = self.room.clone().acquire_many_owned(length.div_ceil(1024).min(ROOM_KIB));
+        timeout(PATIENCE, room).await.ok().and_then(Result::ok)
+    }
+
+    /// Waits for a permit and decodes the request on the blocking pool.
+    async fn read(
+        &self,
+        writer: Writer,
+        protocol: Protocol,
+        body: Bytes,
+        room: OwnedSemaphorePermit,
+    ) -> Result<(Outcome, Option<ReadError>), String> {
+        let turn = timeout(PATIENCE, self.turns.clone().acquire_owned()).await.ok().and_then(Result::ok);
+        let turn = turn.ok_or_else(|| "too many concurrent remote-write requests".to_owned())?;
+        let series_max = self.limits.borrow().http.series_per_token_max as usize;
+        let (intake, terms) = (self.intake.clone(), WriteSettings { series_max, now: self.clock.now().wall });
+        let work = move || {
+            let _held = (turn, room);
+            let (outcome, error) = message::read(
+                protocol,
+                &body,
+                &mut |batch, decode| intake.take_batch(&writer, batch, terms, decode),
+                |outcome| {
+                    intake.refuse(&writer, outcome);
+                },
+            );
+            intake.log_refused(&writer, &outcome, terms.now);
+            (outcome, error)
+        };
+        tokio::task::spawn_blocking(work).await.map_err(|error| format!("a request failed: {error}"))
+    }
+
+    /// Waits for a commit. Returns false if any commit failed meanwhile, because it may have been this one.
+    async fn is_durable(&self, ticket: CommitId, failed: u64) -> bool {
+        let mut commits = self.commits.clone();
+        let decided = timeout(PATIENCE, commits.wait_for(|commits| commits.has(ticket))).await;
+        decided.is_ok_and(|decided| decided.is_ok_and(|commits| commits.failed == failed))
+    }
+
+    fn log_outcome(&self, outcome: &Outcome, error: Option<&ReadError>, is_durable: bool) -> Response {
+        if !is_durable || outcome.refused.contains_key(&Refusal::Room) {
+            let text = "failed to write samples to disk, retry the request".to_owned();
+            return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0);
+        }
+        if let Some(error) = error {
+            self.refusals.count(Reason::Decode, 1);
+            return answer(error.status(), chain(error), outcome.kept);
+        }
+        let refused: u64 = outcome.refused.values().sum();
+        if refused > 0 {
+            let first = outcome.first.as_deref().unwrap_or_default();
+            let over_quota = outcome.refused.get(&Refusal::Series).copied().unwrap_or_default();
+            self.refusals.count(Reason::Series, over_quota);
+            let advice = if over_quota > 0 {
+                "; send fewer series, or raise limits.http.series_per_token_max"
+            } else {
+                ""
+            };
+            let all = refused + outcome.kept;
+            let text = format!("{refused} of {all} samples rejected, first error: {first}{advice}");
+            return answer(StatusCode::BAD_REQUEST, text, outcome.kept);
+        }
+        answer(StatusCode::NO_CONTENT, String::new(), outcome.kept)
+    }
+}
+
+/// Builds a response with the written-samples headers.
+fn answer(status: StatusCode, text: String, samples: u64) -> Response {
+    let mut response = match status {
+        StatusCode::NO_CONTENT => status.into_response(),
+        StatusCode::SERVICE_UNAVAILABLE => {
+            let again = (header::RETRY_AFTER, HeaderValue::from_static(AGAIN_S));
+            ([again], Failure::new(FailureKind::Unavailable, text)).into_response()
+        }
+        _ => (status, axum::Json(Failure::bad(text))).into_response(),
+    };
+    let headers = response.headers_mut();
+    headers.insert("x-prometheus-remote-write-samples-written", samples.into());
+    // Histograms and exemplars are not stored.
+    headers.insert("x-prometheus-remote-write-histograms-written", HeaderValue::from_static("0"));
+    headers.insert("x-prometheus-remote-write-exemplars-written", HeaderValue::from_static("0"));
+    response
+}

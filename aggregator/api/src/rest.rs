@@ -1,0 +1,200 @@
+//! The JSON REST API. Its OpenAPI document is generated from the handlers.
+//!
+//! ```text
+//!   request ─ extract ─→ handler ─→ snapshot │ latest values and TSDB (blocking pool) │ agents ─→ envelope
+//! ```
+
+pub(crate) mod alert;
+mod alert_rule;
+mod bridge;
+pub(crate) mod cluster;
+mod collect;
+mod dashboard;
+mod diagnostic;
+pub(crate) mod error_schemas;
+mod explain;
+mod extract;
+mod fan_out;
+mod fleet;
+pub(crate) mod gap;
+mod health;
+mod heartbeat;
+mod history;
+pub(crate) mod host_stats;
+pub(crate) mod hostname;
+mod membership;
+mod metric;
+pub(crate) mod node;
+mod node_usage;
+pub mod openapi;
+mod outage;
+mod plan;
+mod process;
+mod receiver;
+mod reload;
+mod routes;
+pub(crate) mod service;
+mod shard;
+mod status;
+mod strict_json;
+mod system;
+#[cfg(test)]
+mod tests;
+mod token;
+mod token_request;
+mod user;
+mod voters;
+
+pub use routes::close;
+
+use crate::dto::alert_view::AlertView;
+use crate::dto::evidence::trace::Tracer;
+use crate::grpc::diagnostic::Configuration;
+use crate::grpc::rule::RuleHandler;
+use crate::http::envelope::{Failure, FailureKind};
+use crate::prometheus::rules;
+use axum::{Extension, Router};
+use quorate_analysis::explain::Explainer;
+use quorate_common::clock::Clock;
+use quorate_common::model::cluster::Snapshot;
+use quorate_common::model::time::BootTime;
+use quorate_ingest::connections::Agents;
+use quorate_limits::{Slot, Slots};
+use quorate_tsdb::latest::Live;
+use quorate_tsdb::{Commits, Select};
+use routes::Routes;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Maximum number of concurrent requests that read storage or query agents.
+const READS_MAX: u32 = 16;
+
+/// State shared by the REST handlers.
+#[derive(Clone)]
+pub struct Rest {
+    /// The latest health snapshot.
+    pub snapshots: watch::Receiver<Arc<Snapshot>>,
+    /// The latest sample values.
+    pub live: Arc<Live>,
+    /// Sample storage.
+    pub store: Arc<dyn Select>,
+    /// Status of storage commits.
+    pub commits: watch::Receiver<Commits>,
+    /// Connected agents.
+    pub agents: Agents,
+    /// Alerts.
+    pub board: AlertView,
+    /// Rules.
+    pub rules: RuleHandler,
+    /// The active configuration.
+    pub configuration: watch::Receiver<Configuration>,
+    /// Reports on the aggregator's tasks, threads and queues.
+    pub tracer: Tracer,
+    /// Historical data for explain.
+    pub archive: Explainer,
+    /// The clock.
+    pub clock: Arc<dyn Clock>,
+    /// When the aggregator started.
+    pub started: BootTime,
+    /// Permits for requests that read storage or query agents.
+    pub slots: Slots,
+}
+
+impl Rest {
+    /// Builds the router. Call [`close`] after merging it with the other routers.
+    ///
+    /// The endpoints for tokens, users, node changes and receivers need `Arc<Admin>` and `Arc<NotifyHandler>` as request
+    /// extensions.
+    pub fn router(self) -> Router {
+        routes().router(self).layer(Extension(Arc::<fleet::UsageCache>::default()))
+    }
+
+    pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
+        self.snapshots.borrow().clone()
+    }
+
+    fn slot(&self) -> Result<Slot, Failure> {
+        let refuse = || {
+            let text = format!("too many concurrent reads (limit {READS_MAX}): try again");
+            Failure::new(FailureKind::TooMuch, text)
+        };
+        self.slots.take(READS_MAX).ok_or_else(refuse)
+    }
+
+    /// Runs a read on the blocking pool while holding a permit.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Rest) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (slot, rest) = (self.slot()?, self.clone());
+        let work = move || {
+            let _slot = slot;
+            work(&rest)
+        };
+        let failed = |error| Failure::new(FailureKind::Internal, format!("a request failed: {error}"));
+        tokio::task::spawn_blocking(work).await.map_err(failed)
+    }
+}
+
+fn routes() -> Routes {
+    Routes::default()
+        .get("/", status::about)
+        .get("/health", health::get)
+        .get("/ready", health::ready)
+        .post("/-/reload", reload::reload)
+        .get("/status", status::get)
+        .get("/api/openapi.json", openapi::get)
+        .get("/api/v1/system/overview", system::overview)
+        .get("/api/v1/system/health", system::health)
+        .get("/api/v1/metrics/system", metric::history)
+        .get("/api/v1/metrics/processes", process::list)
+        .get("/api/v1/metrics/latest/{hostname}", metric::latest)
+        .post("/api/v1/metrics/collect", collect::collect)
+        .get("/api/v1/dashboard/overview", dashboard::overview)
+        .get("/api/v1/dashboard/metrics/summary", dashboard::summary)
+        .get("/api/v1/nodes", node::list)
+        .get("/api/v1/nodes/{node}", node::get)
+        .delete("/api/v1/nodes/{node}", membership::remove_node)
+        .put("/api/v1/nodes/{node}/maintenance", membership::start_maintenance)
+        .delete("/api/v1/nodes/{node}/maintenance", membership::end_maintenance)
+        .get("/api/v1/fleet", fleet::get_fleet)
+        .get("/api/v1/gaps", gap::list)
+        .get("/api/v1/nodes/{node}/snapshot", diagnostic::snapshot)
+        .get("/api/v1/diagnostics/system-state", diagnostic::system_state)
+        .get("/api/v1/diagnostics/performance-analysis", diagnostic::performance_analysis)
+        .get("/api/v1/diagnostics/debug-trace", diagnostic::debug_trace)
+        .get("/api/v1/clusters", cluster::list)
+        .get("/api/v1/shards", shard::list)
+        .get("/api/v1/alerts", alert::list)
+        .also("/prometheus/api/v1/alerts", alert::list)
+        .post("/api/v1/alerts", alert::create)
+        .get("/api/v1/alerts/stats", alert::stats)
+        .post("/api/v1/alerts/check", alert::check)
+        .get("/api/v1/alerts/{alert_id}", alert::get)
+        .patch("/api/v1/alerts/{alert_id}", alert::change)
+        .get("/api/v1/explain", explain::get)
+        .post("/api/v1/rules/plan", plan::make)
+        .get("/api/v1/rules", rules::list)
+        .also("/prometheus/api/v1/rules", rules::list)
+        .get("/api/v1/alert-rules", alert_rule::list)
+        .post("/api/v1/alert-rules", alert_rule::create)
+        .get("/api/v1/alert-rules/{*rule_id}", alert_rule::get)
+        .patch("/api/v1/alert-rules/{*rule_id}", alert_rule::change)
+        .delete("/api/v1/alert-rules/{*rule_id}", alert_rule::delete)
+        .get("/api/v1/services", service::list)
+        .get("/api/v1/services/{name}", service::get)
+        .get("/api/v1/services/{name}/outages", outage::list)
+        .get("/api/v1/checks", service::list_checks)
+        .post("/api/v1/checks", service::create_check)
+        .put("/api/v1/checks/{name}", service::put_check)
+        .delete("/api/v1/checks/{name}", service::delete_check)
+        .post("/api/v1/checks/{name}/token", heartbeat::create_token)
+        .post("/heartbeat/{name}", heartbeat::send)
+        .get("/api/v1/receivers", receiver::list_receivers)
+        .post("/api/v1/receivers/{name}/test", receiver::test_receiver)
+        .get("/api/v1/tokens", token::list_tokens)
+        .post("/api/v1/tokens", token::create_token)
+        .delete("/api/v1/tokens/{id}", token::revoke_token)
+        .get("/api/v1/users", user::list_users)
+        .delete("/api/v1/users/{name}", user::revoke_user)
+}

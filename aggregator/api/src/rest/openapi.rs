@@ -1,0 +1,108 @@
+//! The OpenAPI document, generated from the handlers and their types.
+
+use super::cluster::NoParams;
+use super::error_schemas::CommonErrors;
+use super::extract::Query;
+use super::{
+    alert, alert_rule, cluster, collect, dashboard, diagnostic, explain, fleet, gap, health, heartbeat,
+    membership, metric, node, outage, plan, process, receiver, reload, service, shard, status, system, token,
+    user,
+};
+use crate::http::envelope::{Failure, FailureKind};
+use crate::http::openapi as beside;
+use crate::prometheus::rules;
+use crate::{alertmanager, loki, prometheus};
+use axum::Json;
+use serde_json::Value;
+use utoipa::OpenApi;
+use utoipa::openapi::OpenApi as Document;
+
+#[derive(utoipa::OpenApi)]
+#[openapi(
+    info(title = "Quorate", description = "HTTP API of the Quorate aggregator"),
+    components(schemas(Failure, FailureKind)),
+    paths(
+        status::about,
+        health::get,
+        health::ready,
+        reload::reload,
+        status::get,
+        get,
+        system::overview,
+        system::health,
+        metric::history,
+        process::list,
+        metric::latest,
+        collect::collect,
+        dashboard::overview,
+        dashboard::summary,
+        node::list,
+        node::get,
+        membership::remove_node,
+        membership::start_maintenance,
+        membership::end_maintenance,
+        fleet::get_fleet,
+        gap::list,
+        diagnostic::snapshot,
+        diagnostic::system_state,
+        diagnostic::performance_analysis,
+        diagnostic::debug_trace,
+        cluster::list,
+        shard::list,
+        alert::list,
+        alert::create,
+        alert::stats,
+        alert::check,
+        alert::get,
+        alert::change,
+        explain::get,
+        plan::make,
+        rules::list,
+        alert_rule::list,
+        alert_rule::create,
+        alert_rule::get,
+        alert_rule::change,
+        alert_rule::delete,
+        service::list,
+        service::get,
+        outage::list,
+        service::list_checks,
+        service::create_check,
+        service::put_check,
+        service::delete_check,
+        heartbeat::create_token,
+        heartbeat::send,
+        receiver::list_receivers,
+        receiver::test_receiver,
+        token::list_tokens,
+        token::create_token,
+        token::revoke_token,
+        user::list_users,
+        user::revoke_user,
+    )
+)]
+struct Rest;
+
+/// Returns the document for the REST paths only.
+pub fn document() -> Document {
+    Rest::openapi()
+}
+
+/// Returns the complete document: REST, Prometheus, Loki, Alertmanager and the remaining endpoints.
+pub fn whole() -> serde_json::Result<Value> {
+    let mut all = serde_json::to_value(document())?;
+    if let Some(paths) = all.get_mut("paths").and_then(Value::as_object_mut) {
+        paths.extend(prometheus::openapi::paths());
+        paths.extend(alertmanager::openapi::paths());
+        paths.extend(loki::openapi::paths());
+        paths.extend(beside::paths());
+    }
+    Ok(all)
+}
+
+/// Gets this OpenAPI document.
+#[utoipa::path(get, path = "/api/openapi.json", tag = "openapi", operation_id = "get_openapi_document",
+    responses((status = 200, body = Object, content_type = "application/json"), CommonErrors))]
+pub async fn get(Query(NoParams {}): Query<NoParams>) -> Result<Json<Value>, Failure> {
+    whole().map(Json).map_err(|error| Failure::new(FailureKind::Internal, error.to_string()))
+}

@@ -1,0 +1,6 @@
+//! Wiring for alerts, evidence and notifications.
+
+pub(crate) mod alert;
+pub(crate) mod evidence;
+pub(crate) mod pages;
+pub(crate) mod removed_checks;

@@ -1,0 +1,230 @@
+//! Builds routing and receivers from the configuration, and starts the evidence and notification tasks.
+
+use super::removed_checks::RemovedChecks;
+use crate::app::ha::leader::NotifyGate;
+use crate::app::ha::shards::DepartedNodes;
+use crate::config::Config;
+use quorate_alerting::handle::Alerts;
+use quorate_analysis::evidence::enricher::Enricher;
+use quorate_analysis::evidence::task as evidence;
+use quorate_common::config::{ConfigError, Loaded, Problem};
+use quorate_common::error::chain;
+use quorate_common::model::time::WallTime;
+use quorate_common::program::Failure;
+use quorate_common::shutdown::Shutdown;
+use quorate_db::Pool;
+use quorate_identity::auth_cache::AuthCache;
+use quorate_identity::registry::Registry;
+use quorate_notify::egress::Egress;
+use quorate_notify::handle::Notify;
+use quorate_notify::receiver::{self, DashboardUrl, Receiver};
+use quorate_notify::routing::{RoutingConfig, RoutingError};
+use quorate_notify::task::{self, Inputs, Owner, Settings};
+use quorate_rules::RuleSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The number of upcoming occurrences printed for each window.
+const OPENINGS: usize = 5;
+
+/// Names of nodes.
+type Nodes = Arc<BTreeSet<Arc<str>>>;
+
+/// Builds the routing and receivers of a configuration, or returns all errors in them.
+pub(crate) fn settings(
+    loaded: &Loaded<Config>,
+    dashboard: Option<&DashboardUrl>,
+) -> Result<Settings, ConfigError> {
+    let (config, mut problems) = (&loaded.value.notify, Vec::new());
+    let mut report = |key: &str, text: &str| problems.push(loaded.problem("aggregator", key, text));
+    let terms = RoutingConfig::new(config).unwrap_or_else(|errors| {
+        errors.iter().for_each(|wrong| report(&key(wrong), &wrong.to_string()));
+        RoutingConfig::default()
+    });
+    let egress = Egress::new(&config.egress)
+        .map_err(|error| report("notify.egress", &format!("`notify.egress`: {}", chain(&error))));
+    let egress = egress.ok().map(Arc::new);
+    let opened = config.receiver.iter().filter_map(|(name, config)| {
+        let opened = receiver::open_with_dashboard(name, config, egress.as_ref()?, dashboard);
+        // The error starts with the key in backticks.
+        let opened = opened.map_err(|error| report(error.split('`').nth(1).unwrap_or_default(), &error));
+        Some((Arc::from(name.as_str()), opened.ok()?))
+    });
+    let receivers: BTreeMap<Arc<str>, Arc<dyn Receiver>> = opened.collect();
+    if problems.is_empty() {
+        for warning in warnings(loaded) {
+            tracing::warn!(class = "action", %warning, "a receiver is blocked by the egress policy");
+        }
+        for warning in route_warnings(loaded, &terms) {
+            tracing::warn!(class = "action", %warning, "a route has a likely mistake");
+        }
+        Ok(Settings { terms: Arc::new(terms), receivers })
+    } else {
+        Err(ConfigError { problems })
+    }
+}
+
+/// Receivers that the egress policy blocks. They are not errors, because one such receiver must not keep the aggregator
+/// from starting and notifying the others.
+fn warnings(loaded: &Loaded<Config>) -> Vec<Problem> {
+    let config = &loaded.value.notify;
+    let Ok(egress) = Egress::new(&config.egress) else { return Vec::new() };
+    let warning = |(name, receiver)| {
+        let (key, error) = receiver::blocked(receiver, &egress)?;
+        let key = format!("notify.receiver.{name}.{key}");
+        Some(loaded.problem("aggregator", &key, &format!("`{key}`: {error}")))
+    };
+    config.receiver.iter().filter_map(warning).collect()
+}
+
+fn route_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) -> Vec<Problem> {
+    let found = crate::app::configuration::route_warnings::find(routing, &loaded.value.rules.external_labels);
+    found
+        .iter()
+        .map(|(name, text)| loaded.problem("aggregator", &format!("notify.route.{name}"), text))
+        .collect()
+}
+
+/// Prints the warnings for `check-config`, which has no log.
+pub(crate) fn show_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) {
+    for warning in warnings(loaded).into_iter().chain(route_warnings(loaded, routing)) {
+        writeln!(io::stderr(), "warning: {warning}").ok();
+    }
+}
+
+/// The configuration key of an error: `route ops` refers to an entry of `[[notify.route]]`.
+fn key(wrong: &RoutingError) -> String {
+    match wrong.what.split_once(' ').filter(|(section, _)| !section.ends_with(':')) {
+        Some((section, name)) => format!("notify.{section}.{name}"),
+        None => format!("notify.{}", wrong.section),
+    }
+}
+
+/// Prints the upcoming occurrences of each maintenance window.
+pub(crate) fn show_windows(settings: &Settings, now: WallTime) -> Result<(), Failure> {
+    let mut out = io::stdout().lock();
+    let mut show = || {
+        for window in &settings.terms.windows {
+            writeln!(out, "window {}, next:", window.name)?;
+            for opening in window.schedule.next(now, OPENINGS) {
+                writeln!(out, "  {opening}")?;
+            }
+        }
+        out.flush()
+    };
+    show().map_err(|error| Failure::failed(&error))
+}
+
+/// Applies new routing and receivers on reload.
+pub(crate) struct NotifyReloader {
+    /// Handle for silences and notification status.
+    pub handle: Notify,
+    /// Marks the alerts of removed checks.
+    pub removed: RemovedChecks,
+    witness: Enricher,
+    gate: NotifyGate,
+}
+
+impl NotifyReloader {
+    /// Replaces the active routing and receivers.
+    pub(crate) fn set(&self, settings: Settings) {
+        self.handle.set(self.witness.before(self.removed.wrap(self.gate.wrap(settings))));
+    }
+}
+
+/// The evidence and notification tasks, not yet started.
+pub(crate) struct NotifyTasks {
+    evidence: evidence::Owner,
+    owner: Owner,
+    registry: Registry,
+    pool: Pool,
+    nodes: watch::Sender<Nodes>,
+}
+
+/// Loads the stored evidence and notification state.
+pub(crate) async fn open(
+    (settings, gate): (Settings, NotifyGate),
+    alerts: &Alerts,
+    rules: watch::Receiver<Arc<RuleSet>>,
+    looking: evidence::Inputs,
+    registry: Registry,
+) -> Result<(NotifyReloader, NotifyTasks), Failure> {
+    let (transitions, clock) = (alerts.transitions(), looking.inquiry.clock.clone());
+    let pool = transitions.database().read_pool().clone();
+    let looking = evidence::open(transitions.database().clone(), looking).await;
+    let (witness, evidence) = looking.map_err(|error| Failure::failed(&error))?;
+    let evidence = evidence.with_rules(rules.clone());
+    let nodes = watch::Sender::new(in_maintenance(&registry.auth_cache().borrow()));
+    let rule_status = (rules, alerts.shown());
+    let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged: rule_status, clock };
+    let removed = RemovedChecks::default();
+    let opened = task::open(witness.before(removed.wrap(gate.wrap(settings))), inputs).await;
+    let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
+    Ok((
+        NotifyReloader { handle, removed, witness, gate },
+        NotifyTasks { evidence, owner, registry, pool, nodes },
+    ))
+}
+
+impl NotifyTasks {
+    /// Starts the tasks.
+    pub(crate) fn begin(self, shutdown: &Shutdown) {
+        let NotifyTasks { evidence, mut owner, registry, pool, nodes } = self;
+        if let Some(departed) = DepartedNodes::start(&registry, pool, shutdown) {
+            owner = owner.with_moved_nodes(departed);
+        }
+        shutdown.spawn("evidence", evidence.run(shutdown.clone()));
+        shutdown.spawn("pages", owner.run(shutdown.clone()));
+        let (mut auth_cache, stop) = (registry.auth_cache(), shutdown.clone());
+        shutdown.spawn("maintenance", async move {
+            loop {
+                tokio::select! {
+                    () = stop.asked() => return,
+                    changed = auth_cache.changed() => if changed.is_err() { return },
+                }
+                let now = in_maintenance(&auth_cache.borrow_and_update());
+                nodes.send_if_modified(|nodes| std::mem::replace(nodes, now.clone()) != now);
+            }
+        });
+    }
+}
+
+fn in_maintenance(auth_cache: &AuthCache) -> Nodes {
+    let members = auth_cache.members().iter().filter(|member| member.maintenance.is_some());
+    Arc::new(members.map(|member| member.name.as_str().into()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::config::{Environment, load};
+
+    #[test]
+    fn reports_all_errors_with_locations() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("a.toml");
+        let text = "[notify]\ncanary = 'y'\n[notify.receiver.a]\n[notify.receiver.b.log]\npath = 'pages'\n\
+                    [[notify.route]]\nname = 'r'\nreceivers = ['b']\n\
+                    [[notify.route]]\nname = 's'\nreceivers = ['x']\nescalation = 'e'\n\
+                    [[notify.escalation]]\nname = 'e'\n[[notify.escalation.step]]\nafter = '0s'\nreceivers = ['b']\n\
+                    [[notify.inhibit]]\nsource = ['a=b']\n";
+        std::fs::write(&file, text).unwrap();
+        let loaded = load::<Config>("aggregator", Some(&file), &Environment::default()).unwrap();
+        let Err(error) = settings(&loaded, None) else { panic!("invalid config was accepted") };
+        let lines: Vec<String> = error.problems.iter().map(ToString::to_string).collect();
+        let expect = [
+            "a.toml:13:1: escalation e: `after` has 0s",
+            "a.toml:9:1: route s: receiver \"x\" is not defined",
+            "a.toml:2:10: canary: receiver \"y\" is not defined",
+            "a.toml:18:1: inhibit: target: matches every alert",
+            "a.toml:3:1: `notify.receiver.a` has no receiver type",
+            "a.toml:5:8: `notify.receiver.b.log.path` ",
+        ];
+        assert_eq!(lines.len(), expect.len(), "{lines:#?}");
+        for (line, expect) in lines.iter().zip(expect) {
+            assert!(line.contains(expect), "{line}\nexpected {expect}");
+        }
+    }
+}

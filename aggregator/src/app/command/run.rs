@@ -1,0 +1,109 @@
+//! The `run` command: sets up the process, stands by if there is a lease, then builds and runs the aggregator.
+
+use crate::app::build;
+use crate::app::configuration::{ConfigSource, configure};
+use crate::app::ha::leader::standby::{Promotion, Standby};
+use crate::app::listeners::Listeners;
+use crate::app::listeners::{certificate, local_admin};
+use crate::app::process::runtime;
+use crate::cli::Run;
+use crate::config::Config;
+use quorate_common::clock::Clock;
+use quorate_common::config::{Environment, Loaded};
+use quorate_common::model::time::WallTime;
+use quorate_common::program::{Failure, raise_descriptors};
+use quorate_common::service::Service;
+use quorate_common::shutdown::Shutdown;
+use quorate_common::systemd::Notifier;
+use quorate_common::telemetry::LogLevelHandle;
+use quorate_common::{account, telemetry};
+use quorate_identity::init::StatePaths;
+use std::sync::Arc;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Runs the aggregator until it stops.
+pub(crate) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
+    let loading = ConfigSource {
+        common: run.common.clone(),
+        listen: [run.listen_grpc, run.listen_enrol, run.listen_http],
+    };
+    let loaded = configure(&loading)?;
+    quorate_query::host_job::set(&loaded.value.host_job);
+    let environment = Environment::capture();
+    let log_level =
+        telemetry::start(loaded.value.log, &environment).map_err(|error| Failure::failed(&error))?;
+    // Each agent connection needs a file descriptor.
+    let descriptors = raise_descriptors();
+    tracing::info!(descriptors, "open file limit");
+    // Before any other thread starts, so that all of them inherit the user.
+    if let Some(owner) = Service::AGGREGATOR.account(&loaded.value.state_dir) {
+        owner.enter()?;
+    }
+    let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
+    runtime()?.block_on(serve(run, (loading, loaded), (log_level, notifier), wall))
+}
+
+async fn serve(
+    run: &Run,
+    (mut source, mut loaded): (ConfigSource, Loaded<Config>),
+    (log_level, notifier): (LogLevelHandle, Notifier),
+    wall: Arc<dyn Clock>,
+) -> Result<(), Failure> {
+    let (shutdown, dir) = (Shutdown::new(), loaded.value.state_dir.clone());
+    let explain = |failure| account::explain(failure, &dir);
+    let (mut promotion, mut hangups) = (Promotion::default(), None);
+    if let Some(postgres) = loaded.value.postgres()? {
+        let standby = Standby {
+            source: &mut source,
+            loaded: &mut loaded,
+            ready_file: run.ready_file.as_deref(),
+            hangups: hangups.insert(handle_signals(run, &shutdown)?),
+            log_level: &log_level,
+            notifier: &notifier,
+            wall: &*wall,
+        };
+        let Some(promoted) = standby.run(postgres, &shutdown).await.map_err(explain)? else { return Ok(()) };
+        promotion = promoted;
+    }
+    let leader = promotion.leader.clone();
+    let lead = async {
+        let built = notifier.starting(build(loaded, log_level, wall, promotion, &shutdown)).await;
+        let aggregator = built.map_err(explain)?;
+        let hangups = hangups.map_or_else(|| handle_signals(run, &shutdown), Ok)?;
+        aggregator.run(run, source, notifier.clone(), hangups, shutdown.clone()).await
+    };
+    let outcome = lead.await;
+    // After a failed start too, so that a standby takes over at once.
+    if let Some(leader) = leader {
+        shutdown.ask();
+        leader.release().await;
+    }
+    outcome
+}
+
+/// Installs the handlers, and returns that of SIGHUP. It must exist before readiness is reported: by default, SIGHUP
+/// terminates the process.
+fn handle_signals(run: &Run, shutdown: &Shutdown) -> Result<Signal, Failure> {
+    shutdown.ask_on_signal().map_err(|error| Failure::failed(&error))?;
+    if run.stop_on_stdin_eof {
+        shutdown.ask_on_stdin_eof().map_err(|error| Failure::failed(&error))?;
+    }
+    signal(SignalKind::hangup()).map_err(|error| Failure::failed(&error))
+}
+
+/// Prepares the certificates and the ports. A `standby` has bound the ports, and configured the local CLI.
+pub(crate) async fn open_listeners(
+    config: &Config,
+    paths: &StatePaths,
+    standby: Option<Listeners>,
+    now: WallTime,
+) -> Result<Listeners, Failure> {
+    certificate::prepare(paths, now);
+    let is_new = standby.is_none();
+    let listeners = Listeners::open(config, paths, standby, now).await;
+    let listeners = listeners.map_err(|error| Failure::failed(&error))?;
+    if is_new {
+        local_admin::write_config(paths, listeners.ready().grpc);
+    }
+    Ok(listeners)
+}

@@ -1,0 +1,87 @@
+//! The `test-routes` command: shows the routes and receivers of an alert with the given labels.
+
+use crate::app::alerting::pages;
+use crate::app::configuration::configure;
+use crate::cli::TestRoutes;
+use quorate_alerting::Alert;
+use quorate_common::model::alert::AlertState;
+use quorate_common::model::time::{WallTime, parse_rfc3339};
+use quorate_common::program::{Failure, print};
+use quorate_common::terminal::text::clean;
+use quorate_notify::matcher::{Dialect, MatchOperator, Matcher, parse_list};
+use quorate_notify::mute::{MuteInputs, MuteReason, Mutes};
+use quorate_notify::routing::{Route, RoutingConfig};
+use quorate_promql::LabelSet;
+use std::collections::BTreeSet;
+
+/// Parses an argument such as `team=db`, or `{team="db", severity="high"}`.
+pub(crate) fn parse_labels(text: &str) -> Result<LabelSet, String> {
+    let list = parse_list(text, Dialect::Lenient).ok();
+    let list = list.filter(|list| list.iter().all(|one| one.parts().1 == MatchOperator::Is));
+    let list = list.ok_or("expected a label such as severity=critical or 'summary=\"a, b\"'")?;
+    Ok(LabelSet::new(list.iter().map(Matcher::parts).map(|(name, _, value)| (name, value))))
+}
+
+/// Parses `--at`.
+pub(crate) fn parse_time(text: &str) -> Result<WallTime, &'static str> {
+    let ns = parse_rfc3339(text).and_then(|ns| i64::try_from(ns).ok());
+    ns.map(WallTime).ok_or("expected a time with its zone, such as 2030-01-05T22:00:00+01:00")
+}
+
+/// Prints the receivers on one line, as amtool does, and then each route.
+pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
+    let loaded = configure(&(&flags.common).into())?;
+    let terms = pages::settings(&loaded, None).map_err(|error| Failure::configuration(&error))?.terms;
+    let now = flags.at.unwrap_or(now);
+    let alert = alert(LabelSet::new(flags.labels.iter().flat_map(LabelSet::iter)), now);
+    let routes = terms.routes(&alert);
+    let names: Vec<&str> = routes.iter().flat_map(|route| &route.receivers).map(|name| &**name).collect();
+    let found = if names.is_empty() { "nobody".to_owned() } else { clean(&names.join(",")) };
+    print(&found);
+    let inputs = MuteInputs::default();
+    let window = Mutes::new(&terms, &inputs, std::iter::empty(), now).why(&alert);
+    for route in routes {
+        print(&format!("  {}", clean(&describe(&terms, route, &alert, window.clone().or(route.muted(now))))));
+    }
+    let set = |list: &str| list.split(',').map(|name| name.trim().to_owned()).collect::<BTreeSet<_>>();
+    match &flags.expect {
+        Some(expected) if set(expected) != set(&found) => {
+            Err(Failure::Failed(format!("expected {expected}, found {found}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn describe(terms: &RoutingConfig, route: &Route, alert: &Alert, muted: Option<MuteReason>) -> String {
+    if route.name.is_empty() {
+        return "no route matches".to_owned();
+    }
+    let ancestors = std::iter::successors(Some(route), |route| terms.route(route.parent.as_ref()?));
+    let mut path: Vec<&str> = ancestors.map(|route| &*route.name).collect();
+    path.reverse();
+    let receivers = if route.receivers.is_empty() { "nobody".to_owned() } else { route.receivers.join(", ") };
+    let muted = match muted {
+        Some(MuteReason::TimeInterval(name)) => format!("; muted by the time interval {name}"),
+        Some(MuteReason::Window(name)) => format!("; muted by the window {name}"),
+        _ => String::new(),
+    };
+    format!("route {}: to {receivers}; group {}{muted}", path.join(" > "), route.group(alert))
+}
+
+fn alert(labels: LabelSet, now: WallTime) -> Alert {
+    Alert {
+        id: "".into(),
+        rule: "".into(),
+        severity: quorate_rules::meaning(labels.get("severity")),
+        labels,
+        annotations: Vec::new(),
+        state: AlertState::Firing,
+        value: 1.0,
+        since: now,
+        fired: Some(now),
+        resolved: None,
+        ack: None,
+        is_stale: false,
+        is_flapping: false,
+    }
+}

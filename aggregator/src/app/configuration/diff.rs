@@ -1,0 +1,128 @@
+//! Key-by-key diff of two configurations, for the audit log.
+
+use crate::config::Config;
+use quorate_notify::egress::Url;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Maximum number of changes listed in one entry. The rest are only counted.
+const CHANGES_MAX: usize = 20;
+
+/// `limits.door.connections_max: 20000 → 5, …`; empty if they are the same.
+pub(crate) fn changes(old: &Config, new: &Config) -> String {
+    let (old, new) = (leaves(old), leaves(new));
+    let all: BTreeMap<&String, ()> = old.keys().chain(new.keys()).map(|key| (key, ())).collect();
+    let mut lines: Vec<String> = all
+        .into_keys()
+        .filter(|key| old.get(*key) != new.get(*key))
+        .map(|key| format!("{key}: {} → {}", shown(key, old.get(key)), shown(key, new.get(key))))
+        .collect();
+    let unreported = lines.len().saturating_sub(CHANGES_MAX);
+    lines.truncate(CHANGES_MAX);
+    if unreported > 0 {
+        lines.push(format!("and {unreported} more"));
+    }
+    lines.join(", ")
+}
+
+/// A value as the log may show it: without a receiver's inline credentials, or the path of its URL.
+fn shown(key: &str, value: Option<&Value>) -> String {
+    let Some(value) = value else { return "unset".to_owned() };
+    // URLs, credentials and headers are all strings.
+    if (key.starts_with("export.") || key.starts_with("remote_read.")) && value.is_string() {
+        return "<secret>".to_owned();
+    }
+    if !key.starts_with("notify.receiver.") || value.is_null() || *value == "" {
+        return value.to_string();
+    }
+    let is_header = [".http_headers.", ".proxy_connect_header."].iter().any(|part| key.contains(part));
+    if is_header || key.ends_with(".proxy_url") || key.ends_with(".tls_config.key") {
+        return "<secret>".to_owned();
+    }
+    let url = value.as_str().filter(|_| key.ends_with(".url") || key.ends_with(".api_url"));
+    url.and_then(|url| url.parse::<Url>().ok()).map_or_else(|| value.to_string(), |url| format!("\"{url}\""))
+}
+
+/// Flattens a configuration into values by dotted key.
+fn leaves(config: &Config) -> BTreeMap<String, Value> {
+    let mut leaves = BTreeMap::new();
+    // Cannot fail: a configuration has only strings, numbers and tables.
+    collect("", serde_json::to_value(config).unwrap_or_default(), &mut leaves);
+    // Checks hold secrets.
+    leaves.remove("check");
+    for check in &config.check {
+        let keys = serde_json::to_value(check.redacted()).unwrap_or_default();
+        collect(&format!("check.{}", check.name), keys, &mut leaves);
+    }
+    leaves
+}
+
+fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
+    match value {
+        Value::Object(table) => {
+            for (key, value) in table {
+                let path = if path.is_empty() { key } else { format!("{path}.{key}") };
+                collect(&path, value, leaves);
+            }
+        }
+        value => drop(leaves.insert(path.to_owned(), value)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_changed_receiver_secrets_without_their_values() {
+        let config = |secret: &str| Config {
+            notify: serde_json::from_value(serde_json::json!({"receiver": {"r": {
+                "webhook": {"url": format!("https://hooks.example/{secret}")},
+                "http_config": {
+                    "proxy_url": format!("http://ann:{secret}@proxy"),
+                    "proxy_connect_header": {"A": [secret]},
+                    "http_headers": {"B": {"secrets": [secret]}},
+                    "tls_config": {"key": secret},
+                },
+            }}}))
+            .unwrap(),
+            ..Config::default()
+        };
+        let text = changes(&config("hunter2"), &config("hunter3"));
+        assert_eq!(text.matches("<secret> → <secret>").count(), 4, "{text}");
+        assert!(text.contains("url: \"https://hooks.example/…\"") && !text.contains("hunter"), "{text}");
+    }
+
+    #[test]
+    fn hides_the_secrets_of_remote_reads_and_log_export() {
+        let section = "url = 'https://a:hunter2@store.example'\nheaders = { X-Key = 'hunter2' }";
+        let new = toml::from_str(&format!("[remote_read]\n{section}\n[export.logs]\n{section}")).unwrap();
+        let text = changes(&Config::default(), &new);
+        assert!(text.matches("→ <secret>").count() == 4 && !text.contains("hunter2"), "{text}");
+    }
+
+    #[test]
+    fn lists_every_changed_key() {
+        let old = Config::default();
+        let mut new = old.clone();
+        assert_eq!(changes(&old, &new), "");
+        new.limits.door.connections_max = 5;
+        new.advertise.grpc = vec!["agg:7443".into()];
+        new.evaluate.quorum_need.insert("default".into(), 2.try_into().unwrap());
+        assert_eq!(
+            changes(&old, &new),
+            "advertise.grpc: [] → [\"agg:7443\"], evaluate.quorum_need.default: unset → 2, \
+             limits.door.connections_max: 20000 → 5"
+        );
+        assert!(changes(&new, &old).contains("evaluate.quorum_need.default: 2 → unset"));
+    }
+
+    #[test]
+    fn truncates_long_diffs() {
+        let old = Config::default();
+        let mut new = old.clone();
+        new.evaluate.quorum_need = (0..100).map(|at| (format!("c{at}"), 1.try_into().unwrap())).collect();
+        let text = changes(&old, &new);
+        assert!(text.ends_with(", and 80 more") && text.matches('→').count() == CHANGES_MAX, "{text}");
+    }
+}

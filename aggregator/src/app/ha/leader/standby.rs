@@ -1,0 +1,214 @@
+//! The standby: it holds the state directory, the ports and a valid configuration while it waits for the lease.
+//!
+//! It closes gRPC and enrolment connections before the TLS handshake, so that callers try their next address. Once
+//! the leader is stopping, it leaves them in the listen queue instead, where they are served right after the promotion.
+
+use super::campaign::{self, Elected, StandbyStatus};
+use super::connection::LeaseConnection;
+use super::{Leader, renewal};
+use crate::app::State;
+use crate::app::command::run::open_listeners;
+use crate::app::configuration::reload::{LOOK_EVERY, text};
+use crate::app::configuration::{ConfigSource, configure, made};
+use crate::app::ha::shards;
+use crate::app::listeners::Listeners;
+use crate::app::listeners::local_admin;
+use crate::app::process::write_ready;
+use crate::app::storage::database;
+use crate::config::Config;
+use quorate_api::http::server::serve_standby;
+use quorate_common::clock::{Clock, monotonic_us};
+use quorate_common::config::Loaded;
+use quorate_common::error::chain;
+use quorate_common::lock::StateLock;
+use quorate_common::model::time::WallTime;
+use quorate_common::program::Failure;
+use quorate_common::service::Service;
+use quorate_common::shutdown::Shutdown;
+use quorate_common::systemd::{self, Notifier, Progress, Pulse};
+use quorate_common::telemetry::LogLevelHandle;
+use quorate_db::election::{POLL_EVERY, Timing};
+use quorate_db::{LeaseClient, Postgres};
+use quorate_identity::init::StatePaths;
+use quorate_rules::RuleSet;
+use std::convert::Infallible;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::net::TcpListener;
+use tokio::signal::unix::Signal;
+use tokio::sync::watch;
+
+/// The rules and notification settings of a configuration.
+pub(in crate::app) type Compiled = (Arc<RuleSet>, quorate_notify::task::Settings);
+
+/// What a standby hands to the leader's start. Empty without PostgreSQL.
+#[derive(Default)]
+pub(in crate::app) struct Promotion {
+    pub(in crate::app) leader: Option<Leader>,
+    pub(in crate::app) lock: Option<StateLock>,
+    pub(in crate::app) listeners: Option<Listeners>,
+    pub(in crate::app) compiled: Option<Compiled>,
+}
+
+/// The parts of the process that outlive the standby.
+pub(in crate::app) struct Standby<'a> {
+    pub(in crate::app) source: &'a mut ConfigSource,
+    /// The last valid configuration.
+    pub(in crate::app) loaded: &'a mut Loaded<Config>,
+    pub(in crate::app) ready_file: Option<&'a Path>,
+    pub(in crate::app) hangups: &'a mut Signal,
+    pub(in crate::app) log_level: &'a LogLevelHandle,
+    pub(in crate::app) notifier: &'a Notifier,
+    pub(in crate::app) wall: &'a dyn Clock,
+}
+
+impl Standby<'_> {
+    /// Stands by until this aggregator has taken the lease. `None` on shutdown.
+    pub(in crate::app) async fn run(
+        mut self,
+        postgres: Postgres,
+        shutdown: &Shutdown,
+    ) -> Result<Option<Promotion>, Failure> {
+        // Now, because after an upgrade the kernel reports the file as deleted.
+        let program = std::env::current_exe().map_err(|error| Failure::failed(&error))?;
+        let dir = self.loaded.value.state_dir.clone();
+        let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
+        database::check(&postgres, &paths).await?;
+        let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
+        let mut compiled = compile(self.loaded, &listeners)?;
+        self.point_cli(&listeners);
+        LeaseClient::prepare(&postgres).await.map_err(|error| Failure::failed(&error))?;
+        let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
+        let connection = LeaseConnection::new(postgres, timing);
+        let Some(elected) = self.wait(connection, &listeners, &mut compiled, shutdown).await? else {
+            self.notifier.notify(&[systemd::State::Stopping]);
+            return Ok(None);
+        };
+        let leader = Some(renewal::start(elected, name(&listeners), &dir, program, shutdown));
+        self.notifier.notify(&[systemd::State::Status("taking over")]);
+        self.reload(&listeners, &mut compiled);
+        Ok(Some(Promotion { leader, lock: Some(lock), listeners: Some(listeners), compiled: Some(compiled) }))
+    }
+
+    async fn wait(
+        &mut self,
+        connection: LeaseConnection,
+        listeners: &Listeners,
+        compiled: &mut Compiled,
+        shutdown: &Shutdown,
+    ) -> Result<Option<Elected>, Failure> {
+        let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
+        let ((publish, status), pulse) = (watch::channel(starting), Pulse::default());
+        let progress = Progress::default().with("election", &pulse, connection.timing.timeout() * 5);
+        let text = || status.borrow().text.clone();
+        let mut elected = pin!(campaign::run(connection, name(listeners), publish, pulse));
+        let mut report = pin!(self.notifier.clone().report(progress, text, shutdown.clone()));
+        let mut ports = pin!(futures_util::future::join3(
+            refuse(&listeners.grpc.0, status.clone()),
+            refuse(&listeners.enrol.0, status.clone()),
+            serve_standby(&listeners.http.0, listeners.certificate.http(), text),
+        ));
+        let (mut changes, mut is_ready) = (status.clone(), false);
+        let (mut renew, mut is_reporting) = (tokio::time::interval(LOOK_EVERY), true);
+        loop {
+            tokio::select! {
+                biased;
+                () = shutdown.asked() => return Ok(None),
+                elected = &mut elected => return Ok(Some(elected)),
+                // Without a service manager, it returns at once.
+                () = &mut report, if is_reporting => is_reporting = false,
+                Ok(()) = changes.changed(), if !is_ready => {
+                    is_ready = changes.borrow_and_update().is_standby;
+                    if is_ready {
+                        self.announce(listeners)?;
+                    }
+                }
+                Some(()) = self.hangups.recv(), if is_ready => {
+                    self.notifier.notify(&[systemd::State::Reloading { at_us: monotonic_us() }]);
+                    if self.reload(listeners, compiled) {
+                        tracing::info!(class = "success", what = "configuration", "reloaded");
+                    }
+                    self.notifier.notify(&[systemd::State::Ready]);
+                }
+                _ = renew.tick() => listeners.certificate.renew(self.now()),
+                _ = &mut ports => {}
+            }
+        }
+    }
+
+    fn announce(&self, listeners: &Listeners) -> Result<(), Failure> {
+        if shards::own_addresses(&self.loaded.value).len() < 2 {
+            let advice = "list both aggregators in `[advertise]`, or in the `addresses` of their `[[shard]]`";
+            tracing::warn!(class = "action", "agents may not find a new leader: {advice}");
+        }
+        let ready = listeners.ready();
+        tracing::info!(class = "success", grpc = %ready.grpc, enrol = %ready.enrol, http = %ready.http, "aggregator is standing by");
+        self.ready_file.map_or(Ok(()), |path| write_ready(path, &ready))
+    }
+
+    /// Reads the configuration and the certificates again. An error keeps the last valid ones, so that a bad edit
+    /// cannot prevent a takeover.
+    fn reload(&mut self, listeners: &Listeners, compiled: &mut Compiled) -> bool {
+        let reloaded = self.read(listeners).map(|new| *compiled = new);
+        if let Err(error) = &reloaded {
+            tracing::error!(class = "failure", error, "reload failed, keeping previous config");
+        }
+        reloaded.is_ok()
+    }
+
+    fn read(&mut self, listeners: &Listeners) -> Result<Compiled, String> {
+        let common = &mut self.source.common;
+        common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
+        let mut loaded = configure(self.source).map_err(text)?;
+        let changed = self.loaded.value.needs_restart(&loaded.value).join(", ");
+        loaded.value = self.loaded.value.merged(loaded.value);
+        let compiled = compile(&mut loaded, listeners).map_err(text)?;
+        let certificate = &listeners.certificate;
+        certificate.follow_hosts(self.now()).map_err(|error| chain(&error))?;
+        certificate.show(certificate.read(self.now()).map_err(|error| chain(&error))?);
+        if !changed.is_empty() {
+            tracing::warn!(class = "action", changed, "needs a restart");
+        }
+        self.log_level.set_level(loaded.value.log.level);
+        *self.loaded = loaded;
+        self.point_cli(listeners);
+        Ok(compiled)
+    }
+
+    /// Lets the CLI on this host reach whichever aggregator leads.
+    fn point_cli(&self, listeners: &Listeners) {
+        let config = &self.loaded.value;
+        let paths = StatePaths::below(&config.state_dir);
+        local_admin::write_config_with(&paths, listeners.grpc.1, shards::own_addresses(config));
+    }
+
+    fn now(&self) -> WallTime {
+        self.wall.now().wall
+    }
+}
+
+fn compile(loaded: &mut Loaded<Config>, listeners: &Listeners) -> Result<Compiled, Failure> {
+    let dashboard = listeners.public_url.complete(&mut loaded.value);
+    made(loaded, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))
+}
+
+/// This aggregator's name in the lease. Certificates may share a name, so it includes the address.
+fn name(listeners: &Listeners) -> String {
+    let host = listeners.advertised.hosts.first().map_or("localhost", String::as_str);
+    format!("{} at {}", listeners.name(), local_admin::with_port(host, listeners.grpc.1.port()))
+}
+
+/// Closes new connections, except during a handover.
+async fn refuse(tcp: &TcpListener, mut status: watch::Receiver<StandbyStatus>) -> Infallible {
+    loop {
+        let is_handover = status.borrow_and_update().is_handover;
+        tokio::select! {
+            Ok(()) = status.changed() => {}
+            accepted = tcp.accept(), if !is_handover => if accepted.is_err() {
+                tokio::time::sleep(POLL_EVERY).await;
+            },
+            else => std::future::pending().await,
+        }
+    }
+}

@@ -1,0 +1,352 @@
+//! Loads and validates the CA and the server certificates, and replaces them at runtime.
+//!
+//! ```text
+//!   files ─→ read ─→ key matches, none expired ─→ installed on the listeners, for new connections
+//!                        └─ invalid: the previous certificates stay in use
+//! ```
+
+use super::ListenError;
+use crate::config::Config;
+use quorate_common::clock::Clock;
+use quorate_common::error::chain;
+use quorate_common::model::time::WallTime;
+use quorate_common::shutdown::Shutdown;
+use quorate_common::tls::{self, Credential, Validity};
+use quorate_identity::ca::Authority;
+use quorate_identity::ca::local::{read_hosts, renew_admin, sync_server};
+use quorate_identity::ca::rotation::renew_server;
+use quorate_identity::init::{InitError, StatePaths};
+use rustls::ServerConfig;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Warn about certificates that expire within this time.
+const WARN_BEFORE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Interval between expiry checks.
+const LOOK_EVERY: Duration = Duration::from_secs(24 * 3600);
+
+/// The active CA and TLS configurations, and the paths they are loaded from. Lives as long as the process.
+pub(crate) struct Certificate {
+    /// The name in the server certificate.
+    pub name: Arc<str>,
+    paths: StatePaths,
+    lives: quorate_identity::Config,
+    web: Web,
+    authority: watch::Sender<Arc<Authority>>,
+    grpc: watch::Sender<Arc<ServerConfig>>,
+    enrol: watch::Sender<Arc<ServerConfig>>,
+    http: Option<watch::Sender<Arc<ServerConfig>>>,
+    validities: watch::Sender<Vec<Validity>>,
+    fingerprint: watch::Sender<[u8; 32]>,
+}
+
+/// The certificate of the HTTP listener.
+enum Web {
+    /// None: plain HTTP.
+    Plain,
+    /// The same as the gRPC listeners.
+    Own,
+    /// A chain and a key in these files.
+    Files(PathBuf, PathBuf),
+}
+
+impl Web {
+    fn of(config: &Config) -> Result<Web, ListenError> {
+        let (chain, key) = (&config.http.certificate, &config.http.key);
+        match (chain.as_os_str().is_empty(), key.as_os_str().is_empty()) {
+            (false, false) => Ok(Web::Files(chain.clone(), key.clone())),
+            (true, true) if config.listen.http.ip().is_loopback() => Ok(Web::Plain),
+            (true, true) => Ok(Web::Own),
+            _ => Err(ListenError::Half),
+        }
+    }
+
+    fn credential(&self, own: &Credential) -> Result<Option<Credential>, ListenError> {
+        match self {
+            Web::Plain => Ok(None),
+            Web::Own => Ok(Some(own.clone())),
+            Web::Files(chain, key) => Ok(Some(Credential::load(chain, key)?)),
+        }
+    }
+}
+
+/// A CA and TLS configurations that are loaded and validated but not yet installed.
+pub(crate) struct LoadedCertificates {
+    name: Arc<str>,
+    authority: Arc<Authority>,
+    grpc: Arc<ServerConfig>,
+    enrol: Arc<ServerConfig>,
+    http: Option<Arc<ServerConfig>>,
+    /// Leaf, intermediates, roots, and the HTTP leaf if it is configured separately.
+    validities: Vec<Validity>,
+    /// SHA-256 over all certificates.
+    fingerprint: [u8; 32],
+}
+
+impl Certificate {
+    /// Loads the CA and the certificates at startup.
+    pub(crate) fn load(
+        paths: &StatePaths,
+        config: &Config,
+        now: WallTime,
+    ) -> Result<Certificate, ListenError> {
+        let (lives, web) = (config.identity, Web::of(config)?);
+        let LoadedCertificates { name, authority, grpc, enrol, http, validities, fingerprint } =
+            read(paths, lives, &web, now)?;
+        Ok(Certificate {
+            name,
+            paths: paths.clone(),
+            lives,
+            web,
+            authority: watch::Sender::new(authority),
+            grpc: watch::Sender::new(grpc),
+            enrol: watch::Sender::new(enrol),
+            http: http.map(watch::Sender::new),
+            validities: watch::Sender::new(validities),
+            fingerprint: watch::Sender::new(fingerprint),
+        })
+    }
+
+    /// Subscribes to the active CA.
+    pub(crate) fn authority(&self) -> watch::Receiver<Arc<Authority>> {
+        self.authority.subscribe()
+    }
+
+    /// Subscribes to the gRPC listener's TLS configuration.
+    pub(crate) fn grpc(&self) -> watch::Receiver<Arc<ServerConfig>> {
+        self.grpc.subscribe()
+    }
+
+    /// Subscribes to the enrolment listener's TLS configuration.
+    pub(crate) fn enrol(&self) -> watch::Receiver<Arc<ServerConfig>> {
+        self.enrol.subscribe()
+    }
+
+    /// Subscribes to the HTTP listener's TLS configuration; `None` for plain HTTP.
+    pub(crate) fn http(&self) -> Option<watch::Receiver<Arc<ServerConfig>>> {
+        self.http.as_ref().map(watch::Sender::subscribe)
+    }
+
+    /// Subscribes to the validity periods of the server certificates and their issuers.
+    pub(crate) fn validities(&self) -> watch::Receiver<Vec<Validity>> {
+        self.validities.subscribe()
+    }
+
+    /// A digest that changes whenever a certificate or one of its issuers does.
+    pub(crate) fn fingerprint(&self) -> [u8; 32] {
+        *self.fingerprint.borrow()
+    }
+
+    /// Makes the server certificate on disk match the `hosts` file, and returns the hosts.
+    pub(crate) fn follow_hosts(&self, now: WallTime) -> Result<Vec<String>, InitError> {
+        follow_hosts(&Authority::load(&self.paths.authority)?, &self.paths, now)
+    }
+
+    /// Renews the server and local admin certificates if they are close to expiry.
+    pub(crate) fn renew(&self, now: WallTime) {
+        let authority = self.authority.borrow().clone();
+        renew_local_admin(&authority, &self.paths, now);
+        match renew_server(&authority, &self.paths, now) {
+            Ok(false) => {}
+            Ok(true) => match self.read(now) {
+                Ok(shown) => {
+                    self.show(shown);
+                    tracing::info!(class = "success", what = "certificate", "reloaded");
+                }
+                Err(error) => failed(&chain(&error)),
+            },
+            Err(error) => failed(&chain(&error)),
+        }
+    }
+
+    /// Re-reads the files without installing the result.
+    pub(crate) fn read(&self, now: WallTime) -> Result<LoadedCertificates, ListenError> {
+        read(&self.paths, self.lives, &self.web, now)
+    }
+
+    /// Installs the CA and all certificates for new connections.
+    pub(crate) fn show(&self, shown: LoadedCertificates) {
+        self.authority.send_replace(shown.authority);
+        self.grpc.send_replace(shown.grpc);
+        self.enrol.send_replace(shown.enrol);
+        if let (Some(http), Some(shown)) = (&self.http, shown.http) {
+            http.send_replace(shown);
+        }
+        self.validities.send_replace(shown.validities);
+        self.fingerprint.send_replace(shown.fingerprint);
+    }
+}
+
+/// Updates the certificates on disk before they are loaded at startup. A failure, as on a full disk, leaves the
+/// existing ones in use.
+pub(crate) fn prepare(paths: &StatePaths, now: WallTime) {
+    // Loading the certificates reports this error.
+    let Ok(authority) = Authority::load(&paths.authority) else { return };
+    if let Err(error) = follow_hosts(&authority, paths, now) {
+        tracing::error!(class = "failure", error = chain(&error), "failed to reissue the server certificate");
+    }
+    renew_local_admin(&authority, paths, now);
+}
+
+fn follow_hosts(authority: &Authority, paths: &StatePaths, now: WallTime) -> Result<Vec<String>, InitError> {
+    let hosts = read_hosts(paths)?;
+    if sync_server(authority, paths, &hosts, now)? {
+        tracing::info!(class = "success", hosts = hosts.join(", "), "reissued the server certificate");
+    }
+    Ok(hosts)
+}
+
+fn renew_local_admin(authority: &Authority, paths: &StatePaths, now: WallTime) {
+    match renew_admin(authority, paths, now) {
+        Ok(false) => {}
+        Ok(true) => tracing::info!(class = "success", "renewed the local admin certificate"),
+        Err(error) => {
+            tracing::error!(
+                class = "failure",
+                error = chain(&error),
+                "failed to renew the local admin certificate"
+            );
+        }
+    }
+}
+
+fn failed(error: &str) {
+    tracing::error!(class = "failure", error, "failed to renew the server certificate");
+}
+
+/// Warns about certificates that expire soon: at startup, on every change, and daily until shutdown.
+pub(crate) async fn warn(
+    mut validities: watch::Receiver<Vec<Validity>>,
+    clock: Arc<dyn Clock>,
+    shutdown: Shutdown,
+) {
+    let mut day = tokio::time::interval(LOOK_EVERY);
+    loop {
+        tokio::select! {
+            () = shutdown.asked() => return,
+            _ = day.tick() => {}
+            Ok(()) = validities.changed() => {}
+        }
+        let now = clock.now().wall;
+        for Validity { subject, not_after, .. } in soon(&validities.borrow_and_update(), now) {
+            tracing::warn!(class = "action", subject, %not_after, "certificate expires in less than 7 days");
+        }
+    }
+}
+
+/// Certificates that expire within [`WARN_BEFORE`].
+fn soon(validities: &[Validity], now: WallTime) -> impl Iterator<Item = &Validity> {
+    let limit = now.0.saturating_add(i64::try_from(WARN_BEFORE.as_nanos()).unwrap_or(i64::MAX));
+    validities.iter().filter(move |validity| validity.not_after.0 < limit)
+}
+
+fn read(
+    paths: &StatePaths,
+    lives: quorate_identity::Config,
+    web: &Web,
+    now: WallTime,
+) -> Result<LoadedCertificates, ListenError> {
+    let authority = Authority::load(&paths.authority).map_err(ListenError::Authority)?.with_lives(lives);
+    let roots = tls::certificates_from_pem(authority.root_pem().as_bytes(), "ca")?;
+    let own = Credential::load(&paths.server_chain, &paths.server_key)?;
+    let name = tls::peer_identity(&own.chain).map_err(ListenError::Name)?.identity.name;
+    let http = web.credential(&own)?;
+    // For an externally issued certificate, track only the leaf. Its chain is up to its issuer and to browsers.
+    let leaf = http.iter().filter(|_| matches!(web, Web::Files(..))).filter_map(|http| http.chain.first());
+    let all = own.chain.iter().chain(&roots).chain(leaf).map(|one| tls::validity(one).map(named));
+    let validities = all.collect::<Result<Vec<_>, _>>().map_err(ListenError::Name)?;
+    if let Some(expired) = validities.iter().find(|validity| validity.not_after <= now) {
+        return Err(ListenError::Expired { subject: expired.subject.clone(), at: expired.not_after });
+    }
+    let shown = http.iter().flat_map(|own| &own.chain);
+    let all: Vec<&[u8]> = own.chain.iter().chain(&roots).chain(shown).map(AsRef::as_ref).collect();
+    let fingerprint = tls::sha256(&all.concat());
+    let http = http.map(tls::web_config).transpose()?.map(Arc::new);
+    let grpc = Arc::new(tls::server_config(own.clone(), &roots)?);
+    let enrol = Arc::new(tls::enrolment_config(own, &roots)?);
+    Ok(LoadedCertificates {
+        name,
+        authority: Arc::new(authority),
+        grpc,
+        enrol,
+        http,
+        validities,
+        fingerprint,
+    })
+}
+
+/// Web certificates may have an empty subject, but warnings need a name.
+fn named(validity: Validity) -> Validity {
+    if validity.subject.is_empty() {
+        return Validity { subject: "http.certificate".to_owned(), ..validity };
+    }
+    validity
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: i64 = 86_400 * 1_000_000_000;
+    const NOW: WallTime = WallTime(1_795_000_000_000_000_000);
+
+    fn days(days: i64) -> WallTime {
+        WallTime(NOW.0 + days * DAY)
+    }
+
+    /// Issues a certificate into two files.
+    fn issue(authority: &Authority, name: &str, [chain, key]: [&PathBuf; 2], at: WallTime) {
+        let issued = authority.issue_server(name, &["localhost".to_owned()], at).unwrap();
+        for (path, text) in [(chain, issued.chain_pem.as_str()), (key, issued.key_pem.as_str())] {
+            quorate_common::atomic_file::replace(path, text.as_bytes(), quorate_common::atomic_file::PRIVATE)
+                .unwrap();
+        }
+    }
+
+    #[test]
+    fn tracks_expiry_of_separate_http_certificate() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = StatePaths::below(dir.path());
+        let authority = Authority::create(&paths.authority, "q", NOW).unwrap();
+        issue(&authority, "agg", [&paths.server_chain, &paths.server_key], NOW);
+        let mut config = Config::default();
+        config.http.certificate = dir.path().join("web.crt");
+        config.http.key = dir.path().join("web.key");
+        issue(&authority, "web", [&config.http.certificate, &config.http.key], days(-300));
+        let certificate = Certificate::load(&paths, &config, NOW).map_err(|error| chain(&error)).unwrap();
+        let validities = certificate.validities.borrow().clone();
+        let soon: Vec<&str> = soon(&validities, days(95)).map(|validity| &*validity.subject).collect();
+        assert_eq!(soon, ["spiffe://q/aggregator/web"]);
+        let error =
+            Certificate::load(&paths, &config, days(99)).map_err(|error| chain(&error)).err().unwrap();
+        assert!(error.starts_with("certificate spiffe://q/aggregator/web expired at 20"), "{error}");
+    }
+
+    #[test]
+    fn rejects_expired_and_reports_expiring_certificates() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = StatePaths::below(dir.path());
+        let authority = Authority::create(&paths.authority, "q", NOW).unwrap();
+        let own = [&paths.server_chain, &paths.server_key];
+        issue(&authority, "agg", own, NOW);
+        let config = Config::default();
+        let at = |now| Certificate::load(&paths, &config, now).map_err(|error| chain(&error));
+        let certificate = at(NOW).unwrap();
+        let subjects = |now| {
+            let validities = certificate.validities.borrow().clone();
+            soon(&validities, now).map(|validity| validity.subject.clone()).collect::<Vec<_>>()
+        };
+        assert!(subjects(days(390)).is_empty());
+        assert_eq!(subjects(days(392)), ["spiffe://q/aggregator/agg"]);
+        assert_eq!(subjects(days(3650)).len(), 3);
+        let error = at(days(399)).err().unwrap();
+        assert!(error.starts_with("certificate spiffe://q/aggregator/agg expired at 20"), "{error}");
+        // A fresh leaf under an expired intermediate.
+        issue(&authority, "agg", own, days(725));
+        assert!(at(days(726)).is_ok());
+        let error = at(days(731)).err().unwrap();
+        assert!(error.starts_with("certificate spiffe://q expired at 20"), "{error}");
+    }
+}

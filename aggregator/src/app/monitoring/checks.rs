@@ -1,0 +1,76 @@
+//! Wiring for service checks: their configuration, their task, and their effect on cluster health.
+
+use crate::app::listeners::{Listeners, Services};
+use crate::app::services::{HealthTask, Parts};
+use crate::config::Config;
+use quorate_api::grpc::check::CheckHandler;
+use quorate_checks::{Inputs, ServiceTask, Settings};
+use quorate_common::config::{Environment, Loaded, Problem};
+use quorate_common::model::cluster::Snapshot;
+use quorate_common::model::time::WallTime;
+use quorate_common::program::Failure;
+use quorate_common::shutdown::Shutdown;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Adds the checks of `SERVICE_ENDPOINTS` to the configured ones, and returns the problems of all.
+pub(crate) fn complete(loaded: &mut Loaded<Config>, environment: &Environment) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    match quorate_probe::checks_from_environment(environment) {
+        Ok(checks) => loaded.value.check.extend(checks),
+        Err(error) => problems = error.problems,
+    }
+    let mut names = BTreeSet::new();
+    for check in &loaded.value.check {
+        let valid = check.validate().and_then(|()| quorate_checks::validate(check));
+        let twice = "the name is used twice: rename one, or list both endpoints in `urls`";
+        let error = valid.err().or_else(|| (!names.insert(&check.name)).then(|| check.error(twice)));
+        let key = format!("check.{}", check.name);
+        problems.extend(error.map(|error| loaded.problem("aggregator", &key, &error.to_string())));
+    }
+    let allow =
+        loaded.value.api_checks.allow_list().err().map(|error| format!("`api_checks.allow`: {error}"));
+    problems.extend(allow.map(|message| loaded.problem("aggregator", "api_checks.allow", &message)));
+    problems
+}
+
+/// The files of checks that cannot be read, for `check-config`. At run time they fail only their own check.
+pub(crate) fn file_problems(loaded: &Loaded<Config>) -> impl Iterator<Item = Problem> {
+    let errors = loaded.value.check.iter().filter_map(|check| check.verify_files().err());
+    errors.map(|error| loaded.problem("aggregator", &format!("check.{}", error.check), &error.to_string()))
+}
+
+/// The reloadable settings.
+pub(crate) fn settings(config: &Config) -> Settings {
+    Settings { checks: config.check.clone(), api: config.api_checks.clone() }
+}
+
+/// Starts the checks, and builds the services around them. `stopped` is the last recorded time of the previous run.
+pub(crate) async fn wire(
+    parts: Parts,
+    listeners: &Listeners,
+    reloadable: &crate::app::Settings,
+    stopped: Option<WallTime>,
+    shutdown: &Shutdown,
+) -> Result<(Services, HealthTask), Failure> {
+    let inputs = Inputs {
+        settings: settings(&reloadable.config),
+        registry: parts.registry.clone(),
+        records: parts.agents.records().clone(),
+        snapshots: parts.verdicts.subscribe(),
+        intake: parts.written.0.clone(),
+        clock: parts.own.clone(),
+        stopped,
+    };
+    let (checks, task) = ServiceTask::open(inputs).await.map_err(|error| Failure::failed(&error))?;
+    shutdown.spawn("services", task.run(shutdown.clone()));
+    let (required_down, url) = (checks.required_down(), listeners.page.clone());
+    let handler = CheckHandler::new(checks, parts.store.clone(), parts.own.clone(), url);
+    let (services, (inputs, publish)) = parts.wire(listeners, reloadable, handler, shutdown);
+    // The health evaluator's snapshots are published with the required services applied.
+    let (evaluator, evaluated) = watch::channel(Arc::new(Snapshot::empty()));
+    let task = quorate_health::apply_required_services(evaluated, required_down, publish, shutdown.clone());
+    shutdown.spawn("required services", task);
+    Ok((services, (inputs, evaluator)))
+}

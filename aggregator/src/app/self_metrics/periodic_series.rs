@@ -1,0 +1,30 @@
+//! Writes internal series at a fixed interval.
+
+use crate::app::listeners::Services;
+use quorate_common::shutdown::Shutdown;
+use quorate_ingest::samples::{InternalBatch, Value};
+use std::time::Duration;
+
+/// The same interval as the aggregator's other series.
+const EVERY: Duration = Duration::from_secs(15);
+
+/// Spawns a task that writes `values` as the series of `source`, until shutdown.
+pub(crate) fn spawn(
+    source: &'static str,
+    services: &Services,
+    shutdown: &Shutdown,
+    values: impl Fn() -> Vec<Value> + Send + 'static,
+) {
+    let (writer, clock, stop) =
+        (services.internal_writer.clone(), services.clusters.clock.clone(), shutdown.clone());
+    shutdown.spawn(source, async move {
+        loop {
+            let values = values();
+            writer.keep(InternalBatch { source: source.into(), at: clock.now().wall, values });
+            tokio::select! {
+                () = stop.asked() => return,
+                () = tokio::time::sleep(EVERY) => {}
+            }
+        }
+    });
+}

@@ -1,0 +1,34 @@
+//! Starts the export of logs.
+
+use super::export::write_series;
+use crate::app::listeners::Services;
+use crate::config::Config;
+use quorate_common::program::Failure;
+use quorate_common::shutdown::Shutdown;
+use quorate_export::logs::LogExporter;
+use quorate_export::{Signal, Stats};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a clean stop waits for the remote store. The rest is sent after the next start.
+const DRAIN_DEADLINE: Duration = Duration::from_secs(2);
+
+/// Starts the export if it is configured. Call it before the listeners serve.
+pub(crate) async fn start(config: &Config, services: &Services, shutdown: &Shutdown) -> Result<(), Failure> {
+    let (config, destination) = (&config.export.logs, config.export.logs.destination());
+    if !destination.is_enabled() {
+        return Ok(());
+    }
+    tracing::info!(url = destination.redacted_url(), "exporting logs");
+    let (clock, stats) = (services.clusters.clock.clone(), Arc::new(Stats::new(Signal::Logs)));
+    let exporter = LogExporter::open(config, services.logs.follower(), (clock, stats.clone())).await;
+    let (mut exporter, stop) = (exporter.map_err(Failure::Configuration)?, shutdown.clone());
+    shutdown.spawn("log export", async move {
+        tokio::select! { () = exporter.run() => {}, () = stop.asked() => {} }
+        if tokio::time::timeout(DRAIN_DEADLINE, exporter.flush()).await.is_err() {
+            tracing::warn!("some log lines are not exported yet; they are sent after the next start");
+        }
+    });
+    write_series("log export counters", stats, services, shutdown);
+    Ok(())
+}

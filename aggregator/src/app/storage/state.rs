@@ -1,0 +1,55 @@
+//! Locks the state directory and opens the registry.
+
+use super::{database, reserve};
+use crate::app::ha::shards;
+use crate::config::Config;
+use quorate_common::lock::StateLock;
+use quorate_common::program::Failure;
+use quorate_db::Postgres;
+use quorate_identity::ca::Authority;
+use quorate_identity::generation::grace;
+use quorate_identity::init::StatePaths;
+use quorate_identity::registry::Registry;
+use std::time::Duration;
+
+/// The opened and locked state directory.
+pub(crate) struct State {
+    pub(crate) paths: StatePaths,
+    pub(crate) registry: Registry,
+    pub(crate) lock: StateLock,
+}
+
+impl State {
+    /// Locks a state directory that has a CA.
+    pub(crate) fn lock(config: &Config) -> Result<StateLock, Failure> {
+        let paths = StatePaths::below(&config.state_dir);
+        if paths.authority.try_exists().is_ok_and(|found| !found) {
+            let dir = config.state_dir.display();
+            return Err(Failure::Failed(format!(
+                "`{dir}` contains no CA: run `quorate-aggregator init` first"
+            )));
+        }
+        StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))
+    }
+
+    /// `lock` is the standby's. `postgres` has passed [`database::check`].
+    pub(crate) async fn open(
+        config: &Config,
+        postgres: Option<&Postgres>,
+        lock: Option<StateLock>,
+    ) -> Result<State, Failure> {
+        let (paths, lock) =
+            (StatePaths::below(&config.state_dir), lock.map_or_else(|| State::lock(config), Ok)?);
+        let authority = Authority::load(&paths.authority).map_err(|error| Failure::failed(&error))?;
+        let grace = grace(Duration::from_secs(config.identity.node_leaf_s.into()));
+        if postgres.is_none() {
+            database::diagnose(None, &paths).await?;
+            reserve::pin(&paths).await?;
+        }
+        let registry = database::open_registry(postgres, &paths, authority.trust_domain()).await?;
+        let registry = registry.with_grace(grace).await.map_err(|error| Failure::failed(&error))?;
+        let registry = registry.with_placement(shards::placement(config)).await;
+        let registry = registry.map_err(|error| Failure::failed(&error))?;
+        Ok(State { paths, registry, lock })
+    }
+}

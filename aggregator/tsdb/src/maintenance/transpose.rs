@@ -1,0 +1,109 @@
+//! Joins a node's segments into one column per series. Grouping into chunks and compression happen elsewhere.
+
+use crate::block::chunk::TICK_NS;
+use crate::head::segment::{ROWS_MAX, Segment, first_rows, rows_of};
+use crate::{Column, SeriesId};
+use quorate_common::model::series::{CellForm, SeriesClass};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// All rows of some segments, as columns.
+#[derive(Debug, Default)]
+pub(crate) struct Columns {
+    /// When each row was sampled, in milliseconds.
+    pub times: Vec<i64>,
+    /// In the order in which they were first seen.
+    pub series: Vec<Series>,
+    slots: HashMap<SeriesId, usize>,
+}
+
+/// One series' column. It ends at the last sample.
+#[derive(Debug)]
+pub(crate) struct Series {
+    /// The series ID.
+    pub id: SeriesId,
+    /// The value encoding.
+    pub form: CellForm,
+    /// The retention class as first seen, since a series belongs to one block per window.
+    pub class: SeriesClass,
+    /// One cell per row; arbitrary where there is no sample.
+    pub cells: Vec<i64>,
+    /// Which rows have a sample.
+    pub present: Vec<bool>,
+    /// Number of samples.
+    pub samples: usize,
+}
+
+impl Columns {
+    /// Joins one node's segments, in order. They must be in memory: see [`Segment::load`].
+    pub(crate) fn of(segments: &[Arc<Segment>]) -> Columns {
+        let mut columns = Columns::default();
+        let rows = segments.iter().map(|segment| segment.frames).sum();
+        segments.iter().for_each(|segment| columns.add(segment, rows));
+        columns
+    }
+
+    /// Adds a segment. All segments together have at most `rows` rows.
+    fn add(&mut self, segment: &Segment, rows: usize) {
+        let (packed, classes) = (segment.pack(), segment.classes());
+        let (first, mut buffer) = (self.times.len(), [0; ROWS_MAX]);
+        for (column, encoded) in segment.columns().zip(packed.columns()) {
+            let class = classes.get(column.group as usize).copied();
+            let slot = class.and_then(|class| self.slot(&column, class));
+            let Some(series) = slot.and_then(|slot| self.series.get_mut(slot)) else { continue };
+            let cells = encoded.cells(&mut buffer);
+            if series.cells.len() == first && encoded.present == first_rows(cells.len()) {
+                series.extend(cells, rows);
+            } else {
+                rows_of(encoded.present).zip(cells).for_each(|(row, cell)| series.put(first + row, *cell));
+            }
+        }
+        self.times.extend(packed.times.iter().map(|at| at.0.div_euclid(TICK_NS)));
+    }
+
+    fn slot(&mut self, column: &Column, class: SeriesClass) -> Option<usize> {
+        let (id, form) = (column.id?, column.form);
+        let slot = *self.slots.entry(id).or_insert(self.series.len());
+        if slot == self.series.len() {
+            let (cells, present) = Default::default();
+            self.series.push(Series { id, form, class, cells, present, samples: 0 });
+        }
+        Some(slot)
+    }
+}
+
+impl Series {
+    /// Appends samples in consecutive rows. A series that has samples from the first row on usually has all `rows`.
+    fn extend(&mut self, cells: &[i64], rows: usize) {
+        if self.cells.is_empty() && cells.len() > 1 {
+            self.cells.reserve_exact(rows);
+            self.present.reserve_exact(rows);
+        }
+        self.cells.extend_from_slice(cells);
+        self.present.resize(self.cells.len(), true);
+        self.samples += cells.len();
+    }
+
+    /// A series that briefly occupies two indices yields one sample per row.
+    #[inline]
+    fn put(&mut self, row: usize, cell: i64) {
+        if row < self.cells.len() {
+            return self.fill(row, cell);
+        }
+        if row > self.cells.len() {
+            self.cells.resize(row, self.cells.last().copied().unwrap_or(cell));
+            self.present.resize(row, false);
+        }
+        self.cells.push(cell);
+        self.present.push(true);
+        self.samples += 1;
+    }
+
+    /// Fills an earlier row, for a series that was registered at a new index before its old one was retired.
+    fn fill(&mut self, row: usize, cell: i64) {
+        if let (Some(old), Some(present @ false)) = (self.cells.get_mut(row), self.present.get_mut(row)) {
+            (*old, *present) = (cell, true);
+            self.samples += 1;
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Reading samples from the head, blocks and rollups.
+
+pub(crate) mod data_version;
+pub(crate) mod plan;
+pub(crate) mod projection;
+pub(crate) mod reader;
+pub(crate) mod select;

@@ -1,0 +1,355 @@
+//! The read path: merges the head, raw blocks and rollups. Writers do not wait for reads.
+
+use crate::block::meta::Contents;
+use crate::block::store::BlockStore;
+use crate::bucket::{roll, superseded};
+use crate::db::Db;
+use crate::engine::Engine;
+use crate::head::scratch::Wait;
+use crate::read::projection::Projection;
+use crate::rollup::{BlockSet, Fresh, merged};
+use crate::series::dictionary::View;
+use crate::{
+    Bucket, DataVersion, Exact, Observer, ReadPlan, Resolution, Sample, Select, SeriesId, SessionLayout,
+};
+use quorate_common::model::node::NodeId;
+use quorate_common::model::series::{CellForm, SeriesClass, SeriesSpec};
+use quorate_common::model::time::WallTime;
+use std::any::Any;
+use std::collections::{HashMap, HashSet};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, PoisonError};
+
+type Range = (WallTime, WallTime);
+/// Matching series, in ID order.
+type Found = Vec<(SeriesId, SeriesSpec)>;
+
+/// The requested series of a node.
+struct SeriesRequest<'a> {
+    node: NodeId,
+    series: &'a [SeriesId],
+    /// The value encoding of each series.
+    forms: Vec<CellForm>,
+    /// The output position of each series.
+    places: Projection,
+}
+
+impl Select for Db {
+    fn find(&self, node: NodeId, matches: &dyn Fn(&SeriesSpec) -> bool) -> Vec<(SeriesId, SeriesSpec)> {
+        self.view(node).map_or_else(Vec::new, |view| view.find(None, &[], matches))
+    }
+
+    fn writers(&self) -> Vec<NodeId> {
+        let nodes = self.nodes.read().unwrap_or_else(PoisonError::into_inner);
+        let mut writers: Vec<NodeId> = nodes.keys().copied().filter(|node| node.0 < 0).collect();
+        writers.sort();
+        writers
+    }
+
+    fn oldest(&self, node: NodeId) -> WallTime {
+        let held =
+            self.held(node, (WallTime(i64::MIN), WallTime(i64::MAX))).into_iter().map(|(first, _)| first);
+        // Read blocks after the head, so that a concurrent seal hides nothing.
+        let sealed = self.engine.iter().filter_map(|engine| engine.blocks.oldest());
+        held.chain(sealed).min().unwrap_or(WallTime(i64::MAX))
+    }
+
+    fn thinned(&self, resolution: Option<Resolution>) -> WallTime {
+        let Some(engine) = &self.engine else { return WallTime(i64::MIN) };
+        let now = engine.clock.now().wall;
+        engine.deletions().thinned(&engine.config.across_jumps(&*engine.clock), resolution, now)
+    }
+
+    fn retained(&self, class: SeriesClass) -> WallTime {
+        let (Some(engine), any_class) = (&self.engine, self.thinned(None)) else { return WallTime(i64::MIN) };
+        let kept = engine.config.across_jumps(&*engine.clock).raw(class).duration();
+        let by_age =
+            engine.clock.now().wall.0.saturating_sub(i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX));
+        // The size limit deletes the blocks of a class in the order of their ends.
+        let blocks = engine.blocks.of(WallTime(0), any_class, Contents::is_raw);
+        let own =
+            blocks.iter().filter(|block| matches!(block.contents, Contents::Raw(_, own) if own == class));
+        let by_size = own.map(|block| block.contents.end()).min().unwrap_or(any_class);
+        by_size.max(WallTime(by_age)).min(any_class)
+    }
+
+    fn attachment(&self) -> Option<&dyn Any> {
+        self.attachment.get().map(|attachment| &**attachment as &dyn Any)
+    }
+
+    fn present(&self, node: NodeId, from: WallTime, to: WallTime) -> Option<HashSet<SeriesId>> {
+        let mut present = HashSet::new();
+        if let Some(history) = self.get(node) {
+            let (segments, loose) = {
+                let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+                (history.segments(from, to), history.piles.present(from, to))
+            };
+            let columns = segments.iter().flat_map(|segment| segment.columns());
+            present.extend(columns.filter_map(|column| column.id).chain(loose));
+        }
+        // Read blocks after the head, so that a concurrent seal hides nothing.
+        self.engine.iter().for_each(|engine| engine.blocks.present(node, (from, to), &mut present));
+        // Older data may exist only as buckets, which are indexed by their start time.
+        let (from, until) = (Resolution::Hour.floor(from), self.thinned(None).min(to));
+        let old = self.engine.iter().filter(|_| from <= until);
+        old.for_each(|engine| present.extend(engine.rolled_up(node, (from, until))));
+        Some(present)
+    }
+
+    fn unread(&self) -> u64 {
+        self.engine.as_ref().map_or(0, |engine| engine.blocks.unread() + engine.unread_scratch.load(Relaxed))
+    }
+
+    fn edition(&self, node: NodeId) -> Option<DataVersion> {
+        let Some(history) = self.get(node) else { return Some(DataVersion::default()) };
+        let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(history.edition())
+    }
+
+    fn listen(&self, node: NodeId, listener: &Arc<dyn Observer>) -> Option<SessionLayout> {
+        Some(self.with(node, |history| history.listen(listener)))
+    }
+
+    fn named(
+        &self,
+        node: NodeId,
+        name: &str,
+        matches: &dyn Fn(&SeriesSpec) -> bool,
+    ) -> Vec<(SeriesId, SeriesSpec)> {
+        self.view(node).map_or_else(Vec::new, |view| view.find(Some(name), &[], matches))
+    }
+
+    fn exact(
+        &self,
+        node: NodeId,
+        (name, exact): (&str, &[Exact<'_>]),
+        matches: &dyn Fn(&SeriesSpec) -> bool,
+    ) -> Vec<(SeriesId, SeriesSpec)> {
+        self.view(node).map_or_else(Vec::new, |view| view.find(Some(name), exact, matches))
+    }
+
+    fn search(
+        &self,
+        node: NodeId,
+        search: crate::Search<'_>,
+        visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
+    ) {
+        self.search_series(node, search, visit);
+    }
+
+    fn has_many_ended(&self, node: NodeId) -> bool {
+        self.view(node).is_some_and(|view| view.archived() > crate::series::search::UNFILTERED_MAX)
+    }
+
+    fn is_indexed(&self, node: NodeId) -> bool {
+        self.view(node).is_none_or(|view| view.is_indexed())
+    }
+
+    fn any(
+        &self,
+        node: NodeId,
+        (name, exact): (&str, &[Exact<'_>]),
+        matches: &dyn Fn(&SeriesSpec) -> bool,
+    ) -> bool {
+        self.view(node).is_some_and(|view| view.any(name, exact, matches))
+    }
+
+    fn named_of_each(
+        &self,
+        nodes: &[NodeId],
+        (name, matches): (&str, &dyn Fn(&SeriesSpec) -> bool),
+        show: &mut dyn FnMut(usize, &[(SeriesId, SeriesSpec)]),
+    ) {
+        // An identity cannot be reused while its view is held here.
+        let mut known: HashMap<(usize, usize), (View, Found)> = HashMap::new();
+        for (place, node) in nodes.iter().enumerate() {
+            let Some(view) = self.view(*node) else { continue };
+            let (_, found) = known.entry(view.identity()).or_insert_with(|| {
+                let found = view.find(Some(name), &[], matches);
+                (view, found)
+            });
+            if !found.is_empty() {
+                show(place, found);
+            }
+        }
+    }
+
+    fn samples(&self, node: NodeId, series: &[SeriesId], from: WallTime, to: WallTime) -> Vec<Vec<Sample>> {
+        let sealed = |blocks: &BlockStore, places: &_, lists: &mut [_]| {
+            blocks.read(node, places, (from, to), lists);
+            Some(())
+        };
+        self.gather(node, series, (from, to), Wait::Allowed, sealed).unwrap_or_default()
+    }
+
+    fn plan(&self, wanted: &[(NodeId, Vec<SeriesId>)], ranges: &[Range], max: u64) -> Option<ReadPlan<'_>> {
+        Some(ReadPlan::new(self, wanted, ranges, max))
+    }
+
+    fn cached(
+        &self,
+        node: NodeId,
+        series: &[SeriesId],
+        from: WallTime,
+        to: WallTime,
+    ) -> Option<Vec<Vec<Sample>>> {
+        self.gather(node, series, (from, to), Wait::Never, |blocks, places, lists| {
+            blocks.read_cached(node, places, (from, to), lists)
+        })
+    }
+
+    fn rolled(
+        &self,
+        node: NodeId,
+        series: &[SeriesId],
+        resolution: Resolution,
+        from: WallTime,
+        to: WallTime,
+    ) -> Vec<Vec<Bucket>> {
+        // Only whole buckets are returned.
+        let first = resolution.floor(WallTime(from.0.saturating_add(resolution.length_ns() - 1)));
+        let last = resolution.last(resolution.floor(to));
+        let asked = SeriesRequest {
+            node,
+            series,
+            forms: self.forms(node, series),
+            places: series.iter().copied().collect(),
+        };
+        self.buckets(&asked, resolution, (first, last))
+    }
+}
+
+impl Db {
+    /// Merges head samples with those that `sealed` adds. `None` if `sealed` gives up.
+    fn gather(
+        &self,
+        node: NodeId,
+        series: &[SeriesId],
+        (from, to): Range,
+        wait: Wait,
+        sealed: impl FnOnce(&BlockStore, &Projection, &mut [Vec<Sample>]) -> Option<()>,
+    ) -> Option<Vec<Vec<Sample>>> {
+        let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); series.len()];
+        let places: Projection = series.iter().copied().collect();
+        let Some(history) = self.get(node) else { return Some(samples) };
+        // Segments are shared, so the lock is held for the copying of a list and not for the decoding.
+        let (segments, loose) = {
+            let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+            (history.segments(from, to), history.piles.read(series, from, to))
+        };
+        for segment in &segments {
+            match wait {
+                Wait::Allowed => segment.read(&places, (from, to), &mut samples),
+                Wait::Never => segment.read_cached(&places, (from, to), &mut samples)?,
+            }
+        }
+        if let Some(engine) = &self.engine {
+            sealed(&engine.blocks, &places, &mut samples)?;
+        }
+        // Append after sealed samples, so that the earlier of two writes to a timestamp wins.
+        samples.iter_mut().zip(loose).for_each(|(list, loose)| list.extend(loose));
+        Some(samples.into_iter().map(in_order).collect())
+    }
+
+    /// A node's series. They are searched without the head lock, which would block the session.
+    pub(crate) fn view(&self, node: NodeId) -> Option<View> {
+        let history = self.get(node)?;
+        let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(history.dictionary.view())
+    }
+
+    /// Buckets from rollup blocks where they exist, and computed from finer data elsewhere.
+    fn buckets(&self, asked: &SeriesRequest<'_>, resolution: Resolution, range: Range) -> Vec<Vec<Bucket>> {
+        let mut lists = vec![Vec::new(); asked.series.len()];
+        let mut fresh = self.held(asked.node, range);
+        // Read blocks after the head, so that concurrently sealed data is seen twice rather than missed.
+        if let Some(engine) = &self.engine {
+            let sealed = BlockSet::new(engine.blocks.of(range.0, range.1, |_| true));
+            fresh.extend(engine.fresh(asked.node, &sealed, resolution, range));
+            let rolled = sealed.rolled(resolution, range.0, range.1);
+            engine.blocks.read_rolled(rolled, asked.node, &asked.places, range, &mut lists);
+        }
+        for stretch in merged(resolution, fresh, range) {
+            let parts = self.parts(asked, resolution, stretch);
+            for ((list, parts), form) in lists.iter_mut().zip(parts).zip(&asked.forms) {
+                list.extend(roll(resolution, *form, parts.into_iter()));
+            }
+        }
+        lists.into_iter().map(superseded).collect()
+    }
+
+    /// The samples or finer buckets that make up this resolution.
+    fn parts(&self, asked: &SeriesRequest<'_>, resolution: Resolution, range: Range) -> Vec<Vec<Bucket>> {
+        match resolution {
+            Resolution::Minute => {
+                let samples = self.samples(asked.node, asked.series, range.0, range.1);
+                samples.into_iter().map(|list| list.into_iter().map(Bucket::of).collect()).collect()
+            }
+            Resolution::Hour => self.buckets(asked, Resolution::Minute, range),
+        }
+    }
+
+    /// The time ranges that have data in the head.
+    pub(crate) fn held(&self, node: NodeId, (from, to): Range) -> Vec<Range> {
+        let Some(history) = self.get(node) else { return Vec::new() };
+        let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+        let segments = history.segments(from, to);
+        let framed = segments.iter().map(|segment| (segment.first, segment.last));
+        framed.chain(history.piles.touching(from, to)).collect()
+    }
+
+    /// The value encodings of some series.
+    fn forms(&self, node: NodeId, series: &[SeriesId]) -> Vec<CellForm> {
+        let Some(history) = self.get(node) else { return vec![CellForm::Float; series.len()] };
+        let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+        let form =
+            |id: &SeriesId| history.dictionary.get(*id).map_or(CellForm::Float, |spec| spec.metric.form);
+        series.iter().map(form).collect()
+    }
+}
+
+impl Engine {
+    /// The time ranges in which blocks may have data of a node that is not rolled up.
+    fn fresh(
+        &self,
+        node: NodeId,
+        sealed: &BlockSet,
+        resolution: Resolution,
+        (from, to): Range,
+    ) -> Vec<Range> {
+        let mut stretches = Vec::new();
+        for fresh in sealed.fresh(resolution, from, to) {
+            match fresh {
+                Fresh::Whole(volume) => {
+                    let contents = volume.contents;
+                    stretches.push((contents.start(), WallTime(contents.end().0.saturating_sub(1))));
+                }
+                Fresh::Late(volume) => {
+                    let Ok(entries) = self.blocks.entries(&volume) else { continue };
+                    stretches.extend(entries.of(node).iter().map(|entry| (entry.first, entry.last)));
+                }
+            }
+        }
+        stretches
+    }
+
+    /// The series of a node that have buckets in a time range.
+    fn rolled_up(&self, node: NodeId, (from, to): Range) -> HashSet<SeriesId> {
+        let mut series = HashSet::new();
+        for volume in self.blocks.of(from, to, |contents| !contents.is_raw()) {
+            let Ok(entries) = self.blocks.entries(&volume) else { continue };
+            let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
+            series.extend(touching.flat_map(|entry| entry.series.iter().copied()));
+        }
+        series
+    }
+}
+
+/// Sorts samples by time and removes duplicates, which arise when unacknowledged frames are resent.
+pub(crate) fn in_order(mut samples: Vec<Sample>) -> Vec<Sample> {
+    if !samples.is_sorted_by(|one, next| one.at < next.at) {
+        samples.sort_by_key(|sample| sample.at);
+        samples.dedup_by_key(|sample| sample.at);
+    }
+    samples
+}
