@@ -121,7 +121,7 @@ mod other {
             };
             let load = System::load_average().map_err(failed)?;
             let load = [load.one, load.five, load.fifteen];
-            let text = [
+            let values = [
                 (&catalog::MEMORY_MEM_TOTAL, self.system.total_memory() as f64),
                 (&catalog::MEMORY_MEM_AVAILABLE, self.system.available_memory() as f64),
                 (&catalog::MEMORY_SWAP_TOTAL, self.system.total_swap() as f64),
@@ -131,8 +131,8 @@ mod other {
                 (&catalog::LOAD15, load[2]),
             ];
             let slots =
-                self.slots.get_or_insert_with(|| text.map(|(def, _)| out.slot(def, Labels::default())));
-            slots.iter().zip(text).for_each(|(slot, (def, value))| out.set(*slot, def.form.cell(value)));
+                self.slots.get_or_insert_with(|| values.map(|(def, _)| out.slot(def, Labels::default())));
+            slots.iter().zip(values).for_each(|(slot, (def, value))| out.set(*slot, def.form.cell(value)));
             Ok(())
         }
     }

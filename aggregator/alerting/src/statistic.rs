@@ -33,7 +33,7 @@ pub struct Times {
 }
 
 impl Statistic {
-    /// Computes the statistics of `told`.
+    /// Computes the statistics of `firings`.
     pub fn of(firings: &[AlertTimestamps]) -> Statistic {
         let mut statistic = Statistic { total: firings.len() as u64, ..Statistic::default() };
         for one in firings {

@@ -59,7 +59,7 @@ pub fn beginning(from: WallTime) -> WallTime {
     WallTime(from.0.saturating_sub(BEFORE_MS * MS))
 }
 
-/// Simulates each rule set over `span`. `tell` receives the progress, from 0 to 1.
+/// Simulates each rule set over `span`. `report` receives the progress, from 0 to 1.
 ///
 /// # Errors
 /// The plan is stopped.

@@ -127,7 +127,7 @@ pub async fn take_over(
     }
 }
 
-/// Logs the warnings that are not in `told`, and returns the current set.
+/// Logs the warnings that are not in `reported`, and returns the current set.
 fn voice(doubts: BTreeSet<String>, reported: &BTreeSet<String>) -> BTreeSet<String> {
     for doubt in doubts.difference(reported) {
         tracing::warn!(class = "health", "{doubt}");

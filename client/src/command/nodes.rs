@@ -155,7 +155,7 @@ pub(crate) fn until_and_why(node: &Node) -> String {
     [until, why].into_iter().flatten().collect()
 }
 
-/// A node's maintenance and flapping flags and its reasons, except those already shown in `told`.
+/// A node's maintenance and flapping flags and its reasons, except those already shown in `reported`.
 pub(crate) fn notes(node: &Node, reported: &[&str]) -> String {
     let maintenance = node.maintenance.then(|| format!("maintenance{}", until_and_why(node)));
     let flags = maintenance.into_iter().chain(node.flapping.then(|| "flapping".to_owned()));

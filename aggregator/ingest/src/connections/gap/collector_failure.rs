@@ -53,7 +53,7 @@ impl Collectors {
         self.pause = Some(Pause::Begins);
     }
 
-    /// The updates since the last sweep. `heard` is when the newest frame was sampled.
+    /// The updates since the last sweep. `last_frame` is when the newest frame was sampled.
     pub(crate) fn sweep(
         &mut self,
         input: SweepInput<'_>,
