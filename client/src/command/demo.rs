@@ -23,7 +23,7 @@ mod traffic;
 use crate::cli::Format;
 use crate::output::Output;
 use crate::quantity::parse_duration;
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 use directory::Directory;
 use launch::{Plan, Running};
 use process::Programs;
@@ -97,7 +97,10 @@ async fn stay(
     shutdown: &Shutdown,
     output: &mut Output,
 ) -> anyhow::Result<(report::Done, anyhow::Result<()>)> {
-    report::show(&running.ready(programs), is_json(args, output), output, report::Ready::draw)?;
+    let ready = running.ready(programs);
+    let tour = ready.tour_file();
+    std::fs::write(&tour, ready.tour()).with_context(|| format!("failed to write {}", tour.display()))?;
+    report::show(&ready, is_json(args, output), output, report::Ready::draw)?;
     let over = async {
         match args.span {
             Some(span) => tokio::time::sleep(span).await,

@@ -1,4 +1,4 @@
-//! The demo's two reports, when ready and on exit, as text or JSON lines.
+//! The demo's two reports, when ready and on exit, as text or JSON lines, and its tour.
 
 use super::prometheus_files::ALERTMANAGER_FILE;
 use crate::command::status::votes;
@@ -10,10 +10,21 @@ use crate::view::ClusterHealth;
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::Health;
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The example query. It has a result from the first sample on.
 const EXPRESSION: &str = "avg by (node) (node_load1)";
+
+/// The first commands to try, and what they show.
+const HINTS: [(&str, &str); 7] = [
+    ("quorate status", "the cluster and its quorum"),
+    ("quorate top", "the terminal dashboard"),
+    ("quorate services", "the sample service, which every agent checks"),
+    ("quorate targets", "what is scraped"),
+    ("quorate logs -f", "the logs of the sample application"),
+    ("quorate web", "a new login link"),
+    ("quorate --help", "all commands"),
+];
 
 /// The report printed once the demo is up.
 #[derive(Debug, Serialize)]
@@ -121,11 +132,14 @@ pub(crate) fn show<T: Serialize>(
 }
 
 impl Ready {
-    /// Renders the status and commands to try. Each command has its own line, so it can be copied.
+    /// Renders the greeting, which fits a screen of 80 by 24 characters.
     pub(crate) fn draw(&self, marks: Marks) -> Vec<Text> {
         let votes = self.health.quorum.as_ref().map(votes).unwrap_or_default();
-        let nodes: Vec<&str> = self.agents.iter().map(|agent| &*agent.node).collect();
+        let mut nodes: Vec<&str> = self.agents.iter().map(|agent| &*agent.node).collect();
         let count = count(nodes.len() as u64, "agent");
+        if let [first, _, _, _, .., last] = nodes[..] {
+            nodes = vec![first, "...", last];
+        }
         let heading = Text::new()
             .then(marks.word(self.health.status))
             .with(Style::Plain, "  one aggregator, ")
@@ -135,18 +149,33 @@ impl Ready {
             .with(Style::Dim, "  quorum  ")
             .then(marks.word(self.health.quorum_status))
             .with(Style::Plain, format!("  {votes}"));
-        let mut lines = vec![heading, quorum];
-        for (what, command) in
-            self.commands().into_iter().chain(self.migration_commands()).chain(self.history_commands())
-        {
-            lines.extend([
-                Text::new(),
-                Text::new().with(Style::Dim, format!("{what}:")),
-                Text::plain(command),
-            ]);
-        }
-        lines.extend([Text::new(), Text::plain("Ctrl-C stops everything.")]);
+        let dim = |text: &str| Text::new().with(Style::Dim, text);
+        let alias = format!("alias quorate={}", quoted(Path::new(&self.program())));
+        let mut lines = vec![heading, quorum, Text::new(), dim("In another terminal:"), Text::plain(alias)];
+        lines.extend(HINTS.map(|(command, what)| Text::plain(format!("  {command:<18}")).then(dim(what))));
+        lines.extend([
+            Text::new(),
+            dim("Take the tour of outages, logs, queries and the APIs:"),
+            Text::plain(format!("cat {}", quoted(&self.tour_file()))),
+            Text::new(),
+            dim("Open the web dashboard (single-use link, valid for one minute):"),
+            Text::plain(self.web.clone()),
+            Text::new(),
+            Text::plain("Ctrl-C stops everything."),
+        ]);
         lines
+    }
+
+    /// The file with the tour. It contains the demo's token.
+    pub(crate) fn tour_file(&self) -> PathBuf {
+        self.config.with_file_name("tour.txt")
+    }
+
+    /// Renders the tour. Each command has its own line, so it can be copied.
+    pub(crate) fn tour(&self) -> String {
+        let steps =
+            self.commands().into_iter().chain(self.migration_commands()).chain(self.history_commands());
+        steps.map(|(what, command)| format!("{what}:\n{command}\n")).collect::<Vec<_>>().join("\n")
     }
 
     /// What to try, each with its command.
@@ -163,8 +192,7 @@ impl Ready {
              | {agent} enroll --token-file - --name web-1 --dir {dir} && timeout 10 {agent} run --dir {dir}"
         );
         vec![
-            ("Open the web UI (single-use link, valid for one minute)", self.web.clone()),
-            ("Get a new link", format!("{program} web")),
+            ("Get a login link for the web dashboard", format!("{program} web")),
             ("Open the terminal dashboard, in another terminal", format!("{program} top")),
             ("Show the cluster status", format!("{program} status")),
             (
@@ -306,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn text_lists_commands_to_try() {
+    fn greeting_fits_one_screen() {
         let (mut output, results, _) = captured(Format::Table);
         show(&ready(), false, &mut output, Ready::draw).unwrap();
         show(&done(), false, &mut output, Done::draw).unwrap();
@@ -314,30 +342,45 @@ mod tests {
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "✔ healthy  one aggregator, 1 agent with this host's data: n1");
         assert_eq!(lines[1], "  quorum  ✔ available  3 of 3 votes, 2 needed, margin 1");
-        assert_eq!(lines[4], "http://127.0.0.1:3/#link=qrl_1");
-        assert!(lines[7].ends_with(" --config '/tmp/my demo/client.toml' web"), "{text}");
-        assert!(lines[10].ends_with(" --config '/tmp/my demo/client.toml' top"), "{text}");
-        assert!(lines[13].ends_with(" --config '/tmp/my demo/client.toml' status"), "{text}");
+        assert!(lines[4].starts_with("alias quorate='") && lines[4].contains("/client.toml"), "{text}");
+        assert!(text.contains("  quorate targets ") && text.contains("  quorate --help "), "{text}");
+        assert_eq!(lines[14], "cat '/tmp/my demo/tour.txt'");
+        assert_eq!(lines[17], "http://127.0.0.1:3/#link=qrl_1");
+        assert_eq!(lines[19], "Ctrl-C stops everything.");
+        assert_eq!(lines[20], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
+
+        let agents = (1..=100).map(|pid| AgentProcess { node: format!("n{pid}"), pid }).collect();
+        let (mut output, results, _) = captured(Format::Table);
+        show(&Ready { agents, ..ready() }, false, &mut output, Ready::draw).unwrap();
+        let rows: usize = results.text().lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum();
+        assert!(rows < 24, "{}", results.text());
+    }
+
+    #[test]
+    fn tour_lists_commands_to_try() {
+        let text = ready().tour();
+        let lines: Vec<&str> = text.lines().collect();
+        assert!(lines[1].ends_with(" --config '/tmp/my demo/client.toml' web"), "{text}");
+        assert!(lines[4].ends_with(" --config '/tmp/my demo/client.toml' top"), "{text}");
+        assert!(lines[7].ends_with(" --config '/tmp/my demo/client.toml' status"), "{text}");
         let grpcurl = "grpcurl -cacert '/tmp/my demo/ca.crt' -cert /c -key /k 127.0.0.1:1 quorate.v1.ClusterService/GetHealth";
-        assert_eq!(lines[16], grpcurl);
-        assert!(lines[19].ends_with(" query promql 'avg by (node) (node_load1)' --last 2m"), "{text}");
+        assert_eq!(lines[10], grpcurl);
+        assert!(lines[13].ends_with(" query promql 'avg by (node) (node_load1)' --last 2m"), "{text}");
         let evaluate =
             r#" -d '{"query": "avg by (node) (node_load1)"}' 127.0.0.1:1 quorate.v1.QueryService/Evaluate"#;
-        assert!(lines[22].ends_with(evaluate), "{text}");
+        assert!(lines[16].ends_with(evaluate), "{text}");
         let curl = "curl -H 'Authorization: Bearer qrt_1' 'http://127.0.0.1:3/api/v1/query?query=node_load1'";
-        assert_eq!(lines[25], curl);
-        assert!(lines[31].starts_with("curl http://127.0.0.1:4/break; "), "{text}");
-        assert!(lines[34].ends_with(" services outages shop --last 1h"), "{text}");
-        assert!(lines[40].ends_with(" logs -f"), "{text}");
+        assert_eq!(lines[19], curl);
+        assert!(lines[25].starts_with("curl http://127.0.0.1:4/break; "), "{text}");
+        assert!(lines[28].ends_with(" services outages shop --last 1h"), "{text}");
+        assert!(lines[34].ends_with(" logs -f"), "{text}");
         assert!(
-            lines[46].starts_with("kill -STOP 7; ") && lines[46].ends_with(" alerts; kill -CONT 7"),
+            lines[40].starts_with("kill -STOP 7; ") && lines[40].ends_with(" alerts; kill -CONT 7"),
             "{text}"
         );
-        assert_eq!(lines[52], "cat '/tmp/my demo/pages.log'");
-        assert!(lines[55].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
-        assert_eq!(lines[64], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
-        assert!(lines[67].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
-        assert_eq!(lines[72], "Ctrl-C stops everything.");
-        assert_eq!(lines[73], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
+        assert_eq!(lines[46], "cat '/tmp/my demo/pages.log'");
+        assert!(lines[49].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
+        assert_eq!(lines[58], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
+        assert!(lines[61].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
     }
 }
