@@ -27,6 +27,9 @@ prefix=${prefix%/}
 destdir=${DESTDIR:-}
 bin=${BIN:-$here}
 strip=${STRIP:-$(command -v strip || echo true)}
+# A tarball has the manual beside this script, and the source tree has it one level up.
+manual=$here
+[ -d "$manual/docs" ] || manual=$here/..
 # shellcheck source=deploy/package/hooks.sh
 . "$here/package/hooks.sh"
 
@@ -53,6 +56,17 @@ stage_program() {
   put "$work/manuals/_$name" "share/zsh/site-functions/_$name"
   put "$work/manuals/$name.fish" "share/fish/vendor_completions.d/$name.fish"
   rm -r "$work/manuals"
+}
+
+stage_manual() {
+  doc=$stage/share/doc/$name
+  mkdir -p "$doc"
+  cp -R "$manual/README.md" "$manual/CHANGELOG.md" "$manual/LICENSE" "$manual/docs" "$doc/"
+  chmod -R u=rwX,go=rX "$doc"
+  # The source tree is not installed, so a link into it becomes text that names the file.
+  target='\((\.\./)*((agent|aggregator|client|common|deploy|proto|tests)/[^)#]*)[^)]*\)'
+  find "$doc" -name '*.md' -exec sed -E -i -e "s,\[\`[^] ]*\`\]$target,\`\2\`,g" \
+    -e "s,\[([^]]*)\]$target,\1 (source: \`\3\`),g" {} +
 }
 
 stage_service() {
@@ -85,6 +99,7 @@ install_program() {
   [ -f "$bin/$name" ] || fail "$bin/$name does not exist; run \`make build\`, or set BIN"
   stage=$work/$name
   stage_program
+  stage_manual
   [ "$name" = quorate ] || stage_service
   (cd "$stage" && find . -type f | sort) > "$work/files"
 
@@ -108,7 +123,7 @@ uninstall_program() {
   if manages_service; then before_remove "$name"; fi
   remove_files < "$manifest"
   rm "$manifest"
-  for directory in "$root/share/$name" "$root/lib/quorate"; do
+  for directory in "$root/share/$name" "$root/share/doc/$name" "$root/lib/quorate"; do
     [ ! -d "$directory" ] || find "$directory" -type d -empty -delete
   done
   echo "Removed $root/bin/$name"

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 
 import pytest
@@ -23,6 +24,15 @@ def make(*arguments):
     run("make", "-C", REPOSITORY, f"BIN={BIN}", *arguments)
 
 
+def check_manual(root):
+    """The manual is complete, and its relative links and images stay within it."""
+    assert files(root / "docs") == files(REPOSITORY / "docs")
+    for page in [root / "README.md", root / "CHANGELOG.md", *(root / "docs").rglob("*.md")]:
+        for link in re.findall(r"\]\(([^)#:\s]+)[)#]", page.read_text()):
+            target = (page.parent / link).resolve()
+            assert target.exists() and target.is_relative_to(root.resolve()), f"{page}: {link}"
+
+
 def test_lintian_reports_no_errors():
     run("lintian", "--fail-on", "error", *(package(f"{name}_*.deb") for name in PROGRAMS), timeout=900)
 
@@ -35,6 +45,8 @@ def test_agent_package_is_at_most_6_mb():
 def test_deb_has_stripped_programs_with_manuals(name, tmp_path):
     run("dpkg-deb", "--extract", package(f"{name}_*.deb"), tmp_path)
     assert files(tmp_path / "usr/bin") == set(PROGRAMS[name])
+    assert os.listdir(tmp_path / "usr/share/doc") == [name]
+    check_manual(tmp_path / "usr/share/doc" / name)
     for program in PROGRAMS[name]:
         assert ".symtab" not in run("readelf", "--sections", tmp_path / "usr/bin" / program).stdout
         assert files(tmp_path / "usr/share") >= {
@@ -54,17 +66,21 @@ def test_cli_does_not_take_a_services_man_page():
 
 
 @pytest.mark.parametrize("program", ["agent", "aggregator"])
-def test_rpm_marks_the_config_noreplace(program, tmp_path):
+def test_rpm_marks_the_config_and_the_manual(program, tmp_path):
     query = "[%{FILEFLAGS:fflags} %{FILENAMES}\n]"
     listing = run("rpm", "--dbpath", tmp_path, "-qp", "--qf", query, package(f"quorate-{program}-*.rpm")).stdout
     assert f"cn /etc/quorate/{program}.toml" in listing.splitlines()
+    manual = {f"d /usr/share/doc/quorate-{program}/docs/{file}" for file in files(REPOSITORY / "docs")}
+    assert manual <= set(listing.splitlines())
 
 
 def test_make_uninstall_leaves_only_the_config(tmp_path):
     make("install", f"DESTDIR={tmp_path}", "PREFIX=/opt/q")
     unit = (tmp_path / "opt/q/lib/systemd/system/quorate-agent.service").read_text()
     assert "ExecStart=/opt/q/bin/quorate-agent run" in unit
+    check_manual(tmp_path / "opt/q/share/doc/quorate")
     make("uninstall", f"DESTDIR={tmp_path}", "PREFIX=/opt/q")
+    assert not os.listdir(tmp_path / "opt/q/share/doc")
     assert files(tmp_path) == {"etc/quorate/agent.toml", "etc/quorate/aggregator.toml"}
 
 
@@ -73,6 +89,7 @@ def test_tarballs_install_what_make_installs(tmp_path):
     for tarball in PACKAGES.glob("*.tar.gz"):
         run("tar", "-xf", tarball, "-C", tmp_path)
         script = tmp_path / tarball.name.removesuffix(".tar.gz") / "install.sh"
+        check_manual(script.parent)
         run("env", "-u", "BIN", f"DESTDIR={tmp_path}/tar", script)
     assert files(tmp_path / "tar") == files(tmp_path / "make")
 
