@@ -1,25 +1,15 @@
-//! Stream selectors, and the label matchers that pipelines use too.
+//! Stream selectors.
 
 use crate::syntax;
 use quorate_common::model::label::Labels;
 use quorate_promql::Error;
-use regex::Regex;
+pub(crate) use quorate_regexp::LabelMatcher as Matcher;
 use std::fmt;
 
 /// A stream selector. `{}` selects every stream.
 #[derive(Clone, Debug)]
 pub struct Selector {
     pub(crate) matchers: Vec<Matcher>,
-}
-
-/// A condition on one label. A missing label has the empty value.
-#[derive(Clone, Debug)]
-pub(crate) struct Matcher {
-    pub name: String,
-    pub value: String,
-    /// The anchored `value`, for `=~` and `!~`.
-    pub regex: Option<Regex>,
-    pub is_negated: bool,
 }
 
 impl Selector {
@@ -42,23 +32,11 @@ impl Selector {
     }
 }
 
-impl Matcher {
-    pub(crate) fn matches(&self, value: &str) -> bool {
-        self.regex.as_ref().map_or_else(|| value == self.value, |regex| regex.is_match(value))
-            != self.is_negated
-    }
-}
-
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
-        for (at, Matcher { name, value, regex, is_negated }) in self.matchers.iter().enumerate() {
-            let operator = match (regex, is_negated) {
-                (None, false) => "=",
-                (None, true) => "!=",
-                (Some(_), false) => "=~",
-                (Some(_), true) => "!~",
-            };
+        for (at, matcher) in self.matchers.iter().enumerate() {
+            let (name, operator, value) = (&matcher.name, matcher.operator(), &matcher.value);
             write!(f, "{}{name}{operator}{}", if at == 0 { "" } else { ", " }, syntax::quote(value))?;
         }
         f.write_str("}")

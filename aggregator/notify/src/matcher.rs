@@ -6,25 +6,22 @@ mod syntax;
 pub use syntax::Dialect;
 
 use quorate_alerting::Alert;
-use regex::{Regex, RegexBuilder};
+use quorate_regexp::LabelMatcher;
+use regex::Regex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// Size limit of a compiled regex. Every silence keeps its own.
-const PATTERN_BYTES_MAX: usize = 1 << 20;
 /// Size limit of a matcher's name and value.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
 /// A condition on one label. An absent label counts as empty.
 #[derive(Clone, Debug)]
 pub struct Matcher {
-    name: Arc<str>,
     how: MatchOperator,
-    value: Arc<str>,
     /// Shared, because a cloned `Regex` allocates its own caches.
-    pattern: Option<Arc<Regex>>,
+    inner: Arc<LabelMatcher>,
 }
 
 /// The match operator.
@@ -70,8 +67,11 @@ impl Matcher {
         if name.is_empty() || name.contains(char::is_control) || name.len() + value.len() > TEXT_BYTES_MAX {
             return Err(MatcherError::Form(shorten(&format!("{name}{value}"))));
         }
-        let pattern = how.is_regex().then(|| compile(value)).transpose()?.map(Arc::new);
-        Ok(Matcher { name: name.into(), how, value: value.into(), pattern })
+        let regex = how.is_regex().then(|| compile(value)).transpose()?;
+        Ok(Matcher {
+            how,
+            inner: LabelMatcher::new(name.into(), value.into(), regex, !how.is_positive()).into(),
+        })
     }
 
     /// Parses one matcher. A comma in an unquoted value is part of the value.
@@ -88,36 +88,28 @@ impl Matcher {
         })
     }
 
-    /// Reads a matcher of a stored silence, whose value is a JSON string. A regex that only the `regex` crate accepts
-    /// keeps its meaning, because release 0.1.0 stored such silences.
+    /// Reads a matcher of a stored silence, whose value is a JSON string.
     pub(crate) fn from_stored(text: &str) -> Option<Matcher> {
         let (name, how, raw) = syntax::split(text, Dialect::Alertmanager)?;
         let value: String = serde_json::from_str(raw).ok()?;
-        let native = || Regex::new(&format!("^(?:{value})$")).ok();
-        let pattern = if how.is_regex() { Some(compile(&value).ok().or_else(native)?) } else { None };
-        Some(Matcher { name: name.into(), how, value: value.into(), pattern: pattern.map(Arc::new) })
+        let inner = LabelMatcher::of_silence(name, value, how.is_regex(), !how.is_positive())?;
+        Some(Matcher { how, inner: inner.into() })
     }
 
     /// Whether the alert matches.
     pub fn matches(&self, alert: &Alert) -> bool {
-        self.takes(alert.labels.get(&self.name))
+        self.inner.matches(alert.labels.get(&self.inner.name))
     }
 
     /// Whether this is a positive matcher that accepts an absent label. Such a matcher alone does not narrow a
     /// selection.
     pub fn is_idle(&self) -> bool {
-        self.how.is_positive() && self.takes("")
-    }
-
-    /// Whether a label value matches.
-    fn takes(&self, value: &str) -> bool {
-        let is_like = self.pattern.as_ref().map_or(*self.value == *value, |pattern| pattern.is_match(value));
-        is_like == self.how.is_positive()
+        self.how.is_positive() && self.inner.matches("")
     }
 
     /// The label name, operator and value.
     pub fn parts(&self) -> (&str, MatchOperator, &str) {
-        (&self.name, self.how, &self.value)
+        (&self.inner.name, self.how, &self.inner.value)
     }
 }
 
@@ -163,7 +155,7 @@ pub fn all_match(matchers: &[Matcher], alert: &Alert) -> bool {
 
 /// Whether the matchers accept an alert without labels, which counts as matching everything.
 pub fn are_empty(matchers: &[Matcher]) -> bool {
-    matchers.iter().all(|matcher| matcher.takes(""))
+    matchers.iter().all(|matcher| matcher.inner.matches(""))
 }
 
 /// Compiles a Go regex that must match a whole value. As in Alertmanager, and unlike in PromQL, `.` does not match a
@@ -172,10 +164,7 @@ pub fn are_empty(matchers: &[Matcher]) -> bool {
 /// # Errors
 /// The regex is invalid or too large.
 pub fn compile(pattern: &str) -> Result<Regex, MatcherError> {
-    let fits =
-        |regex: &Regex| RegexBuilder::new(regex.as_str()).size_limit(PATTERN_BYTES_MAX).build().is_ok();
-    let regex = quorate_regexp::anchored(&format!("(?-s){pattern}")).ok().filter(fits);
-    regex.ok_or_else(|| MatcherError::Pattern(shorten(pattern)))
+    LabelMatcher::alertmanager_regex(pattern).ok_or_else(|| MatcherError::Pattern(shorten(pattern)))
 }
 
 fn shorten(text: &str) -> String {
@@ -200,7 +189,7 @@ impl FromStr for Matcher {
 
 impl fmt::Display for Matcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        syntax::write(f, self.parts())
+        syntax::write(f, &self.inner)
     }
 }
 

@@ -14,9 +14,11 @@ mod class;
 mod escape;
 mod expand;
 mod list;
+mod matcher;
 mod translate;
 
 pub use expand::{expand, group_name};
+pub use matcher::LabelMatcher;
 
 use regex::{Regex, RegexBuilder};
 use translate::Translator;

@@ -112,7 +112,7 @@ impl<'a> Translator<'a> {
             if let Some(previous) = previous_operator.replace(start) {
                 return Err(format!("nested repetition operator {}", shown(consumed(previous, self.rest))));
             }
-            let repeated = self.repeat(counts, is_lazy);
+            let repeated = self.repeat(counts.0, counts.1, is_lazy);
             repeated.map_err(|cause| format!("{} {cause}", shown(consumed(start, self.rest))))?;
         }
         if !self.outer.is_empty() {
@@ -187,7 +187,7 @@ impl<'a> Translator<'a> {
         self.group.copies = self.group.copies.max(self.atom.take().map_or(0, |atom| atom.copies));
     }
 
-    fn repeat(&mut self, (min, max): (u32, Option<u32>), is_lazy: bool) -> Result<(), String> {
+    fn repeat(&mut self, min: u32, max: Option<u32>, is_lazy: bool) -> Result<(), String> {
         let atom = self.atom.as_mut().ok_or("has nothing to repeat; to match it literally, escape it")?;
         if max.is_some_and(|max| max < min) {
             return Err("has a minimum above its maximum".to_owned());

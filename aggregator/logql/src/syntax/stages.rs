@@ -61,7 +61,7 @@ impl Parser<'_> {
             true => self.attach().regex(Usage::Match).map(|(source, regex)| (source, Some(regex)))?,
             false => (self.attach().string()?, None),
         };
-        Ok(Matcher { name, value, regex, is_negated: operator.starts_with('!') })
+        Ok(Matcher::new(name, value, regex, operator.starts_with('!')))
     }
 
     /// The stages up to the end of the pipeline, or up to `| unwrap`.

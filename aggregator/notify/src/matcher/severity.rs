@@ -16,17 +16,17 @@ fn aliases(level: Severity) -> &'static str {
 impl Matcher {
     /// The same matcher, extended to the aliases of each level that it names.
     pub(crate) fn with_severity_aliases(&self) -> Matcher {
-        let is_named = |level: &Severity| match &self.pattern {
+        let is_named = |level: &Severity| match &self.inner.regex {
             Some(pattern) => pattern.is_match(level.as_str()),
-            None => Severity::of(&self.value) == Some(*level),
+            None => Severity::of(&self.inner.value) == Some(*level),
         };
         let words: Vec<&str> = Severity::ALL.iter().copied().filter(is_named).map(aliases).collect();
-        if &*self.name != "severity" || words.is_empty() {
+        if self.inner.name != "severity" || words.is_empty() {
             return self.clone();
         }
-        let own = if self.how.is_regex() { format!("|{}", self.value) } else { String::new() };
+        let own = if self.how.is_regex() { format!("|{}", self.inner.value) } else { String::new() };
         let how = if self.how.is_positive() { MatchOperator::Like } else { MatchOperator::Unlike };
-        Matcher::new(&self.name, how, &format!("(?i:{}){own}", words.join("|")))
+        Matcher::new(&self.inner.name, how, &format!("(?i:{}){own}", words.join("|")))
             .unwrap_or_else(|_| self.clone())
     }
 }

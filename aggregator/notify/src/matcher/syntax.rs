@@ -1,6 +1,7 @@
 //! The text form of matchers.
 
 use super::MatchOperator;
+use quorate_regexp::LabelMatcher;
 use std::fmt::{self, Write};
 
 /// How to read the forms that Alertmanager accepts, but not as their author meant them.
@@ -119,16 +120,14 @@ fn escape(rest: &str, quote: char) -> Option<(char, usize)> {
 }
 
 /// Writes a matcher. The quoted parts are also JSON strings, which clients rely on.
-pub(super) fn write(
-    f: &mut fmt::Formatter<'_>,
-    (name, how, value): (&str, MatchOperator, &str),
-) -> fmt::Result {
+pub(super) fn write(f: &mut fmt::Formatter<'_>, matcher: &LabelMatcher) -> fmt::Result {
+    let LabelMatcher { name, value, .. } = matcher;
     if name.contains(is_reserved) {
         write_quoted(f, name)?
     } else {
         f.write_str(name)?
     }
-    f.write_str(OPERATORS.iter().find(|(_, own)| *own == how).map_or("=", |(sign, _)| sign))?;
+    f.write_str(matcher.operator())?;
     write_quoted(f, value)
 }
 

@@ -2,23 +2,16 @@
 
 use crate::view::{Alert, Silence};
 use quorate_common::model::alert::AlertState;
-use regex::Regex;
+use quorate_regexp::LabelMatcher;
 
 /// The matchers of each active silence.
 #[derive(Debug, Default)]
-pub(crate) struct ActiveSilences(Vec<Vec<Matcher>>);
-
-#[derive(Debug)]
-struct Matcher {
-    name: String,
-    is_negated: bool,
-    pattern: Regex,
-}
+pub(crate) struct ActiveSilences(Vec<Vec<LabelMatcher>>);
 
 impl ActiveSilences {
     /// Skips silences with a matcher that this version cannot parse.
     pub(crate) fn new(silences: &[Silence]) -> ActiveSilences {
-        let parse = |silence: &Silence| silence.matchers.iter().map(|text| Matcher::parse(text)).collect();
+        let parse = |silence: &Silence| silence.matchers.iter().map(|text| parse_matcher(text)).collect();
         ActiveSilences(
             silences.iter().filter(|silence| silence.state == "active").filter_map(parse).collect(),
         )
@@ -26,33 +19,24 @@ impl ActiveSilences {
 
     /// Whether an unresolved alert is silenced.
     pub(crate) fn contains(&self, alert: &Alert) -> bool {
-        let matches = |matchers: &Vec<Matcher>| matchers.iter().all(|matcher| matcher.matches(alert));
-        alert.state != Some(AlertState::Resolved) && self.0.iter().any(matches)
+        let matches = |it: &LabelMatcher| it.matches(alert.labels.get(&it.name).map_or("", String::as_str));
+        alert.state != Some(AlertState::Resolved)
+            && self.0.iter().any(|matchers| matchers.iter().all(matches))
     }
 }
 
-impl Matcher {
-    /// Parses the form that the aggregator lists: a name, bare or as a JSON string, an operator and a JSON string.
-    fn parse(text: &str) -> Option<Matcher> {
-        let (name, rest) = if text.starts_with('"') {
-            let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
-            (strings.next()?.ok()?, text.get(strings.byte_offset()..)?)
-        } else {
-            let (name, rest) = text.split_at(text.find(['=', '!'])?);
-            (name.to_owned(), rest)
-        };
-        let (operator, value) = rest.split_at(rest.find('"')?);
-        let value: String = serde_json::from_str(value).ok()?;
-        let pattern = match operator.ends_with('~') {
-            true => quorate_regexp::anchored(&format!("(?-s){value}")).ok()?,
-            false => Regex::new(&format!("^{}$", regex::escape(&value))).ok()?,
-        };
-        Some(Matcher { name, is_negated: operator.starts_with('!'), pattern })
-    }
-
-    fn matches(&self, alert: &Alert) -> bool {
-        self.pattern.is_match(alert.labels.get(&self.name).map_or("", String::as_str)) != self.is_negated
-    }
+/// Parses the form that the aggregator lists: a name, bare or as a JSON string, an operator and a JSON string.
+fn parse_matcher(text: &str) -> Option<LabelMatcher> {
+    let (name, rest) = if text.starts_with('"') {
+        let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
+        (strings.next()?.ok()?, text.get(strings.byte_offset()..)?)
+    } else {
+        let (name, rest) = text.split_at(text.find(['=', '!'])?);
+        (name.to_owned(), rest)
+    };
+    let (operator, value) = rest.split_at(rest.find('"')?);
+    let value = serde_json::from_str(value).ok()?;
+    LabelMatcher::of_silence(name, value, operator.ends_with('~'), operator.starts_with('!'))
 }
 
 #[cfg(test)]
