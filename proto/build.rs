@@ -27,6 +27,7 @@ const FILES: &[&str] = &[
     "live",
     "check",
     "log",
+    "target",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
