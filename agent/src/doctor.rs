@@ -152,15 +152,20 @@ async fn time_elsewhere(state_dir: &Path, clock: &dyn Clock) -> Option<Finding> 
 
 const ENROL: &str = "run the command that `quorate token create --join` prints";
 
-/// Reports each missing permission as a warning, not a failure.
+/// Reports each missing permission as a warning, and those of the default sandbox as one note.
 fn rights(missing: &[String]) -> Vec<Finding> {
-    match missing {
-        [] => vec![Finding::ok("rights", "can read all metric sources")],
-        missing => {
-            let describe = |right| Finding::warning("rights", format!("no permission to read {right}"));
-            missing.iter().map(describe).collect()
-        }
+    if missing.is_empty() {
+        return vec![Finding::ok("rights", "can read all metric sources")];
     }
+    // The shipped systemd unit withholds this capability on purpose.
+    let (sandbox, others): (Vec<_>, Vec<_>) =
+        missing.iter().partition(|right| right.ends_with("(needs CAP_SYS_PTRACE)"));
+    let text = "cannot read the I/O and open files of other users' processes, which is the default";
+    let advice = "to collect them, copy /usr/share/quorate-agent/systemd/ptrace.conf to \
+                  /etc/systemd/system/quorate-agent.service.d/";
+    let note = (!sandbox.is_empty()).then(|| Finding::ok("rights", text).advise(advice));
+    let describe = |right| Finding::warning("rights", format!("no permission to read {right}"));
+    others.into_iter().map(describe).chain(note).collect()
 }
 
 #[cfg(test)]
@@ -200,6 +205,13 @@ mod tests {
             (finding.level, finding.text.as_str()),
             (Level::Warning, "no permission to read /proc/1/io: bytes")
         );
+    }
+
+    #[test]
+    fn default_sandbox_is_one_note() {
+        let findings = rights(&["io", "fd"].map(|file| format!("/proc/1/{file}: x (needs CAP_SYS_PTRACE)")));
+        assert_eq!((findings.len(), findings[0].level), (1, Level::Ok));
+        assert!(findings[0].advice.as_ref().unwrap().contains("ptrace.conf"));
     }
 
     #[tokio::test]

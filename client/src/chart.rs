@@ -97,6 +97,13 @@ fn times(start: Stamp, end: Stamp, columns: usize) -> String {
     format!("{start}{}{middle}{}{end}", " ".repeat(left), " ".repeat(right))
 }
 
+/// A position on the canvas.
+#[derive(Clone, Copy)]
+struct Dot {
+    x: usize,
+    y: usize,
+}
+
 /// Cells of dots.
 struct Canvas {
     columns: usize,
@@ -116,9 +123,9 @@ impl Canvas {
             let x = (at.0.0.saturating_sub(frame.start.0.0)) as f64 / span * across as f64;
             // Halve first: the difference of two finite values can overflow.
             let share = if low < high { (high / 2.0 - value / 2.0) / (high / 2.0 - low / 2.0) } else { 0.5 };
-            (x.round().clamp(0.0, across as f64) as usize, (share * down as f64).round() as usize)
+            Dot { x: x.round().clamp(0.0, across as f64) as usize, y: (share * down as f64).round() as usize }
         };
-        let mut before: Option<(Stamp, (usize, usize))> = None;
+        let mut before: Option<(Stamp, Dot)> = None;
         for point in points {
             let here = place(*point);
             let from = before.filter(|(at, _)| is_next(*at, point.0, frame.step)).map_or(here, |it| it.1);
@@ -128,7 +135,8 @@ impl Canvas {
     }
 
     /// Connects two dots, filling each column vertically where the line is steep.
-    fn line(&mut self, (from_x, from_y): (usize, usize), (to_x, to_y): (usize, usize)) {
+    fn line(&mut self, from: Dot, to: Dot) {
+        let (Dot { x: from_x, y: from_y }, Dot { x: to_x, y: to_y }) = (from, to);
         let mut last = from_y;
         for x in from_x..=to_x {
             let share = if to_x > from_x { (x - from_x) as f64 / (to_x - from_x) as f64 } else { 1.0 };

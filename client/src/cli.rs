@@ -1,5 +1,8 @@
 //! Command-line syntax: subcommands and global options. Parsing only.
 
+pub(crate) mod forms;
+pub(crate) mod help;
+
 use crate::config::{Addresses, Partial};
 use crate::quantity::parse_duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -12,7 +15,8 @@ use std::time::Duration;
 /// Check the quorum, health and alerts of your clusters through a Quorate aggregator
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, propagate_version = true, max_term_width = 110)]
-#[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 78 invalid configuration.")]
+#[command(after_help = "Nouns take `list` and `show`, in singular or plural: `quorate nodes show db-1`.\n\
+                        Exit codes: 0 success, 1 failure, 2 usage error, 78 invalid configuration.")]
 pub(crate) struct Cli {
     /// Options shared by all commands.
     #[command(flatten)]
@@ -53,10 +57,10 @@ pub(crate) struct Global {
 }
 
 impl Global {
-    /// The connection settings given by flags or environment variables.
-    pub(crate) fn target(&self) -> (Partial, Option<Addresses>) {
-        let Global { address, ca, cert, key, timeout, .. } = self.clone();
-        (Partial { address: None, ca, cert, key, timeout }, address)
+    /// The connection settings given by flags or environment variables, except the addresses.
+    pub(crate) fn settings(&self) -> Partial {
+        let Global { ca, cert, key, timeout, .. } = self.clone();
+        Partial { address: None, ca, cert, key, timeout }
     }
 }
 
@@ -87,15 +91,21 @@ pub(crate) enum Command {
     Status(crate::command::status::Args),
     /// Show a live dashboard of nodes, metrics, processes, services and alerts
     Top(crate::command::top::Args),
-    /// List, edit, revoke or forget nodes, or set maintenance
+    /// List, show, edit, revoke or forget nodes, or set maintenance
     Nodes(crate::command::nodes::Args),
     /// Show a node's host facts, components, resources and sample delivery
+    #[command(after_help = "`quorate node` also takes the subcommands of `quorate nodes`, such as `list`.")]
     Node(crate::command::node::Args),
     /// List services with their uptime; add and remove checks; send heartbeats
+    #[command(visible_alias = "service")]
     Services(crate::command::services::Args),
+    /// List scrape targets and why they fail
+    #[command(visible_alias = "target")]
+    Targets(crate::command::targets::Args),
     /// Show the current state, then stream changes
     Watch(crate::command::watch::Args),
     /// List alerts, or show one alert and its history
+    #[command(visible_alias = "alert")]
     Alerts(crate::command::alerts::Args),
     /// Acknowledge an alert
     Ack(crate::command::ack::Args),
@@ -106,24 +116,32 @@ pub(crate) enum Command {
     /// Replay history against changed rules to preview their alerts and pages
     Plan(crate::command::plan::Args),
     /// List alert rules and presets; export, add and delete API-created rules
+    #[command(visible_alias = "rule")]
     Rules(crate::command::rules::Args),
-    /// List, add and end silences
+    /// List, show, add and end silences
+    #[command(visible_alias = "silences")]
     Silence(crate::command::silence::Args),
     /// List notification receivers and their status, or send a test page
+    #[command(visible_aliases = ["receivers", "receiver"])]
     Notify(crate::command::notify::Args),
     /// Evaluate PromQL, or query samples
     Query(crate::command::query::Args),
     /// Search and follow logs, by text or with LogQL
+    #[command(visible_alias = "log")]
     Logs(Box<crate::command::logs::Args>),
     /// List gaps in sample collection and their causes
+    #[command(visible_alias = "gap")]
     Gaps(crate::command::gaps::Args),
     /// List a node's processes, fetched live from its agent
+    #[command(visible_aliases = ["processes", "process"])]
     Ps(crate::command::processes::Args),
     /// Show a node's current and recent activity and its bottlenecks
     Snapshot(crate::command::snapshot::Args),
-    /// Create, list and revoke enrolment and API tokens
+    /// Create, list, show and revoke enrolment and API tokens
+    #[command(visible_alias = "tokens")]
     Token(crate::command::token::Args),
-    /// List or revoke users
+    /// List, show or revoke users
+    #[command(visible_alias = "user")]
     Users(crate::command::users::Args),
     /// Print a one-time login link for the web UI
     Web(crate::command::web::Args),
@@ -132,12 +150,14 @@ pub(crate) enum Command {
     /// Back up a running aggregator, for restoring on another host
     Backup(crate::command::backup::Args),
     /// Show the aggregator's status: configuration, certificates, listeners and limits reached
+    #[command(visible_alias = "aggregators")]
     Aggregator(crate::command::aggregator::Args),
     /// Run a temporary aggregator and agents on this machine
     Demo(crate::command::demo::Args),
     /// Check services from this machine, once or continuously; needs no aggregator
     Check(Box<crate::command::check::Args>),
-    /// Diagnose client, connection and node problems; exits with 0 (ok), 1 (warnings) or 2 (failures)
+    /// Diagnose client, connection and node problems
+    #[command(after_help = "Exits with 0 (ok), 1 (warnings) or 2 (failures).")]
     Doctor,
     /// Exchange a token for a client certificate and save the connection settings
     #[command(visible_alias = "enrol")]

@@ -31,6 +31,7 @@ pub(crate) mod silence;
 pub(crate) mod snapshot;
 pub(crate) mod status;
 mod status_votes;
+pub(crate) mod targets;
 pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod users;
@@ -61,8 +62,9 @@ async fn dispatch(cli: Cli, opened: &OnceLock<Connection>, output: &mut Output) 
         Command::Status(args) => status::run(&args, &connect().await?, output).await,
         Command::Top(args) => top::run(args, &cli.global, output).await,
         Command::Nodes(args) => nodes::run(&args, &connect().await?, output).await,
-        Command::Node(args) => node::run(&args, &connect().await?, output).await,
+        Command::Node(args) => node::run_or_list(&args, &connect().await?, output).await,
         Command::Services(args) => services::run(args, &connect().await?, output).await,
+        Command::Targets(args) => targets::run(args, &connect().await?, output).await,
         Command::Watch(args) => {
             let target = target(&cli.global)?;
             watch::run(&args, &async || Ok(Connection::open_any(&target).await?), output).await
@@ -109,5 +111,5 @@ async fn connect(global: &Global, opened: &OnceLock<Connection>) -> anyhow::Resu
 
 fn target(global: &Global) -> anyhow::Result<Targets> {
     let file = global.config.as_deref();
-    config::local::resolve(global.target(), file, config::directory().as_deref())
+    config::local::resolve(global.settings(), global.address.clone(), file, config::directory().as_deref())
 }

@@ -1,11 +1,10 @@
 //! The connection to the aggregator, with every API call that commands make.
 //!
-//! Generated protobuf types stay inside this module, and nothing in it prints. Every call has a deadline, except the
+//! Protobuf types stay inside this module and `view`, and nothing here prints. Every call has a deadline, except the
 //! watch, backup, plan and log streams, where only opening can time out.
 
 mod alert;
 mod backup;
-mod convert;
 mod error;
 mod evidence;
 mod gap;
@@ -20,6 +19,7 @@ mod rule;
 mod service;
 mod shard;
 mod silence;
+mod target;
 mod user;
 mod watch;
 
@@ -34,6 +34,7 @@ pub(crate) use promql::PromqlQuery;
 pub(crate) use range::{Aggregate, RangeQuery, Resolution};
 pub(crate) use request::{AuditFilter, NewToken, NodeSettings, Subject};
 pub(crate) use silence::NewSilence;
+pub(crate) use target::TargetFilter;
 pub(crate) use user::RevokeUser;
 pub(crate) use watch::Watch;
 
@@ -98,7 +99,7 @@ impl Connection {
             let request = v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 0, page_token };
             let page = self.call("list nodes", self.cluster().list_nodes(self.request(request))).await?;
             self.note_unreachable(&page.unreachable_shards, shard::Effect::Status);
-            nodes.extend(convert::all(page.nodes));
+            nodes.extend(all(page.nodes));
             page_token = page.next_page_token;
             if page_token.is_empty() {
                 return Ok(view::NodeList { nodes });
@@ -115,8 +116,8 @@ impl Connection {
             answer.node.ok_or(CallError::Answer { action: "read the node", problem: "has no node" })?;
         Ok(view::NodeDetail {
             node: node.into(),
-            components: convert::all(answer.components),
-            resources: convert::all(answer.resources),
+            components: all(answer.components),
+            resources: all(answer.resources),
             delivery: answer.delivery.map(Into::into),
             identity: answer.identity.map(Into::into),
             gaps_of_day: answer.gaps_of_day,
@@ -181,7 +182,7 @@ impl Connection {
         let request = v1::ReadRecorderRequest { node: node.to_owned(), metric: metric.to_owned(), seconds };
         let answer =
             self.call("read the recorder", self.query().read_recorder(self.request(request))).await?;
-        Ok(answer.into())
+        Ok(view::RecentList { series: all(answer.series), left_out: 0, warnings: Vec::new() })
     }
 
     /// The aggregator's own status.
@@ -206,8 +207,7 @@ impl Connection {
     /// All tokens.
     pub(crate) async fn tokens(&self) -> Result<view::TokenList, CallError> {
         let request = self.request(v1::ListTokensRequest {});
-        let answer = self.call("list tokens", self.admin().list_tokens(request)).await?;
-        Ok(view::TokenList { tokens: convert::all(answer.tokens) })
+        Ok(self.call("list tokens", self.admin().list_tokens(request)).await?.into())
     }
 
     /// Revokes a token, and returns warnings about access that remains.
@@ -271,7 +271,7 @@ impl Connection {
             let left = limit.saturating_sub(u32::try_from(lines.len()).unwrap_or(u32::MAX));
             let request = self.request(question.page(left.min(AUDIT_PAGE), page_token));
             let page = self.call("read the audit log", self.admin().list_audit(request)).await?;
-            lines.extend(convert::all(page.lines));
+            lines.extend(all(page.lines));
             page_token = page.next_page_token;
             if page_token.is_empty() || lines.len() >= limit as usize {
                 return Ok(view::AuditList { lines, more: !page_token.is_empty() });
@@ -316,4 +316,9 @@ impl Connection {
         let answer = tokio::time::timeout(self.limit, answer).await.map_err(late)?;
         answer.map(Response::into_inner).map_err(|status| CallError::refused(action, &status))
     }
+}
+
+/// Converts a list of messages.
+fn all<Message, View: From<Message>>(messages: Vec<Message>) -> Vec<View> {
+    messages.into_iter().map(View::from).collect()
 }

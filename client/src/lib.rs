@@ -38,7 +38,7 @@ use std::process::ExitCode;
 
 /// The clap definition of the CLI, for generating documentation.
 pub fn words() -> clap::Command {
-    Cli::command()
+    cli::help::grouped(Cli::command())
 }
 
 /// Runs the CLI and returns its exit code: 0 success, 1 failure, 2 usage error, 78 invalid configuration.
@@ -48,7 +48,10 @@ pub fn main() -> ExitCode {
     if let Some(code) = quorate_common::manual::write_if_requested(documented) {
         return code;
     }
-    let cli = match any_case(words()).try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches)) {
+    let line: Vec<_> = std::env::args_os().collect();
+    let cli = match cli::forms::parse(&any_case(words()), &line)
+        .and_then(|matches| Cli::from_arg_matches(&matches))
+    {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version go to stdout, errors to stderr; clap knows which.

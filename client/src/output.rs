@@ -79,6 +79,15 @@ impl Output {
         }
     }
 
+    /// Writes one item of a list. `draw` renders the list's table, here with all of its columns.
+    pub(crate) fn show_row<T: Serialize>(
+        &mut self,
+        item: &T,
+        draw: impl FnOnce(&[T], Marks) -> Vec<Text>,
+    ) -> io::Result<()> {
+        self.show(item, |item, marks| draw(std::slice::from_ref(item), Marks { width: None, ..marks }))
+    }
+
     /// Writes a result as one line of JSON, regardless of the format.
     pub(crate) fn json_line<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
         self.document(&serde_json::to_string(value)?)

@@ -18,40 +18,41 @@ mod range;
 mod rule;
 mod series;
 mod service;
+mod target;
 mod token;
 mod user;
+mod wire;
 
 pub(crate) use aggregator::{
-    Aggregator, Certificate, Configuration, CorruptFile, Lease, Limit, Listener, Reload, ShardStatus,
-    Standby, StoredHistory,
+    Aggregator, Certificate, Configuration, CorruptFile, Lease, Limit, Listener, ShardStatus, Standby,
+    StoredHistory,
 };
-pub(crate) use alert::{
-    Alert, AlertAck, AlertChange, AlertDetail, AlertList, AlertsChanges, AlertsState, Threshold,
-};
+pub(crate) use alert::{Alert, AlertChange, AlertDetail, AlertList, AlertsChanges, AlertsState, Threshold};
 pub(crate) use audit::{AuditLine, AuditList};
 pub(crate) use backup::{BackupBegin, BackupFile, BackupPart};
 pub(crate) use cluster::{
     Changes, ClusterHealth, FullState, HealthReport, Link, Quorum, Side, Transition, Vote, WatchEvent,
-    ZoneRisk,
 };
 pub(crate) use evidence::{Bottleneck, PerformanceAnalysis, Snapshot};
 pub(crate) use gap::{Gap, GapList};
-pub(crate) use log::{LogGap, LogLine, LogPage, LogStream, LogStreamList};
+pub(crate) use log::{LogGap, LogLine, LogPage, LogStreamList};
 pub(crate) use node::{
-    ComponentHealth, Delivery, Node, NodeDetail, NodeIdentity, NodeList, Process, ProcessList, ResourceUsage,
+    Delivery, Node, NodeDetail, NodeIdentity, NodeList, Process, ProcessList, ResourceUsage,
 };
 pub(crate) use page::{DeadPage, Receiver, ReceiverList, Silence, SilenceList};
-pub(crate) use plan::{AlertSpan, Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, PlannedPage, Reason};
+pub(crate) use plan::{Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, Reason};
 pub(crate) use promql::{PromqlRange, PromqlResult, PromqlSeries};
 pub(crate) use range::{RangeResult, RangeSeries};
 pub(crate) use rule::{Rule, RuleDetail, RuleList};
-pub(crate) use series::{LatestList, LatestSeries, Number, RecentList, RecentSeries, Sample, series_name};
+pub(crate) use series::{LatestList, Number, RecentList, RecentSeries, Sample, series_name};
 pub(crate) use service::{
-    CheckDefinition, CheckList, EndpointResult, HeartbeatToken, Outage, OutageList, ResponseTime, Service,
-    ServiceDetail, ServiceList, Uptime,
+    CheckDefinition, CheckList, HeartbeatToken, Outage, OutageList, ResponseTime, Service, ServiceDetail,
+    ServiceList, Uptime,
 };
+pub(crate) use target::{Target, TargetList};
 pub(crate) use token::{CreatedToken, Join, Token, TokenList, WebLink};
 pub(crate) use user::{Revocation, User, UserList};
+pub(crate) use wire::{FromWire, stamp};
 
 use quorate_common::model::time::WallTime;
 use serde::{Serialize, Serializer};

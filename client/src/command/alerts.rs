@@ -123,14 +123,16 @@ fn draw(list: &AlertList, silences: &ActiveSilences, now: Option<Stamp>, marks: 
         left("ID"),
         left("SUMMARY"),
     ]);
-    for alert in &list.alerts {
+    let mut alerts: Vec<&Alert> = list.alerts.iter().collect();
+    alerts.sort_by_key(|alert| alert.triage_key());
+    for alert in alerts {
         let silenced = if silences.contains(alert) { " (silenced)" } else { "" };
         table.row([
             Text::new().with(Style::Bold, &alert.name),
             state(alert, marks).with(Style::Dim, silenced),
             severity(alert, marks),
             Text::plain(alert.subject()),
-            Text::plain(ago(alert.since, now)),
+            Text::plain(ago(alert.changed(), now)),
             Text::plain(&alert.id),
             Text::plain(notes(alert)),
         ]);
@@ -170,7 +172,8 @@ fn draw_one(detail: &AlertDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text>
     let mut lines = vec![
         Text::new().with(Style::Bold, &alert.name).with(Style::Plain, "  ").then(state(alert, marks)),
         field("severity").then(severity(alert, marks)),
-        field("since").with(Style::Plain, format!("{}, {} ago", shown(alert.since), ago(alert.since, now))),
+        field("since")
+            .with(Style::Plain, format!("{}, {} ago", shown(alert.changed()), ago(alert.changed(), now))),
         field("value").with(Style::Plain, value(detail)),
         field("rule").with(Style::Plain, &alert.rule),
     ];
@@ -260,6 +263,29 @@ NodeDown  ✖ firing        ✖ critical  n3     1 min 40 s  00ff  no heartbeat 
 DiskFull  ▲ acknowledged  ▲ warning   n1            1 h  00aa  acked by ada; n1 is almost full
 "
         );
+    }
+
+    #[test]
+    fn lists_firing_first_by_severity_and_counts_from_firing() {
+        let alert = |name: &str, state, severity| Alert {
+            name: name.into(),
+            state: Some(state),
+            severity: Some(severity),
+            since: Some(Stamp::from_secs(0)),
+            fired: (state != AlertState::Pending).then_some(Stamp::from_secs(48)),
+            ..quorate_proto::v1::Alert::default().into()
+        };
+        let alerts = vec![
+            alert("C", AlertState::Pending, Severity::Critical),
+            alert("B", AlertState::Firing, Severity::Warning),
+            alert("A", AlertState::Firing, Severity::Critical),
+        ];
+        let (list, marks) = (AlertList { alerts, more: false }, Marks { unicode: true, width: None });
+        let lines = draw(&list, &ActiveSilences::default(), Some(Stamp::from_secs(60)), marks);
+        for (line, (name, since)) in lines[1..].iter().zip([("A", "12 s"), ("B", "12 s"), ("C", "1 min")]) {
+            let line = line.paint(false);
+            assert!(line.starts_with(name) && line.ends_with(since), "{line}");
+        }
     }
 
     #[tokio::test]

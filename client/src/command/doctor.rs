@@ -124,6 +124,7 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
         let detail = if number < ASKED_MAX { conn.node(&one.name).await.ok() } else { None };
         findings.push(node(one, detail.as_ref(), &firing));
     }
+    findings.extend(sandbox(&nodes));
     findings
 }
 
@@ -144,7 +145,7 @@ fn cluster(cluster: &ClusterHealth, firing: &Firing) -> Finding {
 
 /// One finding per node: its state, reasons, failing collectors and missing permissions.
 fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
-    let rights = node.facts.iter().flat_map(|facts| &facts.missing_rights);
+    let rights = missing_rights(node).filter(|right| !is_sandbox(right));
     let rights: Vec<String> = rights.map(|right| format!("cannot read {right}")).collect();
     let components = detail.iter().flat_map(|detail| &detail.components);
     let failing = components.filter(|one| one.status != Health::Healthy);
@@ -162,6 +163,27 @@ fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
         Level::Ok => finding,
         _ => finding.advise(format!("run `quorate-agent doctor` on {}", node.name)),
     }
+}
+
+fn missing_rights(node: &Node) -> impl Iterator<Item = &String> {
+    node.facts.iter().flat_map(|facts| &facts.missing_rights)
+}
+
+/// Whether the shipped systemd unit withholds the permission on purpose.
+fn is_sandbox(right: &str) -> bool {
+    right.ends_with("(needs CAP_SYS_PTRACE)")
+}
+
+/// One note for all nodes that run with the default permissions.
+fn sandbox(nodes: &[Node]) -> Option<Finding> {
+    let count = nodes.iter().filter(|node| missing_rights(node).any(|right| is_sandbox(right))).count();
+    let text = format!(
+        "{count} of {} agents cannot read the I/O and open files of other users' processes, which is the default",
+        nodes.len()
+    );
+    let advice = "to collect them, copy /usr/share/quorate-agent/systemd/ptrace.conf to \
+                  /etc/systemd/system/quorate-agent.service.d/";
+    (count > 0).then(|| Finding::ok("sandbox", text).advise(advice))
 }
 
 fn alert_note(condition: Condition) -> &'static str {
@@ -214,6 +236,18 @@ mod tests {
         assert_eq!(shape[6], (Level::Warning, "node n2", n2));
         assert_eq!((shape[7].0, shape[7].1), (Level::Failed, "node n3"));
         assert_eq!((shape[8].0, shape[8].1), (Level::Warning, "node n4"));
+    }
+
+    #[tokio::test]
+    async fn default_sandbox_is_one_note() {
+        let mut one = Fake::default().serve().await.node("n2").await.unwrap().node;
+        one.health = Health::Healthy;
+        assert_eq!(sandbox(&[one.clone()]), None);
+        one.facts.as_mut().unwrap().missing_rights = vec!["/proc/1/io: bytes (needs CAP_SYS_PTRACE)".into()];
+        assert_eq!(node(&one, None, &Firing::default()).level, Level::Ok);
+        let note = sandbox(&[one.clone(), one]).unwrap();
+        assert!(note.level == Level::Ok && note.text.starts_with("2 of 2 agents"), "{note:?}");
+        assert!(note.advice.unwrap().contains("ptrace.conf"));
     }
 
     #[tokio::test]

@@ -28,8 +28,12 @@ pub(crate) struct Args {
 /// Reads the gaps and shows them.
 pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let now = conn.health("").await?.timestamp;
+    let mut node = args.node.clone().unwrap_or_default();
+    if super::node::is_verb_list(&node, conn).await? {
+        node.clear();
+    }
     let question = GapFilter {
-        node: args.node.clone().unwrap_or_default(),
+        node,
         start: now.map(|now| args.start.stamp(now)),
         end: now.map(|now| args.end.stamp(now)),
         limit: args.limit,

@@ -1,6 +1,6 @@
 //! `quorate node NAME`: facts, components, resources and delivery of one node.
 
-use super::nodes::{label_list, last_frame_age, role, until_and_why};
+use super::nodes::{self, label_list, last_frame_age, role, until_and_why};
 use super::status::field;
 use crate::cli::Format;
 use crate::conn::Connection;
@@ -31,6 +31,19 @@ pub(crate) struct Args {
 const PICTURE: Duration = Duration::from_secs(1);
 /// Refreshes between requests for the faster rate. Each request lasts twice that long, then expires.
 const PICTURES_PER_WISH: u64 = 30;
+
+/// Like [`run`], but `quorate node list` lists the nodes unless one has that name.
+pub(crate) async fn run_or_list(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
+    if !args.live && is_verb_list(&args.name, conn).await? {
+        return nodes::run(&nodes::Args::default(), conn, output).await;
+    }
+    run(args, conn, output).await
+}
+
+/// Whether a word in the place of a node's name is the verb `list`. A node of that name takes precedence.
+pub(super) async fn is_verb_list(word: &str, conn: &Connection) -> anyhow::Result<bool> {
+    Ok(word == "list" && conn.nodes("").await?.nodes.iter().all(|node| node.name != word))
+}
 
 /// Reads the node and shows it.
 pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
@@ -174,8 +187,10 @@ fn resources(resources: &[ResourceUsage], marks: Marks) -> Vec<Text> {
     let mut table = Table::new(&[left("  RESOURCE"), right("USED"), right("IN USE"), right("OF")]);
     for usage in resources {
         let percent = usage.usage_percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent:.1} %"));
+        // `top` and the alerts use the fullest filesystem instead.
+        let scope = if usage.resource_type == "disk" { " (total)" } else { "" };
         table.row([
-            Text::plain(format!("  {}", usage.resource_type)),
+            Text::plain(format!("  {}{scope}", usage.resource_type)),
             Text::plain(percent),
             Text::plain(amount(usage.resource_type, usage.current_used)),
             Text::plain(amount(usage.resource_type, usage.total_available)),

@@ -1,6 +1,6 @@
 //! `quorate nodes`: lists the declared nodes; its subcommands change them.
 
-use super::admin;
+use super::{admin, node};
 use crate::confirm::Consent;
 use crate::conn::Connection;
 use crate::firing::Firing;
@@ -30,6 +30,8 @@ pub(crate) struct Args {
 pub(crate) enum Action {
     /// List the nodes (the default)
     List(Filter),
+    /// Show a node's host facts, components, resources and sample delivery
+    Show(node::Args),
     /// Changes nodes instead of listing them.
     #[command(flatten)]
     Change(admin::Change),
@@ -52,6 +54,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         Some(Action::Change(change)) => {
             return admin::run(change, Consent::new(change.is_confirmed()), conn, output).await;
         }
+        Some(Action::Show(args)) => return node::run(args, conn, output).await,
         Some(Action::List(filter)) => filter,
         None => &args.filter,
     };

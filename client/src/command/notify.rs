@@ -1,4 +1,4 @@
-//! `quorate notify list|test NAME`: shows receiver status and sends test pages.
+//! `quorate notify list|show|test NAME`: shows receiver status and sends test pages.
 
 use crate::conn::Connection;
 use crate::mark::Marks;
@@ -23,6 +23,11 @@ pub(crate) struct Args {
 pub(crate) enum Action {
     /// List receivers, their status and undelivered pages
     List,
+    /// Show a receiver's status and undelivered pages
+    Show {
+        /// Receiver name
+        receiver: String,
+    },
     /// Send a test page to a receiver
     Test {
         /// Receiver name, as listed by `quorate notify list`
@@ -34,6 +39,16 @@ pub(crate) enum Action {
 pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match &args.action {
         None | Some(Action::List) => output.show(&conn.receivers().await?, draw)?,
+        Some(Action::Show { receiver }) => {
+            let mut list = conn.receivers().await?;
+            list.receivers.retain(|it| it.name == *receiver);
+            list.dead_pages.retain(|page| page.receiver == *receiver);
+            anyhow::ensure!(
+                !list.receivers.is_empty(),
+                "receiver `{receiver}` not found: see `quorate receivers`"
+            );
+            output.show(&list, draw)?;
+        }
         Some(Action::Test { receiver }) => {
             conn.send_test(receiver).await?;
             output.message(&format!("test page delivered to {receiver}"));

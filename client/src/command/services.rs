@@ -23,6 +23,9 @@ pub(crate) struct Args {
     pub action: Option<Action>,
     /// Show this service, as `show` does
     pub name: Option<String>,
+    /// How far back that service's history goes [default: 1h]
+    #[arg(long, value_name = "DURATION", requires = "name", value_parser = parse_duration)]
+    pub last: Option<Duration>,
 }
 
 /// A `services` subcommand.
@@ -111,7 +114,7 @@ const MESSAGE_CHARS_MAX: usize = 4_096;
 pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let action = match (args.action, args.name) {
         (Some(_), Some(name)) => bail!("`{name}` belongs after the subcommand"),
-        (None, Some(name)) => Action::Show { name, last: None },
+        (None, Some(name)) => Action::Show { name, last: args.last },
         (action, None) => action.unwrap_or(Action::List),
     };
     match action {
@@ -157,7 +160,7 @@ async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output
     }
     let period = detail.timestamp.map(|now| (now.before(last), now.after(Duration::from_secs(60))));
     let outages = match period {
-        Some(period) => conn.outages(name, period).await.map(Some),
+        Some((start, end)) => conn.outages(name, start, end).await.map(Some),
         None => Ok(None),
     };
     let outages = outages.or_else(|error| if error.is_unimplemented() { Ok(None) } else { Err(error) })?;
@@ -230,7 +233,7 @@ mod tests {
     fn flags_become_the_keys_of_a_check() {
         let line = "quorate services -o json add web http://a/ http://b/ --for 1m --label tier=1 --set timeout=2s \
                     --set required=true --set http.status=[200,401] --set http.headers.Host=c";
-        let Command::Services(Args { action: Some(Action::Add(add)), name: None }) =
+        let Command::Services(Args { action: Some(Action::Add(add)), .. }) =
             Cli::try_parse_from(line.split_whitespace()).unwrap().command
         else {
             panic!("not parsed as `services add`")

@@ -1,4 +1,4 @@
-//! `quorate silence list|add|end`: temporarily mutes notifications for matching alerts.
+//! `quorate silence list|show|add|end`: temporarily mutes notifications for matching alerts.
 
 use crate::conn::{Connection, NewSilence};
 use crate::mark::Marks;
@@ -8,7 +8,7 @@ use crate::table::{Table, left};
 use crate::text::{Style, Text};
 use crate::time_arg::{Moment, parse_start};
 use crate::view::{Silence, SilenceList, Stamp};
-use anyhow::bail;
+use anyhow::{Context, bail};
 use std::time::Duration;
 
 /// A shorter prefix could match an unrelated silence through a typo.
@@ -32,6 +32,11 @@ pub(crate) enum Action {
         /// Include recently ended silences
         #[arg(long)]
         all: bool,
+    },
+    /// Show a silence, even one that ended recently
+    Show {
+        /// Silence ID, or a unique prefix of it
+        id: String,
     },
     /// Silence matching alerts; any still firing when the silence ends are notified then
     Add(Add),
@@ -66,6 +71,14 @@ pub(crate) struct Add {
 pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match args.action.unwrap_or(Action::List { all: false }) {
         Action::List { all } => output.show(&conn.silences(all).await?, draw)?,
+        Action::Show { id } => {
+            let silences = conn.silences(true).await?.silences;
+            let id = full_id(&id, &silences)?;
+            let silence = silences.iter().find(|silence| silence.id == id);
+            let silence =
+                silence.with_context(|| format!("silence `{id}` not found: see `quorate silences --all`"))?;
+            output.show_row(silence, |one, marks| draw(&SilenceList { silences: one.to_vec() }, marks))?;
+        }
         Action::Add(add) => {
             let silence = conn.create_silence(add.silence(conn).await?).await?;
             output.show(&SilenceList { silences: vec![silence] }, draw)?;

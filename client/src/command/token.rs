@@ -1,4 +1,4 @@
-//! `quorate token create|list|revoke`: single-use enrolment tokens, join tokens and HTTP API tokens.
+//! `quorate token create|list|show|revoke`: single-use enrolment tokens, join tokens and HTTP API tokens.
 
 use super::nodes::{label_list, parse_label};
 use crate::conn::{Connection, NewToken, NodeSettings, Subject};
@@ -8,6 +8,7 @@ use crate::quantity::parse_duration;
 use crate::table::{Table, left};
 use crate::text::Text;
 use crate::view::{CreatedToken, Join, Token};
+use anyhow::Context;
 use clap::{ArgGroup, ValueEnum};
 use quorate_common::model::identity::Role;
 use quorate_common::model::node::MemberRole;
@@ -16,9 +17,9 @@ use std::time::Duration;
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The subcommand.
+    /// The subcommand [default: list].
     #[command(subcommand)]
-    pub action: Action,
+    pub action: Option<Action>,
 }
 
 /// A `token` subcommand.
@@ -28,6 +29,11 @@ pub(crate) enum Action {
     Create(Box<Create>),
     /// List the tokens, without their secrets
     List,
+    /// Show a token, without its secret
+    Show {
+        /// Token ID, as listed by `quorate token list`
+        token_id: String,
+    },
     /// Revoke a token; a node or user that already enrolled with it keeps its access
     Revoke {
         /// Token ID, as listed by `quorate token list`
@@ -108,6 +114,8 @@ pub(crate) enum Request {
     Create(NewToken),
     /// List the tokens.
     List,
+    /// Show the token with this ID.
+    Show(String),
     /// Revoke the token with this ID.
     Revoke(String),
 }
@@ -116,9 +124,10 @@ impl TryFrom<Args> for Request {
     type Error = WrongRole;
 
     fn try_from(args: Args) -> Result<Request, WrongRole> {
-        Ok(match args.action {
+        Ok(match args.action.unwrap_or(Action::List) {
             Action::Create(create) => Request::Create(NewToken::try_from(&*create)?),
             Action::List => Request::List,
+            Action::Show { token_id } => Request::Show(token_id),
             Action::Revoke { token_id } => Request::Revoke(token_id),
         })
     }
@@ -145,6 +154,13 @@ pub(crate) async fn run(request: Request, conn: &Connection, output: &mut Output
             warn(&token.warnings, output);
         }
         Request::List => output.show(&conn.tokens().await?, |list, marks| draw(&list.tokens, marks))?,
+        Request::Show(id) => {
+            let token = conn.tokens().await?.tokens.into_iter().find(|token| token.token_id == id);
+            output.show_row(
+                &token.with_context(|| format!("token `{id}` not found: see `quorate tokens`"))?,
+                draw,
+            )?;
+        }
         Request::Revoke(token_id) => {
             let warnings = conn.revoke_token(&token_id).await?;
             output.message(&format!("token {token_id} is revoked"));

@@ -1,4 +1,4 @@
-//! `quorate users list|revoke`: who has a client certificate, and removing that access.
+//! `quorate users list|show|revoke`: who has a client certificate, and removing that access.
 
 use super::token;
 use crate::confirm::Consent;
@@ -7,7 +7,8 @@ use crate::mark::Marks;
 use crate::output::Output;
 use crate::table::{Table, left};
 use crate::text::{Style, Text};
-use crate::view::{Revocation, Stamp, Token, UserList};
+use crate::view::{Revocation, Stamp, Token, User};
+use anyhow::Context;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
@@ -22,6 +23,11 @@ pub(crate) struct Args {
 pub(crate) enum Action {
     /// List the users, including revoked ones
     List,
+    /// Show a user
+    Show {
+        /// User name
+        name: String,
+    },
     /// Remove a user's access: certificate, streams, web sessions, API tokens and unused enrolment tokens
     Revoke(Revoke),
 }
@@ -48,7 +54,16 @@ pub(crate) struct Revoke {
 /// Lists the users or revokes one.
 pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match &args.action {
-        None | Some(Action::List) => output.show(&conn.users().await?, draw)?,
+        None | Some(Action::List) => {
+            output.show(&conn.users().await?, |list, marks| draw(&list.users, marks))?
+        }
+        Some(Action::Show { name }) => {
+            let user = conn.users().await?.users.into_iter().find(|user| user.name == *name);
+            output.show_row(
+                &user.with_context(|| format!("user `{name}` not found: see `quorate users`"))?,
+                draw,
+            )?;
+        }
         Some(Action::Revoke(args)) => revoke(args, Consent::new(args.yes), conn, output).await?,
     }
     Ok(0)
@@ -104,7 +119,7 @@ fn summary(name: &str, revocation: &Revocation, dry_run: bool) -> String {
     }
 }
 
-fn draw(list: &UserList, marks: Marks) -> Vec<Text> {
+fn draw(users: &[User], marks: Marks) -> Vec<Text> {
     let mut table = Table::new(&[
         left("USER"),
         left("ROLE"),
@@ -115,7 +130,7 @@ fn draw(list: &UserList, marks: Marks) -> Vec<Text> {
         left("REASON"),
     ]);
     let time = |at: Option<Stamp>| Text::plain(at.map_or_else(|| "-".to_owned(), |at| at.to_string()));
-    for user in &list.users {
+    for user in users {
         table.row([
             Text::new().with(Style::Bold, &user.name),
             Text::plain(&user.role),

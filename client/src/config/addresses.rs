@@ -83,8 +83,8 @@ mod tests {
         let file = dir.path().join("client.toml");
         let resolve = |stored: &str, flag: Option<&str>| {
             std::fs::write(&file, format!("address = '{stored}'\nca = 'a'\ncert = 'b'\nkey = 'c'")).unwrap();
-            let given = (Partial::default(), flag.map(|flag| flag.parse().unwrap()));
-            local::resolve(given, None, Some(dir.path()))
+            let addresses = flag.map(|flag| flag.parse().unwrap());
+            local::resolve(Partial::default(), addresses, None, Some(dir.path()))
                 .map_or_else(|e| e.to_string(), |all| all.to_string())
         };
         assert_eq!(resolve("a, b:1,[::1]", None), "a:7443,b:1,[::1]:7443");

@@ -17,7 +17,8 @@ pub(crate) struct NoCredential(String);
 
 /// As [`Target::resolve`], but falls back to the local admin credential if nothing names a credential.
 pub(crate) fn resolve(
-    (given, addresses): (Partial, Option<Addresses>),
+    given: Partial,
+    addresses: Option<Addresses>,
     file: Option<&Path>,
     default_dir: Option<&Path>,
 ) -> anyhow::Result<Targets> {

@@ -1,9 +1,8 @@
-//! Alert requests and response conversions.
+//! Alert requests.
 
-use super::convert::{all, present, stamp};
-use super::{CallError, Connection, PAGES_MAX, convert};
-use crate::view::{self, Number, Stamp};
-use quorate_common::model::alert::{AlertState, Ending, Severity};
+use super::{CallError, Connection, PAGES_MAX, all};
+use crate::view::{self, FromWire, Stamp, stamp};
+use quorate_common::model::alert::{AlertState, Severity};
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
@@ -79,7 +78,7 @@ impl Connection {
             alert: whole(action, found.alert)?,
             history: all(history.changes),
             threshold: found.metric_alert.map(Into::into),
-            estimated_recovery_time: convert::seconds(recovery),
+            estimated_recovery_time: FromWire::from_wire(recovery),
             evidence: all(found.evidence),
         })
     }
@@ -114,52 +113,6 @@ fn whole(action: &'static str, alert: Option<v1::Alert>) -> Result<view::Alert, 
     alert.map(Into::into).ok_or(CallError::Answer { action, problem: "has no alert" })
 }
 
-impl From<v1::Alert> for view::Alert {
-    fn from(message: v1::Alert) -> Self {
-        let (severity, state, ending) = (message.severity(), message.state(), message.ending());
-        view::Alert {
-            id: message.id,
-            rule: message.rule,
-            name: message.name,
-            severity: Severity::try_from(severity).ok(),
-            state: AlertState::try_from(state).ok(),
-            labels: message.labels.into_iter().collect(),
-            annotations: message.annotations.into_iter().collect(),
-            value: Number(message.value),
-            since: stamp(message.since),
-            fired: stamp(message.fired),
-            resolved: stamp(message.resolved),
-            ending: Ending::try_from(ending).ok(),
-            ack: message.ack.map(Into::into),
-            stale: message.stale,
-            flapping: message.flapping,
-        }
-    }
-}
-
-impl From<v1::AlertAck> for view::AlertAck {
-    fn from(message: v1::AlertAck) -> Self {
-        view::AlertAck {
-            acknowledged_by: message.acknowledged_by,
-            ack_message: message.ack_message,
-            auto_ack: message.auto_ack,
-            timestamp: stamp(message.timestamp),
-            until: stamp(message.until),
-        }
-    }
-}
-
-impl From<v1::MetricAlert> for view::Threshold {
-    fn from(message: v1::MetricAlert) -> Self {
-        let threshold_type = match message.threshold_type() {
-            v1::ThresholdType::Min => "min",
-            v1::ThresholdType::Max | v1::ThresholdType::Unspecified => "max",
-        };
-        let (metric_name, threshold_value) = (message.metric_name, Number(message.threshold_value));
-        view::Threshold { metric_name, threshold_value, threshold_type }
-    }
-}
-
 impl From<v1::AlertChange> for view::AlertChange {
     fn from(message: v1::AlertChange) -> Self {
         let ack = message.alert.and_then(|alert| alert.ack);
@@ -168,20 +121,8 @@ impl From<v1::AlertChange> for view::AlertChange {
         view::AlertChange {
             at: stamp(message.at),
             change: message.change,
-            by: present(by),
-            message: present(text),
+            by: FromWire::from_wire(by),
+            message: FromWire::from_wire(text),
         }
-    }
-}
-
-impl From<v1::AlertsState> for view::AlertsState {
-    fn from(message: v1::AlertsState) -> Self {
-        view::AlertsState { alerts: all(message.alerts), missed: message.missed }
-    }
-}
-
-impl From<v1::AlertsChanges> for view::AlertsChanges {
-    fn from(message: v1::AlertsChanges) -> Self {
-        view::AlertsChanges { alerts: all(message.alerts), removed_alerts: message.removed_alerts }
     }
 }

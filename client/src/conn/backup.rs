@@ -1,8 +1,7 @@
 //! Streams a backup from the aggregator.
 
-use super::convert::stamp;
 use super::{CallError, Connection};
-use crate::view::{BackupBegin, BackupPart};
+use crate::view::BackupPart;
 use quorate_proto::v1;
 use quorate_proto::v1::backup_response::Part;
 use tonic::Streaming;
@@ -45,12 +44,5 @@ impl Backup {
                 None => {}
             }
         }
-    }
-}
-
-impl From<v1::BackupBegin> for BackupBegin {
-    fn from(message: v1::BackupBegin) -> BackupBegin {
-        let v1::BackupBegin { aggregator, version, created, has_keys, files, bytes } = message;
-        BackupBegin { aggregator, version, created: stamp(created), has_keys, files, bytes }
     }
 }

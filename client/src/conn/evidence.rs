@@ -1,8 +1,7 @@
-//! Node snapshot requests and response conversions.
+//! Node snapshot requests.
 
-use super::convert::{all, present, stamp};
-use super::{CallError, Connection};
-use crate::view::{self, Stamp};
+use super::{CallError, Connection, all};
+use crate::view::{self, FromWire, Stamp, stamp};
 use quorate_common::model::evidence::Evidence;
 use quorate_proto::v1::{self, diagnostic_service_client::DiagnosticServiceClient};
 
@@ -25,8 +24,8 @@ impl From<v1::Snapshot> for view::Snapshot {
             node: message.node,
             timestamp: stamp(message.timestamp),
             snapshot_type: message.snapshot_type,
-            reason: present(message.reason),
-            occasion: present(message.occasion),
+            reason: FromWire::from_wire(message.reason),
+            occasion: FromWire::from_wire(message.occasion),
             summary: message.summary,
             sampled: sampled.then_some(Stamp(evidence.at)),
             memory_bytes: evidence.memory_bytes,
@@ -45,12 +44,9 @@ impl From<v1::Snapshot> for view::Snapshot {
 impl From<v1::PerformanceAnalysis> for view::PerformanceAnalysis {
     fn from(message: v1::PerformanceAnalysis) -> Self {
         let results = message.results.unwrap_or_default();
-        let bottleneck = |v1::Bottleneck { resource, kind, measure, value, threshold, points }| {
-            view::Bottleneck { resource, kind, measure, value, threshold, points }
-        };
         view::PerformanceAnalysis {
             duration_ms: message.duration_ms,
-            bottlenecks: results.bottlenecks.into_iter().map(bottleneck).collect(),
+            bottlenecks: all(results.bottlenecks),
             recommendations: results.recommendations,
             performance_score: results.performance_score,
         }

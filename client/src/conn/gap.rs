@@ -1,7 +1,6 @@
-//! Gap requests and response conversions.
+//! Gap requests.
 
-use super::convert::{all, present, stamp};
-use crate::view::{self, Stamp};
+use crate::view::Stamp;
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1;
 
@@ -23,25 +22,5 @@ impl From<&GapFilter> for v1::ListGapsRequest {
         let moment = |stamp: Option<Stamp>| stamp.map(|stamp| timestamp(stamp.0));
         let (start, end) = (moment(question.start), moment(question.end));
         v1::ListGapsRequest { node: question.node.clone(), start, end, limit: question.limit }
-    }
-}
-
-impl From<v1::Gap> for view::Gap {
-    fn from(message: v1::Gap) -> Self {
-        view::Gap {
-            node: message.node,
-            collector: present(message.collector),
-            from: stamp(message.from),
-            to: stamp(message.to),
-            cause: message.cause,
-            samples: message.samples,
-            filled: stamp(message.filled),
-        }
-    }
-}
-
-impl From<v1::ListGapsResponse> for view::GapList {
-    fn from(message: v1::ListGapsResponse) -> Self {
-        view::GapList { gaps: all(message.gaps), left_out: message.left_out }
     }
 }

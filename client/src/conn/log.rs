@@ -1,10 +1,7 @@
 //! Log queries, live tails and stream lists.
 
-use super::convert::{all, stamp};
-use super::{CallError, Connection, MESSAGE_BYTES_MAX};
-use crate::view::{self, LogPage, Number, Stamp};
-use quorate_common::model::time::WallTime;
-use quorate_logs::Level;
+use super::{CallError, Connection, MESSAGE_BYTES_MAX, all};
+use crate::view::{self, LogPage, Number, Stamp, stamp};
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1::{self, log_service_client::LogServiceClient};
 use std::ops::Range;
@@ -94,30 +91,11 @@ impl Connection {
         let [start, end] = [range.start, range.end].map(|at| Some(timestamp(at.0)));
         let request =
             self.request(v1::ListLogStreamsRequest { selector: selector.to_owned(), start, end, limit });
-        let response = self.call("list log streams", self.log().list_log_streams(request)).await?;
-        let stream = |v1::LogStream { labels, lines, bytes }| view::LogStream {
-            labels: labels.into_iter().collect(),
-            lines,
-            bytes,
-        };
-        let streams = response.streams.into_iter().map(stream).collect();
-        Ok(view::LogStreamList { streams, omitted: response.omitted })
+        Ok(self.call("list log streams", self.log().list_log_streams(request)).await?.into())
     }
 
     fn log(&self) -> LogServiceClient<Channel> {
         LogServiceClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
-    }
-}
-
-impl From<v1::LogLine> for view::LogLine {
-    fn from(message: v1::LogLine) -> Self {
-        view::LogLine {
-            timestamp: stamp(message.timestamp).unwrap_or(Stamp(WallTime(0))),
-            level: Level::from_word(&message.level).unwrap_or_default(),
-            labels: message.labels.into_iter().collect(),
-            fields: message.fields.into_iter().collect(),
-            line: message.line,
-        }
     }
 }
 

@@ -1,10 +1,8 @@
-//! Requests and response conversions for `explain` and `plan`.
+//! Requests for `explain` and `plan`.
 
-use super::convert::{all, present, stamp};
 use super::{CallError, Connection};
 use crate::view::{self, Stamp};
 use quorate_common::config::Problem;
-use quorate_common::model::alert::Severity;
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1::{self, plan_rules_response::Event, rule_service_client::RuleServiceClient};
 use tonic::Streaming;
@@ -46,7 +44,7 @@ impl Connection {
     /// Explains why a notification was or was not sent at a given time.
     pub(crate) async fn explain(&self, why: &ExplainQuery) -> Result<view::Explanation, CallError> {
         let ExplainQuery { alert, rule, node, at } = why.clone();
-        let labels = present(node).map(|node| ("node".to_owned(), node)).into_iter().collect();
+        let labels = (!node.is_empty()).then(|| ("node".to_owned(), node)).into_iter().collect();
         let at = at.map(|at| timestamp(at.0));
         let request = self.request(v1::ExplainAlertRequest { alert_id: alert, rule, labels, at });
         Ok(self.call("explain the alert", self.alert().explain_alert(request)).await?.into())
@@ -87,86 +85,5 @@ impl Planning {
                 None => {}
             }
         }
-    }
-}
-
-impl From<v1::ExplainAlertResponse> for view::Explanation {
-    fn from(message: v1::ExplainAlertResponse) -> Self {
-        view::Explanation {
-            rule: message.rule,
-            labels: message.labels.into_iter().collect(),
-            alert_id: present(message.alert_id),
-            at: stamp(message.at),
-            outcome: message.outcome,
-            summary: message.summary,
-            reasons: all(message.reasons),
-        }
-    }
-}
-
-impl From<v1::Reason> for view::Reason {
-    fn from(message: v1::Reason) -> Self {
-        let v1::Reason { stage, mark, at, text, change } = message;
-        view::Reason { stage, mark, at: stamp(at), text, change: present(change) }
-    }
-}
-
-impl From<v1::RulePlan> for view::Plan {
-    fn from(message: v1::RulePlan) -> Self {
-        view::Plan {
-            start: stamp(message.start),
-            end: stamp(message.end),
-            same: message.same,
-            before: message.before.map(Into::into).unwrap_or_default(),
-            after: message.after.map(Into::into).unwrap_or_default(),
-            rules: all(message.rules),
-            receivers: all(message.receivers),
-            alerts: all(message.alerts),
-            pages: all(message.pages),
-            notes: message.notes,
-        }
-    }
-}
-
-impl From<v1::PlanTotals> for view::PlanTotals {
-    fn from(message: v1::PlanTotals) -> Self {
-        let v1::PlanTotals { alerts, pages, endings, pages_per_day } = message;
-        view::PlanTotals { alerts, pages, endings, pages_per_day }
-    }
-}
-
-impl From<v1::PlanRow> for view::PlanRow {
-    fn from(message: v1::PlanRow) -> Self {
-        view::PlanRow {
-            name: message.name,
-            before: message.before.map(Into::into).unwrap_or_default(),
-            after: message.after.map(Into::into).unwrap_or_default(),
-        }
-    }
-}
-
-impl From<v1::PlannedAlert> for view::PlannedAlert {
-    fn from(message: v1::PlannedAlert) -> Self {
-        let severity = Severity::try_from(message.severity()).ok();
-        view::PlannedAlert {
-            change: message.change,
-            labels: message.labels.into_iter().collect(),
-            severity,
-            before: message.before.map(Into::into),
-            after: message.after.map(Into::into),
-        }
-    }
-}
-
-impl From<v1::AlertSpan> for view::AlertSpan {
-    fn from(message: v1::AlertSpan) -> Self {
-        view::AlertSpan { start: stamp(message.start), end: stamp(message.end) }
-    }
-}
-
-impl From<v1::PlannedPage> for view::PlannedPage {
-    fn from(message: v1::PlannedPage) -> Self {
-        let v1::PlannedPage { change, at, kind, receiver, alerts, folded } = message;
-        view::PlannedPage { change, at: stamp(at), kind, receiver, alerts, folded }
     }
 }

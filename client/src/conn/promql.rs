@@ -1,8 +1,7 @@
 //! PromQL queries.
 
-use super::convert::stamp;
 use super::{CallError, Connection, MESSAGE_BYTES_MAX, Resolution};
-use crate::view::{self, Number, Stamp};
+use crate::view::{self, Number, Stamp, stamp};
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Range queries: builds the request and assembles the streamed response.
 
-use super::convert::{all, labels, stamp};
-use crate::view::{self, Number, Stamp};
+use super::all;
+use crate::view::{self, FromWire, Number, Stamp, stamp};
 use quorate_common::model::time::WallTime;
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1::{self, query_range_response::Part};
@@ -144,7 +144,7 @@ fn series(series: v1::RangeSeries, start: Stamp, step_ms: u64) -> view::RangeSer
     let samples = series.steps.iter().zip(series.values);
     let sample =
         |(step, value): (&u32, f64)| view::Sample { timestamp: Some(moment(*step)), value: Number(value) };
-    view::RangeSeries { labels: labels(series.labels), samples: samples.map(sample).collect() }
+    view::RangeSeries { labels: FromWire::from_wire(series.labels), samples: samples.map(sample).collect() }
 }
 
 fn ended(answer: view::RangeResult, end: v1::RangeEnd) -> view::RangeResult {

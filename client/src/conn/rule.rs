@@ -1,9 +1,7 @@
-//! Rule requests and response conversions.
+//! Rule requests.
 
-use super::convert::{all, present, seconds, stamp};
-use super::{CallError, Connection};
+use super::{CallError, Connection, all};
 use crate::view;
-use quorate_common::model::alert::Severity;
 use quorate_proto::convert::json;
 use quorate_proto::v1::{self, rule_service_client::RuleServiceClient};
 use serde_json::{Map, Value};
@@ -14,8 +12,7 @@ impl Connection {
     pub(crate) async fn rules(&self, is_made: bool) -> Result<view::RuleList, CallError> {
         let origin = if is_made { v1::RuleOrigin::Call } else { v1::RuleOrigin::Unspecified };
         let request = self.request(v1::ListRulesRequest { origin: origin.into(), include_disabled: true });
-        let answer = self.call("list rules", self.rule().list_rules(request)).await?;
-        Ok(view::RuleList { rules: all(answer.rules) })
+        Ok(self.call("list rules", self.rule().list_rules(request)).await?.into())
     }
 
     /// Fetches a rule by its ID or unique name.
@@ -47,42 +44,4 @@ impl Connection {
 
 fn whole(action: &'static str, rule: Option<v1::Rule>) -> Result<view::Rule, CallError> {
     rule.map(Into::into).ok_or(CallError::Answer { action, problem: "has no rule" })
-}
-
-impl From<v1::Rule> for view::Rule {
-    fn from(message: v1::Rule) -> Self {
-        let (severity, origin) = (message.severity(), message.origin());
-        view::Rule {
-            id: message.id,
-            name: message.name,
-            group: message.group,
-            origin: match origin {
-                v1::RuleOrigin::Shipped => "shipped",
-                v1::RuleOrigin::File => "file",
-                v1::RuleOrigin::Call => "call",
-                v1::RuleOrigin::Unspecified => "unknown",
-            },
-            file: present(message.file),
-            line: Some(message.line).filter(|line| *line > 0),
-            expr: message.expr,
-            language: present(message.language),
-            interval_seconds: seconds(message.interval),
-            for_seconds: seconds(message.r#for),
-            severity: Severity::try_from(severity).ok(),
-            labels: message.labels.into_iter().collect(),
-            annotations: message.annotations.into_iter().collect(),
-            state: present(message.state),
-            health: message.health,
-            last_error: present(message.last_error),
-            last_evaluation: stamp(message.last_evaluation),
-            evaluation_seconds: seconds(message.evaluation_time),
-            alerts: message.alerts,
-            definition: message.definition.map(json::object),
-            unmatched_selectors: message.unmatched_selectors,
-            replaces_shipped: message.replaces_shipped,
-            warnings: message.warnings,
-            preset: present(message.preset),
-            disabled: message.disabled,
-        }
-    }
 }

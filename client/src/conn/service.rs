@@ -1,8 +1,7 @@
-//! Service and check requests, and response conversions.
+//! Service and check requests.
 
-use super::convert::{all, stamp};
-use super::{CallError, Connection};
-use crate::view;
+use super::{CallError, Connection, all};
+use crate::view::{self, stamp};
 use quorate_proto::convert::{json, timestamp};
 use quorate_proto::v1::uptime_service_client::UptimeServiceClient;
 use quorate_proto::v1::{self, check_service_client::CheckServiceClient};
@@ -31,7 +30,8 @@ impl Connection {
     pub(crate) async fn outages(
         &self,
         name: &str,
-        (start, end): (view::Stamp, view::Stamp),
+        start: view::Stamp,
+        end: view::Stamp,
     ) -> Result<view::OutageList, CallError> {
         let mut request = v1::ListOutagesRequest::default();
         (request.start, request.end) = (Some(timestamp(start.0)), Some(timestamp(end.0)));
@@ -91,8 +91,7 @@ impl Connection {
     /// Lists the checks that are defined on the aggregator.
     pub(crate) async fn checks(&self) -> Result<view::CheckList, CallError> {
         let request = self.request(v1::ListChecksRequest {});
-        let answer = self.call("list checks", self.check_service().list_checks(request)).await?;
-        Ok(view::CheckList { checks: all(answer.checks) })
+        Ok(self.call("list checks", self.check_service().list_checks(request)).await?.into())
     }
 
     /// Creates a check or, with `may_replace`, replaces it.
@@ -153,54 +152,4 @@ fn set_uptime(service: &mut view::Service, message: &v1::ServiceUptime) {
 fn uptime(message: v1::Uptime) -> Option<view::Uptime> {
     let v1::Uptime { percent, since, observed_seconds, down_seconds, partial, .. } = message;
     Some(view::Uptime { percent, since: stamp(since)?, observed_seconds, down_seconds, partial })
-}
-
-fn word(status: v1::ServiceStatus) -> &'static str {
-    match status {
-        v1::ServiceStatus::Up => "UP",
-        v1::ServiceStatus::Degraded => "DEGRADED",
-        v1::ServiceStatus::Down => "DOWN",
-        v1::ServiceStatus::Partial => "PARTIAL",
-        v1::ServiceStatus::Unknown | v1::ServiceStatus::Unspecified => "UNKNOWN",
-    }
-}
-
-impl From<v1::Service> for view::Service {
-    fn from(message: v1::Service) -> Self {
-        view::Service {
-            status: word(message.status()),
-            name: message.name,
-            reason: message.reason,
-            since: stamp(message.since),
-            response_seconds: message.response_seconds,
-            uptime_24h: message.uptime_24h,
-            uptime_7d: message.uptime_7d,
-            uptime_30d: message.uptime_30d,
-            origin: message.origin,
-            required: message.required,
-            labels: message.labels.into_iter().collect(),
-            uptime: BTreeMap::new(),
-        }
-    }
-}
-
-impl From<v1::EndpointResult> for view::EndpointResult {
-    fn from(message: v1::EndpointResult) -> Self {
-        view::EndpointResult {
-            status: word(message.status()),
-            location: message.location,
-            endpoint: message.endpoint,
-            result: message.result,
-            reason: message.reason,
-            response_seconds: message.response_seconds,
-            checked_at: stamp(message.checked_at),
-            certificate_expiry: stamp(message.certificate_expiry),
-        }
-    }
-}
-
-impl From<v1::CheckDefinition> for view::CheckDefinition {
-    fn from(v1::CheckDefinition { name, origin, definition }: v1::CheckDefinition) -> Self {
-        view::CheckDefinition { name, origin, definition: definition.map(json::object).unwrap_or_default() }
-    }
 }

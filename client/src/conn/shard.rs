@@ -9,6 +9,7 @@ use std::sync::PoisonError;
 pub(super) enum Effect {
     Silences,
     Status,
+    Targets,
     Alerts,
     SilenceChange,
 }
@@ -29,6 +30,7 @@ impl Connection {
             let effect = match effect {
                 Effect::Silences => "its silences may differ",
                 Effect::Status => "the state of its clusters is unknown",
+                Effect::Targets => "its targets are missing",
                 Effect::Alerts => "its alerts are missing",
                 Effect::SilenceChange => "the change takes effect there once it is reachable again",
             };
@@ -36,8 +38,4 @@ impl Connection {
         };
         self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).iter().map(warning).collect()
     }
-}
-
-pub(super) fn names(shards: Vec<UnreachableShard>) -> Vec<String> {
-    shards.into_iter().map(|shard| shard.name).collect()
 }

@@ -1,7 +1,6 @@
-//! Silence requests and response conversions.
+//! Silence requests.
 
-use super::convert::{all, stamp};
-use super::{CallError, Connection, PAGES_MAX, shard};
+use super::{CallError, Connection, PAGES_MAX, all, shard};
 use crate::view::{self, Stamp};
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1::{self, silence_service_client::SilenceServiceClient};
@@ -67,24 +66,5 @@ impl Connection {
 
     fn silence(&self) -> SilenceServiceClient<Channel> {
         SilenceServiceClient::new(self.channel.clone()).max_decoding_message_size(super::MESSAGE_BYTES_MAX)
-    }
-}
-
-impl From<v1::Silence> for view::Silence {
-    fn from(message: v1::Silence) -> Self {
-        view::Silence {
-            state: match message.state() {
-                v1::SilenceState::Pending => "pending",
-                v1::SilenceState::Active => "active",
-                v1::SilenceState::Ended => "ended",
-                v1::SilenceState::Unspecified => "unknown",
-            },
-            id: message.id,
-            matchers: message.matchers,
-            start: stamp(message.start),
-            end: stamp(message.end),
-            created_by: message.created_by,
-            comment: message.comment,
-        }
     }
 }

@@ -1,135 +1,112 @@
 //! The aggregator's own status.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::Stamp;
-use serde::Serialize;
+use super::wire::views;
+use quorate_proto::v1;
 use std::collections::BTreeMap;
 
-/// The aggregator.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Aggregator {
-    pub name: String,
-    pub version: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub started: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub timestamp: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub resident_bytes: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub configuration: Option<Configuration>,
-    pub certificates: Vec<Certificate>,
-    #[serde(rename = "doors")]
-    pub listeners: Vec<Listener>,
-    pub limits: Vec<Limit>,
-    pub refused: BTreeMap<String, u64>,
-    pub newer_agents: u32,
-    pub clock_ahead_ms: i64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub history: Option<StoredHistory>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub lease: Option<Lease>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub shards: Vec<ShardStatus>,
-}
+views! {
+    /// The aggregator.
+    struct Aggregator from v1::GetStatusResponse {
+        name: String,
+        version: String,
+        started: Option<Stamp>,
+        timestamp: Option<Stamp>,
+        resident_bytes: Option<u64>,
+        configuration: Option<Configuration>,
+        certificates: Vec<Certificate>,
+        #[serde(rename = "doors")]
+        listeners: Vec<Listener> = doors,
+        limits: Vec<Limit>,
+        refused: BTreeMap<String, u64>,
+        newer_agents: u32,
+        clock_ahead_ms: i64,
+        history: Option<StoredHistory>,
+        lease: Option<Lease>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        shards: Vec<ShardStatus>,
+    }
 
-/// The leader's lease.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Lease {
-    pub leader: String,
-    pub term: u64,
-    pub is_held: bool,
-    pub standbys: Vec<Standby>,
-}
+    /// The leader's lease.
+    struct Lease from v1::Lease {
+        leader: String,
+        term: u64,
+        is_held: bool,
+        standbys: Vec<Standby>,
+    }
 
-/// Another aggregator of the leader's shard.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Standby {
-    pub name: String,
-    pub is_ready: bool,
-}
+    /// Another aggregator of the leader's shard.
+    struct Standby from v1::Standby {
+        name: String,
+        is_ready: bool,
+    }
 
-/// A shard, as the leader sees it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct ShardStatus {
-    pub name: String,
-    pub is_local: bool,
-    pub addresses: Vec<String>,
-    pub clusters: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unreachable: Option<String>,
-    pub config_differs: bool,
-}
+    /// A shard, as the leader sees it.
+    struct ShardStatus from v1::ShardStatus {
+        name: String,
+        is_local: bool,
+        addresses: Vec<String>,
+        clusters: Vec<String>,
+        unreachable: Option<String>,
+        config_differs: bool,
+    }
 
-/// The history on disk.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct StoredHistory {
-    pub files: u64,
-    pub bytes: u64,
-    pub verified: u64,
-    pub damaged: Vec<CorruptFile>,
-    pub quarantined: Vec<CorruptFile>,
-    pub is_failing: bool,
-}
+    /// The history on disk.
+    struct StoredHistory from v1::StoredHistory {
+        files: u64,
+        bytes: u64,
+        verified: u64,
+        damaged: Vec<CorruptFile>,
+        quarantined: Vec<CorruptFile>,
+        is_failing: bool,
+    }
 
-/// A corrupt file.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct CorruptFile {
-    pub name: String,
-    pub bytes: u64,
-}
+    /// A corrupt file.
+    struct CorruptFile from v1::SpoiltFile {
+        name: String,
+        bytes: u64,
+    }
 
-/// The active configuration.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Configuration {
-    pub revision: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub since: Option<Stamp>,
-    pub files: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_reload: Option<Reload>,
-    pub needs_restart: Vec<String>,
-}
+    /// The active configuration.
+    struct Configuration from v1::Configuration {
+        revision: u64,
+        since: Option<Stamp>,
+        files: Vec<String>,
+        last_reload: Option<Reload>,
+        needs_restart: Vec<String>,
+    }
 
-/// The result of a reload.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Reload {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub at: Option<Stamp>,
-    pub ok: bool,
-    pub text: String,
-}
+    /// The result of a reload.
+    struct Reload from v1::Reload {
+        at: Option<Stamp>,
+        ok: bool,
+        text: String,
+    }
 
-/// The aggregator's certificate, or a CA certificate that verifies it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Certificate {
-    pub subject: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub not_before: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub not_after: Option<Stamp>,
-}
+    /// The aggregator's certificate, or a CA certificate that verifies it.
+    struct Certificate from v1::Certificate {
+        subject: String,
+        not_before: Option<Stamp>,
+        not_after: Option<Stamp>,
+    }
 
-/// A listener.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Listener {
-    pub name: String,
-    pub address: String,
-    pub open: u64,
-    pub accepted: u64,
-    pub handshakes: u64,
-    pub accept_errors: u64,
-}
+    /// A listener.
+    struct Listener from v1::Door {
+        name: String,
+        address: String,
+        open: u64,
+        accepted: u64,
+        handshakes: u64,
+        accept_errors: u64,
+    }
 
-/// A limit and how often it was reached.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Limit {
-    pub key: String,
-    pub value: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "bitten")]
-    pub hits: Option<u64>,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub reason: String,
+    /// A limit and how often it was reached.
+    struct Limit from v1::Limit {
+        key: String,
+        value: u64,
+        #[serde(rename = "bitten")]
+        hits: Option<u64> = bitten,
+        #[serde(skip_serializing_if = "String::is_empty")]
+        reason: String,
+    }
 }

@@ -1,110 +1,102 @@
 //! Alerts and their history.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
+use super::wire::views;
 use super::{Number, Snapshot, Stamp};
 use quorate_common::model::alert::{AlertState, Ending, Severity};
-use serde::Serialize;
+use quorate_proto::v1;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Alerts that match.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AlertList {
-    pub alerts: Vec<Alert>,
-    /// Whether more alerts match than were returned.
-    pub more: bool,
-}
+views! {
+    /// Alerts that match.
+    struct AlertList {
+        alerts: Vec<Alert>,
+        /// Whether more alerts match than were returned.
+        more: bool,
+    }
 
-/// One alert.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Alert {
-    pub id: String,
-    pub rule: String,
-    pub name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub severity: Option<Severity>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub state: Option<AlertState>,
-    pub labels: BTreeMap<String, String>,
-    pub annotations: BTreeMap<String, String>,
-    pub value: Number,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub since: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub fired: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub resolved: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ending: Option<Ending>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ack: Option<AlertAck>,
-    pub stale: bool,
-    pub flapping: bool,
-}
+    /// One alert.
+    struct Alert from v1::Alert {
+        id: String,
+        rule: String,
+        name: String,
+        severity: Option<Severity>,
+        state: Option<AlertState>,
+        labels: BTreeMap<String, String>,
+        annotations: BTreeMap<String, String>,
+        value: Number,
+        since: Option<Stamp>,
+        fired: Option<Stamp>,
+        resolved: Option<Stamp>,
+        ending: Option<Ending>,
+        ack: Option<AlertAck>,
+        stale: bool,
+        flapping: bool,
+    }
 
-/// An acknowledgement.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AlertAck {
-    pub acknowledged_by: String,
-    pub ack_message: String,
-    pub auto_ack: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub timestamp: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub until: Option<Stamp>,
-}
+    /// An acknowledgement.
+    struct AlertAck from v1::AlertAck {
+        acknowledged_by: String,
+        ack_message: String,
+        auto_ack: bool,
+        timestamp: Option<Stamp>,
+        until: Option<Stamp>,
+    }
 
-/// One alert and its history.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AlertDetail {
-    #[serde(flatten)]
-    pub alert: Alert,
-    pub history: Vec<AlertChange>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub threshold: Option<Threshold>,
-    /// The median duration of the node's past outages, in seconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub estimated_recovery_time: Option<f64>,
-    /// Snapshots of the node from when the alert started and fired, oldest first.
-    pub evidence: Vec<Snapshot>,
-}
+    /// One alert and its history.
+    struct AlertDetail {
+        #[serde(flatten)]
+        alert: Alert,
+        history: Vec<AlertChange>,
+        threshold: Option<Threshold>,
+        /// The median duration of the node's past outages, in seconds.
+        estimated_recovery_time: Option<f64>,
+        /// Snapshots of the node from when the alert started and fired, oldest first.
+        evidence: Vec<Snapshot>,
+    }
 
-/// The threshold that an alert's value is compared with.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Threshold {
-    pub metric_name: String,
-    pub threshold_value: Number,
-    pub threshold_type: &'static str,
-}
+    /// The threshold that an alert's value is compared with.
+    struct Threshold from v1::MetricAlert {
+        metric_name: String,
+        threshold_value: Number,
+        threshold_type: &'static str => |it| if it.threshold_type() == v1::ThresholdType::Min { "min" } else { "max" },
+    }
 
-/// One change of one alert.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AlertChange {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub at: Option<Stamp>,
-    pub change: String,
-    /// The user who made the change, if any.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub by: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub message: Option<String>,
-}
+    /// One change of one alert.
+    struct AlertChange {
+        at: Option<Stamp>,
+        change: String,
+        /// The user who made the change, if any.
+        by: Option<String>,
+        message: Option<String>,
+    }
 
-/// All unresolved alerts, sent at the start of a watch.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AlertsState {
-    pub alerts: Vec<Alert>,
-    pub missed: u64,
-}
+    /// All unresolved alerts, sent at the start of a watch.
+    struct AlertsState from v1::AlertsState {
+        alerts: Vec<Alert>,
+        missed: u64,
+    }
 
-/// Alert changes since the previous message.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AlertsChanges {
-    pub alerts: Vec<Alert>,
-    pub removed_alerts: Vec<String>,
+    /// Alert changes since the previous message.
+    struct AlertsChanges from v1::AlertsChanges {
+        alerts: Vec<Alert>,
+        removed_alerts: Vec<String>,
+    }
 }
 
 impl Alert {
+    /// What SINCE counts from: when the alert resolved, or else fired, or else became pending.
+    pub(crate) fn changed(&self) -> Option<Stamp> {
+        self.resolved.or(self.fired).or(self.since)
+    }
+
+    /// Sorts firing before acknowledged, pending and resolved alerts, then by severity and newest first.
+    pub(crate) fn triage_key(&self) -> impl Ord + use<> {
+        let states = [AlertState::Firing, AlertState::Acknowledged, AlertState::Pending].map(Some);
+        let state = states.iter().position(|state| *state == self.state).unwrap_or(states.len());
+        (state, Reverse((self.resolved, self.severity, self.changed())))
+    }
+
     /// The `summary` annotation, or else the `description`.
     pub(crate) fn summary(&self) -> &str {
         let texts = ["summary", "description"].into_iter().filter_map(|name| self.annotations.get(name));

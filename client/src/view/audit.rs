@@ -1,25 +1,23 @@
 //! The audit log.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::Stamp;
-use serde::Serialize;
+use super::wire::views;
+use quorate_proto::v1;
 
-/// Audit entries, newest first.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AuditList {
-    pub lines: Vec<AuditLine>,
-    /// Whether older entries exist beyond the limit.
-    pub more: bool,
-}
+views! {
+    /// Audit entries, newest first.
+    struct AuditList {
+        lines: Vec<AuditLine>,
+        /// Whether older entries exist beyond the limit.
+        more: bool,
+    }
 
-/// An action that was performed or denied.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct AuditLine {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub at: Option<Stamp>,
-    pub actor: String,
-    pub action: String,
-    pub subject: String,
-    pub detail: String,
+    /// An action that was performed or denied.
+    struct AuditLine from v1::AuditLine {
+        at: Option<Stamp>,
+        actor: String,
+        action: String,
+        subject: String,
+        detail: String,
+    }
 }

@@ -1,33 +1,28 @@
 //! Gaps in sample collection and their causes.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::Stamp;
-use serde::Serialize;
+use super::wire::views;
+use quorate_proto::v1;
 
-/// Gaps, the newest first.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct GapList {
-    pub gaps: Vec<Gap>,
-    pub left_out: u64,
-}
+views! {
+    /// Gaps, the newest first.
+    struct GapList from v1::ListGapsResponse {
+        gaps: Vec<Gap>,
+        left_out: u64,
+    }
 
-/// A stretch of time without samples.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Gap {
-    pub node: String,
-    /// Absent for the whole node.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub collector: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub from: Option<Stamp>,
-    /// Absent while the gap is ongoing.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub to: Option<Stamp>,
-    pub cause: String,
-    pub samples: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub filled: Option<Stamp>,
+    /// A stretch of time without samples.
+    struct Gap from v1::Gap {
+        node: String,
+        /// Absent for the whole node.
+        collector: Option<String>,
+        from: Option<Stamp>,
+        /// Absent while the gap is ongoing.
+        to: Option<Stamp>,
+        cause: String,
+        samples: u64,
+        filled: Option<Stamp>,
+    }
 }
 
 impl Gap {

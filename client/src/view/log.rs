@@ -1,22 +1,47 @@
 //! Log lines, streams and declared gaps.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
+use super::wire::{stamp, views};
 use super::{PromqlSeries, Stamp};
 use quorate_common::model::time::WallTime;
 use quorate_logs::{GAP_JOB, Gap, Level};
-use serde::{Serialize, Serializer};
+use quorate_proto::v1;
+use serde::Serializer;
 use std::collections::BTreeMap;
 
-/// One log entry. Its text may have several lines.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct LogLine {
-    pub timestamp: Stamp,
-    #[serde(serialize_with = "level_name")]
-    pub level: Level,
-    pub labels: BTreeMap<String, String>,
-    pub fields: BTreeMap<String, String>,
-    pub line: String,
+views! {
+    /// One log entry. Its text may have several lines.
+    struct LogLine from v1::LogLine {
+        timestamp: Stamp => |it| stamp(it.timestamp).unwrap_or(Stamp(WallTime(0))),
+        #[serde(serialize_with = "level_name")]
+        level: Level => |it| Level::from_word(&it.level).unwrap_or_default(),
+        labels: BTreeMap<String, String>,
+        fields: BTreeMap<String, String>,
+        line: String,
+    }
+
+    /// Streams, largest first.
+    struct LogStreamList from v1::ListLogStreamsResponse {
+        streams: Vec<LogStream>,
+        omitted: u64,
+    }
+
+    /// A stream and its size in a time range.
+    struct LogStream from v1::LogStream {
+        labels: BTreeMap<String, String>,
+        lines: u64,
+        bytes: u64,
+    }
+
+    /// Lines that were, or may have been, lost.
+    struct LogGap {
+        node: String,
+        start: Stamp,
+        end: Stamp,
+        cause: String,
+        lines: Option<u64>,
+        stream: BTreeMap<String, String>,
+        detail: String,
+    }
 }
 
 /// One message of a query or a live tail, or several combined.
@@ -28,34 +53,6 @@ pub(crate) struct LogPage {
     pub warnings: Vec<String>,
     /// A query reached its limit, or a live tail skipped lines.
     pub is_incomplete: bool,
-}
-
-/// Streams, largest first.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct LogStreamList {
-    pub streams: Vec<LogStream>,
-    pub omitted: u64,
-}
-
-/// A stream and its size in a time range.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct LogStream {
-    pub labels: BTreeMap<String, String>,
-    pub lines: u64,
-    pub bytes: u64,
-}
-
-/// Lines that were, or may have been, lost.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct LogGap {
-    pub node: String,
-    pub start: Stamp,
-    pub end: Stamp,
-    pub cause: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub lines: Option<u64>,
-    pub stream: BTreeMap<String, String>,
-    pub detail: String,
 }
 
 impl LogLine {

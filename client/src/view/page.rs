@@ -1,60 +1,61 @@
 //! Notification receivers and silences.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::Stamp;
-use serde::Serialize;
+use super::wire::views;
+use quorate_proto::v1;
 
-/// Silences, latest start first.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct SilenceList {
-    pub silences: Vec<Silence>,
-}
+views! {
+    /// Silences, latest start first.
+    struct SilenceList {
+        silences: Vec<Silence>,
+    }
 
-/// One silence.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Silence {
-    pub id: String,
-    /// pending, active, ended or unknown.
-    pub state: &'static str,
-    pub matchers: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub start: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub end: Option<Stamp>,
-    pub created_by: String,
-    pub comment: String,
-}
+    /// One silence.
+    struct Silence from v1::Silence {
+        id: String,
+        /// pending, active, ended or unknown.
+        state: &'static str => |it| match it.state() {
+            v1::SilenceState::Pending => "pending",
+            v1::SilenceState::Active => "active",
+            v1::SilenceState::Ended => "ended",
+            v1::SilenceState::Unspecified => "unknown",
+        },
+        matchers: Vec<String>,
+        start: Option<Stamp>,
+        end: Option<Stamp>,
+        created_by: String,
+        comment: String,
+    }
 
-/// All receivers and the undelivered pages.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct ReceiverList {
-    pub receivers: Vec<Receiver>,
-    pub dead_pages: Vec<DeadPage>,
-    pub incidents: u64,
-}
+    /// All receivers and the undelivered pages.
+    struct ReceiverList from v1::ListReceiversResponse {
+        receivers: Vec<Receiver>,
+        dead_pages: Vec<DeadPage>,
+        incidents: u64,
+    }
 
-/// One receiver.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Receiver {
-    pub name: String,
-    /// working, failing or unknown.
-    pub state: &'static str,
-    pub waiting: u64,
-    pub taken: u64,
-    pub refused: u64,
-    pub dead: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_error: Option<String>,
-}
+    /// One receiver.
+    struct Receiver from v1::Receiver {
+        name: String,
+        /// working, failing or unknown.
+        state: &'static str => |it| match it.state() {
+            v1::ReceiverState::Working => "working",
+            v1::ReceiverState::Failing => "failing",
+            v1::ReceiverState::Unspecified => "unknown",
+        },
+        waiting: u64,
+        taken: u64,
+        refused: u64,
+        dead: u64,
+        last_error: Option<String>,
+    }
 
-/// A page that could not be delivered.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct DeadPage {
-    pub key: String,
-    pub receiver: String,
-    pub kind: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub timestamp: Option<Stamp>,
-    pub reason: String,
+    /// A page that could not be delivered.
+    struct DeadPage from v1::DeadPage {
+        key: String,
+        receiver: String,
+        kind: String,
+        timestamp: Option<Stamp>,
+        reason: String,
+    }
 }

@@ -1,102 +1,85 @@
 //! The results of `explain` and `plan`.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::Stamp;
+use super::wire::views;
 use quorate_common::model::alert::Severity;
-use serde::Serialize;
+use quorate_proto::v1;
 use std::collections::BTreeMap;
 
-/// Why a notification was or was not sent.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Explanation {
-    pub rule: String,
-    pub labels: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub alert_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub at: Option<Stamp>,
-    pub outcome: String,
-    pub summary: String,
-    pub reasons: Vec<Reason>,
-}
+views! {
+    /// Why a notification was or was not sent.
+    struct Explanation from v1::ExplainAlertResponse {
+        rule: String,
+        labels: BTreeMap<String, String>,
+        alert_id: Option<String>,
+        at: Option<Stamp>,
+        outcome: String,
+        summary: String,
+        reasons: Vec<Reason>,
+    }
 
-/// One reason.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Reason {
-    pub stage: String,
-    pub mark: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub at: Option<Stamp>,
-    pub text: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub change: Option<String>,
-}
+    /// One reason.
+    struct Reason from v1::Reason {
+        stage: String,
+        mark: String,
+        at: Option<Stamp>,
+        text: String,
+        change: Option<String>,
+    }
 
-/// What the proposed rules would have changed.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Plan {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub start: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub end: Option<Stamp>,
-    pub same: bool,
-    pub before: PlanTotals,
-    pub after: PlanTotals,
-    pub rules: Vec<PlanRow>,
-    pub receivers: Vec<PlanRow>,
-    pub alerts: Vec<PlannedAlert>,
-    pub pages: Vec<PlannedPage>,
-    pub notes: Vec<String>,
-}
+    /// What the proposed rules would have changed.
+    struct Plan from v1::RulePlan {
+        start: Option<Stamp>,
+        end: Option<Stamp>,
+        same: bool,
+        before: PlanTotals,
+        after: PlanTotals,
+        rules: Vec<PlanRow>,
+        receivers: Vec<PlanRow>,
+        alerts: Vec<PlannedAlert>,
+        pages: Vec<PlannedPage>,
+        notes: Vec<String>,
+    }
 
-/// Alert and page counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub(crate) struct PlanTotals {
-    pub alerts: u64,
-    pub pages: u64,
-    pub endings: u64,
-    pub pages_per_day: f64,
-}
+    /// Alert and page counts.
+    #[derive(Copy, Default)]
+    struct PlanTotals from v1::PlanTotals {
+        alerts: u64,
+        pages: u64,
+        endings: u64,
+        pages_per_day: f64,
+    }
 
-/// The totals of one rule or receiver.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct PlanRow {
-    pub name: String,
-    pub before: PlanTotals,
-    pub after: PlanTotals,
-}
+    /// The totals of one rule or receiver.
+    struct PlanRow from v1::PlanRow {
+        name: String,
+        before: PlanTotals,
+        after: PlanTotals,
+    }
 
-/// An alert that differs under the proposed rules.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct PlannedAlert {
-    pub change: String,
-    pub labels: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub severity: Option<Severity>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub before: Option<AlertSpan>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub after: Option<AlertSpan>,
-}
+    /// An alert that differs under the proposed rules.
+    struct PlannedAlert from v1::PlannedAlert {
+        change: String,
+        labels: BTreeMap<String, String>,
+        severity: Option<Severity>,
+        before: Option<AlertSpan>,
+        after: Option<AlertSpan>,
+    }
 
-/// When an alert fired and ended.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(crate) struct AlertSpan {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub start: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub end: Option<Stamp>,
-}
+    /// When an alert fired and ended.
+    #[derive(Copy)]
+    struct AlertSpan from v1::AlertSpan {
+        start: Option<Stamp>,
+        end: Option<Stamp>,
+    }
 
-/// A page that differs under the proposed rules.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct PlannedPage {
-    pub change: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub at: Option<Stamp>,
-    pub kind: String,
-    pub receiver: String,
-    pub alerts: Vec<String>,
-    pub folded: u32,
+    /// A page that differs under the proposed rules.
+    struct PlannedPage from v1::PlannedPage {
+        change: String,
+        at: Option<Stamp>,
+        kind: String,
+        receiver: String,
+        alerts: Vec<String>,
+        folded: u32,
+    }
 }

@@ -1,7 +1,5 @@
 //! The result of a PromQL query.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::{Sample, Stamp};
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -1,7 +1,5 @@
 //! Range query results: one value per step for each series.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::{Gap, Sample, Stamp};
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -1,72 +1,63 @@
 //! Rules, as of their last evaluation.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
+use super::wire::views;
 use super::{Alert, Stamp};
 use quorate_common::model::alert::Severity;
-use serde::Serialize;
+use quorate_proto::v1;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// All rules.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct RuleList {
-    pub rules: Vec<Rule>,
-}
+views! {
+    /// All rules.
+    struct RuleList from v1::ListRulesResponse {
+        rules: Vec<Rule>,
+    }
 
-/// One rule.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Rule {
-    pub id: String,
-    pub name: String,
-    pub group: String,
-    /// shipped, file or call.
-    pub origin: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub file: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub line: Option<u32>,
-    pub expr: String,
-    /// `logql` for a rule on logs; absent for PromQL.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub language: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub interval_seconds: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub for_seconds: Option<f64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub severity: Option<Severity>,
-    pub labels: BTreeMap<String, String>,
-    pub annotations: BTreeMap<String, String>,
-    /// Absent for a recording rule.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub state: Option<String>,
-    pub health: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_error: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_evaluation: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub evaluation_seconds: Option<f64>,
-    pub alerts: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub definition: Option<Map<String, Value>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub unmatched_selectors: Vec<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub replaces_shipped: bool,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-    /// Absent unless the rule is built in.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub preset: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub disabled: bool,
-}
+    /// One rule.
+    struct Rule from v1::Rule {
+        id: String,
+        name: String,
+        group: String,
+        /// shipped, file or call.
+        origin: &'static str => |it| match it.origin() {
+            v1::RuleOrigin::Shipped => "shipped",
+            v1::RuleOrigin::File => "file",
+            v1::RuleOrigin::Call => "call",
+            v1::RuleOrigin::Unspecified => "unknown",
+        },
+        file: Option<String>,
+        line: Option<u32>,
+        expr: String,
+        /// `logql` for a rule on logs; absent for PromQL.
+        language: Option<String>,
+        interval_seconds: Option<f64> = interval,
+        for_seconds: Option<f64> = r#for,
+        severity: Option<Severity>,
+        labels: BTreeMap<String, String>,
+        annotations: BTreeMap<String, String>,
+        /// Absent for a recording rule.
+        state: Option<String>,
+        health: String,
+        last_error: Option<String>,
+        last_evaluation: Option<Stamp>,
+        evaluation_seconds: Option<f64> = evaluation_time,
+        alerts: u32,
+        definition: Option<Map<String, Value>>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        unmatched_selectors: Vec<String>,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        replaces_shipped: bool,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        warnings: Vec<String>,
+        /// Absent unless the rule is built in.
+        preset: Option<String>,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        disabled: bool,
+    }
 
-/// One rule with its alerts.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct RuleDetail {
-    pub rule: Rule,
-    pub active: Vec<Alert>,
+    /// One rule with its alerts.
+    struct RuleDetail {
+        rule: Rule,
+        active: Vec<Alert>,
+    }
 }

@@ -1,50 +1,46 @@
 //! Samples of series. Labels are an object here, with `__name__` among them.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::Stamp;
+use super::wire::views;
 use quorate_common::model::label::{is_legacy_metric_name, is_legacy_name};
+use quorate_proto::v1;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The newest sample of each series.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct LatestList {
-    pub series: Vec<LatestSeries>,
-    pub left_out: u64,
-    pub warnings: Vec<String>,
-}
+views! {
+    /// The newest sample of each series.
+    struct LatestList from v1::QueryLatestResponse {
+        series: Vec<LatestSeries>,
+        left_out: u64,
+        warnings: Vec<String>,
+    }
 
-/// One series and its newest sample.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct LatestSeries {
-    pub labels: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub sample: Option<Sample>,
-}
+    /// One series and its newest sample.
+    struct LatestSeries from v1::LatestSeries {
+        labels: BTreeMap<String, String>,
+        sample: Option<Sample>,
+    }
 
-/// The last samples of each series.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct RecentList {
-    pub series: Vec<RecentSeries>,
-    pub left_out: u64,
-    pub warnings: Vec<String>,
-}
+    /// The last samples of each series.
+    struct RecentList from v1::QueryRecentResponse {
+        series: Vec<RecentSeries>,
+        left_out: u64,
+        warnings: Vec<String>,
+    }
 
-/// One series and its samples, oldest first.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct RecentSeries {
-    pub labels: BTreeMap<String, String>,
-    pub samples: Vec<Sample>,
-}
+    /// One series and its samples, oldest first.
+    struct RecentSeries from v1::RecentSeries {
+        labels: BTreeMap<String, String>,
+        samples: Vec<Sample>,
+    }
 
-/// A timestamped value.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(crate) struct Sample {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub timestamp: Option<Stamp>,
-    pub value: Number,
+    /// A timestamped value.
+    #[derive(Copy)]
+    struct Sample from v1::Sample {
+        timestamp: Option<Stamp>,
+        value: Number,
+    }
 }
 
 /// A float that JSON can hold: non-finite values are strings, spelled as in Prometheus.

@@ -1,9 +1,9 @@
 //! Enrolment and API tokens, and login links for the web UI.
 
-#![allow(missing_docs, reason = "the fields mirror the protocol and are documented there")]
-
 use super::Stamp;
+use super::wire::{stamp, views};
 use quorate_common::model::node::MemberRole;
+use quorate_proto::v1;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -28,45 +28,53 @@ pub(crate) struct WebLink {
     pub expires: Option<Stamp>,
 }
 
-/// All stored tokens, without their secrets.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct TokenList {
-    pub tokens: Vec<Token>,
+views! {
+    /// All stored tokens, without their secrets.
+    struct TokenList from v1::ListTokensResponse {
+        tokens: Vec<Token>,
+    }
+
+    /// One token without its secret.
+    struct Token from v1::Token {
+        token_id: String,
+        subject: String,
+        role: String,
+        created: Option<Stamp>,
+        expires: Option<Stamp>,
+        state: String,
+        kind: String,
+        used: Option<Stamp>,
+        uses: Option<u32>,
+        join: Option<Join>,
+    }
+
+    /// The settings of a join token.
+    struct Join from v1::JoinDeclaration {
+        cluster: String,
+        role: Option<MemberRole>,
+        zone: Option<String>,
+        weight: u32,
+        max_uses: Option<u32>,
+        ephemeral: bool,
+        expire_after_seconds: Option<f64> = expire_after,
+        labels: BTreeMap<String, String>,
+    }
 }
 
-/// One token without its secret.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Token {
-    pub token_id: String,
-    pub subject: String,
-    pub role: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub created: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub expires: Option<Stamp>,
-    pub state: String,
-    pub kind: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub used: Option<Stamp>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub uses: Option<u32>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub join: Option<Join>,
+impl From<v1::CreateTokenResponse> for CreatedToken {
+    fn from(message: v1::CreateTokenResponse) -> Self {
+        CreatedToken {
+            token_id: message.token_id,
+            token: message.token,
+            command: message.command,
+            expires: stamp(message.expires),
+            warnings: message.warnings,
+        }
+    }
 }
 
-/// The settings of a join token.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Join {
-    pub cluster: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub role: Option<MemberRole>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub zone: Option<String>,
-    pub weight: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub max_uses: Option<u32>,
-    pub ephemeral: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub expire_after_seconds: Option<f64>,
-    pub labels: BTreeMap<String, String>,
+impl From<v1::CreateWebLinkResponse> for WebLink {
+    fn from(message: v1::CreateWebLinkResponse) -> Self {
+        WebLink { url: message.url, expires: stamp(message.expires) }
+    }
 }

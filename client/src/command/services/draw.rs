@@ -48,7 +48,7 @@ pub(crate) fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
             day,
             week,
             month,
-            Text::plain(&service.reason),
+            Text::plain(cause_first(&service.reason)),
         ]);
     }
     let mut lines = table.lines(marks);
@@ -57,6 +57,17 @@ pub(crate) fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
         lines.extend([Text::new(), Text::new().with(Style::Dim, note)]);
     }
     lines
+}
+
+/// Moves the endpoint that starts each part of a reason to its end, so that a narrow column shows the cause.
+pub(crate) fn cause_first(reason: &str) -> String {
+    let turn = |part: &str| match part.split_once(": ") {
+        Some((place, cause)) if place.split_once(" from ").is_some_and(|(url, _)| url.contains(':')) => {
+            format!("{cause} ({place})")
+        }
+        _ => part.to_owned(),
+    };
+    reason.split("; ").map(turn).collect::<Vec<_>>().join("; ")
 }
 
 /// The uptime in 24 hours, 7 days and 30 days, each marked if it covers only a part of its period.
@@ -140,7 +151,12 @@ pub(crate) fn detail(detail: &ServiceDetail, history: Duration, marks: Marks) ->
         let (start, width) = (first.timestamp, marks.width.unwrap_or(CHART_WIDTH));
         let frame =
             Frame { start, end, step: detail.step, width, height: CHART_HEIGHT, unicode: marks.unicode };
-        let title = format!("Response time in ms, last {}", span(history));
+        let title = match start > end.before(history).after(detail.step * 2) {
+            true => {
+                format!("Response time in ms since {start}; no earlier data in the last {}", span(history))
+            }
+            false => format!("Response time in ms, last {}", span(history)),
+        };
         lines.extend([Text::new(), Text::new().with(Style::Dim, title)]);
         lines.extend(chart::draw(&points, frame));
     }
@@ -236,6 +252,32 @@ mod tests {
             ["100.00% in 24 h", "80.00% since 1970-01-02T00:00:00.000Z (1 min observed), down for 12 s"];
         assert_eq!(uptime_lines(&service), expect);
         assert_eq!(uptime_cells(&service)[..2], ["100.00%", "80.00%*"]);
+    }
+
+    #[test]
+    fn reason_starts_with_the_cause() {
+        assert_eq!(
+            cause_first("http://a:1/ from n1, n2: HTTP 500: oops"),
+            "HTTP 500: oops (http://a:1/ from n1, n2)"
+        );
+        assert_eq!(cause_first("job failed: disk full"), "job failed: disk full");
+    }
+
+    #[test]
+    fn chart_title_states_the_period_that_it_covers() {
+        let title = |first: i64| {
+            let history =
+                vec![crate::view::ResponseTime { timestamp: Stamp::from_secs(first), seconds: 1.0 }];
+            let (timestamp, step) = (Some(Stamp::from_secs(3600)), Duration::from_secs(60));
+            let service = ServiceDetail { history, timestamp, step, ..ServiceDetail::default() };
+            let lines = detail(&service, Duration::from_secs(3600), Marks { unicode: true, width: None });
+            lines.iter().map(|line| line.paint(false)).find(|line| line.starts_with("Response")).unwrap()
+        };
+        assert_eq!(title(60), "Response time in ms, last 1 h");
+        assert_eq!(
+            title(1800),
+            "Response time in ms since 1970-01-01T00:30:00.000Z; no earlier data in the last 1 h"
+        );
     }
 
     #[test]

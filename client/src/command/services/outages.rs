@@ -38,7 +38,7 @@ pub(super) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     let start = args.from.map_or(end.before(args.last), |from| from.stamp(now));
     // Without an end, an outage that goes on is shown as such.
     let end = if end == now { now.after(Duration::from_secs(60)) } else { end };
-    let list = conn.outages(&args.name, (start, end)).await?;
+    let list = conn.outages(&args.name, start, end).await?;
     match output.format() {
         Format::Csv if list.outages.is_empty() => output.raw(b"start,end,down_seconds\n")?,
         Format::Csv => output.show(&list.outages, |_, _| Vec::new())?,

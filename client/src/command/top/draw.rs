@@ -87,7 +87,7 @@ impl Theme {
     }
 
     /// A status word with its symbol.
-    fn status(&self, (style, word): (Style, &str)) -> Text {
+    fn status(&self, style: Style, word: &str) -> Text {
         Text::new().with(style, format!("{} {word}", self.marks.of(style)))
     }
 

@@ -36,21 +36,14 @@ impl Log {
     }
 
     /// Adds a transition: `node n3: up -> down: no heartbeat`. The old state may be empty.
-    pub(crate) fn change(
-        &mut self,
-        at: Stamp,
-        kind: &str,
-        subject: &str,
-        (from, to): (&str, &str),
-        reason: &str,
-    ) {
+    pub(crate) fn change(&mut self, at: Stamp, subject: &str, from: &str, to: &str, reason: &str) {
         let level = match (to, style_of(to)) {
             ("DOWN", _) | (_, Style::Bad) => Level::Error,
             ("PARTIAL" | "DEGRADED" | "UNKNOWN", _) | (_, Style::Warn | Style::Unsure) => Level::Warn,
             _ => Level::Info,
         };
         let states = if from.is_empty() { to.to_owned() } else { format!("{from} -> {to}") };
-        let parts = [&format!("{kind} {subject}"), &states, reason];
+        let parts = [subject, &states, reason];
         self.note(
             at,
             level,

@@ -42,6 +42,13 @@ pub(crate) struct Metric {
     is_built_in: bool,
 }
 
+impl Metric {
+    /// The name as it is shown. The settings refer to `name`.
+    pub(crate) fn label(&self) -> &str {
+        if self.is_built_in && self.name == "Disk" { "Disk (max)" } else { &self.name }
+    }
+}
+
 /// How a value is written.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize)]
 #[serde(from = "String")]
@@ -263,7 +270,7 @@ impl Unit {
 
 impl History {
     /// Replaces everything from `start` on with `points`, and forgets what has left the window.
-    pub(crate) fn merge(&mut self, (start, end): (Stamp, Stamp), points: impl Iterator<Item = (Stamp, f64)>) {
+    pub(crate) fn merge(&mut self, start: Stamp, end: Stamp, points: impl Iterator<Item = (Stamp, f64)>) {
         self.points.retain(|(at, _)| (end.before(WINDOW)..start).contains(at));
         self.points.extend(points.filter(|(_, value)| value.is_finite()));
         (self.until, self.is_complete) = (Some(end), true);

@@ -89,7 +89,7 @@ pub(crate) fn log_events(log: &mut Log, result: &PromqlResult) {
             _ => ("service", "service", "status"),
         };
         for at in series.samples.iter().filter_map(|sample| sample.timestamp) {
-            log.change(at, kind, label(series, subject), ("", label(series, state)), "");
+            log.change(at, &format!("{kind} {}", label(series, subject)), "", label(series, state), "");
         }
     }
 }

@@ -138,7 +138,11 @@ impl State {
         }
         for row in rows {
             let samples = of_row(result, *row, rows).take(1).flat_map(|series| &series.samples);
-            self.histories[*row].merge(range, samples.filter_map(|it| Some((it.timestamp?, it.value.0))));
+            self.histories[*row].merge(
+                range.0,
+                range.1,
+                samples.filter_map(|it| Some((it.timestamp?, it.value.0))),
+            );
         }
     }
 
@@ -158,16 +162,16 @@ impl State {
         // Transitions were missed, so the log gets the differences.
         for node in &full.nodes {
             if let Some(old) = live.nodes.get(&node.name).filter(|old| old.liveness != node.liveness) {
-                let words = (old.liveness.as_str(), node.liveness.as_str());
-                live.log.change(now, "node", &node.name, words, &node.reasons.join("; "));
+                let (from, to) = (old.liveness.as_str(), node.liveness.as_str());
+                live.log.change(now, &format!("node {}", node.name), from, to, &node.reasons.join("; "));
             }
         }
         for cluster in &full.clusters {
             if let Some(old) =
                 live.clusters.get(&cluster.cluster).filter(|old| old.quorum_status != cluster.quorum_status)
             {
-                let words = (old.quorum_status.as_str(), cluster.quorum_status.as_str());
-                live.log.change(now, "quorum", &cluster.cluster, words, "");
+                let (from, to) = (old.quorum_status.as_str(), cluster.quorum_status.as_str());
+                live.log.change(now, &format!("quorum {}", cluster.cluster), from, to, "");
             }
         }
         live.nodes = full.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
@@ -180,13 +184,8 @@ impl State {
         let now = self.clock();
         let live = &mut self.live;
         for step in &changes.transitions {
-            live.log.change(
-                step.at.unwrap_or(now),
-                &step.kind,
-                &step.subject,
-                (&step.from, &step.to),
-                &step.reason,
-            );
+            let subject = format!("{} {}", step.kind, step.subject);
+            live.log.change(step.at.unwrap_or(now), &subject, &step.from, &step.to, &step.reason);
         }
         live.clusters.extend(changes.clusters.into_iter().map(|cluster| (cluster.cluster.clone(), cluster)));
         live.nodes.extend(changes.nodes.into_iter().map(|node| (node.name.clone(), node)));
@@ -203,13 +202,8 @@ impl State {
             let old = self.live.services.as_ref().and_then(|all| all.get(&service.name));
             if let Some(old) = old.filter(|old| old.status != service.status) {
                 let at = service.since.unwrap_or(now);
-                self.live.log.change(
-                    at,
-                    "service",
-                    &service.name,
-                    (old.status, service.status),
-                    &service.reason,
-                );
+                let subject = format!("service {}", service.name);
+                self.live.log.change(at, &subject, old.status, service.status, &service.reason);
             }
         }
         self.live.services =

@@ -177,11 +177,7 @@ impl State {
             !is_cleared && search.matches(&fields, &alert.labels)
         };
         let mut rows: Vec<_> = self.shown().alerts.values().filter(matches).collect();
-        rows.sort_by_key(|alert| {
-            let state = [AlertState::Firing, AlertState::Acknowledged, AlertState::Pending].map(Some);
-            let state = state.iter().position(|state| *state == alert.state).unwrap_or(state.len());
-            (state, Reverse((alert.resolved, alert.severity, alert.since)))
-        });
+        rows.sort_by_key(|alert| alert.triage_key());
         rows
     }
 

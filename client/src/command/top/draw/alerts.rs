@@ -46,7 +46,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
             severity(alert, marks),
             Text::plain(&alert.name),
             alert.subject().into(),
-            elapsed(state.time(), alert.resolved.or(alert.since)).into(),
+            elapsed(state.time(), alert.changed()).into(),
             notes(alert).into(),
         ];
         if alert.resolved.is_some() { cells.map(|cell| dim(cell.paint(false))) } else { cells }
@@ -70,10 +70,10 @@ pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
     for alert in rows.iter().take(area.height.into()) {
         let label = match alert.state {
             Some(AlertState::Firing) => severity(alert, theme.marks),
-            Some(AlertState::Acknowledged) => theme.status((AlertState::Acknowledged.style(), "acked")),
+            Some(AlertState::Acknowledged) => theme.status(AlertState::Acknowledged.style(), "acked"),
             _ => alert_state(alert, theme.marks),
         };
-        let age = elapsed(state.time(), alert.resolved.or(alert.since));
+        let age = elapsed(state.time(), alert.changed());
         let line = label.then(bold(format!(" {} ", alert.name))).with(Style::Plain, alert.subject());
         let silenced = if state.is_silenced(alert) { ", silenced" } else { "" };
         lines.push(line.then(dim(format!(" {age}{silenced}"))));
@@ -107,7 +107,7 @@ pub(crate) fn detail(state: &State, theme: &Theme) -> Vec<Text> {
     let mut labels = alert.labels.clone();
     labels.retain(|name, _| name != "alertname" && name != "severity");
     add("labels", &label_list(&labels));
-    alert.since.inspect(|since| add("since", &theme.time(*since, TIME)));
+    alert.changed().inspect(|since| add("since", &theme.time(*since, TIME)));
     let Some(fetched) = fetched else { return lines };
     let has_happened = |at: Option<Stamp>| state.at.is_none() || at <= state.at;
     for (index, change) in fetched.history.iter().filter(|change| has_happened(change.at)).enumerate() {

@@ -12,7 +12,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let (row, theme) = (area.inner(Margin::new(1, 0)), canvas.theme);
     if let Some(notice) = &state.ui.notice {
         let style = if notice.is_error { Style::Bad } else { Style::Good };
-        return canvas.put(row, &theme.status((style, &notice.text)));
+        return canvas.put(row, &theme.status(style, &notice.text));
     }
     if let Some(prompt) = &state.ui.prompt {
         return draw_prompt(canvas, row, prompt, state.view);

@@ -91,7 +91,7 @@ fn status_fields(state: &State, theme: &Theme) -> [Text; 4] {
     let worst = clusters.first().filter(|_| is_known);
     let condition = worst.map(|cluster| state.firing().overall(cluster.status));
     let (style, word) = condition.map_or((Style::Unsure, "unknown"), |it| (it.style(), it.word()));
-    let status = theme.status((style, &format!("Status: {}", word.to_uppercase())));
+    let status = theme.status(style, &format!("Status: {}", word.to_uppercase()));
     // A cluster without voters must not hide another cluster's quorum.
     let weakest = clusters.iter().filter(|_| is_known).min_by_key(|cluster| {
         (cluster.quorum_status == QuorumStatus::NotApplicable, rank(cluster.quorum_status.style()))

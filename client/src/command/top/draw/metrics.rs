@@ -29,7 +29,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
         return canvas.message(area, "No node to show");
     }
     let metrics = &state.options.metrics;
-    let longest = metrics.iter().map(|metric| Text::plain(&metric.name).width()).max().unwrap_or(0);
+    let longest = metrics.iter().map(|metric| Text::plain(metric.label()).width()).max().unwrap_or(0);
     let name_width = longest.min(usize::from(area.width / 3)) as u16;
     let cells = Layout::horizontal(
         [name_width, VALUE_WIDTH, 5].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]),
@@ -38,7 +38,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
     let first = first_visible(state.ui.metric, metrics.len(), area.height);
     for (line, row) in area.rows().zip(first..metrics.len()) {
         let [name, value, trend, history] = cells.areas(line);
-        canvas.put(name, &Text::plain(&metrics[row].name));
+        canvas.put(name, &Text::plain(metrics[row].label()));
         if row == state.ui.metric && (below >= CHART_HEIGHT_MIN || metrics.len() > area.height.into()) {
             canvas.select(name);
         }
@@ -143,7 +143,7 @@ fn draw_chart(canvas: &mut Canvas, area: Rect, state: &State) {
         return canvas.message(area, error);
     }
     let Some(peak) = points.iter().map(|(_, value)| *value).reduce(f64::max) else {
-        let text = format!("{}: {}", metric.name, metric.hint);
+        let text = format!("{}: {}", metric.label(), metric.hint);
         return canvas.message(area, if state.histories[row].until.is_some() { &text } else { "" });
     };
     let mean = points.iter().map(|(_, value)| value).sum::<f64>() / points.len() as f64;
@@ -159,6 +159,6 @@ fn draw_chart(canvas: &mut Canvas, area: Rect, state: &State) {
     let frame = chart::Frame { start: end.before(WINDOW), end, step: STEP, width, height, unicode };
     canvas.rows(
         area,
-        &[vec![bold(&metric.name).then(dim(facts))], chart_lines(&points, frame, theme)].concat(),
+        &[vec![bold(metric.label()).then(dim(facts))], chart_lines(&points, frame, theme)].concat(),
     );
 }

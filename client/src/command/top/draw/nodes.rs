@@ -87,17 +87,18 @@ fn draw_table(canvas: &mut Canvas, area: Rect, state: &State, rows: Rows<&Node>)
         left("ROLE", 8).only_from(110).only_if(state.at.is_none()),
         right("CPU", 6),
         right("MEM", 6),
-        right("DISK", 6),
+        right("MAX DISK", 8),
         right("CONN", 4),
         right("CHAN", 4),
         left("NOTES", 0).only_from(90),
     ];
     let firing = state.firing();
     table::draw(canvas, area, columns, rows, |node| {
+        let (style, word) = node_status(node, &firing);
         let name = clip(&node.name, usize::from(area.width / 3), theme);
         [
             if state.node.as_ref() == Some(&node.name) { bold(name) } else { Text::plain(name) },
-            theme.status(node_status(node, &firing)),
+            theme.status(style, word),
             elapsed(state.time(), node.since).into(),
             Text::plain(&node.cluster),
             node.zone.as_deref().unwrap_or("-").into(),
@@ -127,9 +128,9 @@ fn node_lines(state: &State, node: &Node, canvas: &Canvas) -> Vec<Text> {
         ("system", facts.map(|it| format!("{}, {}", it.os, it.kernel)).unwrap_or_default()),
     ];
     let fields = fields.into_iter().filter(|(_, text)| !text.is_empty());
-    let status = node_status(node, &state.firing());
+    let (style, word) = node_status(node, &state.firing());
     let heading =
-        canvas.theme.status(status).then(dim(since.filter(|_| status.1 != "alerting").unwrap_or_default()));
+        canvas.theme.status(style, word).then(dim(since.filter(|_| word != "alerting").unwrap_or_default()));
     std::iter::once(heading)
         .chain(fields.map(|(name, text)| status::field(name).with(Style::Plain, text)))
         .collect()

@@ -6,7 +6,7 @@ use super::table::{self, Rows, fitted, left, right};
 use super::{Theme, bold, dim, elapsed};
 use crate::chart;
 use crate::command::services::draw::{
-    NO_SERVICES, PARTIAL_NOTE, response, results, status, uptime_cells, uptime_lines,
+    NO_SERVICES, PARTIAL_NOTE, cause_first, response, results, status, uptime_cells, uptime_lines,
 };
 use crate::command::top::past::RECENT;
 use crate::command::top::request::Slot;
@@ -56,7 +56,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
             day.into(),
             week.into(),
             month.into(),
-            Text::plain(&service.reason),
+            Text::plain(cause_first(&service.reason)),
         ]
     });
     match state.error(Slot::Services).filter(|_| is_live && state.outage().is_none()) {
@@ -74,7 +74,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
 pub(crate) fn page(state: &State, theme: &Theme, area: Rect) -> Vec<Text> {
     let Some(service) = state.selected_service() else { return vec![dim("No service is selected")] };
     let heading = bold(format!("{}  ", service.name)).then(status(service.status, theme.marks));
-    let mut lines = vec![heading.with(Style::Plain, format!("  {}", service.reason))];
+    let mut lines = vec![heading.with(Style::Plain, format!("  {}", cause_first(&service.reason)))];
     if let Some(error) = state.error(Slot::Service).filter(|_| state.outage().is_none()) {
         return [lines, vec![Text::new().with(Style::Bad, error)]].concat();
     }

@@ -73,7 +73,7 @@ fn every_view_draws_at_any_size() {
             top.wait_in_silence(silence);
             each_view(&mut top, &long, |top| {
                 for size in sizes {
-                    assert_eq!(top.buffer(size, true).area.width, size.0);
+                    assert_eq!(top.buffer(size.0, size.1, true).area.width, size.0);
                 }
             });
         }
@@ -87,7 +87,7 @@ fn every_view_draws_at_any_size() {
 fn control_characters_stay_text() {
     let hostile = "\u{1b}[31m\u{202e}\u{9b}\u{7}\n";
     each_view(&mut outage(3, hostile), hostile, |top| {
-        let buffer = top.buffer((200, 55), true);
+        let buffer = top.buffer(200, 55, true);
         let mut characters = buffer.content.iter().flat_map(|cell| cell.symbol().chars());
         assert_eq!(characters.find(|c| c.is_control() || *c == '\u{202e}'), None);
         let screen = top.screen((200, 55));
@@ -98,7 +98,7 @@ fn control_characters_stay_text() {
 #[test]
 fn no_color_changes_only_the_colors() {
     each_view(&mut outage(3, "NodeDown"), "sshd", |top| {
-        let [plain, colored] = [false, true].map(|color| top.buffer(SMALL, color).content);
+        let [plain, colored] = [false, true].map(|color| top.buffer(SMALL.0, SMALL.1, color).content);
         assert!(plain.iter().all(|cell| (cell.fg, cell.bg) == (Color::Reset, Color::Reset)));
         assert!(colored.iter().any(|cell| cell.fg != Color::Reset));
         assert!(plain.iter().zip(&colored).all(|(a, b)| a.symbol() == b.symbol()));
@@ -143,7 +143,7 @@ fn silenced_alert_is_marked_and_found() {
 fn widest_rate_is_not_clipped() {
     let mut top = Top::new(1, "[[metric]]\nname = 'CPU Usage'\nexpr = 'x'\nunit = 'bytes/s'");
     let end = top.state.time();
-    top.state.histories[0].merge((end, end), [(end, 1023.5 * 1024.0)].into_iter());
+    top.state.histories[0].merge(end, end, [(end, 1023.5 * 1024.0)].into_iter());
     top.assert_shows(SMALL, &["1023.5 KiB/s"]);
 }
 

@@ -124,7 +124,7 @@ impl Top {
         self.answer(Slot::Metrics(0), Ok(Response::Series(result(vec![cpu]))));
     }
 
-    pub(crate) fn buffer(&self, (width, height): (u16, u16), color: bool) -> Buffer {
+    pub(crate) fn buffer(&self, width: u16, height: u16, color: bool) -> Buffer {
         let theme =
             Theme { color, marks: Marks { unicode: true, width: None }, zone: jiff::tz::TimeZone::UTC };
         let mut terminal = ratatui::Terminal::new(TestBackend::new(width, height)).unwrap();
@@ -134,7 +134,7 @@ impl Top {
 
     /// The screen, with runs of spaces collapsed.
     pub(crate) fn screen(&self, size: (u16, u16)) -> String {
-        let buffer = self.buffer(size, true);
+        let buffer = self.buffer(size.0, size.1, true);
         let rows = buffer.content.chunks(size.0.into());
         let rows = rows.map(|row| row.iter().map(|cell| cell.symbol()).collect::<String>());
         let collapse =

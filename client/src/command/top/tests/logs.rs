@@ -52,7 +52,7 @@ fn search_runs_on_the_aggregator_once_confirmed() {
     top.keys("\nff");
     assert_eq!(query(&top), r#"{node="n1"} |~ "(?i)timeout" | detected_level=~"error|critical|fatal""#);
     top.input(Input::Logs(FeedEvent::Stored(page([line(1, "error", "界 Timeout!")], false))));
-    let buffer = top.buffer(SMALL, false);
+    let buffer = top.buffer(SMALL.0, SMALL.1, false);
     let reversed =
         buffer.content.iter().skip(4 * 80).filter(|cell| cell.modifier.contains(Modifier::REVERSED));
     assert_eq!(reversed.map(|cell| cell.symbol()).collect::<String>(), "Timeout");

@@ -159,7 +159,7 @@ fn action_that_would_be_refused_is_not_offered() {
 fn trend_agrees_with_the_current_value() {
     let trend = |values: [f64; 3]| {
         let (mut history, times) = (History::default(), [970, 995, 1000].map(Stamp::from_secs));
-        history.merge((times[0], times[2]), times.into_iter().zip(values));
+        history.merge(times[0], times[2], times.into_iter().zip(values));
         history.trend(&Unit::BytesPerSecond)
     };
     assert_eq!(trend([100.0, 900.0, 900.0]), Some(Trend::Up));
