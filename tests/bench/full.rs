@@ -1,4 +1,4 @@
-//! Full-size fleet and failure detection benchmarks. `tests/load` and `tests/faults` have the short versions.
+//! Full-size fleet and failure detection benchmarks. `tests/load.rs` and `tests/faults` have the short versions.
 
 use crate::report::Figure;
 use quorate_tests::measure::fleet::{Outcome, Plan};

@@ -182,18 +182,18 @@ impl Proxy {
         let mut connections = JoinSet::new();
         while let Ok((near, _)) = listener.accept().await {
             while connections.try_join_next().is_some() {}
-            let listener = self.weather.borrow().admission;
+            let admission = self.weather.borrow().admission;
             let number = self.counters.accepted.fetch_add(1, Relaxed);
-            connections.spawn(self.clone().connection(near, number, listener));
+            connections.spawn(self.clone().connection(near, number, admission));
         }
     }
 
-    async fn connection(mut self, mut near: TcpStream, number: u64, listener: Admission) {
+    async fn connection(mut self, mut near: TcpStream, number: u64, admission: Admission) {
         self.counters.open.fetch_add(1, Relaxed);
         let _open = Open(self.counters.clone());
         self.resets.mark_unchanged();
         let mut resets = self.resets.clone();
-        match listener {
+        match admission {
             Admission::Reset => reset(&near),
             Admission::Swallow => {
                 tokio::select! {
@@ -202,7 +202,7 @@ impl Proxy {
                 }
             }
             Admission::Open | Admission::Hold => {
-                if listener == Admission::Hold {
+                if admission == Admission::Hold {
                     self.weather.wait_for(|weather| weather.admission != Admission::Hold).await.ok();
                 }
                 let Ok(far) = TcpStream::connect(&self.target).await else { return reset(&near) };

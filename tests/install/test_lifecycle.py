@@ -17,7 +17,7 @@ path = "/var/log/quorate/alerts.log"
 
 def readme_commands():
     readme = (REPOSITORY / "README.md").read_text()
-    block = re.search(r"^## Install$.*?^```sh\n(.*?)^```", readme, re.DOTALL | re.MULTILINE)
+    block = re.search(r"^```sh\n(sudo apt install .*?)^```", readme, re.DOTALL | re.MULTILINE)
     lines = (line.partition("#")[0].strip() for line in block[1].splitlines())
     return [line for line in lines if line]
 

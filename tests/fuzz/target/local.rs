@@ -284,9 +284,9 @@ fn notify(input: &[u8]) -> u64 {
     notifier.notify(&[State::Status(&text), State::Watchdog]);
     let mut datagram = [0; 8192];
     let length = socket.recv(&mut datagram).unwrap();
-    let text = std::str::from_utf8(&datagram[..length]).expect("text");
-    let lines: Vec<&str> = text.split_terminator('\n').collect();
-    assert!(lines.len() == 2 && lines[0].starts_with("STATUS=") && lines[1] == "WATCHDOG=1", "{text:?}");
+    let received = std::str::from_utf8(&datagram[..length]).expect("received");
+    let lines: Vec<&str> = received.split_terminator('\n').collect();
+    assert!(lines.len() == 2 && lines[0].starts_with("STATUS=") && lines[1] == "WATCHDOG=1", "{received:?}");
     let named = [("NOTIFY_SOCKET", format!("@{text}"))];
     let named = Notifier::from_environment(&named.into_iter().collect());
     ended(&named.map(drop), |()| 1) ^ u64::from(lines[0].len().ilog2())

@@ -85,11 +85,11 @@ const NOTED_NS: i64 = 20_000_000;
 
 impl Inner {
     fn forget_oldest(&mut self) {
-        let closed = self.epochs.iter().filter(|(_, request)| request.ledger.is_closed());
+        let closed = self.epochs.iter().filter(|(_, frames)| frames.ledger.is_closed());
         let mut closed: Vec<Epoch> = closed.map(|(epoch, _)| *epoch).collect();
         closed.truncate(closed.len().saturating_sub(ENDED_MAX));
-        for request in closed.iter().filter_map(|epoch| self.epochs.remove(epoch)) {
-            self.past.add(&request.settled.unwrap_or_else(|| request.ledger.tally()));
+        for frames in closed.iter().filter_map(|epoch| self.epochs.remove(epoch)) {
+            self.past.add(&frames.settled.unwrap_or_else(|| frames.ledger.tally()));
         }
     }
 }
@@ -117,7 +117,7 @@ impl Delivery {
             for lost in unreplicated {
                 inner.epochs.entry(lost.epoch).or_default().unreplicated = Some(lost);
             }
-            inner.epochs.values_mut().for_each(|request| request.is_inherited = true);
+            inner.epochs.values_mut().for_each(|frames| frames.is_inherited = true);
         });
     }
 
@@ -129,15 +129,14 @@ impl Delivery {
             for one in held {
                 inner.epochs.entry(one.epoch).or_default();
             }
-            for (known, request) in inner.epochs.iter_mut().filter(|(_, request)| !request.ledger.is_closed())
-            {
+            for (known, frames) in inner.epochs.iter_mut().filter(|(_, frames)| !frames.ledger.is_closed()) {
                 let ranges = held.iter().filter(|held| held.epoch == *known);
-                let lost = request.hold(ranges.map(|held| (held.first, held.last)).collect());
-                lost.into_iter().for_each(|range| self.miss(*known, request, range));
+                let lost = frames.hold(ranges.map(|held| (held.first, held.last)).collect());
+                lost.into_iter().for_each(|range| self.miss(*known, frames, range));
             }
             let is_held = |known: &Epoch| *known == epoch || held.iter().any(|held| held.epoch == *known);
             let ended = inner.epochs.iter_mut().filter(|(known, _)| !is_held(known));
-            ended.for_each(|(known, request)| self.end(*known, request));
+            ended.for_each(|(known, frames)| self.end(*known, frames));
             inner.forget_oldest();
         });
     }
@@ -147,10 +146,10 @@ impl Delivery {
         self.with(|inner| inner.epochs.contains_key(&epoch))
     }
 
-    fn end(&self, epoch: Epoch, request: &mut EpochFrames) {
-        if !request.ledger.is_closed() {
-            request.is_over = true;
-            request.ledger.close(request.cause);
+    fn end(&self, epoch: Epoch, frames: &mut EpochFrames) {
+        if !frames.ledger.is_closed() {
+            frames.is_over = true;
+            frames.ledger.close(frames.cause);
             self.store.end(self.node, epoch);
         }
     }
@@ -209,23 +208,23 @@ impl Delivery {
             {
                 *behind = *at;
             }
-            let request = inner.epochs.entry(epoch).or_default();
+            let frames = inner.epochs.entry(epoch).or_default();
             if let Some(cause) = frame.outside {
                 if let Some(content) = content {
                     self.keep(content, None);
                 }
                 let range = SeqRange { first: frame.seq, last: frame.seq };
-                self.lose(epoch, cause, request, range, frame.collected_total);
+                self.lose(epoch, cause, frames, range, frame.collected_total);
                 return Ok(Arrival::Known);
             }
-            let (arrival, lost) = request.arrive(frame.seq, &frame.origin(epoch))?;
+            let (arrival, lost) = frames.arrive(frame.seq, &frame.origin(epoch))?;
             let origin = (arrival == Arrival::New).then(|| frame.origin(epoch));
             let is_taken = match (content, origin) {
                 (Some(content), origin) => self.keep(content, origin),
                 (None, Some(origin)) => self.store.beat(self.node, frame.seq, origin),
                 (None, None) => true,
             };
-            lost.into_iter().for_each(|range| self.miss(epoch, request, range));
+            lost.into_iter().for_each(|range| self.miss(epoch, frames, range));
             if origin.is_some() && !is_taken {
                 self.set_back_to_store(inner);
                 return Ok(Arrival::NOT_STORED);
@@ -244,17 +243,17 @@ impl Delivery {
     pub fn lost(&self, loss: Loss) {
         let Loss { epoch, first, last, collected_total, cause } = loss;
         self.with(|inner| {
-            let request = inner.epochs.entry(epoch).or_default();
-            request.cause = cause.into();
-            self.lose(epoch, request.cause, request, SeqRange { first, last }, collected_total);
+            let frames = inner.epochs.entry(epoch).or_default();
+            frames.cause = cause.into();
+            self.lose(epoch, frames.cause, frames, SeqRange { first, last }, collected_total);
         });
     }
 
     /// Records frames that are lost without a declared cause.
-    fn miss(&self, epoch: Epoch, request: &mut EpochFrames, range: SeqRange) {
-        for (part, cause) in request.blamed(range) {
-            let known = request.unreplicated.filter(|lost| lost.range.last == part.last);
-            self.lose(epoch, cause, request, part, known.map_or(0, |lost| lost.collected_total));
+    fn miss(&self, epoch: Epoch, frames: &mut EpochFrames, range: SeqRange) {
+        for (part, cause) in frames.blamed(range) {
+            let known = frames.unreplicated.filter(|lost| lost.range.last == part.last);
+            self.lose(epoch, cause, frames, part, known.map_or(0, |lost| lost.collected_total));
         }
     }
 
@@ -262,12 +261,12 @@ impl Delivery {
         &self,
         epoch: Epoch,
         cause: Cause,
-        request: &mut EpochFrames,
+        frames: &mut EpochFrames,
         range: SeqRange,
         collected_total: u64,
     ) {
         // If the ledger has too many holes, the range is closed with its neighbours when the agent declares it again.
-        if range.first <= range.last && request.ledger.lose(range, cause, collected_total).is_ok() {
+        if range.first <= range.last && frames.ledger.lose(range, cause, collected_total).is_ok() {
             self.store.close(self.node, Lost { epoch, range, cause, collected_total });
         }
     }
@@ -282,8 +281,8 @@ impl Delivery {
     pub fn counts(&self) -> Counts {
         self.with(|inner| {
             let mut all = inner.past;
-            inner.epochs.values().for_each(|request| all.add(&request.ledger.tally()));
-            let waiting: u64 = inner.epochs.values().map(|request| request.ledger.waiting()).sum();
+            inner.epochs.values().for_each(|frames| all.add(&frames.ledger.tally()));
+            let waiting: u64 = inner.epochs.values().map(|frames| frames.ledger.waiting()).sum();
             Counts { collected: all.all() + waiting, stored: all.stored, dropped: all.dropped().collect() }
         })
     }
@@ -292,11 +291,11 @@ impl Delivery {
     pub fn durable_counts(&self) -> Counts {
         self.with(|inner| {
             let (mut all, mut waiting) = (inner.past, 0);
-            for (epoch, request) in &mut inner.epochs {
-                let tally = request.settled.unwrap_or_else(|| {
+            for (epoch, frames) in &mut inner.epochs {
+                let tally = frames.settled.unwrap_or_else(|| {
                     let ledger = self.store.durable(self.node, *epoch);
                     waiting += ledger.waiting();
-                    request.settled = ledger.is_closed().then(|| ledger.tally());
+                    frames.settled = ledger.is_closed().then(|| ledger.tally());
                     ledger.tally()
                 });
                 all.add(&tally);
@@ -325,19 +324,19 @@ impl Delivery {
     }
 
     fn set_back_to_store(&self, inner: &mut Inner) {
-        inner.epochs.values_mut().for_each(|request| request.ledger = Default::default());
+        inner.epochs.values_mut().for_each(|frames| frames.ledger = Default::default());
         for (epoch, ledger) in self.store.known(self.node) {
             inner.epochs.entry(epoch).or_default().ledger = ledger;
         }
         // Reapply the losses implied by the last Hello, which is not repeated.
-        for (epoch, request) in &mut inner.epochs {
-            for range in request.unheld.clone() {
-                if request.ledger.admit(range.first, range.last) != Admission::Known {
-                    self.miss(*epoch, request, range);
+        for (epoch, frames) in &mut inner.epochs {
+            for range in frames.unheld.clone() {
+                if frames.ledger.admit(range.first, range.last) != Admission::Known {
+                    self.miss(*epoch, frames, range);
                 }
             }
-            if request.is_over {
-                self.end(*epoch, request);
+            if frames.is_over {
+                self.end(*epoch, frames);
             }
         }
     }
