@@ -49,7 +49,7 @@ pub fn conditions(record: &Record) -> Vec<Condition> {
     all
 }
 
-fn of_node(record: &Record, node: Name) -> [Condition; 4] {
+fn of_node(record: &Record, node: Name) -> [Condition; 5] {
     let (sampling_s, recovery_s) = (record.setup.sampling_s, NODE_RECOVERY_S);
     let dead = record.during(Kind::NodeDead(node));
     // Alerts on a node's own data neither start nor resolve while it is not up.
@@ -71,7 +71,14 @@ fn of_node(record: &Record, node: Name) -> [Condition; 4] {
     let logs =
         measured(&["ErrorLines"], Kind::LogErrors(node), LOG_RANGE_S, (INTERVAL_S + 5, INTERVAL_S + 5));
     let full = record.when(|kind| kind == Kind::AgentDiskFull(node) || kind == Kind::AggregatorDiskFull);
+    // A round that neither the spool nor the aggregator takes is lost, and the alert counts the last 15 minutes.
+    let (unspooled, unstored) =
+        (record.during(Kind::AgentDiskFull(node)), record.during(Kind::AggregatorDiskFull));
+    let unreachable = extended(&record.downtime(), START_GRACE_S);
+    let lost = record.timeline(|at| unspooled[at] && (unreachable[at] || unstored[at]));
     [
+        Condition::permitted(&["SamplesDropped"], node, extended(&lost, 900 + 3 * sampling_s + 60))
+            .within(0, 120),
         Condition::required(&["NodeDown"], node, dead).within(2, recovery_s),
         // A new leader has no earlier samples, and the rule reads a minute further back than the lookback.
         Condition {

@@ -24,6 +24,8 @@ use tokio::sync::watch;
 
 /// Capacity of the queue, in batches.
 const ROUNDS_MAX: usize = 64;
+/// How far batches with the same time may push each other forward.
+const CROWDED_MS_MAX: i64 = 100;
 /// The series limit: a base, plus an allowance per node.
 const SERIES_MAX: usize = 20_000;
 const SERIES_PER_NODE_MAX: usize = 100;
@@ -93,23 +95,24 @@ pub(super) fn run(inbox: &Receiver<InternalBatch>, intake: &Intake, fleet: &watc
     }
 }
 
-/// The series in each source's previous batch.
+/// The time in milliseconds and the series of each source's previous batch.
 #[derive(Debug, Default)]
-pub(super) struct Sources(HashMap<Arc<str>, HashSet<SeriesSpec>>);
+pub(super) struct Sources(HashMap<Arc<str>, (i64, HashSet<SeriesSpec>)>);
 
 impl Sources {
     /// The samples of a batch, plus stale markers for the series that are no longer in it.
     pub(super) fn whole(&mut self, InternalBatch { source, at, values }: InternalBatch) -> Vec<Incoming> {
+        let (last_ms, before) = self.0.remove(&source).unwrap_or((i64::MIN, HashSet::new()));
+        // A series has one value per millisecond, and an alert can change its state twice within one.
+        let is_taken = (0..CROWDED_MS_MAX).contains(&last_ms.saturating_sub(at.as_millis()));
+        let at = if is_taken { WallTime((last_ms + 1).saturating_mul(1_000_000)) } else { at };
         let one = |spec, value| Incoming { spec, samples: vec![Sample { at, value }] };
         let messages: Vec<Incoming> =
             values.into_iter().map(|it| one(series(it.metric, it.labels), it.value)).collect();
         let now: HashSet<SeriesSpec> = messages.iter().map(|incoming| incoming.spec.clone()).collect();
-        let before = self.0.remove(&source).unwrap_or_default();
         let ended = before.into_iter().filter(|spec| !now.contains(spec)).map(|spec| one(spec, STALE));
         let whole = messages.into_iter().chain(ended).collect();
-        if !now.is_empty() {
-            self.0.insert(source, now);
-        }
+        self.0.insert(source, (at.as_millis(), now));
         whole
     }
 }

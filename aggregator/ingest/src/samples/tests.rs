@@ -152,6 +152,17 @@ fn series_missing_from_batch_is_marked_stale() {
 }
 
 #[test]
+fn batches_in_one_millisecond_do_not_conflict() {
+    let mut sources = internal_writer::Sources::default();
+    let times = [(5, 1), (5, 0), (5, 1), (9, 1)].map(|(ms, count)| {
+        let values = vec![Value { metric: "x".into(), labels: Labels::default(), value: 1.0 }; count];
+        let batch = InternalBatch { source: "a".into(), at: WallTime(ms * 1_000_000), values };
+        sources.whole(batch)[0].samples[0].at.as_millis()
+    });
+    assert_eq!(times, [5, 6, 7, 9]);
+}
+
+#[test]
 fn internal_samples_are_stored_and_marked_stale() {
     let store = Arc::new(Db::default());
     let intake = Intake::new(store.clone());
