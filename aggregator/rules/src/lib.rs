@@ -9,7 +9,6 @@
 //! expands labels and annotations. Expressions are PromQL or, in a [`LogRule`], LogQL.
 
 pub mod config;
-pub mod document;
 pub mod field_reader;
 mod files;
 mod load;
@@ -34,6 +33,7 @@ pub use load::{load, load_with_warnings, parse, read, revise, shipped, test_text
 pub use log_rule::{Language, LogExpr, LogRecover, LogRule};
 pub use overlay::{beside, called};
 pub use parser::meaning;
+pub use quorate_document as document;
 pub use template::{Template, TemplateData};
 pub use threshold::Threshold;
 

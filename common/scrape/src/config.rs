@@ -5,14 +5,15 @@
 pub(crate) mod client;
 pub(crate) mod fields;
 pub(crate) mod job;
+mod job_table;
 pub(crate) mod node;
 
-pub use node::Node;
+pub use job_table::JobTable;
 
 use crate::discovery::matching_files;
 use fields::Fields;
 use job::{Defaults, Job};
-use node::Invalid;
+use node::{Invalid, Node};
 use quorate_common::config::{ConfigError, Loaded, Problem};
 use quorate_common::program::print;
 use std::io::Write;
@@ -37,7 +38,7 @@ pub struct Config {
     /// A Prometheus configuration file whose `scrape_configs` are scraped, relative to this file. Empty for none.
     pub config_file: PathBuf,
     /// Jobs, with the keys of Prometheus' `scrape_configs`. `docs/scraping.md` lists them.
-    pub scrape_configs: Vec<Node>,
+    pub scrape_configs: Vec<JobTable>,
     /// The most series of all targets together. Only the aggregator uses it: an agent's quota is the aggregator's
     /// `limits.agent.application_series_max`.
     pub series_max: usize,
@@ -75,7 +76,7 @@ impl Config {
         }
         if !self.scrape_configs.is_empty() {
             let place = loaded.place("scrape.scrape_configs").unwrap_or_else(|| "[scrape]".to_owned());
-            for node in &self.scrape_configs {
+            for JobTable(node) in &self.scrape_configs {
                 let first = jobs.invalid.len();
                 jobs.add(std::slice::from_ref(node), &place, dir, &defaults);
                 if let Some((name, problem)) = jobs.invalid.get_mut(first) {
@@ -129,15 +130,15 @@ impl Jobs {
     }
 
     fn read_main_file(&mut self, path: &Path) -> Result<Defaults, Problem> {
-        let main = Node::read_text(path).and_then(|text| self.add_main(&text, path));
+        let main = node::read_text(path).and_then(|text| self.add_main(&text, path));
         let (defaults, patterns) = main.map_err(|error| problem(path, error))?;
         let dir = path.parent().unwrap_or(Path::new(""));
         for pattern in patterns {
             let files = matching_files(dir, &pattern);
-            let files = files.map_err(|message| problem(path, Invalid { line: 0, message }))?;
+            let files = files.map_err(|message| problem(path, node::in_file(message)))?;
             if files.is_empty() {
                 let message = format!("no file matches `{pattern}` of `scrape_config_files`");
-                self.notes.push(problem(path, Invalid { line: 0, message }));
+                self.notes.push(problem(path, node::in_file(message)));
             }
             for file in files {
                 self.read_job_file(&file, &defaults).map_err(|error| problem(&file, error))?;
@@ -148,7 +149,7 @@ impl Jobs {
 
     /// Returns the global settings and the patterns of further files.
     fn add_main(&mut self, text: &str, path: &Path) -> Result<(Defaults, Vec<String>), Invalid> {
-        let root = Node::from_yaml(text)?;
+        let root = node::from_yaml(text)?;
         let (mut fields, mut defaults) = (Fields::of(&root, "the file")?, Defaults::default());
         if let Some(mut global) = fields.table("global")? {
             defaults = defaults.overridden(&mut global)?;
@@ -162,7 +163,7 @@ impl Jobs {
     }
 
     fn read_job_file(&mut self, path: &Path, defaults: &Defaults) -> Result<(), Invalid> {
-        let root = Node::from_yaml(&Node::read_text(path)?)?;
+        let root = node::from_yaml(&node::read_text(path)?)?;
         self.add_from_file(Fields::of(&root, "the file")?, path, defaults)
     }
 
@@ -177,7 +178,7 @@ impl Jobs {
         let present: Vec<String> = present.map(|key| format!("`{key}`")).collect();
         if !present.is_empty() {
             let message = format!("ignoring {}: only scrape settings are read", present.join(", "));
-            self.notes.push(problem(path, Invalid { line: 0, message }));
+            self.notes.push(problem(path, node::in_file(message)));
         }
     }
 
@@ -192,7 +193,8 @@ impl Jobs {
                 Ok(job) => self.valid.push(Arc::new(job)),
                 Err(error) => {
                     let message = format!("skipping scrape job `{}`: {}", name.escape_debug(), error.message);
-                    self.invalid.push((name.to_owned(), Problem { place: error.place(file), message }));
+                    self.invalid
+                        .push((name.to_owned(), Problem { place: node::place(&error, file), message }));
                 }
             }
         }
@@ -208,7 +210,7 @@ fn toml_place(list: &str, name: &str) -> Option<String> {
 }
 
 fn problem(path: &Path, error: Invalid) -> Problem {
-    Problem { place: error.place(&path.display().to_string()), message: error.message }
+    Problem { place: node::place(&error, &path.display().to_string()), message: error.message }
 }
 
 #[cfg(test)]

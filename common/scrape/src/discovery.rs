@@ -1,7 +1,7 @@
 //! Finds target groups: in `static_configs`, and in the files of `file_sd_configs`.
 
 use crate::config::fields::{Fields, list, text};
-use crate::config::node::{Invalid, Node};
+use crate::config::node::{self, Invalid, Node};
 use crate::relabel::LabelMap;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -154,10 +154,10 @@ impl TargetFile {
             return false;
         }
         let name = path.display().to_string();
-        let read = Node::read_text(path).and_then(|text| match text.trim() {
+        let read = node::read_text(path).and_then(|text| match text.trim() {
             // A writer that does not rename has just truncated it.
             "" if name.to_lowercase().ends_with(".json") => {
-                Err(Invalid { line: 0, message: "the file is empty: write `[]` for no targets".to_owned() })
+                Err(node::in_file("the file is empty: write `[]` for no targets".to_owned()))
             }
             _ => groups(&text),
         });
@@ -170,7 +170,7 @@ impl TargetFile {
                 true
             }
             Err(error) => {
-                let error = format!("{}: {}", error.place(&name), error.message);
+                let error = format!("{}: {}", node::place(&error, &name), error.message);
                 self.version = None;
                 self.error.replace(error.clone()) != Some(error)
             }
@@ -179,7 +179,7 @@ impl TargetFile {
 }
 
 fn groups(text: &str) -> Result<Vec<TargetGroup>, Invalid> {
-    let root = Node::from_yaml(text)?;
+    let root = node::from_yaml(text)?;
     let groups = list(&root, "").map_err(|_| root.invalid("expected a list of target groups"))?;
     groups.iter().map(TargetGroup::read).collect()
 }
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn follows_files_and_keeps_the_targets_of_a_broken_one() {
         let dir = tempfile::Builder::new().prefix("sd[1]").tempdir().unwrap();
-        let source = Node::from_yaml("files: ['*.json', '*.yml', 'a.json']").unwrap();
+        let source = node::from_yaml("files: ['*.json', '*.yml', 'a.json']").unwrap();
         let (sources, mut files) =
             ([FileDiscovery::read(&source, dir.path()).unwrap()], TargetFiles::default());
         let mut check = |name: &str, text: Option<&str>, expect: (&str, usize)| {
@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn names_missing_files_and_directories() {
         let dir = tempfile::tempdir().unwrap();
-        let source = Node::from_yaml("files: ['a.json', 'gone/*.yml', '*.yml']").unwrap();
+        let source = node::from_yaml("files: ['a.json', 'gone/*.yml', '*.yml']").unwrap();
         let warnings = file_warnings(&[FileDiscovery::read(&source, dir.path()).unwrap()]);
         let expect =
             ["a.json: failed to read targets", "gone: failed to read", "*.yml: no target file matches"];

@@ -2,7 +2,7 @@
 //! and staleness are those of any other target.
 
 use crate::config::fields::{Fields, text};
-use crate::config::node::{Invalid, Node};
+use crate::config::node::{self, Invalid, Node};
 use crate::error::ScrapeError;
 use quorate_common::model::label::{Labels, check_metric_name, is_legacy_metric_name, is_legacy_name};
 use serde_json::Value;
@@ -46,7 +46,7 @@ pub fn map_json(metrics: &str, document: &[u8]) -> Result<String, String> {
     let read = |root: Node| {
         crate::config::fields::list(&root, "json_metrics")?.iter().map(JsonMetric::read).collect()
     };
-    let metrics: Vec<JsonMetric> = Node::from_yaml(metrics).and_then(read).map_err(|error| error.message)?;
+    let metrics: Vec<JsonMetric> = node::from_yaml(metrics).and_then(read).map_err(|error| error.message)?;
     let mut out = String::new();
     let emit = |line: &str| {
         out.push_str(line);

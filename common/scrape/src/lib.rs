@@ -20,7 +20,9 @@ mod scraper;
 mod target;
 pub mod textfile;
 
-pub use config::{Config, Jobs, Node};
+#[doc(hidden)]
+pub use config::JobTable as Node;
+pub use config::{Config, JobTable, Jobs};
 pub use scraper::{Destination, Scraper};
 
 /// The parsers on their own, for fuzzing.

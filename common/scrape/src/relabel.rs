@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     fn check(rule: &str) -> String {
-        let rule = match Rule::read(&Node::from_yaml(rule).unwrap()) {
+        let rule = match Rule::read(&crate::config::node::from_yaml(rule).unwrap()) {
             Ok(rule) => rule,
             Err(error) => return error.message,
         };

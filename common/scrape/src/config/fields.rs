@@ -3,34 +3,41 @@
 use super::node::{Invalid, Node, Value};
 use quorate_common::config::nearest;
 use quorate_common::quantity::Period;
+use std::collections::HashSet;
 use std::time::Duration;
 
 /// The keys of a table.
 pub(crate) struct Fields<'a> {
     pub node: &'a Node,
-    pairs: &'a [(String, Node)],
+    pairs: Vec<(&'a str, &'a Node)>,
     known: Vec<&'static str>,
 }
 
 impl<'a> Fields<'a> {
     pub(crate) fn of(node: &'a Node, what: &str) -> Result<Fields<'a>, Invalid> {
         let pairs = match &node.value {
-            Value::Map(pairs) => &pairs[..],
-            Value::Null => &[],
+            Value::Table(pairs) => &pairs[..],
+            Value::Nothing => &[],
             _ => return Err(node.invalid(format!("{what} must be a table of keys and values"))),
         };
+        let mut seen = HashSet::new();
+        let pair = |(key, value): &'a (Node, Node)| match text(key, "a key")? {
+            name if seen.insert(name) => Ok((name, value)),
+            name => Err(key.invalid(format!("`{}` is written twice", name.escape_debug()))),
+        };
+        let pairs = pairs.iter().map(pair).collect::<Result<_, _>>()?;
         Ok(Fields { node, pairs, known: Vec::new() })
     }
 
     /// The value of a key, unless it is absent or null.
     pub(crate) fn get(&mut self, key: &'static str) -> Option<&'a Node> {
-        self.written(key).filter(|node| node.value != Value::Null)
+        self.written(key).filter(|node| node.value != Value::Nothing)
     }
 
     /// The value of a key, even if it is null.
     pub(crate) fn written(&mut self, key: &'static str) -> Option<&'a Node> {
         self.known.push(key);
-        self.pairs.iter().find(|(name, _)| name == key).map(|(_, node)| node)
+        self.pairs.iter().find(|(name, _)| *name == key).map(|(_, node)| *node)
     }
 
     /// A scalar, converted by `parse`. `expected` describes what it accepts.
@@ -103,17 +110,18 @@ impl<'a> Fields<'a> {
     }
 
     /// A table whose keys the user chooses.
-    pub(crate) fn pairs(&mut self, key: &'static str) -> Result<&'a [(String, Node)], Invalid> {
-        Ok(self.table(key)?.map_or(&[], |table| table.pairs))
+    pub(crate) fn pairs(&mut self, key: &'static str) -> Result<Vec<(String, Node)>, Invalid> {
+        let pairs = self.table(key)?.into_iter().flat_map(|table| table.pairs);
+        Ok(pairs.map(|(name, node)| (name.to_owned(), node.clone())).collect())
     }
 
     /// The keys that were not read. An empty value asks for nothing, so it is not listed.
-    fn unread(&self) -> impl Iterator<Item = &'a (String, Node)> {
+    fn unread(&self) -> impl Iterator<Item = &(&'a str, &'a Node)> {
         let is_empty = |node: &Node| match &node.value {
             Value::List(items) => items.is_empty(),
-            value => *value == Value::Null,
+            value => *value == Value::Nothing,
         };
-        self.pairs.iter().filter(move |(key, node)| !self.known.contains(&key.as_str()) && !is_empty(node))
+        self.pairs.iter().filter(move |(key, node)| !self.known.contains(key) && !is_empty(node))
     }
 
     /// Fails on the first key that was not read.
@@ -133,8 +141,8 @@ impl<'a> Fields<'a> {
 
 pub(crate) fn text<'a>(node: &'a Node, key: &str) -> Result<&'a str, Invalid> {
     match &node.value {
-        Value::Scalar(text) | Value::Plain(text, _) => Ok(text),
-        Value::Null => Ok(""),
+        Value::Scalar(text) => Ok(text),
+        Value::Nothing => Ok(""),
         _ => Err(node.invalid(format!("`{key}`: expected a single value, not a list or table"))),
     }
 }
@@ -142,7 +150,7 @@ pub(crate) fn text<'a>(node: &'a Node, key: &str) -> Result<&'a str, Invalid> {
 pub(crate) fn list<'a>(node: &'a Node, key: &str) -> Result<&'a [Node], Invalid> {
     match &node.value {
         Value::List(items) => Ok(items),
-        Value::Null => Ok(&[]),
+        Value::Nothing => Ok(&[]),
         _ => Err(node.invalid(format!("`{key}` must be a list"))),
     }
 }

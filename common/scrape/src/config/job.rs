@@ -2,6 +2,7 @@
 
 use super::client::ClientConfig;
 use super::fields::{Fields, list, text};
+use super::job_table::JobTable;
 use super::node::{Invalid, Node};
 use crate::discovery::{FileDiscovery, TargetGroup};
 use crate::json::JsonMetric;
@@ -76,7 +77,7 @@ pub(crate) struct Job {
     /// Not empty if the targets return JSON.
     pub json: Vec<JsonMetric>,
     /// With `settings`, everything that the job was made from.
-    source: (Node, PathBuf),
+    source: (JobTable, PathBuf),
 }
 
 impl Default for Defaults {
@@ -171,7 +172,7 @@ impl Job {
             relabel: each(&mut fields, "relabel_configs", Rule::read)?,
             metric_relabel: each(&mut fields, "metric_relabel_configs", Rule::read)?,
             json: each(&mut fields, "json_metrics", JsonMetric::read)?,
-            source: (node.clone(), dir.to_owned()),
+            source: (JobTable(node.clone()), dir.to_owned()),
         };
         fields.finish().map(|()| job)
     }

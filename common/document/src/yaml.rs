@@ -2,7 +2,7 @@
 //!
 //! An alias counts as the size of its expansion.
 
-use super::{DEPTH_MAX, DocumentError, Documents, FILE_BYTES_MAX, NODES_MAX, Node, Place, Value};
+use super::{DEPTH_MAX, DocumentError, Documents, FILE_BYTES_MAX, Node, Place, Value};
 use granit_parser::{ErrorKind, Event, Marker, Parser, ScalarStyle, ScanError};
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -13,10 +13,10 @@ const REPEATED_BYTES_MAX: usize = FILE_BYTES_MAX as usize;
 const REPARSED_BYTES_MAX: usize = 16 << 20;
 
 /// Parses the documents of a text, up to the first error.
-pub(crate) fn read(text: &str) -> Documents {
+pub(crate) fn read(text: &str, nodes_max: usize) -> Documents {
     let (mut text, mut reparsed_bytes) = (Cow::Borrowed(text), 0);
     loop {
-        let (mut builder, mut repaired) = (Builder::default(), None);
+        let (mut builder, mut repaired) = (Builder { nodes_max, ..Builder::default() }, None);
         let options = granit_parser::options! { block_scalar_eof_without_line_feed: true };
         let parsed = Parser::new_from_str_with_options(&text, options).try_for_each(|event| {
             let (event, span) = event.map_err(|error| {
@@ -84,6 +84,7 @@ struct Builder {
     /// Anchored nodes, each with its value count.
     anchors: HashMap<usize, (Node, usize)>,
     nodes: usize,
+    nodes_max: usize,
     repeated_bytes: usize,
 }
 
@@ -149,8 +150,8 @@ impl Builder {
 
     fn put(&mut self, node: Node, anchor: usize, nodes: usize) -> Result<(), String> {
         self.nodes += nodes;
-        if self.nodes > NODES_MAX {
-            return Err(format!("more than {NODES_MAX} values after expanding aliases"));
+        if self.nodes > self.nodes_max {
+            return Err(format!("more than {} values after expanding aliases", self.nodes_max));
         }
         if anchor > 0 {
             self.anchors.insert(anchor, (node.clone(), nodes));

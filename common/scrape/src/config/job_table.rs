@@ -1,0 +1,79 @@
+//! The keys of a job as they were written, for comparing and showing configurations.
+
+use super::node::{Node, Value};
+use quorate_document::Place;
+use serde::de::{Deserialize, Deserializer};
+use serde::ser::{Serialize, Serializer};
+use std::fmt;
+
+/// Keys whose values may hold credentials.
+const SECRET_KEYS: [&str; 5] = ["proxy_url", "password", "credentials", "bearer_token", "client_secret"];
+const SECRET_TABLES: [&str; 6] =
+    ["proxy_connect_header", "http_headers", "params", "labels", "tls_config", "oauth2"];
+
+/// The keys of a job. It prints and serializes without credentials, and compares without positions.
+#[derive(Clone)]
+pub struct JobTable(pub(crate) Node);
+
+fn is_same(one: &Node, other: &Node) -> bool {
+    match (&one.value, &other.value) {
+        (Value::List(a), Value::List(b)) => {
+            a.len() == b.len() && a.iter().zip(&**b).all(|(a, b)| is_same(a, b))
+        }
+        (Value::Table(a), Value::Table(b)) => {
+            a.len() == b.len() && a.iter().zip(&**b).all(|(a, b)| is_same(&a.0, &b.0) && is_same(&a.1, &b.1))
+        }
+        (a, b) => a == b,
+    }
+}
+
+impl PartialEq for JobTable {
+    fn eq(&self, other: &JobTable) -> bool {
+        is_same(&self.0, &other.0)
+    }
+}
+
+impl fmt::Debug for JobTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&serde_json::to_string(self).unwrap_or_default())
+    }
+}
+
+impl Serialize for JobTable {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let entry = |(key, value): &(Node, Node)| {
+            let is_secret = matches!(&key.value, Value::Scalar(key)
+                if SECRET_KEYS.contains(&&**key) || SECRET_TABLES.contains(&&**key));
+            (JobTable(key.clone()), JobTable(if is_secret { scalar("<secret>") } else { value.clone() }))
+        };
+        match &self.0.value {
+            Value::Nothing => serializer.serialize_unit(),
+            Value::Scalar(text) => serializer.serialize_str(text),
+            Value::List(items) => serializer.collect_seq(items.iter().cloned().map(JobTable)),
+            Value::Table(pairs) => serializer.collect_map(pairs.iter().map(entry)),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for JobTable {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<JobTable, D::Error> {
+        serde_json::Value::deserialize(deserializer).map(|value| JobTable(node(value)))
+    }
+}
+
+fn scalar(text: &str) -> Node {
+    Node { place: Place::default(), value: Value::Scalar(text.into()) }
+}
+
+fn node(value: serde_json::Value) -> Node {
+    let value = match value {
+        serde_json::Value::Null => Value::Nothing,
+        serde_json::Value::String(text) => Value::Scalar(text.into()),
+        serde_json::Value::Array(items) => Value::List(items.into_iter().map(node).collect()),
+        serde_json::Value::Object(pairs) => {
+            Value::Table(pairs.into_iter().map(|(key, value)| (scalar(&key), node(value))).collect())
+        }
+        other => Value::Scalar(other.to_string().into()),
+    };
+    Node { place: Place::default(), value }
+}
