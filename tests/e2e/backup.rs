@@ -67,6 +67,7 @@ async fn restored_aggregator_resumes_from_backup() {
     let running = format!("is in use by process {}", cluster.aggregator.pid);
     assert!(code == Some(1) && text.contains(&running), "{text}");
     assert_eq!(restore(&cluster, &["--check", archive]).await.0, Some(0));
+    assert_eq!(restore(&cluster, &["--check", archive, "--config", archive]).await.0, Some(0));
 
     let state = cluster.dir().join("aggregator");
     let cluster = elsewhere(cluster, &state, archive).await;

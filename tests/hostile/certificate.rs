@@ -205,7 +205,7 @@ async fn bad_chains(siege: &Siege, stolen: &Stolen) {
 async fn other_key_types(siege: &Siege, stolen: &Stolen) {
     for algorithm in [&rcgen::PKCS_ECDSA_P521_SHA512, &rcgen::PKCS_ED25519, &rcgen::PKCS_RSA_SHA256] {
         let config = stolen.client(Leaf { algorithm, ..Leaf::of("spiffe://quorate/agent/honest-0") });
-        let expect = (16, "node honest-0 was enrolled again with another key".to_owned());
+        let expect = (16, "node honest-0 was enrolled again with another key, or a restore brought back its old one; to use this key's host, enrol it with --replace".to_owned());
         assert_eq!(answer(siege, 13, &config).await, expect, "{algorithm:?}");
     }
     // A leaf with the registry's key and generation is valid, regardless of who created it.

@@ -48,7 +48,7 @@ pub async fn all(cluster: &Cluster) -> Vec<Caller> {
     let made = Made::new(cluster);
     let person = async |name: &str, role| credential(&cluster.person(name, role).await);
     let aggregator = Files::below(&cluster.dir().join("aggregator"), "server");
-    let replaced_text = "Unauthenticated node n4 was enrolled again with another key".to_owned();
+    let replaced_text = "Unauthenticated node n4 was enrolled again with another key, or a restore brought back its old one; to use this key's host, enrol it with --replace".to_owned();
     let aggregator_text = "Unauthenticated aggregator aggregator is not enrolled".to_owned();
     let list = [
         ("no certificate", None, Standing::Stranger("received fatal alert: CertificateRequired")),

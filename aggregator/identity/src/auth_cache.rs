@@ -12,6 +12,10 @@ use quorate_common::tls::{PeerCertificate, PeerError};
 use std::collections::HashMap;
 use std::sync::Arc;
 
+/// The registry cannot know which of two keys is newer.
+const REPLACE_ADVICE: &str =
+    ", or a restore brought back its old one; to use this key's host, enrol it with --replace";
+
 /// An immutable view of the registry.
 #[derive(Debug, Default)]
 pub struct AuthCache {
@@ -110,7 +114,7 @@ pub enum Denied {
         at: WallTime,
     },
     /// The name was enrolled again with another key.
-    #[error("{subject} was enrolled again with another key")]
+    #[error("{subject} was enrolled again with another key{}", if subject.starts_with("node ") { REPLACE_ADVICE } else { "" })]
     Replaced {
         /// `node n1` or `viewer alice`.
         subject: String,

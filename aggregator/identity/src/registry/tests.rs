@@ -137,7 +137,10 @@ async fn enrolled_name_requires_replace() {
     assert_eq!(access(&registry, "n1", KEY), "allowed");
     let id = registry.list_nodes().await.unwrap()[0].member.id;
     let again = enrol(&registry, node("n1", true), OTHER).await.unwrap().generation.unwrap();
-    assert_eq!(access(&registry, "n1", KEY), "node n1 was enrolled again with another key");
+    assert_eq!(
+        access(&registry, "n1", KEY),
+        "node n1 was enrolled again with another key, or a restore brought back its old one; to use this key's host, enrol it with --replace"
+    );
     assert_eq!(access_as(&registry, "n1", again, OTHER), "allowed");
     let row = &registry.list_nodes().await.unwrap()[0];
     assert_eq!((row.member.id, row.keys.generation), (id, again), "its history stays its own");

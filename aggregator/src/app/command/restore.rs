@@ -27,15 +27,18 @@ const SHOW_EVERY: Duration = Duration::from_millis(200);
 
 /// Runs `restore`.
 pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
-    let config = configure(&(&flags.common).into())?.value;
-    telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
-    // Opened first, because a backup that root took is not readable by the service user.
-    let file = open(&flags.from)?;
+    let config = configure(&(&flags.common).into()).map(|loaded| loaded.value);
+    let log = config.as_ref().map(|config| config.log).unwrap_or_default();
+    telemetry::start(log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
+    // A check needs no configuration.
     if flags.check {
-        let summary = check_opened((&flags.from, file)).map_err(|error| Failure::failed(&error))?;
+        let summary = check_opened((&flags.from, open(&flags.from)?)).map_err(|error| Failure::failed(&error))?;
         log_summary(&summary, "the backup is intact");
         return Ok(());
     }
+    let config = config?;
+    // Opened first, because a backup that root took is not readable by the service user.
+    let file = open(&flags.from)?;
     let dir = &config.state_dir;
     let postgres = match flags.keep_database {
         true => Some(database::required(&config, "--keep-database")?),

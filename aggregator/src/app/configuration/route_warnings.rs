@@ -1,22 +1,23 @@
-//! Finds routes that are valid but will miss the alerts that they were written for.
+//! Finds routes that are valid but will miss the alerts that they were written for, and receivers without a route.
 
 use quorate_notify::routing::{Route, RoutingConfig};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns each such route's name with a message.
-pub(crate) fn find<'a>(
-    routing: &'a RoutingConfig,
+/// Returns the configuration key of each, with a message.
+pub(crate) fn find(
+    routing: &RoutingConfig,
     external_labels: &BTreeMap<String, String>,
-) -> Vec<(&'a str, String)> {
+) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for route in routing.all() {
         let name = &*route.name;
+        let key = format!("notify.route.{name}");
         let mut earlier = routing.children(route.parent.as_deref()).take_while(|other| *other.name != *name);
         if let Some(other) = earlier.find(|other| other.is_last && covers(other, route)) {
             let other = &other.name;
             let fix = format!("move it above, or set `parent = \"{other}\"`");
             found.push((
-                name,
+                key.clone(),
                 format!("route {name} gets no alert, because route {other} takes them first: {fix}"),
             ));
         }
@@ -24,10 +25,17 @@ pub(crate) fn find<'a>(
         if let Some(label) = labels.find(|label| external_labels.contains_key(*label)) {
             let fix = "set it on the nodes and rule groups, or remove the matcher";
             found.push((
-                name,
+                key,
                 format!("route {name} matches `{label}`, but alerts do not get external labels: {fix}"),
             ));
         }
+    }
+    let routed = routing.all().iter().flat_map(|route| route.audience(u32::MAX));
+    let fallbacks = routing.receivers.values().filter_map(|policy| policy.fallback.clone());
+    let used: BTreeSet<_> = routed.chain(fallbacks).chain(routing.canaries.iter().cloned()).collect();
+    for name in routing.receivers.keys().filter(|name| !used.contains(*name)) {
+        let text = format!("no route names receiver {name}: add it to a route's `receivers`, or remove it");
+        found.push((format!("notify.receiver.{name}"), text));
     }
     found
 }
@@ -50,6 +58,22 @@ mod tests {
         let found = find(&routing, &[("site".to_owned(), "eu".to_owned())].into());
         let causes: Vec<&str> = found.iter().map(|(_, text)| text.split_once(':').unwrap().0).collect();
         assert_eq!(causes, expect, "{routes:?}");
+    }
+
+    #[test]
+    fn finds_receivers_that_nothing_names() {
+        let unused = |rest: &str| {
+            let receivers = ["a", "b"].map(|name| format!("[receiver.{name}.webhook]\nurl = 'https://example.com/'\n"));
+            let config = toml::from_str(&(receivers.concat() + rest)).unwrap();
+            let found = find(&RoutingConfig::new(&config).unwrap(), &BTreeMap::new());
+            found.into_iter().map(|(key, _)| key).collect::<Vec<_>>()
+        };
+        let route = "[[route]]\nname = 'r'\nreceivers = ['a']\n";
+        assert_eq!(unused(route), ["notify.receiver.b"]);
+        let step = "escalation = 'e'\n[[escalation]]\nname = 'e'\nstep = [{after = '5m', receivers = ['b']}]";
+        for rest in ["", &format!("{route}{step}"), &format!("{route}[receiver.a]\nfallback = 'b'")] {
+            assert_eq!(unused(rest), [""; 0], "{rest}");
+        }
     }
 
     #[test]
