@@ -99,7 +99,7 @@ fn drive_here(target: &Target, seed: u64, until: Until) -> Result<Report, Box<Fa
     for input in &pool {
         ways.insert(once(input).map_err(|problem| failure(target, problem, input, None))?);
     }
-    look(target, &pool).map_err(|(problem, input)| failure(target, problem, &input, None))?;
+    run_batch(target, &pool).map_err(|(problem, input)| failure(target, problem, &input, None))?;
     let (clock, mut mutator, mut runs) = (SystemClock, Mutator::new(seed), 0);
     let begin = clock.now().boot;
     while clock.now().boot.since(begin) < until.time && runs < until.runs {
@@ -115,7 +115,7 @@ fn drive_here(target: &Target, seed: u64, until: Until) -> Result<Report, Box<Fa
             batch.push(input);
             runs += 1;
         }
-        look(target, &batch).map_err(|(problem, input)| failure(target, problem, &input, Some(seed)))?;
+        run_batch(target, &batch).map_err(|(problem, input)| failure(target, problem, &input, Some(seed)))?;
         batch.clear();
     }
     Ok(Report { runs, elapsed: clock.now().boot.since(begin), ways: ways.len() })
@@ -154,7 +154,7 @@ fn text(panic: &(dyn std::any::Any + Send)) -> String {
 }
 
 /// Checks peak memory since the last check, and finds the input responsible if it is too high.
-fn look(target: &Target, batch: &[Vec<u8>]) -> Result<(), (String, Vec<u8>)> {
+fn run_batch(target: &Target, batch: &[Vec<u8>]) -> Result<(), (String, Vec<u8>)> {
     let taken = |peak: u64, resident: u64| peak.saturating_sub(resident);
     let (peak, resident) = memory();
     if taken(peak, resident) < MEMORY_MAX_KIB {

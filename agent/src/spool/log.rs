@@ -150,7 +150,7 @@ impl Log {
         if self.open.as_ref().is_some_and(Open::is_full) {
             self.close();
         }
-        let place = (self.disk.clone(), self.directory.as_path());
+        let place = segment::Location { disk: self.disk.clone(), directory: &self.directory };
         let open = match &mut self.open {
             Some(open) => open,
             None => self.open.insert(Open::begin(place, self.me, &self.base, tick.seq, &mut *self.rng)?),

@@ -81,10 +81,16 @@ pub(crate) struct Open {
     bytes_max: u64,
 }
 
+/// Where segments are stored.
+pub(crate) struct Location<'a> {
+    pub disk: Arc<dyn Disk>,
+    pub directory: &'a Path,
+}
+
 impl Open {
     /// Starts a segment with the series registered before frame `first`. The file is created with the first tick.
     pub(crate) fn begin(
-        (disk, directory): (Arc<dyn Disk>, &Path),
+        Location { disk, directory }: Location<'_>,
         (epoch, boot_id): (Epoch, [u8; 16]),
         base: &Catalogue,
         first: u64,

@@ -201,7 +201,7 @@ impl Engine {
                 biased;
                 () = shutdown.asked() => break,
                 written = effects::wait(&mut self.write) => self.settle(written),
-                Ok(()) = self.inputs.snapshots.changed() => self.look(),
+                Ok(()) = self.inputs.snapshots.changed() => self.apply_health(),
                 Ok(()) = self.inputs.rules.changed() => self.load(),
                 Some(outcome) = outcomes.recv() => {
                     workers.done(outcome.worker);

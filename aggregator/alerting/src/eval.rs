@@ -98,20 +98,37 @@ pub struct EvalContext<'a> {
 ///
 /// # Errors
 /// An expression fails, exceeds a limit or times out.
+pub fn evaluate_expr(
+    context: EvalContext<'_>,
+    queries: (&Query, Option<&Query>),
+    budget: &mut Budget<'_>,
+) -> Result<EvalResult, Error> {
+    let sources = Sources { context, prefetched: &Prefetched::default(), remote: Some(Extent::Configured) };
+    evaluate_named(sources, queries.0, queries.1, false, budget).map(|(result, _)| result)
+}
+
+#[doc(hidden)]
 pub fn look(
     context: EvalContext<'_>,
     queries: (&Query, Option<&Query>),
     budget: &mut Budget<'_>,
 ) -> Result<EvalResult, Error> {
-    let sources = (context, &Prefetched::default(), Some(Extent::Configured));
-    evaluate_named(sources, queries, false, budget).map(|(result, _)| result)
+    evaluate_expr(context, queries, budget)
 }
 
-/// Like [`look`]. Also returns the metric name of each result, for templates. The inputs lack the series that
+/// What an evaluation reads.
+pub(crate) struct Sources<'a> {
+    pub context: EvalContext<'a>,
+    pub prefetched: &'a Prefetched,
+    pub remote: Option<Extent>,
+}
+
+/// Like [`evaluate_expr`]. Also returns the metric name of each result, for templates. The inputs lack the series that
 /// `prefetched` has reduced; see [`Prefetched::add_inputs`].
 pub(crate) fn evaluate_named(
-    (context, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
-    (query, recover): (&Query, Option<&Query>),
+    Sources { context, prefetched, remote }: Sources<'_>,
+    query: &Query,
+    recover: Option<&Query>,
     is_keyed_by_name: bool,
     budget: &mut Budget<'_>,
 ) -> Result<(EvalResult, Vec<String>), Error> {
@@ -142,7 +159,7 @@ pub(crate) fn evaluate_named(
 ///
 /// # Errors
 /// A one-line description of the failure.
-pub fn ask(
+pub fn query(
     context: EvalContext<'_>,
     data_source: DataSource,
     text: &str,
@@ -150,6 +167,16 @@ pub fn ask(
 ) -> Result<Rows, String> {
     keyed(&query_rows(context, Some(Extent::Configured), data_source, text, budget)?, false)
         .map_err(|error| error.to_string())
+}
+
+#[doc(hidden)]
+pub fn ask(
+    context: EvalContext<'_>,
+    data_source: DataSource,
+    text: &str,
+    budget: &mut Budget<'_>,
+) -> Result<Rows, String> {
+    query(context, data_source, text, budget)
 }
 
 /// Runs a template's query. Health rules must not wait for the disk, so their templates cannot read stored series.

@@ -71,8 +71,13 @@ impl FastPath {
     }
 
     /// Evaluates the threshold rules; `None` for the others. `known` has the labels of each rule's alerts.
-    pub fn look(&mut self, context: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
+    pub fn evaluate(&mut self, context: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
         self.thresholds.evaluate(context, known)
+    }
+
+    #[doc(hidden)]
+    pub fn look(&mut self, context: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
+        self.evaluate(context, known)
     }
 
     /// Reads the series of the rules that have no result yet. Gives up once `is_late` returns true.

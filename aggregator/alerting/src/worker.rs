@@ -14,8 +14,8 @@ pub use pool::Workers;
 
 use crate::active_alerts::AlertContent;
 use crate::eval::{
-    ClusterContext, EvalContext, EvalResult, WriterActivity, evaluate_named, template_query, with_kept_name,
-    written,
+    ClusterContext, EvalContext, EvalResult, Sources, WriterActivity, evaluate_named, template_query,
+    with_kept_name, written,
 };
 use crate::fast_path::{FastPath, Prefetched};
 use crate::health_series::DataSource;
@@ -29,7 +29,6 @@ use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_promql::labels::NAME;
 use quorate_promql::{Budget, Error, LabelSet, Limits, Overrun, Stop};
-use quorate_query::remote::Extent;
 use quorate_rules::{Kind, LogRule, Rule};
 use quorate_tsdb::Select;
 use std::collections::HashMap;
@@ -183,10 +182,16 @@ fn run(
                     node_labels::use_keys(&mut evaluation, &context.world.snapshot);
                     find(rule, (evaluation, None), (context, options), &stop)
                 }
-                (None, Some(logql)) => evaluate_logs((rule, logql, known), context, logs, options, &stop),
-                (None, None) => {
-                    evaluate_prefetched((rule, known), (context, &prefetched, remote), options, &stop)
+                (None, Some(logql)) => {
+                    evaluate_logs(LogJob { rule, logql, known }, context, logs, options, &stop)
                 }
+                (None, None) => evaluate_prefetched(
+                    rule,
+                    known,
+                    Sources { context, prefetched: &prefetched, remote },
+                    options,
+                    &stop,
+                ),
             }
         };
         let found = isolate(|| {
@@ -209,7 +214,7 @@ fn evaluate_fast_path(
     let Some(held) = &job.held else { return Default::default() };
     let mut fast_path = held.glance.lock().unwrap_or_else(PoisonError::into_inner);
     let read = || {
-        let evaluations = fast_path.look(context, &held.known);
+        let evaluations = fast_path.evaluate(context, &held.known);
         let prefetched = (!job.is_prompt).then(|| fast_path.prefetch(context, &evaluations, is_late));
         Ok((evaluations, prefetched.unwrap_or_default()))
     };
@@ -231,18 +236,30 @@ pub fn evaluate(
     options: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
-    evaluate_prefetched(rule, (context, &Prefetched::default(), None), options, stop)
+    evaluate_prefetched(
+        rule.0,
+        rule.1,
+        Sources { context, prefetched: &Prefetched::default(), remote: None },
+        options,
+        stop,
+    )
 }
 
 fn evaluate_prefetched(
-    (rule, known): (&Rule, &[LabelSet]),
-    (context, prefetched, remote): (EvalContext<'_>, &Prefetched, Option<Extent>),
+    rule: &Rule,
+    known: &[LabelSet],
+    Sources { context, prefetched, remote }: Sources<'_>,
     options: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
-    let (queries, mut budget) = ((&rule.expr, rule.recovery()), Budget::new(LIMITS, stop));
-    let (mut evaluation, names) =
-        evaluate_named((context, prefetched, remote), queries, rule.is_keyed_by_name(), &mut budget)?;
+    let mut budget = Budget::new(LIMITS, stop);
+    let (mut evaluation, names) = evaluate_named(
+        Sources { context, prefetched, remote },
+        &rule.expr,
+        rule.recovery(),
+        rule.is_keyed_by_name(),
+        &mut budget,
+    )?;
     if matches!(rule.kind, Kind::Alert(_)) {
         prefetched.add_inputs(rule, known, &mut evaluation);
         node_labels::use_keys(&mut evaluation, &context.world.snapshot);
@@ -257,8 +274,15 @@ fn evaluate_prefetched(
     find(rule, (evaluation, Some(&names)), (context, options), stop)
 }
 
+/// A log rule and the labels of its open alerts.
+pub(crate) struct LogJob<'a> {
+    pub rule: &'a Rule,
+    pub logql: &'a LogRule,
+    pub known: &'a [LabelSet],
+}
+
 fn evaluate_logs(
-    (rule, logql, known): (&Rule, &LogRule, &[LabelSet]),
+    LogJob { rule, logql, known }: LogJob<'_>,
     context: EvalContext<'_>,
     logs: &Logs,
     options: EvalOptions<'_>,

@@ -18,7 +18,7 @@ use crate::delivery_log::{DeliveryEvent, DeliveryLog};
 use crate::dirty_map::{Changes, DirtyMap};
 use crate::escalation::Escalations;
 use crate::hold::Holds;
-use crate::incidents::{AlertContext, DeliveryState, Incident, Incidents, RoutedAlert};
+use crate::incidents::{AlertContext, DeliveryState, Incident, Incidents, Policy, RoutedAlert};
 use crate::mute::MuteInputs;
 use crate::outbox::{FailureOutcome, Folding, Outbox, QueuedPage};
 use crate::page::{Kind, Page};
@@ -168,7 +168,13 @@ impl Dispatcher {
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
         let mut holds = Holds::default();
-        let drafts = self.incidents.plan_with((&terms, quiet), &waiting, (&self.context, &mut holds), now);
+        let drafts = self.incidents.plan_with(
+            Policy { terms: &terms, quiet },
+            &waiting,
+            &self.context,
+            &mut holds,
+            now,
+        );
         self.trail.mute(&self.incidents.muted, now);
         self.escalations.note(&drafts, (&self.incidents, &terms), now);
         for draft in self.readdress(drafts) {

@@ -129,6 +129,12 @@ impl RoutedAlert {
     }
 }
 
+/// What decides where alerts are notified, and whether they are.
+pub(crate) struct Policy<'a> {
+    pub terms: &'a RoutingConfig,
+    pub quiet: &'a MuteInputs,
+}
+
 impl Incidents {
     /// Applies an alert transition.
     pub fn apply(&mut self, transition: &Transition, terms: &RoutingConfig) {
@@ -231,15 +237,16 @@ impl Incidents {
         waiting: &BTreeSet<Arc<str>>,
         now: WallTime,
     ) -> Vec<Draft> {
-        self.plan_with((terms, quiet), waiting, (&AlertContext::default(), &mut Holds::default()), now)
+        self.plan_with(Policy { terms, quiet }, waiting, &AlertContext::default(), &mut Holds::default(), now)
     }
 
     /// Like [`Incidents::plan`], with the current state of the alerts. Adds those that their routes hold back to `holds`.
     pub(super) fn plan_with(
         &mut self,
-        (terms, quiet): (&RoutingConfig, &MuteInputs),
+        Policy { terms, quiet }: Policy<'_>,
         waiting: &BTreeSet<Arc<str>>,
-        (context, holds): (&AlertContext, &mut Holds),
+        context: &AlertContext,
+        holds: &mut Holds,
         now: WallTime,
     ) -> Vec<Draft> {
         self.part();

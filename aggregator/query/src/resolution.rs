@@ -228,14 +228,26 @@ impl Source for ResolutionSource<'_> {
                 Err(Error::Overrun(Overrun::Samples(max))) if max >= self.samples_max => {}
                 found => {
                     *budget = trial;
-                    return self.with_older(found?, (selection, None), (need, taken), budget);
+                    return self.with_older(
+                        found?,
+                        bucket::Searched { selection, found_in: None },
+                        need,
+                        taken,
+                        budget,
+                    );
                 }
             }
         }
         let resolution = self.fitting(selection, need, budget)?;
         self.annotate(selection, resolution, "too many raw samples");
         let found = self.buckets(selection, need, (taken, resolution), budget)?;
-        self.with_older(found, (selection, Some(resolution)), (need, taken), budget)
+        self.with_older(
+            found,
+            bucket::Searched { selection, found_in: Some(resolution) },
+            need,
+            taken,
+            budget,
+        )
     }
 
     fn last(
@@ -253,7 +265,13 @@ impl Source for ResolutionSource<'_> {
             return Ok(found);
         }
         let found = self.samples.last(selection, from_ms, to_ms, budget)?;
-        self.with_older(found, (selection, None), (&need, RollupStatistic::Value), budget)
+        self.with_older(
+            found,
+            bucket::Searched { selection, found_in: None },
+            &need,
+            RollupStatistic::Value,
+            budget,
+        )
     }
 }
 

@@ -227,7 +227,12 @@ fn groups(
         _ => return prometheus::groups(&root, context, findings),
     };
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
-    native_format::groups(nodes, (context.origin, &stem, context.interval_ms), context.language, findings)
+    native_format::groups(
+        nodes,
+        native_format::Defaults { origin: context.origin, group: &stem, interval_ms: context.interval_ms },
+        context.language,
+        findings,
+    )
 }
 
 fn names(groups: &[Group]) -> impl Iterator<Item = &str> {

@@ -9,10 +9,17 @@ use std::sync::Arc;
 /// Maximum evaluation interval: one day.
 const INTERVAL_MS_MAX: u64 = 86_400_000;
 
+/// What the rules of a file have unless they say otherwise.
+pub(crate) struct Defaults<'a> {
+    pub origin: &'a Origin,
+    pub group: &'a str,
+    pub interval_ms: u32,
+}
+
 /// Parses rules and groups them. A rule without a group goes into the file's default, `group`.
 pub(crate) fn groups(
     nodes: &[Node],
-    (origin, group, interval_ms): (&Origin, &str, u32),
+    Defaults { origin, group, interval_ms }: Defaults<'_>,
     language: Option<Language>,
     findings: &mut Findings<'_>,
 ) -> Vec<Group> {

@@ -34,7 +34,7 @@ const EXPIRE_EVERY_MS: u64 = 3_600_000;
 
 impl Engine {
     /// Handles a health snapshot. Only a new revision triggers an evaluation.
-    pub(super) fn look(&mut self) {
+    pub(super) fn apply_health(&mut self) {
         let snapshot = self.inputs.snapshots.borrow_and_update().clone();
         let is_known = |world: &Arc<ClusterContext>| world.snapshot.revision == snapshot.revision;
         if snapshot.revision > 0 && !self.world.as_ref().is_some_and(is_known) {

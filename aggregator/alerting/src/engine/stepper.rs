@@ -26,7 +26,7 @@ impl Stepper {
 
     /// Call it once a second, and while a request waits for the engine.
     pub async fn step(&mut self) {
-        self.engine.look();
+        self.engine.apply_health();
         while let Ok(call) = self.engine.calls.try_recv() {
             self.engine.answer(call);
         }

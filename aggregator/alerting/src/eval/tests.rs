@@ -51,7 +51,8 @@ fn check(nodes: &str, ages: &[i64], (expr, recover): (&str, Option<&str>), expec
     let context = EvalContext { world: &world, store: &store, at_ms: NOW_MS, made: &[] };
     let (query, recover) = (Query::parse(expr).unwrap(), recover.map(|text| Query::parse(text).unwrap()));
     let evaluation =
-        look(context, (&query, recover.as_ref()), &mut Budget::new(Default::default(), &|| None)).unwrap();
+        evaluate_expr(context, (&query, recover.as_ref()), &mut Budget::new(Default::default(), &|| None))
+            .unwrap();
     let verdicts = ConditionEvaluator { sight: &evaluation, world: &world, is_mass_loss: false };
     for (node, finding) in expect {
         let labels = evaluation.rows.iter().find(|(labels, _)| labels.get("node") == *node);
@@ -109,7 +110,7 @@ fn health_rules_need_no_store() {
     let ask = |text: &str, made| {
         let query = Query::parse(text).unwrap();
         let mut budget = Budget::new(Default::default(), &|| None);
-        let evaluation = look(EvalContext { made, ..context }, (&query, None), &mut budget);
+        let evaluation = evaluate_expr(EvalContext { made, ..context }, (&query, None), &mut budget);
         evaluation.map(|evaluation| {
             (
                 evaluation.ground,

@@ -4,7 +4,7 @@ mod leaves;
 
 use super::*;
 use crate::condition::ConditionEvaluator;
-use crate::eval::{ClusterContext, look};
+use crate::eval::{ClusterContext, evaluate_expr};
 use crate::state::{Event, Finding, Lifecycle, Moment, RuleTimings, step};
 use crate::test_util::feed::{Feed, WINDOWS, spec};
 use crate::test_util::{rule, snapshot};
@@ -122,12 +122,12 @@ fn compare(
     known: Vec<LabelSet>,
     rules: &[Arc<Rule>],
 ) -> usize {
-    let evaluations = fast_path.look(context, &vec![known.clone(); rules.len()]);
+    let evaluations = fast_path.evaluate(context, &vec![known.clone(); rules.len()]);
     let mut compared = 0;
     for (rule, seen) in rules.iter().zip(&evaluations) {
         let Some(seen) = seen else { continue };
         let mut budget = Budget::new(Default::default(), &|| None);
-        let read = look(context, (&rule.expr, rule.recovery()), &mut budget).unwrap();
+        let read = evaluate_expr(context, (&rule.expr, rule.recovery()), &mut budget).unwrap();
         assert_same(seen, &read, &known, context.world, &rule.text);
         compared += 1;
     }
@@ -196,7 +196,7 @@ fn retired_series_stops_matching_with_the_next_frame() {
         let (store, mut fast) = (Db::default(), FastPath::new(&rules));
         let mut matches = |at_ms| {
             let context = EvalContext { world: &world, store: &store, at_ms, made: &[] };
-            fast.look(context, &[Vec::new()]).remove(0).unwrap().rows.len()
+            fast.evaluate(context, &[Vec::new()]).remove(0).unwrap().rows.len()
         };
         let mut feed = Feed::begin(&store, (world.members[0].id, Lane::Live));
         feed.register(&store, 0, vec![spec("g", 1), spec("g", 2)]);
@@ -225,7 +225,7 @@ fn sees_a_series_that_returns_and_ends_between_evaluations() {
         feed.retire(&store, 2 * turn);
         feed.frame(&store, at_ms + 1_000, (Window::Short, &[0]));
         let context = EvalContext { world: &world, store: &store, at_ms: at_ms + 1_000, made: &[] };
-        fast.look(context, &[Vec::new()]).remove(0).unwrap().rows.len()
+        fast.evaluate(context, &[Vec::new()]).remove(0).unwrap().rows.len()
     });
     assert_eq!(matches, [0, 1]);
 }
@@ -240,7 +240,7 @@ fn skips_rules_that_do_not_qualify() {
     let mut fast_path = FastPath::new(&rules);
     let mut seen = |known: Vec<LabelSet>| {
         let known: Vec<_> = std::iter::repeat_n(known, rules.len()).collect();
-        fast_path.look(context, &known).iter().map(Option::is_some).collect::<Vec<_>>()
+        fast_path.evaluate(context, &known).iter().map(Option::is_some).collect::<Vec<_>>()
     };
     assert_eq!(seen(Vec::new()), [true, false, false, false]);
     assert_eq!(seen(vec![LabelSet::new([("x", "1")])]), [false; 4], "an alert without a node");

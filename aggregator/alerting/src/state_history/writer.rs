@@ -77,7 +77,7 @@ impl Writer {
         loop {
             let done = tokio::select! {
                 () = shutdown.asked() => return,
-                Ok(()) = self.snapshots.changed() => self.look().await,
+                Ok(()) = self.snapshots.changed() => self.record_health().await,
                 Ok(()) = self.rules.changed() => self.load().await,
                 _ = expiry.tick() => {
                     let (now, kept) = (self.clock.now().wall, self.clock.retention(KEPT));
@@ -85,7 +85,7 @@ impl Writer {
                     self.history.expire(before).await
                 }
                 _ = again.tick(), if self.is_failing => match self.load().await {
-                    Ok(()) => self.look().await,
+                    Ok(()) => self.record_health().await,
                     failed => failed,
                 }
             };
@@ -111,7 +111,7 @@ impl Writer {
         Ok(())
     }
 
-    async fn look(&mut self) -> Result<(), DatabaseError> {
+    async fn record_health(&mut self) -> Result<(), DatabaseError> {
         let snapshot = self.snapshots.borrow_and_update().clone();
         if snapshot.revision == self.revision {
             return Ok(());

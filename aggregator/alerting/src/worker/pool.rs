@@ -50,7 +50,8 @@ impl Workers {
             gap.is_remote_thread = source.is_none();
             let (jobs, queue) = mpsc::channel(1);
             let (tools, logs, outcomes) = (tools.clone(), logs.clone(), outcomes.clone());
-            let work = move || work(worker, (&tools, &logs, &gap), queue, &outcomes);
+            let work =
+                move || work(worker, Shared { tools: &tools, logs: &logs, gap: &gap }, queue, &outcomes);
             std::thread::Builder::new().name(format!("rules-{worker}")).spawn(work)?;
             Ok(Worker { source, jobs, is_busy: false, group: None })
         };
@@ -121,9 +122,16 @@ impl Workers {
     }
 }
 
+/// What all workers use.
+struct Shared<'a> {
+    tools: &'a WorkerContext,
+    logs: &'a Logs,
+    gap: &'a HistoryGap,
+}
+
 fn work(
     worker: usize,
-    (tools, logs, gap): (&WorkerContext, &Logs, &HistoryGap),
+    Shared { tools, logs, gap }: Shared<'_>,
     mut jobs: mpsc::Receiver<Job>,
     outcomes: &mpsc::Sender<Outcome>,
 ) {

@@ -122,7 +122,8 @@ fn a_log_query_past_its_deadline_fails_with_advice() {
     let world = ClusterContext::new(Arc::new(snapshot(1, "a up", None)));
     let context = EvalContext { world: &world, store: &PanickingStore, at_ms: 0, made: &[] };
     let options = EvalOptions { limit: 0, external: &External::default() };
-    let (rule, stop) = ((&*rule, rule.logql.as_ref().unwrap(), &[][..]), || Some(Stop::Deadline));
+    let (rule, stop) =
+        (LogJob { rule: &rule, logql: rule.logql.as_ref().unwrap(), known: &[] }, || Some(Stop::Deadline));
     let error = evaluate_logs(rule, context, &Logs::default(), options, &stop).unwrap_err().to_string();
     assert!(error.starts_with("the log query took more than 30s: select fewer streams"), "{error}");
 }

@@ -33,14 +33,17 @@ impl Inquiry {
     /// # Errors
     /// As for [`Inquiry::look`].
     pub async fn snapshot(&self, node: &NodeVerdict) -> Result<EvidenceSnapshot, AgentRequestError> {
-        Ok(self.error_lines.add_to(self.look(node).await?).await)
+        Ok(self.error_lines.add_to(self.snapshot_without_logs(node).await?).await)
     }
 
     /// The node's current activity, or its last known activity if the agent does not respond.
     ///
     /// # Errors
     /// The agent does not respond and the node has no stored series.
-    pub async fn look(&self, node: &NodeVerdict) -> Result<EvidenceSnapshot, AgentRequestError> {
+    pub async fn snapshot_without_logs(
+        &self,
+        node: &NodeVerdict,
+    ) -> Result<EvidenceSnapshot, AgentRequestError> {
         let (id, name) = (node.member.id, &node.member.name);
         let snapshot = |evidence, reason| {
             let (node, at) = (name.as_str().into(), self.clock.now().wall);
@@ -60,5 +63,10 @@ impl Inquiry {
         let known = tokio::task::spawn_blocking(move || history::last_minute(&*store, id)).await;
         let evidence = known.ok().flatten().ok_or_else(|| error.clone())?;
         Ok(snapshot(evidence, Some(error.to_string())))
+    }
+
+    #[doc(hidden)]
+    pub async fn look(&self, node: &NodeVerdict) -> Result<EvidenceSnapshot, AgentRequestError> {
+        self.snapshot_without_logs(node).await
     }
 }

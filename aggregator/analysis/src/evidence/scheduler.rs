@@ -84,7 +84,7 @@ impl Scheduler {
     }
 
     /// Updates from the current alerts, and returns those that can reuse recent evidence. `is_up` is a node's liveness.
-    pub fn look(
+    pub fn update(
         &mut self,
         alerts: &[Arc<Alert>],
         is_up: impl Fn(&str) -> bool,
@@ -113,6 +113,16 @@ impl Scheduler {
         shared
     }
 
+    #[doc(hidden)]
+    pub fn look(
+        &mut self,
+        alerts: &[Arc<Alert>],
+        is_up: impl Fn(&str) -> bool,
+        now: BootTime,
+    ) -> Vec<(EvidenceSubject, EvidenceSummary)> {
+        self.update(alerts, is_up, now)
+    }
+
     /// Keeps an alert that needs evidence from reusing earlier evidence of its node.
     pub(super) fn require_new(&mut self, alert: &Alert) {
         if occasion(alert) > self.known.get(&alert.id).copied() {
@@ -135,7 +145,7 @@ impl Scheduler {
     }
 
     /// The nodes to query now. Each must be [answered](Docket::answered).
-    pub fn ask(&mut self) -> Vec<Arc<str>> {
+    pub fn take_due(&mut self) -> Vec<Arc<str>> {
         let asked = self.questions.values().filter(|question| question.is_asked).count();
         let waiting = self.questions.iter_mut().filter(|(_, question)| !question.is_asked);
         let next = waiting.take(TOGETHER.saturating_sub(asked)).map(|(node, question)| {
@@ -143,6 +153,11 @@ impl Scheduler {
             node.clone()
         });
         next.collect()
+    }
+
+    #[doc(hidden)]
+    pub fn ask(&mut self) -> Vec<Arc<str>> {
+        self.take_due()
     }
 
     /// Records a node's response and returns the alerts waiting for it.
@@ -194,28 +209,28 @@ mod tests {
     fn storm_causes_one_request_per_node() {
         let mut scheduler = Scheduler::default();
         let storm: Vec<String> = (0..300).map(|id| format!("a{id} n{} firing", id % 3)).collect();
-        assert_eq!(scheduler.look(&alerts(&storm.join(", ")), up, at(0)), []);
-        assert_eq!(scheduler.ask(), ["n0".into(), "n1".into(), "n2".into()]);
+        assert_eq!(scheduler.update(&alerts(&storm.join(", ")), up, at(0)), []);
+        assert_eq!(scheduler.take_due(), ["n0".into(), "n1".into(), "n2".into()]);
         let summary = EvidenceSummary { key: "k".into(), lines: "l".into(), was_up: true };
         let late = format!("{}, late n0 pending", storm.join(", "));
-        assert_eq!(scheduler.look(&alerts(&late), up, at(1)), []);
-        assert_eq!(scheduler.ask(), [], "it is being asked");
+        assert_eq!(scheduler.update(&alerts(&late), up, at(1)), []);
+        assert_eq!(scheduler.take_due(), [], "it is being asked");
         assert_eq!(scheduler.answered(&"n0".into(), &summary, at(2)).len(), 101);
         let later = format!("{late}, later n0 pending");
-        let shared = scheduler.look(&alerts(&later), up, at(16));
+        let shared = scheduler.update(&alerts(&later), up, at(16));
         assert_eq!(
             shared,
             [(EvidenceSubject { alert: "later".into(), occasion: Occasion::Pending }, summary)]
         );
-        scheduler.look(&alerts(&format!("{later}, last n0 pending")), up, at(17));
-        assert_eq!(scheduler.ask(), ["n0".into()], "what it said is too old");
+        scheduler.update(&alerts(&format!("{later}, last n0 pending")), up, at(17));
+        assert_eq!(scheduler.take_due(), ["n0".into()], "what it said is too old");
     }
 
     #[test]
     fn does_not_reuse_evidence_after_node_fails() {
         let mut scheduler = Scheduler::default();
-        scheduler.look(&alerts("a n firing"), up, at(0));
-        scheduler.ask();
+        scheduler.update(&alerts("a n firing"), up, at(0));
+        scheduler.take_due();
         scheduler.answered(
             &"n".into(),
             &EvidenceSummary { was_up: true, ..EvidenceSummary::default() },
@@ -223,7 +238,7 @@ mod tests {
         );
         let both = alerts("a n firing, b n firing");
         assert_eq!(
-            (scheduler.look(&both, |_| false, at(2)), scheduler.ask()),
+            (scheduler.update(&both, |_| false, at(2)), scheduler.take_due()),
             (Vec::new(), vec!["n".into()])
         );
     }
@@ -235,12 +250,12 @@ mod tests {
         let firing = alerts("a n firing");
         scheduler.require_new(&firing[0]);
         assert_eq!(
-            (scheduler.look(&firing, |_| false, at(1)), scheduler.ask()),
+            (scheduler.update(&firing, |_| false, at(1)), scheduler.take_due()),
             (Vec::new(), vec!["n".into()])
         );
         scheduler.answered(&"n".into(), &EvidenceSummary::default(), at(1));
         scheduler.require_new(&firing[0]);
-        assert_eq!(scheduler.look(&alerts("a n firing, b n firing"), |_| false, at(2)).len(), 1);
+        assert_eq!(scheduler.update(&alerts("a n firing, b n firing"), |_| false, at(2)).len(), 1);
     }
 
     /// Whether an alert on `n` that began at second `since` causes a request at second `now`. `n` responds at once.
@@ -249,9 +264,9 @@ mod tests {
         let mut alerts = alerts(&format!("{since}-{now} n {state}"));
         Arc::make_mut(&mut alerts[0]).since = wall(since);
         scheduler.discard_older_than(&alerts[0], Now { boot: at(now), wall: wall(now) });
-        let is_shared = !scheduler.look(&alerts, up, at(now)).is_empty();
+        let is_shared = !scheduler.update(&alerts, up, at(now)).is_empty();
         let summary = EvidenceSummary { was_up: true, ..EvidenceSummary::default() };
-        let nodes = scheduler.ask();
+        let nodes = scheduler.take_due();
         let cases: Vec<_> = nodes.iter().flat_map(|it| scheduler.answered(it, &summary, at(now))).collect();
         assert_eq!(cases.is_empty(), is_shared, "the alert gets evidence exactly once");
         !is_shared
@@ -278,9 +293,9 @@ mod tests {
     fn collects_when_pending_and_when_firing() {
         let mut scheduler = Scheduler::default();
         let mut step = |text: &str, seconds, expect: &[&str]| {
-            scheduler.look(&alerts(text), up, at(seconds));
+            scheduler.update(&alerts(text), up, at(seconds));
             let cases: Vec<EvidenceSubject> = scheduler
-                .ask()
+                .take_due()
                 .iter()
                 .flat_map(|node| scheduler.answered(node, &EvidenceSummary::default(), at(seconds)))
                 .collect();
@@ -299,18 +314,18 @@ mod tests {
     fn limits_concurrent_requests() {
         let mut scheduler = Scheduler::default();
         let storm: Vec<String> = (10..30).map(|id| format!("a{id} n{id} firing")).collect();
-        scheduler.look(&alerts(&storm.join(", ")), up, at(0));
-        assert_eq!((scheduler.ask().len(), scheduler.ask().len()), (TOGETHER, 0));
+        scheduler.update(&alerts(&storm.join(", ")), up, at(0));
+        assert_eq!((scheduler.take_due().len(), scheduler.take_due().len()), (TOGETHER, 0));
         scheduler.answered(&"n10".into(), &EvidenceSummary::default(), at(1));
-        assert_eq!(scheduler.ask(), ["n14".into()]);
+        assert_eq!(scheduler.take_due(), ["n14".into()]);
     }
 
     #[test]
     fn restart_does_not_repeat_requests() {
         let case = |occasion| EvidenceSubject { alert: "a".into(), occasion };
         let mut scheduler = Scheduler::new([case(Occasion::Firing), case(Occasion::Pending)]);
-        scheduler.look(&alerts("a n firing, b n pending"), up, at(0));
-        assert_eq!(scheduler.ask().len(), 1);
+        scheduler.update(&alerts("a n firing, b n pending"), up, at(0));
+        assert_eq!(scheduler.take_due().len(), 1);
         assert_eq!(ids(&scheduler.answered(&"n".into(), &EvidenceSummary::default(), at(0))), ["b pending"]);
     }
 }

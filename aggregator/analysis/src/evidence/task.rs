@@ -79,7 +79,7 @@ impl Owner {
         loop {
             tokio::select! {
                 () = shutdown.asked() => break,
-                Ok(()) = self.inputs.shown.changed() => self.look(),
+                Ok(()) = self.inputs.shown.changed() => self.update(),
                 Some(Ok(answer)) = self.asked.join_next() => self.take(answer),
                 Some(written) = self.writes.join_next() => complain(written.unwrap_or(Ok(()))),
                 _ = hour.tick() => {
@@ -87,7 +87,7 @@ impl Owner {
                     self.writes.spawn(async move { store.expire(now).await });
                 }
             }
-            self.ask();
+            self.take_due();
         }
         let finish = async {
             while let Some(written) = self.writes.join_next().await {
@@ -98,7 +98,7 @@ impl Owner {
         drop(tokio::time::timeout(STOP_WAIT, finish).await);
     }
 
-    fn look(&mut self) {
+    fn update(&mut self) {
         let shown = self.inputs.shown.borrow_and_update().clone();
         self.lines.send_if_modified(|lines| {
             lines.retain(|id, _| shown.get(id).is_some());
@@ -118,7 +118,7 @@ impl Owner {
         for alert in &shown.alerts {
             self.scheduler.discard_older_than(alert, now);
         }
-        let shared = self.scheduler.look(&shown.alerts, is_up, now.boot);
+        let shared = self.scheduler.update(&shown.alerts, is_up, now.boot);
         if !shared.is_empty() {
             self.publish(&shared);
             let store = self.store.clone();
@@ -127,14 +127,14 @@ impl Owner {
         }
     }
 
-    fn ask(&mut self) {
-        let nodes = self.scheduler.ask();
+    fn take_due(&mut self) {
+        let nodes = self.scheduler.take_due();
         let snapshot = self.inputs.snapshots.borrow().clone();
         for name in nodes {
             let (inquiry, node) = (self.inputs.inquiry.clone(), snapshot.node(&name).cloned());
             self.asked.spawn(async move {
                 let Some(node) = node else { return (name, false, None) };
-                let looked = inquiry.look(&node).await;
+                let looked = inquiry.snapshot_without_logs(&node).await;
                 let failed = |error| tracing::warn!(class = "failure", %error, "failed to collect evidence for an alert");
                 (name, node.liveness == Liveness::Up, looked.map_err(failed).ok())
             });

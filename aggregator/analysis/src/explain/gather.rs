@@ -112,7 +112,7 @@ impl Explainer {
         };
         let named = || LabelSet::new(question.labels.iter().map(|(name, value)| (&**name, &**value)));
         let labels = alert.as_ref().map_or_else(named, |alert| alert.labels.clone());
-        let (seen, labels, world) = self.look(&rule, &definition, labels, at).await?;
+        let (seen, labels, world) = self.evaluate_at(&rule, &definition, labels, at).await?;
         let node = world.and_then(|world| world.snapshot.node(labels.get("node")).cloned());
         let (history, steps) = match &alert {
             Some(alert) => self.way(alert).await?,
@@ -151,7 +151,7 @@ impl Explainer {
     }
 
     /// Evaluates the rule at `at` on a blocking thread. Returns the result, its labels and the cluster state.
-    async fn look(
+    async fn evaluate_at(
         &self,
         rule: &Arc<str>,
         definition: &RuleAtTime,

@@ -7,7 +7,7 @@ use crate::plan::{PlanContext, RecordedData, rehearse_with_logs};
 use quorate_alerting::condition::{ConditionEvaluator, is_mass_loss};
 use quorate_alerting::database::Span;
 use quorate_alerting::engine::terms;
-use quorate_alerting::eval::{ClusterContext, EvalContext, WriterActivity, ask, look, written};
+use quorate_alerting::eval::{ClusterContext, EvalContext, WriterActivity, evaluate_expr, query, written};
 use quorate_alerting::health_series::DataSource;
 use quorate_alerting::log_eval;
 use quorate_alerting::node_labels::completed;
@@ -47,7 +47,7 @@ impl PastEvaluation<'_> {
             Some(logql) => {
                 log_eval::evaluate((logql, &[]), (self.logs, &world.snapshot), at_ms, &mut self.budget())
             }
-            None => look(context, (&rule.expr, rule.recovery()), &mut self.budget()),
+            None => evaluate_expr(context, (&rule.expr, rule.recovery()), &mut self.budget()),
         };
         let mut evaluation = match result {
             Ok(evaluation) => evaluation,
@@ -120,7 +120,7 @@ impl PastEvaluation<'_> {
             })];
         }
         let measure = |text: &str| {
-            let from = |source| ask(context, source, text, &mut self.budget());
+            let from = |source| query(context, source, text, &mut self.budget());
             // A plain number reads no health series, so a health rule's source refuses it.
             matching(from(source).or_else(|_| from(DataSource::History)).unwrap_or_default())
         };

@@ -65,14 +65,22 @@ pub(crate) type Courses = HashMap<(String, i64, i64, bool), Arc<Outcome>>;
 /// Results for consecutive sub-ranges, or the evaluation error.
 pub(crate) type Outcome = Result<Vec<RangeEval>, Error>;
 
+/// A rule and the times at which it is evaluated.
+pub(crate) struct RuleRange<'a> {
+    pub rule: &'a Rule,
+    pub grid: Grid,
+    pub is_open: bool,
+}
+
 /// Evaluates a rule over `grid`. Inputs are retained only if the rule has results or existing alerts.
 ///
 /// # Errors
 /// The plan is stopped. Rule errors are returned in the outcome.
 pub(crate) fn courses(
     source: PlanSource<'_>,
-    (rule, grid, is_open): (&Rule, Grid, bool),
-    (known, stop): (&mut Courses, &dyn Fn() -> Option<Stop>),
+    RuleRange { rule, grid, is_open }: RuleRange<'_>,
+    known: &mut Courses,
+    stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<Arc<Outcome>, Stop> {
     let reads_made = |query: &Query| {
         let selections = query.selections();
@@ -87,7 +95,7 @@ pub(crate) fn courses(
         return Ok(found.clone());
     }
     let mut all = Vec::new();
-    let outcome = match fill(source, (rule, grid, is_open), stop, &mut all) {
+    let outcome = match fill(source, RuleRange { rule, grid, is_open }, stop, &mut all) {
         Ok(()) => Ok(all),
         Err(error) => match stop() {
             Some(stop) => return Err(stop),
@@ -103,7 +111,7 @@ pub(crate) fn courses(
 
 fn fill(
     source: PlanSource<'_>,
-    (rule, grid, is_open): (&Rule, Grid, bool),
+    RuleRange { rule, grid, is_open }: RuleRange<'_>,
     stop: &dyn Fn() -> Option<Stop>,
     all: &mut Vec<RangeEval>,
 ) -> Result<(), Error> {
@@ -113,8 +121,8 @@ fn fill(
         let half = grid.count / 2;
         let step = i64::try_from(half).unwrap_or(i64::MAX).saturating_mul(grid.step_ms);
         let later = Grid { start_ms: grid.start_ms + step, count: grid.count - half, ..grid };
-        fill(source, (rule, Grid { count: half, ..grid }, is_open), stop, all)?;
-        return fill(source, (rule, later, is_open), stop, all);
+        fill(source, RuleRange { rule, grid: Grid { count: half, ..grid }, is_open }, stop, all)?;
+        return fill(source, RuleRange { rule, grid: later, is_open }, stop, all);
     }
     all.push(course?);
     Ok(())

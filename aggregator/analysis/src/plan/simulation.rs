@@ -12,7 +12,7 @@
 use super::clock::Clock;
 use super::order::{in_order, is_record};
 use super::outcome::Log;
-use super::range_eval::{Courses, Outcome, PlanSource, RangeEval, courses};
+use super::range_eval::{Courses, Outcome, PlanSource, RangeEval, RuleRange, courses};
 use super::{MS, NO_LOGS, PlanContext};
 use quorate_alerting::Alert;
 use quorate_alerting::active_alerts::ActiveAlerts;
@@ -159,7 +159,7 @@ impl<'a> Simulation<'a> {
             self.wait(at_ms)?;
             for (_, event) in moment {
                 match event {
-                    Event::World(world) => self.look(world, at_ms)?,
+                    Event::World(world) => self.apply_health(world, at_ms)?,
                     Event::Round(played, course, round) => {
                         self.apply_evaluation(played, course, *round, at_ms)
                     }
@@ -260,7 +260,7 @@ impl<'a> Simulation<'a> {
         let is_open = self.active.alerts().any(|alert| alert.rule == rule.id);
         let source =
             PlanSource { past: self.stage.past, logs: self.logs, made: (&self.made.0, &self.made.1) };
-        let outcome = courses(source, (rule, grid, is_open), (known, self.stage.stop))?;
+        let outcome = courses(source, RuleRange { rule, grid, is_open }, known, self.stage.stop)?;
         if let Err(error) = &*outcome {
             self.fail(rule, error);
         }
@@ -268,7 +268,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// Applies a health change.
-    fn look(&mut self, world: &Arc<ClusterContext>, at_ms: i64) -> Result<(), Stop> {
+    fn apply_health(&mut self, world: &Arc<ClusterContext>, at_ms: i64) -> Result<(), Stop> {
         let nodes = world.members.iter().filter(|member| member.maintenance.is_some());
         let nodes: BTreeSet<Arc<str>> = nodes.map(|member| member.name.as_str().into()).collect();
         (self.world, self.quiet.nodes) = (world.clone(), Arc::new(nodes));

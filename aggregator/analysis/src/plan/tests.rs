@@ -1,6 +1,6 @@
-use super::range_eval::{Courses, PlanSource, courses};
+use super::range_eval::{Courses, PlanSource, RuleRange, courses};
 use super::*;
-use quorate_alerting::eval::{ClusterContext, EvalContext, EvalResult, look};
+use quorate_alerting::eval::{ClusterContext, EvalContext, EvalResult, evaluate_expr};
 use quorate_alerting::test_util::{rule, snapshot};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::Labels;
@@ -92,12 +92,14 @@ fn range_evaluation_matches_instant_evaluation() {
         for rule in &rules {
             let source = PlanSource { past, logs: &NO_LOGS, made: (&names, &made) };
             let stop: &dyn Fn() -> Option<Stop> = &|| None;
-            let found = courses(source, (rule, grid, true), (&mut Courses::default(), stop)).unwrap();
+            let found =
+                courses(source, RuleRange { rule, grid, is_open: true }, &mut Courses::default(), stop)
+                    .unwrap();
             let [course] = found.as_ref().as_ref().unwrap().as_slice() else { panic!("one is enough") };
             for (at_ms, round) in course.rounds() {
                 let context = EvalContext { world: &world, store: &store, at_ms, made: &[] };
                 let mut budget = Budget::new(Limits::default(), stop);
-                let expect = look(context, (&rule.expr, rule.recovery()), &mut budget).unwrap();
+                let expect = evaluate_expr(context, (&rule.expr, rule.recovery()), &mut budget).unwrap();
                 let got = course.result_at(round, context, &rule.expr, &|_| true);
                 assert_eq!(sorted(got), sorted(expect), "seed {seed}, {} at {at_ms}", rule.text);
             }

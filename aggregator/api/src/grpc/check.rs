@@ -117,7 +117,7 @@ impl CheckHandler {
         }
         let (own, has_check) = (name.to_owned(), self.checks.service(name).is_ok());
         let report = self.read(move |store, _, budget| {
-            history::outages(store, (&own, has_check), (start, end), (now, budget))
+            history::outages(store, (&own, has_check), (start, end), now, budget)
         });
         let report = report.await?;
         if report.uptime.is_none() {

@@ -58,7 +58,8 @@ pub fn outages(
     store: &dyn Select,
     (name, has_check): (&str, bool),
     (start, end): (WallTime, WallTime),
-    (now, budget): (WallTime, &Budget<'_>),
+    now: WallTime,
+    budget: &Budget<'_>,
 ) -> OutageReport {
     let (period, local) = ((start.as_millis(), end.as_millis()), LocalHistory::new(store, Some(name)));
     let (mut outages, mut total, mut failure, mut from_ms) = (Outages::default(), None, None, period.0);

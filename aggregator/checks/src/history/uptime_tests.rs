@@ -46,7 +46,7 @@ fn uptime(db: &Db, now_s: i64) -> Uptimes {
 }
 
 fn report(db: &Db, period: (i64, i64), now_s: i64) -> OutageReport {
-    outages(db, ("web", true), (at(period.0), at(period.1)), (at(now_s), &Budget::new(READ_LIMITS, &|| None)))
+    outages(db, ("web", true), (at(period.0), at(period.1)), at(now_s), &Budget::new(READ_LIMITS, &|| None))
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn an_outage_without_a_recovery_has_no_end_while_its_check_exists() {
     store(&db, 0, &[(UP, 100), (DOWN, 40), (STALE, 30)], 3);
     let end = |has_check, until_s| {
         let budget = Budget::new(READ_LIMITS, &|| None);
-        outages(&db, ("web", has_check), (at(0), at(until_s)), (at(900), &budget)).outages[0].end
+        outages(&db, ("web", has_check), (at(0), at(until_s)), at(900), &budget).outages[0].end
     };
     assert_eq!([end(true, 900), end(false, 900), end(true, 500)], [None, Some(at(140)), Some(at(140))]);
 }

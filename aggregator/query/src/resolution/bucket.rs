@@ -14,6 +14,12 @@ const DAY_NS: i64 = 86_400 * 1_000_000_000;
 const MINUTES_NS: i64 = DAY_NS;
 const HOURS_NS: i64 = 120 * DAY_NS;
 
+/// A selection, and the rollups in which it was looked for.
+pub(crate) struct Searched<'a> {
+    pub selection: &'a Selection,
+    pub found_in: Option<Resolution>,
+}
+
 impl ResolutionSource<'_> {
     /// Reads the needed windows of all matching series from rollups.
     pub(super) fn buckets(
@@ -33,8 +39,9 @@ impl ResolutionSource<'_> {
     pub(super) fn with_older(
         &self,
         mut found: Vec<SharedSeries>,
-        (selection, found_in): (&Selection, Option<Resolution>),
-        (need, taken): (&Need<'_>, RollupStatistic),
+        Searched { selection, found_in }: Searched<'_>,
+        need: &Need<'_>,
+        taken: RollupStatistic,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
         for (finer, resolution) in [(None, Resolution::Minute), (Some(Resolution::Minute), Resolution::Hour)]

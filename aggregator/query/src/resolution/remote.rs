@@ -64,7 +64,9 @@ impl ResolutionSource<'_> {
         let found = shared(merge(local, remote, budget)?);
         // Local rollups may go back further than the export.
         match RollupStatistic::of(need.function) {
-            Some(taken) => self.with_older(found, (selection, None), (need, taken), budget).map(Some),
+            Some(taken) => self
+                .with_older(found, super::bucket::Searched { selection, found_in: None }, need, taken, budget)
+                .map(Some),
             None => Ok(Some(found)),
         }
     }

@@ -160,6 +160,13 @@ struct Opening<'a> {
     covered: HashSet<String>,
 }
 
+/// What the name of a block file says.
+struct BlockName {
+    contents: Contents,
+    order: u64,
+    salt: u64,
+}
+
 impl<'a> Opening<'a> {
     fn new(disk: Arc<dyn Disk>, directory: &'a Path) -> Opening<'a> {
         let blocks = BlockStore::new(disk.clone(), directory);
@@ -194,19 +201,20 @@ impl<'a> Opening<'a> {
             short.filter_map(|(of, order, _)| Some((of.compacted()?, order))).collect();
         let mut found = Vec::new();
         for name in names {
-            let Some(place @ (contents, order, _)) = parse_chunks(name) else { continue };
+            let Some((contents, order, salt)) = parse_chunks(name) else { continue };
+            let block = BlockName { contents, order, salt };
             self.blocks.pass(order);
             // A block can cover WAL files only if its window still has some.
             let is_logged = contents.span().is_some_and(|span| spans.contains(&span));
             let path = self.directory.join(name);
             found.extend(match indices.get(&(contents, order)) {
-                Some((bytes, index)) => Some(self.listed(place, path, *bytes, index, is_logged)),
+                Some((bytes, index)) => Some(self.listed(block, path, *bytes, index, is_logged)),
                 // An interrupted compaction: its input is deleted only once the index is durable.
                 None if uncompacted.contains(&(contents, order)) => {
                     self.delete(&path);
                     None
                 }
-                None => self.unlisted(place, path, is_logged)?,
+                None => self.unlisted(block, path, is_logged)?,
             });
         }
         let logs = logged.keys().map(|name| name.to_string_lossy().into_owned()).collect();
@@ -237,7 +245,7 @@ impl<'a> Opening<'a> {
 
     fn listed(
         &self,
-        (contents, order, salt): (Contents, u64, u64),
+        BlockName { contents, order, salt }: BlockName,
         path: PathBuf,
         bytes: u64,
         index: &OsString,
@@ -258,7 +266,7 @@ impl<'a> Opening<'a> {
     /// Handles a block without an index: a crash came between the two writes, or the index was lost.
     fn unlisted(
         &mut self,
-        (contents, order, salt): (Contents, u64, u64),
+        BlockName { contents, order, salt }: BlockName,
         path: PathBuf,
         is_logged: bool,
     ) -> Result<Option<(BlockMeta, Cover)>, StoreError> {

@@ -271,9 +271,14 @@ fn steady_evaluations_do_not_read_the_store_and_ended_series_are_freed() {
         let context = EvalContext { world: &cluster.world, store: &*store, at_ms, made: &[] };
         let prefetched = cluster.state.lock().unwrap().prefetch(context, &[], &|| false);
         let mut budget = Budget::new(Default::default(), &|| None);
-        let queries = (&cluster.rules[0].expr, None);
-        let (result, _) =
-            crate::eval::evaluate_named((context, &prefetched, None), queries, false, &mut budget).unwrap();
+        let (result, _) = crate::eval::evaluate_named(
+            crate::eval::Sources { context, prefetched: &prefetched, remote: None },
+            &cluster.rules[0].expr,
+            None,
+            false,
+            &mut budget,
+        )
+        .unwrap();
         (result.rows.len(), store.reads.swap(0, Ordering::Relaxed), pool.used())
     };
     assert!(turn(0, 500).1 > 0);
