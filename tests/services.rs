@@ -7,6 +7,7 @@ mod dashboards;
 mod exporters;
 mod heartbeats;
 mod host_outage;
+mod http_client;
 mod patroni;
 mod quorum;
 mod sampling;

@@ -10,7 +10,7 @@ mod sources;
 
 use crate::backfill::Backfiller;
 use crate::cli::{Cli, Command, Common, OnceFormat, Run};
-use crate::config::Config;
+use crate::config::{Config, FullConfig, own_checks};
 use crate::encode::TickBuilder;
 use crate::identity::{self, Identity};
 use crate::renew::Renewer;
@@ -21,7 +21,7 @@ use crate::spool::{Log, Spool, SpoolWorker};
 use crate::{doctor, enrol, epoch, once, recorder, sample};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::config::{Environment, load};
+use quorate_common::config::Environment;
 use quorate_common::disk::SystemDisk;
 use quorate_common::lock::StateLock;
 use quorate_common::model::session::Epoch;
@@ -98,11 +98,11 @@ fn start(run: &Run) -> Result<(), Failure> {
         // Install the handler first: by default SIGHUP terminates the process.
         let hangups = signal(SignalKind::hangup()).map_err(|error| Failure::failed(&error))?;
         let (publish, current) = watch::channel(Arc::new(config.clone()));
-        let agent = build(config.clone(), current, &shutdown)
+        let agent = build(config.released.clone(), current, &shutdown)
             .map_err(|failure| account::explain(failure, &config.state_dir))?;
         let reload = reload::Reload {
             common: run.common.clone(),
-            config,
+            config: config.released,
             publish,
             log_level,
             notifier: notifier.clone(),
@@ -118,19 +118,21 @@ fn start(run: &Run) -> Result<(), Failure> {
 }
 
 /// Loads the configuration from files, environment and flags.
-fn configure(common: &Common) -> Result<Config, Failure> {
-    let loaded = load::<Config>("agent", common.config.as_deref(), &Environment::capture());
+fn configure(common: &Common) -> Result<FullConfig, Failure> {
+    let loaded = FullConfig::load("agent", common.config.as_deref(), &Environment::capture());
     let loaded = loaded.map_err(|error| Failure::configuration(&error))?;
     let scrape = loaded.value.scrape.resolved(&loaded).map_err(|error| Failure::configuration(&error))?;
-    let mut config = Config { scrape, ..loaded.value };
-    apply(common, &mut config);
+    let mut config = loaded.value;
+    config.released.scrape = scrape;
+    apply(common, &mut config.released);
     config.sample.check().map_err(|error| Failure::configuration(&error))?;
     config.sample.check_patterns().map_err(|error| Failure::configuration(&error))?;
     config.path.check().map_err(|error| Failure::configuration(&error))?;
     config.receiver.check().map_err(|error| Failure::configuration(&error))?;
     quorate_tail::Settings::new(&config.logs).map_err(|error| Failure::configuration(&error))?;
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
-    crate::check::complete(&mut config.check, &Environment::capture())
+    crate::check::complete(&mut config.released.check, &Environment::capture())
+        .and_then(|()| crate::check::validate_definitions(&own_checks(&config)))
         .map_err(|error| Failure::configuration(&error))?;
     Ok(config)
 }
@@ -152,9 +154,9 @@ fn check(common: &Common) -> Result<(), Failure> {
     let is_installed = common.config.is_some() && common.config == Service::AGENT.default_config();
     let owner = Service::AGENT.account(&config.state_dir).filter(|_| is_installed);
     let loaded = account::run_as(owner.as_ref(), || {
-        load::<Config>("agent", common.config.as_deref(), &Environment::capture())
+        FullConfig::load("agent", common.config.as_deref(), &Environment::capture())
             .and_then(|loaded| loaded.value.scrape.resolved(&loaded).map(|_| loaded))
-            .and_then(|loaded| crate::check::verify_files(&loaded.value.check).map(|()| loaded))
+            .and_then(|loaded| crate::check::verify_files(&own_checks(&loaded.value)).map(|()| loaded))
             .map_err(|error| Failure::configuration(&error))
     })?;
     Service::AGENT.describe_config(&loaded.files).iter().for_each(|line| print(line));
@@ -167,9 +169,12 @@ fn check(common: &Common) -> Result<(), Failure> {
 fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let environment = Environment::capture();
     let read = || {
-        let loaded = load::<Config>("agent", common.config.as_deref(), &environment);
+        let loaded = FullConfig::load("agent", common.config.as_deref(), &environment);
         let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
-        (doctor::CheckedConfig::new(loaded.map(|loaded| loaded.value), |config| apply(common, config)), files)
+        let config = loaded.and_then(|loaded| {
+            crate::check::validate_definitions(&own_checks(&loaded.value)).map(|()| loaded.value.released)
+        });
+        (doctor::CheckedConfig::new(config, |config| apply(common, config)), files)
     };
     if let Some(owner) = Service::AGENT.account(&read().0.config.state_dir) {
         owner.enter()?;
@@ -255,7 +260,7 @@ struct Agent {
 /// Loads state but does not connect: start-up must not depend on the aggregator.
 fn build(
     config: Config,
-    current: watch::Receiver<Arc<Config>>,
+    current: watch::Receiver<Arc<FullConfig>>,
     shutdown: &Shutdown,
 ) -> Result<Agent, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);

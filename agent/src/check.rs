@@ -2,7 +2,7 @@
 
 use quorate_common::config::{ConfigError, Environment, Problem};
 use quorate_common::records::RecordView;
-use quorate_probe::{AllowList, AssignedCheck, Check, CheckError, Dialer, Job};
+use quorate_probe::{AllowList, Assignment, Check, CheckDefinition, CheckError, Dialer, Job};
 
 /// Limits on the checks that the aggregator assigns to this agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -28,19 +28,35 @@ pub(crate) fn complete(checks: &mut Vec<Check>, environment: &Environment) -> Re
     if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
 }
 
+/// Validates the checks with their HTTP options.
+pub(crate) fn validate_definitions(checks: &[CheckDefinition]) -> Result<(), ConfigError> {
+    check_each(checks, CheckDefinition::validate)
+}
+
 /// Reads the files that the checks name. At run time a missing file fails only its check, and does not stop the agent.
-pub(crate) fn verify_files(checks: &[Check]) -> Result<(), ConfigError> {
-    let problems: Vec<Problem> =
-        checks.iter().filter_map(|check| Some(problem(&check.verify_files().err()?))).collect();
-    if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
+pub(crate) fn verify_files(checks: &[CheckDefinition]) -> Result<(), ConfigError> {
+    check_each(checks, CheckDefinition::verify_files)
 }
 
 /// Everything that this agent should run.
-pub(crate) fn jobs(own: &[Check], remote: &RemoteConfig, assigned: &RecordView<AssignedCheck>) -> Vec<Job> {
+pub(crate) fn jobs(
+    own: Vec<CheckDefinition>,
+    remote: &RemoteConfig,
+    assigned: &RecordView<Assignment>,
+) -> Vec<Job> {
     let dialer = Dialer::restricted(remote.allow.clone());
-    let valid = assigned.iter().map(|(id, check)| Job::assigned(id, check, &dialer));
+    let valid = assigned.iter().map(|(id, check)| Job::from_assignment(id, check, &dialer));
     let invalid = assigned.invalid().map(|(id, cause)| Job::undecodable(id, cause));
-    own.iter().cloned().map(Job::local).chain(valid).chain(invalid).collect()
+    own.into_iter().map(Job::from_definition).chain(valid).chain(invalid).collect()
+}
+
+fn check_each(
+    checks: &[CheckDefinition],
+    test: fn(&CheckDefinition) -> Result<(), CheckError>,
+) -> Result<(), ConfigError> {
+    let problems: Vec<Problem> =
+        checks.iter().filter_map(|check| Some(problem(&test(check).err()?))).collect();
+    if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
 }
 
 fn validate(check: &Check) -> Result<(), CheckError> {

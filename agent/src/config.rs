@@ -40,6 +40,21 @@ pub struct Config {
     pub log: telemetry::Config,
 }
 
+/// The keys that were added to [`Config`]: the options of each check's HTTP client.
+#[derive(Clone, Debug, Default, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct AddedConfig {
+    pub check: Vec<quorate_probe::HttpConfig>,
+}
+
+/// All keys of `agent.toml`.
+pub(crate) type FullConfig = quorate_common::config::Extended<Config, AddedConfig>;
+
+/// The agent's own checks, with their HTTP options.
+pub(crate) fn own_checks(config: &FullConfig) -> Vec<quorate_probe::CheckDefinition> {
+    quorate_probe::CheckDefinition::zip(&config.check, &config.added.check)
+}
+
 impl Default for Config {
     fn default() -> Self {
         Config {

@@ -42,8 +42,8 @@ use crate::app::storage::remote_read;
 use crate::app::storage::reserve;
 use crate::app::storage::state::State;
 use crate::cli::{CaCommand, Cli, Command, Import, Run};
-use crate::config::Config;
-use configuration::{ConfigSource, configure, made};
+use crate::config::{AddedConfig, Config};
+use configuration::{ConfigSource, Configured, configure, made};
 use futures_util::future::{OptionFuture, join3};
 use listeners::{Listeners, Services};
 use process::{runtime, write_ready};
@@ -121,6 +121,7 @@ struct Aggregator {
 /// Settings that a reload can change.
 struct Settings {
     config: Config,
+    added: AddedConfig,
     log_level: LogLevelHandle,
     limits: watch::Sender<Arc<Limits>>,
     evaluate: watch::Sender<quorate_health::Config>,
@@ -133,7 +134,7 @@ struct Settings {
 
 impl Settings {
     fn new(
-        mut loaded: Loaded<Config>,
+        Configured { mut loaded, added }: Configured,
         compiled: Option<Compiled>,
         url: &PublicUrl,
         log_level: LogLevelHandle,
@@ -148,29 +149,29 @@ impl Settings {
         let rule_files = watch::Sender::new(config.rules.clone());
         let shown = Configuration { revision: 1, since: now, files, ..Configuration::default() };
         let shown = watch::Sender::new(shown);
-        Ok(Settings { config, log_level, limits, evaluate, rules, rule_files, pages, shown })
+        Ok(Settings { config, added, log_level, limits, evaluate, rules, rule_files, pages, shown })
     }
 }
 
 /// Opens the on-disk state and binds the ports, without accepting connections yet.
 async fn build(
-    loaded: Loaded<Config>,
+    configured: Configured,
     log_level: LogLevelHandle,
     wall: Arc<dyn Clock>,
     Promotion { leader, lock, listeners, compiled }: Promotion,
     shutdown: &Shutdown,
 ) -> Result<Aggregator, Failure> {
     let postgres = leader.as_ref().map(|leader| &leader.postgres);
-    let State { paths, registry, lock } = State::open(&loaded.value, postgres, lock).await?;
+    let State { paths, registry, lock } = State::open(&configured.loaded.value, postgres, lock).await?;
     // Certificates and tokens use the wall clock. Samples, health and alerts use the aggregator's own clock.
     let (own, last) = clock::resume(&registry, wall.clone()).await?;
     let clock: Arc<dyn Clock> = own.clone();
     let started = wall.now().wall;
-    let bound = open_listeners(&loaded.value, &paths, listeners, started).await?;
-    let settings = Settings::new(loaded, compiled, &bound.public_url, log_level, started)?;
+    let bound = open_listeners(&configured.loaded.value, &paths, listeners, started).await?;
+    let settings = Settings::new(configured, compiled, &bound.public_url, log_level, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
-    remote_read::attach(&settings.config, &history.store, leader.as_ref(), clock.now().wall)?;
-    let export = export::start(&settings.config, &history.store, &registry, &clock, shutdown).await?;
+    remote_read::attach(&settings, &history.store, leader.as_ref(), clock.now().wall)?;
+    let export = export::start(&settings, &history.store, &registry, &clock, shutdown).await?;
     let checkpoints = checkpoint::resume(leader.as_ref(), &history.store, export.as_ref()).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
@@ -188,8 +189,8 @@ async fn build(
         record: Arc::new(alert::RuleWriter(writer.clone())),
     };
     let (alerts, alerting) = alert::open(&Location::new(postgres, &paths.alerts), sources).await?;
-    let asked = (agents.clone(), history.store.clone(), clock.clone());
-    let looking = evidence::looking(&alerts, verdicts.subscribe(), asked);
+    let store = history.store.clone();
+    let looking = evidence::looking(&alerts, verdicts.subscribe(), agents.clone(), store, clock.clone());
     let pages = (settings.pages.clone(), NotifyGate::new(leader.as_ref()));
     let (notify, paging) = pages::open(pages, &alerts, rules.in_force(), looking, registry.clone()).await?;
     let parts = Parts {
@@ -278,7 +279,7 @@ impl Aggregator {
         shutdown.spawn("state files", files.run_with_services(checks.subscribe(), shutdown.clone()));
         self.paging.begin(&shutdown);
         start_upkeep(&self.services, &self.settings.config, &self.clock, &shutdown);
-        log_export::start(&self.settings.config, &self.services, &shutdown).await?;
+        log_export::start(&self.settings, &self.services, &shutdown).await?;
         // Ends when the last handle is dropped, so shutdown does not wait for it.
         shutdown.watch("agents", self.agents);
         let ready = self.listeners.ready();
@@ -287,7 +288,7 @@ impl Aggregator {
         let public_url = self.listeners.public_url.reloader(&self.services);
         let served = self.listeners.serve(self.services, &shutdown);
         let (certificate, advertised) = served.map_err(|error| Failure::failed(&error))?;
-        let Settings { config, log_level, limits, evaluate, rules, rule_files, pages: _, shown } =
+        let Settings { config, added, log_level, limits, evaluate, rules, rule_files, pages: _, shown } =
             self.settings;
         let live = ReloadTargets {
             log_level,
@@ -302,13 +303,12 @@ impl Aggregator {
             logs: self.history.logs.clone(),
             public_url,
         };
-        let (notifier_then, clock) = (notifier.clone(), self.clock);
-        let reload =
-            Reload { loading, config, live, shown, registry, certificate, notifier: notifier_then, clock };
+        let (reporter, clock) = (notifier.clone(), self.clock);
+        let reload = Reload { loading, config, added, live, shown, registry, certificate, notifier, clock };
         shutdown.spawn("reload", reload.run(hangups, shutdown.clone()));
         let shown = self.alerts.shown();
         let status = move || status::line(&snapshots.borrow(), shown.borrow().firing());
-        shutdown.spawn("notify", notifier.clone().report(progress, status, shutdown.clone()));
+        shutdown.spawn("notify", reporter.clone().report(progress, status, shutdown.clone()));
         tracing::info!(class = "success", grpc = %ready.grpc, enrol = %ready.enrol, http = %ready.http, "aggregator is listening");
         if let Some(path) = &run.ready_file {
             write_ready(path, &ready)?;
@@ -324,7 +324,7 @@ impl Aggregator {
             // A hung disk must not block exit. Agents still hold whatever was not persisted.
             finished && tokio::time::timeout(STOP_DEADLINE, close).await.is_ok()
         };
-        exit_status(notifier.stopping(stopped).await, &shutdown)
+        exit_status(reporter.stopping(stopped).await, &shutdown)
     }
 }
 

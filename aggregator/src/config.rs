@@ -7,6 +7,7 @@ use quorate_api::http::config as http;
 use quorate_common::telemetry;
 use quorate_export::remote_read::RemoteRead;
 use quorate_limits::Limits;
+use quorate_probe::HttpConfig;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -45,7 +46,8 @@ pub struct Config {
     pub logs: quorate_logstore::Config,
     /// Export to remote stores.
     pub export: quorate_export::Config,
-    /// The remote store that has the samples that the local history lacks.
+    /// The remote store that has the samples that the local history lacks. It also takes all options in
+    /// `docs/http-client.md`.
     pub remote_read: RemoteRead,
     /// Service checks that the aggregator runs, or assigns to agents.
     pub check: Vec<quorate_probe::Check>,
@@ -59,6 +61,15 @@ pub struct Config {
     pub scrape: quorate_scrape::Config,
     /// Logging.
     pub log: telemetry::Config,
+}
+
+/// The keys that were added to [`Config`]: the options of HTTP clients.
+#[derive(Clone, Debug, Default, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct AddedConfig {
+    pub export: quorate_export::AddedConfig,
+    pub remote_read: HttpConfig,
+    pub check: Vec<HttpConfig>,
 }
 
 /// The section `[listen]`.
@@ -210,6 +221,20 @@ impl Config {
         let new =
             Config { database: self.database.clone(), ha: self.ha.clone(), shard: self.shard.clone(), ..new };
         Config { state_dir, host_job: self.host_job.clone(), listen, http, identity, history, log, ..new }
+    }
+}
+
+impl AddedConfig {
+    /// Takes the reloadable keys of `new`, and adds the other changed sections to `needs_restart`.
+    pub(crate) fn reload(&mut self, new: AddedConfig, needs_restart: &mut Vec<&'static str>) {
+        for (name, differs) in
+            [("export", self.export != new.export), ("remote_read", self.remote_read != new.remote_read)]
+        {
+            if differs && !needs_restart.contains(&name) {
+                needs_restart.push(name);
+            }
+        }
+        self.check = new.check;
     }
 }
 

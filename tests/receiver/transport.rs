@@ -266,3 +266,15 @@ fn invalid_options_name_the_key() {
         assert!(is_named && !error.contains("hunter2"), "{section}: {error}");
     }
 }
+
+#[tokio::test]
+async fn a_renewed_egress_ca_file_needs_no_reload() {
+    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (ca_file, identity) = (Identity::new(old.path()).ca_file, Identity::new(new.path()));
+    let sink = Sink::web(Some(&identity), always(Turn::status(200))).await;
+    let webhook = receiver(&format!("webhook.url = 'https://{}/'", sink.address), &ca_file);
+    let refused = verdict(webhook.send(&page(Kind::Firing), PATIENCE).await);
+    assert!(refused.starts_with("again: TLS handshake failed"), "{refused}");
+    std::fs::rename(&identity.ca_file, &ca_file).unwrap();
+    assert_eq!(verdict(webhook.send(&page(Kind::Firing), PATIENCE).await), "taken");
+}

@@ -1,9 +1,10 @@
 //! Keeps the check runner in step with the configuration and the aggregator's assignments.
 
 use super::sources::Sources;
+use crate::config::own_checks;
 use crate::{check, sample};
 use quorate_common::shutdown::Shutdown;
-use quorate_probe::{AssignedCheck, HostPaths, Runner};
+use quorate_probe::{Assignment, HostPaths, Runner};
 use std::sync::Arc;
 
 /// Runs the checks until shutdown.
@@ -11,10 +12,10 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
     let Sources { mut config, samples, reported, assigned, clock, .. } = sources;
     let sample::HostPaths { procfs, sysfs, rootfs } = config.borrow().path.clone();
     let mut runner = Runner::new(Arc::new(samples), reported, clock, HostPaths { procfs, sysfs, rootfs });
-    let mut assigned = assigned.view::<AssignedCheck>();
+    let mut assigned = assigned.view::<Assignment>();
     loop {
         let current = config.borrow_and_update().clone();
-        runner.set(check::jobs(&current.check, &current.remote_checks, &assigned));
+        runner.set(check::jobs(own_checks(&current), &current.remote_checks, &assigned));
         tokio::select! {
             Ok(()) = config.changed() => {}
             () = assigned.changed() => {}

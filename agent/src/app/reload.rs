@@ -6,7 +6,7 @@
 
 use super::configure;
 use crate::cli::Common;
-use crate::config::Config;
+use crate::config::{Config, FullConfig, own_checks};
 use crate::sample::{Inbox, Sampling};
 use quorate_common::appender::{Appendable, SeriesList, series};
 use quorate_common::catalog::RELOAD_SUCCESS;
@@ -32,7 +32,7 @@ pub(crate) struct Reload {
     /// The active configuration.
     pub config: Config,
     /// Passes each new configuration to the application sources.
-    pub publish: watch::Sender<Arc<Config>>,
+    pub publish: watch::Sender<Arc<FullConfig>>,
     /// Changes the log level.
     pub log_level: LogLevelHandle,
     /// Notifies systemd when a reload starts and ends.
@@ -67,7 +67,7 @@ impl Reload {
         // The default file may have been created since the start.
         self.common.config = Service::AGENT.config(self.common.config.as_deref(), self.common.dir.as_deref());
         // As `check-config` does, whose verdict `systemctl reload` reports.
-        let verify = |new: Config| crate::check::verify_files(&new.check).map(|()| new);
+        let verify = |new: FullConfig| crate::check::verify_files(&own_checks(&new)).map(|()| new);
         match configure(&self.common)
             .and_then(|new| verify(new).map_err(|error| Failure::configuration(&error)))
         {
@@ -84,7 +84,7 @@ impl Reload {
         false
     }
 
-    fn apply(&mut self, new: &Config) {
+    fn apply(&mut self, new: &FullConfig) {
         self.log_level.set_level(new.log.level);
         self.config.log.level = new.log.level;
         self.publish.send_replace(Arc::new(new.clone()));
@@ -103,7 +103,7 @@ impl Reload {
 /// Passes each new configuration to the collectors, which apply its selection of devices, cgroups and units.
 pub(crate) async fn follow_selection(
     sampling: Sampling,
-    mut current: watch::Receiver<Arc<Config>>,
+    mut current: watch::Receiver<Arc<FullConfig>>,
     shutdown: Shutdown,
 ) {
     loop {

@@ -1,6 +1,6 @@
 //! Starts the application sources: everything that the agent collects besides host metrics.
 
-use crate::config::Config;
+use crate::config::FullConfig;
 use crate::sample::Inbox;
 use quorate_common::clock::Clock;
 use quorate_common::records::{AssignedLimits, Records};
@@ -13,7 +13,7 @@ use tokio::sync::watch;
 #[allow(dead_code)]
 pub(super) struct Sources {
     /// The configuration, updated on reload.
-    pub config: watch::Receiver<Arc<Config>>,
+    pub config: watch::Receiver<Arc<FullConfig>>,
     /// Takes their samples.
     pub samples: Inbox,
     /// Their state, for the aggregator.

@@ -5,7 +5,9 @@ use crate::service::Origin;
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
 use quorate_identity::auth_cache::AuthCache;
-use quorate_probe::{AssignedCheck, Check, CheckError, CheckReport, Dialer, Job, SecretText};
+use quorate_probe::{
+    AssignedCheck, Assignment, Check, CheckDefinition, CheckError, CheckReport, Dialer, Job, SecretText,
+};
 use serde_json::{Map, Value};
 
 /// Starts the IDs of assignments, which other components also make.
@@ -25,7 +27,7 @@ pub struct Definition {
 /// An active central check.
 #[derive(Debug)]
 pub(crate) struct Central {
-    pub assigned: AssignedCheck,
+    pub assigned: Assignment,
     pub origin: Origin,
     /// For each endpoint, the ID of its reports and its settings.
     pub endpoints: Vec<(String, CheckReport)>,
@@ -40,6 +42,14 @@ pub(crate) struct Central {
 /// # Errors
 /// The first problem.
 pub fn validate(check: &Check) -> Result<(), CheckError> {
+    validate_definition(&check.clone().into())
+}
+
+/// As [`validate`], with the options of the HTTP client.
+///
+/// # Errors
+/// The first problem.
+pub fn validate_definition(check: &CheckDefinition) -> Result<(), CheckError> {
     if check.locations.is_empty() {
         return Ok(());
     }
@@ -51,12 +61,13 @@ pub fn validate(check: &Check) -> Result<(), CheckError> {
 }
 
 /// Parses and validates a check from the API.
-pub(crate) fn parse(keys: &Map<String, Value>) -> Result<Check, String> {
+pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckDefinition, String> {
     let json = Value::Object(keys.clone());
     let is_redacted = json.to_string().contains(SecretText::redacted().expose());
-    let check: Check = serde_json::from_value(json).map_err(|error| format!("{:.600}", error.to_string()))?;
+    let check: CheckDefinition =
+        serde_json::from_value(json).map_err(|error| format!("{:.600}", error.to_string()))?;
     let is_of_host = |url: &str| CheckReport::new(&check, url).host.is_empty();
-    let valid = check.validate_assigned().and_then(|()| validate(&check)).and_then(|()| {
+    let valid = check.validate_assigned().and_then(|()| validate_definition(&check)).and_then(|()| {
         if is_redacted {
             Err(check.error("it has the placeholder of a redacted secret: send the secret itself"))
         } else if check.locations.is_empty() && !check.is_push() && check.all_urls().any(is_of_host) {
@@ -78,7 +89,7 @@ pub(crate) fn other_shard<'a>(check: &Check, auth_cache: &'a AuthCache) -> Optio
 }
 
 impl Definition {
-    pub(crate) fn new(check: &Check, origin: Origin) -> Definition {
+    pub(crate) fn new(check: &CheckDefinition, origin: Origin) -> Definition {
         let keys = match serde_json::to_value(check.redacted()) {
             Ok(Value::Object(keys)) => keys,
             _ => Map::new(),
@@ -89,7 +100,7 @@ impl Definition {
 
 impl Central {
     /// Places a valid check on the aggregator or on the members that it selects.
-    pub(crate) fn new(check: &Check, origin: Origin, members: &[Member], now: WallTime) -> Central {
+    pub(crate) fn new(check: &CheckDefinition, origin: Origin, members: &[Member], now: WallTime) -> Central {
         let nodes = Some(&check.locations).filter(|text| !text.is_empty()).map(|text| {
             let selector = NodeSelector::parse(text).ok();
             let is_selected = |member: &&Member| selector.as_ref().is_some_and(|it| it.matches(member));
@@ -101,8 +112,7 @@ impl Central {
         };
         let endpoints =
             check.all_urls().enumerate().map(|(index, url)| (id(index), CheckReport::new(check, url)));
-        let (endpoints, assigned) =
-            (endpoints.collect(), AssignedCheck { check: check.clone(), store_series: true });
+        let (endpoints, assigned) = (endpoints.collect(), Assignment::new(check.clone()));
         Central { assigned, origin, endpoints, nodes, since: now }
     }
 
@@ -117,7 +127,7 @@ impl Central {
     }
 
     pub(crate) fn check(&self) -> &Check {
-        &self.assigned.check
+        self.assigned.check()
     }
 
     /// Whether both run the same check at the same locations.
@@ -129,8 +139,12 @@ impl Central {
     /// The job for the aggregator's own runner. One from the API may contact only what `api` allows.
     pub(crate) fn job(&self, api: &Dialer) -> Option<Job> {
         self.nodes.is_none().then(|| match self.origin {
-            Origin::Config => Job::local(self.check().clone()),
-            _ => Job::assigned(&format!("{ASSIGNMENT_PREFIX}{}", self.check().name), &self.assigned, api),
+            Origin::Config => Job::from_definition(self.assigned.check().clone()),
+            _ => Job::from_assignment(
+                &format!("{ASSIGNMENT_PREFIX}{}", self.check().name),
+                &self.assigned,
+                api,
+            ),
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::bounded;
 use crate::central::{self, Definition};
-use crate::config::Settings;
+use crate::config::{ApiConfig, Settings};
 use crate::evaluator::RequiredDown;
 use crate::heartbeat::{Heartbeat, JobRun};
 use crate::removal::Removals;
@@ -15,7 +15,7 @@ use quorate_common::secret::Secret;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::sha256;
 use quorate_identity::registry::{NewCheck, Registry, RegistryError};
-use quorate_probe::Check;
+use quorate_probe::{CheckDefinition, HttpConfig};
 use quorate_promql::LabelSet;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -99,9 +99,10 @@ pub(crate) struct Shared {
 #[derive(Debug, Default)]
 pub(crate) struct Defined {
     pub revision: u64,
-    pub settings: Settings,
+    pub configured: Vec<CheckDefinition>,
+    pub api_config: ApiConfig,
     /// By name. A configured check of the same name takes precedence.
-    pub api: BTreeMap<String, Check>,
+    pub api: BTreeMap<String, CheckDefinition>,
 }
 
 impl CheckError {
@@ -122,14 +123,14 @@ impl CheckError {
 
 impl Defined {
     /// The active checks, by name.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (&Check, Origin)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (&CheckDefinition, Origin)> {
         let api = self.api.values().map(|check| (check, Origin::Api));
-        let all = api.chain(self.settings.checks.iter().map(|check| (check, Origin::Config)));
+        let all = api.chain(self.configured.iter().map(|check| (check, Origin::Config)));
         all.map(|entry| (&entry.0.name, entry)).collect::<BTreeMap<_, _>>().into_values()
     }
 
-    fn configured(&self, name: &str) -> Option<&Check> {
-        self.settings.checks.iter().find(|check| check.name == name)
+    fn configured(&self, name: &str) -> Option<&CheckDefinition> {
+        self.configured.iter().find(|check| check.name == name)
     }
 }
 
@@ -170,7 +171,7 @@ impl Checks {
 
     /// The names of the checks in the configuration.
     pub fn configured_names(&self) -> std::collections::BTreeSet<String> {
-        self.0.defined.borrow().settings.checks.iter().map(|check| check.name.clone()).collect()
+        self.0.defined.borrow().configured.iter().map(|check| check.name.clone()).collect()
     }
 
     /// The names of central checks whose [`Definition`] hides credentials in a URL.
@@ -183,7 +184,13 @@ impl Checks {
 
     /// Applies the settings of a reload.
     pub fn configure(&self, settings: Settings) {
-        self.define(|defined| defined.settings = settings);
+        self.configure_with(settings, &[]);
+    }
+
+    /// As [`Checks::configure`], with the HTTP options of each check.
+    pub fn configure_with(&self, settings: Settings, http: &[HttpConfig]) {
+        let checks = CheckDefinition::zip(&settings.checks, http);
+        self.define(|defined| (defined.configured, defined.api_config) = (checks, settings.api));
     }
 
     /// Creates a check or, unless `is_new` is set, replaces it.
@@ -352,7 +359,7 @@ impl Checks {
 
     fn ensure_push(&self, name: &str) -> Result<(), CheckError> {
         let defined = self.0.defined.borrow();
-        match defined.configured(name).or(defined.api.get(name)).map(Check::is_push) {
+        match defined.configured(name).or(defined.api.get(name)).map(|check| check.is_push()) {
             Some(true) => Ok(()),
             Some(false) => Err(CheckError::NotPush(name.to_owned())),
             None => Err(CheckError::NoCheck(shown(name))),

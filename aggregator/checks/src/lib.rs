@@ -32,7 +32,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub use central::{Definition, validate};
+pub use central::{Definition, validate, validate_definition};
 pub use config::{ApiConfig, Settings};
 pub use evaluator::RequiredDown;
 pub use handle::{CheckError, Checks};

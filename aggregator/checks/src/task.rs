@@ -23,7 +23,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
 use quorate_ingest::samples::{Intake, LocalAppendable, Writer};
-use quorate_probe::{AssignedCheck, Check, CheckReport, Dialer, HostPaths, Runner};
+use quorate_probe::{Assignment, Check, CheckDefinition, CheckReport, Dialer, HostPaths, HttpConfig, Runner};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -96,12 +96,28 @@ impl ServiceTask {
     /// # Errors
     /// The registry cannot be read.
     pub async fn open(inputs: Inputs) -> Result<(Checks, ServiceTask), RegistryError> {
+        ServiceTask::open_with(inputs, &[]).await
+    }
+
+    /// As [`ServiceTask::open`], with the HTTP options of each configured check.
+    ///
+    /// # Errors
+    /// The registry cannot be read.
+    pub async fn open_with(
+        inputs: Inputs,
+        http: &[HttpConfig],
+    ) -> Result<(Checks, ServiceTask), RegistryError> {
         let Inputs { settings, registry, records, snapshots, intake, clock, stopped } = inputs;
         let state = registry.service_state().await?;
         let stored: BTreeMap<_, _> = entries(&state, PROBLEM_PREFIX, |key| serde_json::from_str(key).ok());
         let shared = Arc::new(Shared {
             store: StateStore::new(registry.clone()),
-            defined: watch::Sender::new(Defined { revision: 0, settings, api: api_checks(&registry).await? }),
+            defined: watch::Sender::new(Defined {
+                revision: 0,
+                configured: CheckDefinition::zip(&settings.checks, http),
+                api_config: settings.api,
+                api: api_checks(&registry).await?,
+            }),
             evaluated: watch::Sender::default(),
             services: watch::Sender::default(),
             required_down: watch::Sender::default(),
@@ -196,12 +212,12 @@ impl ServiceTask {
             central.since = before.map_or(now, |old| old.since);
             self.central.push(central);
         }
-        let api = Dialer::restricted(defined.settings.api.allow_list().unwrap_or_default());
+        let api = Dialer::restricted(defined.api_config.allow_list().unwrap_or_default());
         self.revision = defined.revision;
         drop(defined);
         self.runner.set(self.central.iter().filter_map(|central| central.job(&api)));
         let members = old.iter().flat_map(|central| central.nodes.iter().flatten());
-        let mut assignments: BTreeMap<NodeId, Vec<(&str, &AssignedCheck)>> =
+        let mut assignments: BTreeMap<NodeId, Vec<(&str, &Assignment)>> =
             members.map(|member| (member.id, Vec::new())).collect();
         for central in &self.central {
             for member in central.nodes.iter().flatten() {
@@ -336,7 +352,9 @@ fn entries<K: Ord, V: serde::de::DeserializeOwned>(
 }
 
 /// The stored checks. One that this release cannot run stays stored, and can be replaced or deleted.
-pub(crate) async fn api_checks(registry: &Registry) -> Result<BTreeMap<String, Check>, RegistryError> {
+pub(crate) async fn api_checks(
+    registry: &Registry,
+) -> Result<BTreeMap<String, CheckDefinition>, RegistryError> {
     let parse = |(name, json): (String, String)| {
         let check = serde_json::from_str(&json).ok().and_then(|keys| central::parse(&keys).ok());
         if check.is_none() {

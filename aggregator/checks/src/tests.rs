@@ -72,8 +72,10 @@ impl World {
         };
         let snapshot = Snapshot { revision: 1, nodes: (1..=3).map(node).collect(), ..Snapshot::empty() };
         let members: Vec<Member> = snapshot.nodes.iter().map(|node| node.member.clone()).collect();
-        let central =
-            checks.iter().map(|it| Central::new(it, Origin::Config, &members, WallTime(0))).collect();
+        let central = checks
+            .iter()
+            .map(|it| Central::new(&it.clone().into(), Origin::Config, &members, WallTime(0)))
+            .collect();
         let (sent, reports, evaluator) = Default::default();
         World { central, sent, reports, snapshot, sessions: Sessions(false), evaluator, second: 0 }
     }

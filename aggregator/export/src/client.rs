@@ -1,10 +1,13 @@
 //! Posts requests to a destination over one persistent connection, and classifies the failures.
 
 use crate::Destination;
+use crate::config::settings;
 use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_TYPE, DATE, RETRY_AFTER};
+use http::header::{CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Version};
-use quorate_fetch::{Dialer, FetchError, HttpClient, HttpOptions, Request, Trace, reason};
+use quorate_fetch::{
+    Dialer, FetchError, HttpClient, HttpConfig, HttpOptions, Request, Trace, reason, retry_after,
+};
 use std::time::Duration;
 
 /// How much of a response is read. Only its beginning is logged.
@@ -54,20 +57,32 @@ impl Client {
         destination: &Destination,
         headers: &[(&'static str, &'static str)],
     ) -> Result<Client, String> {
-        let mut request = destination.request().map_err(|(key, message)| format!("`{key}`: {message}"))?;
+        Client::with_http(destination, &destination.http_config(), headers)
+    }
+
+    /// As [`Client::new`], with `http` in place of the destination's authentication and TLS options.
+    pub(crate) fn with_http(
+        destination: &Destination,
+        http: &HttpConfig,
+        headers: &[(&'static str, &'static str)],
+    ) -> Result<Client, String> {
+        let named = |(key, message)| format!("`{key}`: {message}");
+        let (mut request, settings) = (destination.request().map_err(named)?, settings(http).map_err(named)?);
         for (name, value) in headers {
             request.headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
         }
         let options = HttpOptions {
-            tls: destination.tls_config.clone(),
+            tls: http.tls_config.clone(),
             keep_alive: true,
             // A redirect can turn the POST into a GET, whose success would lose the data.
             follow_redirects: false,
             body_bytes_max: RESPONSE_BYTES_MAX,
             ..HttpOptions::default()
         };
-        let (http, timeout) =
-            (HttpClient::new(Dialer::default(), options), destination.remote_timeout.duration());
+        let (http, timeout) = (
+            HttpClient::new(Dialer::default(), options).with_settings(settings),
+            destination.remote_timeout.duration(),
+        );
         Ok(Client { http, request, timeout, is_open: false, was_interrupted: false, response: Vec::new() })
     }
 
@@ -135,17 +150,10 @@ fn classify(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<(), 
     Err(SendError { kind, message, retry_after: retry_after(headers) })
 }
 
-/// A date counts from the response's `Date`, since the two clocks may differ.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let text = |name| headers.get(name)?.to_str().ok();
-    let date = |name| httpdate::parse_http_date(text(name)?).ok();
-    let seconds = text(RETRY_AFTER)?.trim().parse().ok().map(Duration::from_secs);
-    seconds.or_else(|| date(RETRY_AFTER)?.duration_since(date(DATE)?).ok())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use http::header::{DATE, RETRY_AFTER};
 
     fn answer(status: u16, headers: &[(HeaderName, &str)], body: &str) -> Option<SendError> {
         let headers = headers.iter().map(|(name, value)| (name.clone(), value.parse().unwrap())).collect();

@@ -4,10 +4,11 @@ use crate::logs::LogDestination;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use quorate_common::model::label::{Labels, is_legacy_name};
 use quorate_common::quantity::Period;
-use quorate_fetch::{Auth, Credential, Request, SecretText, TlsOptions, Url, redact_url};
+use quorate_fetch::{HttpConfig, HttpSettings, Request, SecretText, TlsOptions, Url, redact_url};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Headers that the protocol or the client sets.
 const RESERVED_HEADERS: [&str; 7] = [
@@ -27,10 +28,21 @@ type Problem = (&'static str, String);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// Export of all samples by Prometheus remote write.
+    /// Export of all samples by Prometheus remote write. It also takes all options in `docs/http-client.md`.
     pub samples: Destination,
-    /// Export of all log lines by Loki's push API.
+    /// Export of all log lines by Loki's push API. It also takes all options in `docs/http-client.md`.
     pub logs: LogDestination,
+}
+
+/// All HTTP options of each destination in `[export]`, including those that [`Config`] has too.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AddedConfig {
+    /// For the export of samples.
+    pub samples: HttpConfig,
+    /// For the export of logs.
+    pub logs: HttpConfig,
 }
 
 /// A remote store, and how to send to it.
@@ -105,24 +117,65 @@ impl Default for Destination {
 impl Config {
     /// Each invalid key with a message that names it. Reads no files.
     pub fn problems(&self) -> Vec<(String, String)> {
-        self.collect(Destination::problems)
+        AddedConfig::from(self).problems(self)
     }
 
     /// Each key whose file is unusable, for `check-config`. At run time, the export waits for the file.
     pub fn file_problems(&self) -> Vec<(String, String)> {
-        self.collect(Destination::file_problems)
+        AddedConfig::from(self).file_problems()
+    }
+}
+
+impl From<&Config> for AddedConfig {
+    fn from(config: &Config) -> AddedConfig {
+        AddedConfig { samples: config.samples.http_config(), logs: config.logs.destination().http_config() }
+    }
+}
+
+impl AddedConfig {
+    /// As [`Config::problems`], for the whole section.
+    pub fn problems(&self, config: &Config) -> Vec<(String, String)> {
+        let logs = named("export.logs", config.logs.destination().problems(&self.logs));
+        [named("export.samples", config.samples.problems(&self.samples)), logs].concat()
     }
 
-    fn collect(&self, find: fn(&Destination) -> Vec<Problem>) -> Vec<(String, String)> {
-        let mut problems = Vec::new();
-        for (section, destination) in [("samples", &self.samples), ("logs", &self.logs.destination())] {
-            for (key, message) in find(destination) {
-                let key = format!("export.{section}.{key}");
-                problems.push((key.clone(), format!("`{key}`: {message}")));
-            }
-        }
-        problems
+    /// As [`Config::file_problems`], for the whole section.
+    pub fn file_problems(&self) -> Vec<(String, String)> {
+        [
+            named("export.samples", file_problems(&self.samples)),
+            named("export.logs", file_problems(&self.logs)),
+        ]
+        .concat()
     }
+}
+
+/// The problems of a section, with whole keys.
+pub(crate) fn named(section: &str, problems: Vec<Problem>) -> Vec<(String, String)> {
+    let name = |(key, message)| (format!("{section}.{key}"), format!("`{section}.{key}`: {message}"));
+    problems.into_iter().map(name).collect()
+}
+
+/// Validates a destination's HTTP options.
+pub(crate) fn settings(http: &HttpConfig) -> Result<Arc<HttpSettings>, Problem> {
+    let http = without_empty_tables(http);
+    http.settings().map(Arc::new).map_err(|(key, problem)| match key.split_once('.') {
+        Some((table, key)) => (table, format!("`{key}` {problem}")),
+        None if key == "basic_auth" && http.authorization.is_some() => ("authorization", problem),
+        None => (key, problem),
+    })
+}
+
+pub(crate) fn file_problems(http: &HttpConfig) -> Vec<Problem> {
+    let problems = without_empty_tables(http).file_problems();
+    problems.into_iter().map(|(key, error)| (key, error.message)).collect()
+}
+
+/// The shipped configuration lists both kinds of authentication as empty tables.
+fn without_empty_tables(http: &HttpConfig) -> HttpConfig {
+    let mut http = http.clone();
+    http.basic_auth.take_if(|table| *table == quorate_fetch::BasicAuth::default());
+    http.authorization.take_if(|table| *table == quorate_fetch::Authorization::default());
+    http
 }
 
 impl Destination {
@@ -138,14 +191,29 @@ impl Destination {
 
     /// A POST request without a body.
     pub(crate) fn request(&self) -> Result<Request, Problem> {
-        let (url, headers, auth) = (self.parse_url()?, self.header_map()?, self.auth()?);
-        Ok(Request { method: http::Method::POST, headers, auth, ..Request::get(url) })
+        let (url, headers) = (self.parse_url()?, self.header_map()?);
+        Ok(Request { method: http::Method::POST, headers, ..Request::get(url) })
     }
 
-    pub(crate) fn problems(&self) -> Vec<Problem> {
+    /// Its own authentication and TLS options.
+    pub(crate) fn http_config(&self) -> HttpConfig {
+        let mut http = HttpConfig::default();
+        let (basic, header) =
+            (http.basic_auth.get_or_insert_default(), http.authorization.get_or_insert_default());
+        let Destination { basic_auth, authorization, tls_config, .. } = self.clone();
+        basic.username = basic_auth.username.unwrap_or_default();
+        basic.password = basic_auth.password;
+        basic.password_file = basic_auth.password_file.unwrap_or_default();
+        header.r#type = authorization.scheme.unwrap_or_default();
+        header.credentials = authorization.credentials;
+        header.credentials_file = authorization.credentials_file.unwrap_or_default();
+        http.tls_config = tls_config;
+        http
+    }
+
+    pub(crate) fn problems(&self, http: &HttpConfig) -> Vec<Problem> {
         let url = self.parse_url().err().filter(|_| self.is_enabled());
-        let tls = self.tls_config.validate().err().map(|message| ("tls_config", message));
-        let all = [url, self.header_map().err(), self.auth().err(), tls, self.check_labels().err()];
+        let all = [url, self.header_map().err(), settings(http).err(), self.check_labels().err()];
         let periods = [
             ("remote_timeout", self.remote_timeout, 100, 600_000),
             ("batch_send_deadline", self.batch_send_deadline, 100, 60_000),
@@ -156,14 +224,6 @@ impl Destination {
             (!(min..=max).contains(&value)).then(|| (key, format!("expected {min} to {max}, got {value}")))
         });
         all.into_iter().flatten().chain(periods).collect()
-    }
-
-    pub(crate) fn file_problems(&self) -> Vec<Problem> {
-        let Ok(request) = self.request() else { return Vec::new() };
-        let key = if matches!(request.auth, Auth::Basic { .. }) { "basic_auth" } else { "authorization" };
-        let auth = request.auth.header(&request.url).err().map(|error| (key, error.message));
-        let tls = self.tls_config.verify_files().err().map(|error| ("tls_config", error.message));
-        auth.into_iter().chain(tls).collect()
     }
 
     /// The error never quotes the URL, in which a misplaced password could not be redacted.
@@ -181,35 +241,6 @@ impl Destination {
             Ok((parsed, HeaderValue::from_str(value.expose()).map_err(invalid)?))
         };
         self.headers.iter().map(header).collect()
-    }
-
-    fn auth(&self) -> Result<Auth, Problem> {
-        let BasicAuth { username, password, password_file } = &self.basic_auth;
-        let Authorization { scheme, credentials, credentials_file } = &self.authorization;
-        let problem = |key, message: &str| Err((key, message.to_owned()));
-        if self.authorization == Authorization::default() {
-            let given = Credential::from_options(password.as_ref(), password_file.as_deref());
-            return match (username.clone(), given) {
-                _ if password.is_some() && password_file.is_some() => {
-                    problem("basic_auth", "set only one of `password` and `password_file`")
-                }
-                (None, None) => Ok(Auth::None),
-                (username, given) => Ok(Auth::Basic {
-                    username: username.unwrap_or_default(),
-                    password: given.unwrap_or_else(|| Credential::Text(SecretText::default())),
-                }),
-            };
-        }
-        if self.basic_auth != BasicAuth::default() {
-            return problem("authorization", "set only one of `basic_auth` and `authorization`");
-        }
-        match Credential::from_options(credentials.as_ref(), credentials_file.as_deref()) {
-            Some(given) if credentials.is_some() != credentials_file.is_some() => {
-                let scheme = scheme.clone().unwrap_or_else(|| "Bearer".to_owned());
-                Ok(Auth::Token { scheme, credentials: given })
-            }
-            _ => problem("authorization", "set exactly one of `credentials` and `credentials_file`"),
-        }
     }
 
     fn check_labels(&self) -> Result<(), Problem> {

@@ -12,5 +12,6 @@ mod stats;
 
 pub use backoff::Backoff;
 pub use client::{Client, SendError, SendErrorKind};
-pub use config::{Authorization, BasicAuth, Config, Destination};
+pub use config::{AddedConfig, Authorization, BasicAuth, Config, Destination};
+pub use quorate_fetch::HttpConfig;
 pub use stats::{Signal, Stats, StatsValue, reason};

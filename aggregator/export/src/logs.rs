@@ -14,7 +14,7 @@ mod rejection;
 
 pub use config::LogDestination;
 
-use crate::{Backoff, Client, SendError, SendErrorKind, Stats, reason};
+use crate::{Backoff, Client, HttpConfig, SendError, SendErrorKind, Stats, reason};
 use encode::Encoder;
 use quorate_common::clock::Clock;
 use quorate_common::model::time::WallTime;
@@ -59,11 +59,29 @@ impl LogExporter {
         follower: Follower,
         (clock, stats): (Arc<dyn Clock>, Arc<Stats>),
     ) -> Result<LogExporter, String> {
+        LogExporter::with_http(config, &config.destination().http_config(), follower, clock, stats).await
+    }
+
+    /// As [`LogExporter::open`], with `http` in place of the destination's authentication and TLS options.
+    ///
+    /// # Errors
+    /// The destination is invalid.
+    pub async fn with_http(
+        config: &LogDestination,
+        http: &HttpConfig,
+        follower: Follower,
+        clock: Arc<dyn Clock>,
+        stats: Arc<Stats>,
+    ) -> Result<LogExporter, String> {
         let backfill_ns = i64::try_from(config.initial_backfill.duration().as_nanos()).unwrap_or(i64::MAX);
         let started = WallTime(clock.now().wall.0.saturating_sub(backfill_ns));
         let mut exporter = LogExporter {
             follower,
-            client: Client::new(&config.destination(), &[("content-type", "application/x-protobuf")])?,
+            client: Client::with_http(
+                &config.destination(),
+                http,
+                &[("content-type", "application/x-protobuf")],
+            )?,
             encoder: Encoder { external_labels: config.external_labels.clone(), has_metadata: true },
             clock,
             stats,

@@ -2,6 +2,7 @@
 //!
 //! Queries run on threads of their own. Each request runs on the async runtime, while its thread polls for cancellation.
 
+use crate::config::{file_problems, named, settings};
 use crate::{Authorization, BasicAuth, Destination};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
@@ -9,7 +10,8 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_common::quantity::Period;
 use quorate_fetch::{
-    Dialer, FetchError, HttpClient, HttpOptions, Request, SecretText, TlsOptions, Trace, reason,
+    Dialer, FetchError, HttpClient, HttpConfig, HttpOptions, HttpSettings, Request, SecretText, TlsOptions,
+    Trace, reason,
 };
 use quorate_promql::Budget;
 use quorate_query::remote::{ApiRequest, RemoteError, Transport};
@@ -59,6 +61,7 @@ struct Shared {
     /// A request to the base URL.
     base: Request,
     options: HttpOptions,
+    settings: Arc<HttpSettings>,
     timeout: Duration,
     state: Mutex<State>,
 }
@@ -97,26 +100,31 @@ impl RemoteRead {
 
     /// Each invalid key with a message that names it. Reads no files.
     pub fn problems(&self) -> Vec<(String, String)> {
+        self.problems_with(&self.destination().http_config())
+    }
+
+    /// As [`RemoteRead::problems`], with `http` in place of the section's authentication and TLS options.
+    pub fn problems_with(&self, http: &HttpConfig) -> Vec<(String, String)> {
         let destination = self.destination();
-        let mut problems = destination.problems();
+        let mut problems = destination.problems(http);
         if destination.request().is_ok_and(|request| request.url.path().contains("/api/v1")) {
             problems.push(("url", "expected the base URL, without `/api/v1/...`".to_owned()));
         }
         if self.read_recent && !destination.is_enabled() {
             problems.push(("read_recent", "needs `remote_read.url`".to_owned()));
         }
-        named(problems)
+        named("remote_read", problems)
     }
 
     /// Each key whose file is unusable, for `check-config`.
     pub fn file_problems(&self) -> Vec<(String, String)> {
-        named(self.destination().file_problems())
+        RemoteRead::file_problems_of(&self.destination().http_config())
     }
-}
 
-fn named(problems: Vec<(&str, String)>) -> Vec<(String, String)> {
-    let name = |(key, message)| (format!("remote_read.{key}"), format!("`remote_read.{key}`: {message}"));
-    problems.into_iter().map(name).collect()
+    /// As [`RemoteRead::file_problems`], for all of the section's HTTP options.
+    pub fn file_problems_of(http: &HttpConfig) -> Vec<(String, String)> {
+        named("remote_read", file_problems(http))
+    }
 }
 
 impl HttpTransport {
@@ -125,19 +133,31 @@ impl HttpTransport {
     /// # Errors
     /// The section is invalid, as [`RemoteRead::problems`] reports.
     pub fn new(config: &RemoteRead) -> Result<HttpTransport, String> {
-        let base = config
-            .destination()
-            .request()
-            .map_err(|(key, message)| format!("`remote_read.{key}`: {message}"))?;
+        HttpTransport::with_http(config, &config.destination().http_config())
+    }
+
+    /// As [`HttpTransport::new`], with `http` in place of the section's authentication and TLS options.
+    ///
+    /// # Errors
+    /// The section is invalid.
+    pub fn with_http(config: &RemoteRead, http: &HttpConfig) -> Result<HttpTransport, String> {
+        let named = |(key, message)| format!("`remote_read.{key}`: {message}");
+        let (base, settings) =
+            (config.destination().request().map_err(named)?, settings(http).map_err(named)?);
         let options = HttpOptions {
-            tls: config.tls_config.clone(),
+            tls: http.tls_config.clone(),
             keep_alive: true,
             gzip: true,
             body_bytes_max: RESPONSE_BYTES_MAX,
             ..HttpOptions::default()
         };
-        let shared =
-            Shared { base, options, timeout: config.remote_timeout.duration(), state: Mutex::default() };
+        let shared = Shared {
+            base,
+            options,
+            settings,
+            timeout: config.remote_timeout.duration(),
+            state: Mutex::default(),
+        };
         Ok(HttpTransport { runtime: Handle::current(), shared: Arc::new(shared) })
     }
 }
@@ -197,7 +217,9 @@ impl Shared {
             Some((_, from, length)) => (*from, *length) = (now, self.timeout),
             None => {}
         }
-        Ok(state.idle.pop().unwrap_or_else(|| HttpClient::new(Dialer::default(), self.options.clone())))
+        Ok(state.idle.pop().unwrap_or_else(|| {
+            HttpClient::new(Dialer::default(), self.options.clone()).with_settings(self.settings.clone())
+        }))
     }
 
     fn request(&self, ApiRequest { path, parameters, is_post }: &ApiRequest) -> Request {

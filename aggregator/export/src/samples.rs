@@ -18,7 +18,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub use task::Exporter;
+pub use task::{Exporter, Source};
 
 use progress::Watermarks;
 use quorate_common::model::node::{Member, NodeId};

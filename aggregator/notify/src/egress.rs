@@ -10,22 +10,15 @@
 //! Redirects are never followed. Each stage has its own timeout, so that an error names the stage.
 
 pub mod http;
-mod network;
-pub(crate) mod options;
-pub(crate) mod proxy;
 mod trust;
-mod tunnel;
-mod url;
 
-pub use network::{InvalidNetwork, Network};
-pub use url::{InvalidUrl, Url};
+pub use quorate_fetch::{InvalidNetwork, InvalidUrl, Network, Target as Url};
 
-use options::HttpOptions;
 use quorate_common::net::Pending;
 use quorate_common::net::dial::{self, DialError};
 use quorate_common::net::resolve::{self, Resolver};
 use quorate_common::tls::TlsError;
-use quorate_fetch::{FetchError, TlsOptions};
+use quorate_fetch::{FetchError, HttpSettings, TlsOptions, blocked_address};
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
 use std::future::Future;
@@ -56,10 +49,13 @@ pub struct Egress {
     allow: Vec<Network>,
     names: Arc<dyn HostResolver>,
     roots: Arc<[CertificateDer<'static>]>,
-    /// For receivers without TLS options.
+    /// How many of `roots` are the system's. The others are what `ca_file` held when it was loaded.
+    system_roots: usize,
+    ca_file: PathBuf,
+    /// For receivers without TLS options, unless there is a `ca_file`.
     tls: Arc<ClientConfig>,
     tls_options: Arc<TlsOptions>,
-    http: Arc<HttpOptions>,
+    http: Arc<HttpSettings>,
     /// For the TLS handshake and for each response.
     timeout: Duration,
 }
@@ -171,12 +167,16 @@ impl Egress {
     ///
     /// As [`Egress::new`].
     pub fn with_names(config: &Config, names: Box<dyn HostResolver>) -> Result<Egress, TlsError> {
-        let roots = trust::roots(&config.ca_file)?;
+        let mut roots = trust::system_roots();
+        let system_roots = roots.len();
+        roots.extend(trust::file_roots(&config.ca_file)?);
         let tls = Arc::new(trust::client_config(&roots)?);
         Ok(Egress {
             allow: config.allow.clone(),
             names: names.into(),
             roots: roots.into(),
+            system_roots,
+            ca_file: config.ca_file.clone(),
             tls,
             tls_options: Arc::default(),
             http: Arc::default(),
@@ -185,12 +185,12 @@ impl Egress {
     }
 
     /// The same policy with one receiver's options.
-    pub(super) fn with_options(&self, timeout: Duration, tls: TlsOptions, http: HttpOptions) -> Egress {
+    pub(super) fn with_options(&self, timeout: Duration, tls: TlsOptions, http: HttpSettings) -> Egress {
         Egress { timeout, tls_options: Arc::new(tls), http: Arc::new(http), ..self.clone() }
     }
 
     /// The receiver's headers and proxies.
-    pub(super) fn http(&self) -> &HttpOptions {
+    pub(super) fn http(&self) -> &HttpSettings {
         &self.http
     }
 
@@ -262,13 +262,20 @@ impl Egress {
         done.map_err(|source| EgressError::Tls { host: host.to_owned(), source })
     }
 
-    /// Reads the receiver's certificates for each connection, so that they can be renewed without a reload.
+    /// Reads the certificates for each connection, so that they can be renewed without a reload.
     async fn client_config(&self) -> io::Result<Arc<ClientConfig>> {
-        if *self.tls_options == TlsOptions::default() {
+        if *self.tls_options == TlsOptions::default() && self.ca_file.as_os_str().is_empty() {
             return Ok(self.tls.clone());
         }
-        let (options, roots) = (self.tls_options.clone(), self.roots.clone());
-        let config = tokio::task::spawn_blocking(move || options.client_config(&roots)).await?;
+        let Egress { tls_options, roots, system_roots, ca_file, .. } = self.clone();
+        let build = move || match trust::file_roots(&ca_file) {
+            Ok(own) => tls_options.client_config(&[&roots[..system_roots], &own].concat()),
+            Err(error) => {
+                tracing::warn!(%error, "failed to read `notify.egress.ca_file`, using its content at the last reload");
+                tls_options.client_config(&roots)
+            }
+        };
+        let config = tokio::task::spawn_blocking(build).await?;
         config.map(Arc::new).map_err(io::Error::other)
     }
 
@@ -286,13 +293,8 @@ impl Egress {
     }
 
     fn check_address(&self, address: IpAddr) -> Result<(), EgressError> {
-        let address = network::embedded_ipv4(address);
-        match network::special(address) {
-            Some(kind) if !self.allow.iter().any(|network| network.contains(address)) => {
-                Err(EgressError::Denied { address, kind })
-            }
-            _ => Ok(()),
-        }
+        blocked_address(address, &self.allow)
+            .map_or(Ok(()), |(address, kind)| Err(EgressError::Denied { address, kind }))
     }
 }
 

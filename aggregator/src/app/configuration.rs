@@ -13,12 +13,13 @@ pub(crate) mod route_warnings;
 use super::alerting::pages;
 use super::monitoring::checks;
 use crate::cli::{Ca, CaCommand, CaExport, CaImport, Cli, Command, Common, Init, Restore, TestRoutes};
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::config::{ConfigError, Environment, Loaded, Problem, survey};
+use quorate_common::config::{ConfigError, Environment, Extended, Loaded, Problem};
 use quorate_common::program::{Failure, print};
 use quorate_common::service::Service;
 use quorate_common::{account, telemetry};
+use quorate_export::remote_read::RemoteRead;
 use quorate_identity::ca::local::read_hosts;
 use quorate_identity::init::StatePaths;
 use quorate_notify::receiver::DashboardUrl;
@@ -36,6 +37,27 @@ pub(crate) struct ConfigSource {
     pub common: Common,
     /// Listen addresses for gRPC, enrolment and HTTP.
     pub listen: [Option<SocketAddr>; 3],
+}
+
+/// A configuration with the keys that were added to it.
+pub(crate) struct Configured {
+    pub loaded: Loaded<Config>,
+    pub added: AddedConfig,
+}
+
+impl Configured {
+    /// Parses as much as possible, without further validation.
+    pub(crate) fn survey(
+        path: Option<&Path>,
+        environment: &Environment,
+    ) -> (Option<Configured>, Vec<Problem>) {
+        let (loaded, problems) = Extended::<Config, AddedConfig>::survey("aggregator", path, environment);
+        let split = |Loaded { value, files, variables }: Loaded<Extended<_, _>>| Configured {
+            loaded: Loaded { value: value.released, files, variables },
+            added: value.added,
+        };
+        (loaded.map(split), problems)
+    }
 }
 
 impl From<&Common> for ConfigSource {
@@ -75,12 +97,17 @@ pub(crate) fn locate(cli: &mut Cli) {
 
 /// Loads and validates the configuration, and applies the flags.
 pub(crate) fn configure(loading: &ConfigSource) -> Result<Loaded<Config>, Failure> {
+    configure_all(loading).map(|configured| configured.loaded)
+}
+
+/// As [`configure`], with the added keys.
+pub(crate) fn configure_all(loading: &ConfigSource) -> Result<Configured, Failure> {
     let ConfigSource { common, listen } = loading;
-    let (loaded, problems) = read(common);
-    let Some(mut loaded) = loaded.filter(|_| problems.is_empty()) else {
+    let (configured, problems) = read(common);
+    let Some(mut configured) = configured.filter(|_| problems.is_empty()) else {
         return Err(Failure::configuration(&ConfigError { problems }));
     };
-    let config = &mut loaded.value;
+    let config = &mut configured.loaded.value;
     if let Some(dir) = &common.dir {
         config.state_dir.clone_from(dir);
     }
@@ -90,15 +117,15 @@ pub(crate) fn configure(loading: &ConfigSource) -> Result<Loaded<Config>, Failur
     config.listen.grpc = grpc.unwrap_or(config.listen.grpc);
     config.listen.enrol = enrol.unwrap_or(config.listen.enrol);
     config.listen.http = http.unwrap_or(config.listen.http);
-    Ok(loaded)
+    Ok(configured)
 }
 
 /// Returns as much of the configuration as can be parsed, and all problems.
-fn read(common: &Common) -> (Option<Loaded<Config>>, Vec<Problem>) {
+fn read(common: &Common) -> (Option<Configured>, Vec<Problem>) {
     let environment = Environment::capture();
-    let (mut loaded, mut problems) = survey::<Config>("aggregator", common.config.as_deref(), &environment);
-    if let Some(loaded) = &mut loaded {
-        problems.extend(checks::complete(loaded, &environment));
+    let (mut configured, mut problems) = Configured::survey(common.config.as_deref(), &environment);
+    if let Some(Configured { loaded, added }) = &mut configured {
+        problems.extend(checks::complete(loaded, added, &environment));
         match loaded.value.scrape.resolved(loaded) {
             Ok(scrape) => loaded.value.scrape = scrape,
             Err(error) => problems.extend(error.problems),
@@ -109,11 +136,11 @@ fn read(common: &Common) -> (Option<Loaded<Config>>, Vec<Problem>) {
         problems.extend(
             loaded.value.host_job_problem().map(|text| loaded.problem("aggregator", "host_job", &text)),
         );
-        let sections = loaded.value.evaluate.problems().chain(loaded.value.export.problems());
-        let sections = sections.chain(loaded.value.remote_read.problems());
+        let sections = loaded.value.evaluate.problems().chain(added.export.problems(&loaded.value.export));
+        let sections = sections.chain(loaded.value.remote_read.problems_with(&added.remote_read));
         problems.extend(sections.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
     }
-    (loaded, problems)
+    (configured, problems)
 }
 
 /// Builds the rules and notification settings of a configuration.
@@ -161,11 +188,12 @@ pub(crate) fn check(common: &Common) -> Result<(), Failure> {
 }
 
 fn check_files(common: &Common) -> Result<(), Failure> {
-    let (loaded, mut problems) = read(common);
-    let dir = common.dir.as_ref().or(loaded.as_ref().map(|loaded| &loaded.value.state_dir));
+    let (configured, mut problems) = read(common);
+    let loaded = configured.as_ref().map(|configured| &configured.loaded);
+    let dir = common.dir.as_ref().or(loaded.map(|loaded| &loaded.value.state_dir));
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
-    problems.extend(loaded.iter().flat_map(file_problems));
-    match loaded.as_ref().map(|loaded| (loaded, made(loaded, None))) {
+    problems.extend(configured.iter().flat_map(file_problems));
+    match loaded.map(|loaded| (loaded, made(loaded, None))) {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
             describe(loaded, &rules).iter().for_each(|line| print(line));
             loaded.value.scrape.jobs().print_check();
@@ -186,11 +214,11 @@ fn check_files(common: &Common) -> Result<(), Failure> {
 }
 
 /// The files of checks, the export and remote read that cannot be used. A start tolerates them, so that monitoring runs.
-pub(super) fn file_problems(loaded: &Loaded<Config>) -> Vec<Problem> {
+pub(super) fn file_problems(Configured { loaded, added }: &Configured) -> Vec<Problem> {
     let files =
-        loaded.value.export.file_problems().into_iter().chain(loaded.value.remote_read.file_problems());
+        added.export.file_problems().into_iter().chain(RemoteRead::file_problems_of(&added.remote_read));
     let files = files.map(|(key, message)| loaded.problem("aggregator", &key, &message));
-    checks::file_problems(loaded).chain(files).collect()
+    checks::file_problems(loaded, added).chain(files).collect()
 }
 
 /// The warnings about rules that depend on the rest of the configuration.
@@ -219,6 +247,7 @@ fn hosts_problem(dir: &Path) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_common::config::survey;
 
     #[test]
     fn threshold_variables_are_applied_or_named() {

@@ -58,6 +58,11 @@ impl AllowList {
         self.for_port(port).any(|hosts| matches!(hosts, Hosts::Network(_)) || hosts.has_name(host))
     }
 
+    /// Whether an entry covers `host` by its name, wherever that leads.
+    pub(crate) fn allows_name(&self, host: &str, port: u16) -> bool {
+        self.for_port(port).any(|hosts| hosts.has_name(host))
+    }
+
     fn for_port(&self, port: u16) -> impl Iterator<Item = &Hosts> {
         self.0.iter().filter(move |entry| entry.port.is_none_or(|own| own == port)).map(|entry| &entry.hosts)
     }

@@ -2,6 +2,7 @@
 
 use crate::error::{FetchError, reason};
 use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -132,15 +133,33 @@ impl Auth {
     /// # Errors
     /// A file cannot be read, or the token cannot be sent in a header.
     pub fn header(&self, url: &Url) -> Result<Option<HeaderValue>, FetchError> {
-        let basic = |pair: &[u8]| format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(pair));
-        let text = match self {
-            Auth::None if url.username().is_empty() && url.password().is_none() => return Ok(None),
-            Auth::None => {
-                let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-                basic(&percent_decode_str(&pair).collect::<Vec<u8>>())
+        if *self != Auth::None || url.username().is_empty() && url.password().is_none() {
+            return self.value();
+        }
+        let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+        let credentials =
+            Credential::Text(STANDARD.encode(percent_decode_str(&pair).collect::<Vec<u8>>()).into());
+        Auth::Token { scheme: "Basic".to_owned(), credentials }.value()
+    }
+
+    pub(crate) fn credential_mut(&mut self) -> Option<&mut Credential> {
+        match self {
+            Auth::None => None,
+            Auth::Basic { password: credential, .. } | Auth::Token { credentials: credential, .. } => {
+                Some(credential)
             }
+        }
+    }
+
+    /// The value of the header, regardless of a URL.
+    ///
+    /// # Errors
+    /// As for [`Auth::header`].
+    pub fn value(&self) -> Result<Option<HeaderValue>, FetchError> {
+        let text = match self {
+            Auth::None => return Ok(None),
             Auth::Basic { username, password } => {
-                basic(format!("{username}:{}", password.read()?.expose()).as_bytes())
+                format!("Basic {}", STANDARD.encode(format!("{username}:{}", password.read()?.expose())))
             }
             Auth::Token { scheme, credentials } => format!("{scheme} {}", credentials.read()?.expose()),
         };

@@ -5,22 +5,27 @@
 
 use crate::auth::{Auth, redact_url};
 use crate::connection::Connection;
-use crate::dialer::{Dialer, host_of};
+use crate::dialer::Dialer;
 use crate::error::{FetchError, reason};
 use crate::response::Response;
-use crate::tls::TlsOptions;
+use crate::route::{Connector, Route};
+use crate::settings::HttpSettings;
+use crate::target::Target;
+use crate::tls::{Stamps, TlsOptions};
 use crate::trace::{Phase, Trace};
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use quorate_common::net::Stream;
+use quorate_common::net::{Pending, Stream};
 use std::borrow::Cow;
-use url::{Position, Url};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use url::Url;
 
 const REDIRECTS_MAX: u32 = 10;
-const USER_AGENT: &str = concat!("Quorate/", env!("CARGO_PKG_VERSION"));
 /// The request headers that may follow a redirect to another origin.
 const PUBLIC_HEADERS: [HeaderName; 4] =
     [header::ACCEPT, header::ACCEPT_LANGUAGE, header::CONTENT_TYPE, header::USER_AGENT];
@@ -61,8 +66,23 @@ pub struct Request {
 pub struct HttpClient {
     dialer: Dialer,
     options: HttpOptions,
-    /// With a URL of its origin.
-    idle: Option<(Url, Connection)>,
+    settings: Option<Arc<HttpSettings>>,
+    idle: Option<(Idle, Connection)>,
+}
+
+/// What an idle connection may be reused for.
+pub(crate) struct Idle {
+    /// A URL of its origin.
+    url: Url,
+    /// The TLS files before it was opened. A renewed one needs a new handshake.
+    stamps: Stamps,
+}
+
+/// Opens a connection within the dialer's allow list, and records its phases.
+struct TracedConnector<'a> {
+    dialer: &'a Dialer,
+    tls: Cow<'a, TlsOptions>,
+    trace: &'a mut Trace,
 }
 
 /// One request of a chain of redirects.
@@ -95,7 +115,13 @@ impl Request {
 impl HttpClient {
     /// A client. It connects on its first request.
     pub fn new(dialer: Dialer, options: HttpOptions) -> HttpClient {
-        HttpClient { dialer, options, idle: None }
+        HttpClient { dialer, options, settings: None, idle: None }
+    }
+
+    /// Applies authentication, headers and proxies to all requests. They take precedence over a request's own.
+    #[must_use]
+    pub fn with_settings(self, settings: Arc<HttpSettings>) -> HttpClient {
+        HttpClient { settings: Some(settings), ..self }
     }
 
     /// Sends a request and waits for the headers of the final response, whatever its status.
@@ -108,6 +134,8 @@ impl HttpClient {
         trace: &'a mut Trace,
     ) -> Result<Response<'a>, FetchError> {
         let mut hop = Hop { url: Cow::Borrowed(&request.url), is_get: false };
+        let stamps = if self.options.keep_alive { self.options.tls.stamps() } else { Stamps::new() };
+        self.idle.take_if(|(idle, _)| idle.stamps != stamps);
         loop {
             let exchanged = self.exchange(request, &hop, trace).await;
             let (connection, response) = exchanged.map_err(|error| match trace.redirects {
@@ -119,7 +147,10 @@ impl HttpClient {
             })?;
             let Some(url) = self.redirect(&hop.url, &response, trace)? else {
                 trace.enter(Phase::Transfer);
-                let idle = self.options.keep_alive.then(|| (&mut self.idle, hop.url.into_owned()));
+                let idle = self
+                    .options
+                    .keep_alive
+                    .then(|| (&mut self.idle, Idle { url: hop.url.into_owned(), stamps }));
                 return Ok(Response::new(response, connection, idle, &self.options, trace));
             };
             let keeps_method = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT];
@@ -135,70 +166,67 @@ impl HttpClient {
         hop: &Hop<'_>,
         trace: &mut Trace,
     ) -> Result<(Connection, http::Response<Incoming>), FetchError> {
-        let idle = self.idle.take_if(|(url, _)| is_same_origin(url, &hop.url));
+        let idle = self.idle.take_if(|(idle, _)| is_same_origin(&idle.url, &hop.url));
+        let (target, settings) = (Target::from(&*hop.url), self.settings.clone());
+        let route =
+            settings.as_ref().map_or(Ok(Route::direct(&target)), |settings| settings.route(&target))?;
         if let Some((_, mut connection)) = idle {
             trace.enter(Phase::Processing);
             // The server may have closed the idle connection, so a failure is retried on a new one.
-            let message = self.message(request, hop)?;
+            let message = self.message(request, hop, &route)?;
             if connection.ready().await.is_ok()
                 && let Ok(response) = connection.send(message).await
             {
                 return Ok((connection, response));
             }
         }
-        let message = self.message(request, hop)?;
-        let mut connection = self.connect(&request.url, &hop.url, trace).await?;
+        let message = self.message(request, hop, &route)?;
+        let mut tls = Cow::Borrowed(&self.options.tls);
+        if !is_same_origin(&request.url, &hop.url) {
+            let tls = tls.to_mut();
+            (tls.cert, tls.cert_file, tls.key, tls.key_file) = (None, None, None, None);
+            tls.server_name.take_if(|_| request.url.host() != hop.url.host());
+        }
+        let mut connection = route.connect(&mut TracedConnector { dialer: &self.dialer, tls, trace }).await?;
         let response = connection.send(message).await.map_err(|error| FetchError::http(&error))?;
         Ok((connection, response))
     }
 
-    async fn connect(&mut self, first: &Url, url: &Url, trace: &mut Trace) -> Result<Connection, FetchError> {
-        let host = host_of(url);
-        let stream = self.dialer.connect(host, url.port_or_known_default().unwrap_or(80), trace).await?;
-        if url.scheme() != "https" {
-            trace.tls_version = None;
-            return Connection::new(Box::new(stream)).await;
-        }
-        let mut tls = Cow::Borrowed(&self.options.tls);
-        if !is_same_origin(first, url) {
-            let tls = tls.to_mut();
-            (tls.cert, tls.cert_file, tls.key, tls.key_file) = (None, None, None, None);
-            tls.server_name.take_if(|_| first.host() != url.host());
-        }
-        let stream: Box<dyn Stream> = Box::new(tls.handshake(stream, host, Some("http/1.1"), trace).await?);
-        Connection::new(stream).await
-    }
-
-    fn message(&self, request: &Request, hop: &Hop<'_>) -> Result<http::Request<Full<Bytes>>, FetchError> {
-        let invalid =
-            || FetchError::new(reason::CONFIG, format!("invalid URL `{}`", redact_url(hop.url.as_str())));
-        let body = if hop.is_get { Bytes::new() } else { request.body.clone() };
-        let mut message = http::Request::new(Full::new(body));
-        *message.method_mut() = if hop.is_get { Method::GET } else { request.method.clone() };
-        *message.uri_mut() =
-            hop.url[Position::BeforePath..Position::AfterQuery].parse().map_err(|_| invalid())?;
-        let host = HeaderValue::from_str(&hop.url[Position::BeforeHost..Position::AfterPort]);
-        let headers = message.headers_mut();
-        headers.insert(header::HOST, host.map_err(|_| invalid())?);
-        headers.insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
-        headers.insert(header::ACCEPT, HeaderValue::from_static("*/*"));
+    fn message(
+        &self,
+        request: &Request,
+        hop: &Hop<'_>,
+        route: &Route<'_>,
+    ) -> Result<http::Request<Full<Bytes>>, FetchError> {
+        let mut headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static("*/*"))]);
         if self.options.gzip {
             headers.insert(header::ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
         }
         if !self.options.keep_alive {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
+        let mut own = request.headers.clone();
+        if let Some(value) = request.auth.header(&request.url)? {
+            own.insert(header::AUTHORIZATION, value);
+        }
+        if let Some(settings) = &self.settings {
+            own.extend(settings.headers()?);
+        }
         if is_same_origin(&request.url, &hop.url) {
-            headers.extend(request.headers.clone());
-            if let Some(value) = request.auth.header(&request.url)? {
-                headers.insert(header::AUTHORIZATION, value);
-            }
+            headers.extend(own);
         } else {
-            for (name, value) in request.headers.iter().filter(|(name, _)| PUBLIC_HEADERS.contains(name)) {
+            for (name, value) in own.iter().filter(|(name, _)| PUBLIC_HEADERS.contains(name)) {
                 headers.insert(name.clone(), value.clone());
             }
         }
-        Ok(message)
+        let (method, body) = if hop.is_get {
+            (Method::GET, Bytes::new())
+        } else {
+            (request.method.clone(), request.body.clone())
+        };
+        route.request(method, headers, body).map_err(|_| {
+            FetchError::new(reason::CONFIG, format!("invalid URL `{}`", redact_url(hop.url.as_str())))
+        })
     }
 
     /// The URL to follow, if the response is a redirect.
@@ -222,6 +250,52 @@ impl HttpClient {
             FetchError::new(reason::REDIRECT, "redirected to a location that is not an HTTP URL")
         })
     }
+}
+
+impl Connector for TracedConnector<'_> {
+    type Error = FetchError;
+
+    async fn dial(&mut self, route: &Route<'_>) -> Result<TcpStream, FetchError> {
+        self.trace.tls_version = None;
+        let Target { host, port, .. } = route.target();
+        let Some(proxy) = route.proxy() else { return self.dialer.connect(host, *port, self.trace).await };
+        self.dialer.admit(host, *port, self.trace).await?;
+        self.dialer.connect(&proxy.host, proxy.port, self.trace).await.map_err(of_proxy)
+    }
+
+    async fn secure(
+        &mut self,
+        stream: Box<dyn Stream>,
+        host: &str,
+        is_proxy: bool,
+    ) -> Result<Box<dyn Stream>, FetchError> {
+        if !is_proxy {
+            return Ok(Box::new(self.tls.handshake_over(stream, host, Some("http/1.1"), self.trace).await?));
+        }
+        // The trace describes the target's certificate only.
+        let (tls, mut trace) = (TlsOptions { server_name: None, ..(*self.tls).clone() }, Trace::default());
+        Ok(Box::new(tls.handshake_over(stream, host, Some("http/1.1"), &mut trace).await.map_err(of_proxy)?))
+    }
+
+    async fn tunnel(
+        &mut self,
+        _: &str,
+        address: SocketAddr,
+        opening: Pending<'_, ()>,
+    ) -> Result<(), FetchError> {
+        self.trace.enter(Phase::Connect);
+        opening.await.map_err(|error| {
+            FetchError::new(reason::UNREACHABLE, format!("no tunnel through {address}: {error}"))
+        })
+    }
+
+    fn http_error(_: &str, error: hyper::Error) -> FetchError {
+        FetchError::http(&error)
+    }
+}
+
+fn of_proxy(error: FetchError) -> FetchError {
+    FetchError::new(error.reason, format!("proxy: {error}"))
 }
 
 fn is_same_origin(one: &Url, other: &Url) -> bool {

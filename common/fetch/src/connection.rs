@@ -1,8 +1,7 @@
 //! One HTTP/1.1 connection. It has no task of its own: its user polls it, and dropping it closes the socket.
 
-use crate::error::FetchError;
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -13,7 +12,8 @@ use std::pin::{Pin, pin};
 /// Limits the response headers, and the memory of an idle connection.
 const BUFFER_BYTES_MAX: usize = 128 << 10;
 
-pub(crate) struct Connection {
+/// An open connection.
+pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
     driver: Driver,
 }
@@ -22,13 +22,12 @@ pub(crate) struct Connection {
 struct Driver(Option<Pin<Box<dyn Future<Output = hyper::Result<()>> + Send>>>);
 
 impl Connection {
-    pub(crate) async fn new(stream: Box<dyn Stream>) -> Result<Connection, FetchError> {
+    pub(crate) async fn new(stream: Box<dyn Stream>) -> hyper::Result<Connection> {
         let mut builder = Builder::new();
         builder.max_buf_size(BUFFER_BYTES_MAX).title_case_headers(true);
         // Go's client, and so Prometheus, accepts these.
         builder.allow_obsolete_multiline_headers_in_responses(true).ignore_invalid_headers_in_responses(true);
-        let opened = builder.handshake(TokioIo::new(stream)).await;
-        let (sender, driver) = opened.map_err(|error| FetchError::http(&error))?;
+        let (sender, driver) = builder.handshake(TokioIo::new(stream)).await?;
         Ok(Connection { sender, driver: Driver(Some(Box::pin(driver))) })
     }
 
@@ -38,11 +37,23 @@ impl Connection {
     }
 
     /// Sends a request and waits for the response's headers.
-    pub(crate) async fn send(
+    ///
+    /// # Errors
+    /// No valid response arrived.
+    pub async fn send(
         &mut self,
         request: http::Request<Full<Bytes>>,
     ) -> hyper::Result<http::Response<Incoming>> {
         self.driver.run(self.sender.send_request(request)).await
+    }
+
+    /// Appends the start of a body to `bytes`, up to a length of `limit`. A broken body just ends early.
+    pub async fn read_start(&mut self, mut body: Incoming, bytes: &mut Vec<u8>, limit: usize) {
+        while bytes.len() < limit
+            && let Some(Ok(frame)) = self.drive(body.frame()).await
+        {
+            bytes.extend(frame.into_data().unwrap_or_default().iter().take(limit - bytes.len()));
+        }
     }
 
     /// Moves bytes until `future` is ready.

@@ -75,6 +75,15 @@ impl Dialer {
         Ok(addresses)
     }
 
+    /// Checks a host that a proxy will contact. A name is resolved only if no entry allows it, because a network that
+    /// needs a proxy often has no public DNS.
+    pub(crate) async fn admit(&self, host: &str, port: u16, trace: &mut Trace) -> Result<(), FetchError> {
+        if self.0.as_ref().is_some_and(|allow| !allow.allows_name(host, port)) {
+            self.resolve(host, port, trace).await?;
+        }
+        Ok(())
+    }
+
     /// Opens a TCP connection, and leaves the trace in [`Phase::Processing`].
     ///
     /// # Errors

@@ -1,19 +1,27 @@
-//! Outbound TCP, TLS and HTTP for service checks and scrapes.
+//! Outbound TCP, TLS and HTTP for service checks, scrapes, exports and notifications.
 //!
 //! ```text
-//!   HttpClient ─► Dialer: resolve ─► AllowList ─► connect ─► TlsOptions: handshake ─► request ─► Response
-//!                 └──────────────────────── Trace: the time of each phase ────────────────────────┘
+//!   HttpConfig ─► HttpSettings ─► Route: dial ─► proxy tunnel ─► TLS ─► Connection ─► Response
 //! ```
+//!
+//! [`HttpClient`] follows a route with a [`Dialer`], and adds redirects and keep-alive. Notifications bring their own
+//! [`Connector`].
 //!
 //! Nothing here has a deadline. Wrap the whole exchange in one timeout, and use [`Trace::timed_out`] as its error.
 
 mod allow;
 mod auth;
 mod client;
+mod config;
 mod connection;
 mod dialer;
 mod error;
+mod network;
+mod proxy;
 mod response;
+mod route;
+mod settings;
+mod target;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -23,9 +31,15 @@ mod verify;
 pub use allow::AllowList;
 pub use auth::{Auth, Credential, SecretText, redact_url};
 pub use client::{HttpClient, HttpOptions, Request};
+pub use config::{Authorization, BasicAuth, Header, HttpConfig};
+pub use connection::Connection;
 pub use dialer::{Dialer, host_of};
 pub use error::{FetchError, reason};
-pub use response::Response;
+pub use network::{InvalidNetwork, Network, blocked_address};
+pub use response::{Response, retry_after};
+pub use route::{Connector, Route};
+pub use settings::{HttpSettings, InvalidOption};
+pub use target::{InvalidUrl, Target};
 pub use tls::{TlsOptions, TlsVersion};
 pub use trace::{Phase, Trace};
 pub use url::Url;

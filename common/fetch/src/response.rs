@@ -1,21 +1,21 @@
 //! An HTTP response whose body is read in chunks, decompressed and limited in size.
 
-use crate::client::HttpOptions;
+use crate::client::{HttpOptions, Idle};
 use crate::connection::Connection;
 use crate::error::{FetchError, io_cause, reason};
 use crate::trace::Trace;
 use bytes::{Buf, Bytes};
 use flate2::write::MultiGzDecoder;
-use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, TRANSFER_ENCODING};
-use http::{HeaderMap, StatusCode, Version};
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, DATE, RETRY_AFTER, TRANSFER_ENCODING};
+use http::{HeaderMap, HeaderValue, StatusCode, Version};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use quorate_common::quantity::Size;
 use std::io::{self, Write};
-use url::Url;
+use std::time::Duration;
 
-/// Where a finished connection is kept, and a URL of its origin.
-type IdleSlot<'a> = (&'a mut Option<(Url, Connection)>, Url);
+/// Where a finished connection is kept, and what it may be reused for.
+type IdleSlot<'a> = (&'a mut Option<(Idle, Connection)>, Idle);
 
 /// A response. Dropping it before the end of its body closes the connection.
 pub struct Response<'a> {
@@ -101,9 +101,9 @@ impl<'a> Response<'a> {
                 Some(Err(error)) if self.ends_with(&error) => self.connection = None,
                 Some(Err(error)) => return Err(FetchError::http(&error)),
                 None => {
-                    if let (Some(connection), Some((slot, url))) = (self.connection.take(), self.idle.take())
+                    if let (Some(connection), Some((slot, idle))) = (self.connection.take(), self.idle.take())
                     {
-                        *slot = Some((url, connection));
+                        *slot = Some((idle, connection));
                     }
                 }
             }
@@ -143,5 +143,39 @@ impl<'a> Response<'a> {
                 return Ok(Some(output.into()));
             }
         }
+    }
+}
+
+/// Parses `Retry-After`. A date is taken relative to the response's `Date`, because either clock may be wrong.
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get(RETRY_AFTER).and_then(|value: &HeaderValue| value.to_str().ok())?;
+    let date = |text: &str| httpdate::parse_http_date(text).ok();
+    text.trim().parse().ok().map(Duration::from_secs).or_else(|| {
+        let now = date(headers.get(DATE)?.to_str().ok()?)?;
+        date(text)?.duration_since(now).ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_retry_after_seconds_and_dates() {
+        let check = |date: &str, after: &str, expect: Option<u64>| {
+            let mut headers = HeaderMap::new();
+            headers.insert(DATE, date.parse().unwrap());
+            headers.insert(RETRY_AFTER, after.parse().unwrap());
+            assert_eq!(retry_after(&headers), expect.map(Duration::from_secs), "{after}");
+        };
+        let now = "Fri, 18 Dec 2026 01:30:00 GMT";
+        check(now, "120", Some(120));
+        check(now, " 0 ", Some(0));
+        check(now, "Fri, 18 Dec 2026 01:32:00 GMT", Some(120));
+        check(now, "Fri, 18 Dec 2026 01:29:00 GMT", None);
+        check("yesterday", "Fri, 18 Dec 2026 01:32:00 GMT", None);
+        check(now, "soon", None);
+        check(now, "-5", None);
+        assert_eq!(retry_after(&HeaderMap::new()), None);
     }
 }

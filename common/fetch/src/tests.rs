@@ -100,3 +100,25 @@ async fn the_allow_list_applies_to_redirects_and_resolved_addresses() {
     }
     assert!(elsewhere.lock().unwrap().is_empty());
 }
+
+#[tokio::test]
+async fn the_allow_list_applies_to_a_proxy_and_to_the_target_behind_it() {
+    let (proxy, requests) = serve(vec![vec![OK.into()]]).await;
+    let config =
+        HttpConfig { proxy_url: format!("a:b@{}", proxy.authority()).into(), ..HttpConfig::default() };
+    let (own, target) = (proxy.authority(), "127.0.0.2:81");
+    let refused = Err(reason::NOT_ALLOWED);
+    for (allow, expect) in [(vec![own], refused), (vec![target], refused), (vec![own, target], Ok(()))] {
+        let dialer = Dialer::restricted(AllowList::parse(allow).unwrap());
+        let mut client =
+            HttpClient::new(dialer, HttpOptions::default()).with_settings(config.settings().unwrap().into());
+        let found = fetch(&mut client, &Request::get(format!("http://{target}/a?b").parse().unwrap())).await;
+        assert_eq!(found.map(drop).map_err(|error| error.reason), expect);
+    }
+    let [(_, head)] = &requests.lock().unwrap()[..] else { panic!("expected one request") };
+    assert!(
+        head.starts_with("get http://127.0.0.2:81/a?b http/1.1")
+            && head.contains("proxy-authorization: basic ytpi"),
+        "{head}"
+    );
+}

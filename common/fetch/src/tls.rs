@@ -7,6 +7,7 @@ use crate::auth::{SecretText, read_file};
 use crate::error::{FetchError, reason};
 use crate::trace::{Phase, Trace};
 use crate::verify::{Verifier, expired_at, expiry};
+use quorate_common::net::Stream;
 use quorate_common::text::strip_bom;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -74,7 +75,7 @@ pub enum TlsVersion {
 }
 
 /// Inode, size and change time of each file.
-type Stamps = Vec<Option<(u64, u64, i64, i64)>>;
+pub(crate) type Stamps = Vec<Option<(u64, u64, i64, i64)>>;
 type Configs = HashMap<(TlsOptions, Option<&'static str>), (Stamps, Arc<ClientConfig>)>;
 
 impl TlsOptions {
@@ -141,6 +142,16 @@ impl TlsOptions {
         alpn: Option<&'static str>,
         trace: &mut Trace,
     ) -> Result<TlsStream<TcpStream>, FetchError> {
+        self.handshake_over(stream, host, alpn, trace).await
+    }
+
+    pub(crate) async fn handshake_over<S: Stream>(
+        &self,
+        stream: S,
+        host: &str,
+        alpn: Option<&'static str>,
+        trace: &mut Trace,
+    ) -> Result<TlsStream<S>, FetchError> {
         trace.enter(Phase::Tls);
         let name = server_name(self.server_name.as_deref().filter(|name| !name.is_empty()).unwrap_or(host))?;
         if !self.insecure_skip_verify && self.ca.is_none() && self.ca_file.is_none() {
@@ -160,12 +171,17 @@ impl TlsOptions {
         Ok(stream)
     }
 
-    fn config(&self, alpn: Option<&'static str>) -> Result<Arc<ClientConfig>, FetchError> {
-        static CONFIGS: LazyLock<Mutex<Configs>> = LazyLock::new(Mutex::default);
+    /// Changes when one of the files does.
+    pub(crate) fn stamps(&self) -> Stamps {
         let stamp = |path: &Path| {
             std::fs::metadata(path).ok().map(|file| (file.ino(), file.len(), file.ctime(), file.ctime_nsec()))
         };
-        let stamps: Stamps = self.files().map(stamp).collect();
+        self.files().map(stamp).collect()
+    }
+
+    fn config(&self, alpn: Option<&'static str>) -> Result<Arc<ClientConfig>, FetchError> {
+        static CONFIGS: LazyLock<Mutex<Configs>> = LazyLock::new(Mutex::default);
+        let stamps = self.stamps();
         let key = (TlsOptions { server_name: None, ..self.clone() }, alpn);
         let mut configs = CONFIGS.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, config)) = configs.get(&key).filter(|(known, _)| *known == stamps) {

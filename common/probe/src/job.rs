@@ -1,6 +1,7 @@
 //! A check together with where it came from, which decides what it may do.
 
 use crate::check::Check;
+use crate::definition::{Assignment, CheckDefinition};
 use quorate_common::records::Record;
 use quorate_fetch::Dialer;
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ pub struct AssignedCheck {
 /// A check for a [`Runner`](crate::Runner).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job {
-    pub(crate) check: Check,
+    pub(crate) check: CheckDefinition,
     pub(crate) assignment: Option<String>,
     pub(crate) store_series: bool,
     pub(crate) dialer: Dialer,
@@ -41,6 +42,11 @@ impl AssignedCheck {
 impl Job {
     /// A check that this program defines. It may contact anything.
     pub fn local(check: Check) -> Job {
+        Job::from_definition(check.into())
+    }
+
+    /// As [`Job::local`], with the options of the HTTP client.
+    pub fn from_definition(check: CheckDefinition) -> Job {
         Job { check, assignment: None, store_series: true, dialer: Dialer::default(), refusal: None }
     }
 
@@ -51,6 +57,13 @@ impl Job {
 
     /// A check from the aggregator, which may contact only what `dialer` allows.
     pub fn assigned(id: &str, assigned: &AssignedCheck, dialer: &Dialer) -> Job {
+        let assignment =
+            Assignment { check: assigned.check.clone().into(), store_series: assigned.store_series };
+        Job::from_assignment(id, &assignment, dialer)
+    }
+
+    /// As [`Job::assigned`], with the options of the HTTP client.
+    pub fn from_assignment(id: &str, assigned: &Assignment, dialer: &Dialer) -> Job {
         Job {
             check: assigned.check.clone(),
             assignment: Some(id.to_owned()),

@@ -9,6 +9,7 @@
 
 mod check;
 pub mod dbus;
+mod definition;
 mod endpoint;
 mod environment;
 #[doc(hidden)]
@@ -23,13 +24,14 @@ mod series;
 mod validate;
 
 pub use check::{Check, Require, Severity};
+pub use definition::{Assignment, CheckDefinition};
 pub use environment::{checks_from_environment, parse_service_endpoints};
 pub use job::{AssignedCheck, Job};
 pub use options::{DnsOptions, HttpOptions, JsonCondition, StatusRange, TcpOptions};
 pub use probe::{HostPaths, run_once};
 pub use protocol::process::ProcessOptions;
 pub use protocol::systemd::SystemdOptions;
-pub use quorate_fetch::{AllowList, Dialer, SecretText, TlsOptions};
+pub use quorate_fetch::{AllowList, Dialer, HttpConfig, SecretText, TlsOptions};
 pub use report::{CheckReport, RunResult, State, reason};
 pub use runner::Runner;
 pub use validate::{CheckError, validate_all};

@@ -62,7 +62,10 @@ pub(crate) struct Probe {
 
 impl Probe {
     pub(crate) fn new(job: Arc<Job>, url: &str) -> Probe {
-        let protocol = job.refusal.clone().map_or_else(|| Protocol::new(url, &job.check, &job.dialer), Err);
+        let protocol = job
+            .refusal
+            .clone()
+            .map_or_else(|| Protocol::new(url, &job.check, &job.check.client, &job.dialer), Err);
         Probe {
             protocol: protocol.map_err(|message| Failure::new(reason::UNSUPPORTED, message)),
             report: CheckReport { assignment: job.assignment.clone(), ..CheckReport::new(&job.check, url) },

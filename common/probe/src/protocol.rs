@@ -18,7 +18,7 @@ use crate::endpoint::{Endpoint, SCHEMES, Scheme, local_name};
 use crate::probe::HostPaths;
 use crate::series::Gauges;
 use quorate_common::net::Stream;
-use quorate_fetch::{Dialer, TlsOptions, Trace};
+use quorate_fetch::{Dialer, HttpConfig, TlsOptions, Trace};
 use regex::bytes::Regex;
 use std::pin::Pin;
 
@@ -49,9 +49,14 @@ pub(crate) enum Protocol {
 }
 
 impl Protocol {
-    pub(crate) fn new(url: &str, check: &Check, dialer: &Dialer) -> Result<Protocol, String> {
+    pub(crate) fn new(
+        url: &str,
+        check: &Check,
+        client: &HttpConfig,
+        dialer: &Dialer,
+    ) -> Result<Protocol, String> {
         Ok(match Scheme::of(url) {
-            Some(Scheme::Http) => Protocol::Http(http::HttpProbe::new(url, check, dialer)?.into()),
+            Some(Scheme::Http) => Protocol::Http(http::HttpProbe::new(url, check, client, dialer)?.into()),
             Some(Scheme::Tcp) => Protocol::Tcp(tcp::TcpProbe::new(url, check)?.into()),
             Some(Scheme::Dns) => Protocol::Dns(dns::DnsProbe::new(url, check)?.into()),
             Some(Scheme::Grpc) => Protocol::Grpc(grpc::GrpcProbe::new(url, check)?.into()),

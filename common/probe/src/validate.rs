@@ -7,7 +7,7 @@ use crate::protocol::Protocol;
 use quorate_common::model::label::Labels;
 use quorate_common::quantity::Period;
 use quorate_common::terminal::text::{clean, steers};
-use quorate_fetch::{Credential, Dialer};
+use quorate_fetch::{Credential, Dialer, HttpConfig};
 use std::collections::BTreeSet;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -158,7 +158,7 @@ fn urls(check: &Check) -> Result<(), String> {
             let problem = |problem: String| {
                 if problem.starts_with('`') { problem } else { format!("{key}: {problem}") }
             };
-            Protocol::new(url, check, &Dialer::default()).map_err(problem)?;
+            Protocol::new(url, check, &HttpConfig::default(), &Dialer::default()).map_err(problem)?;
         }
         ensure(seen.insert(shown), format!("{key} repeats an earlier one, apart from its credentials"))?;
     }

@@ -4,7 +4,7 @@ use crate::error::ScrapeError;
 use crate::exposition::Format;
 use crate::target::Target;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
-use quorate_fetch::{Auth, Dialer, HttpClient, HttpOptions, Request, Response, host_of};
+use quorate_fetch::{Dialer, HttpClient, HttpOptions, Request, Response, host_of};
 use std::net::IpAddr;
 
 /// The limit for jobs that set none. Prometheus has none, and a broken target can then exhaust its memory.
@@ -25,27 +25,16 @@ pub(crate) fn client(target: &Target) -> HttpClient {
         body_bytes_max: job.settings.limits.body_bytes.unwrap_or(default_bytes),
         body_limit_setting: "body_size_limit",
     };
-    HttpClient::new(Dialer::default(), options)
+    HttpClient::new(Dialer::default(), options).with_settings(job.client.settings.clone())
 }
 
-/// The request, with the current content of credential files.
 pub(crate) fn request(target: &Target) -> Result<Request, ScrapeError> {
     let (job, mut request) = (&target.job, Request::get(target.url.clone()));
-    let value = |text: &str| {
-        let invalid =
-            |_| ScrapeError::Request("a header file contains a line break or control character".into());
-        HeaderValue::from_str(text).map_err(invalid)
-    };
-    for (name, credential) in &job.client.headers {
-        request.headers.append(name, value(credential.read()?.expose())?);
-    }
+    let value =
+        |text: &str| HeaderValue::from_str(text).map_err(|error| ScrapeError::Request(error.to_string()));
     let accept = if job.json.is_empty() { job.settings.accept() } else { "application/json".to_owned() };
-    request.headers.entry(ACCEPT).or_insert(value(&accept)?);
+    request.headers.insert(ACCEPT, value(&accept)?);
     request.headers.insert(TIMEOUT_HEADER, value(&target.timeout.as_secs_f64().to_string())?);
-    request.auth = job.client.auth.clone();
-    if let (Auth::Basic { username, .. }, Some(file)) = (&mut request.auth, &job.client.username_file) {
-        file.read()?.expose().clone_into(username);
-    }
     Ok(request)
 }
 

@@ -76,8 +76,15 @@ fn is_written_as_sections(kind: &str) -> bool {
         || kind.ends_with("::Shard>")
         || kind == "Vec<FileConfig>"
         || kind.ends_with("QuorumCheck>")
-        || ["Vec<Node>", "Vec<Route>", "Vec<Escalation>", "Vec<Window>", "Vec<Inhibit>", "Vec<TimeInterval>"]
-            .contains(&kind)
+        || [
+            "Vec<JobTable>",
+            "Vec<Route>",
+            "Vec<Escalation>",
+            "Vec<Window>",
+            "Vec<Inhibit>",
+            "Vec<TimeInterval>",
+        ]
+        .contains(&kind)
 }
 
 fn comment(text: &mut String, help: &str) {

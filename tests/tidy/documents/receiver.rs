@@ -59,9 +59,13 @@ pub fn sections(text: &mut String, tree: &Tree) {
 }
 
 fn rows(text: &mut String, tree: &Tree, file: &str, defaults: &Table) {
-    let (file, name) = if file == "redis_keys" { ("redis", "KeysConfig") } else { (file, "Config") };
-    let source = &tree.0[&format!("aggregator/notify/src/receiver/{file}.rs")];
-    for field in fields(source, name) {
+    let (path, name) = match file {
+        "redis_keys" => ("aggregator/notify/src/receiver/redis.rs".to_owned(), "KeysConfig"),
+        "http_config" => ("common/fetch/src/config.rs".to_owned(), "HttpConfig"),
+        "mod" => ("aggregator/notify/src/receiver.rs".to_owned(), "Config"),
+        _ => (format!("aggregator/notify/src/receiver/{file}.rs"), "Config"),
+    };
+    for field in fields(&tree.0[&path], name) {
         let default = defaults.get(&field.name).map_or("none".to_owned(), |value| format!("`{value}`"));
         writeln!(text, "| `{}` | {default} | {} |", field.name, field.help).expect("writing to a String");
     }

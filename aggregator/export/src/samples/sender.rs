@@ -1,7 +1,7 @@
 //! Sends batches over one connection. A rejected batch is split until only the bad samples are left.
 
 use super::batch::Batch;
-use crate::{Backoff, Client, Destination, SendError, SendErrorKind, Stats, reason};
+use crate::{Backoff, Client, Destination, HttpConfig, SendError, SendErrorKind, Stats, reason};
 use bytes::Bytes;
 use quorate_common::rng::SystemRng;
 use std::ops::Range;
@@ -29,8 +29,17 @@ pub(super) struct Sender {
 }
 
 impl Sender {
-    pub(crate) fn new(destination: &Destination, stats: Arc<Stats>) -> Result<Sender, String> {
-        Ok(Sender { client: Client::new(destination, &HEADERS)?, stats, rejections: 0, saw_outage: false })
+    pub(crate) fn new(
+        destination: &Destination,
+        http: &HttpConfig,
+        stats: Arc<Stats>,
+    ) -> Result<Sender, String> {
+        Ok(Sender {
+            client: Client::with_http(destination, http, &HEADERS)?,
+            stats,
+            rejections: 0,
+            saw_outage: false,
+        })
     }
 
     /// Sends an empty request.

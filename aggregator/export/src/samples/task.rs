@@ -7,7 +7,7 @@ use super::progress::{Progress, Round};
 use super::reader::{Job, Outcome, Reader};
 use super::sender::Sender;
 use super::{Members, SampleExport};
-use crate::{Backoff, Destination, SendError, SendErrorKind, Stats, reason};
+use crate::{Backoff, Destination, HttpConfig, SendError, SendErrorKind, Stats, reason};
 use futures_util::future::try_join_all;
 use quorate_common::clock::Clock;
 use quorate_common::model::node::NodeId;
@@ -49,6 +49,19 @@ pub struct Exporter {
     saving: Option<(BootTime, JoinHandle<()>)>,
 }
 
+/// The samples to export.
+pub struct Source {
+    store: Arc<Db>,
+    members: Members,
+}
+
+impl Source {
+    /// The samples in `store`, labelled with the nodes that `members` finds.
+    pub fn new(store: Arc<Db>, members: Members) -> Source {
+        Source { store, members }
+    }
+}
+
 impl Exporter {
     /// Attaches to a store before its first write, and loads the cursor. Blocks on the disk.
     ///
@@ -60,7 +73,22 @@ impl Exporter {
         clock: Arc<dyn Clock>,
         stats: Arc<Stats>,
     ) -> Result<Exporter, String> {
-        let sender = || Sender::new(destination, stats.clone());
+        Exporter::with_http(destination, &destination.http_config(), Source { store, members }, clock, stats)
+    }
+
+    /// As [`Exporter::open`], with `http` in place of the destination's authentication and TLS options.
+    ///
+    /// # Errors
+    /// As for [`Exporter::open`].
+    pub fn with_http(
+        destination: &Destination,
+        http: &HttpConfig,
+        source: Source,
+        clock: Arc<dyn Clock>,
+        stats: Arc<Stats>,
+    ) -> Result<Exporter, String> {
+        let Source { store, members } = source;
+        let sender = || Sender::new(destination, http, stats.clone());
         let (prober, senders) = (sender()?, (0..SENDERS).map(|_| sender()).collect::<Result<_, _>>()?);
         let history_ns =
             i64::try_from(destination.initial_backfill.duration().as_nanos()).unwrap_or(i64::MAX);

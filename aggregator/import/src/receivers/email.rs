@@ -19,7 +19,8 @@ impl Integration<'_, '_> {
             .rsplit_once(':')
             .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse::<u16>().ok()?)))
             .ok_or("`smarthost` is not HOST:PORT")?;
-        self.resources.reach(self.setting("smarthost", "smtp_smarthost"), host);
+        let (holder, key) = self.setting("smarthost", "smtp_smarthost");
+        self.resources.reach(holder, key, host);
         set(&mut table, "host", host);
         set(&mut table, "port", i64::from(port));
         let user = text("auth_username");

@@ -47,7 +47,7 @@ impl Integration<'_, '_> {
             set(&mut self.http, "basic_auth", basic);
         }
         match url.parse::<Url>() {
-            Ok(url) => self.resources.reach((fields, key), &url.host),
+            Ok(url) => self.resources.reach(fields, key, &url.host),
             Err(_) if is_placeholder(&url) => {}
             Err(error) => fields.report(key, Level::Action, format_args!("{error}: correct it in {path}")),
         }
@@ -61,7 +61,7 @@ impl Integration<'_, '_> {
     ) -> Result<Option<&'t str>, Unconverted> {
         let Some(text) = fields.text(key) else { return Ok(None) };
         let url: Url = text.parse().map_err(|error| format!("`{key}` {error}"))?;
-        self.resources.reach((fields, key), &url.host);
+        self.resources.reach(fields, key, &url.host);
         Ok(Some(text))
     }
 
@@ -148,7 +148,7 @@ impl Integration<'_, '_> {
         let Some(written) = fields.text("proxy_url") else { return Ok(()) };
         let (mut url, info) = split_user(written);
         let parsed: Url = url.parse().map_err(|error| format!("`proxy_url` {error}"))?;
-        self.resources.reach((fields, "proxy_url"), &parsed.host);
+        self.resources.reach(fields, "proxy_url", &parsed.host);
         if let Some((user, password)) = info {
             url = url.replacen("://", &format!("://{user}@"), 1);
             if let Some(password) = password.filter(|password| !password.is_empty()) {

@@ -67,7 +67,7 @@ impl<'a> Resources<'a> {
     }
 
     /// Allows a receiver's host if it is a private address. Names are not resolved.
-    pub(crate) fn reach(&mut self, (fields, key): (&Fields<'_>, &str), host: &str) {
+    pub(crate) fn reach(&mut self, fields: &Fields<'_>, key: &str, host: &str) {
         let is_private = |address: &IpAddr| match address {
             IpAddr::V4(address) => address.is_private() || address.is_loopback(),
             IpAddr::V6(address) => address.is_unique_local() || address.is_loopback(),

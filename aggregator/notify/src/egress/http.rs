@@ -1,16 +1,13 @@
-//! A minimal HTTP client: one request per connection, a bounded response body, and no redirects.
+//! One HTTP request under the egress policy: a new connection, a bounded response body, and no redirects.
 
-use super::tunnel::Stream;
 use super::{ANSWERING, Egress, EgressError, Url, within};
-use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_LENGTH, DATE, HOST, RETRY_AFTER, USER_AGENT};
-use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use std::convert::Infallible;
+use http::header::{CONNECTION, CONTENT_LENGTH, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use quorate_common::net::{Pending, Stream};
+use quorate_fetch::{Connector, Route, retry_after};
+use std::net::SocketAddr;
 use std::time::Duration;
+use tokio::net::TcpStream;
 
 /// An HTTP request.
 #[derive(Debug)]
@@ -45,121 +42,77 @@ impl Egress {
     /// # Errors
     /// There was no response.
     pub async fn ask(&self, url: &Url, message: EgressRequest) -> Result<EgressResponse, EgressError> {
-        self.ask_through(None, url, message).await
+        self.send(&Route::direct(url), message).await
     }
 
-    /// As [`Egress::ask`], through a proxy if one is given, with the headers that are meant for it.
-    pub(crate) async fn ask_through(
+    /// As [`Egress::ask`], on a route that may have a proxy.
+    pub(crate) async fn send(
         &self,
-        proxy: Option<(&Url, &HeaderMap)>,
-        url: &Url,
-        mut message: EgressRequest,
+        route: &Route<'_>,
+        message: EgressRequest,
     ) -> Result<EgressResponse, EgressError> {
-        let mut stream: Box<dyn Stream> = match proxy {
-            Some(proxy) => self.connect_through(proxy, url).await?,
-            None => Box::new(self.connect(&url.host, url.port).await?),
-        };
-        let mut target = url.path.clone();
-        if url.is_tls {
-            stream = Box::new(self.secure(&url.host, stream).await?);
-        } else if let Some((_, headers)) = proxy {
-            target = format!("http://{}{target}", url.authority);
-            message.headers.extend(headers.clone());
-        }
-        let request = request(url, &target, message)
-            .map_err(|source| EgressError::Request { host: url.host.clone(), source })?;
-        exchange(url, request, stream, self.timeout).await
+        let host = &route.target().host;
+        let mut headers = HeaderMap::from_iter([
+            (USER_AGENT, HeaderValue::from_static(concat!("quorate/", env!("CARGO_PKG_VERSION")))),
+            (CONNECTION, HeaderValue::from_static("close")),
+            (CONTENT_LENGTH, HeaderValue::from(message.body.len())),
+        ]);
+        headers.extend(message.headers);
+        let request = route.request(message.method, headers, message.body.into());
+        let request = request.map_err(|source| EgressError::Request { host: host.clone(), source })?;
+        let mut connection = route.connect(&mut EgressConnector(self)).await?;
+        let response = within(self.timeout, ANSWERING, host, connection.send(request)).await?;
+        let (head, incoming) =
+            response.map_err(|error| EgressConnector::http_error(host, error))?.into_parts();
+        // The body may break, stall or never end: the status has already decided the outcome.
+        let mut body = Vec::new();
+        tokio::time::timeout(BODY_TIMEOUT, connection.read_start(incoming, &mut body, BODY_BYTES_MAX))
+            .await
+            .ok();
+        Ok(EgressResponse { status: head.status, retry_after: retry_after(&head.headers), body })
     }
 }
 
-async fn exchange(
-    url: &Url,
-    request: Request<Full<Bytes>>,
-    stream: Box<dyn Stream>,
-    timeout: Duration,
-) -> Result<EgressResponse, EgressError> {
-    let fail = |source| EgressError::Answer { host: url.host.clone(), source };
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(fail)?;
-    let asked = async {
-        let answer =
-            within(timeout, ANSWERING, &url.host, sender.send_request(request)).await?.map_err(fail)?;
-        let (head, body) = answer.into_parts();
-        Ok(EgressResponse {
-            status: head.status,
-            retry_after: retry_after(&head.headers),
-            body: read(body).await,
-        })
-    };
-    // The connection must be polled to drive the request. Its errors surface through the request.
-    let carried = async {
-        connection.await.ok();
-        std::future::pending::<Infallible>().await
-    };
-    tokio::select! {
-        answer = asked => answer,
-        never = carried => match never {},
-    }
-}
+struct EgressConnector<'a>(&'a Egress);
 
-fn request(url: &Url, target: &str, message: EgressRequest) -> Result<Request<Full<Bytes>>, http::Error> {
-    let mut request = Request::builder()
-        .method(message.method)
-        .uri(target)
-        .header(HOST, &url.authority)
-        .header(USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")))
-        .header(CONNECTION, "close")
-        .header(CONTENT_LENGTH, message.body.len())
-        .body(Full::new(Bytes::from(message.body)))?;
-    request.headers_mut().extend(message.headers);
-    Ok(request)
-}
+impl Connector for EgressConnector<'_> {
+    type Error = EgressError;
 
-/// Reads the start of a body. It may break, stall or never end: the status has already decided the outcome.
-async fn read(mut body: Incoming) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let all = async {
-        while let Some(Ok(frame)) = body.frame().await {
-            let data = frame.into_data().unwrap_or_default();
-            bytes.extend_from_slice(data.get(..BODY_BYTES_MAX - bytes.len()).unwrap_or(&data));
-            if bytes.len() >= BODY_BYTES_MAX {
-                break;
-            }
+    /// Behind a proxy, the policy applies only to a target that is an address. A name is resolved by the proxy alone,
+    /// because a network that needs one often has no public DNS.
+    async fn dial(&mut self, route: &Route<'_>) -> Result<TcpStream, EgressError> {
+        if let Some(denied) = route.proxy().and_then(|_| self.0.blocks(&route.target().host)) {
+            return Err(denied);
         }
-    };
-    tokio::time::timeout(BODY_TIMEOUT, all).await.ok();
-    bytes
-}
+        let first = route.proxy().unwrap_or(route.target());
+        self.0.connect(&first.host, first.port).await
+    }
 
-/// Parses `Retry-After`. A date is taken relative to the response's `Date`, because either clock may be wrong.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get(RETRY_AFTER).and_then(|value: &HeaderValue| value.to_str().ok())?;
-    let date = |text: &str| httpdate::parse_http_date(text).ok();
-    text.trim().parse().ok().map(Duration::from_secs).or_else(|| {
-        let now = date(headers.get(DATE)?.to_str().ok()?)?;
-        date(text)?.duration_since(now).ok()
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_retry_after_seconds_and_dates() {
-        let check = |date: &str, after: &str, expect: Option<u64>| {
-            let mut headers = HeaderMap::new();
-            headers.insert(DATE, date.parse().unwrap());
-            headers.insert(RETRY_AFTER, after.parse().unwrap());
-            assert_eq!(retry_after(&headers), expect.map(Duration::from_secs), "{after}");
+    async fn secure(
+        &mut self,
+        stream: Box<dyn Stream>,
+        host: &str,
+        is_proxy: bool,
+    ) -> Result<Box<dyn Stream>, EgressError> {
+        let secured = if is_proxy {
+            self.0.handshake(host, host, stream).await
+        } else {
+            self.0.secure(host, stream).await
         };
-        let now = "Fri, 18 Dec 2026 01:30:00 GMT";
-        check(now, "120", Some(120));
-        check(now, " 0 ", Some(0));
-        check(now, "Fri, 18 Dec 2026 01:32:00 GMT", Some(120));
-        check(now, "Fri, 18 Dec 2026 01:29:00 GMT", None);
-        check("yesterday", "Fri, 18 Dec 2026 01:32:00 GMT", None);
-        check(now, "soon", None);
-        check(now, "-5", None);
-        assert_eq!(retry_after(&HeaderMap::new()), None);
+        Ok(Box::new(secured?))
+    }
+
+    async fn tunnel(
+        &mut self,
+        host: &str,
+        address: SocketAddr,
+        opening: Pending<'_, ()>,
+    ) -> Result<(), EgressError> {
+        let opened = within(self.0.timeout, "CONNECT to the proxy", host, opening).await?;
+        opened.map_err(|source| EgressError::Connect { address, source })
+    }
+
+    fn http_error(host: &str, source: hyper::Error) -> EgressError {
+        EgressError::Answer { host: host.to_owned(), source }
     }
 }

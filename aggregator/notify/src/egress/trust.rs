@@ -6,21 +6,22 @@ use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use std::path::Path;
 
-/// Loads the system's CA certificates, and those in `file` unless the path is empty.
+/// Loads the system's CA certificates.
 ///
 /// A system without any is not an error here. A connection that needs one fails with an unknown issuer.
-pub(crate) fn roots(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn system_roots() -> Vec<CertificateDer<'static>> {
     let found = rustls_native_certs::load_native_certs();
     for error in found.errors {
         tracing::warn!(%error, "failed to load system CA certificates");
     }
     // Skip legacy certificates that rustls cannot parse.
     let readable = |root: &CertificateDer<'static>| RootCertStore::empty().add(root.clone()).is_ok();
-    let mut roots: Vec<_> = found.certs.into_iter().filter(readable).collect();
-    if !file.as_os_str().is_empty() {
-        roots.extend(load_certificates(file)?);
-    }
-    Ok(roots)
+    found.certs.into_iter().filter(readable).collect()
+}
+
+/// Loads the CA certificates in `file`; none if the path is empty.
+pub(crate) fn file_roots(file: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    if file.as_os_str().is_empty() { Ok(Vec::new()) } else { load_certificates(file) }
 }
 
 /// TLS 1.2 and 1.3 without a client certificate. A server may also present one of the roots itself, as a self-signed

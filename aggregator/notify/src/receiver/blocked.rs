@@ -18,11 +18,11 @@ pub fn blocked(config: &Config, egress: &Egress) -> Option<(&'static str, Egress
     let unknown = Url::https("example.org", "/");
     let target = urls.iter().find_map(|(_, url)| *url).unwrap_or(&unknown);
     let own = options::apply(config, egress).ok();
-    let proxy = own.as_ref().and_then(|own| own.http().proxies.select(target));
+    let proxy = own.as_ref().and_then(|own| own.http().proxy(target));
     let others = [
         ("smtp.host", config.smtp.as_ref().map(|it| &it.host)),
         ("redis.host", config.redis.as_ref().map(|it| &it.host)),
-        ("http_config", proxy.map(|proxy| &proxy.url.host)),
+        ("http_config", proxy.map(|proxy| &proxy.host)),
     ];
     let mut hosts = urls.into_iter().map(|(key, url)| (key, url.map(|url| &url.host))).chain(others);
     hosts.find_map(|(key, host)| Some((key, egress.blocks(host?)?)))

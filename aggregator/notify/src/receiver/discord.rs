@@ -67,7 +67,7 @@ impl Receiver for Discord {
         let sending = async move {
             let url = endpoint(address(None, &self.config.url_file).await?);
             let body = body(page, &self.config, &self.links);
-            let reply = try_post(&self.egress, &url, (&page.key, None), &body).await?;
+            let reply = try_post(&self.egress, &url, &page.key, None, &body).await?;
             reply.check(reply.json()["retry_after"].as_f64()).map(|()| Receipt::default())
         };
         Box::pin(within(limit, self.pacer.run(PAUSE, sending)))

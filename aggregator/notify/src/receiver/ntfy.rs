@@ -73,7 +73,7 @@ impl Receiver for Ntfy {
                 return Err(DeliveryError::retry(format!("the topic in `{file}` is invalid, {TOPIC_FORM}")));
             }
             let token = bearer(token_file).await?;
-            post(&self.egress, url, (&page.key, token), &body(page, &topic, &self.links)).await?;
+            post(&self.egress, url, &page.key, token, &body(page, &topic, &self.links)).await?;
             Ok(Receipt::default())
         }))
     }

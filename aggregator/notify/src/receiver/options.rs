@@ -2,8 +2,7 @@
 
 use super::{Config, checked_timeout, smtp};
 use crate::egress::Egress;
-use crate::egress::options::HttpOptions;
-use quorate_common::config::Environment;
+use quorate_fetch::HttpSettings;
 
 /// The egress for one receiver, or the invalid key and the problem.
 pub(super) fn apply(config: &Config, egress: &Egress) -> Result<Egress, (String, String)> {
@@ -13,15 +12,15 @@ pub(super) fn apply(config: &Config, egress: &Egress) -> Result<Egress, (String,
     let timeout = config.timeout.map(checked_timeout).transpose();
     let timeout = timeout.map_err(|problem| ("timeout".to_owned(), problem))?;
     let default = if config.smtp.is_some() { smtp::COMMAND_TIMEOUT } else { egress.timeout() };
-    let (tls_key, tls, http) = match &config.http_config {
+    let (tls, http) = match &config.http_config {
         Some(http) => {
-            let options = http.options(&Environment::capture());
-            let options = options.map_err(|(key, problem)| (format!("http_config.{key}"), problem))?;
-            ("http_config.tls_config", http.tls_config.clone(), options)
+            let settings =
+                http.strict_settings().map_err(|(key, problem)| (format!("http_config.{key}"), problem))?;
+            (http.tls_config.clone(), settings)
         }
-        None => ("tls_config", config.tls_config.clone().unwrap_or_default(), HttpOptions::default()),
+        None => (config.tls_config.clone().unwrap_or_default(), HttpSettings::default()),
     };
-    tls.validate().map_err(|problem| (tls_key.to_owned(), format!("is invalid: {problem}")))?;
+    tls.validate().map_err(|problem| ("tls_config".to_owned(), format!("is invalid: {problem}")))?;
     Ok(egress.with_options(timeout.unwrap_or(default), tls, http))
 }
 

@@ -80,7 +80,7 @@ impl Receiver for PagerDuty {
             let routing_key = secret_text(&self.config.routing_key_file).await?;
             let (events, receipt) = events(page, &routing_key, &self.links);
             for (sent, body) in events.iter().enumerate() {
-                let answer = post(&self.egress, &self.config.url, (&page.key, None), body).await;
+                let answer = post(&self.egress, &self.config.url, &page.key, None, body).await;
                 answer.map_err(|refused| DeliveryError {
                     may_have_arrived: refused.may_have_arrived || sent > 0,
                     ..refused

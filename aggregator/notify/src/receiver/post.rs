@@ -7,13 +7,13 @@
 use super::redact::Secrets;
 use super::{Class, DeliveryError, FILE_TIMEOUT, Reason, escape};
 use crate::egress::http::{EgressRequest, EgressResponse};
-use crate::egress::options::{HeaderSource, basic, sensitive};
 use crate::egress::{Egress, EgressError, Url};
-use http::header::{AUTHORIZATION, CONTENT_TYPE, PROXY_AUTHORIZATION};
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use quorate_common::error::chain;
 use quorate_common::secret::Secret;
 use quorate_common::text::{is_utf16, strip_bom};
+use quorate_fetch::{Auth, Credential, FetchError};
 use serde_json::Value;
 use std::future::Future;
 use std::path::Path;
@@ -63,10 +63,11 @@ impl From<EgressError> for DeliveryError {
 pub(crate) async fn post(
     egress: &Egress,
     url: &Url,
-    headers: (&str, Option<HeaderValue>),
+    key: &str,
+    authorization: Option<HeaderValue>,
     body: &Value,
 ) -> Result<EgressResponse, DeliveryError> {
-    let reply = try_post(egress, url, headers, body).await?;
+    let reply = try_post(egress, url, key, authorization, body).await?;
     reply.check(None).map(|()| reply.response)
 }
 
@@ -78,7 +79,8 @@ pub(crate) async fn post(
 pub(crate) async fn try_post(
     egress: &Egress,
     url: &Url,
-    (key, authorization): (&str, Option<HeaderValue>),
+    key: &str,
+    authorization: Option<HeaderValue>,
     body: &Value,
 ) -> Result<Reply, DeliveryError> {
     let mut headers = HeaderMap::new();
@@ -102,33 +104,25 @@ pub(crate) async fn get(egress: &Egress, url: &Url) -> Result<(), DeliveryError>
 
 /// Sends a request with the headers and through the proxy of the receiver's `http_config`.
 async fn ask(egress: &Egress, url: &Url, mut request: EgressRequest) -> Result<Reply, DeliveryError> {
-    for (name, source) in &egress.http().headers {
-        request.headers.append(name, header(source).await?);
-    }
-    let proxy = egress.http().proxies.select(url);
-    let mut for_proxy =
-        proxy.filter(|_| url.is_tls).map(|proxy| proxy.connect_headers.clone()).unwrap_or_default();
-    if let Some(source) = proxy.and_then(|proxy| proxy.credentials.as_ref()) {
-        for_proxy.insert(PROXY_AUTHORIZATION, header(source).await?);
-    }
-    let secrets = Secrets::of(&url.path, request.headers.values().chain(for_proxy.values()));
-    let response = egress.ask_through(proxy.map(|proxy| (&proxy.url, &for_proxy)), url, request).await?;
-    // Without a tunnel, an error page may be the proxy's own.
-    let origin =
-        format!("`{}`{}", url.host, if proxy.is_some() && !url.is_tls { " or its proxy" } else { "" });
-    Ok(Reply { response, origin, secrets })
-}
-
-async fn header(source: &HeaderSource) -> Result<HeaderValue, DeliveryError> {
-    let (value, file) = match source {
-        HeaderSource::Value(value) => return Ok(value.clone()),
-        HeaderSource::File { prefix, file } => (sensitive(prefix, &secret_text(file).await?), file),
-        HeaderSource::Basic { user, file } if file.as_os_str().is_empty() => {
-            (basic(user.as_bytes(), b""), file)
+    // Read here, where an empty file is an error to retry: a 401 during its rotation would lose the notification.
+    let mut settings = egress.http().clone();
+    for credential in settings.credentials_mut(url) {
+        if let Credential::File(file) = credential {
+            *credential = Credential::Text(secret_text(file).await?.as_str().into());
         }
-        HeaderSource::Basic { user, file } => (basic(user.as_bytes(), secret(file).await?.expose()), file),
-    };
-    value.ok_or_else(|| DeliveryError::retry(format!("`{}` is not a valid token", file.display())))
+    }
+    let invalid = |error: FetchError| DeliveryError::retry(error.message);
+    request.headers.extend(settings.headers().map_err(invalid)?);
+    let route = settings.route(url).map_err(invalid)?;
+    let secrets = Secrets::of(&url.path, request.headers.values().chain(route.proxy_headers().values()));
+    let response = egress.send(&route, request).await?;
+    // Without a tunnel, an error page may be the proxy's own.
+    let origin = format!(
+        "`{}`{}",
+        url.host,
+        if route.proxy().is_some() && !url.is_tls { " or its proxy" } else { "" }
+    );
+    Ok(Reply { response, origin, secrets })
 }
 
 /// The configured URL, or else the one in `file`.
@@ -230,5 +224,8 @@ pub(crate) async fn bearer(file: &Path) -> Result<Option<HeaderValue>, DeliveryE
     if file.as_os_str().is_empty() {
         return Ok(None);
     }
-    header(&HeaderSource::File { prefix: "Bearer ".to_owned(), file: file.to_owned() }).await.map(Some)
+    let token = Credential::Text(secret_text(file).await?.as_str().into());
+    Auth::bearer(token)
+        .value()
+        .map_err(|_| DeliveryError::retry(format!("`{}` is not a valid token", file.display())))
 }

@@ -114,8 +114,7 @@ impl Receiver for Slack {
 impl Slack {
     async fn by_webhook(&self, page: &Page) -> Result<Receipt, DeliveryError> {
         let url = address(None, &self.config.url_file).await?;
-        post(&self.egress, &url, (&page.key, None), &message(page, &self.config.channel, &self.links))
-            .await?;
+        post(&self.egress, &url, &page.key, None, &message(page, &self.config.channel, &self.links)).await?;
         Ok(Receipt::default())
     }
 
@@ -151,7 +150,7 @@ impl Slack {
     /// Calls an API method. Slack reports errors in the response body.
     async fn call(&self, page: &Page, method: &str, body: &Value) -> Result<Value, DeliveryError> {
         let token = bearer(&self.config.token_file).await?;
-        let answer = post(&self.egress, &self.config.api_url.join(method), (&page.key, token), body).await?;
+        let answer = post(&self.egress, &self.config.api_url.join(method), &page.key, token, body).await?;
         verdict(&answer)
     }
 }

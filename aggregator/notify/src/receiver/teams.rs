@@ -49,7 +49,7 @@ impl Receiver for Teams {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         let sending = async move {
             let url = address(None, &self.config.url_file).await?;
-            let mut reply = try_post(&self.egress, &url, (&page.key, None), &body(page, &self.links)).await?;
+            let mut reply = try_post(&self.egress, &url, &page.key, None, &body(page, &self.links)).await?;
             if let Some(status) = status_in(&reply.response.body) {
                 reply.response.status = status;
             }

@@ -90,7 +90,7 @@ impl Receiver for Telegram {
             }
             let url = self.config.api_url.join(&format!("/bot{}/sendMessage", *token));
             let body = body(page, &self.config, &self.links);
-            outcome(&try_post(&self.egress, &url, (&page.key, None), &body).await?)
+            outcome(&try_post(&self.egress, &url, &page.key, None, &body).await?)
         };
         Box::pin(within(limit, self.pacer.run(PAUSE, sending)))
     }

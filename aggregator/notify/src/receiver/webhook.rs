@@ -65,7 +65,7 @@ impl Receiver for Webhook {
             let token = bearer(&self.config.token_file).await?;
             let url = address(self.config.url.as_ref(), &self.config.url_file).await?;
             let body = body(&truncated(page, self.max_alerts), &self.links);
-            post(&self.egress, &url, (&page.key, token), &body).await?;
+            post(&self.egress, &url, &page.key, token, &body).await?;
             Ok(Receipt::default())
         }))
     }

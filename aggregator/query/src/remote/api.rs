@@ -157,7 +157,9 @@ impl RemoteStore {
                         body => body?,
                     };
                     let slice = (to_ms - length_ms + 1, to_ms);
-                    add(self.parse(&body)?, (&selection, need, slice), &mut all, budget)?;
+                    let is_needed =
+                        |at_ms, next_ms| (slice.0..=slice.1).contains(&at_ms) && need.has(at_ms, next_ms);
+                    add(self.parse(&body)?, &selection, is_needed, &mut all, budget)?;
                     let growth = (RESPONSE_BYTES / body.len().max(1)).clamp(1, 4);
                     slice_ms = slice_ms.max(length_ms * i64::try_from(growth).unwrap_or(1));
                     to_ms -= length_ms;
@@ -182,7 +184,8 @@ impl RemoteStore {
         let mut all = Vec::new();
         for selector in selectors {
             let selection = self.selection(Some(selector.selection()), extent);
-            let body = self.send(&["series"], metadata_parameters(&selection, span_ms), budget)?;
+            let body =
+                self.send(&["series"], metadata_parameters(&selection, span_ms.0, span_ms.1), budget)?;
             let found: Vec<BTreeMap<String, String>> = self.parse(&body)?;
             budget.take(body.len())?;
             all.extend(found.iter().filter_map(|labels| selection.accept(labels)));
@@ -208,7 +211,7 @@ impl RemoteStore {
                 Some(label) => vec!["label", label, "values"],
                 None => vec!["labels"],
             };
-            let body = self.send(&path, metadata_parameters(&selection, span_ms), budget)?;
+            let body = self.send(&path, metadata_parameters(&selection, span_ms.0, span_ms.1), budget)?;
             let found: Option<Vec<String>> = self.parse(&body)?;
             budget.take(body.len())?;
             all.extend(
@@ -257,7 +260,8 @@ impl RemoteStore {
 /// Adds the needed samples of a slice. Prometheus 2 also returns a sample at the open end of a range.
 fn add(
     matrix: Matrix<'_>,
-    (selection, need, (from_ms, to_ms)): (&RemoteSelection<'_>, &Need<'_>, (i64, i64)),
+    selection: &RemoteSelection<'_>,
+    is_needed: impl Fn(i64, Option<i64>) -> bool,
     all: &mut SamplesBySeries,
     budget: &mut Budget<'_>,
 ) -> Result<(), Error> {
@@ -266,9 +270,7 @@ fn add(
         budget.read(values.len())?;
         let Some(labels) = selection.accept(&metric) else { continue };
         let next = values.iter().skip(1).map(|next| Some(time(next))).chain([None]);
-        let needed = values.iter().zip(next).filter(|(point, next_ms)| {
-            (from_ms..=to_ms).contains(&time(point)) && need.has(time(point), *next_ms)
-        });
+        let needed = values.iter().zip(next).filter(|(point, next_ms)| is_needed(time(point), *next_ms));
         let samples = needed.map(|(point, _)| Ok(Sample { at_ms: time(point), value: value(point.1)? }));
         let samples = samples.collect::<Result<Vec<_>, RemoteError>>()?;
         if !samples.is_empty() {
@@ -289,7 +291,8 @@ fn value(text: &str) -> Result<f64, RemoteError> {
 
 fn metadata_parameters(
     selection: &RemoteSelection<'_>,
-    (from_ms, to_ms): (i64, i64),
+    from_ms: i64,
+    to_ms: i64,
 ) -> Vec<(&'static str, String)> {
     let times = [("start", from_ms), ("end", to_ms)]
         .map(|(name, ms)| (name, seconds(ms.clamp(TIMES_MS.0, TIMES_MS.1))));

@@ -1,10 +1,10 @@
 //! The `import alertmanager` command: prints the converted configuration, or adds it to the aggregator's.
 
 use crate::app::alerting::pages;
-use crate::app::configuration::configure;
+use crate::app::configuration::{Configured, configure};
 use crate::cli::{Common, ImportAlertmanager};
 use crate::config::Config;
-use quorate_common::config::{Environment, FILE_BYTES_MAX, load};
+use quorate_common::config::{ConfigError, Environment, FILE_BYTES_MAX};
 use quorate_common::error::chain;
 use quorate_common::program::{Failure, print};
 use quorate_common::service::Service;
@@ -162,7 +162,9 @@ fn write_draft(draft: &Path, text: &str, replaced: &Path) -> Result<(), Failure>
         .and_then(|()| fs::set_permissions(draft, fs::Permissions::from_mode(mode)))
         .and_then(|()| give(draft, old.as_ref()))
         .map_err(failed("write", draft))?;
-    let loaded = load::<Config>("aggregator", Some(draft), &Environment::default());
+    let (configured, problems) = Configured::survey(Some(draft), &Environment::default());
+    let loaded =
+        configured.filter(|_| problems.is_empty()).map(|it| it.loaded).ok_or(ConfigError { problems });
     loaded.and_then(|loaded| pages::settings(&loaded, None)).map(drop).map_err(|error| {
         let advice = "Nothing was written: give --config a new file, and merge the two by hand";
         Failure::Configuration(format!("the result would be invalid:\n{}\n{advice}", chain(&error)))

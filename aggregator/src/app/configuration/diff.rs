@@ -1,16 +1,19 @@
 //! Key-by-key diff of two configurations, for the audit log.
 
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use quorate_notify::egress::Url;
+use quorate_probe::CheckDefinition;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Maximum number of changes listed in one entry. The rest are only counted.
 const CHANGES_MAX: usize = 20;
 
+/// The values of a configuration by dotted key.
+pub(crate) type Leaves = BTreeMap<String, Value>;
+
 /// `limits.door.connections_max: 20000 → 5, …`; empty if they are the same.
-pub(crate) fn changes(old: &Config, new: &Config) -> String {
-    let (old, new) = (leaves(old), leaves(new));
+pub(crate) fn changes(old: &Leaves, new: &Leaves) -> String {
     let all: BTreeMap<&String, ()> = old.keys().chain(new.keys()).map(|key| (key, ())).collect();
     let mut lines: Vec<String> = all
         .into_keys()
@@ -28,15 +31,18 @@ pub(crate) fn changes(old: &Config, new: &Config) -> String {
 /// A value as the log may show it: without a receiver's inline credentials, or the path of its URL.
 fn shown(key: &str, value: Option<&Value>) -> String {
     let Some(value) = value else { return "unset".to_owned() };
-    // URLs, credentials and headers are all strings.
-    if (key.starts_with("export.") || key.starts_with("remote_read.")) && value.is_string() {
+    // URLs, credentials and headers are all strings, or lists of them.
+    if (key.starts_with("export.") || key.starts_with("remote_read."))
+        && (value.is_string() || value.is_array())
+    {
         return "<secret>".to_owned();
     }
     if !key.starts_with("notify.receiver.") || value.is_null() || *value == "" {
         return value.to_string();
     }
     let is_header = [".http_headers.", ".proxy_connect_header."].iter().any(|part| key.contains(part));
-    if is_header || key.ends_with(".proxy_url") || key.ends_with(".tls_config.key") {
+    let secrets = [".proxy_url", ".tls_config.key", ".password", ".credentials", ".bearer_token"];
+    if is_header || secrets.iter().any(|name| key.ends_with(name)) {
         return "<secret>".to_owned();
     }
     let url = value.as_str().filter(|_| key.ends_with(".url") || key.ends_with(".api_url"));
@@ -44,20 +50,26 @@ fn shown(key: &str, value: Option<&Value>) -> String {
 }
 
 /// Flattens a configuration into values by dotted key.
-fn leaves(config: &Config) -> BTreeMap<String, Value> {
+pub(crate) fn leaves(config: &Config, added: &AddedConfig) -> Leaves {
     let mut leaves = BTreeMap::new();
     // Cannot fail: a configuration has only strings, numbers and tables.
     collect("", serde_json::to_value(config).unwrap_or_default(), &mut leaves);
+    let AddedConfig { export, remote_read, .. } = added;
+    for (path, http) in
+        [("export.samples", &export.samples), ("export.logs", &export.logs), ("remote_read", remote_read)]
+    {
+        collect(path, http.keys().into(), &mut leaves);
+    }
     // Checks hold secrets.
     leaves.remove("check");
-    for check in &config.check {
+    for check in CheckDefinition::zip(&config.check, &added.check) {
         let keys = serde_json::to_value(check.redacted()).unwrap_or_default();
         collect(&format!("check.{}", check.name), keys, &mut leaves);
     }
     leaves
 }
 
-fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
+fn collect(path: &str, value: Value, leaves: &mut Leaves) {
     match value {
         Value::Object(table) => {
             for (key, value) in table {
@@ -72,6 +84,10 @@ fn collect(path: &str, value: Value, leaves: &mut BTreeMap<String, Value>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn changes(old: &Config, new: &Config) -> String {
+        super::changes(&leaves(old, &AddedConfig::default()), &leaves(new, &AddedConfig::default()))
+    }
 
     #[test]
     fn reports_changed_receiver_secrets_without_their_values() {

@@ -10,13 +10,13 @@
 //!
 //! The outcome is also written to the audit log, key by key.
 
-use super::diff::changes;
-use super::{ConfigSource, configure, file_problems, made};
+use super::diff::{Leaves, changes, leaves};
+use super::{ConfigSource, Configured, configure_all, file_problems, made};
 use crate::app::alerting::pages::NotifyReloader;
 use crate::app::listeners::advertised::Advertised;
 use crate::app::listeners::certificate::Certificate;
 use crate::app::listeners::public_url::PublicUrlReloader;
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use quorate_api::grpc::diagnostic::{Configuration, ReloadOutcome};
 use quorate_common::clock::{Clock, monotonic_us};
 use quorate_common::config::{ConfigError, Loaded};
@@ -70,6 +70,8 @@ pub(crate) struct Reload {
     pub loading: ConfigSource,
     /// The active configuration.
     pub config: Config,
+    /// Its added keys.
+    pub added: AddedConfig,
     /// The components to update.
     pub live: ReloadTargets,
     /// The configuration status, for the APIs.
@@ -98,7 +100,7 @@ impl Reload {
                 Some(()) = signals.recv() => {
                     self.notifier.notify(&[State::Reloading { at_us: monotonic_us() }]);
                     self.reload_registry().await;
-                    let (config, fingerprint) = (self.config.clone(), self.certificate.fingerprint());
+                    let (config, fingerprint) = (leaves(&self.config, &self.added), self.certificate.fingerprint());
                     let taken = self.take();
                     // Before any await, so that the status shows the new revision together with its outcome.
                     self.report(taken.clone());
@@ -122,12 +124,13 @@ impl Reload {
         // The default file may have been created since the start.
         let common = &mut self.loading.common;
         common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
-        let mut loaded = configure(&self.loading).map_err(|failure| ("configuration", text(failure)))?;
+        let configured = configure_all(&self.loading).map_err(|failure| ("configuration", text(failure)))?;
         // As `check-config` does, whose verdict `systemctl reload` reports.
-        let problems = file_problems(&loaded);
+        let problems = file_problems(&configured);
         if !problems.is_empty() {
             return Err(("configuration", ConfigError { problems }.to_string()));
         }
+        let Configured { mut loaded, added } = configured;
         let dashboard = self.live.public_url.url.complete(&mut loaded.value);
         let (rules, pages) =
             made(&loaded, dashboard.as_ref()).map_err(|error| ("configuration", error.to_string()))?;
@@ -136,7 +139,8 @@ impl Reload {
         let hosts = self.certificate.follow_hosts(now).map_err(|error| ("certificate", chain(&error)))?;
         let certificate = self.certificate.read(now).map_err(|error| ("certificate", chain(&error)))?;
         // From here on nothing fails.
-        let needs_restart = self.config.needs_restart(&config);
+        let mut needs_restart = self.config.needs_restart(&config);
+        self.added.reload(added, &mut needs_restart);
         self.config = self.config.merged(config);
         self.live.rules.send_replace(rules);
         self.live.notify.set(pages);
@@ -153,7 +157,7 @@ impl Reload {
         live.evaluate
             .send_if_modified(|evaluate| replace(evaluate, crate::app::ha::shards::own_evaluate(config)));
         live.rule_files.send_if_modified(|files| replace(files, config.rules.clone()));
-        live.checks.configure(crate::app::monitoring::checks::settings(config));
+        live.checks.configure_with(crate::app::monitoring::checks::settings(config), &self.added.check);
         live.advertised.set(&config.advertise);
         live.public_url.set(&config.http);
         live.scrape.send_replace(config.scrape.clone());
@@ -168,14 +172,14 @@ impl Reload {
     /// What changed since `before`, in one line.
     fn detail(
         &self,
-        before: &Config,
+        before: &Leaves,
         is_other: bool,
         taken: &Result<Vec<&'static str>, ReloadFailure>,
     ) -> String {
         match taken {
             Err((what, text)) => format!("failed, keeping previous config: {what}: {text}"),
             Ok(needs_restart) => {
-                let changed = changes(before, &self.config);
+                let changed = changes(before, &leaves(&self.config, &self.added));
                 let certificate = if is_other { "new certificate" } else { "" };
                 let later = needs_restart.join(", ");
                 let later = if later.is_empty() { later } else { format!("needs a restart: {later}") };

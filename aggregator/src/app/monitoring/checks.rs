@@ -2,7 +2,7 @@
 
 use crate::app::listeners::{Listeners, Services};
 use crate::app::services::{HealthTask, Parts};
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use quorate_api::grpc::check::CheckHandler;
 use quorate_checks::{Inputs, ServiceTask, Settings};
 use quorate_common::config::{Environment, Loaded, Problem};
@@ -10,22 +10,27 @@ use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
+use quorate_probe::CheckDefinition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Adds the checks of `SERVICE_ENDPOINTS` to the configured ones, and returns the problems of all.
-pub(crate) fn complete(loaded: &mut Loaded<Config>, environment: &Environment) -> Vec<Problem> {
+pub(crate) fn complete(
+    loaded: &mut Loaded<Config>,
+    added: &AddedConfig,
+    environment: &Environment,
+) -> Vec<Problem> {
     let mut problems = Vec::new();
     match quorate_probe::checks_from_environment(environment) {
         Ok(checks) => loaded.value.check.extend(checks),
         Err(error) => problems = error.problems,
     }
     let mut names = BTreeSet::new();
-    for check in &loaded.value.check {
-        let valid = check.validate().and_then(|()| quorate_checks::validate(check));
+    for check in &CheckDefinition::zip(&loaded.value.check, &added.check) {
+        let valid = check.validate().and_then(|()| quorate_checks::validate_definition(check));
         let twice = "the name is used twice: rename one, or list both endpoints in `urls`";
-        let error = valid.err().or_else(|| (!names.insert(&check.name)).then(|| check.error(twice)));
+        let error = valid.err().or_else(|| (!names.insert(check.name.clone())).then(|| check.error(twice)));
         let key = format!("check.{}", check.name);
         problems.extend(error.map(|error| loaded.problem("aggregator", &key, &error.to_string())));
     }
@@ -36,8 +41,10 @@ pub(crate) fn complete(loaded: &mut Loaded<Config>, environment: &Environment) -
 }
 
 /// The files of checks that cannot be read, for `check-config`. At run time they fail only their own check.
-pub(crate) fn file_problems(loaded: &Loaded<Config>) -> impl Iterator<Item = Problem> {
-    let errors = loaded.value.check.iter().filter_map(|check| check.verify_files().err());
+pub(crate) fn file_problems(loaded: &Loaded<Config>, added: &AddedConfig) -> impl Iterator<Item = Problem> {
+    let errors = CheckDefinition::zip(&loaded.value.check, &added.check)
+        .into_iter()
+        .filter_map(|check| check.verify_files().err());
     errors.map(|error| loaded.problem("aggregator", &format!("check.{}", error.check), &error.to_string()))
 }
 
@@ -63,7 +70,9 @@ pub(crate) async fn wire(
         clock: parts.own.clone(),
         stopped,
     };
-    let (checks, task) = ServiceTask::open(inputs).await.map_err(|error| Failure::failed(&error))?;
+    let (checks, task) = ServiceTask::open_with(inputs, &reloadable.added.check)
+        .await
+        .map_err(|error| Failure::failed(&error))?;
     shutdown.spawn("services", task.run(shutdown.clone()));
     let (required_down, url) = (checks.required_down(), listeners.page.clone());
     let handler = CheckHandler::new(checks, parts.store.clone(), parts.own.clone(), url);

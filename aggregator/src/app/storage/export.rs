@@ -1,14 +1,14 @@
 //! Starts the export of samples, and writes an exporter's counters as series.
 
 use super::blocking;
+use crate::app::Settings;
 use crate::app::listeners::Services;
 use crate::app::self_metrics::periodic_series;
-use crate::config::Config;
 use quorate_common::clock::Clock;
 use quorate_common::model::label::Labels;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
-use quorate_export::samples::{Exporter, Members, SampleExport};
+use quorate_export::samples::{Exporter, Members, SampleExport, Source};
 use quorate_export::{Signal, Stats};
 use quorate_identity::registry::Registry;
 use quorate_ingest::samples::Value;
@@ -27,8 +27,8 @@ pub(crate) struct Export {
 }
 
 /// Starts the export if it is configured. Call it before anything writes to the store.
-pub(crate) async fn start(
-    config: &Config,
+pub(in crate::app) async fn start(
+    Settings { config, added, .. }: &Settings,
     store: &Arc<Db>,
     registry: &Registry,
     clock: &Arc<dyn Clock>,
@@ -49,8 +49,10 @@ pub(crate) async fn start(
         all.filter(|member| wanted.contains(&member.id)).cloned().collect()
     });
     let stats = Arc::new(Stats::new(Signal::Samples));
-    let (source, clock, counters) = ((store.clone(), members), clock.clone(), stats.clone());
-    let exporter = blocking(move || Exporter::open(&destination, source, clock, counters)).await?;
+    let (source, clock, counters) = (Source::new(store.clone(), members), clock.clone(), stats.clone());
+    let http = added.export.samples.clone();
+    let exporter =
+        blocking(move || Exporter::with_http(&destination, &http, source, clock, counters)).await?;
     let exporter = exporter.map_err(Failure::Failed)?;
     let handle = exporter.handle();
     // It outlives the other tasks, so that it can send their last samples.

@@ -1,8 +1,8 @@
 //! Starts the export of logs.
 
 use super::export::write_series;
+use crate::app::Settings;
 use crate::app::listeners::Services;
-use crate::config::Config;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_export::logs::LogExporter;
@@ -14,14 +14,19 @@ use std::time::Duration;
 const DRAIN_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Starts the export if it is configured. Call it before the listeners serve.
-pub(crate) async fn start(config: &Config, services: &Services, shutdown: &Shutdown) -> Result<(), Failure> {
-    let (config, destination) = (&config.export.logs, config.export.logs.destination());
+pub(in crate::app) async fn start(
+    settings: &Settings,
+    services: &Services,
+    shutdown: &Shutdown,
+) -> Result<(), Failure> {
+    let (config, http) = (&settings.config.export.logs, &settings.added.export.logs);
+    let destination = config.destination();
     if !destination.is_enabled() {
         return Ok(());
     }
     tracing::info!(url = destination.redacted_url(), "exporting logs");
     let (clock, stats) = (services.clusters.clock.clone(), Arc::new(Stats::new(Signal::Logs)));
-    let exporter = LogExporter::open(config, services.logs.follower(), (clock, stats.clone())).await;
+    let exporter = LogExporter::with_http(config, http, services.logs.follower(), clock, stats.clone()).await;
     let (mut exporter, stop) = (exporter.map_err(Failure::Configuration)?, shutdown.clone());
     shutdown.spawn("log export", async move {
         tokio::select! { () = exporter.run() => {}, () = stop.asked() => {} }

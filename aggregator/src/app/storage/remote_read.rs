@@ -1,5 +1,6 @@
 //! Tells queries and rules from when the local history is complete, and connects the remote store for the time before.
 
+use crate::app::Settings;
 use crate::app::ha::leader::Leader;
 use crate::app::listeners::Services;
 use crate::app::self_metrics::periodic_series;
@@ -9,6 +10,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::{atomic_file, catalog};
+use quorate_export::HttpConfig;
 use quorate_export::remote_read::HttpTransport;
 use quorate_ingest::samples::Value;
 use quorate_query::remote::{Coverage, RemoteStore};
@@ -51,13 +53,13 @@ impl Start {
 }
 
 /// Attaches the coverage to the store. Call it before anything writes to the store.
-pub(crate) fn attach(
-    config: &Config,
+pub(in crate::app) fn attach(
+    Settings { config, added, .. }: &Settings,
     store: &Db,
     leader: Option<&Leader>,
     now: WallTime,
 ) -> Result<(), Failure> {
-    let remote = connect(config)?;
+    let remote = connect(config, &added.remote_read)?;
     if remote.is_none() && leader.is_none() {
         return Ok(());
     }
@@ -91,13 +93,14 @@ pub(crate) fn attach(
     Ok(())
 }
 
-fn connect(config: &Config) -> Result<Option<RemoteStore>, Failure> {
+fn connect(config: &Config, http: &HttpConfig) -> Result<Option<RemoteStore>, Failure> {
     let destination = config.remote_read.destination();
     if !destination.is_enabled() {
         return Ok(None);
     }
     tracing::info!(url = destination.redacted_url(), "reading older samples from the remote store");
-    let transport = Box::new(HttpTransport::new(&config.remote_read).map_err(Failure::Configuration)?);
+    let transport =
+        Box::new(HttpTransport::with_http(&config.remote_read, http).map_err(Failure::Configuration)?);
     Ok(Some(RemoteStore::new(
         transport,
         crate::app::ha::shards::external_labels(config),

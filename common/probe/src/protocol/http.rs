@@ -11,7 +11,7 @@ use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, TRA
 use http::uri::Authority;
 use http::{Method, StatusCode, Version};
 use quorate_common::quantity::Size;
-use quorate_fetch::{Dialer, HttpClient, Phase, Request};
+use quorate_fetch::{Dialer, HttpClient, HttpConfig, Phase, Request};
 use regex::bytes::Regex;
 
 const BODY_BYTES_DEFAULT: u64 = 10 << 20;
@@ -48,7 +48,12 @@ struct BodyCondition {
 }
 
 impl HttpProbe {
-    pub(crate) fn new(url: &str, check: &Check, dialer: &Dialer) -> Result<HttpProbe, String> {
+    pub(crate) fn new(
+        url: &str,
+        check: &Check,
+        config: &HttpConfig,
+        dialer: &Dialer,
+    ) -> Result<HttpProbe, String> {
         let (endpoint, options) = (Endpoint::parse(url, None)?, &check.http);
         let request = Request {
             method: method(options)?,
@@ -73,7 +78,9 @@ impl HttpProbe {
             body_limit_setting: "`http.body_size_max`",
             ..quorate_fetch::HttpOptions::default()
         };
-        Ok(HttpProbe { client: HttpClient::new(dialer.clone(), client), request, conditions })
+        let settings = config.settings().map_err(|(key, problem)| format!("`{key}` {problem}"))?;
+        let client = HttpClient::new(dialer.clone(), client).with_settings(settings.into());
+        Ok(HttpProbe { client, request, conditions })
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {

@@ -1,23 +1,13 @@
-//! A job's HTTP settings: authentication, headers and TLS.
+//! A job's HTTP options. YAML scalars have no type, so they are converted here; [`HttpConfig`] validates them.
 
-use super::fields::Fields;
-use super::node::{Invalid, Node};
-use http::{HeaderName, HeaderValue};
-use quorate_fetch::{Auth, Credential, TlsOptions, TlsVersion};
-use std::path::Path;
+use super::fields::{Fields, list, text};
+use super::node::Invalid;
+use quorate_fetch::{
+    Authorization, BasicAuth, Header, HttpConfig, HttpSettings, SecretText, TlsOptions, TlsVersion,
+};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-/// Headers that `http_headers` may not set, as in Prometheus.
-const RESERVED_HEADERS: [&str; 9] = [
-    "authorization",
-    "host",
-    "content-encoding",
-    "content-length",
-    "content-type",
-    "user-agent",
-    "connection",
-    "accept-encoding",
-    "transfer-encoding",
-];
 const TLS_VERSIONS: [(&str, TlsVersion); 4] = [
     ("TLS10", TlsVersion::Tls10),
     ("TLS11", TlsVersion::Tls11),
@@ -25,11 +15,9 @@ const TLS_VERSIONS: [(&str, TlsVersion); 4] = [
     ("TLS13", TlsVersion::Tls13),
 ];
 
-/// How a job's targets are requested. Files are read when they are used, so they can be rotated.
+/// How a job's targets are requested.
 pub(crate) struct ClientConfig {
-    pub auth: Auth,
-    pub username_file: Option<Credential>,
-    pub headers: Vec<(HeaderName, Credential)>,
+    pub settings: Arc<HttpSettings>,
     pub tls: TlsOptions,
     pub follow_redirects: bool,
     /// `None` compresses except on loopback, where it only costs CPU time.
@@ -40,66 +28,67 @@ impl ClientConfig {
     pub(crate) fn read(fields: &mut Fields, dir: &Path) -> Result<ClientConfig, Invalid> {
         // Prometheus only offers HTTP/2, so every target also speaks HTTP/1.1.
         fields.flag("enable_http2")?;
-        fields.parsed("proxy_from_environment", "false", |text| (text == "false").then_some(()))?;
-        let (mut methods, mut username_file) = (Vec::new(), None);
-        methods.extend(credential(fields, "bearer_token", "bearer_token_file", dir)?.map(Auth::bearer));
-        if let Some(mut basic) = fields.table("basic_auth")? {
-            username_file = basic.nonempty("username_file")?.map(|file| Credential::File(dir.join(file)));
-            let username = basic.text("username")?.unwrap_or_default().to_owned();
-            let password = credential(&mut basic, "password", "password_file", dir)?;
-            methods.push(Auth::Basic { username, password: password.unwrap_or(Credential::Text("".into())) });
-            basic.finish()?;
+        let mut http = HttpConfig::default();
+        credentials(&mut http, fields, dir)?;
+        for (name, node) in &fields.pairs("http_headers")? {
+            http.http_headers.insert(name.clone(), header(Fields::of(node, "a header")?, dir)?);
         }
-        if let Some(mut table) = fields.table("authorization")? {
-            let scheme = table.nonempty("type")?.unwrap_or("Bearer").to_owned();
-            let credentials = credential(&mut table, "credentials", "credentials_file", dir)?;
-            methods.extend(credentials.map(|credentials| Auth::Token { scheme, credentials }));
-            table.finish()?;
+        for (name, node) in &fields.pairs("proxy_connect_header")? {
+            let values = list(node, name)?.iter().map(|value| text(value, name).map(SecretText::from));
+            http.proxy_connect_header.insert(name.clone(), values.collect::<Result<_, _>>()?);
         }
-        if methods.len() > 1 {
-            return Err(fields
-                .node
-                .invalid("set only one of `basic_auth`, `authorization` and `bearer_token`"));
-        }
-        let mut headers = Vec::new();
-        for (name, node) in fields.pairs("http_headers")? {
-            headers.extend(header(name, node, dir)?);
-        }
+        http.proxy_url = fields.text("proxy_url")?.unwrap_or_default().into();
+        http.proxy_password_file = file(fields, "proxy_password_file", dir)?;
+        http.no_proxy = fields.text("no_proxy")?.unwrap_or_default().into();
+        http.proxy_from_environment = fields.flag("proxy_from_environment")?.unwrap_or(false);
+        http.tls_config =
+            fields.table("tls_config")?.map(|table| tls(table, dir)).transpose()?.unwrap_or_default();
+        let settings =
+            http.settings().map_err(|(key, problem)| fields.node.invalid(format!("`{key}` {problem}")))?;
         Ok(ClientConfig {
-            auth: methods.pop().unwrap_or_default(),
-            username_file,
-            headers,
-            tls: fields.table("tls_config")?.map(|table| tls(table, dir)).transpose()?.unwrap_or_default(),
+            settings: Arc::new(settings),
+            tls: http.tls_config,
             follow_redirects: fields.flag("follow_redirects")?.unwrap_or(true),
             compression: fields.flag("enable_compression")?,
         })
     }
 }
 
-fn credential(
-    fields: &mut Fields,
-    key: &'static str,
-    file_key: &'static str,
-    dir: &Path,
-) -> Result<Option<Credential>, Invalid> {
-    match (fields.nonempty(key)?, fields.nonempty(file_key)?) {
-        (Some(_), Some(_)) => Err(fields.node.invalid(format!("set only one of `{key}` and `{file_key}`"))),
-        (Some(text), None) => Ok(Some(Credential::Text(text.into()))),
-        (None, file) => Ok(file.map(|file| Credential::File(dir.join(file)))),
+fn credentials(http: &mut HttpConfig, fields: &mut Fields, dir: &Path) -> Result<(), Invalid> {
+    http.bearer_token = fields.nonempty("bearer_token")?.map(Into::into);
+    http.bearer_token_file = file(fields, "bearer_token_file", dir)?;
+    if let Some(mut table) = fields.table("basic_auth")? {
+        let basic = http.basic_auth.insert(BasicAuth::default());
+        basic.username = table.text("username")?.unwrap_or_default().into();
+        basic.username_file = file(&mut table, "username_file", dir)?;
+        basic.password = table.nonempty("password")?.map(Into::into);
+        basic.password_file = file(&mut table, "password_file", dir)?;
+        table.finish()?;
     }
+    if let Some(mut table) = fields.table("authorization")? {
+        let header = http.authorization.insert(Authorization::default());
+        header.r#type = table.text("type")?.unwrap_or_default().into();
+        header.credentials = table.nonempty("credentials")?.map(Into::into);
+        header.credentials_file = file(&mut table, "credentials_file", dir)?;
+        // Prometheus accepts the table without credentials.
+        http.authorization
+            .take_if(|it| it.credentials.is_none() && it.credentials_file.as_os_str().is_empty());
+        table.finish()?;
+    }
+    Ok(())
 }
 
-fn header(name: &str, node: &Node, dir: &Path) -> Result<Vec<(HeaderName, Credential)>, Invalid> {
-    let parsed = HeaderName::try_from(name).ok().filter(|name| !RESERVED_HEADERS.contains(&name.as_str()));
-    let parsed = parsed.ok_or_else(|| node.invalid(format!("the header {name:?} cannot be set")))?;
-    let mut fields = Fields::of(node, "a header")?;
-    let texts = [fields.texts("values")?, fields.texts("secrets")?].concat();
-    if texts.iter().any(|text| HeaderValue::from_str(text).is_err()) {
-        return Err(node.invalid(format!("the header {name:?} contains a line break or control character")));
-    }
-    let files = fields.texts("files")?.into_iter().map(|file| Credential::File(dir.join(file)));
-    let values = texts.into_iter().map(|text| Credential::Text(text.into())).chain(files);
-    fields.finish().map(|()| values.map(|value| (parsed.clone(), value)).collect())
+/// A path that starts at `dir`; empty if the key is not set.
+fn file(fields: &mut Fields, key: &'static str, dir: &Path) -> Result<PathBuf, Invalid> {
+    Ok(fields.nonempty(key)?.map(|file| dir.join(file)).unwrap_or_default())
+}
+
+fn header(mut fields: Fields, dir: &Path) -> Result<Header, Invalid> {
+    let mut header = Header::default();
+    header.values = fields.texts("values")?.into_iter().map(Into::into).collect();
+    header.secrets = fields.texts("secrets")?.into_iter().map(Into::into).collect();
+    header.files = fields.texts("files")?.into_iter().map(|file| dir.join(file)).collect();
+    fields.finish().map(|()| header)
 }
 
 fn tls(mut fields: Fields, dir: &Path) -> Result<TlsOptions, Invalid> {
@@ -121,6 +110,5 @@ fn tls(mut fields: Fields, dir: &Path) -> Result<TlsOptions, Invalid> {
     options.insecure_skip_verify = fields.flag("insecure_skip_verify")?.unwrap_or(false);
     options.min_version = fields.parsed("min_version", "TLS12 or TLS13", version)?;
     options.max_version = fields.parsed("max_version", "TLS12 or TLS13", version)?;
-    options.validate().map_err(|message| fields.node.invalid(message))?;
     fields.finish().map(|()| options)
 }

@@ -70,7 +70,8 @@ fn an_invalid_job_is_named_and_costs_only_itself() {
         ("job_name: j, scrape_interval: 15", "`scrape_interval` must be a duration"),
         ("job_name: j, scrape_interval: 5s, scrape_timeout: 6s", "must not exceed"),
         ("job_name: j, metric_path: /m", "did you mean `metrics_path`?"),
-        ("job_name: j, proxy_url: 'http://u:hunter2@proxy'", "`proxy_url` is not supported"),
+        ("job_name: j, proxy_url: 'socks5://u:hunter2@proxy'", "`proxy_url` must use http or https"),
+        ("job_name: j, oauth2: {client_secret: hunter2}", "`oauth2` is not supported"),
         ("job_name: j, scrape_protocols: [PrometheusProto]", "protobuf is not supported"),
         ("job_name: j, bearer_token: hunter2, basic_auth: {username: u}", "only one of"),
         ("job_name: j, basic_auth: {password: hunter2, password_file: f}", "only one of"),
@@ -107,7 +108,8 @@ fn a_broken_file_is_an_error() {
 #[test]
 fn credentials_are_never_printed() {
     let job = r#"{"job_name": "j", "basic_auth": {"password": "hunter2"}, "sample_limit": 5,
-        "params": {"k": ["hunter2"]}, "http_headers": {"X-Key": {"secrets": ["hunter2"]}}}"#;
+        "params": {"k": ["hunter2"]}, "http_headers": {"X-Key": {"secrets": ["hunter2"]}},
+        "proxy_url": "http://u:hunter2@p:3128", "proxy_connect_header": {"A": ["hunter2"]}}"#;
     let config: Config = serde_json::from_str(&format!("{{\"scrape_configs\": [{job}]}}")).unwrap();
     let config = config.resolved(&Loaded { value: (), files: Vec::new(), variables: Vec::new() }).unwrap();
     assert_eq!(config.jobs.valid[0].settings.limits.samples, Some(5));

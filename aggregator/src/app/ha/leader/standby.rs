@@ -9,13 +9,13 @@ use super::{Leader, renewal};
 use crate::app::State;
 use crate::app::command::run::open_listeners;
 use crate::app::configuration::reload::{LOOK_EVERY, text};
-use crate::app::configuration::{ConfigSource, configure, made};
+use crate::app::configuration::{ConfigSource, Configured, configure_all, made};
 use crate::app::ha::shards;
 use crate::app::listeners::Listeners;
 use crate::app::listeners::local_admin;
 use crate::app::process::write_ready;
 use crate::app::storage::database;
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use quorate_api::http::server::serve_standby;
 use quorate_common::clock::{Clock, monotonic_us};
 use quorate_common::config::Loaded;
@@ -56,6 +56,7 @@ pub(in crate::app) struct Standby<'a> {
     pub(in crate::app) source: &'a mut ConfigSource,
     /// The last valid configuration.
     pub(in crate::app) loaded: &'a mut Loaded<Config>,
+    pub(in crate::app) added: &'a mut AddedConfig,
     pub(in crate::app) ready_file: Option<&'a Path>,
     pub(in crate::app) hangups: &'a mut Signal,
     pub(in crate::app) log_level: &'a LogLevelHandle,
@@ -160,14 +161,16 @@ impl Standby<'_> {
     fn read(&mut self, listeners: &Listeners) -> Result<Compiled, String> {
         let common = &mut self.source.common;
         common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
-        let mut loaded = configure(self.source).map_err(text)?;
-        let changed = self.loaded.value.needs_restart(&loaded.value).join(", ");
+        let Configured { mut loaded, added } = configure_all(self.source).map_err(text)?;
+        let mut changed = self.loaded.value.needs_restart(&loaded.value);
         loaded.value = self.loaded.value.merged(loaded.value);
         let compiled = compile(&mut loaded, listeners).map_err(text)?;
         let certificate = &listeners.certificate;
         certificate.follow_hosts(self.now()).map_err(|error| chain(&error))?;
         certificate.show(certificate.read(self.now()).map_err(|error| chain(&error))?);
+        self.added.reload(added, &mut changed);
         if !changed.is_empty() {
+            let changed = changed.join(", ");
             tracing::warn!(class = "action", changed, "needs a restart");
         }
         self.log_level.set_level(loaded.value.log.level);

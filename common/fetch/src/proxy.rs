@@ -1,7 +1,7 @@
-//! Chooses the proxy for a URL, by the rules of Go's HTTP client, which Alertmanager uses.
+//! Chooses the proxy for a URL, by the rules of Go's HTTP client, which Prometheus uses.
 
-use super::Url;
-use super::options::{HeaderSource, basic};
+use crate::auth::{Auth, Credential};
+use crate::target::Target;
 use http::HeaderMap;
 use ipnet::IpNet;
 use percent_encoding::percent_decode_str;
@@ -12,18 +12,18 @@ use std::path::Path;
 /// A forward proxy.
 #[derive(Clone, Debug)]
 pub(crate) struct Proxy {
-    pub url: Url,
+    pub url: Target,
     /// For `Proxy-Authorization`.
-    pub credentials: Option<HeaderSource>,
+    pub auth: Auth,
     /// Sent with CONNECT only.
     pub connect_headers: HeaderMap,
 }
 
-/// The proxies of one receiver.
-#[derive(Debug, Default)]
+/// The proxies of one client.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Proxies {
-    http: Option<Proxy>,
-    https: Option<Proxy>,
+    pub http: Option<Proxy>,
+    pub https: Option<Proxy>,
     /// A `no_proxy` list. With one, even an empty one, loopback is also reached directly.
     exceptions: Option<String>,
 }
@@ -38,7 +38,7 @@ impl Proxy {
         const FORM: &str = "is invalid, expected a form such as http://user:password@proxy:3128, with special \
                             characters of the password percent-encoded";
         let scheme = if text.contains("://") { "" } else { "http://" };
-        let parsed = quorate_fetch::Url::parse(&format!("{scheme}{}", text.trim())).map_err(|_| FORM)?;
+        let parsed = url::Url::parse(&format!("{scheme}{}", text.trim())).map_err(|_| FORM)?;
         if !["http", "https"].contains(&parsed.scheme()) {
             return Err("must use http or https: SOCKS is not supported");
         }
@@ -46,21 +46,21 @@ impl Proxy {
         if parsed.path() != "/" || parsed.query().is_some() || parsed.fragment().is_some() {
             return Err(FORM);
         }
-        let decode = |text: &str| percent_decode_str(text).collect::<Vec<u8>>();
-        let user = decode(parsed.username());
-        let credentials = match (parsed.password(), password_file.as_os_str().is_empty()) {
-            (None, true) if user.is_empty() => None,
-            (password, true) => basic(&user, &decode(password.unwrap_or_default())).map(HeaderSource::Value),
-            (None, false) if !user.is_empty() => {
-                let user = String::from_utf8_lossy(&user).into_owned();
-                Some(HeaderSource::Basic { user, file: password_file.to_owned() })
+        let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let username = decode(parsed.username());
+        let auth = match (parsed.password(), password_file.as_os_str().is_empty()) {
+            (None, true) if username.is_empty() => Auth::None,
+            (text, true) => {
+                Auth::Basic { username, password: Credential::Text(decode(text.unwrap_or_default()).into()) }
+            }
+            (None, false) if !username.is_empty() => {
+                Auth::Basic { username, password: Credential::File(password_file.to_owned()) }
             }
             (_, false) => {
                 return Err("needs a user name and no password, since `proxy_password_file` is set");
             }
         };
-        let url = parsed.origin().ascii_serialization().parse().map_err(|_| FORM)?;
-        Ok(Proxy { url, credentials, connect_headers: headers.clone() })
+        Ok(Proxy { url: Target::from(&parsed), auth, connect_headers: headers.clone() })
     }
 }
 
@@ -86,7 +86,7 @@ impl Proxies {
     }
 
     /// The proxy for a URL; `None` for a direct connection.
-    pub(crate) fn select(&self, url: &Url) -> Option<&Proxy> {
+    pub(crate) fn select(&self, url: &Target) -> Option<&Proxy> {
         let host = url.host.to_ascii_lowercase();
         let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let is_direct = self.exceptions.as_ref().is_some_and(|list| {
@@ -178,11 +178,9 @@ mod tests {
     #[test]
     fn credentials_are_decoded_and_hidden() {
         let proxy = parse("http://ann:p%40ss@[::1]:3128/").unwrap();
-        assert!(
-            matches!(&proxy.credentials, Some(HeaderSource::Value(value)) if value == "Basic YW5uOnBAc3M=")
-        );
+        assert_eq!(proxy.auth.value().unwrap().unwrap(), "Basic YW5uOnBAc3M=");
         assert_eq!(proxy.url.authority, "[::1]:3128");
-        assert!(!format!("{proxy:?}").contains("YW5u"));
+        assert!(["YW5u", "p@ss"].iter().all(|secret| !format!("{proxy:?}").contains(secret)));
         for text in ["http://ann:12#x@p", "http://ann:12/x@p", "http://", "http://p:x"] {
             assert!(parse(text).is_err(), "{text}");
         }

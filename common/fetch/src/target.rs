@@ -1,14 +1,17 @@
-//! Receiver URLs: HTTP or HTTPS only, and without user info, which can disguise the host.
+//! Where a request goes: HTTP or HTTPS only, and without user info, which can disguise the host.
+//!
+//! Parsing keeps the path as it is written, because a webhook's may be signed.
 
 use http::Uri;
 use http::uri::Scheme;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::fmt;
 use std::str::FromStr;
+use url::Position;
 
 /// `http://host:port/path` or `https://…`. The path and query may be secret, so `Display` and `Debug` omit them.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Url {
+pub struct Target {
     /// Whether the scheme is `https`.
     pub is_tls: bool,
     /// A name or an address, without brackets.
@@ -35,10 +38,10 @@ pub enum InvalidUrl {
     User,
 }
 
-impl FromStr for Url {
+impl FromStr for Target {
     type Err = InvalidUrl;
 
-    fn from_str(text: &str) -> Result<Url, InvalidUrl> {
+    fn from_str(text: &str) -> Result<Target, InvalidUrl> {
         let uri: Uri = text.trim().parse().map_err(|_| InvalidUrl::Form)?;
         let is_tls = match uri.scheme() {
             Some(scheme) if *scheme == Scheme::HTTPS => true,
@@ -58,15 +61,15 @@ impl FromStr for Url {
         // Built from the parts because `path` alone turns an empty path into `/`.
         let path =
             uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
-        let url = Url { is_tls, host, port, authority: authority.to_string(), path };
+        let url = Target { is_tls, host, port, authority: authority.to_string(), path };
         if is_whole { Ok(url) } else { Err(InvalidUrl::Form) }
     }
 }
 
-impl Url {
+impl Target {
     /// An HTTPS URL on the default port.
-    pub fn https(host: &str, path: &str) -> Url {
-        Url {
+    pub fn https(host: &str, path: &str) -> Target {
+        Target {
             is_tls: true,
             host: host.to_owned(),
             port: 443,
@@ -77,25 +80,37 @@ impl Url {
 
     /// Appends a path, keeping the query.
     #[must_use]
-    pub fn join(&self, path: &str) -> Url {
+    pub fn join(&self, path: &str) -> Target {
         let (base, query) = self.path.split_at(self.path.find('?').unwrap_or(self.path.len()));
-        Url { path: format!("{}{path}{query}", base.trim_end_matches('/')), ..self.clone() }
+        Target { path: format!("{}{path}{query}", base.trim_end_matches('/')), ..self.clone() }
     }
 }
 
-impl fmt::Display for Url {
+impl From<&url::Url> for Target {
+    fn from(url: &url::Url) -> Target {
+        Target {
+            is_tls: url.scheme() == "https",
+            host: crate::host_of(url).to_owned(),
+            port: url.port_or_known_default().unwrap_or(80),
+            authority: url[Position::BeforeHost..Position::AfterPort].to_owned(),
+            path: url[Position::BeforePath..Position::AfterQuery].to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://{}/…", if self.is_tls { "https" } else { "http" }, self.authority)
     }
 }
 
-impl fmt::Debug for Url {
+impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Url({self})")
     }
 }
 
-impl Serialize for Url {
+impl Serialize for Target {
     /// Includes the path: serialization is for writing the config, which already contains it.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let scheme = if self.is_tls { "https" } else { "http" };
@@ -103,7 +118,7 @@ impl Serialize for Url {
     }
 }
 
-impl<'de> Deserialize<'de> for Url {
+impl<'de> Deserialize<'de> for Target {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?
             .parse()
@@ -118,7 +133,7 @@ mod tests {
     #[test]
     fn parses_and_validates_urls() {
         let check = |text: &str, expect: Result<(bool, &str, u16, &str), InvalidUrl>| {
-            let url: Result<Url, InvalidUrl> = text.parse();
+            let url: Result<Target, InvalidUrl> = text.parse();
             let found = url.as_ref().map(|url| (url.is_tls, url.host.as_str(), url.port, url.path.as_str()));
             assert_eq!(found.map_err(|error| *error), expect, "{text}");
         };
@@ -141,13 +156,13 @@ mod tests {
     #[test]
     fn a_joined_path_precedes_the_query() {
         for (base, expect) in [("http://h?k=1", "/api?k=1"), ("http://h/am/?k=a/", "/am/api?k=a/")] {
-            assert_eq!(base.parse::<Url>().unwrap().join("/api").path, expect);
+            assert_eq!(base.parse::<Target>().unwrap().join("/api").path, expect);
         }
     }
 
     #[test]
     fn display_hides_the_path() {
-        let url: Url = "https://h:1/services/hunter2".parse().unwrap();
+        let url: Target = "https://h:1/services/hunter2".parse().unwrap();
         assert_eq!(format!("{url} {url:?}"), "https://h:1/… Url(https://h:1/…)");
         assert_eq!(url.join("/more").path, "/services/hunter2/more");
     }

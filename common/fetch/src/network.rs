@@ -98,13 +98,20 @@ const SPECIAL: &[(Network, &str)] = &[
     (Network::v6([0x2001, 0xdb8, 0], 0, 32), "reserved"),
 ];
 
+/// The address and its kind, such as `loopback`, if it is neither public nor in one of the `allowed` networks.
+pub fn blocked_address(address: IpAddr, allowed: &[Network]) -> Option<(IpAddr, &'static str)> {
+    let address = embedded_ipv4(address);
+    let kind = special(address).filter(|_| !allowed.iter().any(|network| network.contains(address)))?;
+    Some((address, kind))
+}
+
 /// The kind of a non-public address; `None` if it is public. Normalize the address with [`embedded_ipv4`] first.
-pub(crate) fn special(address: IpAddr) -> Option<&'static str> {
+fn special(address: IpAddr) -> Option<&'static str> {
     SPECIAL.iter().find(|(network, _)| network.contains(address)).map(|(_, name)| *name)
 }
 
 /// Unwraps an IPv4 address that is embedded in an IPv6 address.
-pub(crate) fn embedded_ipv4(address: IpAddr) -> IpAddr {
+fn embedded_ipv4(address: IpAddr) -> IpAddr {
     let IpAddr::V6(v6) = address else { return address };
     let [a, b, c, d, e, f, high, low] = v6.segments();
     let v4 = |high: u16, low: u16| IpAddr::V4(Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)));

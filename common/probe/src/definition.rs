@@ -1,0 +1,204 @@
+//! A [`Check`] together with the options of its HTTP client, as one table of keys.
+//!
+//! Only options that are set are serialised. An agent that lacks one refuses the check, instead of ignoring the option.
+
+use crate::check::Check;
+use crate::endpoint::Scheme;
+use crate::job::AssignedCheck;
+use crate::validate::CheckError;
+use quorate_common::records::Record;
+use quorate_fetch::HttpConfig;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
+use std::fmt;
+use std::ops::Deref;
+
+/// The keys of [`HttpConfig`] that [`Check`] does not have.
+const HTTP_KEYS: [&str; 8] = [
+    "basic_auth",
+    "authorization",
+    "http_headers",
+    "proxy_url",
+    "proxy_password_file",
+    "no_proxy",
+    "proxy_from_environment",
+    "proxy_connect_header",
+];
+
+/// All keys of a `[[check]]`. It holds secrets: show only [`CheckDefinition::redacted`].
+#[derive(Clone, PartialEq)]
+pub struct CheckDefinition {
+    pub(crate) check: Check,
+    pub(crate) client: HttpConfig,
+}
+
+/// A check that the aggregator asks an agent to run. It supersedes [`AssignedCheck`], in the same format.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Assignment {
+    pub(crate) check: CheckDefinition,
+    #[serde(default)]
+    pub(crate) store_series: bool,
+}
+
+impl Record for Assignment {
+    const KIND: &'static str = AssignedCheck::KIND;
+}
+
+impl Assignment {
+    /// An assignment whose series the agent stores.
+    pub fn new(check: CheckDefinition) -> Assignment {
+        Assignment { check, store_series: true }
+    }
+
+    /// The check.
+    pub fn check(&self) -> &CheckDefinition {
+        &self.check
+    }
+}
+
+impl CheckDefinition {
+    /// Pairs checks with their HTTP options. Checks from the environment come last, and have none.
+    pub fn zip(checks: &[Check], clients: &[HttpConfig]) -> Vec<CheckDefinition> {
+        let pair = |(index, check): (usize, &Check)| {
+            let mut client = clients.get(index).cloned().unwrap_or_default();
+            // The check has these keys itself.
+            (client.bearer_token, client.bearer_token_file, client.tls_config) = Default::default();
+            CheckDefinition { check: check.clone(), client }
+        };
+        checks.iter().enumerate().map(pair).collect()
+    }
+
+    /// As [`Check::validate`].
+    ///
+    /// # Errors
+    /// The first problem.
+    pub fn validate(&self) -> Result<(), CheckError> {
+        self.check.validate()?;
+        self.client.strict_settings().map_err(|(key, problem)| self.error(&format!("`{key}` {problem}")))?;
+        let is_http = self.all_urls().any(|url| Scheme::of(url) == Some(Scheme::Http));
+        if let Some(key) = self.client.keys().keys().next().filter(|_| !is_http) {
+            return Err(self.error(&format!("`{key}` applies only to these URL schemes: http, https")));
+        }
+        let Check { username, password, password_file, bearer_token, bearer_token_file, .. } = &self.check;
+        let has_login = username.is_some() || password.is_some() || password_file.is_some();
+        if self.client.authenticates() && (has_login || bearer_token.is_some() || bearer_token_file.is_some())
+        {
+            return Err(self.error("set only one of `basic_auth`, `authorization`, `bearer_token`, and `username` with `password`"));
+        }
+        Ok(())
+    }
+
+    /// As [`Check::validate_assigned`].
+    ///
+    /// # Errors
+    /// The first problem.
+    pub fn validate_assigned(&self) -> Result<(), CheckError> {
+        if self.client.files().next().is_some() || self.client.proxy_from_environment {
+            return Err(self.error(
+                "`*_file` options, `files` and `proxy_from_environment` are only allowed in the configuration of the \
+                 host that runs the check: write the values in the check",
+            ));
+        }
+        self.check.validate_assigned().and_then(|()| self.validate())
+    }
+
+    /// As [`Check::verify_files`].
+    ///
+    /// # Errors
+    /// A file is unreadable or invalid.
+    pub fn verify_files(&self) -> Result<(), CheckError> {
+        self.check.verify_files()?;
+        self.client.file_problems().first().map_or(Ok(()), |(_, error)| Err(self.error(&error.message)))
+    }
+
+    /// A copy that is safe to show.
+    pub fn redacted(&self) -> CheckDefinition {
+        CheckDefinition { check: self.check.redacted(), client: self.client.redacted() }
+    }
+}
+
+impl From<Check> for CheckDefinition {
+    fn from(check: Check) -> CheckDefinition {
+        CheckDefinition { check, client: HttpConfig::default() }
+    }
+}
+
+impl Deref for CheckDefinition {
+    type Target = Check;
+
+    fn deref(&self) -> &Check {
+        &self.check
+    }
+}
+
+impl fmt::Debug for CheckDefinition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Check {}", serde_json::to_string(&self.redacted()).map_err(|_| fmt::Error)?)
+    }
+}
+
+impl Serialize for CheckDefinition {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Keys<'a> {
+            #[serde(flatten)]
+            check: &'a Check,
+            #[serde(flatten)]
+            client: Map<String, Value>,
+        }
+        Keys { check: &self.check, client: self.client.keys() }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for CheckDefinition {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<CheckDefinition, D::Error> {
+        let keys = Map::<String, Value>::deserialize(deserializer)?;
+        let (client, check): (Map<_, _>, Map<_, _>) =
+            keys.into_iter().partition(|(key, _)| HTTP_KEYS.contains(&key.as_str()));
+        Ok(CheckDefinition {
+            check: serde_json::from_value(check.into()).map_err(D::Error::custom)?,
+            client: serde_json::from_value(client.into()).map_err(D::Error::custom)?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Job;
+    use quorate_fetch::Dialer;
+    use serde_json::json;
+
+    #[test]
+    fn http_options_are_validated_hidden_and_refused_by_an_old_agent() {
+        for (key, value, refusal) in [
+            ("basic_auth", json!({"username": "a", "password": "hunter2"}), None),
+            ("authorization", json!({"credentials": "hunter2"}), None),
+            ("http_headers", json!({"A": {"values": ["hunter2"], "secrets": ["hunter2"]}}), None),
+            ("proxy_url", json!("a:hunter2@proxy"), None),
+            ("proxy_connect_header", json!({"A": ["hunter2"]}), Some("needs `proxy_url`")),
+            ("no_proxy", json!("a"), Some("needs `proxy_url`")),
+            ("basic_auth", json!({"username_file": "/f"}), Some("only allowed")),
+            ("basic_auth", json!({"password_file": "/f"}), Some("only allowed")),
+            ("authorization", json!({"credentials_file": "/f"}), Some("only allowed")),
+            ("http_headers", json!({"A": {"files": ["/f"]}}), Some("only allowed")),
+            ("proxy_password_file", json!("/f"), Some("only allowed")),
+            ("proxy_from_environment", json!(true), Some("only allowed")),
+        ] {
+            let check = serde_json::from_value(json!({"name": "a", "url": "http://a", key: value})).unwrap();
+            let assignment = Assignment::new(check);
+            let found = Job::from_assignment("a", &assignment, &Dialer::default()).refusal;
+            assert_eq!(found.is_some(), refusal.is_some(), "{key}: {found:?}");
+            assert!(found.unwrap_or_default().contains(refusal.unwrap_or_default()), "{key}");
+            assert!(!format!("{assignment:?}").contains("hunter2"), "{key}");
+            let sent = serde_json::to_string(&assignment).unwrap();
+            assert_eq!(serde_json::from_str::<Assignment>(&sent).unwrap(), assignment);
+            let old = serde_json::from_str::<AssignedCheck>(&sent).unwrap_err().to_string();
+            assert!(old.starts_with(&format!("unknown field `{key}`")), "{old}");
+        }
+        let plain = AssignedCheck { check: Check::new("a", "http://a"), store_series: true };
+        let sent = serde_json::to_string(&Assignment::new(plain.check.clone().into())).unwrap();
+        assert_eq!(sent, serde_json::to_string(&plain).unwrap());
+    }
+}
