@@ -3,6 +3,7 @@
 
 pub(crate) mod advertised;
 pub(crate) mod certificate;
+mod grpc_routes;
 pub(crate) mod ingest_routes;
 pub(crate) mod live;
 pub(crate) mod local_admin;
@@ -10,10 +11,11 @@ pub(crate) mod public_url;
 pub(crate) mod web;
 
 use super::alerting::evidence;
-use super::listeners::advertised::Advertised;
-use super::listeners::certificate::Certificate;
-use super::listeners::public_url::PublicUrl;
 use crate::config::Config;
+use advertised::Advertised;
+use certificate::Certificate;
+use grpc_routes::{OwnServices, api};
+use public_url::PublicUrl;
 use quorate_api::grpc::admin::Admin;
 use quorate_api::grpc::alert::AlertHandler;
 use quorate_api::grpc::cert_issuer::Issuer;
@@ -25,7 +27,7 @@ use quorate_api::grpc::notify::NotifyHandler;
 use quorate_api::grpc::query::Queries;
 use quorate_api::grpc::renew::Renewal;
 use quorate_api::grpc::rule::RuleHandler;
-use quorate_api::grpc::server::auth::{Auth, AuthLayer, Gate, METHODS, enforce};
+use quorate_api::grpc::server::auth::{Gate, enforce};
 use quorate_api::grpc::server::call_limits::{Calls, Guard, GuardLayer};
 use quorate_api::grpc::server::denial_audit;
 use quorate_api::grpc::server::listener::{Listener, serve};
@@ -33,11 +35,7 @@ use quorate_api::grpc::server::unsent_replies::UnsentReplies;
 use quorate_api::http::cross_site::Hosts;
 use quorate_api::http::server as http_listener;
 use quorate_api::http::session::Sessions;
-use quorate_api::live::Updates;
-use quorate_api::logs::Logs;
-use quorate_api::shard::Shards;
 use quorate_common::clock::Clock;
-use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::TlsError;
@@ -49,21 +47,6 @@ use quorate_ingest::receive::service::Ingest;
 use quorate_ingest::samples::{Intake, InternalWriter};
 use quorate_limits::{CallLimits, Current, Limits, Refusals};
 use quorate_notify::handle::Status;
-use quorate_proto::DESCRIPTORS;
-use quorate_proto::v1::admin_service_server::AdminServiceServer;
-use quorate_proto::v1::alert_service_server::AlertServiceServer;
-use quorate_proto::v1::check_service_server::CheckServiceServer;
-use quorate_proto::v1::cluster_service_server::ClusterServiceServer;
-use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
-use quorate_proto::v1::live_service_server::LiveServiceServer;
-use quorate_proto::v1::log_service_server::LogServiceServer;
-use quorate_proto::v1::notify_service_server::NotifyServiceServer;
-use quorate_proto::v1::query_service_server::QueryServiceServer;
-use quorate_proto::v1::renewal_service_server::RenewalServiceServer;
-use quorate_proto::v1::rule_service_server::RuleServiceServer;
-use quorate_proto::v1::silence_service_server::SilenceServiceServer;
-use quorate_proto::v1::uptime_service_server::UptimeServiceServer;
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -289,7 +272,8 @@ impl Listeners {
             self.advertised.assign(&services, self.grpc.1, shutdown);
         }
         let enrolment = enrolment(&services, issuer.clone(), refused)?;
-        let own = (Arc::new(Renewal { registry, issuer, clock }), diagnostics, updates, logs);
+        let renewal = Arc::new(Renewal { registry, issuer, clock });
+        let own = OwnServices { renewal, diagnostics, updates, logs };
         let stop = || shutdown.clone();
         shutdown.spawn("enrol", serve(enrol.start(shutdown), enrolment, stop()));
         let api = api(services, gate, UnsentReplies::new(memory), own, shards)?;
@@ -331,84 +315,6 @@ fn enrolment(
         let routes = Routes::new(Enrolment::server(enrolment.clone())).prepare();
         guard(limits.call, &calls).layer(routes)
     })
-}
-
-/// Returns a function that builds the mTLS listener's service for given limits. Its outer layer checks every call
-/// against the registry.
-fn api(
-    services: Services,
-    gate: Gate,
-    replies: UnsentReplies,
-    (renewal, diagnostics, updates, logs): (Arc<Renewal>, Diagnostics, Updates, Logs),
-    shards: Option<(Arc<Shards>, axum::Router)>,
-) -> Result<impl Fn(&Limits) -> Auth<Guard<Routes>>, ListenError> {
-    let (health, health_service) = tonic_health::server::health_reporter();
-    let shutdown = services.ingest.shutdown.clone();
-    shutdown.spawn("health", report(health, shutdown.clone()));
-    let new = reflection().build_v1().map_err(ListenError::Reflection)?;
-    let old = reflection().build_v1alpha().map_err(ListenError::Reflection)?;
-    let calls = Calls::default();
-    Ok(move |limits: &Limits| {
-        let small = limits.call.request_bytes_max as usize;
-        let Services { ingest, clusters, queries, admin, alerts, rules, notify, checks, .. } = &services;
-        let routes = super::listeners::ingest_routes::new(ingest, &services.logs, &limits.agent)
-            .add_service(RenewalServiceServer::from_arc(renewal.clone()).max_decoding_message_size(small))
-            .add_service(ClusterServiceServer::new(clusters.clone()).max_decoding_message_size(small))
-            .add_service(QueryServiceServer::new(queries.clone()).max_decoding_message_size(small))
-            .add_service(AdminServiceServer::new(admin.clone()).max_decoding_message_size(small))
-            .add_service(AlertServiceServer::new(alerts.clone()).max_decoding_message_size(small))
-            .add_service(RuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
-            .add_service(SilenceServiceServer::new(notify.clone()).max_decoding_message_size(small))
-            .add_service(NotifyServiceServer::new(notify.clone()).max_decoding_message_size(small))
-            .add_service(CheckServiceServer::new(checks.clone()).max_decoding_message_size(small))
-            .add_service(UptimeServiceServer::new(checks.clone()).max_decoding_message_size(small))
-            .add_service(LiveServiceServer::new(updates.clone()).max_decoding_message_size(small))
-            .add_service(LogServiceServer::new(logs.clone()).max_decoding_message_size(small))
-            .add_service(DiagnosticServiceServer::new(diagnostics.clone()).max_decoding_message_size(small))
-            .add_service(health_service.clone().max_decoding_message_size(small))
-            .add_service(new.clone().max_decoding_message_size(small))
-            .add_service(old.clone().max_decoding_message_size(small));
-        let routes = super::storage::logs::include_in_backups(routes, &services.logs);
-        let routes = super::ha::leader::include_in_status(routes, services.lease.as_ref());
-        let routes = match &shards {
-            Some((shards, http)) => shards.grpc(routes, http.clone(), small),
-            None => routes,
-        };
-        AuthLayer::new(gate.clone()).layer(guard(limits.call, &calls).layer(replies.count(routes).prepare()))
-    })
-}
-
-/// Describes the services on this listener, including reflection itself. Both reflection versions list the same
-/// services, so a tool can query one and use the other.
-fn reflection() -> tonic_reflection::server::Builder<'static> {
-    let builder = tonic_reflection::server::Builder::configure()
-        .include_reflection_service(false)
-        .register_encoded_file_descriptor_set(DESCRIPTORS)
-        .register_encoded_file_descriptor_set(quorate_proto::status::DETAIL_DESCRIPTORS)
-        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
-        .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET);
-    served().into_iter().fold(builder, tonic_reflection::server::Builder::with_service_name)
-}
-
-/// The services that users or agents may call.
-fn served() -> BTreeSet<&'static str> {
-    let methods = METHODS.iter().filter(|(_, roles)| !matches!(roles, [] | [Role::Aggregator]));
-    methods.filter_map(|(path, _)| path.split('/').nth(1)).collect()
-}
-
-/// Reports SERVING until shutdown begins, then NOT_SERVING.
-async fn report(health: tonic_health::server::HealthReporter, shutdown: Shutdown) {
-    use tonic_health::ServingStatus::{NotServing, Serving};
-    let services: Vec<&str> =
-        served().into_iter().filter(|name| name.starts_with("quorate.")).chain([""]).collect();
-    for service in &services {
-        health.set_service_status(service, Serving).await;
-    }
-    shutdown.asked().await;
-    for service in services {
-        health.set_service_status(service, NotServing).await;
-    }
 }
 
 async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), ListenError> {

@@ -105,7 +105,8 @@ impl Parts {
             readers: readers.clone(),
         };
         let board = board(&alerts, &rules, &publish.subscribe(), &registry, &own);
-        let (archive, planner) = past((&alerts, &rules, &self.notify), (&store, &own), settings, shutdown);
+        let alerting = Alerting { alerts: &alerts, rules: &rules, notify: &self.notify };
+        let (archive, planner) = past(alerting, &store, &own, settings, shutdown);
         let notify = NotifyHandler { notify: self.notify, registry: registry.clone(), clock: own.clone() };
         let queries = queries(&clusters, Ranges::new(limits.clone(), shutdown.clone(), registry.clone()));
         let admin = Admin {
@@ -207,10 +208,18 @@ fn backups(
     Backups { paths, name, store, limits, slots: Slots::default(), shutdown }
 }
 
+/// The components whose history is explained and replayed.
+struct Alerting<'a> {
+    alerts: &'a Alerts,
+    rules: &'a RuleManager,
+    notify: &'a Notify,
+}
+
 /// Builds the backends of `explain` and `plan`, which both read history.
 fn past(
-    (alerts, rules, notify): (&Alerts, &RuleManager, &Notify),
-    (store, clock): (&Arc<Db>, &Arc<dyn Clock>),
+    Alerting { alerts, rules, notify }: Alerting<'_>,
+    store: &Arc<Db>,
+    clock: &Arc<dyn Clock>,
     settings: &Settings,
     shutdown: &Shutdown,
 ) -> (Explainer, Planner) {

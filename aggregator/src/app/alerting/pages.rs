@@ -58,7 +58,7 @@ pub(crate) fn settings(
             tracing::warn!(class = "action", %warning, "a receiver is blocked by the egress policy");
         }
         for warning in route_warnings(loaded, &terms) {
-            tracing::warn!(class = "action", %warning, "a route has a likely mistake");
+            tracing::warn!(class = "action", %warning, "the routes have a likely mistake");
         }
         Ok(Settings { terms: Arc::new(terms), receivers })
     } else {
@@ -81,10 +81,7 @@ fn warnings(loaded: &Loaded<Config>) -> Vec<Problem> {
 
 fn route_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) -> Vec<Problem> {
     let found = crate::app::configuration::route_warnings::find(routing, &loaded.value.rules.external_labels);
-    found
-        .iter()
-        .map(|(name, text)| loaded.problem("aggregator", &format!("notify.route.{name}"), text))
-        .collect()
+    found.iter().map(|(key, text)| loaded.problem("aggregator", key, text)).collect()
 }
 
 /// Prints the warnings for `check-config`, which has no log.

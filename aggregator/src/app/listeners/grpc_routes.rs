@@ -1,0 +1,120 @@
+//! The services of the mTLS listener, with reflection and health.
+
+use super::{ListenError, Services, guard};
+use quorate_api::grpc::diagnostic::Diagnostics;
+use quorate_api::grpc::renew::Renewal;
+use quorate_api::grpc::server::auth::{Auth, AuthLayer, Gate, METHODS};
+use quorate_api::grpc::server::call_limits::{Calls, Guard};
+use quorate_api::grpc::server::unsent_replies::UnsentReplies;
+use quorate_api::live::Updates;
+use quorate_api::logs::Logs;
+use quorate_api::shard::Shards;
+use quorate_common::model::identity::Role;
+use quorate_common::shutdown::Shutdown;
+use quorate_limits::Limits;
+use quorate_proto::DESCRIPTORS;
+use quorate_proto::v1::admin_service_server::AdminServiceServer;
+use quorate_proto::v1::alert_service_server::AlertServiceServer;
+use quorate_proto::v1::check_service_server::CheckServiceServer;
+use quorate_proto::v1::cluster_service_server::ClusterServiceServer;
+use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
+use quorate_proto::v1::live_service_server::LiveServiceServer;
+use quorate_proto::v1::log_service_server::LogServiceServer;
+use quorate_proto::v1::notify_service_server::NotifyServiceServer;
+use quorate_proto::v1::query_service_server::QueryServiceServer;
+use quorate_proto::v1::renewal_service_server::RenewalServiceServer;
+use quorate_proto::v1::rule_service_server::RuleServiceServer;
+use quorate_proto::v1::silence_service_server::SilenceServiceServer;
+use quorate_proto::v1::target_service_server::TargetServiceServer;
+use quorate_proto::v1::uptime_service_server::UptimeServiceServer;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tonic::service::Routes;
+use tower::Layer;
+
+/// The gRPC services that only the listener uses.
+pub(super) struct OwnServices {
+    pub renewal: Arc<Renewal>,
+    pub diagnostics: Diagnostics,
+    pub updates: Updates,
+    pub logs: Logs,
+}
+
+/// Returns a function that builds the mTLS listener's service for given limits. Its outer layer checks every call
+/// against the registry.
+pub(super) fn api(
+    services: Services,
+    gate: Gate,
+    replies: UnsentReplies,
+    OwnServices { renewal, diagnostics, updates, logs }: OwnServices,
+    shards: Option<(Arc<Shards>, axum::Router)>,
+) -> Result<impl Fn(&Limits) -> Auth<Guard<Routes>>, ListenError> {
+    let (health, health_service) = tonic_health::server::health_reporter();
+    let shutdown = services.ingest.shutdown.clone();
+    shutdown.spawn("health", report(health, shutdown.clone()));
+    let new = reflection().build_v1().map_err(ListenError::Reflection)?;
+    let old = reflection().build_v1alpha().map_err(ListenError::Reflection)?;
+    let calls = Calls::default();
+    Ok(move |limits: &Limits| {
+        let small = limits.call.request_bytes_max as usize;
+        let Services { ingest, clusters, queries, admin, alerts, rules, notify, checks, .. } = &services;
+        let routes = super::ingest_routes::new(ingest, &services.logs, &limits.agent)
+            .add_service(RenewalServiceServer::from_arc(renewal.clone()).max_decoding_message_size(small))
+            .add_service(ClusterServiceServer::new(clusters.clone()).max_decoding_message_size(small))
+            .add_service(QueryServiceServer::new(queries.clone()).max_decoding_message_size(small))
+            .add_service(TargetServiceServer::new(queries.clone()).max_decoding_message_size(small))
+            .add_service(AdminServiceServer::new(admin.clone()).max_decoding_message_size(small))
+            .add_service(AlertServiceServer::new(alerts.clone()).max_decoding_message_size(small))
+            .add_service(RuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
+            .add_service(SilenceServiceServer::new(notify.clone()).max_decoding_message_size(small))
+            .add_service(NotifyServiceServer::new(notify.clone()).max_decoding_message_size(small))
+            .add_service(CheckServiceServer::new(checks.clone()).max_decoding_message_size(small))
+            .add_service(UptimeServiceServer::new(checks.clone()).max_decoding_message_size(small))
+            .add_service(LiveServiceServer::new(updates.clone()).max_decoding_message_size(small))
+            .add_service(LogServiceServer::new(logs.clone()).max_decoding_message_size(small))
+            .add_service(DiagnosticServiceServer::new(diagnostics.clone()).max_decoding_message_size(small))
+            .add_service(health_service.clone().max_decoding_message_size(small))
+            .add_service(new.clone().max_decoding_message_size(small))
+            .add_service(old.clone().max_decoding_message_size(small));
+        let routes = crate::app::storage::logs::include_in_backups(routes, &services.logs);
+        let routes = crate::app::ha::leader::include_in_status(routes, services.lease.as_ref());
+        let routes = match &shards {
+            Some((shards, http)) => shards.grpc(routes, http.clone(), small),
+            None => routes,
+        };
+        AuthLayer::new(gate.clone()).layer(guard(limits.call, &calls).layer(replies.count(routes).prepare()))
+    })
+}
+
+/// Describes the services on this listener, including reflection itself. Both reflection versions list the same
+/// services, so a tool can query one and use the other.
+fn reflection() -> tonic_reflection::server::Builder<'static> {
+    let builder = tonic_reflection::server::Builder::configure()
+        .include_reflection_service(false)
+        .register_encoded_file_descriptor_set(DESCRIPTORS)
+        .register_encoded_file_descriptor_set(quorate_proto::status::DETAIL_DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET);
+    served().into_iter().fold(builder, tonic_reflection::server::Builder::with_service_name)
+}
+
+/// The services that users or agents may call.
+fn served() -> BTreeSet<&'static str> {
+    let methods = METHODS.iter().filter(|(_, roles)| !matches!(roles, [] | [Role::Aggregator]));
+    methods.filter_map(|(path, _)| path.split('/').nth(1)).collect()
+}
+
+/// Reports SERVING until shutdown begins, then NOT_SERVING.
+async fn report(health: tonic_health::server::HealthReporter, shutdown: Shutdown) {
+    use tonic_health::ServingStatus::{NotServing, Serving};
+    let services: Vec<&str> =
+        served().into_iter().filter(|name| name.starts_with("quorate.")).chain([""]).collect();
+    for service in &services {
+        health.set_service_status(service, Serving).await;
+    }
+    shutdown.asked().await;
+    for service in services {
+        health.set_service_status(service, NotServing).await;
+    }
+}
