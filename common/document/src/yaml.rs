@@ -111,6 +111,9 @@ impl Builder {
             Event::Alias { anchor_id: anchor, .. } => {
                 let (node, nodes) =
                     self.anchors.get(&anchor).cloned().ok_or("an alias refers to its own parent")?;
+                if self.open.len() + depth(&node) > DEPTH_MAX {
+                    return Err(format!("nests deeper than {DEPTH_MAX}"));
+                }
                 self.repeated_bytes += text_bytes(&node);
                 if self.repeated_bytes > REPEATED_BYTES_MAX {
                     return Err(format!(
@@ -161,6 +164,16 @@ impl Builder {
             None => self.root = Some(node),
         }
         Ok(())
+    }
+}
+
+fn depth(node: &Node) -> usize {
+    match &node.value {
+        Value::Nothing | Value::Scalar(_) => 0,
+        Value::List(nodes) => 1 + nodes.iter().map(depth).max().unwrap_or(0),
+        Value::Table(pairs) => {
+            1 + pairs.iter().map(|(key, value)| depth(key).max(depth(value))).max().unwrap_or(0)
+        }
     }
 }
 
