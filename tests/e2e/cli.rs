@@ -1,11 +1,11 @@
 //! Runs the client against a healthy and an unhealthy cluster.
 
-use quorate_proto::v1::{Liveness, QuorumStatus};
+use quorate_proto::v1::{Liveness, MemberRole, QuorumStatus};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::scraping::free_address;
-use quorate_tests::wait::WAIT_MAX;
+use quorate_tests::scraping::{self, free_address};
+use quorate_tests::wait::{WAIT_MAX, eventually};
 use serde_json::Value;
 use std::ffi::OsStr;
 
@@ -57,6 +57,59 @@ async fn client_prints_json() {
     let unused =
         listed["tokens"].as_array().unwrap().iter().find(|token| token["state"] == "unused").unwrap();
     assert_eq!(unused["subject"], "n9");
+}
+
+#[tokio::test]
+async fn nouns_take_list_and_show() {
+    let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "show"]).await;
+    assert_eq!(json(&cluster, &["node", "list"]).await["nodes"][1]["name"], "show");
+    assert_eq!(json(&cluster, &["node", "show"]).await["node"]["name"], "show");
+    assert_eq!(json(&cluster, &["node", "show", "n1"]).await["node"]["name"], "n1");
+    assert!(json(&cluster, &["gaps", "list"]).await["gaps"].is_array());
+    cluster.enrol("list", MemberRole::Voter, "").await;
+    assert_eq!(json(&cluster, &["node", "list"]).await["node"]["name"], "list");
+
+    json(&cluster, &["silences", "add", "node=n1", "--for", "1h"]).await;
+    for (noun, key) in [("silences", "id"), ("tokens", "token_id"), ("users", "name")] {
+        let first = json(&cluster, &[noun]).await[noun][0].take();
+        assert_eq!(json(&cluster, &[noun, "show", first[key].as_str().unwrap()]).await, first);
+    }
+    for noun in ["silence", "token", "user", "receiver", "target"] {
+        let ended = cluster.run_client(&[noun, "show", "nothing"]).await;
+        assert!(ended.code == Some(1) && ended.stderr.contains("`nothing` not found"), "{ended:?}");
+    }
+}
+
+#[tokio::test]
+async fn targets_say_why_a_scrape_fails() {
+    let (cluster, closed) = (Cluster::start(programs!()).await, free_address().to_string());
+    cluster.enrol("n1", MemberRole::Voter, "").await;
+    let config = format!(
+        "[[scrape.scrape_configs]]\njob_name = 'web'\nscrape_interval = '1s'\nstatic_configs = [{{ targets = ['{closed}'] }}]"
+    );
+    let _agent = scraping::start_agent(&cluster, &programs!().agent, "n1", &config);
+    let down = eventually("the target is down", async || {
+        let down = json(&cluster, &["targets", "--state", "DOWN", "--job", "web"]).await["targets"][0].take();
+        if down.is_null() { Err("none".to_owned()) } else { Ok(down) }
+    })
+    .await;
+    assert!(down["last_error"].as_str().unwrap().contains("refused"), "{down}");
+    let csv = cluster.run_client(&["targets", "-o", "csv"]).await.stdout;
+    let starts = [
+        "job,node,url,state,last_error,",
+        &format!("web,n1,http://{closed}/metrics,down,"),
+        "quorate,n1,quorate://n1,up,,",
+    ];
+    assert!(
+        csv.lines().count() == 3 && csv.lines().zip(starts).all(|(line, start)| line.starts_with(start)),
+        "{csv}"
+    );
+    let shown = cluster.run_client(&["target", "show", &closed]).await.stdout;
+    assert!(
+        shown.contains("refused") && shown.contains("job=web") && !shown.contains("quorate://"),
+        "{shown}"
+    );
+    assert_eq!(json(&cluster, &["targets", "--node", "n2"]).await["targets"], Value::Array(Vec::new()));
 }
 
 #[tokio::test]

@@ -35,6 +35,9 @@ async fn any_leader_serves_the_whole_fleet() {
     }
     assert!(fleet.until_cli("node db1", 0).await.contains("db1"));
     assert!(fleet.until_cli("node nobody", 1).await.contains("no node is named `nobody`"));
+    let targets: Value = serde_json::from_str(&fleet.until_cli("targets -o json", 0).await).unwrap();
+    assert_eq!(column(&targets["targets"], "/node"), ["db1", "web1", "web2"]);
+    assert_eq!(column(&targets["targets"], "/shard"), ["east", "default", "default"]);
     checks_run_on_one_shard(&fleet).await;
     queries_run_on_the_shard_that_they_select(&fleet).await;
 
@@ -187,6 +190,9 @@ async fn a_lost_shard_is_never_left_out() {
     assert!(status.contains("db  unknown") && status.contains("shard east is unreachable"), "{status}");
     assert!(
         fleet.until_cli("alerts", 0).await.contains("shard east is unreachable, so its alerts are missing")
+    );
+    assert!(
+        fleet.until_cli("targets", 0).await.contains("shard east is unreachable, so its targets are missing")
     );
     for command in ["node db1", r#"query promql up{node="db1"}"#, r#"logs {node="db1"}"#] {
         let text = fleet.until_cli(command, 1).await;

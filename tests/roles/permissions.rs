@@ -96,6 +96,7 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.CheckService/ListServices", VIEWER, "Ok"),
     row("/quorate.v1.CheckService/GetService", VIEWER, "NotFound service `` is not known"),
     row("/quorate.v1.CheckService/ListChecks", VIEWER, "Ok"),
+    row("/quorate.v1.TargetService/ListTargets", VIEWER, "Ok"),
     row("/quorate.v1.UptimeService/ListUptimes", VIEWER, "Ok"),
     row("/quorate.v1.UptimeService/ListOutages", VIEWER, "NotFound service `` is not known"),
     row("/quorate.v1.CheckService/PutCheck", OPERATOR, "InvalidArgument field `definition` is missing"),

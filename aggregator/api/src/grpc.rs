@@ -24,5 +24,6 @@ mod replacement;
 pub mod rule;
 pub mod server;
 pub(crate) mod silence;
+pub(crate) mod target;
 pub(crate) mod user;
 pub mod watch;

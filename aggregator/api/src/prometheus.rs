@@ -30,7 +30,7 @@ pub(crate) mod rules;
 mod scrape_reports;
 mod series;
 mod status;
-mod target;
+pub(crate) mod target;
 pub(crate) mod time;
 mod value;
 

@@ -6,9 +6,11 @@ use super::parameter::Parameters;
 use crate::http::envelope::{Failure, Success};
 use crate::scheduler::Weight;
 use axum::extract::State;
-use quorate_common::model::cluster::{NodeVerdict, Snapshot};
+use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::node::{Liveness, Member};
 use quorate_common::model::time::WallTime;
+use quorate_proto::convert::{timestamp, wall_time};
+use quorate_proto::v1::Target;
 use quorate_query::host_job;
 use quorate_query::selector::JOB;
 use quorate_scrape::report::{DroppedTargets, TargetReport};
@@ -36,7 +38,8 @@ pub(crate) async fn list(
     api.answer(Weight::Light, &parameters, move |_| {
         let is_pool = |name: &str| pool.as_deref().is_none_or(|pool| pool == name);
         let snapshot = own.snapshots.borrow().clone();
-        let active = if shows_active { active(&own, &snapshot, is_pool) } else { Vec::new() };
+        let active = if shows_active { active(&own, |target| is_pool(&target.job)) } else { Vec::new() };
+        let active: Vec<Value> = active.into_iter().map(to_json).collect();
         let (mut dropped, mut counts) = (Vec::new(), BTreeMap::<String, usize>::new());
         own.scrapes.each(&snapshot, |_, report: &DroppedTargets| {
             let count = counts.entry(report.pool.clone()).or_default();
@@ -53,22 +56,39 @@ pub(crate) async fn list(
     .await
 }
 
-fn active(api: &Prometheus, snapshot: &Snapshot, is_pool: impl Fn(&str) -> bool) -> Vec<Value> {
-    let nodes = snapshot.nodes.iter().filter(|_| is_pool(JOB));
-    let mut active: Vec<Value> = nodes.map(|node| target(api, node)).collect();
+/// The wanted targets: the agents, then what is scraped, by job and URL.
+pub(crate) fn active(api: &Prometheus, is_wanted: impl Fn(&Target) -> bool) -> Vec<Target> {
+    let snapshot = api.snapshots.borrow().clone();
+    let mut active: Vec<Target> =
+        snapshot.nodes.iter().map(|node| agent(api, node)).filter(&is_wanted).collect();
     let agents = active.len();
-    api.scrapes.each(snapshot, |node, report: &TargetReport| {
-        if is_pool(&report.pool) && active.len() < TARGETS_MAX {
-            active.push(scraped(node, report));
+    api.scrapes.each(&snapshot, |node, report: &TargetReport| {
+        if active.len() < TARGETS_MAX {
+            active.extend(Some(scraped(node, report)).filter(&is_wanted));
         }
     });
-    active[agents..]
-        .sort_by_cached_key(|target| (target["scrapePool"].to_string(), target["scrapeUrl"].to_string()));
+    active[agents..].sort_by(|a, b| (&a.job, &a.url).cmp(&(&b.job, &b.url)));
     active
 }
 
+fn to_json(target: Target) -> Value {
+    json!({
+        "discoveredLabels": BTreeMap::from_iter(target.discovered_labels),
+        "labels": BTreeMap::from_iter(target.labels),
+        "scrapePool": target.job,
+        "scrapeUrl": target.url,
+        "globalUrl": target.url,
+        "lastError": target.last_error,
+        "lastScrape": target.last_scrape.map_or_else(|| NEVER.to_owned(), |at| wall_time(&at).to_string()),
+        "lastScrapeDuration": target.scrape_seconds.map_or(Value::from(0), Value::from),
+        "health": target.state,
+        "scrapeInterval": target.interval,
+        "scrapeTimeout": target.timeout,
+    })
+}
+
 /// A scrape target, with the labels that its series have in queries.
-fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Value {
+fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Target {
     let mut labels = report.labels.clone();
     for (name, value) in node.into_iter().flat_map(|node| node_labels(&node.member)) {
         if let Some(own) = labels.insert(name.to_owned(), value.to_owned()) {
@@ -80,45 +100,38 @@ fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Value {
         (None, None) => ("unknown", String::new()),
         (None, Some(is_up)) => (if is_up { "up" } else { "down" }, report.error.clone()),
     };
-    json!({
-        "discoveredLabels": report.discovered_labels,
-        "labels": labels,
-        "scrapePool": report.pool,
-        "scrapeUrl": report.url,
-        "globalUrl": report.url,
-        "lastError": error,
-        "lastScrape": report.scraped_at_ns.map_or_else(|| NEVER.to_owned(), |at| WallTime(at).to_string()),
-        "lastScrapeDuration": report.duration_s,
-        "health": health,
-        "scrapeInterval": report.interval,
-        "scrapeTimeout": report.timeout,
-    })
+    let mut target = Target::default();
+    (target.job, target.url) = (report.pool.clone(), report.url.clone());
+    target.node = labels.get("node").cloned().unwrap_or_default();
+    (target.state, target.last_error) = (health.to_owned(), error);
+    target.last_scrape = report.scraped_at_ns.map(|at| timestamp(WallTime(at)));
+    target.scrape_seconds = Some(report.duration_s);
+    (target.interval, target.timeout) = (report.interval.clone(), report.timeout.clone());
+    target.scraper = if node.is_some() { "agent" } else { "aggregator" }.to_owned();
+    target.labels.extend(labels);
+    target.discovered_labels.extend(report.discovered_labels.clone());
+    target
 }
 
 fn node_labels(member: &Member) -> impl Iterator<Item = (&str, &str)> {
     member.labels().iter().chain([("cluster", &*member.cluster), ("node", member.name.as_str())])
 }
 
-fn target(api: &Prometheus, node: &NodeVerdict) -> Value {
+fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {
     let name = node.member.name.as_str();
     let health = health(node.liveness);
     let interval_ms = api.live.get(node.member.id).map_or(0, |row| row.facts().next_due_ms);
     let error = if health == "down" { node.reasons.join("; ") } else { String::new() };
-    let labels: BTreeMap<&str, &str> =
-        node_labels(&node.member).chain([("instance", name)]).chain(host_job::labels()).collect();
-    json!({
-        "discoveredLabels": {"__address__": name, "job": host_job::name()},
-        "labels": labels,
-        "scrapePool": JOB,
-        "scrapeUrl": format!("{JOB}://{name}"),
-        "globalUrl": format!("{JOB}://{name}"),
-        "lastError": error,
-        "lastScrape": node.last_heard.map_or_else(|| NEVER.to_owned(), |at| at.to_string()),
-        "lastScrapeDuration": 0,
-        "health": health,
-        "scrapeInterval": format!("{interval_ms}ms"),
-        "scrapeTimeout": format!("{interval_ms}ms"),
-    })
+    let labels = node_labels(&node.member).chain([("instance", name)]).chain(host_job::labels());
+    let mut target = Target::default();
+    (target.job, target.node, target.url) = (JOB.to_owned(), name.to_owned(), format!("{JOB}://{name}"));
+    (target.state, target.last_error) = (health.to_owned(), error);
+    target.last_scrape = node.last_heard.map(timestamp);
+    (target.interval, target.timeout) = (format!("{interval_ms}ms"), format!("{interval_ms}ms"));
+    target.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    target.discovered_labels =
+        [("__address__".to_owned(), name.to_owned()), ("job".to_owned(), host_job::name().to_owned())].into();
+    target
 }
 
 const fn health(liveness: Liveness) -> &'static str {

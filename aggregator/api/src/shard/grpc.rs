@@ -109,9 +109,18 @@ pub(super) struct Call {
 /// The responses to a call that went to all shards.
 struct Gathered<M> {
     responses: Vec<M>,
+    /// The shard of each response.
+    shards: Vec<String>,
     /// This shard's `NOT_FOUND`.
     not_found: Option<Status>,
     unreachable: Vec<UnreachableShard>,
+}
+
+impl<M> Gathered<M> {
+    fn push(&mut self, shard: &str, response: M) {
+        self.shards.push(shard.to_owned());
+        self.responses.push(response);
+    }
 }
 
 impl Call {
@@ -130,6 +139,7 @@ impl Call {
             Method::Nodes => encode(&self.nodes(request).await?),
             Method::Alerts => encode(&self.alerts(request).await?),
             Method::Gaps => self.gaps(request).await?,
+            Method::Targets => encode(&self.targets(request).await?),
             Method::Lookup => self.lookup(request).await?,
             Method::AlertLookup => self.lookup(self.with_full_id(request).await?).await?,
             Method::ListSilences => {
@@ -180,17 +190,22 @@ impl Call {
         let links = self.shards.links.iter();
         let remote: Vec<_> = links.map(|link| self.remote(link, request.clone(), LIST_DEADLINE)).collect();
         let (local, remote) = join(self.local(request), join_all(remote)).await;
-        let mut all = Gathered { responses: Vec::new(), not_found: None, unreachable: Vec::new() };
+        let mut all =
+            Gathered { responses: Vec::new(), shards: Vec::new(), not_found: None, unreachable: Vec::new() };
         match local {
-            Ok(response) => all.responses.push(decode(&response)?),
+            Ok(response) => all.push(self.shards.placement.own(), decode(&response)?),
             Err(status) if status.code() == Code::NotFound => all.not_found = Some(status),
             Err(status) => return Err(status),
         }
         for (link, result) in remote {
             match result.and_then(|response| decode(&response)) {
-                Ok(response) => all.responses.push(response),
+                Ok(response) => all.push(&link.shard.name, response),
                 Err(status) if status.code() == Code::NotFound => {}
                 Err(status) if status.code() == Code::InvalidArgument => return Err(status),
+                Err(status) if status.code() == Code::Unimplemented => {
+                    let status = Status::unimplemented("its aggregator is too old for this call; upgrade it");
+                    all.unreachable.push(link.describe_failure(&status));
+                }
                 Err(status) => all.unreachable.push(link.describe_failure(&status)),
             }
         }
@@ -199,7 +214,7 @@ impl Call {
 
     async fn health(&self, request: Bytes) -> Result<v1::GetHealthResponse, Status> {
         let v1::GetHealthRequest { cluster } = decode(&request)?;
-        let Gathered::<v1::GetHealthResponse> { responses, not_found, unreachable } =
+        let Gathered::<v1::GetHealthResponse> { responses, not_found, unreachable, .. } =
             self.gather(request).await?;
         let unknown = self.shards.unknown(&unreachable);
         let timestamp = responses.first().and_then(|it| it.timestamp).or(Some(timestamp(unknown.now)));
@@ -213,7 +228,7 @@ impl Call {
 
     async fn nodes(&self, request: Bytes) -> Result<v1::ListNodesResponse, Status> {
         let v1::ListNodesRequest { cluster, page_size, page_token } = decode(&request)?;
-        let Gathered { responses, not_found, unreachable } = self.gather(request).await?;
+        let Gathered { responses, not_found, unreachable, .. } = self.gather(request).await?;
         let wanted = NodePage { cluster: &cluster, after: &page_token, size: size(page_size) };
         let page = merge::node_pages(responses, wanted, &self.shards.unknown(&unreachable));
         not_found.filter(|_| page.nodes.is_empty() && page_token.is_empty()).map_or(Ok(page), Err)
@@ -232,6 +247,19 @@ impl Call {
         }
         let Gathered { responses, unreachable, .. } = self.gather(request).await?;
         Ok(encode(&v1::ListGapsResponse { unreachable_shards: unreachable, ..merge::gaps(responses, limit) }))
+    }
+
+    async fn targets(&self, request: Bytes) -> Result<v1::ListTargetsResponse, Status> {
+        let Gathered::<v1::ListTargetsResponse> { responses, shards, unreachable, .. } =
+            self.gather(request).await?;
+        let mut all = v1::ListTargetsResponse::default();
+        all.unreachable_shards = unreachable;
+        for (mut response, shard) in responses.into_iter().zip(shards) {
+            response.targets.iter_mut().for_each(|target| target.shard.clone_from(&shard));
+            all.targets.extend(response.targets);
+            all.left_out += response.left_out;
+        }
+        Ok(crate::grpc::target::sort_and_limit(all))
     }
 
     /// Passes a query to the shard whose data it selects. `notes` is the number of the response's field for notes.

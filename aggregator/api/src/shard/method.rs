@@ -9,6 +9,7 @@ pub(super) enum Method {
     Nodes,
     Alerts,
     Gaps,
+    Targets,
     Status,
     /// Answered by the shard that has the node.
     Lookup,
@@ -35,6 +36,7 @@ impl Method {
             | ("Admin", "SetRate")
             | ("Query", "ListProcesses" | "ReadRecorder") => Method::Lookup,
             ("Query", "ListGaps") => Method::Gaps,
+            ("Target", "ListTargets") => Method::Targets,
             ("Diagnostic", "GetStatus") => Method::Status,
             ("Query", "Evaluate") => Method::Query(PromQl, Some(8)),
             ("Query", "QueryLatest" | "QueryRecent") => Method::Query(Selector, Some(3)),

@@ -54,6 +54,7 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.QueryService/ListGaps", VIEWER),
     ("/quorate.v1.QueryService/ListProcesses", VIEWER),
     ("/quorate.v1.QueryService/ReadRecorder", VIEWER),
+    ("/quorate.v1.TargetService/ListTargets", VIEWER),
     ("/quorate.v1.LogService/QueryLogs", VIEWER),
     ("/quorate.v1.LogService/TailLogs", VIEWER),
     ("/quorate.v1.LogService/ListLogStreams", VIEWER),
