@@ -17,9 +17,10 @@ use quorate_common::tls::{self, Credential, peer_identity};
 use quorate_common::token::Token;
 use quorate_identity::auth_cache::ConnectionTimes;
 use quorate_identity::ca::Authority;
-use quorate_identity::init::{Initialised, Options, init};
+use quorate_identity::init::{Initialised, init};
 use quorate_identity::registry::{Declaration, Registry, Subject};
 use quorate_limits::ListenerLimits;
+use quorate_tests::credentials::init_options;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,12 +45,7 @@ impl Drop for Aggregator {
 impl Aggregator {
     async fn start() -> Aggregator {
         let dir = tempfile::tempdir().unwrap();
-        let options = Options {
-            dir: dir.path().join("state"),
-            name: "agg".into(),
-            hosts: vec!["127.0.0.1".into()],
-            trust_domain: "quorate".into(),
-        };
+        let options = init_options(dir.path());
         let made = init(&options, SystemClock.now().wall).await.unwrap();
         let registry = Registry::open(&made.paths.registry, "quorate").await.unwrap();
         let authority = Arc::new(Authority::load(&made.paths.authority).unwrap());

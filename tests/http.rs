@@ -19,12 +19,3 @@ mod schema;
 mod sessions;
 mod tls;
 mod web_ui;
-
-use quorate_proto::v1;
-use quorate_proto::v1::create_token_request::Subject;
-use quorate_tests::cluster::Cluster;
-
-/// Creates an API token with this name and role.
-async fn token(cluster: &Cluster, name: &str, role: v1::Role) -> v1::CreateTokenResponse {
-    cluster.token(Subject::Http(v1::HttpDeclaration { name: name.into(), role: role.into() })).await
-}

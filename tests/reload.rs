@@ -6,11 +6,12 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
 use quorate_common::tls::{self, Credential, peer_identity};
 use quorate_identity::ca::Authority;
-use quorate_identity::init::{Initialised, Options, init, recover};
+use quorate_identity::init::{Initialised, init, recover};
 use quorate_proto::connect::{self, channel};
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::{GetHealthRequest, ListAuditRequest};
+use quorate_tests::credentials::init_options;
 use quorate_tests::wait::WAIT_MAX;
 use rustix::process::{Pid, Signal, kill_process};
 use rustls::pki_types::ServerName;
@@ -38,12 +39,7 @@ struct Aggregator {
 impl Aggregator {
     async fn start() -> Aggregator {
         let dir = tempfile::tempdir().unwrap();
-        let options = Options {
-            dir: dir.path().join("state"),
-            name: "agg".into(),
-            hosts: vec!["127.0.0.1".into()],
-            trust_domain: "quorate".into(),
-        };
+        let options = init_options(dir.path());
         let made = init(&options, now()).await.unwrap();
         std::fs::write(dir.path().join(CONFIG), "[limits.door]\nconnections_max = 100\n").unwrap();
         let mut child = Command::new(env!("CARGO_BIN_EXE_aggregator"))

@@ -10,9 +10,9 @@ mod fleet;
 mod peer;
 mod workload;
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
+use crate::store::Cores;
 use crate::store::rival::Make;
-use crate::store::{Cores, MAKES};
 use anyhow::Context;
 use quorate_alerting::fast_path::MemoryPool;
 use quorate_tests::Programs;
@@ -39,15 +39,13 @@ pub struct AlertFlags {
 }
 
 /// Measures the time from a threshold crossing to the page, with real processes.
-pub async fn time_to_page(programs: Programs) -> anyhow::Result<Figure> {
+pub async fn time_to_page(programs: Programs) -> anyhow::Result<Vec<Figure>> {
     let _cores = Cores::all()?;
     let mut spans = crossings(programs, TRIALS).await;
     spans.sort();
     println!("from sample to page: {spans:?}");
-    let value = spans.last().map(|longest| longest.as_secs_f64() * 1e3).context("no trials")?;
-    let (name, unit, goal) = ("alert.sample_to_page_p99_ms", "ms", Some(2_000.0));
-    let command = "make bench BENCH='--part alert'".to_owned();
-    Ok(Figure { name, value, unit, goal, peer: None, peer_value: None, command })
+    let longest = Figure::ms("alert.sample_to_page_p99_ms", *spans.last().context("no trials")?);
+    Ok(with_command("--part alert", [longest.goal(2_000.0)]))
 }
 
 /// Measures one evaluation on both sides, for each workload.
@@ -68,17 +66,6 @@ pub async fn measure(flags: &AlertFlags) -> anyhow::Result<Vec<Figure>> {
         ],
         &[("alert.ordinary_1s_cpu_s", host, &cached), ("alert.ordinary_1s_uncached_cpu_s", host, &uncached)],
     ];
-    let about = MAKES.iter().find(|(make, _)| *make == Make::Prometheus).map(|(_, about)| *about);
-    let command = "make bench BENCH='--part alert'".to_owned();
-    let figure = |name, value, unit| Figure {
-        name,
-        value,
-        unit,
-        goal: None,
-        peer: None,
-        peer_value: None,
-        command: command.clone(),
-    };
     let (mut figures, mut ratios) = (Vec::new(), Vec::new());
     for cases in runs {
         let first = cases.first().filter(|_| !flags.alert_alone);
@@ -86,21 +73,13 @@ pub async fn measure(flags: &AlertFlags) -> anyhow::Result<Vec<Figure>> {
         for (name, load, pool) in cases {
             let value = engine::measure(*load, pool)?;
             let goal = (load.mix == Mix::Thresholds).then_some(0.1);
-            figures.push(Figure {
-                goal,
-                peer: peer_value.and(about),
-                peer_value,
-                ..figure(*name, value, "s")
-            });
+            figures.push(Figure::new(name, value, "s").goal(goal).peer(Make::Prometheus.about(), peer_value));
             let has_goal = load.mix == Mix::Ordinary && std::ptr::eq(*pool, &cached);
             ratios.extend(peer_value.filter(|_| has_goal).map(|peer_value| value / peer_value));
         }
     }
     let worst = ratios.into_iter().reduce(f64::max);
-    let ratio = |worst| Figure {
-        goal: Some(RATIO_GOAL),
-        ..figure("alert.ordinary_ratio_prometheus_max", worst, "ratio")
-    };
+    let ratio = |worst| Figure::new("alert.ordinary_ratio_prometheus_max", worst, "ratio").goal(RATIO_GOAL);
     figures.extend(worst.map(ratio));
-    Ok(figures)
+    Ok(with_command("--part alert", figures))
 }

@@ -4,16 +4,14 @@
 //! The two run one after the other. The agent also samples its host and delivers every series to a real aggregator.
 //! The exporter is asked over a few persistent connections and without compression, which is its cheapest case.
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
 use anyhow::{Context, ensure};
 use quorate_fetch::{Dialer, HttpClient, HttpOptions, Request, Trace};
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::{Cluster, UNBOUND};
-use quorate_tests::process::Process;
+use quorate_tests::servers::{Server, is_installed};
 use quorate_tests::{Programs, usage};
-use std::ffi::OsStr;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -44,14 +42,10 @@ pub async fn measure(programs: Programs) -> anyhow::Result<Vec<Figure>> {
     let target = Target::start().await?;
     let ours = agent(programs, &target).await.context("the agent")?;
     let theirs = exporter(&target).await.context(PEER)?;
-    let figure = |name, value, unit, goal, peer_value| {
-        let command = "make bench BENCH='--part check'".to_owned();
-        Figure { name, value, unit, goal, peer: Some("blackbox_exporter"), peer_value, command }
-    };
-    Ok(vec![
-        figure("check.cpu_us_per_run", ours, "µs/run", None, Some(theirs)),
-        figure("check.cpu_ratio_blackbox", ours / theirs, "ratio", Some(1.0 / 3.0), None),
-    ])
+    let peer = "blackbox_exporter";
+    let cost = Figure::new("check.cpu_us_per_run", ours, "µs/run").peer(peer, theirs);
+    let ratio = Figure::new("check.cpu_ratio_blackbox", ours / theirs, "ratio").goal(1.0 / 3.0);
+    Ok(with_command("--part check", [cost, Figure { peer: Some(peer), ..ratio }]))
 }
 
 async fn agent(programs: Programs, target: &Target) -> anyhow::Result<f64> {
@@ -75,17 +69,13 @@ async fn agent(programs: Programs, target: &Target) -> anyhow::Result<f64> {
 }
 
 async fn exporter(target: &Target) -> anyhow::Result<f64> {
-    let (dir, address) = (tempfile::tempdir()?, quorate_tests::scraping::free_address());
+    let dir = tempfile::tempdir()?;
     let config = dir.path().join("blackbox.yml");
     std::fs::write(&config, MODULES)?;
-    let args = [format!("--config.file={}", config.display()), format!("--web.listen-address={address}")];
-    let exporter = Process::start(dir.path(), "exporter", Path::new(PEER), &args.each_ref().map(OsStr::new));
-    let ready = async {
-        while TcpStream::connect(address).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(SETTLE, ready).await.with_context(|| exporter.log())?;
+    let command =
+        |port| format!("{PEER} --config.file={} --web.listen-address=127.0.0.1:{port}", config.display());
+    ensure!(is_installed(PEER), "it is not installed");
+    let Server { address, process: exporter } = Server::start(dir.path(), "exporter", command).await;
     let mut drivers = JoinSet::new();
     for driver in 0..DRIVERS {
         let url = |number| format!("http://{address}/probe?module=http&target={}", target.url(number));

@@ -8,15 +8,13 @@
 
 use crate::query::asked::Asked;
 use crate::query::host::Host;
-use crate::report::Figure;
-use crate::store::remote::answer;
-use crate::store::{Cores, MAKES};
+use crate::report::{Figure, with_command};
+use crate::store::Cores;
+use crate::store::rival::Make;
 use anyhow::ensure;
-use prost::encoding::{bytes, double, int64, string};
 use quorate_common::appender::STALE_BITS;
 use quorate_common::clock::{Clock, SystemClock};
-use std::io::{BufReader, Write};
-use std::net::TcpStream;
+use quorate_tests::remote_write::{compress, encode_labels, put_series};
 use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
@@ -50,13 +48,12 @@ pub async fn measure(program: &Path) -> anyhow::Result<Vec<Figure>> {
     let kept = Some(directory.path());
     let own = run(async || Host::own(program, kept).await.map(Some)).await?.unwrap_or_default();
     ensure!(own.iter().all(Option::is_some), "the aggregator refused a query");
-    let (make, about) = MAKES[1];
-    let peer = run(async || Host::peer(make, about, kept).await).await?.unwrap_or_default();
-    let figure = |(((name, unit, goal), value), peer_value): ((_, Option<f64>), Option<f64>)| {
-        let (peer, command) = (peer_value.map(|_| about), "make bench BENCH='--part churn'".to_owned());
-        Some(Figure { name, value: value?, unit, goal, peer, peer_value, command })
-    };
-    Ok(FIGURES.into_iter().zip(own).zip(peer).filter_map(figure).collect())
+    let make = Make::VictoriaMetrics;
+    let peer = run(async || Host::peer(make, kept).await).await?.unwrap_or_default();
+    let figures = FIGURES.into_iter().zip(own).zip(peer).filter_map(|(((name, unit, goal), own), peer)| {
+        Some(Figure::new(name, own?, unit).goal(goal).peer(make.about(), peer))
+    });
+    Ok(with_command("--part churn", figures))
 }
 
 /// The value of each figure; `None` for a query that is refused.
@@ -86,7 +83,7 @@ async fn run(
     let values = format!("/api/v1/label/namespace/values?start={begin_s}&end={end_s}");
     let count_ms = median_ms(&host, &count, &format!("\"{LIVE}\"]"))?;
     let (one_ms, values_ms) = (median_ms(&host, &one, "\"0.25\"]")?, median_ms(&host, &values, "team-19")?);
-    let queried = host.usage()?.0;
+    let queried = host.resident_bytes()?;
     host.stop().await?;
     let Some(host) = start().await? else { return Ok(None) };
     let (restarted, _) = settled(&host).await?;
@@ -106,7 +103,7 @@ async fn settled(host: &Host) -> anyhow::Result<(u64, Duration)> {
         Asked::connect(host)?.ask("/internal/force_flush")?;
     }
     tokio::time::sleep(SETTLE).await;
-    host.usage()
+    Ok((host.resident_bytes()?, host.cpu()?))
 }
 
 /// The median latency of a query whose answer must contain `expect`.
@@ -131,26 +128,18 @@ fn pod(number: u64) -> String {
 
 /// Sends one sample for each series.
 fn write(host: &Host, series: Range<u64>, at_s: i64, value: f64) -> anyhow::Result<()> {
-    let mut stream = BufReader::new(TcpStream::connect(host.address)?);
+    let mut client = Asked::connect(host)?;
     for first in series.clone().step_by(REQUEST_SERIES) {
         let mut body = Vec::new();
         for number in (first..series.end).take(REQUEST_SERIES) {
-            bytes::encode(1, &encode(number, at_s, value), &mut body);
+            put_series(&mut body, &labels(number), std::iter::once((at_s * 1_000, value)));
         }
-        let packed = snap::raw::Encoder::new().compress_vec(&body)?;
-        let (address, token, length) = (host.address, &host.token, packed.len());
-        let head = format!(
-            "POST /api/v1/write HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\n\
-             Content-Encoding: snappy\r\nContent-Length: {length}\r\n\r\n"
-        );
-        stream.get_mut().write_all(&[head.as_bytes(), &packed].concat())?;
-        let (status, text) = answer(&mut stream)?;
-        ensure!(status / 100 == 2, "{} returned {status}: {}", host.about, String::from_utf8_lossy(&text));
+        client.write(&compress(&body))?;
     }
     Ok(())
 }
 
-fn encode(number: u64, at_s: i64, value: f64) -> Vec<u8> {
+fn labels(number: u64) -> Vec<u8> {
     let labels = [
         ("__name__", "pod_cpu".to_owned()),
         ("container", "worker".to_owned()),
@@ -159,15 +148,5 @@ fn encode(number: u64, at_s: i64, value: f64) -> Vec<u8> {
         ("namespace", format!("team-{}", number % 20)),
         ("pod", pod(number)),
     ];
-    let (mut series, mut sample) = (Vec::new(), Vec::new());
-    for (name, value) in labels {
-        let mut label = Vec::new();
-        string::encode(1, &name.to_owned(), &mut label);
-        string::encode(2, &value, &mut label);
-        bytes::encode(1, &label, &mut series);
-    }
-    double::encode(1, &value, &mut sample);
-    int64::encode(2, &(at_s * 1_000), &mut sample);
-    bytes::encode(2, &sample, &mut series);
-    series
+    encode_labels(labels.iter().map(|(name, value)| (*name, value.as_str())))
 }

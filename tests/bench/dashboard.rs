@@ -1,7 +1,8 @@
 //! Measures the dashboards against a fleet of virtual agents: the web dashboard in Chromium, through
 //! `aggregator/web/tools/bench.ts`, and `quorate top` in tmux, beside btop.
 
-use crate::report::Figure;
+use crate::full::connect;
+use crate::report::{Figure, with_command};
 use anyhow::{Context, ensure};
 use quorate_proto::v1;
 use quorate_tests::measure::server::Server;
@@ -17,7 +18,6 @@ use tokio::time::sleep;
 const WEB_NODES: usize = 1_000;
 const TOP_NODES: usize = 100;
 const SERIES: usize = 100;
-const LIVE_MAX: Duration = Duration::from_secs(120);
 /// Rates need this much history.
 const WARM_UP: Duration = Duration::from_secs(60);
 /// How long each view of `quorate top` is measured.
@@ -43,10 +43,11 @@ pub async fn web(aggregator: &Path, core: Option<usize>) -> anyhow::Result<Vec<F
     ensure!(status.success(), "the browser failed; `make web` must run before the aggregator is built");
     swarm.stop().await;
     let Overview { kib_gzip, overview_ms } = serde_json::from_slice(&std::fs::read(result.path())?)?;
-    Ok(vec![
-        figure("web.bundle_kib_gzip", kib_gzip, "KiB", 150.0),
-        figure("web.overview_1000_nodes_ms", overview_ms, "ms", 1000.0),
-    ])
+    let figures = [
+        Figure::new("web.bundle_kib_gzip", kib_gzip, "KiB").goal(150.0),
+        Figure::new("web.overview_1000_nodes_ms", overview_ms, "ms").goal(1000.0),
+    ];
+    Ok(with_command("--part web", figures))
 }
 
 /// Measures `quorate top` in the costlier of its two views that show every node.
@@ -63,11 +64,10 @@ pub async fn top(aggregator: &Path, core: Option<usize>) -> anyhow::Result<Vec<F
     }
     let btop = in_terminal(&["btop", "--utf-force"], "proc").await.context("failed to run btop")?;
     swarm.stop().await;
-    let peer = Some("btop with its defaults, which shows one host every 2 s");
-    Ok(vec![
-        Figure { peer, peer_value: Some(btop.0), ..figure("top.cpu_percent", percent, "%", 1.0) },
-        Figure { peer, peer_value: Some(btop.1), ..figure("top.rss_mib", mib, "MiB", 25.0) },
-    ])
+    let peer = "btop with its defaults, which shows one host every 2 s";
+    let cpu = Figure::new("top.cpu_percent", percent, "%").goal(1.0).peer(peer, btop.0);
+    let memory = Figure::new("top.rss_mib", mib, "MiB").goal(25.0).peer(peer, btop.1);
+    Ok(with_command("--part top", [cpu, memory]))
 }
 
 async fn fleet(aggregator: &Path, core: Option<usize>, nodes: usize) -> anyhow::Result<(Server, Swarm)> {
@@ -77,8 +77,7 @@ async fn fleet(aggregator: &Path, core: Option<usize>, nodes: usize) -> anyhow::
     let identities = enrol(server.admin(), (0..nodes).map(declaration).collect()).await?;
     let (address, profile) = (server.grpc.clone(), Profile::new(1, Mix::Host, SERIES));
     let plan = Plan { address, profile, callers: Callers::Apart, ramp: Duration::from_secs(5) };
-    let swarm = Swarm::start(&plan, identities);
-    ensure!(swarm.until_all_live(LIVE_MAX).await, "only {} agents are live", swarm.live());
+    let swarm = connect(&plan, identities).await?;
     sleep(WARM_UP).await;
     Ok((server, swarm))
 }
@@ -102,15 +101,9 @@ async fn in_terminal(command: &[&str], expected: &str) -> anyhow::Result<(f64, f
         let percent = 100.0 * (usage::cpu(pid)? - before).as_secs_f64() / WINDOW.as_secs_f64();
         let screen = tmux(&["capture-pane", "-p"]).await?;
         ensure!(screen.contains(expected) && !screen.contains("Unreachable"), "wrong screen:\n{screen}");
-        Ok((percent, usage::resident_bytes(pid)? as f64 / f64::from(1 << 20)))
+        Ok((percent, usage::resident_mib(pid)?))
     };
     let measured = measured.await;
     tmux(&["kill-server"]).await?;
     measured
-}
-
-fn figure(name: &'static str, value: f64, unit: &'static str, goal: f64) -> Figure {
-    let part = name.split('.').next().unwrap_or_default();
-    let command = format!("make bench BENCH='--part {part}'");
-    Figure { name, value, unit, goal: Some(goal), peer: None, peer_value: None, command }
 }

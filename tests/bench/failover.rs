@@ -2,7 +2,8 @@
 //!
 //! The leader is killed in one run, and frozen in another: like a dead host, it then closes no connection.
 
-use crate::report::Figure;
+use crate::full::{CONNECT_MAX, connect};
+use crate::report::{Figure, with_command};
 use anyhow::ensure;
 use quorate_proto::v1::Liveness;
 use quorate_tests::Programs;
@@ -10,7 +11,7 @@ use quorate_tests::cluster::now;
 use quorate_tests::deployment::{Deployment, nodes_down};
 use quorate_tests::measure::fleet::declarations;
 use quorate_tests::swarm::mix::Mix;
-use quorate_tests::swarm::{Callers, Plan, Profile, Swarm, enrol};
+use quorate_tests::swarm::{Callers, Plan, Profile, enrol};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +20,6 @@ const NODES: usize = 1_000;
 const SERIES: usize = 100;
 const VICTIM: &str = "victim";
 const GOAL_S: f64 = 20.0;
-const CONNECT_MAX: Duration = Duration::from_secs(120);
 /// Longer than the start grace before the failure, and than detection and `group_wait` after it.
 const QUIET: Duration = Duration::from_secs(30);
 
@@ -27,15 +27,12 @@ const QUIET: Duration = Duration::from_secs(30);
 pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
     quorate_common::program::raise_descriptors();
     let (killed, frozen) = (run(programs, Signal::KILL).await?, run(programs, Signal::STOP).await?);
-    let figure = |name, value, unit, goal| {
-        let command = "make bench BENCH='--part ha'".to_owned();
-        Figure { name, value, unit, goal: Some(goal), peer: None, peer_value: None, command }
-    };
-    Ok(vec![
-        figure("ha.failover_page_s", killed.0.as_secs_f64(), "s", GOAL_S),
-        figure("ha.failover_page_silent_s", frozen.0.as_secs_f64(), "s", GOAL_S),
-        figure("ha.false_node_down", (killed.1 + frozen.1) as f64, "nodes", 0.0),
-    ])
+    let figures = [
+        Figure::new("ha.failover_page_s", killed.0.as_secs_f64(), "s").goal(GOAL_S),
+        Figure::new("ha.failover_page_silent_s", frozen.0.as_secs_f64(), "s").goal(GOAL_S),
+        Figure::new("ha.false_node_down", (killed.1 + frozen.1) as f64, "nodes").goal(0.0),
+    ];
+    Ok(with_command("--part ha", figures))
 }
 
 async fn run(programs: &Programs, signal: Signal) -> anyhow::Result<(Duration, usize)> {
@@ -44,8 +41,7 @@ async fn run(programs: &Programs, signal: Signal) -> anyhow::Result<(Duration, u
     let identities = enrol(&deployment.cluster.channel, declarations(NODES)).await?;
     let (address, profile) = (deployment.addresses.join(","), Profile::new(4, Mix::Quiet, SERIES));
     let plan = Plan { address, profile, callers: Callers::Apart, ramp: Duration::from_secs(5) };
-    let swarm = Swarm::start(&plan, identities);
-    ensure!(swarm.until_all_live(CONNECT_MAX).await, "{} agents are live: {}", swarm.live(), swarm.counts());
+    let swarm = connect(&plan, identities).await?;
     deployment.cluster.until_all("up", &[VICTIM], Liveness::Up, CONNECT_MAX).await;
     tokio::time::sleep(QUIET).await;
 

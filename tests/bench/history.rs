@@ -20,9 +20,9 @@ mod remote;
 mod settle;
 
 use crate::query::host::Host;
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
+use crate::store::Cores;
 use crate::store::rival::Make;
-use crate::store::{Cores, MAKES};
 use anyhow::Context;
 use data::{Dataset, Source};
 use first::{Row, Timing};
@@ -34,7 +34,7 @@ use remote::Shape;
 use settle::{Rollups, settle};
 use std::path::{Path, PathBuf};
 
-const PEER: (Make, &str) = MAKES[1];
+const PEER: Make = Make::VictoriaMetrics;
 
 /// Flags of the history benchmark.
 #[derive(Clone, Debug, clap::Args)]
@@ -86,7 +86,7 @@ impl Servers<'_> {
     }
 
     async fn peer(&self) -> anyhow::Result<Host> {
-        let peer = Host::peer(PEER.0, PEER.1, Some(&self.directory)).await?;
+        let peer = Host::peer(PEER, Some(&self.directory)).await?;
         peer.context("victoria-metrics is not installed: install it, or pass --history-alone")
     }
 
@@ -136,12 +136,8 @@ pub async fn measure(flags: &HistoryFlags, program: &Path, restarts: u32) -> any
             refusals.extend(large.refusal.as_ref().map(Timing::ms));
             if let (Source::Remote, [base, ..], [large, ..]) = (source, &*base.costs, &*large.costs) {
                 let growth = large.cpu.div_duration_f64(base.cpu);
-                run.push(
-                    "write.bulk_cpu_growth",
-                    (growth, "large / small"),
-                    Some(flags.history_scale.into()),
-                    None,
-                );
+                let figure = Figure::new("write.bulk_cpu_growth", growth, "large / small");
+                run.figures.push(figure.goal(f64::from(flags.history_scale)));
             }
         }
     }
@@ -154,10 +150,13 @@ pub async fn measure(flags: &HistoryFlags, program: &Path, restarts: u32) -> any
         ("query.refusal_ms", refusals, "ms", 100.0),
     ] {
         if let Some(worst) = values.into_iter().reduce(f64::max) {
-            run.push(name, (worst, unit), Some(goal), None);
+            run.figures.push(Figure::new(name, worst, unit).goal(goal));
         }
     }
-    Ok(run.figures)
+    let HistoryFlags { history_nodes: nodes, history_hours: hours, history_scale: scale, .. } = flags;
+    let skip = if flags.history_skip_rollups { " --history-skip-rollups" } else { "" };
+    let size = format!("--history-nodes {nodes} --history-hours {hours} --history-scale {scale}");
+    Ok(with_command(&format!("--part history {size}{skip}"), run.figures))
 }
 
 impl<'a> Run<'a> {
@@ -172,8 +171,7 @@ impl<'a> Run<'a> {
         let (nodes, hours) = ((flags.history_nodes * scale) as usize, flags.history_hours);
         let servers = self.servers(&format!("{}-{nodes}x{hours}h", source.name()), scale == 1);
         let marker = servers.directory.join("end");
-        let is_complete =
-            !servers.has_peer || servers.directory.join(format!("{:?}", PEER.0)).try_exists()?;
+        let is_complete = !servers.has_peer || servers.directory.join(format!("{PEER:?}")).try_exists()?;
         let kept =
             std::fs::read_to_string(&marker).ok().and_then(|end| end.parse().ok()).filter(|_| is_complete);
         let dataset =
@@ -223,7 +221,8 @@ impl<'a> Run<'a> {
         for Row { name, own, peer } in rows {
             let (name, peer) =
                 (format!("query.first_{}_{name}_ms", source.name()), peer.as_ref().map(Timing::ms));
-            self.push(&name, (own.ms(), "ms"), peer.map(|ms| ms / 2.0), peer);
+            let figure = Figure::new(name.leak(), own.ms(), "ms");
+            self.figures.push(figure.goal(peer.map(|ms| ms / 2.0)).peer(PEER.about(), peer));
         }
         let megabytes = costs.iter().map(|cost| cost.disk.total as f64 / 1e6);
         self.compare(&format!("write.{}_disk", source.name()), "MB", 0.8, megabytes);
@@ -235,34 +234,12 @@ impl<'a> Run<'a> {
     /// Adds the aggregator's value, and its ratio to the peer's value if one follows.
     fn compare(&mut self, name: &str, unit: &'static str, goal: f64, mut values: impl Iterator<Item = f64>) {
         let (Some(own), peer) = (values.next(), values.next()) else { return };
-        self.push(
-            &format!("{name}_{}", unit.to_lowercase()),
-            (own, unit),
-            peer.map(|peer| peer * goal),
-            peer,
-        );
+        let figure = Figure::new(format!("{name}_{}", unit.to_lowercase()).leak(), own, unit);
+        self.figures.push(figure.goal(peer.map(|peer| peer * goal)).peer(PEER.about(), peer));
         if let Some(peer) = peer {
-            let ratio = (own / peer, "Quorate / VictoriaMetrics");
-            self.push(&format!("{name}_ratio_victoriametrics"), ratio, Some(goal), None);
+            let name = format!("{name}_ratio_victoriametrics").leak();
+            self.figures.push(Figure::new(name, own / peer, "Quorate / VictoriaMetrics").goal(goal));
         }
-    }
-
-    fn push(
-        &mut self,
-        name: &str,
-        (value, unit): (f64, &'static str),
-        goal: Option<f64>,
-        peer_value: Option<f64>,
-    ) {
-        let HistoryFlags { history_nodes: nodes, history_hours: hours, history_scale: scale, .. } =
-            self.flags;
-        let skip = if self.flags.history_skip_rollups { " --history-skip-rollups" } else { "" };
-        let command = format!(
-            "make bench BENCH='--part history --history-nodes {nodes} --history-hours {hours} \
-             --history-scale {scale}{skip}'"
-        );
-        let (name, peer) = (name.to_owned().leak(), peer_value.map(|_| PEER.1));
-        self.figures.push(Figure { name, value, unit, goal, peer, peer_value, command });
     }
 }
 

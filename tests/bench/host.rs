@@ -1,14 +1,11 @@
 //! Converts the agent and wire measurements into reported figures.
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
 use quorate_tests::measure::agent::{self, Plan};
 use quorate_tests::measure::wire;
 use std::path::Path;
 use std::time::Duration;
 
-const COMMAND_AGENT: &str = "make bench BENCH='--part agent'";
-const COMMAND_WIRE: &str = "make bench BENCH='--part wire'";
-const COMMAND_REPLAY: &str = "make bench BENCH='--part replay'";
 /// Debian's node_exporter has no process metrics. For comparison, netdata with process groups was measured earlier at
 /// 20.3 ms/s, 50.8 MiB and 10.1 B per value.
 const PEER_EXPORTER: &str =
@@ -34,15 +31,16 @@ pub fn plan(aggregator: &Path) -> anyhow::Result<Plan> {
 
 /// Quorate's figures, with the peer's if it ran.
 pub fn agent_figures(outcome: &agent::Outcome) -> Vec<Figure> {
-    let peer = |value: Option<f64>| (value.map(|_| PEER_EXPORTER), value);
-    [
-        ("agent.cpu_ms_per_s", "ms/s", outcome.cpu_ms_per_s, Some(5.0), peer(outcome.peer_cpu_ms_per_s)),
-        ("agent.pss_mib", "MiB", outcome.pss_mib, Some(15.0), peer(outcome.peer_pss_mib)),
-        ("agent.burner_found", "of 20", f64::from(outcome.found), Some(20.0), (None, None)),
-        ("agent.samples_per_s", "samples/s", outcome.samples_per_s, None, (None, None)),
-    ]
-    .map(|row| figure(row, COMMAND_AGENT))
-    .into()
+    let cpu = Figure::new("agent.cpu_ms_per_s", outcome.cpu_ms_per_s, "ms/s").goal(5.0);
+    let figures = [
+        cpu.peer(PEER_EXPORTER, outcome.peer_cpu_ms_per_s),
+        Figure::new("agent.pss_mib", outcome.pss_mib, "MiB")
+            .goal(15.0)
+            .peer(PEER_EXPORTER, outcome.peer_pss_mib),
+        Figure::new("agent.burner_found", f64::from(outcome.found), "of 20").goal(20.0),
+        Figure::new("agent.samples_per_s", outcome.samples_per_s, "samples/s"),
+    ];
+    with_command("--part agent", figures)
 }
 
 /// The names of the wire figures, for a live or a recorded host.
@@ -67,34 +65,24 @@ const RECORDED: Names = [
 
 /// Figures for the agent on this host.
 pub fn wire_figures(outcome: &wire::Outcome) -> Vec<Figure> {
-    named(outcome, LIVE, COMMAND_WIRE)
+    with_command("--part wire", named(outcome, LIVE))
 }
 
 /// Figures for the committed recording.
 pub fn replay_figures(outcome: &wire::Outcome) -> Vec<Figure> {
-    named(outcome, RECORDED, COMMAND_REPLAY)
+    with_command("--part replay", named(outcome, RECORDED))
 }
 
 /// The goals are the design targets of the wire formats.
-fn named(outcome: &wire::Outcome, names: Names, command: &str) -> Vec<Figure> {
+fn named(outcome: &wire::Outcome, names: Names) -> [Figure; 6] {
     let [changed, overhead, steady, sample, samples, unchanged] = names;
-    let netdata = (Some(PEER_NETDATA), Some(PEER_NETDATA_BYTES_PER_SAMPLE));
-    let none = (None, None);
     [
-        (changed, "B", outcome.bytes_per_changed_cell(), Some(3.0), none),
-        (overhead, "B/tick", outcome.overhead_bytes_per_tick(), Some(90.0), none),
-        (steady, "B/tick", outcome.steady_overhead_bytes_per_tick(), None, none),
-        (sample, "B", outcome.bytes_per_sample(), None, netdata),
-        (samples, "samples", outcome.samples as f64 / outcome.ticks as f64, None, none),
-        (unchanged, "%", outcome.unchanged_percent(), None, none),
+        Figure::new(changed, outcome.bytes_per_changed_cell(), "B").goal(3.0),
+        Figure::new(overhead, outcome.overhead_bytes_per_tick(), "B/tick").goal(90.0),
+        Figure::new(steady, outcome.steady_overhead_bytes_per_tick(), "B/tick"),
+        Figure::new(sample, outcome.bytes_per_sample(), "B")
+            .peer(PEER_NETDATA, PEER_NETDATA_BYTES_PER_SAMPLE),
+        Figure::new(samples, outcome.samples as f64 / outcome.ticks as f64, "samples"),
+        Figure::new(unchanged, outcome.unchanged_percent(), "%"),
     ]
-    .map(|row| figure(row, command))
-    .into()
-}
-
-/// Name, unit, value, goal, and the peer with its value.
-type Row = (&'static str, &'static str, f64, Option<f64>, (Option<&'static str>, Option<f64>));
-
-fn figure((name, unit, value, goal, (peer, peer_value)): Row, command: &str) -> Figure {
-    Figure { name, value, unit, goal, peer, peer_value, command: command.to_owned() }
 }

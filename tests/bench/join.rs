@@ -2,7 +2,8 @@
 //!
 //! Each node runs the agent's enrolment code on its own connection. Notifications are counted at a webhook receiver.
 
-use crate::report::Figure;
+use crate::full::connect;
+use crate::report::{Figure, with_command};
 use anyhow::{Context, ensure};
 use futures_util::future::try_join_all;
 use quorate_agent::enrol::{Args, ensure, paths};
@@ -14,7 +15,7 @@ use quorate_tests::Programs;
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::sink::{Sink, Turn, always};
 use quorate_tests::swarm::mix::Mix;
-use quorate_tests::swarm::{Callers, Identity, Plan, Profile, Swarm};
+use quorate_tests::swarm::{Callers, Identity, Plan, Profile};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +23,6 @@ use std::time::Duration;
 
 const GOAL_S: f64 = 30.0;
 const SERIES: usize = 500;
-const CONNECT_MAX: Duration = Duration::from_secs(120);
 /// How long notifications are awaited afterwards; longer than failure detection and the default `group_wait`.
 const QUIET: Duration = Duration::from_secs(30);
 
@@ -48,13 +48,7 @@ pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> any
     let joined = now().since(begin);
     let (address, profile) = (cluster.ports.grpc.clone(), Profile::new(4, Mix::Quiet, SERIES));
     let plan = Plan { address, profile, callers: Callers::Together, ramp: Duration::ZERO };
-    let swarm = Swarm::start(&plan, identities);
-    ensure!(
-        swarm.until_all_live(CONNECT_MAX).await,
-        "{} of {nodes} are live: {}",
-        swarm.live(),
-        swarm.counts()
-    );
+    let swarm = connect(&plan, identities).await?;
     let connected = now().since(begin);
 
     tokio::time::sleep(QUIET).await;
@@ -64,14 +58,11 @@ pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> any
     ensure!(sink.received().len() > notifications.len(), "the receiver does not work: {}", test.stderr);
     println!("join: {nodes} nodes enrolled after {joined:.1?} and connected after {connected:.1?}");
     swarm.stop().await;
-    let figure = |name, value, unit, goal| {
-        let command = format!("make bench BENCH='--part join --join-nodes {nodes}'");
-        Figure { name, value, unit, goal: Some(goal), peer: None, peer_value: None, command }
-    };
-    Ok(vec![
-        figure("join.connected_s", connected.as_secs_f64(), "s", GOAL_S),
-        figure("join.notifications", notifications.len() as f64, "notifications", 0.0),
-    ])
+    let figures = [
+        Figure::new("join.connected_s", connected.as_secs_f64(), "s").goal(GOAL_S),
+        Figure::new("join.notifications", notifications.len() as f64, "notifications").goal(0.0),
+    ];
+    Ok(with_command(&format!("--part join --join-nodes {nodes}"), figures))
 }
 
 async fn join(token: &str, dir: &Path, node: u64) -> anyhow::Result<Identity> {

@@ -1,6 +1,6 @@
 //! Measures how soon a small cluster reacts to a pause, a restart, a signal and changes of membership.
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
 use anyhow::ensure;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::{self, Liveness};
@@ -14,7 +14,7 @@ use std::time::Duration;
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// Longer than the agents wait for a silent aggregator, so that they have to reconnect.
 const PAUSE: Duration = Duration::from_secs(60);
-pub const COMMAND: &str = "make bench BENCH='--part latency'";
+pub const ARGUMENTS: &str = "--part latency";
 
 /// Measures each latency once.
 pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
@@ -44,20 +44,16 @@ pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
     let restarted = now().since(begin);
     drop((agents, cluster));
 
-    Ok(vec![
-        figure("detect.thaw_ms", thawed, 10_000.0),
-        figure("freeze.up_again_after_60_s_ms", resumed, 10_000.0),
-        figure("revoke.session_ended_ms", revoked, 5_000.0),
-        figure("forget.published_ms", forgotten, 2_000.0),
-        figure("restart.serves_again_after_kill_ms", restarted, 5_000.0),
-        figure("stop.with_200_streams_ms", stop(programs).await?, 10_000.0),
-        figure("stop.twice_ms", signal_twice(programs.clone()).await.1, 400.0),
-    ])
-}
-
-fn figure(name: &'static str, span: Duration, goal_ms: f64) -> Figure {
-    let (value, command) = (span.as_secs_f64() * 1e3, COMMAND.to_owned());
-    Figure { name, value, unit: "ms", goal: Some(goal_ms), peer: None, peer_value: None, command }
+    let figures = [
+        Figure::ms("detect.thaw_ms", thawed).goal(10_000.0),
+        Figure::ms("freeze.up_again_after_60_s_ms", resumed).goal(10_000.0),
+        Figure::ms("revoke.session_ended_ms", revoked).goal(5_000.0),
+        Figure::ms("forget.published_ms", forgotten).goal(2_000.0),
+        Figure::ms("restart.serves_again_after_kill_ms", restarted).goal(5_000.0),
+        Figure::ms("stop.with_200_streams_ms", stop(programs).await?).goal(10_000.0),
+        Figure::ms("stop.twice_ms", signal_twice(programs.clone()).await.1).goal(400.0),
+    ];
+    Ok(with_command(ARGUMENTS, figures))
 }
 
 /// Pauses the aggregator, and returns the time from its return until every node has a new heartbeat and is up.

@@ -8,14 +8,15 @@
 mod corpus;
 
 use crate::median;
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
 use crate::store::Cores;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use corpus::{Corpus, RARE_WORDS, SOURCES};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::scraping::{PrometheusApi, start_agent};
+use quorate_tests::usage::peak_mib;
 use quorate_tests::{Programs, http, usage};
 use serde_json::Value;
 use std::path::Path;
@@ -41,7 +42,7 @@ pub struct Flags {
 /// Runs the benchmark on every core, which the programs inherit.
 pub async fn measure(programs: &Programs, flags: &Flags) -> anyhow::Result<Vec<Figure>> {
     let _cores = Cores::all()?;
-    run(programs, flags.log_mib << 20).await
+    Ok(with_command("--part logs", run(programs, flags.log_mib << 20).await?))
 }
 
 async fn run(programs: &Programs, bytes: u64) -> anyhow::Result<Vec<Figure>> {
@@ -54,17 +55,17 @@ async fn run(programs: &Programs, bytes: u64) -> anyhow::Result<Vec<Figure>> {
     let (corpus, seconds) = bench.ingest(0).await?;
     bench = bench.restart().await;
     let rate = corpus.lines as f64 / seconds;
-    let mut figures = vec![Figure { goal: Some(200_000.0), ..figure("logs.lines_per_s", rate, "lines/s") }];
+    let mut figures = vec![Figure::new("logs.lines_per_s", rate, "lines/s").goal(200_000.0)];
     figures.extend(bench.compare(&corpus).await?);
     bench = bench.restart().await;
-    figures.push(figure("logs.query_memory_mib", bench.query_memory().await?, "MiB"));
+    figures.push(Figure::new("logs.query_memory_mib", bench.query_memory().await?, "MiB"));
 
     corpus.files.iter().try_for_each(std::fs::remove_file)?;
     for round in 1..ROUNDS {
         bench.ingest(round).await?.0.files.iter().try_for_each(std::fs::remove_file)?;
     }
     bench = bench.restart().await;
-    figures.push(figure("logs.query_memory_mib_10x", bench.query_memory().await?, "MiB"));
+    figures.push(Figure::new("logs.query_memory_mib_10x", bench.query_memory().await?, "MiB"));
     Ok(figures)
 }
 
@@ -121,9 +122,8 @@ impl Bench<'_> {
         let packed = std::fs::metadata(dir.join("all.zst"))?.len() as f64;
         let stored: f64 = shell(dir, "du -sb aggregator/logs | cut -f 1").await?.trim().parse()?;
         println!("logs: {:.1} MiB stored, {:.1} MiB under zstd -3", stored / MIB, packed / MIB);
-        let disk = figure("logs.disk_ratio_zstd", stored / packed, "ratio");
-        let mut figures =
-            vec![Figure { goal: Some(1.2), peer: Some("zstd -3"), peer_value: Some(1.0), ..disk }];
+        let disk = Figure::new("logs.disk_ratio_zstd", stored / packed, "ratio");
+        let mut figures = vec![disk.goal(1.2).peer("zstd -3", 1.0)];
         let trace_ids: Vec<&str> = corpus.trace_ids.iter().map(String::as_str).collect();
         for (name, needles) in
             [("logs.needle_ratio_scan", &RARE_WORDS[..]), ("logs.trace_id_ratio_scan", &trace_ids)]
@@ -140,13 +140,8 @@ impl Bench<'_> {
                 ensure!(line == expected.trim_end(), "`{needle}`: expected {expected}, found {found}");
             }
             println!("{name}: {own:.3?} s, zstd and grep {peer:.2?} s");
-            let ratio = figure(name, median(own) / median(peer), "ratio");
-            figures.push(Figure {
-                goal: Some(0.1),
-                peer: Some("zstd -dc | grep"),
-                peer_value: Some(1.0),
-                ..ratio
-            });
+            let ratio = Figure::new(name, median(own) / median(peer), "ratio");
+            figures.push(ratio.goal(0.1).peer("zstd -dc | grep", 1.0));
         }
         Ok(figures)
     }
@@ -173,7 +168,7 @@ impl Bench<'_> {
 
     async fn get(&self, route: &str, query: &str) -> anyhow::Result<Value> {
         let PrometheusApi { address, token } = &self.api;
-        let query: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        let query = http::escape(query);
         let path = format!("/loki/api/v1/{route}?start={}&query={query}", self.start_ns - ROUND_NS);
         let head = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
         let response = http::ask_within(PATIENCE, address, &head, "").await;
@@ -186,15 +181,4 @@ async fn shell(dir: &Path, script: &str) -> anyhow::Result<String> {
     let output = Command::new("sh").args(["-c", script]).current_dir(dir).output().await?;
     ensure!(output.status.success(), "`{script}` failed: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
-}
-
-fn peak_mib(pid: u32) -> anyhow::Result<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-    Ok(kib.context("no VmHWM in the process status")?.trim().parse::<f64>()? / 1024.0)
-}
-
-fn figure(name: &'static str, value: f64, unit: &'static str) -> Figure {
-    let command = "make bench BENCH='--part logs'".to_owned();
-    Figure { name, value, unit, goal: None, peer: None, peer_value: None, command }
 }

@@ -41,7 +41,7 @@ use quorate_tests::measure::record::Wanted;
 use quorate_tests::measure::{agent, burner, crowd, fleet, ingest, record, replay, wire};
 use quorate_tests::swarm::mix::Mix;
 use replay_flags::ReplayFlags;
-use report::Figure;
+use report::{Figure, with_command};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -220,7 +220,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     }
     if is_asked(Part::Alert) {
         figures.extend(alert::measure(&flags.alert).await.context("rule benchmark failed")?);
-        figures.push(alert::time_to_page(programs).await.context("page benchmark failed")?);
+        figures.extend(alert::time_to_page(programs).await.context("page benchmark failed")?);
     }
     if is_asked(Part::Store) {
         figures.extend(
@@ -300,7 +300,7 @@ async fn outage(flags: &Flags, program: &Path) -> anyhow::Result<Vec<Figure>> {
     let plan = outage::Plan { aggregator, recording, hours: flags.hours };
     let outcome = outage::measure(&plan).await.context("outage benchmark failed")?;
     println!("outage: {outcome}; load average: {}", machine_load()?);
-    Ok(outcome.figures().to_vec())
+    Ok(outcome.figures())
 }
 
 fn machine_load() -> anyhow::Result<String> {
@@ -314,32 +314,21 @@ async fn ingest(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::R
             continue;
         }
         let value = rate(flags, program, core, mix).await?;
-        let (peer, peer_value) = store::fastest(mix).await?.unzip();
-        let command = command(flags);
-        let goal = Some(goal);
-        figures.push(Figure { name, value, unit: "samples/s/core", goal, peer, peer_value, command });
+        let peer = store::fastest(mix).await?;
+        figures.push(Figure::new(name, value, "samples/s/core").goal(goal).best_peer(peer));
     }
-    if flags.only.is_some() {
-        return Ok(figures);
+    if flags.only.is_none() {
+        let costs: Vec<Cost> = (0..flags.repeats).map(|_| codec::measure()).collect::<anyhow::Result<_>>()?;
+        let median_of = |field: fn(&Cost) -> f64| median(costs.iter().map(field).collect());
+        figures.extend([
+            Figure::new("ingest.paced_1000_nodes_cpu_ms_per_s", paced(program, core).await?, "ms/s"),
+            Figure::new("codec.encode_ns_per_sample", median_of(|cost| cost.encode_ns), "ns/sample"),
+            Figure::new("codec.decode_ns_per_sample", median_of(|cost| cost.decode_ns), "ns/sample"),
+        ]);
     }
-    let costs: Vec<Cost> = (0..flags.repeats).map(|_| codec::measure()).collect::<anyhow::Result<_>>()?;
-    for (name, unit, value) in [
-        ("ingest.paced_1000_nodes_cpu_ms_per_s", "ms/s", paced(program, core).await?),
-        (
-            "codec.encode_ns_per_sample",
-            "ns/sample",
-            median(costs.iter().map(|cost| cost.encode_ns).collect()),
-        ),
-        (
-            "codec.decode_ns_per_sample",
-            "ns/sample",
-            median(costs.iter().map(|cost| cost.decode_ns).collect()),
-        ),
-    ] {
-        let command = command(flags);
-        figures.push(Figure { name, value, unit, goal: None, peer: None, peer_value: None, command });
-    }
-    Ok(figures)
+    let Flags { nodes, series, ticks, repeats, .. } = flags;
+    let arguments = format!("--nodes {nodes} --series {series} --ticks {ticks} --repeats {repeats}");
+    Ok(with_command(&arguments, figures))
 }
 
 /// The median rate of several runs of one mix, at full speed.
@@ -367,13 +356,12 @@ async fn run(program: &Path, core: Option<usize>, load: Load) -> anyhow::Result<
     Ok(outcome)
 }
 
-fn command(flags: &Flags) -> String {
-    let Flags { nodes, series, ticks, repeats, .. } = flags;
-    format!("make bench BENCH='--nodes {nodes} --series {series} --ticks {ticks} --repeats {repeats}'")
+/// The median; the upper value for an even count.
+fn median(values: Vec<f64>) -> f64 {
+    percentile(values, 50)
 }
 
-/// The median; the upper value for an even count.
-fn median(mut values: Vec<f64>) -> f64 {
+fn percentile(mut values: Vec<f64>, percent: usize) -> f64 {
     values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
+    values.get(values.len() * percent / 100).copied().unwrap_or(f64::NAN)
 }

@@ -8,15 +8,14 @@
 //!
 //! The day passes on a simulated clock. Every collected sample must be stored at the end.
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
+use crate::store::writer::bytes_of;
 use anyhow::{Context, ensure};
 use quorate_agent::backfill::Backfiller;
 use quorate_agent::encode::TickBuilder;
-use quorate_agent::identity::ValidityPeriod;
-use quorate_agent::requests::RequestHandler;
 use quorate_agent::send::{SendStatus, Sender};
 use quorate_agent::session::AgentInfo;
-use quorate_agent::spool::{self, Log, Spool, SpoolWorker};
+use quorate_agent::spool::{Log, SpoolWorker};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::disk::SystemDisk;
@@ -25,12 +24,12 @@ use quorate_common::model::session::Epoch;
 use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_common::rng::SystemRng;
 use quorate_common::shutdown::Shutdown;
-use quorate_common::systemd::Pulse;
 use quorate_proto::v1::QueryLatestRequest;
 use quorate_proto::v1::query_service_client::QueryServiceClient;
-use quorate_tests::measure::replay::{Shift, feed, idle};
+use quorate_tests::measure::replay::{Shift, feed, sender};
 use quorate_tests::measure::server::Server;
 use quorate_tests::recording::{Player, Reader};
+use quorate_tests::usage::resident_bytes;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -83,19 +82,17 @@ impl fmt::Display for Outcome {
 
 impl Outcome {
     /// As figures.
-    pub fn figures(&self) -> [Figure; 4] {
+    pub fn figures(&self) -> Vec<Figure> {
         let hours = f64::from(self.hours);
         let times = HOUR.as_secs_f64() * hours / self.filled_in.as_secs_f64();
-        let figure = |name, value, unit, goal| {
-            let command = format!("make bench BENCH='--part outage --hours {}'", self.hours);
-            Figure { name, value, unit, goal: Some(goal), peer: None, peer_value: None, command }
-        };
-        [
-            figure("outage.journal_mib_24h", self.journal_bytes as f64 / MIB * 24.0 / hours, "MiB", 256.0),
-            figure("outage.memory_mib", self.memory_bytes as f64 / MIB, "MiB", 10.0),
-            figure("outage.backfill_times_real_time", times, "×", 20.0),
-            figure("outage.live_age_ms_max", self.stale_max.as_secs_f64() * 1e3, "ms", 2_000.0),
-        ]
+        let figures = [
+            Figure::new("outage.journal_mib_24h", self.journal_bytes as f64 / MIB * 24.0 / hours, "MiB")
+                .goal(256.0),
+            Figure::new("outage.memory_mib", self.memory_bytes as f64 / MIB, "MiB").goal(10.0),
+            Figure::new("outage.backfill_times_real_time", times, "×").goal(20.0),
+            Figure::ms("outage.live_age_ms_max", self.stale_max).goal(2_000.0),
+        ];
+        with_command(&format!("--part outage --hours {}", self.hours), figures)
     }
 }
 
@@ -113,12 +110,12 @@ impl Clock for Old {
 pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
     let directory = tempfile::tempdir()?;
     let (samples, fill_bytes) = fill(plan, directory.path())?;
-    let journal_bytes = size(directory.path())?;
+    let journal_bytes = bytes_of(directory.path())?;
     // Start it only after filling: this thread cannot answer the aggregator's pings while it writes.
     let server = Server::start(&plan.aggregator, None).await?;
     let tls = server.enrol(NODE).await?;
     let shutdown = Shutdown::new();
-    let before = resident()?;
+    let before = resident_bytes(std::process::id())?;
     let begun = SystemClock.now().boot;
     let (spool_worker, feeding) = live(plan, directory.path(), &server, tls, &shutdown).await?;
     let mut shown = spool_worker.shown();
@@ -130,7 +127,7 @@ pub async fn measure(plan: &Plan) -> anyhow::Result<Outcome> {
             done = &mut filled => break drop(done.context("the journal is gone")?),
             _ = look.tick() => {
                 stale_max = stale_max.max(age(&server).await?.unwrap_or_default());
-                memory_bytes = memory_bytes.max(resident()?.saturating_sub(before));
+                memory_bytes = memory_bytes.max(resident_bytes(std::process::id())?.saturating_sub(before));
                 ensure!(SystemClock.now().boot.since(begun) < FILLED_MAX, "not filled after {FILLED_MAX:?}");
             }
         }
@@ -166,7 +163,7 @@ fn fill(plan: &Plan, directory: &Path) -> anyhow::Result<(u64, u64)> {
         }
         log.sync();
         samples += collected;
-        let resident = resident()?;
+        let resident = resident_bytes(std::process::id())?;
         most = most.max(resident.saturating_sub(*after_first.get_or_insert(resident)));
     }
     Ok((samples, most))
@@ -199,23 +196,10 @@ async fn live(
         backoff: Backoff::default(),
     };
     let sender = Sender {
-        me,
-        aggregators: watch::channel([server.grpc.clone()].into()).1,
-        tls: tls.clone(),
-        life: watch::channel(ValidityPeriod { begins: WallTime(0), ends: WallTime(i64::MAX) }).1,
-        expired: Arc::default(),
-        rounds: inbox,
-        answerer: RequestHandler::new(tls, idle(shutdown)?, Default::default(), shutdown.clone()),
-        spool: Spool::new(spool::Config::default()),
         keeper: Some(spool_worker.clone()),
-        kept: 0,
         clock: Arc::new(Old),
-        rng: Box::new(SystemRng),
-        cutter: TickBuilder::default(),
-        backoff: Backoff::default(),
-        was_live: false,
-        pulse: Pulse::default(),
         standing,
+        ..sender(me, &server.grpc, tls, inbox, shutdown)?
     };
     shutdown.spawn("send", sender.run(shutdown.clone()));
     shutdown.spawn("backfill", backfiller.run(shutdown.clone()));
@@ -234,19 +218,4 @@ async fn age(server: &Server) -> anyhow::Result<Option<Duration>> {
     Ok(at.map(|at| {
         Duration::from_nanos(SystemClock.now().wall.0.saturating_sub(at.0).try_into().unwrap_or(0))
     }))
-}
-
-fn size(directory: &Path) -> anyhow::Result<u64> {
-    let mut bytes = 0;
-    for entry in std::fs::read_dir(directory)? {
-        bytes += entry?.metadata()?.len();
-    }
-    Ok(bytes)
-}
-
-/// This process's resident memory, in bytes.
-fn resident() -> anyhow::Result<u64> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? * 1024)
 }

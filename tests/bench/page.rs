@@ -8,8 +8,7 @@
 //!
 //! A target is a listening port. Closing it looks like a killed process: the kernel refuses the connection.
 
-use crate::report::Figure;
-use crate::store::rival::Bound;
+use crate::report::{Figure, with_command};
 use anyhow::{Context, ensure};
 use futures_util::future::{join_all, try_join_all};
 use quorate_common::model::time::BootTime;
@@ -17,26 +16,21 @@ use quorate_common::rng::{Rng, SystemRng};
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::Programs;
 use quorate_tests::cluster::{Cluster, now};
+use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::process::Process;
-use quorate_tests::scraping::free_address;
+use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::servers::{Server, is_installed};
 use quorate_tests::sink::{Sink, Turn, always};
 use quorate_tests::wait::WAIT_MAX;
-use std::ffi::OsStr;
-use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 
 const TRIALS: usize = 20;
 const GOAL_MS: f64 = 3_000.0;
 /// The default `rules.stop_grace`, and how much later than that the notification may come.
 const STOP_GRACE: Duration = Duration::from_secs(180);
 const STOP_LATE: Duration = Duration::from_secs(10);
-const COMMAND: &str = "make bench BENCH='--part page'";
 const PEER: &str =
     "Prometheus and Alertmanager (Debian): 15 s interval, `up == 0` for 1m, group_wait 30s; same run";
 /// The peers' scrape and evaluation interval.
@@ -50,26 +44,11 @@ pub async fn measure(programs: Programs) -> anyhow::Result<Vec<Figure>> {
     let theirs = theirs().await?;
     println!("kill to page: {own:?}, Prometheus and Alertmanager: {theirs:?}");
     let longest = |all: &[Duration]| all.iter().max().map(|span| span.as_secs_f64() * 1e3);
-    let figure = Figure {
-        name: "alert.kill_to_page_ms_max",
-        value: longest(&own).context("nothing was measured")?,
-        unit: "ms",
-        goal: Some(GOAL_MS),
-        peer: theirs.as_ref().map(|_| PEER),
-        peer_value: theirs.as_deref().and_then(longest),
-        command: COMMAND.to_owned(),
-    };
+    let kill = Figure::new("alert.kill_to_page_ms_max", longest(&own).context("nothing was measured")?, "ms");
+    let kill = kill.goal(GOAL_MS).peer(PEER, theirs.as_deref().and_then(longest));
     ensure!(stop >= STOP_GRACE, "a stopped agent was reported after {stop:?}, within its grace period");
-    let stop = Figure {
-        name: "alert.stop_to_page_s",
-        value: stop.as_secs_f64(),
-        unit: "s",
-        goal: Some((STOP_GRACE + STOP_LATE).as_secs_f64()),
-        peer: None,
-        peer_value: None,
-        command: COMMAND.to_owned(),
-    };
-    Ok(vec![figure, stop])
+    let stop = Figure::new("alert.stop_to_page_s", stop.as_secs_f64(), "s");
+    Ok(with_command("--part page", [kill, stop.goal((STOP_GRACE + STOP_LATE).as_secs_f64())]))
 }
 
 /// The time to the notification for each killed agent, and for one that is stopped.
@@ -113,104 +92,43 @@ async fn paged_at(sink: &Sink, name: &str) -> anyhow::Result<BootTime> {
     tokio::time::timeout(PATIENCE, found).await.with_context(|| format!("no notification for {name}"))
 }
 
-/// A port that answers until it is dropped.
-struct Target {
-    address: String,
-    asked: Arc<AtomicUsize>,
-    task: tokio::task::JoinHandle<()>,
-}
-
-impl Target {
-    async fn open() -> anyhow::Result<Target> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, asked) = (listener.local_addr()?.to_string(), Arc::<AtomicUsize>::default());
-        let count = asked.clone();
-        let task = tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                if answer(stream).await.is_ok() {
-                    count.fetch_add(1, Relaxed);
-                }
-            }
-        });
-        Ok(Target { address, asked, task })
-    }
-
-    /// Closes the target at some point in the scrape interval and returns the time to the page.
-    async fn lose(&self, sink: &Sink) -> anyhow::Result<Duration> {
-        tokio::time::sleep(SystemRng.jitter(Duration::ZERO, THEIRS)).await;
-        let begin = now();
-        self.task.abort();
-        Ok(paged_at(sink, &self.address).await?.since(begin))
-    }
-}
-
-async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
-    stream.read_buf(&mut Vec::with_capacity(4096)).await?;
-    let head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nConnection: close";
-    stream.write_all(format!("{head}\r\nContent-Length: 8\r\n\r\nthere 1\n").as_bytes()).await?;
-    stream.shutdown().await
-}
-
-fn start(program: &str, args: &[String]) -> anyhow::Result<Option<Bound>> {
-    let mut command = Command::new(program);
-    command
-        .args(args.iter().map(OsStr::new))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    match command.spawn() {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        child => Ok(Some(Bound(child?))),
-    }
+/// Closes a target at some point in the scrape interval and returns the time to the page.
+async fn lose(target: Exporter, sink: &Sink) -> anyhow::Result<Duration> {
+    tokio::time::sleep(SystemRng.jitter(Duration::ZERO, THEIRS)).await;
+    let (begin, address) = (now(), target.address.to_string());
+    drop(target);
+    Ok(paged_at(sink, &address).await?.since(begin))
 }
 
 async fn theirs() -> anyhow::Result<Option<Vec<Duration>>> {
+    if !is_installed("prometheus") || !is_installed("prometheus-alertmanager") {
+        return Ok(None);
+    }
     let (dir, sink) = (tempfile::tempdir()?, Sink::web(None, always(Turn::status(200))).await);
-    let targets = try_join_all((0..TRIALS).map(|_| Target::open())).await?;
-    let manager = free_address();
-    let own = free_address();
-    write(dir.path(), &manager.to_string(), &sink.address.to_string(), &targets)?;
-    let at = |name: &str| dir.path().join(name).display().to_string();
-    let manager = start(
-        "prometheus-alertmanager",
-        &[
-            format!("--config.file={}", at("alertmanager.yml")),
-            format!("--storage.path={}", at("alertmanager")),
-            format!("--web.listen-address={manager}"),
-            "--cluster.listen-address=".to_owned(),
-        ],
-    )?;
-    let prometheus = start(
-        "prometheus",
-        &[
-            format!("--config.file={}", at("prometheus.yml")),
-            format!("--storage.tsdb.path={}", at("prometheus")),
-            format!("--web.listen-address={own}"),
-        ],
-    )?;
-    let Some(_both) = manager.zip(prometheus) else { return Ok(None) };
+    let targets =
+        join_all((0..TRIALS).map(|_| Exporter::start(|_, _| Reply::Body("there 1\n".into())))).await;
+    let (_manager, prometheus) = start_peers(dir.path(), sink.address, &targets).await?;
     tokio::time::sleep(3 * THEIRS).await;
-    ensure!(targets.iter().all(|target| target.asked.load(Relaxed) > 0), "Prometheus does not scrape");
-    Ok(Some(try_join_all(targets.iter().map(|target| target.lose(&sink))).await?))
+    let api = PrometheusApi { address: prometheus.address.to_string(), token: String::new() };
+    ensure!(api.query("up == 1").await.len() == TRIALS, "Prometheus does not scrape");
+    Ok(Some(try_join_all(targets.into_iter().map(|target| lose(target, &sink))).await?))
 }
 
-/// Writes the peers' configuration, using their defaults or Debian's settings.
-fn write(dir: &Path, manager: &str, sink: &str, targets: &[Target]) -> anyhow::Result<()> {
-    let targets: Vec<&str> = targets.iter().map(|target| target.address.as_str()).collect();
-    let prometheus = format!(
-        "global: {{scrape_interval: 15s, evaluation_interval: 15s}}\nrule_files: [rules.yml]\n\
-         alerting: {{alertmanagers: [{{static_configs: [{{targets: ['{manager}']}}]}}]}}\n\
-         scrape_configs: [{{job_name: node, static_configs: [{{targets: {targets:?}}}]}}]\n"
-    );
-    let manager = format!(
+/// Starts Alertmanager and Prometheus with their defaults or Debian's settings.
+async fn start_peers(dir: &Path, sink: SocketAddr, targets: &[Exporter]) -> anyhow::Result<(Server, Server)> {
+    let config = format!(
         "route: {{receiver: hook, group_by: [instance]}}\n\
          receivers: [{{name: hook, webhook_configs: [{{url: 'http://{sink}/'}}]}}]\n"
     );
+    let manager = Server::alertmanager(dir, &config).await;
+    let targets: Vec<String> = targets.iter().map(|target| target.address.to_string()).collect();
+    let config = format!(
+        "global: {{scrape_interval: 15s, evaluation_interval: 15s}}\nrule_files: [rules.yml]\n\
+         alerting: {{alertmanagers: [{{static_configs: [{{targets: ['{}']}}]}}]}}\n\
+         scrape_configs: [{{job_name: node, static_configs: [{{targets: {targets:?}}}]}}]\n",
+        manager.address
+    );
     let rules = "groups: [{name: node, rules: [{alert: InstanceDown, expr: up == 0, for: 1m}]}]\n";
-    for (name, text) in
-        [("prometheus.yml", prometheus.as_str()), ("alertmanager.yml", &manager), ("rules.yml", rules)]
-    {
-        std::fs::write(dir.join(name), text)?;
-    }
-    Ok(())
+    std::fs::write(dir.join("rules.yml"), rules)?;
+    Ok((manager, Server::prometheus(dir, &config, "").await))
 }

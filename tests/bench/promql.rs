@@ -1,7 +1,7 @@
 //! Measures the PromQL evaluator alone: 240-step queries over an hour of 1,000 series at 15 s, from an in-memory
 //! source. No store, no HTTP, one thread.
 
-use super::report::Figure;
+use crate::report::{Figure, with_command};
 use anyhow::Context;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_promql::{
@@ -97,12 +97,9 @@ pub fn measure() -> anyhow::Result<Vec<Figure>> {
         for _ in 0..RUNS {
             millis.push(ask(text, &memory).with_context(|| format!("failed to run `{text}`"))?);
         }
-        millis.sort_by(f64::total_cmp);
-        let value = millis.get(RUNS / 2).copied().context("nothing was measured")?;
-        let command = "make bench BENCH='--part promql'".to_owned();
-        Ok(Figure { name, value, unit: "ms", goal: None, peer: None, peer_value: None, command })
+        anyhow::Ok(Figure::new(name, crate::median(millis), "ms"))
     };
-    QUERIES.iter().map(figure).collect()
+    Ok(with_command("--part promql", QUERIES.iter().map(figure).collect::<Result<Vec<_>, _>>()?))
 }
 
 fn ask(text: &str, memory: &Memory) -> anyhow::Result<f64> {

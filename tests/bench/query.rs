@@ -14,7 +14,7 @@ mod feed;
 pub mod host;
 mod hour;
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
 use crate::store::{Cores, begin};
 use anyhow::Context;
 use asked::Asked;
@@ -59,31 +59,21 @@ pub async fn measure(flags: &QueryFlags, program: &Path) -> anyhow::Result<Vec<F
     for host in &mut hosts {
         host.settle().await?;
     }
-    let command = format!("make bench BENCH='--part query --query-nodes {}'", flags.query_nodes);
     let mut figures = Vec::new();
     for question in QUESTIONS.iter().filter(|question| question.p50.contains(&flags.query_only)) {
         // VictoriaMetrics ends a connection after two minutes.
         let mut all = hosts.iter().map(Asked::connect).collect::<anyhow::Result<Vec<_>>>()?;
         compare(&hour, question, &mut all, flags.query_calls)?;
-        figures.extend(figures_of(question, &all, &command));
+        figures.extend(figures_of(question, &all));
     }
     // A peer's garbage collection would affect the figure more than the heavy queries do.
     for peer in hosts.split_off(1) {
         peer.stop().await?;
     }
     let own = hosts.pop().context("no server")?;
-    figures.push(bomb::measure(&hour, &own, &command)?);
+    figures.push(bomb::measure(&hour, &own)?);
     own.stop().await?;
-    Ok(figures)
-}
-
-/// Percent-encodes a query for a URL.
-pub fn escape(text: &str) -> String {
-    let escape = |byte: u8| match byte.is_ascii_alphanumeric() || byte == b'_' {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(escape).collect()
+    Ok(with_command(&format!("--part query --query-nodes {}", flags.query_nodes), figures))
 }
 
 /// Sends the same queries to every server. The first results must be equal, later ones equal in size.
@@ -109,15 +99,15 @@ fn compare(hour: &Hour, question: &Question, all: &mut [Asked], calls: usize) ->
 }
 
 /// Two figures, compared with the faster peer. If it needs two milliseconds or more, the goal is to be much faster.
-fn figures_of(question: &Question, all: &[Asked], command: &str) -> Vec<Figure> {
+fn figures_of(question: &Question, all: &[Asked]) -> Vec<Figure> {
     let figure = |(name, percent, times): (&'static str, usize, f64)| {
         let (ours, peers) = all.split_first()?;
         let fastest = peers.iter().min_by(|one, other| one.share(50).total_cmp(&other.share(50)));
         let peer_value = fastest.map(|peer| peer.share(percent));
         let is_slow = fastest.is_some_and(|peer| peer.share(50) >= 2.0);
         let goal = peer_value.map(|value| if is_slow { value / times } else { value });
-        let (value, peer) = (ours.share(percent), fastest.map(|peer| peer.about));
-        Some(Figure { name, value, unit: "ms", goal, peer, peer_value, command: command.to_owned() })
+        let figure = Figure::new(name, ours.share(percent), "ms").goal(goal);
+        Some(Figure { peer: fastest.map(|peer| peer.about), peer_value, ..figure })
     };
     [(question.p50, 50, 2.0), (question.p99, 99, 3.0)].into_iter().filter_map(figure).collect()
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 /// One figure.
 #[derive(Clone, Debug, Serialize)]
@@ -27,6 +28,41 @@ pub struct Figure {
     pub command: String,
 }
 
+impl Figure {
+    /// A figure without a goal or a peer. [`with_command`] completes it.
+    pub fn new(name: &'static str, value: f64, unit: &'static str) -> Figure {
+        Figure { name, value, unit, goal: None, peer: None, peer_value: None, command: String::new() }
+    }
+
+    /// A duration, in milliseconds.
+    pub fn ms(name: &'static str, span: Duration) -> Figure {
+        Figure::new(name, span.as_secs_f64() * 1e3, "ms")
+    }
+
+    /// Sets the goal.
+    pub fn goal(self, goal: impl Into<Option<f64>>) -> Figure {
+        Figure { goal: goal.into(), ..self }
+    }
+
+    /// Names the best of several peers, with its value, if any ran.
+    pub fn best_peer(self, best: Option<(&'static str, f64)>) -> Figure {
+        let (peer, peer_value) = best.unzip();
+        Figure { peer, peer_value, ..self }
+    }
+
+    /// Names the peer, if it was measured.
+    pub fn peer(self, about: &'static str, value: impl Into<Option<f64>>) -> Figure {
+        let peer_value = value.into();
+        Figure { peer: peer_value.map(|_| about), peer_value, ..self }
+    }
+}
+
+/// Records the benchmark's arguments that reproduce these figures.
+pub fn with_command(arguments: &str, figures: impl IntoIterator<Item = Figure>) -> Vec<Figure> {
+    let command = format!("make bench BENCH='{arguments}'");
+    figures.into_iter().map(|figure| Figure { command: command.clone(), ..figure }).collect()
+}
+
 /// Fails if a reaction time or an ingest rate misses its goal. The other goals are only printed.
 pub fn check(figures: &[Figure]) -> anyhow::Result<()> {
     let missed: Vec<String> = figures
@@ -38,7 +74,7 @@ pub fn check(figures: &[Figure]) -> anyhow::Result<()> {
                 "ingest.durable_samples_per_s_core"
                 | "ingest.durable_samples_per_s_core_quiet"
                 | "swarm.paced_samples_per_s_core" => *value < goal,
-                _ => command == crate::latency::COMMAND && *value > goal,
+                _ => command.contains(crate::latency::ARGUMENTS) && *value > goal,
             };
             is_missed.then(|| format!("{name} is {value:.0}, and its goal is {goal}"))
         })

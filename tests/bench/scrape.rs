@@ -2,7 +2,7 @@
 //!
 //! All three processes run in the same window. The agents' figures include host metrics, the spool and the session.
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
 use anyhow::ensure;
 use quorate_proto::v1::MemberRole;
 use quorate_tests::cluster::{Cluster, now};
@@ -15,7 +15,6 @@ use std::fmt::Write;
 use std::path::Path;
 use std::time::Duration;
 
-const COMMAND: &str = "make bench BENCH='--part scrape'";
 const PEER: &str =
     "vmagent on the same 40 targets of 1,000 series every 5 s, uncompressed, writing to VictoriaMetrics";
 const TARGETS: usize = 40;
@@ -55,31 +54,19 @@ pub async fn measure(programs: Programs) -> anyhow::Result<Vec<Figure>> {
     tokio::time::sleep(Duration::from_secs(WINDOW_S)).await;
     let (after, seconds) = (cpu()?, now().since(begin).as_secs_f64());
     let [own, peer, typical] = [0, 1, 2].map(|at| (after[at] - before[at]).as_secs_f64() * 1e3 / seconds);
-    let memory = [
-        usage::pss_mib(many.pid)?,
-        usage::pss_mib(vmagent.pid)?,
-        usage::resident_bytes(few.pid)? as f64 / 1048576.0,
-    ];
+    let memory = [usage::pss_mib(many.pid)?, usage::pss_mib(vmagent.pid)?, usage::resident_mib(few.pid)?];
 
     verify(&ours, "node='many'").await?;
     verify(&theirs, "job='app'").await?;
     ours.until("sum(probe_success{node='few'}) + sum(up{node='few',job='app'})", &[23.0]).await;
-    let figure = |name, value, unit, goal, peer_value: Option<f64>| Figure {
-        name,
-        value,
-        unit,
-        goal,
-        peer: peer_value.map(|_| PEER),
-        peer_value,
-        command: COMMAND.to_owned(),
-    };
-    Ok(vec![
-        figure("scrape.cpu_ratio_vmagent", own / peer, "ratio", Some(0.5), None),
-        figure("scrape.cpu_ms_per_s", own, "ms/s", None, Some(peer)),
-        figure("scrape.pss_mib", memory[0], "MiB", None, Some(memory[1])),
-        figure("agent.services_cpu_percent", typical / 10.0, "% of a core", Some(1.0), None),
-        figure("agent.services_rss_mib", memory[2], "MiB", Some(25.0), None),
-    ])
+    let figures = [
+        Figure::new("scrape.cpu_ratio_vmagent", own / peer, "ratio").goal(0.5),
+        Figure::new("scrape.cpu_ms_per_s", own, "ms/s").peer(PEER, peer),
+        Figure::new("scrape.pss_mib", memory[0], "MiB").peer(PEER, memory[1]),
+        Figure::new("agent.services_cpu_percent", typical / 10.0, "% of a core").goal(1.0),
+        Figure::new("agent.services_rss_mib", memory[2], "MiB").goal(25.0),
+    ];
+    Ok(with_command("--part scrape", figures))
 }
 
 /// Checks that every series has the samples of the window, apart from those still on their way.

@@ -7,12 +7,13 @@
 //! The window in which the agents connect is incomplete, so its seal is not measured. The memory figure is the peak
 //! since the aggregator started, so it includes enrolment and the first connections.
 
-use crate::report::Figure;
-use anyhow::{Context, ensure};
+use crate::report::{Figure, with_command};
+use anyhow::ensure;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_tests::measure::fleet::{self, Plan};
 use quorate_tests::measure::server::Server;
 use quorate_tests::swarm::enrol;
+use quorate_tests::usage;
 use std::path::Path;
 use std::time::Duration;
 
@@ -49,7 +50,7 @@ pub async fn measure(flags: &Flags, program: &Path, core: Option<usize>) -> anyh
     run_until(&server, last_window + WINDOW_S + SEALED_AFTER_S).await?;
     let seconds = SystemClock.now().boot.since(begin).as_secs_f64();
     let cpu_percent = (server.cpu()? - cpu).as_secs_f64() * 100.0 / seconds;
-    let peak_mib = peak_bytes(&server)? as f64 / f64::from(1 << 20);
+    let peak_mib = usage::peak_mib(server.process_id())?;
     let rate = (swarm.counts().samples - counts.samples) as f64 / seconds;
     println!(
         "steady: {rate:.0} samples/s, {cpu_percent:.1} % of a core, {peak_mib:.0} MiB; {}",
@@ -61,18 +62,9 @@ pub async fn measure(flags: &Flags, program: &Path, core: Option<usize>) -> anyh
     let (members, _) = swarm.stop().await;
     fleet::prove(&plan, &server, &members).await?;
     server.stop().await?;
-    let command = format!("make bench BENCH='--part steady --steady-windows {}'", flags.steady_windows);
-    let figure = |(name, unit, value, goal)| Figure {
-        name,
-        value,
-        unit,
-        goal: Some(goal),
-        peer: None,
-        peer_value: None,
-        command: command.clone(),
-    };
-    let cpu = ("steady.cpu_percent_of_core", "%", cpu_percent, 10.0);
-    Ok([cpu, ("steady.peak_rss_mib", "MiB", peak_mib, 300.0)].map(figure).into())
+    let cpu = Figure::new("steady.cpu_percent_of_core", cpu_percent, "%").goal(10.0);
+    let memory = Figure::new("steady.peak_rss_mib", peak_mib, "MiB").goal(300.0);
+    Ok(with_command(&format!("--part steady --steady-windows {}", flags.steady_windows), [cpu, memory]))
 }
 
 /// Waits until a Unix time, and prints the aggregator's usage on the way.
@@ -81,9 +73,9 @@ async fn run_until(server: &Server, end_s: u64) -> anyhow::Result<()> {
         let (cpu, seconds) = (server.cpu()?, left.min(PROGRESS_EVERY_S));
         tokio::time::sleep(Duration::from_secs(seconds)).await;
         let percent = (server.cpu()? - cpu).as_secs_f64() * 100.0 / seconds as f64;
-        let (now, peak) = (server.resident_bytes()? >> 20, peak_bytes(server)? >> 20);
+        let (now, peak) = (server.resident_bytes()? >> 20, usage::peak_mib(server.process_id())?);
         println!(
-            "steady: {:>3} s into a window: {percent:.1} %, {now} MiB, peak {peak} MiB",
+            "steady: {:>3} s into a window: {percent:.1} %, {now} MiB, peak {peak:.0} MiB",
             wall_s() % WINDOW_S
         );
     }
@@ -99,13 +91,6 @@ fn is_sealed(server: &Server, start_s: u64) -> anyhow::Result<bool> {
             .any(|file| file.file_name().to_string_lossy().starts_with(&format!("log-short-{start_s}-")))
     };
     Ok(!has_wal(start_s) && has_wal(start_s + WINDOW_S))
-}
-
-/// The kernel's high-water mark of resident memory.
-fn peak_bytes(server: &Server) -> anyhow::Result<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", server.process_id()))?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
-    Ok(kib.context("no `VmHWM` in the process status")?.parse::<u64>()? << 10)
 }
 
 fn wall_s() -> u64 {

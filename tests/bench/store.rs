@@ -21,7 +21,7 @@ pub mod writer;
 
 pub use child::run as run_child;
 
-use crate::report::Figure;
+use crate::report::{Figure, with_command};
 use anyhow::ensure;
 use ingest::{OVER, Outcome};
 use query::Days;
@@ -34,14 +34,6 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::path::{Path, PathBuf};
 use words::{Fleet, Recorded, SECOND, Word};
 use writer::StoreWriter;
-
-pub const MAKES: [(Make, &str); 2] = [
-    (Make::Prometheus, "Prometheus 2.42 (Debian), defaults, the same samples by remote write, same run"),
-    (
-        Make::VictoriaMetrics,
-        "VictoriaMetrics 1.79 (Debian), defaults, the same samples by remote write, same run",
-    ),
-];
 
 /// Flags of the store benchmark.
 #[derive(Clone, Debug, clap::Args)]
@@ -146,11 +138,11 @@ pub fn begin() -> WallTime {
 async fn fed(mix: Mix) -> anyhow::Result<Vec<(&'static str, Fed)>> {
     let fleet = Fleet { mix, nodes: 200, series: SERIES, ticks: 20, from: begin() };
     let mut all = Vec::new();
-    for (make, about) in MAKES {
+    for make in Make::ALL {
         let Some(rival) = Rival::start(make).await? else { continue };
         let one = rival.feed(fleet.nodes, fleet.words())?;
         println!("{make:?}, {mix:?}: {one:?}");
-        all.push((about, one));
+        all.push((make.about(), one));
     }
     Ok(all)
 }
@@ -175,42 +167,35 @@ struct Run {
     from: WallTime,
 }
 
-/// Name, unit, value, goal, and the peer with its value.
-type Row = (&'static str, &'static str, f64, Option<f64>, Option<(&'static str, f64)>);
-
 impl Run {
     fn fleet(&self, mix: Mix, nodes: usize, ticks: u64) -> Fleet {
         Fleet { mix, nodes, series: SERIES, ticks, from: self.from }
     }
 
     /// The peers that are fed.
-    fn makes(&self) -> Vec<(Make, &'static str)> {
-        if self.flags.store_alone { Vec::new() } else { MAKES.into() }
+    fn makes(&self) -> Vec<Make> {
+        if self.flags.store_alone { Vec::new() } else { Make::ALL.into() }
     }
 
-    fn figures(&self, only: Only, rows: Vec<Row>) -> Vec<Figure> {
+    fn figures(&self, only: Only, figures: Vec<Figure>) -> Vec<Figure> {
         let Flags { store_nodes, store_ticks, store_peer_nodes, store_live_nodes, store_live_ticks, .. } =
             self.flags;
         let store_killed_ticks = self.flags.store_killed_ticks;
         let hour = self.flags.store_hour_nodes;
         let only = clap::ValueEnum::to_possible_value(&only).map(|only| only.get_name().to_owned());
-        let command = format!(
-            "make bench BENCH='--part store --store-only {} --store-nodes {store_nodes} --store-ticks {store_ticks} \
+        let arguments = format!(
+            "--part store --store-only {} --store-nodes {store_nodes} --store-ticks {store_ticks} \
              --store-peer-nodes {store_peer_nodes} --store-live-nodes {store_live_nodes} \
              --store-live-ticks {store_live_ticks} --store-killed-ticks {store_killed_ticks} \
-             --store-hour-nodes {hour}'",
+             --store-hour-nodes {hour}",
             only.unwrap_or_default()
         );
-        let figure = |(name, unit, value, goal, peer): Row| {
-            let (peer, peer_value) = peer.unzip();
-            Figure { name, value, unit, goal, peer, peer_value, command: command.clone() }
-        };
-        rows.into_iter().map(figure).collect()
+        with_command(&arguments, figures)
     }
 
     /// The cost of the store alone, without transport; `--part ingest` measures the whole program.
     async fn ingest(&self) -> anyhow::Result<Vec<Figure>> {
-        let mut rows = Vec::new();
+        let mut figures = Vec::new();
         let names = [
             (Mix::Quiet, "store.kept_samples_per_s_core_quiet", "store.sealed_samples_per_s_core_quiet"),
             (Mix::Hard, "store.kept_samples_per_s_core", "store.sealed_samples_per_s_core"),
@@ -220,17 +205,18 @@ impl Run {
             let fleet = self.fleet(mix, self.flags.store_nodes, self.flags.store_ticks);
             let outcome = ingest::measure(fleet, dir.path()).await?;
             println!("store, {mix:?}: {}", describe(&outcome));
-            rows.push((kept, "samples/s/core", outcome.samples_per_s_core(), None, None));
-            rows.push((sealed, "samples/s/core", outcome.sealed_samples_per_s_core(), None, None));
+            figures.push(Figure::new(kept, outcome.samples_per_s_core(), "samples/s/core"));
+            figures.push(Figure::new(sealed, outcome.sealed_samples_per_s_core(), "samples/s/core"));
             if mix == Mix::Hard {
                 let peers = if self.flags.store_alone { Vec::new() } else { fed(mix).await? };
                 let series = least(&peers, |fed| fed.first.as_secs_f64() / fed.new as f64);
                 let series = series.map(|(about, seconds)| (about, 1.0 / seconds));
                 let value = outcome.new_series_per_s_core();
-                rows.push(("ingest.new_series_per_s_core", "series/s/core", value, Some(200e3), series));
+                let figure = Figure::new("ingest.new_series_per_s_core", value, "series/s/core");
+                figures.push(figure.goal(200e3).best_peer(series));
             }
         }
-        Ok(self.figures(Only::Ingest, rows))
+        Ok(self.figures(Only::Ingest, figures))
     }
 
     async fn bytes_of_hard_mix(&self) -> anyhow::Result<Vec<Figure>> {
@@ -242,8 +228,8 @@ impl Run {
             "store.ratio_prometheus_hard",
         ];
         let end = fleet.at(fleet.ticks);
-        let rows = self.bytes(names, end, fleet.nodes, || Ok(fleet.words())).await?;
-        Ok(self.figures(Only::Bytes, rows))
+        let figures = self.bytes(names, end, fleet.nodes, || Ok(fleet.words())).await?;
+        Ok(self.figures(Only::Bytes, figures))
     }
 
     async fn bytes_of_recording(&self) -> anyhow::Result<Vec<Figure>> {
@@ -255,8 +241,8 @@ impl Run {
         ];
         let words = || Recorded::open(&self.recording, self.from);
         let end = WallTime(self.from.0 + 7_200 * SECOND);
-        let rows = self.bytes(names, end, 1, words).await?;
-        Ok(self.figures(Only::Recording, rows))
+        let figures = self.bytes(names, end, 1, words).await?;
+        Ok(self.figures(Only::Recording, figures))
     }
 
     /// Bytes per sample for Quorate and the peers, from the same messages.
@@ -266,7 +252,7 @@ impl Run {
         end: WallTime,
         nodes: usize,
         words: impl Fn() -> anyhow::Result<I>,
-    ) -> anyhow::Result<Vec<Row>> {
+    ) -> anyhow::Result<Vec<Figure>> {
         let dir = tempfile::tempdir()?;
         let mut writer = StoreWriter::begin(dir.path(), self.from)?;
         for word in words()? {
@@ -280,19 +266,18 @@ impl Run {
         println!("{name}: {ours:.4} B of {samples} samples, {constant} of {series} series are constant");
         writer.stop();
         let percent = constant as f64 * 100.0 / series as f64;
-        let mut rows: Vec<Row> = vec![(name, "B", ours, None, None)];
-        rows.push((share, "%", percent, None, None));
-        for ((make, about), (ratio, goal)) in
-            self.makes().into_iter().zip([(prometheus, 0.25), (victoria, 0.9)])
-        {
+        let mut figures = vec![Figure::new(name, ours, "B")];
+        figures.push(Figure::new(share, percent, "%"));
+        for (make, (ratio, goal)) in self.makes().into_iter().zip([(prometheus, 0.25), (victoria, 0.9)]) {
             let Some(rival) = Rival::start(make).await? else { continue };
             let fed = rival.feed(nodes, words()?)?;
             ensure!(fed.samples == samples, "{make:?} was sent {} samples, not {samples}", fed.samples);
             let theirs = rival.settled_bytes().await? as f64 / samples as f64;
             println!("{name}: {make:?} {theirs:.4} B");
-            rows.push((ratio, "ours / theirs", ours / theirs, Some(goal), Some((about, 1.0))));
+            let figure = Figure::new(ratio, ours / theirs, "ours / theirs");
+            figures.push(figure.goal(goal).peer(make.about(), 1.0));
         }
-        Ok(rows)
+        Ok(figures)
     }
 
     async fn restart(&self) -> anyhow::Result<Vec<Figure>> {
@@ -304,31 +289,28 @@ impl Run {
         );
         let (ours, ours_full) = (restart::ours(fleet)?, restart::ours(full)?);
         let mut theirs = Vec::new();
-        for (make, about) in self.makes() {
-            theirs.extend(restart::theirs(make, fleet).await?.map(|one| (make, about, one)));
+        for make in self.makes() {
+            theirs.extend(restart::theirs(make, fleet).await?.map(|one| (make, one)));
         }
         let least_of = |value: fn(&Restarted) -> f64| {
-            let all = theirs.iter().map(|(_, about, one)| (*about, value(one)));
+            let all = theirs.iter().map(|(make, one)| (make.about(), value(one)));
             all.min_by(|a, b| a.1.total_cmp(&b.1))
         };
         let memory = |one: &Restarted| one.bytes_per_series;
         let seconds = |one: &Restarted| one.took.as_secs_f64();
-        let mut rows: Vec<Row> = vec![
-            ("store.memory_bytes_per_series", "B", memory(&ours), Some(380.0), least_of(memory)),
-            ("store.memory_bytes_per_series_full", "B", memory(&ours_full), Some(380.0), None),
-            ("store.restart_s", "s", seconds(&ours_full), Some(0.5), least_of(seconds)),
+        let mut figures = vec![
+            Figure::new("store.memory_bytes_per_series", memory(&ours), "B")
+                .goal(380.0)
+                .best_peer(least_of(memory)),
+            Figure::new("store.memory_bytes_per_series_full", memory(&ours_full), "B").goal(380.0),
+            Figure::new("store.restart_s", seconds(&ours_full), "s").goal(0.5).best_peer(least_of(seconds)),
         ];
-        if let Some((_, about, one)) = theirs.iter().find(|(make, ..)| *make == Make::Prometheus) {
+        if let Some((make, one)) = theirs.iter().find(|(make, _)| *make == Make::Prometheus) {
             let ratio = seconds(&ours) / seconds(one);
-            rows.push((
-                "store.restart_ratio_prometheus",
-                "ours / theirs",
-                ratio,
-                Some(0.1),
-                Some((about, 1.0)),
-            ));
+            let ratio = Figure::new("store.restart_ratio_prometheus", ratio, "ours / theirs");
+            figures.push(ratio.goal(0.1).peer(make.about(), 1.0));
         }
-        Ok(self.figures(Only::Restart, rows))
+        Ok(self.figures(Only::Restart, figures))
     }
 
     async fn queries(&self) -> anyhow::Result<Vec<Figure>> {
@@ -344,13 +326,13 @@ impl Run {
         println!("a year of hourly rollups of 100 series: {year}");
         let open = query::year(100, Days { hourly: 350, minutely: 15 })?;
         println!("the same with half a month that is not rolled up to hours: {open}");
-        let rows = vec![
-            ("query.latest_1000_nodes_p99_ms", "ms", newest.p99, Some(5.0), None),
-            ("query.hour_of_one_series_p99_ms", "ms", hour.p99, Some(1.0), None),
-            ("query.year_of_100_series_p99_ms", "ms", year.p99, Some(50.0), None),
-            ("query.year_until_now_of_100_series_p99_ms", "ms", open.p99, None, None),
+        let figures = vec![
+            Figure::new("query.latest_1000_nodes_p99_ms", newest.p99, "ms").goal(5.0),
+            Figure::new("query.hour_of_one_series_p99_ms", hour.p99, "ms").goal(1.0),
+            Figure::new("query.year_of_100_series_p99_ms", year.p99, "ms").goal(50.0),
+            Figure::new("query.year_until_now_of_100_series_p99_ms", open.p99, "ms"),
         ];
-        Ok(self.figures(Only::Query, rows))
+        Ok(self.figures(Only::Query, figures))
     }
 }
 

@@ -1,6 +1,5 @@
 //! A node's life with the real programs: join, edit, forget and join again.
 
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
@@ -53,8 +52,7 @@ async fn a_node_with_the_longest_name_joins_is_edited_and_joins_again() {
     let [node] = listed["nodes"].as_array().unwrap().as_slice() else { panic!("{listed}") };
     assert_eq!((&node["labels"], &node["liveness"]), (&json!({"env": "dev"}), &json!("up")));
     assert!(cli(&cluster, &format!("node {name}"), 0, "").await.contains("after an absence of 10 min"));
-    let viewer = v1::HttpDeclaration { name: "Grafana.prod".into(), role: v1::Role::Viewer.into() };
-    let token = cluster.token(Subject::Http(viewer)).await.token;
+    let token = cluster.http_token("Grafana.prod", v1::Role::Viewer).await.token;
     let rest = get(&cluster.ports.http, &format!("/api/v1/nodes/{name}"), &token).await.json();
     assert_eq!((&rest["data"]["labels"], &rest["data"]["ephemeral"]), (&json!({"env": "dev"}), &json!(true)));
 

@@ -11,7 +11,6 @@
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_proto::v1;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
 use quorate_tests::programs;
@@ -255,8 +254,7 @@ async fn acknowledge(cluster: &Cluster) {
 async fn pages_arrive_with_stable_key_across_kills() {
     let (dir, sinks) = (tempfile::tempdir().unwrap(), Sinks::start().await);
     let cluster = Cluster::configured(programs!(), &[], Some(&sinks.config(dir.path()))).await;
-    let sender = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
-    let token = &cluster.token(Subject::Http(sender)).await.token;
+    let token = &cluster.http_token("prometheus", v1::Role::Operator).await.token;
     post_alerts(&cluster, token, None).await;
     // All alerts are on disk and in their group wait.
     cluster.aggregator.kill();

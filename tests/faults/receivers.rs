@@ -1,7 +1,6 @@
 //! A real aggregator with receivers that are slow, hang, or accept only some recipients.
 
 use quorate_proto::v1;
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::notify_service_client::NotifyServiceClient;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
@@ -21,8 +20,7 @@ async fn start(receivers: &[(&str, String)]) -> Cluster {
     );
     config.extend(receivers.iter().map(|(name, section)| format!("[notify.receiver.{name}.{section}\n")));
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
-    let sender = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
-    let token = cluster.token(Subject::Http(sender)).await.token;
+    let token = cluster.http_token("prometheus", v1::Role::Operator).await.token;
     let alert = r#"[{"labels": {"alertname": "Hot", "severity": "critical"}}]"#;
     assert_eq!(
         post(&cluster.ports.http, "/api/v2/alerts", &token, ("application/json", alert)).await.status,

@@ -127,10 +127,10 @@ impl Cluster {
             variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let reserved = [address; 2].map(reserve);
         let [grpc, enrol] = reserved.each_ref().map(|port| port.local_addr().unwrap().to_string());
-        let (aggregator, addresses) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
-        let channel = Files::below(&state.join("admin"), "admin").open(&addresses.grpc).await.unwrap();
+        let (aggregator, ports) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
+        let channel = Files::below(&state.join("admin"), "admin").open(&ports.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, reserved, dir }
+        Cluster { aggregator, recorder, channel, ports, programs, variables, reserved, dir }
     }
 
     /// Replaces the config file. Does not trigger a reload.
@@ -166,24 +166,15 @@ impl Cluster {
 
     /// Waits for a signalled or killed aggregator to exit, then restarts it.
     pub async fn revive_aggregator(self) -> Cluster {
-        let Cluster {
-            mut aggregator,
-            recorder,
-            channel,
-            ports: addresses,
-            programs,
-            variables,
-            reserved,
-            dir,
-        } = self;
+        let Cluster { mut aggregator, recorder, channel, ports, programs, variables, reserved, dir } = self;
         drop((recorder, channel));
         aggregator.ended().await;
-        let at = (&*addresses.grpc, &*addresses.enrol);
-        let (aggregator, addresses) = listen(&programs, dir.path(), at, &variables).await;
+        let at = (&*ports.grpc, &*ports.enrol);
+        let (aggregator, ports) = listen(&programs, dir.path(), at, &variables).await;
         let admin = Files::below(&dir.path().join("aggregator/admin"), "admin");
-        let channel = admin.open(&addresses.grpc).await.unwrap();
+        let channel = admin.open(&ports.grpc).await.unwrap();
         let recorder = Recorder::begin(channel.clone()).await;
-        Cluster { aggregator, recorder, channel, ports: addresses, programs, variables, reserved, dir }
+        Cluster { aggregator, recorder, channel, ports, programs, variables, reserved, dir }
     }
 
     /// The cluster's temporary directory.
@@ -218,6 +209,11 @@ impl Cluster {
     pub async fn token(&self, subject: Subject) -> v1::CreateTokenResponse {
         let request = v1::CreateTokenRequest { subject: Some(subject), lifetime: None };
         self.admin_service().create_token(request).await.unwrap().into_inner()
+    }
+
+    /// Creates an API token.
+    pub async fn http_token(&self, name: &str, role: Role) -> v1::CreateTokenResponse {
+        self.token(Subject::Http(v1::HttpDeclaration { name: name.into(), role: role.into() })).await
     }
 
     /// Declares a node in the default cluster and enrols its agent.

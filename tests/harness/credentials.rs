@@ -2,6 +2,7 @@
 
 use quorate_common::tls::{self, Credential, client_config, load_certificates};
 use quorate_common::token::Token;
+use quorate_identity::init;
 use quorate_proto::connect::{ConnectError, Options, channel};
 use quorate_proto::v1;
 use quorate_proto::v1::enrolment_service_client::EnrolmentServiceClient;
@@ -66,4 +67,10 @@ fn write(path: &Path, text: &str) {
     let mut file =
         std::fs::File::options().create(true).truncate(true).write(true).mode(0o600).open(path).unwrap();
     std::io::Write::write_all(&mut file, text.as_bytes()).unwrap();
+}
+
+/// The options of `init` for an aggregator on loopback, with its state below `dir`.
+pub fn init_options(dir: &Path) -> init::Options {
+    let (name, hosts) = ("agg".into(), vec!["127.0.0.1".into()]);
+    init::Options { dir: dir.join("state"), name, hosts, trust_domain: "quorate".into() }
 }

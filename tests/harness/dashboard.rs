@@ -1,6 +1,6 @@
 //! Runs the queries of the shipped Grafana dashboards against a live aggregator, with Grafana's intervals.
 
-use crate::http::{get, post};
+use crate::http::{escape, get, post};
 use crate::wait::eventually;
 use quorate_common::clock::{Clock, SystemClock};
 use serde_json::Value;
@@ -25,7 +25,7 @@ pub struct Wanted {
 impl Wanted {
     /// A query over samples `every_s` apart, with Grafana's intervals: the step is one panel point and at least
     /// `every_s`; a rate covers a step plus a sample, and at least four samples.
-    pub fn new(place: String, query: &str, chosen: &[Choice], (every_s, is_range): (i64, bool)) -> Wanted {
+    pub fn new(place: String, query: &str, chosen: &[Choice], every_s: i64, is_range: bool) -> Wanted {
         let step_s = (RANGE_S / POINTS).max(every_s);
         let rate = format!("{}s", (step_s + every_s).max(4 * every_s));
         let query = query.replace("$__rate_interval", &rate).replace("$__interval", &format!("{step_s}s"));
@@ -66,14 +66,14 @@ pub fn panels(names: &[&str], chosen: &[Choice]) -> Vec<Wanted> {
             for target in panel["targets"].as_array().into_iter().flatten() {
                 let place = format!("{} / {}", board["title"], panel["title"]);
                 let every_s = target["interval"].as_str().map_or(every_s, seconds);
-                let how = (every_s, target["instant"] != true);
-                wanted.push(Wanted::new(place, target["expr"].as_str().unwrap(), chosen, how));
+                let (query, is_range) = (target["expr"].as_str().unwrap(), target["instant"] != true);
+                wanted.push(Wanted::new(place, query, chosen, every_s, is_range));
             }
         }
         for variable in board["templating"]["list"].as_array().unwrap() {
             if let Some(query) = variable["definition"].as_str() {
                 let place = format!("{} / ${}", board["title"], variable["name"]);
-                wanted.push(Wanted::new(place, query, chosen, (every_s, false)));
+                wanted.push(Wanted::new(place, query, chosen, every_s, false));
             }
         }
     }
@@ -84,7 +84,7 @@ pub fn panels(names: &[&str], chosen: &[Choice]) -> Vec<Wanted> {
 pub async fn values(address: &str, token: &str, query: &str) -> Vec<String> {
     let inner = query.strip_prefix("label_values(").and_then(|rest| rest.strip_suffix(')')).unwrap();
     let (series, label) = inner.rsplit_once(", ").unwrap();
-    let path = format!("/api/v1/label/{label}/values?match[]={}", encoded(series));
+    let path = format!("/api/v1/label/{label}/values?match[]={}", escape(series));
     let answer = get(address, &path, token).await.json();
     let values = answer["data"].as_array().expect("values").iter();
     values.map(|value| value.as_str().unwrap().to_owned()).collect()
@@ -95,7 +95,7 @@ async fn answers(address: &str, token: &str, Wanted { query, step_s, .. }: &Want
     if query.starts_with("label_values(") {
         return !values(address, token, query).await.is_empty();
     }
-    let form = format!("query={}", encoded(query));
+    let form = format!("query={}", escape(query));
     let (path, form) = match step_s {
         None => ("/api/v1/query", form),
         Some(step_s) => {
@@ -108,14 +108,6 @@ async fn answers(address: &str, token: &str, Wanted { query, step_s, .. }: &Want
     let answer = post(address, path, token, ("application/x-www-form-urlencoded", &form)).await;
     assert_eq!(answer.status, 200, "{query}: {}", answer.body);
     !answer.json()["data"]["result"].as_array().expect("series").is_empty()
-}
-
-fn encoded(text: &str) -> String {
-    let byte = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'_' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(byte).collect()
 }
 
 /// Waits until every query has returned data, and fails with those that have not by the deadline.

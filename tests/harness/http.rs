@@ -65,6 +65,20 @@ fn is_whole(bytes: &[u8]) -> bool {
     length.is_some_and(|length| bytes.len() >= head.len() + 4 + length)
 }
 
+/// Percent-encodes a value for a URL or a form.
+pub fn escape(text: &str) -> String {
+    let escape = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(escape).collect()
+}
+
+/// Encodes parameters as a query string or form.
+pub fn form(params: &[(&str, &str)]) -> String {
+    params.iter().map(|(name, value)| format!("{name}={}", escape(value))).collect::<Vec<_>>().join("&")
+}
+
 /// Sends a GET with a bearer token. Uses HTTP/1.0, so the response is not chunked.
 pub async fn get(address: &str, path: &str, token: &str) -> Answer {
     ask(address, &format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}"), "")

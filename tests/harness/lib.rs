@@ -18,6 +18,7 @@
 pub mod built_in;
 pub mod chaos;
 pub mod cluster;
+pub mod connection;
 pub mod credentials;
 pub mod crossing;
 pub mod dashboard;
@@ -33,6 +34,7 @@ pub mod netns;
 pub mod pair;
 pub mod process;
 pub mod recording;
+pub mod remote_write;
 pub mod scraping;
 pub mod servers;
 pub mod shutdown;

@@ -3,8 +3,8 @@
 use crate::cluster::{Cluster, UNBOUND};
 use crate::http;
 use crate::process::Process;
-use crate::wait::{WAIT_MAX, eventually};
-use quorate_proto::v1::{self, create_token_request::Subject};
+use crate::wait::eventually;
+use quorate_proto::v1;
 use serde_json::Value;
 use std::ffi::OsStr;
 use std::path::Path;
@@ -52,25 +52,20 @@ pub async fn until_listening(address: std::net::SocketAddr) {
 impl PrometheusApi {
     /// A viewer of the cluster's aggregator.
     pub async fn of(cluster: &Cluster) -> PrometheusApi {
-        let viewer = v1::HttpDeclaration { name: "viewer".into(), role: v1::Role::Viewer.into() };
-        PrometheusApi {
-            address: cluster.ports.http.clone(),
-            token: cluster.token(Subject::Http(viewer)).await.token,
-        }
+        let token = cluster.http_token("viewer", v1::Role::Viewer).await.token;
+        PrometheusApi { address: cluster.ports.http.clone(), token }
     }
 
     /// The `data` of `/api/v1/<path>`; null if the request failed.
     pub async fn get(&self, path: &str) -> Value {
         let PrometheusApi { address, token } = self;
-        let head = format!("GET /api/v1/{path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
-        let answer = http::ask_within(WAIT_MAX, address, &head, "").await;
+        let answer = http::get(address, &format!("/api/v1/{path}"), token).await;
         serde_json::from_str::<Value>(&answer.body).unwrap_or_default()["data"].take()
     }
 
     /// The result of an instant query, as labels and value.
     pub async fn query(&self, query: &str) -> Vec<(Value, f64)> {
-        let encoded: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
-        let result = self.get(&format!("query?query={encoded}")).await["result"].take();
+        let result = self.get(&format!("query?query={}", http::escape(query))).await["result"].take();
         let sample =
             |one: &Value| (one["metric"].clone(), one["value"][1].as_str().unwrap().parse().unwrap());
         result.as_array().into_iter().flatten().map(sample).collect()

@@ -17,6 +17,11 @@ pub struct Server {
     pub process: Process,
 }
 
+/// Whether a program that knows `--version` is on the path.
+pub fn is_installed(program: &str) -> bool {
+    std::process::Command::new(program).arg("--version").output().is_ok()
+}
+
 impl Server {
     /// Runs the shell command built for a free port, and waits until it listens there. Its output goes to `dir`.
     pub async fn start(dir: &Path, name: &str, command: impl FnOnce(u16) -> String) -> Server {

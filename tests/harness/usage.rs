@@ -19,12 +19,25 @@ pub fn resident_bytes(pid: u32) -> anyhow::Result<u64> {
     Ok(pages * rustix::param::page_size() as u64)
 }
 
+/// Resident memory, in MiB.
+pub fn resident_mib(pid: u32) -> anyhow::Result<f64> {
+    Ok(resident_bytes(pid)? as f64 / f64::from(1 << 20))
+}
+
+/// The high-water mark of resident memory, in MiB.
+pub fn peak_mib(pid: u32) -> anyhow::Result<f64> {
+    field_mib(pid, "status", "VmHWM:")
+}
+
 /// Its proportional share of memory (PSS), in MiB: a page that two processes share counts half.
 pub fn pss_mib(pid: u32) -> anyhow::Result<f64> {
-    let rollup = read(pid, "smaps_rollup")?;
-    let line = rollup.lines().find_map(|line| line.strip_prefix("Pss:"));
-    let kib = line.and_then(|rest| rest.trim().strip_suffix(" kB")).context("no `Pss` in smaps_rollup")?;
-    Ok(kib.parse::<f64>()? / 1024.0)
+    field_mib(pid, "smaps_rollup", "Pss:")
+}
+
+fn field_mib(pid: u32, file: &str, name: &str) -> anyhow::Result<f64> {
+    let text = read(pid, file)?;
+    let kib = text.lines().find_map(|line| line.strip_prefix(name)?.trim().strip_suffix(" kB"));
+    Ok(kib.with_context(|| format!("no `{name}` in {file}"))?.parse::<f64>()? / 1024.0)
 }
 
 fn read(pid: u32, file: &str) -> anyhow::Result<String> {

@@ -60,7 +60,7 @@ impl Victoria {
     /// The samples of the series that match `selector`, by time in milliseconds. Staleness markers are NaN.
     pub async fn export(&self, selector: &str) -> BTreeMap<Labels, BTreeMap<i64, f64>> {
         self.get("/internal/force_flush").await;
-        let selector: String = selector.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        let selector = http::escape(selector);
         let mut all = BTreeMap::<Labels, BTreeMap<i64, f64>>::new();
         for line in self.get(&format!("/api/v1/export?match[]={selector}")).await.lines() {
             let mut series: Value = serde_json::from_str(&line.replace("NaN", "null")).unwrap();

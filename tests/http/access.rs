@@ -1,6 +1,6 @@
 //! Authentication, authorisation and request limits of the HTTP listener.
 
-use crate::http::token;
+use crate::http::live::listen;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_proto::v1;
@@ -38,12 +38,12 @@ async fn only_probes_skip_authentication() {
 async fn token_grants_its_role_until_revoked() {
     let cluster = Cluster::start(programs!()).await;
     let address = &cluster.ports.http;
-    let viewer = token(&cluster, "grafana", v1::Role::Viewer).await;
+    let viewer = cluster.http_token("grafana", v1::Role::Viewer).await;
     assert_eq!(get(address, "/api/v1/query?query=1", &viewer.token).await.status, 200);
     let collect = ("application/json", "{}");
     let answer = post(address, "/api/v1/metrics/collect", &viewer.token, collect).await;
     assert_eq!((answer.status, &answer.json()["errorType"]), (403, &"forbidden".into()), "{answer:?}");
-    let operator = token(&cluster, "script", v1::Role::Operator).await;
+    let operator = cluster.http_token("script", v1::Role::Operator).await;
     let answer = post(address, "/api/v1/metrics/collect", &operator.token, collect).await;
     assert_ne!(answer.status, 403, "{answer:?}");
     assert_eq!(get(address, "/api/v1/audit", &operator.token).await.status, 403);
@@ -53,15 +53,7 @@ async fn token_grants_its_role_until_revoked() {
     assert_eq!((mine.subject.as_str(), mine.kind.as_str()), ("grafana", "http"));
 
     // A stream ends with its token, too.
-    let mut stream = TcpStream::connect(address).await.unwrap();
-    let head = format!(
-        "GET /api/v1/events?topics=cluster_health HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {}\r\nConnection: close\r\n\r\n",
-        viewer.token
-    );
-    stream.write_all(head.as_bytes()).await.unwrap();
-    let mut begun = [0; 12];
-    stream.read_exact(&mut begun).await.unwrap();
-    assert_eq!(&begun, b"HTTP/1.1 200");
+    let mut stream = listen(&cluster, &viewer.token, "cluster_health").await;
     let request = v1::RevokeTokenRequest { token_id: viewer.token_id.clone() };
     cluster.admin_service().revoke_token(request).await.unwrap();
     let begin = now();
@@ -77,7 +69,7 @@ async fn token_grants_its_role_until_revoked() {
 async fn rejects_cross_origin_requests() {
     let cluster = Cluster::start(programs!()).await;
     let address = &cluster.ports.http;
-    let viewer = token(&cluster, "grafana", v1::Role::Viewer).await.token;
+    let viewer = cluster.http_token("grafana", v1::Role::Viewer).await.token;
     let basic = STANDARD.encode(format!("anybody:{viewer}"));
     let head = |lines: &str| format!("GET /metrics HTTP/1.0\r\n{lines}");
     let host = format!("Host: {address}");
@@ -102,7 +94,7 @@ async fn rejects_oversized_and_slow_requests() {
     let cluster =
         Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__HEADER_DEADLINE_MS", "1000")]).await;
     let address = &cluster.ports.http;
-    let viewer = token(&cluster, "grafana", v1::Role::Viewer).await.token;
+    let viewer = cluster.http_token("grafana", v1::Role::Viewer).await.token;
     let head = format!(
         "GET /metrics HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {viewer}\r\nX-Large: {}",
         "x".repeat(1 << 20)
@@ -135,7 +127,7 @@ async fn rejects_oversized_and_slow_requests() {
 #[tokio::test]
 async fn viewer_post_to_get_route_reports_wrong_method() {
     let cluster = Cluster::start(programs!()).await;
-    let (address, token) = (&cluster.ports.http, token(&cluster, "grafana", v1::Role::Viewer).await.token);
+    let (address, token) = (&cluster.ports.http, cluster.http_token("grafana", v1::Role::Viewer).await.token);
     for path in ["label/job/values", "metadata", "targets", "rules", "alertmanagers", "status/buildinfo"] {
         for path in [format!("/api/v1/{path}"), format!("/prometheus/api/v1/{path}")] {
             let posted = post(address, &path, &token, ("application/x-www-form-urlencoded", "")).await;
@@ -147,9 +139,9 @@ async fn viewer_post_to_get_route_reports_wrong_method() {
 #[tokio::test]
 async fn overload_response_has_retry_after() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__PER_CALLER_MAX", "1")]).await;
-    let greedy = token(&cluster, "greedy", v1::Role::Viewer).await.token;
-    let other = token(&cluster, "other", v1::Role::Viewer).await.token;
-    let _stream = crate::http::live::listen(&cluster, &greedy, "alerts").await;
+    let greedy = cluster.http_token("greedy", v1::Role::Viewer).await.token;
+    let other = cluster.http_token("other", v1::Role::Viewer).await.token;
+    let _stream = listen(&cluster, &greedy, "alerts").await;
     let answer = get(&cluster.ports.http, "/status", &greedy).await;
     assert_eq!((answer.status, answer.header("retry-after")), (429, Some("1")), "{answer:?}");
     assert_eq!(get(&cluster.ports.http, "/status", &other).await.status, 200);

@@ -1,7 +1,6 @@
 //! Alertmanager API compatibility: `amtool` works, and alerts from a real Prometheus page once.
 
 use crate::http::remote_write::relay;
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
@@ -46,7 +45,7 @@ async fn found(url: &str, args: &[&str]) -> Vec<String> {
 async fn amtool_is_compatible() {
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&paged_to(&sink))).await;
-    let token = token(&cluster, "amtool", v1::Role::Operator).await.token;
+    let token = cluster.http_token("amtool", v1::Role::Operator).await.token;
     let url = &format!("http://any:{token}@{}/alertmanager", cluster.ports.http);
     amtool(url, &["alert", "add", "Hot", "node=db-1", "severity=page", "--annotation=summary=too hot"]).await;
     amtool(url, &["alert", "add", "Cold", "node=db-2"]).await;
@@ -96,7 +95,7 @@ async fn prometheus_alert_pages_and_resolves_once_across_kill() {
     let shop = Sink::web(None, Box::new(answer)).await;
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let mut cluster = Cluster::configured(programs!(), &[], Some(&paged_to(&sink))).await;
-    let token = token(&cluster, "prometheus", v1::Role::Operator).await.token;
+    let token = cluster.http_token("prometheus", v1::Role::Operator).await.token;
     let (target, targets) = watch::channel(cluster.ports.http.clone());
     let address = relay(targets).await;
     let rules = cluster.dir().join("shop.yml");

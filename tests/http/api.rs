@@ -1,6 +1,5 @@
 //! The HTTP APIs return the data of a real node.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, get, post};
@@ -17,7 +16,7 @@ async fn until_answer(address: &str, path: &str, token: &str, holds: impl Fn(&An
 async fn every_api_reports_a_real_node() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let address = &cluster.ports.http;
-    let token = token(&cluster, "tool", v1::Role::Admin).await.token;
+    let token = cluster.http_token("tool", v1::Role::Admin).await.token;
     let found = |answer: &Answer| answer.json()["data"]["result"].as_array().is_some_and(|it| !it.is_empty());
     let path = "/api/v1/query?query=node_load1";
     let answer = until_answer(address, path, &token, found).await.json();
@@ -69,7 +68,7 @@ async fn every_api_reports_a_real_node() {
 #[tokio::test]
 async fn stats_and_processes_match_the_host() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let (address, token) = (&cluster.ports.http, token(&cluster, "tool", v1::Role::Viewer).await.token);
+    let (address, token) = (&cluster.ports.http, cluster.http_token("tool", v1::Role::Viewer).await.token);
     let find = async |path: &str, (key, value): (&str, Value)| {
         let its =
             |answer: &Answer| answer.json()["data"].as_array()?.iter().find(|one| one[key] == value).cloned();

@@ -1,6 +1,5 @@
 //! Malformed and abusive HTTP requests that need a real socket to test.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, ask, get, post};
@@ -48,7 +47,7 @@ impl Caller {
 async fn cluster(variables: &[(&str, &str)]) -> (Cluster, Caller) {
     let cluster = Cluster::start_with(programs!(), variables).await;
     let address = cluster.ports.http.clone();
-    let token = token(&cluster, "hostile", v1::Role::Operator).await.token;
+    let token = cluster.http_token("hostile", v1::Role::Operator).await.token;
     (cluster, Caller { address, token })
 }
 

@@ -1,8 +1,7 @@
 //! The aggregator reports the loss of its database.
 
 use quorate_db::testing::TestServer;
-use quorate_proto::v1::create_token_request::Subject;
-use quorate_proto::v1::{HttpDeclaration, Role};
+use quorate_proto::v1::Role;
 use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::wait::{WAIT_MAX, eventually, require};
@@ -15,8 +14,7 @@ async fn health_and_the_topic_show_a_lost_database() {
     let proxy = Chaos::start(format!("127.0.0.1:{}", server.port()), 1).await.unwrap();
     let url = TestServer::url_at(proxy.address.rsplit(':').next().unwrap().parse().unwrap());
     let cluster = Cluster::start_with(programs!(), &[("DATABASE_URL", &url)]).await;
-    let viewer = HttpDeclaration { name: "probe".into(), role: Role::Viewer.into() };
-    let token = cluster.token(Subject::Http(viewer)).await.token;
+    let token = cluster.http_token("probe", Role::Viewer).await.token;
     let mut topic = tokio::net::TcpStream::connect(&cluster.ports.http).await.unwrap();
     let upgrade = format!(
         "GET /ws?topics=persistence_failure HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n\

@@ -1,10 +1,10 @@
 //! Runs every query of the host dashboards, and those a well-known node_exporter dashboard needs, against a live
 //! aggregator with Grafana's intervals. No panel may be empty.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::dashboard::{Choice, Wanted, assert_data, filled, panels, sampled_every_s, values};
+use quorate_tests::http::escape;
 use quorate_tests::http::post;
 use quorate_tests::programs;
 use quorate_tests::wait::{eventually, until_some};
@@ -50,11 +50,12 @@ async fn chosen(address: &str, token: &str) -> Vec<Choice> {
 #[tokio::test]
 async fn every_dashboard_panel_has_data() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let token = token(&cluster, "grafana", v1::Role::Viewer).await.token;
+    let token = cluster.http_token("grafana", v1::Role::Viewer).await.token;
     let chosen = chosen(&cluster.ports.http, &token).await;
     assert!(chosen.ends_with(&[("$node", "n1".to_owned())]), "{chosen:?}");
-    let how = (sampled_every_s(), true);
-    let of_others = EXPORTER.iter().map(|query| Wanted::new("dashboard 1860".into(), query, &chosen, how));
+    let every_s = sampled_every_s();
+    let of_others =
+        EXPORTER.iter().map(|query| Wanted::new("dashboard 1860".into(), query, &chosen, every_s, true));
     let wanted: Vec<Wanted> =
         panels(&["cluster", "node", "process"], &chosen).into_iter().chain(of_others).collect();
     assert!(wanted.len() > 60, "the dashboards were found");
@@ -64,14 +65,14 @@ async fn every_dashboard_panel_has_data() {
 #[tokio::test]
 async fn the_rates_of_a_dead_node_end() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
-    let token = token(&cluster, "grafana", v1::Role::Viewer).await.token;
+    let token = cluster.http_token("grafana", v1::Role::Viewer).await.token;
     let board = include_str!("../../deploy/grafana/dashboards/quorate-cluster.json");
     let board: serde_json::Value = serde_json::from_str(board).unwrap();
     let panels = board["panels"].as_array().unwrap().iter();
     let mut queries = panels.filter_map(|panel| panel["targets"][0]["expr"].as_str());
     let cpu = queries.find(|query| query.contains("irate(node_cpu")).unwrap();
     let query = filled(cpu, &[("$cluster", "default".to_owned()), ("$__rate_interval", "4s".to_owned())]);
-    let form = format!("query={}", query.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>());
+    let form = format!("query={}", escape(&query));
     let until_lines = async |count: usize| {
         eventually("the CPU lines", async || {
             let body = ("application/x-www-form-urlencoded", &*form);

@@ -1,6 +1,5 @@
 //! Keep-alive connections, as proxies and load balancers hold them.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
@@ -39,7 +38,7 @@ impl Connection {
 
 async fn start(limits: &str) -> (Cluster, String) {
     let cluster = Cluster::configured(programs!(), &[], Some(&format!("[limits.http]\n{limits}"))).await;
-    let token = token(&cluster, "grafana", v1::Role::Viewer).await.token;
+    let token = cluster.http_token("grafana", v1::Role::Viewer).await.token;
     (cluster, token)
 }
 

@@ -1,6 +1,5 @@
 //! Links to the web dashboard from a real aggregator, before and after `http.url` is set.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get, post};
@@ -24,7 +23,7 @@ async fn notification(cluster: &Cluster, sink: &Sink, token: &str, name: &str) -
 async fn links_use_the_listener_and_then_a_reloaded_url() {
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&sink.receiver())).await;
-    let (address, admin) = (&cluster.ports.http, token(&cluster, "deploy", v1::Role::Admin).await.token);
+    let (address, admin) = (&cluster.ports.http, cluster.http_token("deploy", v1::Role::Admin).await.token);
     let check = async |name: &str, base: &str| {
         let body = notification(&cluster, &sink, &admin, name).await;
         assert_eq!(body["externalURL"], base);

@@ -1,6 +1,5 @@
 //! Live updates over HTTP: events for a real node, and the reason a stream ends.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
@@ -28,7 +27,7 @@ pub async fn listen(cluster: &Cluster, token: &str, topic: &str) -> TcpStream {
 #[tokio::test]
 async fn subscribers_receive_node_analysis() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let token = token(&cluster, "listener", v1::Role::Viewer).await.token;
+    let token = cluster.http_token("listener", v1::Role::Viewer).await.token;
     let mut stream = listen(&cluster, &token, "performance_analysis").await;
     let reported = async {
         let mut output = Vec::new();
@@ -52,7 +51,7 @@ fn flood() -> String {
 async fn slow_subscriber_is_disconnected_with_reason() {
     let cluster = Cluster::start(programs!()).await;
     let address = &cluster.ports.http;
-    let token = token(&cluster, "sleeper", v1::Role::Operator).await.token;
+    let token = cluster.http_token("sleeper", v1::Role::Operator).await.token;
     let mut stream = listen(&cluster, &token, "alerts").await;
     let answer = post(address, "/api/v2/alerts", &token, ("application/json", &flood())).await;
     assert_eq!(answer.status, 200, "{answer:?}");

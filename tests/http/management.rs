@@ -1,6 +1,5 @@
 //! The REST routes that manage nodes, tokens and receivers, and the fleet and gap lists.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::request;
@@ -17,7 +16,7 @@ struct Api<'a> {
 
 impl Api<'_> {
     async fn admin(cluster: &Cluster) -> Api<'_> {
-        Api { cluster, token: token(cluster, "script", v1::Role::Admin).await.token }
+        Api { cluster, token: cluster.http_token("script", v1::Role::Admin).await.token }
     }
 
     async fn call(&self, line: &str, body: &str, status: u16) -> Value {
@@ -38,7 +37,7 @@ impl Api<'_> {
         .await
     }
 
-    async fn refuses(&self, (line, body): (&str, &str), status: u16, message: &str) {
+    async fn refuses(&self, line: &str, body: &str, status: u16, message: &str) {
         let response = self.call(line, body, status).await;
         assert!(response["error"].as_str().unwrap().contains(message), "{line} {body}: {response}");
     }
@@ -103,7 +102,7 @@ async fn enrol(api: &Api<'_>) -> String {
         arguments.split(' ').chain(["--dir"]).map(OsStr::new).chain([dir.as_ref()]).collect();
     let ended = api.cluster.run_agent("enroll-n1", &arguments).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    api.refuses(("POST /api/v1/tokens", body), 409, "already enrolled: set `replace`").await;
+    api.refuses("POST /api/v1/tokens", body, 409, "already enrolled: set `replace`").await;
     new["token_id"].as_str().unwrap().to_owned()
 }
 
@@ -126,11 +125,11 @@ async fn tests_receivers_creates_tokens_and_rejects_bad_input() {
     assert_eq!(api.audit().await, [""; 0]);
     assert_eq!(api.get("tokens").await.as_array().unwrap().len(), 1);
 
-    let test = ("POST /api/v1/receivers/team/test", "");
-    api.call(test.0, "", 200).await;
+    let test = "POST /api/v1/receivers/team/test";
+    api.call(test, "", 200).await;
     assert_eq!(sink.received()[0].json()["kind"], "test");
-    api.refuses(test, 409, "404").await;
-    api.refuses(test, 503, "502").await;
+    api.refuses(test, "", 409, "404").await;
+    api.refuses(test, "", 503, "502").await;
     assert_eq!(api.audit().await, ["send_test team"; 3]);
     let list = api.get("receivers").await;
     assert_eq!((&list["receivers"][0]["name"], &list["undeliverable_pages"]), (&json!("team"), &json!([])));
@@ -180,7 +179,7 @@ async fn preview(api: &Api<'_>) {
         plan(json!({"alert_names": ["NodeDown"]})).await;
     }
     let unknown = r#"{"files": {"a.toml": ""}, "replaces": "Absent"}"#;
-    api.refuses(("POST /api/v1/rules/plan", unknown), 400, "field `replaces`").await;
+    api.refuses("POST /api/v1/rules/plan", unknown, 400, "field `replaces`").await;
 }
 
 async fn tokens(api: &Api<'_>) {
@@ -219,7 +218,7 @@ async fn bad_input(api: &Api<'_>) {
         (r#"{"kind": "user", "name": "a"}"#, "missing field `role`"),
         (r#"{"kind": "http", "name": "a", "role": "viewer", "lifetime": "soon"}"#, "field `lifetime`"),
     ] {
-        api.refuses(("POST /api/v1/tokens", body), 400, message).await;
+        api.refuses("POST /api/v1/tokens", body, 400, message).await;
     }
     let long = json!({"reason": "x".repeat(1025)}).to_string();
     for (body, message) in [
@@ -229,7 +228,7 @@ async fn bad_input(api: &Api<'_>) {
         ("[null, null]", "expected a JSON object"),
         (&long, "reason is longer than 1024 bytes"),
     ] {
-        api.refuses(("PUT /api/v1/nodes/n1/maintenance", body), 400, message).await;
+        api.refuses("PUT /api/v1/nodes/n1/maintenance", body, 400, message).await;
     }
     for (line, status, message) in [
         ("GET /api/v1/fleet?limit=1", 400, "limit"),
@@ -246,6 +245,6 @@ async fn bad_input(api: &Api<'_>) {
         ("DELETE /api/v1/tokens/17", 404, "token `17` is not known"),
         ("POST /api/v1/receivers/absent/test", 404, "receiver `absent` is not defined"),
     ] {
-        api.refuses((line, ""), status, message).await;
+        api.refuses(line, "", status, message).await;
     }
 }

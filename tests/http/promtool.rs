@@ -1,6 +1,5 @@
 //! Runs Debian's promtool with a token as its password.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
@@ -17,7 +16,7 @@ async fn promtool(args: &[&str]) -> (bool, String) {
 #[tokio::test]
 async fn promtool_authenticates_with_token_as_password() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let viewer = token(&cluster, "promtool", v1::Role::Viewer).await.token;
+    let viewer = cluster.http_token("promtool", v1::Role::Viewer).await.token;
     let url = format!("http://any:{viewer}@{}", cluster.ports.http);
     let text = eventually("a sample", async || {
         let (is_done, text) = promtool(&["query", "instant", &url, "node_load1"]).await;

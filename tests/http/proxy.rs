@@ -1,7 +1,6 @@
 //! The HTTP listener behind real nginx, and the health checks of load balancers.
 
 use crate::http::browser::Browser;
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get};
@@ -41,7 +40,7 @@ async fn page_and_api_work_under_a_sub_path_behind_nginx() {
     let config = format!("[http]\nurl = \"http://{address}/quorate\"");
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
     cluster.enrol("behind-proxy", v1::MemberRole::Voter, "").await;
-    let token = token(&cluster, "grafana", v1::Role::Viewer).await.token;
+    let token = cluster.http_token("grafana", v1::Role::Viewer).await.token;
     let browser = Browser::start(cluster.dir()).await;
     for (location, connection) in [
         (format!("proxy_pass http://backend; {WEBSOCKET}"), "live"),
@@ -65,7 +64,7 @@ async fn page_and_api_work_under_a_sub_path_behind_nginx() {
 async fn health_checks_pass_without_a_known_host_and_are_not_logged() {
     let cluster = Cluster::start(programs!()).await;
     let address = &cluster.ports.http;
-    let token = token(&cluster, "balancer", v1::Role::Viewer).await.token;
+    let token = cluster.http_token("balancer", v1::Role::Viewer).await.token;
     for head in [
         "OPTIONS / HTTP/1.0",
         "OPTIONS /-/ready HTTP/1.0",

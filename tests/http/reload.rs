@@ -1,6 +1,5 @@
 //! `POST /-/reload`: a remote admin reloads the configuration and gets the result.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, get, post};
@@ -17,8 +16,8 @@ async fn reload(cluster: &Cluster, token: &str) -> Answer {
 #[tokio::test]
 async fn admin_reload_reports_config_errors() {
     let cluster = Cluster::configured(programs!(), &[], Some(&limit(100))).await;
-    let admin = token(&cluster, "deploy", v1::Role::Admin).await.token;
-    let operator = token(&cluster, "script", v1::Role::Operator).await.token;
+    let admin = cluster.http_token("deploy", v1::Role::Admin).await.token;
+    let operator = cluster.http_token("script", v1::Role::Operator).await.token;
     let describe = async || {
         let info = get(&cluster.ports.http, "/api/v1/status/runtimeinfo", &operator).await.json();
         (info["data"]["reloadConfigSuccess"] == true, info["data"]["lastConfigTime"].to_string())

@@ -1,7 +1,6 @@
 //! Debian's Prometheus remote-writes above the concurrency limit and across an aggregator kill. Afterwards both have
 //! the same samples.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
@@ -46,7 +45,7 @@ async fn writer(dir: &Path, address: &str, [reader, writer]: [&str; 2]) -> Serve
 }
 
 /// Every series that Prometheus wrote, by labels, with its samples in the `span_ms` before `at`.
-async fn samples(address: &str, token: &str, (at, span_ms): (f64, u64)) -> BTreeMap<String, Value> {
+async fn samples(address: &str, token: &str, at: f64, span_ms: u64) -> BTreeMap<String, Value> {
     let query = format!("%7Bjob=%22quorate%22,instance=~%22127.*%22%7D%5B{span_ms}ms%5D");
     let answer = get(address, &format!("/api/v1/query?query={query}&time={at}"), token).await.json();
     let result = answer["data"]["result"].as_array().unwrap_or_else(|| panic!("{answer}"));
@@ -69,9 +68,9 @@ async fn prometheus_remote_write_survives_kill() {
     // Two concurrent requests per token. Prometheus would drop its samples on a rejection other than 503.
     let mut cluster =
         Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__PER_CALLER_MAX", "2")]).await;
-    let writer = token(&cluster, "prometheus", v1::Role::Operator).await.token;
-    let reader = token(&cluster, "scraper", v1::Role::Viewer).await.token;
-    let token = token(&cluster, "test", v1::Role::Viewer).await.token;
+    let writer = cluster.http_token("prometheus", v1::Role::Operator).await.token;
+    let reader = cluster.http_token("scraper", v1::Role::Viewer).await.token;
+    let token = cluster.http_token("test", v1::Role::Viewer).await.token;
     let (target, targets) = watch::channel(cluster.ports.http.clone());
     let listener = relay(targets).await;
     let prometheus = self::writer(cluster.dir(), &listener, [&reader, &writer]).await;
@@ -80,7 +79,7 @@ async fn prometheus_remote_write_survives_kill() {
     // It is unknown when Prometheus starts writing its scrapes.
     let first = until_some("it arrives", async || {
         let now = newest(&address, is_up).await?;
-        let found = samples(&cluster.ports.http, &token, (now, 60_000)).await;
+        let found = samples(&cluster.ports.http, &token, now, 60_000).await;
         found.values().filter_map(|samples| samples[0][0].as_f64()).min_by(f64::total_cmp)
     })
     .await;
@@ -97,12 +96,9 @@ async fn prometheus_remote_write_survives_kill() {
     target.send_replace(cluster.ports.http.clone());
     let at = until_some("it is back", async || newest(&address, is_up).await.filter(|at| *at > missed)).await;
 
-    let span = (at, ((at - first) * 1000.0).round() as u64 + 1);
-    let expect = samples(&address, "", span).await;
+    let span_ms = ((at - first) * 1000.0).round() as u64 + 1;
+    let expect = samples(&address, "", at, span_ms).await;
     assert!(expect.len() > 50, "{expect:?}");
-    until("both have the same", async || {
-        let found = samples(&cluster.ports.http, &token, span).await;
-        found == expect
-    })
-    .await;
+    until("both have the same", async || samples(&cluster.ports.http, &token, at, span_ms).await == expect)
+        .await;
 }

@@ -1,6 +1,5 @@
 //! Checks the API against its OpenAPI document with schemathesis, using valid and invalid requests.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
@@ -26,7 +25,7 @@ async fn responses_match_openapi_document() {
     let _agent = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], v1::Liveness::Up, WAIT_MAX).await;
     // A lesser role would be rejected before the method check.
-    let admin = token(&cluster, "schemathesis", v1::Role::Admin).await.token;
+    let admin = cluster.http_token("schemathesis", v1::Role::Admin).await.token;
     let config = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/schemathesis.toml");
     let document = format!("http://{}/api/openapi.json", cluster.ports.http);
     let authorization = format!("Authorization: Bearer {admin}");

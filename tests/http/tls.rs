@@ -1,6 +1,5 @@
 //! HTTPS with curl: it is required off loopback, and certificates are replaced without a restart.
 
-use crate::http::token;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
@@ -49,7 +48,7 @@ async fn reload_serves_new_certificate() {
     issue();
     let config = format!("[http]\ncertificate = {chain:?}\nkey = {key:?}\n");
     let cluster = Cluster::configured(programs!(), &[], Some(&config)).await;
-    let admin = token(&cluster, "deploy", v1::Role::Admin).await.token;
+    let admin = cluster.http_token("deploy", v1::Role::Admin).await.token;
     let old = dir.path().join("old.crt");
     std::fs::copy(&chain, &old).unwrap();
     issue();

@@ -3,7 +3,7 @@
 use quorate_common::atomic_file;
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
 use quorate_proto::v1::diagnostic_service_client::DiagnosticServiceClient;
-use quorate_proto::v1::{self, Liveness, MemberRole, create_token_request::Subject};
+use quorate_proto::v1::{self, Liveness, MemberRole};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
@@ -92,8 +92,7 @@ async fn log_rule_pages_and_evidence_has_error_lines() {
     cluster.enrol("n1", MemberRole::Observer, "east").await;
     let agent = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
-    let token = Subject::Http(v1::HttpDeclaration { name: "tool".into(), role: v1::Role::Operator.into() });
-    let api = Api { token: cluster.token(token).await.token, cluster };
+    let api = Api { token: cluster.http_token("tool", v1::Role::Operator).await.token, cluster };
     let rule = api.get("/api/v1/alert-rules/ChatErrors").await;
     assert_eq!(
         (&rule["language"], &rule["unmatched_selectors"][0]),

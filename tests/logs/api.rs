@@ -1,7 +1,8 @@
 //! Loki's query routes, with the parameters that Grafana sends.
 
-use crate::logs::client::{Loki, SECOND_NS, form, lines_of, now_ns, start};
+use crate::logs::client::{Loki, SECOND_NS, lines_of, now_ns, start};
 use quorate_proto::v1::Role;
+use quorate_tests::http::form;
 use quorate_tests::http::{ask, post, request};
 use serde_json::{Value, json};
 

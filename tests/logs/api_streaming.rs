@@ -1,10 +1,10 @@
 //! `LogService`, and the live tail over gRPC and WebSocket.
 
-use crate::logs::client::{Loki, SECOND_NS, form, lines_of, now_ns, start};
-use quorate_proto::v1::create_token_request::Subject;
+use crate::logs::client::{Loki, SECOND_NS, lines_of, now_ns, start};
 use quorate_proto::v1::log_service_client::LogServiceClient;
 use quorate_proto::v1::{self, QueryLogsRequest, TailLogsRequest};
 use quorate_tests::cluster::Cluster;
+use quorate_tests::http::form;
 use quorate_tests::http::request;
 use quorate_tests::wait::WAIT_MAX;
 use rustix::process::Signal;
@@ -206,8 +206,7 @@ async fn joins_stored_and_live_lines(client: &Client, loki: &Loki) {
 }
 
 async fn sorts_delayed_lines_and_ends_on_revocation(cluster: &Cluster, loki: &Loki) {
-    let viewer = v1::HttpDeclaration { name: "revoked".into(), role: v1::Role::Viewer.into() };
-    let token = cluster.token(Subject::Http(viewer)).await;
+    let token = cluster.http_token("revoked", v1::Role::Viewer).await;
     let params = [("query", r#"{job="late"}"#), ("delay_for", "1")];
     let mut socket = Socket::open(&loki.address, &params, "", &bearer(&token.token)).await;
     let [earlier, later] = [1, 2].map(|offset_ns| (now_ns() + offset_ns).to_string());

@@ -1,8 +1,7 @@
 //! `quorate logs` against a real aggregator.
 
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_proto::v1::create_token_request::Subject;
-use quorate_proto::v1::{HttpDeclaration, Role};
+use quorate_proto::v1::Role;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::credentials::Files;
 use quorate_tests::process::Process;
@@ -35,8 +34,7 @@ async fn searches_and_follows_across_a_restart() {
     let empty = cluster.run_client(&["logs"]).await;
     assert!(empty.code == Some(0) && empty.stderr.contains("[[logs.file]]"), "{empty:?}");
 
-    let operator = HttpDeclaration { name: "pusher".into(), role: Role::Operator.into() };
-    let (token, now) = (cluster.token(Subject::Http(operator)).await.token, SystemClock.now().wall.0);
+    let (token, now) = (cluster.http_token("pusher", Role::Operator).await.token, SystemClock.now().wall.0);
     let (sent, failed) = (format!("level=info msg=sent trace={TRACE}"), format!("level=error trace={TRACE}"));
     let odd = r#"level=warn msg="Slow (a.*) \ `x`""#;
     push(&cluster, &token, "n1", &[(now - 7200 * SECOND, &sent), (now - 2 * SECOND, odd)]).await;

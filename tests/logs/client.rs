@@ -2,9 +2,8 @@
 
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1;
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
-use quorate_tests::http::{self, Answer};
+use quorate_tests::http::{self, Answer, form};
 use quorate_tests::programs;
 use quorate_tests::wait::eventually;
 use serde_json::{Value, json};
@@ -29,12 +28,6 @@ pub fn now_ns() -> i64 {
     SystemClock.now().wall.0
 }
 
-/// Encodes parameters as a query string or form.
-pub fn form(params: &[(&str, &str)]) -> String {
-    let escape = |text: &str| text.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>();
-    params.iter().map(|(name, value)| format!("{name}={}", escape(value))).collect::<Vec<_>>().join("&")
-}
-
 /// The lines of a list of streams, oldest first.
 pub fn lines_of(streams: &Value) -> Vec<String> {
     let streams = streams.as_array().unwrap_or_else(|| panic!("not a list of streams: {streams}"));
@@ -46,9 +39,8 @@ pub fn lines_of(streams: &Value) -> Vec<String> {
 impl Loki {
     /// Creates an API token with this role.
     pub async fn new(cluster: &Cluster, role: v1::Role) -> Loki {
-        let subject =
-            Subject::Http(v1::HttpDeclaration { name: format!("logs-{}", role as i32), role: role.into() });
-        Loki { address: cluster.ports.http.clone(), token: cluster.token(subject).await.token }
+        let token = cluster.http_token(&format!("logs-{}", role as i32), role).await.token;
+        Loki { address: cluster.ports.http.clone(), token }
     }
 
     /// The same token at the cluster's current address, which changes when the aggregator restarts.

@@ -1,7 +1,7 @@
 //! No query or push takes more than its share of memory and time.
 
 use crate::logs::api_streaming::{Socket, bearer};
-use crate::logs::client::{Loki, form, now_ns};
+use crate::logs::client::{Loki, now_ns};
 use crate::logs::push::post;
 use crate::logs::storage::start;
 use quorate_db::testing::TestServer;
@@ -12,6 +12,7 @@ use quorate_proto::v1::{self, Role};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::credentials::Files;
 use quorate_tests::http;
+use quorate_tests::http::form;
 use quorate_tests::wait::{eventually, require};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

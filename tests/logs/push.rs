@@ -10,6 +10,7 @@ use quorate_proto::convert::timestamp;
 use quorate_proto::v1::Role;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::request;
+use quorate_tests::remote_write::compress;
 use rustix::process::Signal;
 use serde_json::json;
 use std::process::Stdio;
@@ -67,7 +68,7 @@ fn protobuf(labels: &str, lines: Vec<Vec<u8>>) -> Vec<u8> {
     };
     let entries = (now_ns() - SECOND_NS..).zip(lines).map(entry).collect();
     let request = PushRequest { streams: vec![Stream { labels: labels.to_owned(), entries, hash: 7 }] };
-    snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap()
+    compress(&request.encode_to_vec())
 }
 
 async fn gzip(text: &str) -> Vec<u8> {
@@ -169,7 +170,7 @@ async fn keeps_the_neighbours_of_rejected_lines(loki: &Loki) {
 }
 
 async fn rejects_malformed_bodies(loki: &Loki) {
-    let truncated = snap::raw::Encoder::new().compress_vec(b"\x0a\x7f").unwrap();
+    let truncated = compress(b"\x0a\x7f");
     for (headers, body, status, text) in [
         (JSON, &b"{\"streams\":["[..], 400, "not a valid JSON push"),
         (JSON, b"{}", 400, "missing field `streams`"),

@@ -1,45 +1,15 @@
 //! UTF-8 names, Go's regular expressions and long Grafana variables, through each API of a real aggregator.
 
-use prost::Message;
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
+use quorate_tests::connection::Connection;
 use quorate_tests::exporter::{Exporter, Reply};
+use quorate_tests::remote_write::{compress, encode_labels, put_series};
 use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::wait::eventually;
 use quorate_tests::{http, programs};
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-#[derive(Message)]
-struct WriteRequest {
-    #[prost(message, repeated, tag = "1")]
-    series: Vec<Series>,
-}
-
-#[derive(Message)]
-struct Series {
-    #[prost(message, repeated, tag = "1")]
-    labels: Vec<Label>,
-    #[prost(message, repeated, tag = "2")]
-    samples: Vec<Sample>,
-}
-
-#[derive(Message)]
-struct Label {
-    #[prost(string, tag = "1")]
-    name: String,
-    #[prost(string, tag = "2")]
-    value: String,
-}
-
-#[derive(Message)]
-struct Sample {
-    #[prost(double, tag = "1")]
-    value: f64,
-    #[prost(int64, tag = "2")]
-    at_ms: i64,
-}
 
 const EXPOSITION: &str = r#"# HELP "shop.cart.items" Items in carts.
 # TYPE "shop.cart.items" gauge
@@ -53,39 +23,18 @@ fn host(number: usize) -> String {
 
 /// Remote-writes `host.load` for 2,100 hosts, as one replica of a pair.
 async fn write_hosts(cluster: &Cluster) {
-    let writer = v1::HttpDeclaration { name: "writer".into(), role: v1::Role::Operator.into() };
-    let (token, at_ms) =
-        (cluster.token(Subject::Http(writer)).await.token, SystemClock.now().wall.as_millis());
-    let series = |number| {
+    let token = cluster.http_token("writer", v1::Role::Operator).await.token;
+    let (mut body, at_ms) = (Vec::new(), SystemClock.now().wall.as_millis() - 1000);
+    for number in 0..2100 {
         let labels = [("__name__", "host.load"), ("__replica__", "a"), ("host.name", &host(number))];
-        let labels = labels.map(|(name, value)| Label { name: name.into(), value: value.into() }).into();
-        Series { labels, samples: vec![Sample { value: 1.0, at_ms: at_ms - 1000 }] }
-    };
-    let request = WriteRequest { series: (0..2100).map(series).collect() };
-    let body = snap::raw::Encoder::new().compress_vec(&request.encode_to_vec()).unwrap();
-    let head = format!(
-        "POST /api/v1/write HTTP/1.0\r\nHost: {}\r\nAuthorization: Bearer {token}\r\nContent-Encoding: snappy\r\n\
-         Content-Type: application/x-protobuf\r\nContent-Length: {}\r\n\r\n",
-        cluster.ports.http,
-        body.len()
-    );
-    let (mut stream, mut answer) =
-        (tokio::net::TcpStream::connect(&cluster.ports.http).await.unwrap(), String::new());
-    stream.write_all(&[head.as_bytes(), &body].concat()).await.unwrap();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert_eq!(answer.split(' ').nth(1), Some("204"), "{answer}");
-}
-
-fn encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+        put_series(&mut body, &encode_labels(labels.into_iter()), std::iter::once((at_ms, 1.0)));
+    }
+    let mut connection = Connection::open(cluster.ports.http.parse().unwrap(), &token).unwrap();
+    assert_eq!(connection.remote_write(&compress(&body)).unwrap(), 204);
 }
 
 async fn post(api: &PrometheusApi, path: &str, name: &str, value: &str) -> Value {
-    let form = ("application/x-www-form-urlencoded", &*format!("{name}={}", encoded(value)));
+    let form = ("application/x-www-form-urlencoded", &*format!("{name}={}", http::escape(value)));
     let mut answer = http::post(&api.address, &format!("/api/v1/{path}"), &api.token, form).await.json();
     assert_eq!(answer["status"], "success", "{answer}");
     answer["data"].take()
@@ -146,7 +95,7 @@ async fn check_lookups(api: &PrometheusApi) {
     ] {
         let head = format!(
             "GET /federate?match[]={} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\nAccept: {accept}",
-            encoded(&selector)
+            http::escape(&selector)
         );
         let answer = http::ask(address, &head, "").await;
         assert!(answer.body.contains(expect), "{answer:?}");

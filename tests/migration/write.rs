@@ -1,7 +1,8 @@
 //! Remote write from a pair of Debian's Prometheus, and the long URLs that Grafana sends.
 
-use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
+use quorate_tests::connection::Connection;
 use quorate_tests::http::get;
 use quorate_tests::programs;
 use quorate_tests::scraping::PrometheusApi;
@@ -33,8 +34,7 @@ async fn ha_pair_with_churn_fits_a_quota_for_its_active_series() {
     // Three series per replica, since a new `batch` arrives before the marker of the old one, and room for a retry.
     let cluster =
         Cluster::start_with(programs!(), &[("QUORATE_LIMITS__HTTP__SERIES_PER_TOKEN_MAX", "10")]).await;
-    let writer = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
-    let token = cluster.token(Subject::Http(writer)).await.token;
+    let token = cluster.http_token("prometheus", v1::Role::Operator).await.token;
     let _replicas = [start_replica(&cluster, &token, "a").await, start_replica(&cluster, &token, "b").await];
     let api = PrometheusApi::of(&cluster).await;
     api.until("sum(queue_depth)", &[14.0]).await;
@@ -45,21 +45,6 @@ async fn ha_pair_with_churn_fits_a_quota_for_its_active_series() {
     assert!(metrics.contains(&format!("{refused} 0\n")), "{metrics}");
 }
 
-/// Sends a GET on a kept-alive connection, and returns the status line and the body.
-async fn get_on(stream: &mut BufReader<TcpStream>, api: &PrometheusApi, url: &str) -> (String, String) {
-    let PrometheusApi { address, token } = api;
-    let head = format!("GET {url} HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\n\r\n");
-    stream.write_all(head.as_bytes()).await.unwrap();
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") {
-        assert_ne!(stream.read_line(&mut head).await.unwrap(), 0, "closed after {head:?}");
-    }
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")).expect(&head);
-    let mut body = vec![0; length.parse().unwrap()];
-    stream.read_exact(&mut body).await.unwrap();
-    (head.lines().next().unwrap().to_owned(), String::from_utf8(body).unwrap())
-}
-
 #[tokio::test]
 async fn large_urls_and_bursts_of_queries_are_answered() {
     let cluster = Cluster::start(programs!()).await;
@@ -67,18 +52,17 @@ async fn large_urls_and_bursts_of_queries_are_answered() {
     let api = PrometheusApi::of(&cluster).await;
     let known = async || api.get("label/node/values").await[0].as_str().map(drop).ok_or_else(String::new);
     eventually("a series of n1", known).await;
-    let mut stream = BufReader::new(TcpStream::connect(&api.address).await.unwrap());
+    let mut connection = Connection::open(api.address.parse().unwrap(), &api.token).unwrap();
     for bytes in [200_000, 10, 30_000, 70_000] {
         for (node, expect) in [("n1", r#"["n1"]"#), ("n2", "[]")] {
             let query = format!("unused={}&match[]=%7Bnode=%22{node}%22%7D", "x".repeat(bytes));
-            let (status, body) =
-                get_on(&mut stream, &api, &format!("/api/v1/label/node/values?{query}")).await;
-            assert!(status.ends_with("200 OK") && body.contains(expect), "{bytes}: {status} {body}");
+            let (status, body) = connection.get(&format!("/api/v1/label/node/values?{query}")).unwrap();
+            let body = String::from_utf8(body).unwrap();
+            assert!(status == 200 && body.contains(expect), "{bytes}: {status} {body}");
         }
     }
-    let (status, _) =
-        get_on(&mut stream, &api, &format!("/api/v1/nodes?cluster={}", "x".repeat(70_000))).await;
-    assert!(status.contains(" 414 "), "a filter must not be ignored: {status}");
+    let (status, _) = connection.get(&format!("/api/v1/nodes?cluster={}", "x".repeat(70_000))).unwrap();
+    assert_eq!(status, 414, "a filter must not be ignored");
 
     // Each request is in flight until its last byte arrives.
     let PrometheusApi { address, token } = &api;

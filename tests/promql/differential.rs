@@ -6,7 +6,6 @@ use super::peer::Client;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_promql::{Grid, Options};
 use quorate_proto::v1;
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::servers::Server;
@@ -140,8 +139,7 @@ async fn results_match_prometheus() {
     let begin_ms = (SystemClock.now().wall.as_millis() / HOUR_MS - 3) * HOUR_MS + 800_000;
     let (series, cluster) = (demo::series(begin_ms), Cluster::start(programs!()).await);
     let peer = Server::prometheus(cluster.dir(), "", "--web.enable-remote-write-receiver").await;
-    let writer = v1::HttpDeclaration { name: "beside".into(), role: v1::Role::Operator.into() };
-    let token = cluster.token(Subject::Http(writer)).await.token;
+    let token = cluster.http_token("beside", v1::Role::Operator).await.token;
     let mut ours = Client::with(cluster.ports.http.parse().unwrap(), &token, &series);
     let mut theirs = Client::with(peer.address, "none", &series);
     let begin_s = begin_ms / 1000;

@@ -5,7 +5,7 @@ use crate::torture::fleet::{Fleet, Wrong};
 use crate::torture::verdict::{is_long, verdict};
 use crate::torture::volume::Volume;
 use quorate_proto::v1::create_token_request::Subject;
-use quorate_proto::v1::{HttpDeclaration, Liveness, MemberRole, NodeDeclaration, Role};
+use quorate_proto::v1::{Liveness, MemberRole, NodeDeclaration, Role};
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::figure::at_most;
 use quorate_tests::http::request;
@@ -99,8 +99,7 @@ async fn admin_routes_report_a_full_disk() {
     // A volume this small has no history reserve, whose release would give the registry room again.
     let cluster = Cluster::start_in(programs!(), &volume.state()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
-    let http = HttpDeclaration { name: "script".into(), role: Role::Admin.into() };
-    let token = cluster.token(Subject::Http(http)).await.token;
+    let token = cluster.http_token("script", Role::Admin).await.token;
     let call = async |(line, body): (&str, &str)| request(&cluster.ports.http, &token, line, body).await;
     let changes = [
         ("POST /api/v1/tokens", r#"{"kind": "join"}"#),
@@ -192,7 +191,7 @@ async fn restart(cluster: Cluster, fleet: &Fleet) -> Cluster {
 }
 
 /// A node that falls silent is down, and up again when it is back.
-async fn evaluates_health(cluster: &Cluster, fleet: &mut Fleet) {
+pub async fn evaluates_health(cluster: &Cluster, fleet: &mut Fleet) {
     let begin = now();
     fleet.agents[1].freeze();
     cluster.until_became("real-1", Liveness::Down, begin, WAIT_MAX).await;

@@ -1,10 +1,10 @@
 //! A hung disk blocks only the writer, and no data is missing afterwards.
 
 use crate::torture::fleet::{Fleet, Wrong};
+use crate::torture::full_disk::evaluates_health;
 use crate::torture::verdict::{is_long, verdict};
 use crate::torture::volume::Volume;
-use quorate_proto::v1::Liveness;
-use quorate_tests::cluster::{Cluster, now};
+use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
 use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
@@ -21,12 +21,7 @@ async fn hung_disk_blocks_only_the_writer() {
     fleet.until_durable().await;
 
     volume.freeze();
-    let begin = now();
-    fleet.agents[1].freeze();
-    cluster.until_became("real-1", Liveness::Down, begin, WAIT_MAX).await;
-    fleet.agents[1].thaw();
-    cluster.until_all("is up", &["real-1"], Liveness::Up, WAIT_MAX).await;
-    fleet.stood_still("real-1");
+    evaluates_health(&cluster, &mut fleet).await;
     for _ in 0..if is_long() { 30 } else { 5 } {
         // The disk hangs until after this loop, so a request that needed it would never be answered.
         tokio::time::timeout(WAIT_MAX, cluster.node("swarm-00")).await.expect("an answer from memory");

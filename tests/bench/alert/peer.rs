@@ -41,11 +41,11 @@ pub async fn measure(load: Workload) -> anyhow::Result<Option<f64>> {
     // Groups are spread over the interval. The first interval is a warm-up.
     for round in 0..=ROUNDS_MAX {
         catch_up()?;
-        let (cpu, rules) = (rival.cpu()?, total(&rival, "prometheus_rule_evaluations_total{").await?);
+        let (cpu, rules) = (rival.cpu()?, rival.metric("prometheus_rule_evaluations_total{")?);
         tokio::time::sleep(Duration::from_secs(PEER_EVERY_S)).await;
         if round > 0 {
             used += rival.cpu()? - cpu;
-            evaluated += total(&rival, "prometheus_rule_evaluations_total{").await? - rules;
+            evaluated += rival.metric("prometheus_rule_evaluations_total{")? - rules;
         }
         if round >= ROUNDS && evaluated >= f64::from(ROUNDS) * load.rules as f64 {
             break;
@@ -54,14 +54,7 @@ pub async fn measure(load: Workload) -> anyhow::Result<Option<f64>> {
     let mib = rival.resident_bytes()? >> 20;
     println!("rules: Prometheus evaluated {evaluated} in {used:.1?} of cpu, with {mib} MiB resident");
     ensure!(evaluated > 0.0, "Prometheus evaluated no rules");
-    let failures = total(&rival, "prometheus_rule_evaluation_failures_total{").await?;
+    let failures = rival.metric("prometheus_rule_evaluation_failures_total{")?;
     ensure!(failures == 0.0, "{failures} of Prometheus' evaluations failed");
     Ok(Some(used.as_secs_f64() / evaluated * load.rules as f64))
-}
-
-/// The sum of Prometheus' own series that start with `prefix`.
-async fn total(rival: &Rival, prefix: &str) -> anyhow::Result<f64> {
-    let page = rival.ask("GET", "/metrics").await?;
-    let lines = page.lines().filter(|line| line.starts_with(prefix));
-    Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
 }

@@ -5,8 +5,8 @@ use super::data::Dataset;
 use super::panels::{Matrix, Panel, expected};
 use crate::median;
 use crate::query::asked::Asked;
-use crate::query::escape;
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_tests::http::escape;
 use std::time::Duration;
 
 /// Lets a server finish starting.

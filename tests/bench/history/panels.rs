@@ -1,9 +1,9 @@
 //! The dashboard queries, and their expected results computed from the generator.
 
 use super::data::{Dataset, collectors};
-use crate::query::escape;
 use anyhow::{Context, bail, ensure};
 use quorate_common::model::series::SeriesSpec;
+use quorate_tests::http::escape;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 

@@ -3,8 +3,8 @@
 use super::data::{Dataset, Generator, SERIES, Source, collectors};
 use crate::query::asked::Asked;
 use crate::query::host::Host;
-use crate::store::remote::{encode_labels, put_series};
 use quorate_common::model::series::{CellForm, SeriesSpec};
+use quorate_tests::remote_write::{compress, encode_labels, put_series};
 
 /// Seconds that are sent over one connection, and in one bulk request.
 const SLICE_S: i64 = 360;
@@ -39,7 +39,7 @@ pub fn write(dataset: &Dataset, shape: Shape, hosts: &[&Host]) -> anyhow::Result
         let mut clients =
             hosts.iter().map(|host| Asked::connect(host)).collect::<anyhow::Result<Vec<_>>>()?;
         let mut send = |body: &mut Vec<u8>| {
-            let packed = snap::raw::Encoder::new().compress_vec(body)?;
+            let packed = compress(body);
             body.clear();
             clients.iter_mut().try_for_each(|client| client.write(&packed))
         };
@@ -65,11 +65,8 @@ fn bulk(
             rows.push((at_ms, *cells));
         }
         for (index, (labels, form)) in series.iter().enumerate() {
-            put_series(
-                &mut body,
-                labels,
-                rows.iter().map(|(at_ms, cells)| (*at_ms, form.value(cells[index]))),
-            );
+            let samples = rows.iter().map(|(at_ms, cells)| (*at_ms, form.value(cells[index])));
+            put_series(&mut body, labels, samples);
         }
         send(&mut body)?;
     }

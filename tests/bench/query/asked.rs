@@ -1,13 +1,11 @@
 //! Sends queries and samples, and compares the results.
 
 use super::host::Host;
-use crate::store::remote::{answer, post};
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_tests::connection::Connection;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::io::{BufReader, Write};
-use std::net::TcpStream;
 
 /// Tolerance: the last digits of a sum depend on the order of addition.
 const APART_MAX: f64 = 1e-9;
@@ -15,30 +13,21 @@ const APART_MAX: f64 = 1e-9;
 /// A connection to one server, with the latency of each response.
 pub struct Asked {
     pub about: &'static str,
-    head: String,
-    stream: BufReader<TcpStream>,
+    connection: Connection,
     took_ms: Vec<f64>,
 }
 
 impl Asked {
     /// Opens the one connection used for all queries.
     pub fn connect(host: &Host) -> anyhow::Result<Asked> {
-        let stream = TcpStream::connect(host.address)?;
-        stream.set_nodelay(true)?;
-        let head = match host.token.as_str() {
-            "" => format!("Host: {}\r\n", host.address),
-            token => format!("Host: {}\r\nAuthorization: Bearer {token}\r\n", host.address),
-        };
-        let stream = BufReader::with_capacity(1 << 16, stream);
-        Ok(Asked { about: host.about, head, stream, took_ms: Vec::new() })
+        let connection = Connection::open(host.address, &host.token)?;
+        Ok(Asked { about: host.about, connection, took_ms: Vec::new() })
     }
 
     /// Sends a query and returns the status and body of the response.
     pub fn get(&mut self, path: &str) -> anyhow::Result<(u16, Vec<u8>)> {
-        let request = format!("GET {path} HTTP/1.1\r\n{}\r\n", self.head);
         let begin = SystemClock.now().boot;
-        self.stream.get_mut().write_all(request.as_bytes())?;
-        let response = answer(&mut self.stream).context(self.about)?;
+        let response = self.connection.get(path).context(self.about)?;
         self.took_ms.push(SystemClock.now().boot.since(begin).as_secs_f64() * 1e3);
         Ok(response)
     }
@@ -53,7 +42,7 @@ impl Asked {
 
     /// Sends a compressed remote write request.
     pub fn write(&mut self, packed: &[u8]) -> anyhow::Result<()> {
-        post(&mut self.stream, &self.head, packed).context(self.about)
+        self.connection.remote_write(packed).map(drop).context(self.about)
     }
 
     /// Discards the timings so far.
@@ -63,9 +52,7 @@ impl Asked {
 
     /// A latency percentile.
     pub fn share(&self, percent: usize) -> f64 {
-        let mut times = self.took_ms.clone();
-        times.sort_by(f64::total_cmp);
-        times.get(times.len() * percent / 100).copied().unwrap_or(f64::NAN)
+        crate::percentile(self.took_ms.clone(), percent)
     }
 
     /// A readable summary.

@@ -15,7 +15,7 @@ const BOMBS: usize = 3;
 const BOMB: &str = "sum by (instance) (rate({__name__=~\"swarm_.+\"}[1h]))";
 
 /// The slowdown of a light query's p99 during heavy queries. The goal is at most 2×.
-pub fn measure(hour: &Hour, host: &Host, command: &str) -> anyhow::Result<Figure> {
+pub fn measure(hour: &Hour, host: &Host) -> anyhow::Result<Figure> {
     let alone = light(hour, host)?;
     let (is_over, thrown) = (AtomicBool::new(false), AtomicUsize::new(0));
     let beside = std::thread::scope(|scope| {
@@ -40,15 +40,7 @@ pub fn measure(hour: &Hour, host: &Host, command: &str) -> anyhow::Result<Figure
         beside.summary(),
         thrown.load(Ordering::Relaxed)
     );
-    Ok(Figure {
-        name: "query.bomb_p99_ratio",
-        value: p99 / before,
-        unit: "beside / alone",
-        goal: Some(2.0),
-        peer: None,
-        peer_value: None,
-        command: command.to_owned(),
-    })
+    Ok(Figure::new("query.bomb_p99_ratio", p99 / before, "beside / alone").goal(2.0))
 }
 
 fn light(hour: &Hour, host: &Host) -> anyhow::Result<Asked> {

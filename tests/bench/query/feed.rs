@@ -3,8 +3,8 @@
 use super::asked::Asked;
 use super::host::Host;
 use super::hour::{Hour, TICKS};
-use crate::store::remote::put_series;
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_tests::remote_write::{compress, put_series};
 
 /// Ticks of one request: 30,000 samples of 500 series.
 const TOGETHER: u64 = 60;
@@ -37,13 +37,10 @@ fn some(hour: &Hour, host: &Host, thread: usize) -> anyhow::Result<()> {
         for node in (thread..hour.nodes).step_by(THREADS) {
             let mut body = Vec::new();
             for (index, spec) in hour.specs.iter().enumerate() {
-                put_series(
-                    &mut body,
-                    &hour.labels(node, spec),
-                    hour.samples(node, index, from..from + TOGETHER),
-                );
+                let samples = hour.samples(node, index, from..from + TOGETHER);
+                put_series(&mut body, &hour.labels(node, spec), samples);
             }
-            client.write(&snap::raw::Encoder::new().compress_vec(&body)?)?;
+            client.write(&compress(&body))?;
         }
     }
     Ok(())

@@ -1,11 +1,12 @@
 //! The data set (one hour of many identical nodes) and the queries over it.
 
-use super::escape;
-use crate::store::remote::{cluster_of, encode_labels};
+use crate::store::remote::cluster_of;
 use crate::store::words::SECOND;
 use anyhow::ensure;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
+use quorate_tests::http::escape;
+use quorate_tests::remote_write::encode_labels;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::script::Profile;
 use std::path::Path;

@@ -97,7 +97,7 @@ fn answer(directory: &Path, wall: &str, node: &str, slot: &str) -> anyhow::Resul
     let (store, report) = writer::open(directory, Arc::new(Standing::at(WallTime(wall.parse()?))))?;
     let open_ms = SystemClock.now().boot.since(begin).as_secs_f64() * 1e3;
     let open_cpu_ms = writer::cpu().as_secs_f64() * 1e3;
-    let all = (WallTime(0), WallTime(i64::MAX));
+    let all = WallTime(0)..=WallTime(i64::MAX);
     let samples = writer::read(&store, node.parse()?, &|spec| spec.labels.get("slot") == Some(slot), all);
     let samples = samples.iter().map(|one| (one.at.0 / 1_000_000, one.value)).collect();
     write_line(&Answered { samples, open_ms, open_cpu_ms, frames: report.frames })

@@ -4,6 +4,7 @@
 use super::ingest::OVER;
 use super::words::Fleet;
 use super::writer::{StoreWriter, read};
+use crate::{median, percentile};
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::node::{Member, MemberRole};
@@ -48,11 +49,7 @@ fn times(calls: usize, mut call: impl FnMut(usize) -> anyhow::Result<()>) -> any
         all.push(SystemClock.now().boot.since(begin).as_secs_f64() * 1e3);
         worked.push(thread_ms() - cpu);
     }
-    let place = |mut times: Vec<f64>, share: usize| {
-        times.sort_by(f64::total_cmp);
-        times.get(times.len() * share / 100).copied().unwrap_or(f64::NAN)
-    };
-    Ok(Times { p50: place(all.clone(), 50), p99: place(all, 99), cpu_p50: place(worked, 50) })
+    Ok(Times { p50: median(all.clone()), p99: percentile(all, 99), cpu_p50: median(worked) })
 }
 
 /// CPU time of this thread, in milliseconds.
@@ -122,7 +119,7 @@ pub async fn hour(fleet: Fleet, directory: &Path) -> anyhow::Result<Times> {
     let done = times(CALLS, |turn| {
         let (node, index) = (turn % fleet.nodes, turn * 7 % fleet.series);
         let slot = index.to_string();
-        let span = (fleet.at(1), fleet.at(fleet.ticks));
+        let span = fleet.at(1)..=fleet.at(fleet.ticks);
         let found = read(&writer.store, node, &|spec| spec.labels.get("slot") == Some(&slot), span);
         ensure!(found.len() as u64 == fleet.ticks, "{} samples of {}", found.len(), fleet.ticks);
         let wanted = profile.source(node as u64).value(index, fleet.ticks);

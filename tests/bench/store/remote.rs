@@ -2,43 +2,20 @@
 //! one connection. A request has one sample for each of 10,000 series.
 
 use super::words::Word;
-use anyhow::{Context, bail, ensure};
-use prost::Message;
-use prost::encoding::{encode_varint, encoded_len_varint};
+use anyhow::{Context, bail};
 use quorate_common::cell::{Decoder, FrameHead, GroupId};
 use quorate_common::model::series::{CellForm, SeriesSpec, Window};
 use quorate_common::model::session::{AgentMessage, Frame, Register};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use quorate_tests::connection::Connection;
+use quorate_tests::remote_write::{compress, encode_labels, put_series};
+use std::net::SocketAddr;
 
 const SAMPLES_A_REQUEST: usize = 10_000;
 const INDICES_MAX: u32 = 1 << 20;
-/// Protobuf tags of a request's `timeseries` field and a time series' `samples` field.
-const TIMESERIES: u8 = 0x0a;
-const SAMPLES: u8 = 0x12;
-/// Protobuf tags of a sample's fields.
-const VALUE: u8 = 0x09;
-const TIMESTAMP: u8 = 0x10;
-
-#[derive(Clone, PartialEq, Message)]
-struct Label {
-    #[prost(string, tag = "1")]
-    name: String,
-    #[prost(string, tag = "2")]
-    value: String,
-}
-
-/// A time series before it has samples.
-#[derive(Clone, PartialEq, Message)]
-struct Named {
-    #[prost(message, repeated, tag = "1")]
-    labels: Vec<Label>,
-}
 
 /// Converts node messages to remote write requests.
 pub struct Remote {
-    stream: BufReader<TcpStream>,
-    address: SocketAddr,
+    connection: Connection,
     nodes: Vec<Mirror>,
     body: Vec<u8>,
     waiting: usize,
@@ -65,12 +42,9 @@ struct Mirror {
 impl Remote {
     /// Connects.
     pub fn connect(address: SocketAddr) -> anyhow::Result<Remote> {
-        let stream = TcpStream::connect(address)?;
-        stream.set_nodelay(true)?;
-        let stream = BufReader::new(stream);
+        let connection = Connection::open(address, "")?;
         Ok(Remote {
-            stream,
-            address,
+            connection,
             nodes: Vec::new(),
             body: Vec::new(),
             waiting: 0,
@@ -98,8 +72,7 @@ impl Remote {
         if self.waiting == 0 {
             return Ok(());
         }
-        let packed = snap::raw::Encoder::new().compress_vec(&self.body)?;
-        post(&mut self.stream, &format!("Host: {}\r\n", self.address), &packed)?;
+        self.connection.remote_write(&compress(&self.body))?;
         self.sent += self.waiting as u64;
         self.waiting = 0;
         self.body.clear();
@@ -144,93 +117,8 @@ impl Mirror {
     }
 }
 
-/// Appends a time series to a request: its encoded labels, and samples as milliseconds and value.
-pub fn put_series(body: &mut Vec<u8>, labels: &[u8], samples: impl Iterator<Item = (i64, f64)> + Clone) {
-    // Like every protobuf encoder, this omits a value of zero.
-    let length = |(at_ms, value): (i64, f64)| {
-        1 + encoded_len_varint(at_ms.cast_unsigned()) + if value.to_bits() == 0 { 0 } else { 9 }
-    };
-    body.push(TIMESERIES);
-    encode_varint(
-        (labels.len() + samples.clone().map(|sample| 2 + length(sample)).sum::<usize>()) as u64,
-        body,
-    );
-    body.extend_from_slice(labels);
-    for (at_ms, value) in samples {
-        body.extend_from_slice(&[SAMPLES, length((at_ms, value)) as u8]);
-        if value.to_bits() != 0 {
-            body.push(VALUE);
-            body.extend_from_slice(&value.to_le_bytes());
-        }
-        body.push(TIMESTAMP);
-        encode_varint(at_ms.cast_unsigned(), body);
-    }
-}
-
-/// Encodes the labels of a time series, sorted by name.
-pub fn encode_labels<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
-    let label = |(name, value): (&str, &str)| Label { name: name.to_owned(), value: value.to_owned() };
-    let mut labels: Vec<Label> = pairs.map(label).collect();
-    labels.sort_by(|a, b| a.name.cmp(&b.name));
-    Named { labels }.encode_to_vec()
-}
-
 /// Encodes a series' name and labels, including its node's, as every request repeats them.
 fn named(node: &str, cluster: &str, spec: &SeriesSpec) -> Vec<u8> {
     let given = [("__name__", &*spec.metric.name), ("instance", node), ("cluster", cluster)];
     encode_labels(spec.labels.iter().chain(given.into_iter().filter(|(_, value)| !value.is_empty())))
-}
-
-/// Sends a compressed request with extra header lines, and checks that it is accepted.
-pub fn post(stream: &mut BufReader<TcpStream>, headers: &str, packed: &[u8]) -> anyhow::Result<()> {
-    let head = format!(
-        "POST /api/v1/write HTTP/1.1\r\n{headers}Content-Type: application/x-protobuf\r\n\
-         Content-Encoding: snappy\r\nX-Prometheus-Remote-Write-Version: 0.1.0\r\nContent-Length: {}\r\n\r\n",
-        packed.len()
-    );
-    stream.get_mut().write_all(&[head.as_bytes(), packed].concat())?;
-    let (status, body) = answer(stream)?;
-    ensure!(status / 100 == 2, "remote write was refused with {status}: {}", String::from_utf8_lossy(&body));
-    Ok(())
-}
-
-/// Reads the status and body of an HTTP response.
-pub fn answer(stream: &mut impl BufRead) -> anyhow::Result<(u16, Vec<u8>)> {
-    let mut line = String::new();
-    stream.read_line(&mut line)?;
-    let status = line.split(' ').nth(1).context("no answer")?.parse()?;
-    let (mut length, mut is_chunked) = (0, false);
-    loop {
-        line.clear();
-        stream.read_line(&mut line)?;
-        let head = line.trim().to_ascii_lowercase();
-        if head.is_empty() {
-            break;
-        }
-        if let Some(bytes) = head.strip_prefix("content-length:") {
-            length = bytes.trim().parse()?;
-        }
-        is_chunked |= head == "transfer-encoding: chunked";
-    }
-    let mut body = Vec::new();
-    if is_chunked {
-        return Ok((status, chunks(stream)?));
-    }
-    stream.take(length).read_to_end(&mut body)?;
-    Ok((status, body))
-}
-
-fn chunks(stream: &mut impl BufRead) -> anyhow::Result<Vec<u8>> {
-    let mut body = Vec::new();
-    loop {
-        let mut line = String::new();
-        stream.read_line(&mut line)?;
-        let length = u64::from_str_radix(line.trim(), 16)?;
-        stream.take(length).read_to_end(&mut body)?;
-        // Every chunk, including the empty last one, ends with a line break.
-        stream.read_line(&mut line)?;
-        if length == 0 {
-            return Ok(body);
-        }
-    }
 }

@@ -1,22 +1,23 @@
 //! A peer: Debian's Prometheus or VictoriaMetrics with its defaults, on loopback, in its own directory. It is fed by
 //! [`Remote`], queried over HTTP, measured from outside, and killed.
 
-use super::remote::{Remote, answer};
+use super::remote::Remote;
 use super::words::Word;
 use super::writer::bytes_of;
 use anyhow::{Context, ensure};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::session::AgentMessage;
+use quorate_tests::connection::Connection;
+use quorate_tests::measure::server::Place;
 use quorate_tests::scraping::free_address;
 use quorate_tests::usage;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
-use std::io::{BufReader, ErrorKind, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use tempfile::TempDir;
 
 /// Prometheus can take minutes to replay its WAL.
 const READY_MAX: Duration = Duration::from_secs(600);
@@ -33,11 +34,27 @@ pub enum Make {
     VictoriaMetrics,
 }
 
+impl Make {
+    pub const ALL: [Make; 2] = [Make::Prometheus, Make::VictoriaMetrics];
+
+    /// How the results describe it.
+    pub fn about(self) -> &'static str {
+        match self {
+            Make::Prometheus => {
+                "Prometheus 2.42 (Debian), defaults, the same samples by remote write, same run"
+            }
+            Make::VictoriaMetrics => {
+                "VictoriaMetrics 1.79 (Debian), defaults, the same samples by remote write, same run"
+            }
+        }
+    }
+}
+
 /// A running peer, killed on drop.
 pub struct Rival {
-    make: Make,
-    child: Bound,
-    dir: TempDir,
+    pub make: Make,
+    child: Child,
+    dir: Place,
     /// Where it listens.
     pub address: SocketAddr,
 }
@@ -58,14 +75,18 @@ pub struct Fed {
 impl Rival {
     /// Starts one; `None` if it is not installed.
     pub async fn start(make: Make) -> anyhow::Result<Option<Rival>> {
-        let dir = tempfile::tempdir()?;
+        Rival::start_in(make, Place::below(None, "")?).await
+    }
+
+    /// Like `start`, in a directory that may hold its data from an earlier run.
+    pub async fn start_in(make: Make, dir: Place) -> anyhow::Result<Option<Rival>> {
         std::fs::write(dir.path().join("prometheus.yml"), "")?;
         let address = free_address();
         let child = match spawn(make, dir.path(), address) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             child => child?,
         };
-        let rival = Rival { make, dir, address, child: Bound(child) };
+        let rival = Rival { make, dir, address, child };
         rival.ready().await?;
         Ok(Some(rival))
     }
@@ -98,12 +119,12 @@ impl Rival {
     pub async fn settled_bytes(&self) -> anyhow::Result<u64> {
         match self.make {
             Make::Prometheus => {
-                self.ask("POST", "/api/v1/admin/tsdb/snapshot?skip_head=false").await?;
+                self.ask("POST", "/api/v1/admin/tsdb/snapshot?skip_head=false")?;
                 bytes_of(&self.dir.path().join("data/snapshots"))
             }
             Make::VictoriaMetrics => {
-                self.ask("GET", "/internal/force_flush").await?;
-                self.ask("GET", "/internal/force_merge").await?;
+                self.ask("GET", "/internal/force_flush")?;
+                self.ask("GET", "/internal/force_merge")?;
                 tokio::time::timeout(SETTLED_MAX, self.merged()).await.context("the merge timed out")??;
                 bytes_of(&self.dir.path().join("data"))
             }
@@ -116,12 +137,7 @@ impl Rival {
             // The first tick is immediate, and a merge starts shortly after it is requested.
             look.tick().await;
             look.tick().await;
-            let text = self.ask("GET", "/metrics").await?;
-            let value = |name: &str| {
-                let line = text.lines().find(|line| line.starts_with(name));
-                line.and_then(|line| line.rsplit(' ').next()).unwrap_or("0").parse::<f64>().unwrap_or(0.0)
-            };
-            if value("vm_active_force_merges") == 0.0 {
+            if self.metric("vm_active_force_merges")? == 0.0 {
                 return Ok(());
             }
         }
@@ -133,12 +149,12 @@ impl Rival {
         if self.make == Make::VictoriaMetrics {
             tokio::time::sleep(WRITTEN_AFTER).await;
         }
-        self.child.0.kill()?;
-        self.child.0.wait()?;
+        self.child.kill()?;
+        self.child.wait()?;
         let begin = SystemClock.now().boot;
-        self.child.0 = spawn(self.make, self.dir.path(), self.address)?;
+        self.child = spawn(self.make, self.dir.path(), self.address)?;
         self.ready().await?;
-        let answer = self.ask("GET", query).await?;
+        let answer = self.ask("GET", query)?;
         let took = SystemClock.now().boot.since(begin);
         ensure!(answer.contains(expect), "after a restart {query} gives {answer}, not {expect}");
         Ok(took)
@@ -149,9 +165,16 @@ impl Rival {
         for (name, text) in files {
             std::fs::write(self.dir.path().join(name), text)?;
         }
-        let pid =
-            i32::try_from(self.child.0.id()).ok().and_then(Pid::from_raw).context("invalid process ID")?;
-        Ok(kill_process(pid, Signal::HUP)?)
+        Ok(kill_process(Pid::from_child(&self.child), Signal::HUP)?)
+    }
+
+    /// Stops it cleanly, so that its data can be reused.
+    pub async fn stop(mut self) -> anyhow::Result<()> {
+        kill_process(Pid::from_child(&self.child), Signal::TERM)?;
+        let make = self.make;
+        let status = tokio::task::spawn_blocking(move || self.child.wait()).await??;
+        ensure!(status.success(), "{make:?} ended with {status}");
+        Ok(())
     }
 
     async fn ready(&self) -> anyhow::Result<()> {
@@ -160,7 +183,7 @@ impl Rival {
             let mut look = tokio::time::interval(LOOK_EVERY);
             loop {
                 look.tick().await;
-                if self.ask("GET", path).await.is_ok() {
+                if self.ask("GET", path).is_ok() {
                     return;
                 }
             }
@@ -168,39 +191,42 @@ impl Rival {
         tokio::time::timeout(READY_MAX, ready).await.with_context(|| format!("{:?} is not ready", self.make))
     }
 
-    /// Sends an HTTP request.
-    pub async fn ask(&self, method: &str, path: &str) -> anyhow::Result<String> {
-        let mut stream = BufReader::new(TcpStream::connect(self.address)?);
-        let head = format!("{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: 0\r\n\r\n", self.address);
-        stream.get_mut().write_all(head.as_bytes())?;
-        let (status, body) = answer(&mut stream)?;
+    /// Sends a request without a body, which must succeed.
+    fn ask(&self, method: &str, path: &str) -> anyhow::Result<String> {
+        let mut connection = Connection::open(self.address, "")?;
+        let (status, body) =
+            if method == "GET" { connection.get(path)? } else { connection.post(path, "", &[])? };
         let body = String::from_utf8(body)?;
         ensure!(status / 100 == 2, "{path} returned {status}: {body}");
         Ok(body)
     }
 
+    /// The sum of its own series that start with `prefix`.
+    pub fn metric(&self, prefix: &str) -> anyhow::Result<f64> {
+        let page = self.ask("GET", "/metrics")?;
+        let lines = page.lines().filter(|line| line.starts_with(prefix));
+        Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
+    }
+
     /// CPU time since it started.
     pub fn cpu(&self) -> anyhow::Result<Duration> {
-        usage::cpu(self.child.0.id())
+        usage::cpu(self.child.id())
     }
 
     /// Resident memory.
     pub fn resident_bytes(&self) -> anyhow::Result<u64> {
-        usage::resident_bytes(self.child.0.id())
+        usage::resident_bytes(self.child.id())
     }
 }
 
-/// A program that ends when this is dropped.
-pub struct Bound(pub Child);
-
-impl Drop for Bound {
+impl Drop for Rival {
     fn drop(&mut self) {
-        self.0.kill().and_then(|()| self.0.wait()).ok();
+        self.child.kill().and_then(|()| self.child.wait()).ok();
     }
 }
 
 /// Starts a peer on a data directory.
-pub fn spawn(make: Make, dir: &Path, address: SocketAddr) -> std::io::Result<Child> {
+fn spawn(make: Make, dir: &Path, address: SocketAddr) -> std::io::Result<Child> {
     let data = dir.join("data");
     let mut command;
     match make {

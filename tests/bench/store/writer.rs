@@ -9,10 +9,11 @@ use quorate_common::model::session::AgentMessage;
 use quorate_common::model::time::{Now, WallTime};
 use quorate_common::rng::SystemRng;
 use quorate_tests::measure::node::{Node, node_id};
+use quorate_tsdb::{Append, Sample, Select};
 use quorate_tsdb::db::{Config, Db, FileNameRngs, Report, ReserveState, Running};
 use quorate_tsdb::latest::Live;
-use quorate_tsdb::{Append, Sample, Select};
 use rustix::time::{ClockId, clock_gettime};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -149,7 +150,7 @@ impl StoreWriter {
 
     /// All samples of one series of a node.
     pub fn series(&self, number: usize, matches: &dyn Fn(&SeriesSpec) -> bool) -> Vec<Sample> {
-        read(&self.store, number, matches, (WallTime(0), WallTime(i64::MAX)))
+        read(&self.store, number, matches, WallTime(0)..=WallTime(i64::MAX))
     }
 
     /// Ends the threads.
@@ -163,11 +164,11 @@ pub fn read(
     store: &Db,
     number: usize,
     matches: &dyn Fn(&SeriesSpec) -> bool,
-    (from, to): (WallTime, WallTime),
+    span: RangeInclusive<WallTime>,
 ) -> Vec<Sample> {
     let node = node_id(number);
     let found: Vec<_> = store.find(node, matches).into_iter().map(|(id, _)| id).take(1).collect();
-    store.samples(node, &found, from, to).into_iter().next().unwrap_or_default()
+    store.samples(node, &found, *span.start(), *span.end()).into_iter().next().unwrap_or_default()
 }
 
 /// A message's approximate size while it waits for the disk.

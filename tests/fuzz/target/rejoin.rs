@@ -14,12 +14,13 @@ use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::{certificates_from_pem, peer_identity};
 use quorate_identity::ca::Authority;
 use quorate_identity::generation::{KeyStatus, Keys, PresentedKey, grace};
-use quorate_identity::init::{Initialised, Options, init};
+use quorate_identity::init::{Initialised, init};
 use quorate_identity::registry::{Declaration, Registry, Subject};
 use quorate_limits::peer::Peer;
 use quorate_limits::{Limits, RejoinLimits};
 use quorate_proto::v1;
 use quorate_proto::v1::enrolment_service_server::EnrolmentService;
+use quorate_tests::credentials::init_options;
 use rcgen::{CertificateParams, DnType, KeyPair, SanType, SigningKey};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -60,12 +61,7 @@ static WORLD: LazyLock<World> = LazyLock::new(|| {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let (directory, shutdown) = (directory(), Shutdown::new());
     let (enrolment, key, chain_pem) = runtime.block_on(async {
-        let options = Options {
-            dir: directory.path().join("state"),
-            name: "agg".into(),
-            hosts: vec!["127.0.0.1".into()],
-            trust_domain: "quorate".into(),
-        };
+        let options = init_options(directory.path());
         let made = init(&options, SystemClock.now().wall).await.unwrap();
         let registry = Registry::open(&made.paths.registry, "quorate").await.unwrap();
         let enrolment = service(&made, &registry, &shutdown);

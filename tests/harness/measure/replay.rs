@@ -143,21 +143,33 @@ async fn stretch(from: Enrolled, server: &Server, shutdown: &Shutdown) -> anyhow
     let meter = Meter::start(address).await?;
     let (rounds, inbox) = mpsc::channel(ROUNDS_MAX);
     let (_, tls) = watch::channel(tls);
-    let (_, aggregators) = watch::channel([meter.address.clone()].into());
     let me = AgentInfo {
         epoch: Epoch { order: 1, nonce: u64::from(number) },
         boot_id: [number as u8; 16],
         interval_ms: 1000,
         facts: HostFacts { hostname: "host".to_owned(), ..HostFacts::default() },
     };
-    let sender = Sender {
+    let sender = sender(me, &meter.address, tls, inbox, shutdown)?;
+    shutdown.spawn("send", sender.run(shutdown.clone()));
+    Ok(Stretch { node, meter, tally, rounds, player })
+}
+
+/// The agent's sender, with the system clock and a spool in memory.
+pub fn sender(
+    me: AgentInfo,
+    address: &str,
+    tls: watch::Receiver<Arc<rustls::ClientConfig>>,
+    rounds: mpsc::Receiver<Round>,
+    shutdown: &Shutdown,
+) -> anyhow::Result<Sender> {
+    Ok(Sender {
         me,
-        aggregators,
+        aggregators: watch::channel([address.to_owned()].into()).1,
         tls: tls.clone(),
         // Outlasts any segment, so nothing is renewed.
         life: watch::channel(ValidityPeriod { begins: WallTime(0), ends: WallTime(i64::MAX) }).1,
         expired: Arc::default(),
-        rounds: inbox,
+        rounds,
         answerer: RequestHandler::new(tls, idle(shutdown)?, Default::default(), shutdown.clone()),
         spool: Spool::new(spool::Config::default()),
         keeper: None,
@@ -169,9 +181,7 @@ async fn stretch(from: Enrolled, server: &Server, shutdown: &Shutdown) -> anyhow
         was_live: false,
         pulse: Pulse::default(),
         standing: watch::channel(SendStatus::default()).0,
-    };
-    shutdown.spawn("send", sender.run(shutdown.clone()));
-    Ok(Stretch { node, meter, tally, rounds, player })
+    })
 }
 
 /// An idle sampler: the sender requires one, but it is never used.

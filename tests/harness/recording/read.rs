@@ -55,8 +55,10 @@ impl Reader {
     }
 
     fn tick(&mut self) -> anyhow::Result<Option<Tick>> {
-        let block = (self.blocks, self.at);
-        if self.next == self.open.len() && !self.unpack().with_context(|| place(block))? {
+        let (number, at) = (self.blocks, self.at);
+        if self.next == self.open.len()
+            && !self.unpack().with_context(|| format!("block {number} at byte {at}"))?
+        {
             return Ok(None);
         }
         let open = std::mem::take(&mut self.open);
@@ -176,10 +178,6 @@ impl Iterator for Reader {
         self.is_over = !matches!(tick, Some(Ok(_)));
         tick
     }
-}
-
-fn place((number, at): (u32, usize)) -> String {
-    format!("block {number} at byte {at}")
 }
 
 /// Ascending numbers, all below `end`.
