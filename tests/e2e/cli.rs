@@ -89,7 +89,8 @@ async fn targets_say_why_a_scrape_fails() {
     );
     let _agent = scraping::start_agent(&cluster, &programs!().agent, "n1", &config);
     let down = eventually("the target is down", async || {
-        let down = json(&cluster, &["targets", "--state", "DOWN", "--job", "web"]).await["targets"][0].take();
+        let down =
+            json(&cluster, &["targets", "--state", "DOWN", "--job", "web"]).await["targets"][0].clone();
         if down.is_null() { Err("none".to_owned()) } else { Ok(down) }
     })
     .await;

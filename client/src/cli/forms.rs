@@ -101,6 +101,11 @@ fn with_tip(mut error: Error, noun: &str, verb: &str, verbs: &[&str]) -> Error {
         None if verbs.contains(&"show") && !is_flag => {
             format!("`quorate {noun}` takes {}, as in `quorate {noun} show NAME`", verbs.join(", "))
         }
+        None if !is_flag
+            && FORMS.iter().any(|(nouns, verbs, _)| nouns.contains(&noun) && verbs.contains(&"show")) =>
+        {
+            format!("`quorate {noun}` takes list and show")
+        }
         None => return error,
     };
     if right.is_some() {
@@ -175,6 +180,7 @@ mod tests {
             ("silences expire 00ff", "`quorate silence end ID`"),
             ("checks add shop", "`quorate services add NAME URL`"),
             ("nodes db-1", "`quorate nodes show NAME`"),
+            ("cluster db", "`quorate cluster` takes list and show"),
             ("node n1 --liev", "'--live'"),
         ] {
             let error = parse(line).unwrap_err();
