@@ -52,8 +52,7 @@ impl Figure {
 
     /// Names the peer, if it was measured.
     pub fn peer(self, about: &'static str, value: impl Into<Option<f64>>) -> Figure {
-        let peer_value = value.into();
-        Figure { peer: peer_value.map(|_| about), peer_value, ..self }
+        self.best_peer(value.into().map(|value| (about, value)))
     }
 }
 

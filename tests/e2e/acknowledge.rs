@@ -1,6 +1,6 @@
 //! An alert's lifecycle as a user sees it: rule file, client, REST and state files.
 
-use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_proto::v1::{self};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{ask, get, post};
 use quorate_tests::programs;
@@ -45,8 +45,7 @@ async fn rule_file_alert_is_acknowledged_and_resolved() {
     let acked = client(&cluster, &["ack", id, "--message", "welcome", "--for", "2h"]).await;
     assert_eq!((&acked["state"], &acked["ack"]["ack_message"]), (&"acknowledged".into(), &"welcome".into()));
 
-    let token = Subject::Http(v1::HttpDeclaration { name: "tool".into(), role: v1::Role::Operator.into() });
-    let (address, token) = (&cluster.ports.http, cluster.token(token).await.token);
+    let (address, token) = (&cluster.ports.http, cluster.http_token("tool", v1::Role::Operator).await.token);
     let path = format!("/api/v1/alerts/{id}");
     let detail = get(address, &path, &token).await.json();
     assert_eq!(detail["data"]["ack"]["auto_ack"], false, "{detail}");

@@ -1,6 +1,6 @@
 //! A bad rule affects no other rule, and `quorate rules` reports its error.
 
-use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_proto::v1::{self};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{get, post};
 use quorate_tests::programs;
@@ -16,8 +16,7 @@ async fn client(cluster: &Cluster, args: &[&str]) -> Value {
 #[tokio::test]
 async fn bad_rules_are_contained_and_reported() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
-    let token = Subject::Http(v1::HttpDeclaration { name: "tool".into(), role: v1::Role::Operator.into() });
-    let (address, token) = (&cluster.ports.http, cluster.token(token).await.token);
+    let (address, token) = (&cluster.ports.http, cluster.http_token("tool", v1::Role::Operator).await.token);
     let grows = r#"{{$a := "xxxxxxxx"}}"#.to_owned() + &"{{$a := print $a $a}}".repeat(24) + "{{len $a}}";
     for rule in [
         json!({"name": "Grows", "expr": "vector(1)", "interval": "1s", "annotations": {"summary": grows}}),

@@ -1,8 +1,7 @@
 //! `quorate top` in tmux, against real processes.
 
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_proto::v1::create_token_request::Subject;
-use quorate_proto::v1::{HttpDeclaration, Role};
+use quorate_proto::v1::Role;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::credentials::Files;
 use quorate_tests::scraping::PrometheusApi;
@@ -116,8 +115,7 @@ async fn push(cluster: &Cluster, token: &str, lines: &[&str]) {
 
 /// Follows and searches the lines of n3, and leaves the search at that node. Returns a token for pushing more.
 async fn search_logs(cluster: &Cluster, admin: &Terminal) -> String {
-    let pusher = Subject::Http(HttpDeclaration { name: "pusher".into(), role: Role::Operator.into() });
-    let token = cluster.token(pusher).await.token;
+    let token = cluster.http_token("pusher", Role::Operator).await.token;
     push(cluster, &token, &["level=error disk \u{1b}[2Jfailed", "level=info all is well"]).await;
     admin.shows(&[r"[ERROR] n3 db level=error disk \u{1b}[2Jfailed", "all is well"]).await;
     admin.enter("/| logfmt | level=\"error\"");

@@ -1,34 +1,23 @@
 //! The export of samples to a real VictoriaMetrics, across crashes of both sides.
 
-use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_proto::v1::{self};
 use quorate_tests::cluster::Cluster;
+use quorate_tests::connection::Connection;
 use quorate_tests::programs;
+use quorate_tests::remote_write::{compress, encode_labels, put_series};
 use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::victoria::{Labels, Victoria};
 use quorate_tests::wait::eventually;
 use rustix::process::Signal;
 use serde_json::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Remote-writes one sample of `late_write` to the aggregator.
 async fn write_late(cluster: &Cluster, at_ms: u64) {
-    let field = |number: u8, bytes: &[u8]| [&[number << 3 | 2, bytes.len() as u8], bytes].concat();
-    let mut sample = [&[9][..], &7_f64.to_le_bytes(), &[16]].concat();
-    prost::encoding::encode_varint(at_ms, &mut sample);
-    let name = [field(1, b"__name__"), field(2, b"late_write")].concat();
-    let request = field(1, &[field(1, &name), field(2, &sample)].concat());
-    let body = snap::raw::Encoder::new().compress_vec(&request).unwrap();
-    let writer = v1::HttpDeclaration { name: "writer".into(), role: v1::Role::Operator.into() };
-    let (token, address) = (cluster.token(Subject::Http(writer)).await.token, &cluster.ports.http);
-    let head = format!(
-        "POST /api/v1/write HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}\r\nContent-Encoding: snappy\r\n\
-         Content-Type: application/x-protobuf\r\nContent-Length: {}\r\n\r\n",
-        body.len()
-    );
-    let (mut stream, mut answer) = (tokio::net::TcpStream::connect(address).await.unwrap(), String::new());
-    stream.write_all(&[head.as_bytes(), &body].concat()).await.unwrap();
-    stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.contains(" 204 "), "{answer}");
+    let (mut request, labels) = (Vec::new(), encode_labels([("__name__", "late_write")].into_iter()));
+    put_series(&mut request, &labels, [(at_ms.cast_signed(), 7.0)].into_iter());
+    let token = cluster.http_token("writer", v1::Role::Operator).await.token;
+    let mut connection = Connection::open(cluster.ports.http.parse().unwrap(), &token).unwrap();
+    assert_eq!(connection.remote_write(&compress(&request)).unwrap(), 204);
 }
 
 /// Every sample of a local range query, with the labels that it must have in the remote store.

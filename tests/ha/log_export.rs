@@ -2,7 +2,7 @@
 
 use prost::Message;
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_proto::v1::{self};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::scraping::PrometheusApi;
@@ -73,8 +73,7 @@ async fn until_loki(loki: &watch::Sender<Loki>, what: &str, holds: impl Fn(&Loki
 }
 
 async fn operator(cluster: &Cluster) -> String {
-    let operator = v1::HttpDeclaration { name: "shipper".into(), role: v1::Role::Operator.into() };
-    cluster.token(Subject::Http(operator)).await.token
+    cluster.http_token("shipper", v1::Role::Operator).await.token
 }
 
 /// Pushes lines that are some hours old.

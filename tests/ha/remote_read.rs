@@ -30,10 +30,7 @@ fn config(store: &str) -> String {
 
 /// The whole response.
 async fn get(api: &PrometheusApi, path: &str, parameters: &[(&str, &str)]) -> Value {
-    let escape = |text: &str| text.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>();
-    let form: Vec<String> =
-        parameters.iter().map(|(name, value)| format!("{name}={}", escape(value))).collect();
-    http::get(&api.address, &format!("/api/v1/{path}?{}", form.join("&")), &api.token).await.json()
+    http::get(&api.address, &format!("/api/v1/{path}?{}", http::form(parameters)), &api.token).await.json()
 }
 
 /// The answers of every API about the ten seconds up to `end`.

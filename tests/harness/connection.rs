@@ -72,8 +72,12 @@ fn response(stream: &mut impl BufRead) -> anyhow::Result<(u16, Vec<u8>)> {
     if is_chunked {
         return Ok((status, chunks(stream)?));
     }
-    let mut body = vec![0; length];
-    stream.read_exact(&mut body)?;
+    // It grows as a chunked body does, so that neither framing costs a timed query less.
+    let mut body = Vec::new();
+    ensure!(
+        stream.take(length as u64).read_to_end(&mut body)? == length,
+        "the connection closed within the body"
+    );
     Ok((status, body))
 }
 

@@ -158,8 +158,7 @@ async fn a_push_of_millions_of_empty_items_is_refused() {
     let mut empty_entries = vec![0x0a];
     prost::encoding::encode_varint(4 << 20, &mut empty_entries);
     empty_entries.extend([0x12, 0].repeat(2 << 20));
-    let protobuf =
-        |body: Vec<u8>| ("application/x-protobuf", snap::raw::Encoder::new().compress_vec(&body).unwrap());
+    let protobuf = |body: Vec<u8>| ("application/x-protobuf", quorate_tests::remote_write::compress(&body));
     let json = format!(r#"{{"streams":[{{"stream":{{"a":"b"}},"values":[{}0]}}]}}"#, "0,".repeat(1 << 20));
     for (kind, body) in [protobuf(empty_streams), protobuf(empty_entries), ("application/json", json.into())]
     {

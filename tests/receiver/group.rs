@@ -1,7 +1,6 @@
 //! Compares the webhook bodies of a real aggregator and a real Alertmanager for the same alerts.
 
 use quorate_proto::v1;
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::post;
 use quorate_tests::programs;
@@ -49,8 +48,7 @@ async fn a_webhook_gets_the_same_groups_as_from_alertmanager() {
     );
     let alertmanager = Server::alertmanager(dir.path(), &config).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&ours.receiver())).await;
-    let sender = v1::HttpDeclaration { name: "prometheus".into(), role: v1::Role::Operator.into() };
-    let token = cluster.token(Subject::Http(sender)).await.token;
+    let token = cluster.http_token("prometheus", v1::Role::Operator).await.token;
     let (theirs_at, end) = (alertmanager.address.to_string(), Some("2020-01-01T00:01:00Z"));
 
     for (step, (instance, end)) in

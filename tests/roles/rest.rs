@@ -1,7 +1,6 @@
 //! The REST routes for nodes, receivers, tokens and users: who may call them, and whose tokens they create.
 
 use quorate_proto::v1::admin_service_client::AdminServiceClient;
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::{self, Role};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::request;
@@ -57,8 +56,7 @@ async fn each_route_requires_its_role() {
     let cluster = Cluster::start(programs!()).await;
     let mut callers = vec![(None, "qrt_unknown".to_owned())];
     for (rank, role) in ROLES.into_iter().enumerate() {
-        let http = v1::HttpDeclaration { name: format!("script{rank}"), role: role.into() };
-        callers.push((Some(rank), cluster.token(Subject::Http(http)).await.token));
+        callers.push((Some(rank), cluster.http_token(&format!("script{rank}"), role).await.token));
         callers.push((Some(rank), log_in(&cluster, &format!("user{rank}"), role).await));
     }
     for (line, body, least, status) in ROUTES {

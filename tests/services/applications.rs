@@ -82,8 +82,7 @@ async fn until_equal<T: Debug + PartialEq<E>, E: Debug>(expect: E, read: impl As
 }
 
 async fn viewer(cluster: &Cluster) -> String {
-    let declaration = v1::HttpDeclaration { name: "viewer".into(), role: v1::Role::Viewer.into() };
-    cluster.token(v1::create_token_request::Subject::Http(declaration)).await.token
+    cluster.http_token("viewer", v1::Role::Viewer).await.token
 }
 
 /// The sorted values of an instant query.

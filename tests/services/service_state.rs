@@ -1,7 +1,6 @@
 //! Services on the aggregator: paging without a rule, k of n, heartbeats, and checks from the API.
 
 use quorate_proto::v1::check_service_client::CheckServiceClient;
-use quorate_proto::v1::create_token_request::Subject;
 use quorate_proto::v1::live_service_client::LiveServiceClient;
 use quorate_proto::v1::watch_topics_response::Update;
 use quorate_proto::v1::{self, Liveness, MemberRole, ServiceStatus};
@@ -55,8 +54,7 @@ pub async fn server(status: u16) -> (Sink, Arc<AtomicU16>) {
 }
 
 async fn api_token(cluster: &Cluster, role: v1::Role) -> String {
-    let declaration = v1::HttpDeclaration { name: role.as_str_name().to_lowercase(), role: role.into() };
-    cluster.token(Subject::Http(declaration)).await.token
+    cluster.http_token(&role.as_str_name().to_lowercase(), role).await.token
 }
 
 pub async fn cli(cluster: &Cluster, line: &str) -> String {

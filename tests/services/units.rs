@@ -197,8 +197,7 @@ async fn series_follow_units_a_reload_and_a_hung_bus() {
     let args = ["run".as_ref(), "--dir".as_ref(), dir.as_os_str(), "--config".as_ref(), config.as_os_str()];
     let agent = Process::start(cluster.dir(), "n1", &programs!().agent, &args);
 
-    let viewer = v1::HttpDeclaration { name: "tool".into(), role: v1::Role::Viewer.into() };
-    let token = cluster.token(v1::create_token_request::Subject::Http(viewer)).await.token;
+    let token = cluster.http_token("tool", v1::Role::Viewer).await.token;
     let expect = async |query: &str| {
         let form = ("application/x-www-form-urlencoded", &*format!("query={query}"));
         let result = async || post(&cluster.ports.http, "/api/v1/query", &token, form).await.json();

@@ -1,7 +1,7 @@
 //! Two shards on one PostgreSQL: `default`, and `east` with the cluster `db`.
 
 use quorate_db::testing::TestServer;
-use quorate_proto::v1::{self, create_token_request::Subject};
+use quorate_proto::v1::{self};
 use quorate_tests::cluster::{Cluster, Ports};
 use quorate_tests::http::{self, Answer};
 use quorate_tests::pair::{Peer, until_leading};
@@ -46,8 +46,7 @@ impl Fleet {
         let variables = [("DATABASE_URL", &*url)];
         // The ports are known only after the first start.
         let main = Cluster::start_with(programs!(), &variables).await;
-        let operator = v1::HttpDeclaration { name: "robot".into(), role: v1::Role::Operator.into() };
-        let token = main.token(Subject::Http(operator)).await.token;
+        let token = main.http_token("robot", v1::Role::Operator).await.token;
         let east_host = Peer::provision(&main, "east").await;
         main.configure(&(config(&main, &east_host, "default", "db") + &sections));
         let main = main.restart_aggregator().await;

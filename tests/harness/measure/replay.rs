@@ -185,7 +185,7 @@ pub fn sender(
 }
 
 /// An idle sampler: the sender requires one, but it is never used.
-pub fn idle(shutdown: &Shutdown) -> anyhow::Result<sample::Sampling> {
+fn idle(shutdown: &Shutdown) -> anyhow::Result<sample::Sampling> {
     let disabled = sample::collectors(&sample::Config::default(), Path::new("/"));
     let disabled = disabled.iter().map(|one| one.name().to_owned()).collect();
     let config = sample::Config { interval_ms: 60_000, disabled, ..sample::Config::default() };
