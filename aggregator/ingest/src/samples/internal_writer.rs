@@ -112,6 +112,10 @@ impl Sources {
         let now: HashSet<SeriesSpec> = messages.iter().map(|incoming| incoming.spec.clone()).collect();
         let ended = before.into_iter().filter(|spec| !now.contains(spec)).map(|spec| one(spec, STALE));
         let whole = messages.into_iter().chain(ended).collect();
+        if now.is_empty() {
+            let oldest_ms = at.as_millis().saturating_sub(CROWDED_MS_MAX);
+            self.0.retain(|_, (at_ms, series)| !series.is_empty() || *at_ms > oldest_ms);
+        }
         self.0.insert(source, (at.as_millis(), now));
         whole
     }
