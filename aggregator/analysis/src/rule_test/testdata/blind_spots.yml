@@ -139,5 +139,5 @@ tests:
             exp_annotations:
               summary: Scrape job app on the aggregator has a configuration error
               description: >-
-                The job or some of its targets are not scraped as configured. `/api/v1/targets` and the scraper's log
+                The job or some of its targets are not scraped as configured. `quorate targets` and the scraper's log
                 show the error.

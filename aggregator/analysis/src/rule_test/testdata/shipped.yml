@@ -414,7 +414,7 @@ tests:
           - exp_labels: {job: app, instance: "a:80", node: n1, severity: critical}
             exp_annotations:
               summary: "Target a:80 of job app cannot be scraped from n1"
-              description: "Rules on its metrics cannot fire. `/api/v1/targets` and the scraper's log show the error."
+              description: "Rules on its metrics cannot fire. `quorate targets` and the scraper's log show the error."
       - {eval_time: 4m, alertname: TargetDown}
   # A standby that restarts is not missing.
   - interval: 1m
