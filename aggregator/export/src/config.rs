@@ -52,10 +52,13 @@ pub struct Destination {
     /// The URL that receives the data. If it is empty, nothing is exported.
     pub url: SecretText,
     /// Basic authentication: `username`, and `password` or `password_file`.
+    #[serde(deserialize_with = "quorate_fetch::shape::basic_auth")]
     pub basic_auth: BasicAuth,
     /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
+    #[serde(deserialize_with = "quorate_fetch::shape::authorization")]
     pub authorization: Authorization,
     /// More request headers, such as `X-Scope-OrgID`.
+    #[serde(deserialize_with = "quorate_fetch::shape::headers")]
     pub headers: BTreeMap<String, SecretText>,
     /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
     pub tls_config: TlsOptions,
@@ -158,10 +161,16 @@ pub(crate) fn named(section: &str, problems: Vec<Problem>) -> Vec<(String, Strin
 /// Validates a destination's HTTP options.
 pub(crate) fn settings(http: &HttpConfig) -> Result<Arc<HttpSettings>, Problem> {
     let http = without_empty_tables(http);
-    http.settings().map(Arc::new).map_err(|(key, problem)| match key.split_once('.') {
-        Some((table, key)) => (table, format!("`{key}` {problem}")),
-        None if key == "basic_auth" && http.authorization.is_some() => ("authorization", problem),
-        None => (key, problem),
+    // Released configurations may rely on the lenient rules for these keys.
+    let mut added = http.clone();
+    added.authorization = None;
+    added.basic_auth.take_if(|table| table.username_file.as_os_str().is_empty());
+    added.strict_settings().and_then(|_| http.settings()).map(Arc::new).map_err(|(key, problem)| {
+        match key.split_once('.') {
+            Some((table, key)) => (table, format!("`{key}` {problem}")),
+            None if key == "basic_auth" && http.authorization.is_some() => ("authorization", problem),
+            None => (key, problem),
+        }
     })
 }
 
@@ -213,7 +222,8 @@ impl Destination {
 
     pub(crate) fn problems(&self, http: &HttpConfig) -> Vec<Problem> {
         let url = self.parse_url().err().filter(|_| self.is_enabled());
-        let all = [url, self.header_map().err(), settings(http).err(), self.check_labels().err()];
+        let client = settings(http).err().or_else(|| self.replaced_header(http));
+        let all = [url, self.header_map().err(), client, self.check_labels().err()];
         let periods = [
             ("remote_timeout", self.remote_timeout, 100, 600_000),
             ("batch_send_deadline", self.batch_send_deadline, 100, 60_000),
@@ -241,6 +251,16 @@ impl Destination {
             Ok((parsed, HeaderValue::from_str(value.expose()).map_err(invalid)?))
         };
         self.headers.iter().map(header).collect()
+    }
+
+    /// A header that `http_headers` would silently replace.
+    fn replaced_header(&self, http: &HttpConfig) -> Option<Problem> {
+        let mut taken = self.headers.keys().map(String::as_str).chain(RESERVED_HEADERS);
+        let name = taken.find(|name| http.has_header(name))?;
+        Some((
+            "http_headers",
+            format!("remove the header {name:?}, which the protocol or another key already sets"),
+        ))
     }
 
     fn check_labels(&self) -> Result<(), Problem> {
@@ -305,5 +325,37 @@ mod tests {
         assert_eq!(config.file_problems()[0].0, "export.samples.authorization");
         std::fs::write(dir.path().join("token"), "abc\n").unwrap();
         assert_eq!(config.file_problems(), []);
+    }
+
+    #[test]
+    fn only_added_keys_are_validated_strictly() {
+        let header = |name: &str| json!({"http_headers": {name: {"values": ["a"]}}});
+        for (http, expect) in [
+            (json!({"basic_auth": {"username": "a", "username_file": "/f"}}), Some("basic_auth")),
+            (json!({"bearer_token": ""}), Some("bearer_token")),
+            (header("Proxy-Authorization"), Some("http_headers")),
+            (header("X-Prometheus-Remote-Write-Version"), Some("http_headers")),
+            (header("x-team"), Some("http_headers")),
+            (header("X-Other"), None),
+            (json!({"basic_auth": {"username": "a:b"}}), None),
+            (json!({"authorization": {"type": "Basic", "credentials": ""}}), None),
+        ] {
+            let samples = config(json!({"headers": {"X-Team": "ops"}})).samples;
+            let problems = samples.problems(&serde_json::from_value(http.clone()).unwrap());
+            assert_eq!(problems.first().map(|(key, _)| *key), expect, "{http}");
+        }
+    }
+
+    #[test]
+    fn a_secret_of_the_wrong_shape_is_not_quoted() {
+        for key in ["basic_auth", "authorization", "headers"] {
+            let section = json!({key: "hunter2"});
+            let errors = [
+                serde_json::from_value::<Destination>(section.clone()).unwrap_err(),
+                serde_json::from_value::<LogDestination>(section.clone()).unwrap_err(),
+                serde_json::from_value::<crate::remote_read::RemoteRead>(section).unwrap_err(),
+            ];
+            assert!(!format!("{errors:?}").contains("hunter2"), "{errors:?}");
+        }
     }
 }

@@ -38,10 +38,13 @@ pub struct RemoteRead {
     /// `http://victoria-metrics:8428`. If it is empty, queries read only the local history.
     pub url: SecretText,
     /// Basic authentication: `username`, and `password` or `password_file`.
+    #[serde(deserialize_with = "quorate_fetch::shape::basic_auth")]
     pub basic_auth: BasicAuth,
     /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
+    #[serde(deserialize_with = "quorate_fetch::shape::authorization")]
     pub authorization: Authorization,
     /// More request headers, such as `X-Scope-OrgID`.
+    #[serde(deserialize_with = "quorate_fetch::shape::headers")]
     pub headers: BTreeMap<String, SecretText>,
     /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
     pub tls_config: TlsOptions,

@@ -58,9 +58,14 @@ impl AllowList {
         self.for_port(port).any(|hosts| matches!(hosts, Hosts::Network(_)) || hosts.has_name(host))
     }
 
-    /// Whether an entry covers `host` by its name, wherever that leads.
+    /// Whether an entry covers `host` by its name, at least for addresses that are not local to a host.
     pub(crate) fn allows_name(&self, host: &str, port: u16) -> bool {
         self.for_port(port).any(|hosts| hosts.has_name(host))
+    }
+
+    /// Whether `host` is allowed wherever it leads.
+    pub(crate) fn trusts_name(&self, host: &str, port: u16) -> bool {
+        self.for_port(port).any(|hosts| !matches!(hosts, Hosts::Suffix(_)) && hosts.has_name(host))
     }
 
     fn for_port(&self, port: u16) -> impl Iterator<Item = &Hosts> {

@@ -120,12 +120,25 @@ impl Credential {
             Credential::File(path) => Ok(String::from_utf8_lossy(&read_file(path)?).trim().into()),
         }
     }
+
+    /// As [`Credential::read`], but keeps bytes that are not UTF-8.
+    fn bytes(&self) -> Result<Vec<u8>, FetchError> {
+        let Credential::File(path) = self else { return Ok(self.read()?.0.into_bytes()) };
+        let bytes = read_file(path)?;
+        Ok(std::str::from_utf8(&bytes).map_or(bytes.trim_ascii(), |text| text.trim().as_bytes()).to_vec())
+    }
 }
 
 impl Auth {
     /// Bearer authentication.
     pub fn bearer(credentials: Credential) -> Auth {
         Auth::Token { scheme: "Bearer".to_owned(), credentials }
+    }
+
+    /// Basic authentication with credentials that need not be UTF-8.
+    pub fn basic(username: &[u8], password: &[u8]) -> Auth {
+        let credentials = Credential::Text(STANDARD.encode([username, b":", password].concat()).into());
+        Auth::Token { scheme: "Basic".to_owned(), credentials }
     }
 
     /// The value of the `Authorization` header for a request to `url`.
@@ -136,19 +149,13 @@ impl Auth {
         if *self != Auth::None || url.username().is_empty() && url.password().is_none() {
             return self.value();
         }
-        let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-        let credentials =
-            Credential::Text(STANDARD.encode(percent_decode_str(&pair).collect::<Vec<u8>>()).into());
-        Auth::Token { scheme: "Basic".to_owned(), credentials }.value()
+        Auth::of_url(url).value()
     }
 
-    pub(crate) fn credential_mut(&mut self) -> Option<&mut Credential> {
-        match self {
-            Auth::None => None,
-            Auth::Basic { password: credential, .. } | Auth::Token { credentials: credential, .. } => {
-                Some(credential)
-            }
-        }
+    /// Basic authentication with the percent-encoded user name and password of a URL.
+    pub(crate) fn of_url(url: &Url) -> Auth {
+        let decode = |text: &str| percent_decode_str(text).collect::<Vec<u8>>();
+        Auth::basic(&decode(url.username()), &decode(url.password().unwrap_or_default()))
     }
 
     /// The value of the header, regardless of a URL.
@@ -159,7 +166,7 @@ impl Auth {
         let text = match self {
             Auth::None => return Ok(None),
             Auth::Basic { username, password } => {
-                format!("Basic {}", STANDARD.encode(format!("{username}:{}", password.read()?.expose())))
+                return Auth::basic(username.as_bytes(), &password.bytes()?).value();
             }
             Auth::Token { scheme, credentials } => format!("{scheme} {}", credentials.read()?.expose()),
         };

@@ -18,14 +18,19 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::model::time::BootTime;
 use quorate_common::net::{Pending, Stream};
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpStream;
 use url::Url;
 
 const REDIRECTS_MAX: u32 = 10;
+/// How often a client that keeps its connection looks for renewed TLS files.
+pub(crate) const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The request headers that may follow a redirect to another origin.
 const PUBLIC_HEADERS: [HeaderName; 4] =
     [header::ACCEPT, header::ACCEPT_LANGUAGE, header::CONTENT_TYPE, header::USER_AGENT];
@@ -67,15 +72,11 @@ pub struct HttpClient {
     dialer: Dialer,
     options: HttpOptions,
     settings: Option<Arc<HttpSettings>>,
-    idle: Option<(Idle, Connection)>,
-}
-
-/// What an idle connection may be reused for.
-pub(crate) struct Idle {
-    /// A URL of its origin.
-    url: Url,
-    /// The TLS files before it was opened. A renewed one needs a new handshake.
+    /// With a URL of its origin.
+    idle: Option<(Url, Connection)>,
+    /// The TLS files before the connection was opened.
     stamps: Stamps,
+    stamps_checked: Option<BootTime>,
 }
 
 /// Opens a connection within the dialer's allow list, and records its phases.
@@ -115,7 +116,14 @@ impl Request {
 impl HttpClient {
     /// A client. It connects on its first request.
     pub fn new(dialer: Dialer, options: HttpOptions) -> HttpClient {
-        HttpClient { dialer, options, settings: None, idle: None }
+        HttpClient {
+            dialer,
+            options,
+            settings: None,
+            idle: None,
+            stamps: Stamps::new(),
+            stamps_checked: None,
+        }
     }
 
     /// Applies authentication, headers and proxies to all requests. They take precedence over a request's own.
@@ -134,8 +142,9 @@ impl HttpClient {
         trace: &'a mut Trace,
     ) -> Result<Response<'a>, FetchError> {
         let mut hop = Hop { url: Cow::Borrowed(&request.url), is_get: false };
-        let stamps = if self.options.keep_alive { self.options.tls.stamps() } else { Stamps::new() };
-        self.idle.take_if(|(idle, _)| idle.stamps != stamps);
+        if self.options.keep_alive {
+            self.close_if_renewed();
+        }
         loop {
             let exchanged = self.exchange(request, &hop, trace).await;
             let (connection, response) = exchanged.map_err(|error| match trace.redirects {
@@ -147,10 +156,7 @@ impl HttpClient {
             })?;
             let Some(url) = self.redirect(&hop.url, &response, trace)? else {
                 trace.enter(Phase::Transfer);
-                let idle = self
-                    .options
-                    .keep_alive
-                    .then(|| (&mut self.idle, Idle { url: hop.url.into_owned(), stamps }));
+                let idle = self.options.keep_alive.then(|| (&mut self.idle, hop.url.into_owned()));
                 return Ok(Response::new(response, connection, idle, &self.options, trace));
             };
             let keeps_method = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT];
@@ -160,13 +166,27 @@ impl HttpClient {
         }
     }
 
+    /// Renewed TLS files need a new handshake. While they are unusable, as between the replacement of a certificate
+    /// and that of its key, the connection stays open.
+    fn close_if_renewed(&mut self) {
+        let now = SystemClock.now().boot;
+        if self.stamps_checked.is_some_and(|at| now.since(at) < TLS_CHECK_INTERVAL) {
+            return;
+        }
+        self.stamps_checked = Some(now);
+        let stamps = self.options.tls.stamps();
+        if stamps != self.stamps && (self.idle.is_none() || self.options.tls.verify_files().is_ok()) {
+            (self.idle, self.stamps) = (None, stamps);
+        }
+    }
+
     async fn exchange(
         &mut self,
         request: &Request,
         hop: &Hop<'_>,
         trace: &mut Trace,
     ) -> Result<(Connection, http::Response<Incoming>), FetchError> {
-        let idle = self.idle.take_if(|(idle, _)| is_same_origin(&idle.url, &hop.url));
+        let idle = self.idle.take_if(|(url, _)| is_same_origin(url, &hop.url));
         let (target, settings) = (Target::from(&*hop.url), self.settings.clone());
         let route =
             settings.as_ref().map_or(Ok(Route::direct(&target)), |settings| settings.route(&target))?;

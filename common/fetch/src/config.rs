@@ -12,14 +12,17 @@ use std::path::{Path, PathBuf};
 #[non_exhaustive]
 pub struct HttpConfig {
     /// Basic authentication: a table with `username` or `username_file`, and `password` or `password_file`.
+    #[serde(deserialize_with = "crate::shape::basic_auth")]
     pub basic_auth: Option<BasicAuth>,
     /// The `Authorization` header: a table with `credentials` or `credentials_file`, and `type` (default `Bearer`).
+    #[serde(deserialize_with = "crate::shape::authorization")]
     pub authorization: Option<Authorization>,
     /// Short for `authorization.credentials`.
     pub bearer_token: Option<SecretText>,
     /// Short for `authorization.credentials_file`.
     pub bearer_token_file: PathBuf,
     /// Additional request headers by name, each a table with lists of `values`, `secrets` or `files`.
+    #[serde(deserialize_with = "crate::shape::http_headers")]
     pub http_headers: BTreeMap<String, Header>,
     /// An HTTP or HTTPS proxy, such as `http://user:password@proxy:3128`; empty for none.
     pub proxy_url: SecretText,
@@ -30,6 +33,7 @@ pub struct HttpConfig {
     /// Whether to take the proxy from `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
     pub proxy_from_environment: bool,
     /// Headers for the proxy's CONNECT request by name, each a list of values.
+    #[serde(deserialize_with = "crate::shape::proxy_connect_header")]
     pub proxy_connect_header: BTreeMap<String, Vec<SecretText>>,
     /// TLS options: `ca_file`, `cert_file`, `key_file`, `server_name`, `insecure_skip_verify`, `min_version` and
     /// `max_version`.
@@ -81,6 +85,11 @@ impl HttpConfig {
     /// Whether it sets the `Authorization` header.
     pub fn authenticates(&self) -> bool {
         self.basic_auth.is_some() || self.authorization.is_some() || self.has_bearer_token()
+    }
+
+    /// Whether `http_headers` has this name, in any case.
+    pub fn has_header(&self, name: &str) -> bool {
+        self.http_headers.keys().any(|key| key.eq_ignore_ascii_case(name))
     }
 
     pub(crate) fn has_bearer_token(&self) -> bool {

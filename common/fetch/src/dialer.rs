@@ -75,13 +75,22 @@ impl Dialer {
         Ok(addresses)
     }
 
-    /// Checks a host that a proxy will contact. A name is resolved only if no entry allows it, because a network that
-    /// needs a proxy often has no public DNS.
+    /// Checks a host that a proxy will contact. The proxy chooses among its addresses, so all must be allowed.
     pub(crate) async fn admit(&self, host: &str, port: u16, trace: &mut Trace) -> Result<(), FetchError> {
-        if self.0.as_ref().is_some_and(|allow| !allow.allows_name(host, port)) {
-            self.resolve(host, port, trace).await?;
+        let Some(allow) = self.0.as_ref().filter(|allow| !allow.trusts_name(host, port)) else {
+            return Ok(());
+        };
+        trace.enter(Phase::Resolve);
+        if !allow.may_allow(host, port) {
+            return Err(not_allowed(host, port, None));
         }
-        Ok(())
+        let addresses = match look_up(host).await {
+            // A network that needs a proxy often has no public DNS.
+            Err(_) if allow.allows_name(host, port) => return Ok(()),
+            found => found?,
+        };
+        let denied = addresses.iter().map(SocketAddr::ip).find(|ip| !allow.allows(host, (*ip, port).into()));
+        denied.map_or(Ok(()), |ip| Err(not_allowed(host, port, Some(ip))))
     }
 
     /// Opens a TCP connection, and leaves the trace in [`Phase::Processing`].
@@ -155,4 +164,41 @@ fn not_allowed(host: &str, port: u16, ip: Option<IpAddr>) -> FetchError {
     let message =
         format!("{target} is not allowed: add it to `remote_checks.allow` in the agent's configuration");
     FetchError::new(reason::NOT_ALLOWED, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn every_address_behind_a_proxy_must_be_allowed() {
+        for (entry, second, is_allowed) in [
+            ("*.test", "192.0.2.2", true),
+            ("*.test", "127.0.0.1", false),
+            ("*.test", "fe80::1", false),
+            ("192.0.2.0/24:80", "192.0.2.2", true),
+            ("192.0.2.0/24", "127.0.0.1", false),
+            ("two.test", "127.0.0.1", true),
+            ("*", "127.0.0.1", true),
+        ] {
+            let addresses = ["192.0.2.1", second].map(|ip| SocketAddr::new(ip.parse().unwrap(), 0));
+            cache().insert("two.test".to_owned(), (SystemClock.now().boot, addresses.into()));
+            let dialer = Dialer::restricted(AllowList::parse([entry]).unwrap());
+            let found = dialer.admit("two.test", 80, &mut Trace::default()).await;
+            assert_eq!(found.is_ok(), is_allowed, "{entry} {second}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_name_entry_admits_a_name_that_does_not_resolve() {
+        // The lookup rejects this name without a query.
+        let host = "a\0.test";
+        for (entry, expect) in [("*.test", Ok(())), ("192.0.2.0/24", Err(reason::DNS))] {
+            let dialer = Dialer::restricted(AllowList::parse([entry]).unwrap());
+            assert_eq!(
+                dialer.admit(host, 80, &mut Trace::default()).await.map_err(|error| error.reason),
+                expect
+            );
+        }
+    }
 }

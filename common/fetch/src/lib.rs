@@ -21,6 +21,7 @@ mod proxy;
 mod response;
 mod route;
 mod settings;
+pub mod shape;
 mod target;
 #[cfg(test)]
 mod tests;

@@ -46,13 +46,10 @@ impl Proxy {
         if parsed.path() != "/" || parsed.query().is_some() || parsed.fragment().is_some() {
             return Err(FORM);
         }
-        let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let username = decode(parsed.username());
+        let username = percent_decode_str(parsed.username()).decode_utf8_lossy().into_owned();
         let auth = match (parsed.password(), password_file.as_os_str().is_empty()) {
             (None, true) if username.is_empty() => Auth::None,
-            (text, true) => {
-                Auth::Basic { username, password: Credential::Text(decode(text.unwrap_or_default()).into()) }
-            }
+            (_, true) => Auth::of_url(&parsed),
             (None, false) if !username.is_empty() => {
                 Auth::Basic { username, password: Credential::File(password_file.to_owned()) }
             }
@@ -179,6 +176,7 @@ mod tests {
     fn credentials_are_decoded_and_hidden() {
         let proxy = parse("http://ann:p%40ss@[::1]:3128/").unwrap();
         assert_eq!(proxy.auth.value().unwrap().unwrap(), "Basic YW5uOnBAc3M=");
+        assert_eq!(parse("%E4:%FF@p").unwrap().auth.value().unwrap().unwrap(), "Basic 5Dr/");
         assert_eq!(proxy.url.authority, "[::1]:3128");
         assert!(["YW5u", "p@ss"].iter().all(|secret| !format!("{proxy:?}").contains(secret)));
         for text in ["http://ann:12#x@p", "http://ann:12/x@p", "http://", "http://p:x"] {

@@ -1,6 +1,6 @@
 //! An HTTP response whose body is read in chunks, decompressed and limited in size.
 
-use crate::client::{HttpOptions, Idle};
+use crate::client::HttpOptions;
 use crate::connection::Connection;
 use crate::error::{FetchError, io_cause, reason};
 use crate::trace::Trace;
@@ -15,7 +15,7 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 /// Where a finished connection is kept, and what it may be reused for.
-type IdleSlot<'a> = (&'a mut Option<(Idle, Connection)>, Idle);
+type IdleSlot<'a> = (&'a mut Option<(url::Url, Connection)>, url::Url);
 
 /// A response. Dropping it before the end of its body closes the connection.
 pub struct Response<'a> {

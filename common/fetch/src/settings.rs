@@ -53,7 +53,7 @@ impl HttpConfig {
         Ok(HttpSettings { auth, username_file, headers, proxies })
     }
 
-    /// As [`HttpConfig::settings`], but also refuses likely mistakes. Scrape jobs and exports tolerate those, since
+    /// As [`HttpConfig::settings`], but also refuses likely mistakes. Scrape jobs tolerate those, since
     /// existing configurations may rely on them.
     ///
     /// # Errors
@@ -61,8 +61,15 @@ impl HttpConfig {
     pub fn strict_settings(&self) -> Result<HttpSettings, InvalidOption> {
         let (basic, scheme) =
             (self.basic_auth.as_ref(), self.authorization.as_ref().map(|it| it.r#type.trim()));
-        let has_header = |name: &str| self.http_headers.keys().any(|key| key.eq_ignore_ascii_case(name));
+        let is_blank =
+            |text: &Option<SecretText>| text.as_ref().is_some_and(|it| it.expose().trim().is_empty());
         let mistakes = [
+            (is_blank(&self.bearer_token), "bearer_token", "is empty: set the token or remove the key"),
+            (
+                self.authorization.as_ref().is_some_and(|it| is_blank(&it.credentials)),
+                "authorization.credentials",
+                "is empty: set the token or remove the key",
+            ),
             (
                 basic.is_some_and(|it| it.username.contains(':')),
                 "basic_auth.username",
@@ -85,12 +92,12 @@ impl HttpConfig {
                 "must be one word",
             ),
             (
-                has_header("proxy-authorization"),
+                self.has_header("proxy-authorization"),
                 "http_headers",
                 "cannot set `proxy-authorization`: use `proxy_url`",
             ),
             (
-                has_header("keep-alive") || has_header("upgrade"),
+                self.has_header("keep-alive") || self.has_header("upgrade"),
                 "http_headers",
                 "cannot set `keep-alive` or `upgrade`",
             ),
@@ -229,14 +236,30 @@ impl HttpSettings {
         Ok(Route { target, proxy: Some(&proxy.url), proxy_headers })
     }
 
-    /// The credentials of a request to `target`, for a caller that reads their files by its own rules.
-    pub fn credentials_mut(&mut self, target: &Target) -> Vec<&mut Credential> {
+    /// The credentials that are text, for a caller that reads their files by its own rules.
+    pub fn credentials_mut(&mut self) -> Vec<&mut Credential> {
+        let token =
+            if let Auth::Token { credentials, .. } = &mut self.auth { Some(credentials) } else { None };
+        let headers = self.headers.iter_mut().map(|header| &mut header.value);
+        headers.chain(token).chain(&mut self.username_file).collect()
+    }
+
+    /// The authentication for `target` and its proxy, for a caller that reads password files by its own rules.
+    ///
+    /// # Errors
+    /// `username_file` cannot be read.
+    pub fn auth_mut(&mut self, target: &Target) -> Result<Vec<&mut Auth>, FetchError> {
+        if let (Auth::Basic { username, .. }, Some(file)) = (&mut self.auth, self.username_file.take()) {
+            file.read()?.expose().clone_into(username);
+        }
         let is_proxied = self.proxy(target).is_some();
         let proxy = if target.is_tls { &mut self.proxies.https } else { &mut self.proxies.http };
-        let mut all = Vec::from_iter(self.auth.credential_mut());
-        all.extend(proxy.as_mut().filter(|_| is_proxied).and_then(|proxy| proxy.auth.credential_mut()));
-        all.extend(self.headers.iter_mut().map(|header| &mut header.value).chain(&mut self.username_file));
-        all
+        Ok(proxy
+            .iter_mut()
+            .filter(|_| is_proxied)
+            .map(|proxy| &mut proxy.auth)
+            .chain([&mut self.auth])
+            .collect())
     }
 
     fn authorization(&self) -> Result<Option<HeaderValue>, FetchError> {

@@ -21,10 +21,11 @@ async fn serve(script: Vec<Vec<Vec<u8>>>) -> (Url, Requests) {
     tokio::spawn(async move {
         for (number, responses) in script.into_iter().enumerate() {
             let (mut stream, _) = listener.accept().await.unwrap();
-            for response in responses {
+            'connection: for response in responses {
                 let mut head = Vec::new();
                 while !head.ends_with(b"\r\n\r\n") {
-                    head.push(stream.read_u8().await.unwrap());
+                    let Ok(byte) = stream.read_u8().await else { break 'connection };
+                    head.push(byte);
                 }
                 log.lock().unwrap().push((number, String::from_utf8(head).unwrap().to_lowercase()));
                 stream.write_all(&response).await.ok();
@@ -121,4 +122,39 @@ async fn the_allow_list_applies_to_a_proxy_and_to_the_target_behind_it() {
             && head.contains("proxy-authorization: basic ytpi"),
         "{head}"
     );
+}
+
+#[tokio::test]
+async fn a_connection_is_kept_until_renewed_tls_files_are_usable() {
+    let (url, requests) = serve(vec![vec![OK.into(); 3]; 3]).await;
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("ca.pem");
+    // With these options, any file that exists is usable.
+    let tls = TlsOptions { ca_file: Some(file.clone()), insecure_skip_verify: true, ..TlsOptions::default() };
+    let mut client =
+        HttpClient::new(Dialer::default(), HttpOptions { tls, keep_alive: true, ..HttpOptions::default() });
+    for content in [Some("old"), None, Some("renewed")] {
+        content.map_or_else(|| std::fs::remove_file(&file), |text| std::fs::write(&file, text)).unwrap();
+        tokio::time::sleep(client::TLS_CHECK_INTERVAL).await;
+        fetch(&mut client, &Request::get(url.clone())).await.unwrap();
+    }
+    assert_eq!(requests.lock().unwrap().iter().map(|(number, _)| *number).collect::<Vec<_>>(), [0, 0, 1]);
+}
+
+#[test]
+fn invalid_options_are_explained_without_their_secrets() {
+    for (config, expect) in [
+        (r#"{"basic_auth": "a:hunter2"}"#, "such as { username"),
+        (r#"{"authorization": "Bearer hunter2"}"#, "such as { type"),
+        (r#"{"http_headers": {"A": "hunter2"}}"#, "{ secrets = ["),
+        (r#"{"http_headers": {"A": {"secrets": "hunter2"}}}"#, "{ secrets = ["),
+        (r#"{"proxy_connect_header": {"A": "hunter2"}}"#, "{ X-Key = ["),
+        (r#"{"basic_auth": {"pass": "hunter2"}}"#, "unknown field `pass`"),
+        (r#"{"bearer_token": ""}"#, "is empty"),
+        (r#"{"authorization": {"credentials": " "}}"#, "is empty"),
+    ] {
+        let parsed = serde_json::from_str::<HttpConfig>(config);
+        let message = parsed.map_or_else(|error| error.to_string(), |it| it.strict_settings().unwrap_err().1);
+        assert!(message.contains(expect) && !message.contains("hunter2"), "{config}: {message}");
+    }
 }

@@ -114,7 +114,7 @@ impl TlsOptions {
         [&self.ca_file, &self.cert_file, &self.key_file].into_iter().filter_map(Option::as_deref)
     }
 
-    /// Loads the files, for `check-config`.
+    /// Loads the files, to find out whether they are usable.
     ///
     /// # Errors
     /// A file is unreadable or invalid.

@@ -7,7 +7,7 @@ use crate::endpoint::Scheme;
 use crate::job::AssignedCheck;
 use crate::validate::CheckError;
 use quorate_common::records::Record;
-use quorate_fetch::HttpConfig;
+use quorate_fetch::{HttpConfig, HttpSettings, Target, Url};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -75,7 +75,10 @@ impl CheckDefinition {
     /// The first problem.
     pub fn validate(&self) -> Result<(), CheckError> {
         self.check.validate()?;
-        self.client.strict_settings().map_err(|(key, problem)| self.error(&format!("`{key}` {problem}")))?;
+        let settings = self
+            .client
+            .strict_settings()
+            .map_err(|(key, problem)| self.error(&format!("`{key}` {problem}")))?;
         let is_http = self.all_urls().any(|url| Scheme::of(url) == Some(Scheme::Http));
         if let Some(key) = self.client.keys().keys().next().filter(|_| !is_http) {
             return Err(self.error(&format!("`{key}` applies only to these URL schemes: http, https")));
@@ -86,7 +89,24 @@ impl CheckDefinition {
         {
             return Err(self.error("set only one of `basic_auth`, `authorization`, `bearer_token`, and `username` with `password`"));
         }
-        Ok(())
+        self.http.headers.keys().try_for_each(|name| self.validate_header(name, &settings))
+    }
+
+    /// Refuses a header of `http.headers` that would not reach the server.
+    fn validate_header(&self, name: &str, settings: &HttpSettings) -> Result<(), CheckError> {
+        let is_forwarded = |url: Url| url.scheme() == "http" && settings.proxy(&Target::from(&url)).is_some();
+        let problem = if self.client.has_header(name) {
+            "is also in `http_headers`: remove one"
+        } else if name.eq_ignore_ascii_case("authorization") && self.client.authenticates() {
+            "cannot be combined with `basic_auth` or `authorization`: remove one"
+        } else if name.eq_ignore_ascii_case("host") && self.all_urls().flat_map(Url::parse).any(is_forwarded)
+        {
+            "is replaced by the proxy of an http:// URL: write that host in the URL, use https://, or list the \
+             URL's host in `no_proxy`"
+        } else {
+            return Ok(());
+        };
+        Err(self.error(&format!("`http.headers.{name}` {problem}")))
     }
 
     /// As [`Check::validate_assigned`].
@@ -200,5 +220,30 @@ mod tests {
         let plain = AssignedCheck { check: Check::new("a", "http://a"), store_series: true };
         let sent = serde_json::to_string(&Assignment::new(plain.check.clone().into())).unwrap();
         assert_eq!(sent, serde_json::to_string(&plain).unwrap());
+    }
+
+    #[test]
+    fn a_header_that_would_be_replaced_is_refused() {
+        for (header, mut check, refusal) in [
+            (
+                "X-A",
+                json!({"url": "http://a", "http_headers": {"x-a": {"values": ["b"]}}}),
+                Some("remove one"),
+            ),
+            (
+                "Authorization",
+                json!({"url": "http://a", "basic_auth": {"username": "a"}}),
+                Some("remove one"),
+            ),
+            ("Authorization", json!({"url": "http://a", "bearer_token": "a"}), None),
+            ("Host", json!({"url": "http://a", "proxy_url": "p"}), Some("`no_proxy`")),
+            ("Host", json!({"url": "http://a", "proxy_url": "p", "no_proxy": "a"}), None),
+            ("Host", json!({"url": "https://a", "proxy_url": "p"}), None),
+        ] {
+            (check["name"], check["http"]) = (json!("a"), json!({"headers": {header: "b"}}));
+            let found = serde_json::from_value::<CheckDefinition>(check.clone()).unwrap().validate().err();
+            assert_eq!(found.is_some(), refusal.is_some(), "{check}: {found:?}");
+            assert!(found.zip(refusal).is_none_or(|(found, fix)| found.message.contains(fix)), "{check}");
+        }
     }
 }

@@ -18,6 +18,7 @@ pub struct HttpOptions {
     pub method: Option<String>,
     /// Request headers.
     #[serde(skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "quorate_fetch::shape::headers")]
     pub headers: BTreeMap<String, SecretText>,
     /// Request body.
     #[serde(skip_serializing_if = "is_default")]

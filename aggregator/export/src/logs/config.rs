@@ -16,10 +16,13 @@ pub struct LogDestination {
     #[serde(alias = "tenant_id")]
     pub tenant: String,
     /// Basic authentication: `username`, and `password` or `password_file`.
+    #[serde(deserialize_with = "quorate_fetch::shape::basic_auth")]
     pub basic_auth: BasicAuth,
     /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
+    #[serde(deserialize_with = "quorate_fetch::shape::authorization")]
     pub authorization: Authorization,
     /// More request headers.
+    #[serde(deserialize_with = "quorate_fetch::shape::headers")]
     pub headers: BTreeMap<String, SecretText>,
     /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
     pub tls_config: TlsOptions,

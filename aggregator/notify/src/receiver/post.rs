@@ -13,7 +13,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use quorate_common::error::chain;
 use quorate_common::secret::Secret;
 use quorate_common::text::{is_utf16, strip_bom};
-use quorate_fetch::{Auth, Credential, FetchError};
+use quorate_fetch::{Auth, Credential, FetchError, HttpSettings};
 use serde_json::Value;
 use std::future::Future;
 use std::path::Path;
@@ -104,14 +104,7 @@ pub(crate) async fn get(egress: &Egress, url: &Url) -> Result<(), DeliveryError>
 
 /// Sends a request with the headers and through the proxy of the receiver's `http_config`.
 async fn ask(egress: &Egress, url: &Url, mut request: EgressRequest) -> Result<Reply, DeliveryError> {
-    // Read here, where an empty file is an error to retry: a 401 during its rotation would lose the notification.
-    let mut settings = egress.http().clone();
-    for credential in settings.credentials_mut(url) {
-        if let Credential::File(file) = credential {
-            *credential = Credential::Text(secret_text(file).await?.as_str().into());
-        }
-    }
-    let invalid = |error: FetchError| DeliveryError::retry(error.message);
+    let settings = read_credentials(egress.http().clone(), url).await?;
     request.headers.extend(settings.headers().map_err(invalid)?);
     let route = settings.route(url).map_err(invalid)?;
     let secrets = Secrets::of(&url.path, request.headers.values().chain(route.proxy_headers().values()));
@@ -123,6 +116,26 @@ async fn ask(egress: &Egress, url: &Url, mut request: EgressRequest) -> Result<R
         if route.proxy().is_some() && !url.is_tls { " or its proxy" } else { "" }
     );
     Ok(Reply { response, origin, secrets })
+}
+
+/// Reads the files of the settings. An empty one is an error to retry: a 401 during its rotation would lose the
+/// notification.
+async fn read_credentials(mut settings: HttpSettings, url: &Url) -> Result<HttpSettings, DeliveryError> {
+    for credential in settings.credentials_mut() {
+        if let Credential::File(file) = credential {
+            *credential = Credential::Text(secret_text(file).await?.as_str().into());
+        }
+    }
+    for auth in settings.auth_mut(url).map_err(invalid)? {
+        if let Auth::Basic { username, password: Credential::File(file) } = auth {
+            *auth = Auth::basic(username.as_bytes(), secret(file).await?.expose());
+        }
+    }
+    Ok(settings)
+}
+
+fn invalid(error: FetchError) -> DeliveryError {
+    DeliveryError::retry(error.message)
 }
 
 /// The configured URL, or else the one in `file`.
@@ -228,4 +241,28 @@ pub(crate) async fn bearer(file: &Path) -> Result<Option<HeaderValue>, DeliveryE
     Auth::bearer(token)
         .value()
         .map_err(|_| DeliveryError::retry(format!("`{}` is not a valid token", file.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_fetch::HttpConfig;
+
+    #[tokio::test]
+    async fn passwords_need_not_be_utf8() {
+        let dir = tempfile::tempdir().unwrap();
+        let (user, password) = (dir.path().join("user"), dir.path().join("password"));
+        std::fs::write(&user, "a\n").unwrap();
+        std::fs::write(&password, b"\xff\n").unwrap();
+        let config = serde_json::json!({
+            "basic_auth": {"username_file": user, "password_file": password},
+            "proxy_url": "a@proxy", "proxy_password_file": password,
+        });
+        let settings = serde_json::from_value::<HttpConfig>(config).unwrap().strict_settings().unwrap();
+        let url = "http://hook.test/".parse().unwrap();
+        for settings in [read_credentials(settings.clone(), &url).await.unwrap(), settings] {
+            assert_eq!(settings.headers().unwrap()[AUTHORIZATION], "Basic YTr/");
+            assert_eq!(settings.route(&url).unwrap().proxy_headers()["proxy-authorization"], "Basic YTr/");
+        }
+    }
 }
