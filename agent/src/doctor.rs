@@ -161,8 +161,8 @@ fn rights(missing: &[String]) -> Vec<Finding> {
     let (sandbox, others): (Vec<_>, Vec<_>) =
         missing.iter().partition(|right| right.ends_with("(needs CAP_SYS_PTRACE)"));
     let text = "cannot read the I/O and open files of other users' processes, which is the default";
-    let advice = "to collect them, copy /usr/share/quorate-agent/systemd/ptrace.conf to \
-                  /etc/systemd/system/quorate-agent.service.d/";
+    let advice =
+        "the drop-in ptrace.conf adds them, but also lets the agent read every file: see docs/install.md";
     let note = (!sandbox.is_empty()).then(|| Finding::ok("rights", text).advise(advice));
     let describe = |right| Finding::warning("rights", format!("no permission to read {right}"));
     others.into_iter().map(describe).chain(note).collect()

@@ -105,6 +105,8 @@ async fn targets_say_why_a_scrape_fails() {
         csv.lines().count() == 3 && csv.lines().zip(starts).all(|(line, start)| line.starts_with(start)),
         "{csv}"
     );
+    let none = cluster.run_client(&["targets", "--job", "other", "-o", "csv"]).await.stdout;
+    assert!(none.lines().count() == 1 && csv.starts_with(none.trim_end()), "{none}");
     let shown = cluster.run_client(&["target", "show", &closed]).await.stdout;
     assert!(
         shown.contains("refused") && shown.contains("job=web") && !shown.contains("quorate://"),

@@ -18,8 +18,8 @@ const EDGES: &[&str] = &[
     "aggregator/ingest/src/receive/service.rs",
     "aggregator/ingest/src/receive/service/",
     "aggregator/api/",
+    "aggregator/src/app/listeners/grpc_routes.rs",
     "aggregator/src/app/listeners/ingest_routes.rs",
-    "aggregator/src/app/listeners.rs",
     "client/",
 ];
 

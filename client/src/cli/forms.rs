@@ -74,7 +74,10 @@ pub(crate) fn parse(command: &Command, line: &[OsString]) -> Result<ArgMatches, 
     // Global options before the verb move to the front, where every command accepts them.
     let options = (0..verb_at).filter(|at| *at != noun_at).map(|at| line[at].clone());
     let rest = line[verb_at + 1..].iter().cloned();
-    command.clone().try_get_matches_from(options.chain(words.split(' ').map(OsString::from)).chain(rest))
+    let line = options.chain(words.split(' ').map(OsString::from)).chain(rest);
+    // A `list` that the user did not write is no better guess than the line itself.
+    let is_guess = verb.is_empty() && form.is_none();
+    command.clone().try_get_matches_from(line).map_err(|second| if is_guess { error } else { second })
 }
 
 /// The first word from `at` on that is not a global option or its value. `None` at any other option.
@@ -182,6 +185,7 @@ mod tests {
             ("nodes db-1", "`quorate nodes show NAME`"),
             ("cluster db", "`quorate cluster` takes list and show"),
             ("node n1 --liev", "'--live'"),
+            ("services --last 1h --bad", "'--bad'"),
         ] {
             let error = parse(line).unwrap_err();
             assert!(error.contains(tip), "{line}: {error}");

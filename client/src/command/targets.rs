@@ -3,6 +3,7 @@
 use super::nodes::label_list;
 use super::services::draw::response;
 use super::status::field;
+use crate::cli::Format;
 use crate::conn::{Connection, TargetFilter};
 use crate::mark::Marks;
 use crate::output::Output;
@@ -10,6 +11,9 @@ use crate::table::{Table, left};
 use crate::text::{Style, Text};
 use crate::view::{Target, TargetList};
 use anyhow::bail;
+
+const CSV_HEADER: &[u8] =
+    b"job,node,url,state,last_error,last_scrape,scrape_seconds,interval,timeout,scraper,shard\n";
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
@@ -57,6 +61,7 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
         Some(_) => output.show(&list, |list, marks| {
             list.targets.iter().map(|target| draw_one(target, marks)).collect::<Vec<_>>().join(&Text::new())
         })?,
+        None if list.targets.is_empty() && output.format() == Format::Csv => output.raw(CSV_HEADER)?,
         None => output.show(&list, draw)?,
     }
     if list.left_out > 0 {

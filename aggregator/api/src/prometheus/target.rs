@@ -105,7 +105,7 @@ fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Target {
     target.node = labels.get("node").cloned().unwrap_or_default();
     (target.state, target.last_error) = (health.to_owned(), error);
     target.last_scrape = report.scraped_at_ns.map(|at| timestamp(WallTime(at)));
-    target.scrape_seconds = Some(report.duration_s);
+    target.scrape_seconds = report.scraped_at_ns.map(|_| report.duration_s);
     (target.interval, target.timeout) = (report.interval.clone(), report.timeout.clone());
     target.scraper = if node.is_some() { "agent" } else { "aggregator" }.to_owned();
     target.labels.extend(labels);
