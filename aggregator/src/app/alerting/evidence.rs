@@ -22,7 +22,13 @@ pub(crate) fn inquiry(services: &Services) -> Inquiry {
 }
 
 /// Builds the inputs for collecting evidence for alerts.
-pub(crate) fn looking(alerts: &Alerts, snapshots: watch::Receiver<Arc<Snapshot>>, agents: Agents, store: Arc<Db>, clock: Arc<dyn Clock>) -> Inputs {
+pub(crate) fn looking(
+    alerts: &Alerts,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
+    agents: Agents,
+    store: Arc<Db>,
+    clock: Arc<dyn Clock>,
+) -> Inputs {
     let error_lines = ErrorLines::new(alerts.logs().clone());
     Inputs { shown: alerts.shown(), snapshots, inquiry: Inquiry { agents, store, error_lines, clock } }
 }

@@ -32,7 +32,8 @@ pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
     telemetry::start(log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
     // A check needs no configuration.
     if flags.check {
-        let summary = check_opened((&flags.from, open(&flags.from)?)).map_err(|error| Failure::failed(&error))?;
+        let summary =
+            check_opened((&flags.from, open(&flags.from)?)).map_err(|error| Failure::failed(&error))?;
         log_summary(&summary, "the backup is intact");
         return Ok(());
     }

@@ -63,7 +63,8 @@ mod tests {
     #[test]
     fn finds_receivers_that_nothing_names() {
         let unused = |rest: &str| {
-            let receivers = ["a", "b"].map(|name| format!("[receiver.{name}.webhook]\nurl = 'https://example.com/'\n"));
+            let receivers =
+                ["a", "b"].map(|name| format!("[receiver.{name}.webhook]\nurl = 'https://example.com/'\n"));
             let config = toml::from_str(&(receivers.concat() + rest)).unwrap();
             let found = find(&RoutingConfig::new(&config).unwrap(), &BTreeMap::new());
             found.into_iter().map(|(key, _)| key).collect::<Vec<_>>()
