@@ -21,7 +21,7 @@ const AHEAD_NS: i64 = 366 * 86_400 * 1_000_000_000;
 #[derive(Debug, thiserror::Error)]
 pub enum AlertError {
     /// No alert has this id.
-    #[error("alert `{0}` not found")]
+    #[error("alert `{id}` not found{advice}", id = .0, advice = id_advice(.0))]
     NotFound(String),
     /// A field has an invalid value.
     #[error("{field} {problem}")]
@@ -166,6 +166,15 @@ fn bound(field: &'static str, text: &str, bytes_max: usize) -> Result<(), AlertE
 
 fn invalid<T>(field: &'static str, problem: impl Into<String>) -> Result<T, AlertError> {
     Err(AlertError::Invalid { field, problem: problem.into() })
+}
+
+/// Advice for a caller that gave something other than an ID, such as the alert's name.
+fn id_advice(id: &str) -> &'static str {
+    if id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        ""
+    } else {
+        ": give an ID that `quorate alerts` lists"
+    }
 }
 
 #[cfg(test)]

@@ -49,6 +49,14 @@ const TIPS: &[(&str, &[&str], &str)] = &[
     ("nodes", &["silence", "mute"], "nodes maintenance NAME on"),
 ];
 
+/// Words that are no command, and the right command.
+const NOT_COMMANDS: &[(&[&str], &str)] = &[
+    (&["outage", "outages", "uptime"], "quorate services outages NAME"),
+    (&["host", "hosts"], "quorate nodes"),
+    (&["list", "ls", "get", "show"], "quorate NOUN list"),
+    (&["restore"], "quorate-aggregator restore FILE"),
+];
+
 /// Parses a command line, whose first word is the program.
 pub(crate) fn parse(command: &Command, line: &[OsString]) -> Result<ArgMatches, Error> {
     let error = match command.clone().try_get_matches_from(line) {
@@ -99,8 +107,10 @@ fn with_tip(mut error: Error, noun: &str, verb: &str, verbs: &[&str]) -> Error {
     let right = TIPS.iter().find(|(own, wrong, _)| *own == noun && wrong.contains(&verb));
     let is_flag =
         matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(it)) if it.starts_with('-'));
-    let tip = match right {
-        Some((.., command)) => format!("use `quorate {command}`"),
+    let other = NOT_COMMANDS.iter().find(|(words, _)| words.contains(&noun));
+    let right = right.map(|(.., command)| format!("quorate {command}")).or(other.map(|it| it.1.to_owned()));
+    let tip = match &right {
+        Some(command) => format!("use `{command}`"),
         None if verbs.contains(&"show") && !is_flag => {
             format!("`quorate {noun}` takes {}, as in `quorate {noun} show NAME`", verbs.join(", "))
         }
@@ -182,6 +192,8 @@ mod tests {
             ("services delete shop", "`quorate services remove NAME`"),
             ("silences expire 00ff", "`quorate silence end ID`"),
             ("checks add shop", "`quorate services add NAME URL`"),
+            ("outages shop", "`quorate services outages NAME`"),
+            ("get nodes", "`quorate NOUN list`"),
             ("nodes db-1", "`quorate nodes show NAME`"),
             ("cluster db", "`quorate cluster` takes list and show"),
             ("node n1 --liev", "'--live'"),

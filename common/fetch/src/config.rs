@@ -47,10 +47,11 @@ pub struct HttpConfig {
 pub struct BasicAuth {
     /// The user name.
     pub username: String,
-    /// A file containing the user name.
-    pub username_file: PathBuf,
+    // Serde also reads a list in field order, so the second field must not be one that errors quote.
     /// The password.
     pub password: Option<SecretText>,
+    /// A file containing the user name.
+    pub username_file: PathBuf,
     /// A file containing the password; empty for no password.
     pub password_file: PathBuf,
 }

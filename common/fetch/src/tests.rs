@@ -157,4 +157,6 @@ fn invalid_options_are_explained_without_their_secrets() {
         let message = parsed.map_or_else(|error| error.to_string(), |it| it.strict_settings().unwrap_err().1);
         assert!(message.contains(expect) && !message.contains("hunter2"), "{config}: {message}");
     }
+    let pair: HttpConfig = serde_json::from_str(r#"{"basic_auth": ["a", "hunter2"]}"#).unwrap();
+    assert!(pair.strict_settings().is_ok() && !format!("{pair:?}").contains("hunter2"));
 }

@@ -181,6 +181,8 @@ async fn rejects_invalid_requests() {
     };
     let none = || json!(null);
     check("GET", "/api/v1/alerts/00ff", none(), (404, "alert `00ff` not found")).await;
+    let advice = "alert `NodeDown` not found: give an ID that `quorate alerts` lists";
+    check("GET", "/api/v1/alerts/NodeDown", none(), (404, advice)).await;
     check("GET", "/api/v1/alerts?status=burning", none(), (400, "parameter status")).await;
     check("GET", "/api/v1/alerts?from=x", none(), (400, "from")).await;
     check("GET", "/api/v1/alerts?after=x", none(), (400, "parameter after")).await;
