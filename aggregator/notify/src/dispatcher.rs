@@ -66,7 +66,7 @@ pub struct StoredNotifyState {
 #[derive(Clone, Debug, Default)]
 pub struct Dispatcher {
     terms: Arc<RoutingConfig>,
-    incidents: Incidents,
+    state: Incidents,
     outbox: Outbox,
     escalations: Escalations,
     seq: u64,
@@ -91,14 +91,14 @@ impl Dispatcher {
         let (incidents, cases) = (DirtyMap::read(kept.incidents), DirtyMap::read(kept.cases));
         let state = Incidents { incidents, cases, ..Incidents::default() };
         let outbox = Outbox::read(kept.letters);
-        let mut pager = Dispatcher { incidents: state, outbox, seq: kept.seq, ..Dispatcher::default() };
+        let mut pager = Dispatcher { state, outbox, seq: kept.seq, ..Dispatcher::default() };
         pager.set_terms(terms, now);
         pager
     }
 
     /// Applies a new routing config.
     pub fn set_terms(&mut self, terms: Arc<RoutingConfig>, now: WallTime) {
-        self.incidents.route_again(&terms, now);
+        self.state.route_again(&terms, now);
         (self.terms, self.holds) = (terms, Holds::default());
     }
 
@@ -109,7 +109,7 @@ impl Dispatcher {
 
     /// The incidents and the outbox, for status reports.
     pub fn parts(&self) -> (&Incidents, &Outbox) {
-        (&self.incidents, &self.outbox)
+        (&self.state, &self.outbox)
     }
 
     /// Recent escalations, for status reports.
@@ -148,41 +148,34 @@ impl Dispatcher {
     }
 
     fn follow(&mut self, transition: &Transition) {
-        self.incidents.apply(transition, &self.terms);
+        self.state.apply(transition, &self.terms);
         if transition.change == Change::Fired {
             self.holds.forget(&transition.alert.id);
-            self.trail.route_with(&transition.alert.id, &self.incidents, &self.terms, transition.at);
+            self.trail.route_with(&transition.alert.id, &self.state, &self.terms, transition.at);
         }
     }
 
     /// Queues the pages that are due.
     pub fn advance(&mut self, quiet: &MuteInputs, now: WallTime) {
         let silent = self.canaries.silent();
-        for transition in
-            self_alerts::due((&self.incidents, &self.terms), (self.outbox.queues(), &silent), now)
-        {
-            self.incidents.apply(&transition, &self.terms);
+        for transition in self_alerts::due((&self.state, &self.terms), (self.outbox.queues(), &silent), now) {
+            self.state.apply(&transition, &self.terms);
         }
         self.pass_on(now);
         self.clear(now);
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
         let mut holds = Holds::default();
-        let drafts = self.incidents.plan_with(
-            Policy { terms: &terms, quiet },
-            &waiting,
-            &self.context,
-            &mut holds,
-            now,
-        );
-        self.trail.mute(&self.incidents.muted, now);
-        self.escalations.note(&drafts, (&self.incidents, &terms), now);
+        let drafts =
+            self.state.plan_with(Policy { terms: &terms, quiet }, &waiting, &self.context, &mut holds, now);
+        self.trail.mute(&self.state.muted, now);
+        self.escalations.note(&drafts, (&self.state, &terms), now);
         for draft in self.readdress(drafts) {
             let queued = self.write(draft, now);
             self.add(queued);
         }
         self.drop_unwanted_resolved(now);
-        self.incidents.forget(&waiting);
+        self.state.forget(&waiting);
         self.log_holds(holds, now);
         self.sing(now);
     }
@@ -199,7 +192,7 @@ impl Dispatcher {
     /// Drops obsolete pages that cannot have been delivered.
     fn clear(&mut self, now: WallTime) {
         let is_over = |queued: &QueuedPage| {
-            let mut cases = queued.cases.iter().map(|key| self.incidents.cases.get(key));
+            let mut cases = queued.cases.iter().map(|key| self.state.cases.get(key));
             match queued.page.kind {
                 Kind::Reminder => cases.all(|case| case.is_none_or(|case| case.is_over() || case.is_acked())),
                 Kind::Escalation | Kind::Acknowledged => {
@@ -237,7 +230,7 @@ impl Dispatcher {
     pub fn send(&mut self, now: WallTime) -> Vec<(u64, Page)> {
         // An escalation is held while its alerts are acknowledged, and released if the acknowledgement ends.
         let is_held = |queued: &QueuedPage| {
-            let mut cases = queued.cases.iter().filter_map(|key| self.incidents.cases.get(key));
+            let mut cases = queued.cases.iter().filter_map(|key| self.state.cases.get(key));
             queued.page.kind == Kind::Escalation && cases.all(RoutedAlert::is_acked)
         };
         // Uncommitted transitions have already waited for the disk.
@@ -277,9 +270,9 @@ impl Dispatcher {
                 is_ended: false,
                 is_past: false,
             };
-            self.incidents.reached(&queued.cases, receiver, &delivery);
+            self.state.reached(&queued.cases, receiver, &delivery);
         } else if queued.page.kind == Kind::Resolved {
-            self.incidents.ended(&queued.cases, instead_of.as_ref().unwrap_or(receiver));
+            self.state.ended(&queued.cases, instead_of.as_ref().unwrap_or(receiver));
         }
         self.record_receiver_state(queued, thread.as_ref());
     }
@@ -336,7 +329,7 @@ impl Dispatcher {
 
     /// Takes the unwritten changes. Returns `None` while a batch is in flight or transitions are uncommitted.
     pub fn take(&mut self) -> Option<Arc<Batch>> {
-        let Incidents { incidents, cases, .. } = &mut self.incidents;
+        let Incidents { incidents, cases, .. } = &mut self.state;
         let pages = &mut self.outbox.letters;
         let is_kept = !self.is_marked && incidents.are_kept() && cases.are_kept() && pages.are_kept();
         let is_kept = is_kept && self.trail.is_empty();
@@ -360,8 +353,8 @@ impl Dispatcher {
             return;
         }
         self.is_marked = true;
-        self.incidents.incidents.again(&batch.incidents);
-        self.incidents.cases.again(&batch.cases);
+        self.state.incidents.again(&batch.incidents);
+        self.state.cases.again(&batch.cases);
         self.outbox.letters.again(&batch.letters);
         self.trail.again(&batch.trail);
         self.escalations.again(&batch.escalations);

@@ -32,7 +32,7 @@ impl Dispatcher {
         for (_, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
             let Page { receiver, incident, .. } = &queued.page;
             let is_unknown = |key: &&Arc<str>| {
-                self.incidents.cases.get(key).is_some_and(|case| !case.told.contains_key(receiver))
+                self.state.cases.get(key).is_some_and(|case| !case.told.contains_key(receiver))
             };
             for key in queued.cases.iter().filter(is_unknown) {
                 pending.entry(key).or_default().entry(receiver).or_insert(incident);
@@ -61,7 +61,7 @@ impl Dispatcher {
 
     pub(super) fn write(&self, draft: Draft, now: WallTime) -> QueuedPage {
         let Draft { kind, receiver, incident, cases, count } = draft;
-        let rows: Vec<&RoutedAlert> = cases.iter().filter_map(|key| self.incidents.cases.get(key)).collect();
+        let rows: Vec<&RoutedAlert> = cases.iter().filter_map(|key| self.state.cases.get(key)).collect();
         let numbers = count.to_string();
         let begun =
             rows.iter().filter(|_| kind == Kind::Resolved).filter_map(|case| case.told.get(&receiver));
@@ -71,7 +71,7 @@ impl Dispatcher {
         let moved = rows.iter().filter(|case| is_rise || case.incident != incident);
         let moved = moved.flat_map(|case| [&*case.incident, case.alert.severity.as_str()]);
         let texts = [kind.as_str(), &*receiver, &*incident, &*numbers];
-        let group = self.incidents.incidents.get(&incident).map(|incident| incident.group.clone());
+        let group = self.state.incidents.get(&incident).map(|incident| incident.group.clone());
         let page = Page {
             key: digest(texts.into_iter().chain(cases.iter().map(|key| &**key)).chain(begun).chain(moved)),
             kind,
@@ -143,7 +143,7 @@ impl Dispatcher {
 
     /// The cases that the page's receiver knows under the page's incident.
     fn deliveries(&self, page: &Page) -> Vec<Delivery<'_>> {
-        let cases = self.incidents.cases.all().iter();
+        let cases = self.state.cases.all().iter();
         let known = cases.filter_map(|(key, case)| Some((key, case, case.told.get(&page.receiver)?)));
         known.filter(|(_, _, delivery)| delivery.incident == page.incident).collect()
     }
@@ -153,8 +153,7 @@ impl Dispatcher {
     fn superseded(&self, queued: &QueuedPage) -> Vec<Arc<Alert>> {
         let mut ended = Vec::new();
         for (key, alert) in queued.cases.iter().zip(&queued.page.alerts) {
-            let delivery =
-                self.incidents.cases.get(key).and_then(|case| case.told.get(&queued.page.receiver));
+            let delivery = self.state.cases.get(key).and_then(|case| case.told.get(&queued.page.receiver));
             for labels in
                 delivery.into_iter().flat_map(DeliveryState::superseded).filter(|old| *old != alert.labels)
             {
@@ -175,17 +174,16 @@ impl Dispatcher {
                 let stale = self.deliveries(&queued.page).into_iter();
                 let stale = stale.filter(|(_, _, delivery)| delivery.thread.as_ref() != thread);
                 for key in stale.map(|(key, ..)| key.clone()).collect::<Vec<_>>() {
-                    let delivery =
-                        self.incidents.cases.change(&key).and_then(|case| case.told.get_mut(receiver));
+                    let delivery = self.state.cases.change(&key).and_then(|case| case.told.get_mut(receiver));
                     delivery.into_iter().for_each(|delivery| delivery.thread = thread.cloned());
                 }
             }
             // The severity may have risen while the page was queued.
             Protocol::Alertmanager => {
                 for (key, sent) in queued.cases.iter().zip(&queued.page.alerts) {
-                    if self.incidents.cases.get(key).is_some_and(|case| case.alert.labels != sent.labels) {
+                    if self.state.cases.get(key).is_some_and(|case| case.alert.labels != sent.labels) {
                         let delivery =
-                            self.incidents.cases.change(key).and_then(|case| case.told.get_mut(receiver));
+                            self.state.cases.change(key).and_then(|case| case.told.get_mut(receiver));
                         delivery.into_iter().for_each(|delivery| delivery.supersede(&sent.labels));
                     }
                 }

@@ -27,13 +27,13 @@ impl Dispatcher {
     /// Takes the current state of alerts from the engine's snapshot. An alert that holds again before its first
     /// notification gets its current annotations: the stored ones describe the earlier occurrence.
     pub(crate) fn follow_engine(&mut self, snapshot: &AlertSnapshot, now: WallTime) {
-        self.context.relabelled = self.incidents.relabel(snapshot, &self.terms, &mut self.trail, now);
+        self.context.relabelled = self.state.relabel(snapshot, &self.terms, &mut self.trail, now);
         let is_back = |id: &Arc<str>| self.context.lapsed.contains(id) && !snapshot.lapsed.contains(id);
         let outdated =
-            self.incidents.cases.all().iter().filter(|(_, case)| !case.is_called && is_back(&case.alert.id));
+            self.state.cases.all().iter().filter(|(_, case)| !case.is_called && is_back(&case.alert.id));
         let outdated: Vec<Arc<str>> = outdated.map(|(key, _)| key.clone()).collect();
         for key in &outdated {
-            if let Some(case) = self.incidents.cases.change(key)
+            if let Some(case) = self.state.cases.change(key)
                 && let Some(current) = snapshot.get(&case.alert.id)
             {
                 let alert = Arc::make_mut(&mut case.alert);

@@ -8,10 +8,10 @@ use quorate_common::model::time::WallTime;
 impl Dispatcher {
     /// `holds` has those that the flush found.
     pub(super) fn log_holds(&mut self, mut holds: Holds, now: WallTime) {
-        holds.add_schedules(&self.incidents, &self.terms, &self.holds, now);
-        for (key, case) in self.incidents.cases.all().iter().filter(|(_, case)| !case.is_over()) {
-            let (id, Some(route)) = (&case.alert.id, self.incidents.route_of(case)) else { continue };
-            let incident = self.incidents.incidents.get(&case.incident);
+        holds.add_schedules(&self.state, &self.terms, &self.holds, now);
+        for (key, case) in self.state.cases.all().iter().filter(|(_, case)| !case.is_over()) {
+            let (id, Some(route)) = (&case.alert.id, self.state.route_of(case)) else { continue };
+            let incident = self.state.incidents.get(&case.incident);
             let is_notified = incident.is_some_and(|incident| incident.clock.notified_early.contains(key));
             match self.context.damped.get(id) {
                 Some(Damping::Recovered) => holds.add(id, route, HoldCause::FlapRecovery, None),

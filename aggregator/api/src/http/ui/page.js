@@ -36,9 +36,9 @@ function showDoor(title, why) {
   document.title = "Quorate: log in";
   tell("", "not logged in");
   byId("state").hidden = byId("person").hidden = true;
-  byId("door").hidden = false;
-  byId("door").querySelector("h2").textContent = title;
-  byId("door").querySelector(".why").textContent = why;
+  byId("sign-in").hidden = false;
+  byId("sign-in").querySelector("h2").textContent = title;
+  byId("sign-in").querySelector(".why").textContent = why;
 }
 
 async function read() {
