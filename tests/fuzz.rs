@@ -1,6 +1,6 @@
 //! Runs every decoder on the corpus and a few thousand mutations with a fixed seed. `make fuzz` runs longer.
 
-#![allow(clippy::print_stderr, reason = "an input that hangs can only be told of")]
+#![allow(clippy::print_stderr, reason = "an input that hangs can only be printed")]
 
 mod drive;
 mod mutate;

@@ -68,7 +68,7 @@ async fn gaps_distinguish_kill_stop_and_aggregator_restart() {
     // Backfill arrives in segments, and the first may fill only a second.
     until_gap(&cluster, "aggregator_down", |gap| gap.filled.is_some() && lasted(gap) >= 3.0).await;
     let kept = until_gap(&cluster, "agent_stopped", |gap| gap.from == stopped.from).await;
-    assert_eq!(kept, stopped, "what was said before is still said");
+    assert_eq!(kept, stopped, "the earlier gaps are still listed");
     drop(again);
     let ended = cluster.run_client(&["gaps", "n1"]).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);

@@ -126,7 +126,7 @@ impl Siege {
         let describe = |record: &quorate_tests::watch::Record| {
             record.nodes.get("honest-0").is_some_and(|node| node.maintenance == maintenance)
         };
-        self.cluster.until("maintenance is told", WAIT_MAX, describe).await;
+        self.cluster.until("watchers see the maintenance", WAIT_MAX, describe).await;
     }
 
     /// Stops monitoring and returns the cluster.

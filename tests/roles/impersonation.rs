@@ -214,7 +214,7 @@ async fn samples_are_attributed_to_authenticated_agent() {
     assert_eq!((series.len(), labels), (1, expect.map(str::to_owned).to_vec()));
     assert_eq!(series[0].sample.unwrap().value, 7.0);
     let n2 = cluster.node("n2").await.node.unwrap();
-    assert_eq!((n2.last_heard, n2.facts), (None, None), "nobody was heard of n2");
+    assert_eq!((n2.last_heard, n2.facts), (None, None), "no frame arrived for n2");
     let n1 = cluster.node("n1").await.node.unwrap();
     assert_eq!(n1.facts.unwrap().hostname, "n2", "a hostname is shown and means nothing");
 }

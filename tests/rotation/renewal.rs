@@ -67,7 +67,7 @@ async fn renew_across_root_rotation(cluster: Cluster, steady: Vec<String>, kille
         let keys = agent.log().matches("certificate renewed").count() as u64 + 1;
         assert!(lives <= keys, "{name}: {lives} sessions for {keys} keys\n{}", agent.log());
         let roots = load_certificates(&cluster.node_files(name).ca).unwrap();
-        assert_eq!(roots.len(), 2, "{name} was told of both roots");
+        assert_eq!(roots.len(), 2, "{name} received both roots");
     }
     let all = [&steady[..], &killed[..]].concat();
     until_stored(&cluster, &all).await;

@@ -238,7 +238,7 @@ fn files_that_cannot_be_read_are_named() {
     let deep = "[log]\na = { b = 0, cel = \"de }\n".repeat(BRACES_MAX);
     std::fs::write(&large, deep).unwrap();
     let error = load::<Sketch>("agent", Some(&large), &nothing).unwrap_err();
-    assert_eq!(error.problems.len(), 50, "as many as are told: {error}");
+    assert_eq!(error.problems.len(), 50, "the most that are reported: {error}");
 }
 
 #[test]

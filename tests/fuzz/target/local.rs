@@ -219,7 +219,7 @@ fn client_config(input: &[u8]) -> u64 {
             u64::from(address.unwrap_or(0)) << 1 | u64::from(read.timeout.is_some())
         }
         Err(ClientError::File(error)) => check_errors(&file, &error),
-        Err(error) => panic!("a file is judged without its credential: {error}"),
+        Err(error) => panic!("a file is checked without its credential: {error}"),
     }
 }
 

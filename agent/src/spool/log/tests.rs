@@ -180,7 +180,7 @@ fn evicts_oldest_and_reports_loss_after_restart() {
     let mut log = open(&disk, 1, 4_000);
     push(&mut log, 1..=500);
     assert!(log.size().1 <= 4_000 + 64 * 40, "{:?}", log.size());
-    assert_eq!(log.held()[0], Held { epoch: epoch(1), first: 1, last: 500 }, "what is lost has to be told");
+    assert_eq!(log.held()[0], Held { epoch: epoch(1), first: 1, last: 500 }, "a loss must be declared");
     drop(log);
     disk.cut_power(&mut SeededRng::new(1));
     let mut log = open(&disk, 2, 4_000);

@@ -149,7 +149,7 @@ fn repeated_api_alert_keeps_its_id() {
     assert_eq!(
         active.apply_posted(&draft("b", 1.0, "x"), until(5), at(20)),
         None,
-        "it was over before it was told"
+        "it ended before it was notified"
     );
     active.retain(&|_| false, at(21));
     let changes: Vec<Change> = active.journal.take_transitions().iter().map(|one| one.change).collect();
