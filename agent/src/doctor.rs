@@ -22,6 +22,7 @@ use crate::{enrol, sample};
 use quorate_common::clock::Clock;
 use quorate_common::config::{ConfigError, Environment};
 use quorate_common::error::chain;
+use quorate_common::model::node::SANDBOXED_RIGHT;
 use quorate_common::telemetry::{Colour, colour_choice};
 use quorate_common::terminal::finding::{Finding, Level, Report};
 use quorate_common::terminal::mark::Marks;
@@ -157,9 +158,8 @@ fn rights(missing: &[String]) -> Vec<Finding> {
     if missing.is_empty() {
         return vec![Finding::ok("rights", "can read all metric sources")];
     }
-    // The shipped systemd unit withholds this capability on purpose.
     let (sandbox, others): (Vec<_>, Vec<_>) =
-        missing.iter().partition(|right| right.ends_with("(needs CAP_SYS_PTRACE)"));
+        missing.iter().partition(|right| right.ends_with(SANDBOXED_RIGHT));
     let text = "cannot read the I/O and open files of other users' processes, which is the default";
     let advice =
         "the drop-in ptrace.conf adds them, but also lets the agent read every file: see docs/install.md";

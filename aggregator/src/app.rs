@@ -21,8 +21,8 @@ use crate::app::alerting::pages;
 use crate::app::command::run::{open_listeners, start};
 use crate::app::configuration::reload::{Reload, ReloadTargets};
 use crate::app::ha::checkpoint;
+use crate::app::ha::leader::Leader;
 use crate::app::ha::leader::standby::{Compiled, Promotion};
-use crate::app::ha::leader::{Leader, NotifyGate};
 use crate::app::ha::shards;
 use crate::app::listeners::public_url::PublicUrl;
 use crate::app::monitoring::checks;
@@ -190,9 +190,9 @@ async fn build(
     };
     let (alerts, alerting) = alert::open(&Location::new(postgres, &paths.alerts), sources).await?;
     let store = history.store.clone();
-    let looking = evidence::looking(&alerts, verdicts.subscribe(), agents.clone(), store, clock.clone());
-    let pages = (settings.pages.clone(), NotifyGate::new(leader.as_ref()));
-    let (notify, paging) = pages::open(pages, &alerts, rules.in_force(), looking, registry.clone()).await?;
+    let evidence = evidence::inputs(&alerts, verdicts.subscribe(), agents.clone(), store, clock.clone());
+    let sources = pages::Sources { rules: rules.in_force(), evidence, registry: registry.clone() };
+    let (notify, paging) = pages::open(settings.pages.clone(), leader.as_ref(), &alerts, sources).await?;
     let parts = Parts {
         paths,
         registry,

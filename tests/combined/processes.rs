@@ -13,7 +13,6 @@ use crate::scenario::{
 use aggregators::Aggregators;
 use disk::Disk;
 use node::Node;
-use quorate_common::config::environment_path;
 use quorate_common::model::time::BootTime;
 use quorate_proto::v1;
 use quorate_proto::v1::check_service_client::CheckServiceClient;
@@ -34,11 +33,7 @@ const RUNS: u64 = 4;
 fn long_failures_are_paged_and_resolved_and_uptime_is_true() {
     let length_s = crate::variable("QUORATE_TEST_MINUTES").map_or(ROUND_S, |minutes| 60 * minutes as u32);
     assert!(length_s > QUIET_S, "QUORATE_TEST_MINUTES must be more than {}", QUIET_S / 60);
-    let programs = environment_path("QUORATE_TEST_PROGRAMS").map_or(programs!(), |dir| Programs {
-        agent: dir.join("quorate-agent"),
-        aggregator: dir.join("quorate-aggregator"),
-        client: dir.join("quorate"),
-    });
+    let programs = programs!();
     // Each has its own thread, and so its own mount namespace.
     let start = |seed| {
         let (scenario, programs) = (Scenario::new(seed, length_s), programs.clone());

@@ -59,14 +59,25 @@ pub struct Programs {
     pub client: PathBuf,
 }
 
-/// The [`Programs`] of this build.
+impl Programs {
+    /// The programs in the directory `QUORATE_TEST_PROGRAMS`, if that is set.
+    pub fn from_environment() -> Option<Programs> {
+        quorate_common::config::environment_path("QUORATE_TEST_PROGRAMS").map(|dir| Programs {
+            agent: dir.join("quorate-agent"),
+            aggregator: dir.join("quorate-aggregator"),
+            client: dir.join("quorate"),
+        })
+    }
+}
+
+/// The [`Programs`] of this build, unless the environment names others.
 #[macro_export]
 macro_rules! programs {
     () => {
-        $crate::Programs {
+        $crate::Programs::from_environment().unwrap_or($crate::Programs {
             agent: env!("CARGO_BIN_EXE_agent").into(),
             aggregator: env!("CARGO_BIN_EXE_aggregator").into(),
             client: env!("CARGO_BIN_EXE_client").into(),
-        }
+        })
     };
 }

@@ -16,6 +16,7 @@ mod metrics;
 #[cfg(test)]
 mod modules;
 #[cfg(test)]
+mod parameters;
 mod source;
 #[cfg(test)]
 mod supply;

@@ -60,13 +60,15 @@ fn missing_rights(root: &HostPaths) -> Vec<String> {
         matches!(read, Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied)
     };
     let rights = [
-        (root.join("proc/1/io"), "bytes read and written by processes of other users (needs CAP_SYS_PTRACE)"),
-        (root.join("proc/1/fd"), "open files of processes of other users (needs CAP_SYS_PTRACE)"),
+        (root.join("proc/1/io"), "bytes read and written by processes of other users"),
+        (root.join("proc/1/fd"), "open files of processes of other users"),
     ];
     rights
         .iter()
         .filter(|(path, _)| denied(path))
-        .map(|(path, what)| format!("{}: {what}", path.display()))
+        .map(|(path, what)| {
+            format!("{}: {what} {}", path.display(), quorate_common::model::node::SANDBOXED_RIGHT)
+        })
         .collect()
 }
 

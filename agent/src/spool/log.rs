@@ -16,7 +16,7 @@ mod due;
 use super::age::Age;
 use super::hold_back::{Checkpoint, HoldBack};
 use super::loss::Losses;
-use super::segment::{self, Entry, Open, PieceError};
+use super::segment::{self, Entry, Open, PieceError, Run};
 use crate::encode::{Catalogue, Tick};
 use quorate_common::disk::Disk;
 use quorate_common::error::chain;
@@ -41,7 +41,7 @@ pub struct Log {
     directory: PathBuf,
     rng: Box<dyn Rng + Sync>,
     bytes_max: u64,
-    me: (Epoch, [u8; 16]),
+    run: Run,
     /// The series registered before the next tick.
     base: Catalogue,
     /// Oldest first.
@@ -82,7 +82,7 @@ impl Log {
             directory: directory.to_owned(),
             rng,
             bytes_max,
-            me,
+            run: Run { epoch: me.0, boot_id: me.1 },
             base: Catalogue::default(),
             closed: VecDeque::new(),
             open: None,
@@ -153,7 +153,7 @@ impl Log {
         let place = segment::Location { disk: self.disk.clone(), directory: &self.directory };
         let open = match &mut self.open {
             Some(open) => open,
-            None => self.open.insert(Open::begin(place, self.me, &self.base, tick.seq, &mut *self.rng)?),
+            None => self.open.insert(Open::begin(place, self.run, &self.base, tick.seq, &mut *self.rng)?),
         };
         open.tick(tick)
     }
@@ -164,7 +164,7 @@ impl Log {
                 (before.last, before.collected_total) = (last, collected_total);
             }
             _ => {
-                let (epoch, cause) = (self.me.0, LossCause::Unwritten);
+                let (epoch, cause) = (self.run.epoch, LossCause::Unwritten);
                 self.unwritten.push_back(Loss { epoch, first, last, collected_total, cause });
             }
         }
@@ -260,7 +260,7 @@ impl Log {
         for entry in gone {
             self.remove(&entry);
             let Entry { epoch, first, last, .. } = entry;
-            if epoch != self.me.0 {
+            if epoch != self.run.epoch {
                 self.gone.push(Held { epoch, first, last });
             }
         }
@@ -271,7 +271,7 @@ impl Log {
         }
         self.unwritten.retain(|loss| loss.epoch != known.epoch || !known.covers(loss.first, loss.last));
         check_io("clear reported losses", &self.directory, self.losses.settle(&released));
-        if known.epoch == self.me.0 {
+        if known.epoch == self.run.epoch {
             self.known = known;
         }
     }

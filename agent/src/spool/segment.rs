@@ -87,11 +87,18 @@ pub(crate) struct Location<'a> {
     pub directory: &'a Path,
 }
 
+/// One run of the agent.
+#[derive(Clone, Copy)]
+pub(crate) struct Run {
+    pub epoch: Epoch,
+    pub boot_id: [u8; 16],
+}
+
 impl Open {
     /// Starts a segment with the series registered before frame `first`. The file is created with the first tick.
     pub(crate) fn begin(
         Location { disk, directory }: Location<'_>,
-        (epoch, boot_id): (Epoch, [u8; 16]),
+        Run { epoch, boot_id }: Run,
         base: &Catalogue,
         first: u64,
         rng: &mut dyn Rng,

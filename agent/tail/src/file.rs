@@ -231,7 +231,7 @@ fn declare_rewrite(settings: &FileSettings, cursor: &mut Cursor, sink: &mut Sink
              append to the file, as with `>>` instead of `>`, or start it with a line that has the time",
             position.log
         );
-        declare(settings, cursor, ("rewritten", detail), from_ns..=i64::MAX, sink);
+        declare(settings, cursor, Loss { cause: "rewritten", detail, range_ns: from_ns..=i64::MAX }, sink);
     }
 }
 
@@ -249,22 +249,23 @@ fn fail(settings: &FileSettings, cursor: &mut Cursor, error: io::Error, sink: &m
     if !cursor.position.is_drained {
         let path = cursor.path.clone().unwrap_or_default();
         let detail = format!("`{}` is corrupt: {error}; check the disk", path.display());
-        declare(
-            settings,
-            cursor,
-            ("corrupt", detail),
-            cursor.position.caught_up_ns..=cursor.stat.changed_ns,
-            sink,
-        );
+        let range_ns = cursor.position.caught_up_ns..=cursor.stat.changed_ns;
+        declare(settings, cursor, Loss { cause: "corrupt", detail, range_ns }, sink);
     }
+}
+
+/// Lines that may be missing.
+struct Loss {
+    cause: &'static str,
+    detail: String,
+    range_ns: RangeInclusive<i64>,
 }
 
 /// Declares a gap in a cursor's log. A line's time precedes its write, so the range begins a second earlier.
 fn declare(
     settings: &FileSettings,
     cursor: &mut Cursor,
-    (cause, detail): (&str, String),
-    range_ns: RangeInclusive<i64>,
+    Loss { cause, detail, range_ns }: Loss,
     sink: &mut Sink,
 ) {
     let streams = cursor.streams.get_or_insert_with(|| Streams::new(settings, &cursor.position.log));

@@ -180,7 +180,7 @@ fn run(
             match (evaluation.take(), &rule.logql) {
                 (Some(mut evaluation), _) => {
                     node_labels::use_keys(&mut evaluation, &context.world.snapshot);
-                    find(rule, (evaluation, None), (context, options), &stop)
+                    find(rule, NamedResult { evaluation, names: None }, context, options, &stop)
                 }
                 (None, Some(logql)) => {
                     evaluate_logs(LogJob { rule, logql, known }, context, logs, options, &stop)
@@ -271,7 +271,7 @@ fn evaluate_prefetched(
             evaluation.written.entry(labels.clone()).or_insert(WriterActivity::There);
         }
     }
-    find(rule, (evaluation, Some(&names)), (context, options), stop)
+    find(rule, NamedResult { evaluation, names: Some(&names) }, context, options, stop)
 }
 
 /// A log rule and the labels of its open alerts.
@@ -298,14 +298,21 @@ fn evaluate_logs(
     if matches!(rule.kind, Kind::Alert(_)) {
         node_labels::use_keys(&mut result, nodes);
     }
-    find(rule, (result, Some(&[])), (context, options), stop)
+    find(rule, NamedResult { evaluation: result, names: Some(&[]) }, context, options, stop)
 }
 
-/// Renders an evaluation result as alerts or recorded series. `names` are its metric names; the fast path has none.
+/// An evaluation result and its metric names. The fast path has none.
+struct NamedResult<'a> {
+    evaluation: EvalResult,
+    names: Option<&'a [String]>,
+}
+
+/// Renders an evaluation result as alerts or recorded series.
 fn find(
     rule: &Rule,
-    (evaluation, names): (EvalResult, Option<&[String]>),
-    (context, EvalOptions { limit, external }): (EvalContext<'_>, EvalOptions<'_>),
+    NamedResult { evaluation, names }: NamedResult<'_>,
+    context: EvalContext<'_>,
+    EvalOptions { limit, external }: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
     check_limit(evaluation.rows.len(), limit)?;

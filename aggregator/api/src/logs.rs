@@ -12,7 +12,7 @@ mod pager;
 mod stream_set;
 mod tail;
 
-pub(crate) use pager::{MESSAGE_BYTES, Pager, line_bytes, split};
+pub(crate) use pager::{Extent, MESSAGE_BYTES, Pager, line_bytes, split};
 pub(crate) use stream_set::StreamSet;
 pub(crate) use tail::{TailEnd, TailRequest, TailUpdate};
 

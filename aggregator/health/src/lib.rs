@@ -44,7 +44,7 @@ pub use restored_state::{PreviousState, previous_states};
 
 use cluster::{Cluster, View};
 use liveness::{Finding, Grace};
-use mass_loss::{Limits, MassLosses, NodeLoss};
+use mass_loss::{Limits, LostNodes, MassLosses, NodeLoss};
 use node::Node;
 use probes::Probes;
 use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict, Snapshot, Transition};
@@ -265,7 +265,13 @@ impl HealthEvaluator {
             self.nodes.iter().zip(&findings).filter(|(_, finding)| finding.liveness == Liveness::Up);
         let reachable = received.map(|(node, _)| &*node.member.cluster).collect();
         self.mass_losses.review_contact(&present, &reachable, now);
-        self.mass_losses.review((&present, &shown), &self.sizes, limits, &self.lateness, now);
+        self.mass_losses.review(
+            LostNodes { losses: &present, shown: &shown },
+            &self.sizes,
+            limits,
+            &self.lateness,
+            now,
+        );
         for (finding, loss) in findings.iter_mut().zip(&losses) {
             if loss.as_ref().is_some_and(|loss| self.mass_losses.doubts(loss)) {
                 finding.liveness = Liveness::Unknown;

@@ -68,6 +68,12 @@ struct Incident {
     is_cut_off: bool,
 }
 
+/// All current losses, and the nodes still reported as lost, including recovering ones.
+pub(crate) struct LostNodes<'a> {
+    pub losses: &'a [NodeLoss],
+    pub shown: &'a BTreeSet<NodeId>,
+}
+
 impl MassLosses {
     /// Opens an incident for each cluster that has lost contact. `reachable` lists the clusters with a node that is up.
     pub(super) fn review_contact(&mut self, losses: &[NodeLoss], reachable: &BTreeSet<&str>, now: Now) {
@@ -96,11 +102,10 @@ impl MassLosses {
             .is_some_and(|incident| incident.is_cut_off && incident.members.contains(&node))
     }
 
-    /// Updates the incidents from all current losses. `shown` are the nodes still reported as lost, including
-    /// recovering ones. `sizes` is the number of declared nodes per cluster.
+    /// Updates the incidents. `sizes` is the number of declared nodes per cluster.
     pub(super) fn review(
         &mut self,
-        (losses, shown): (&[NodeLoss], &BTreeSet<NodeId>),
+        LostNodes { losses, shown }: LostNodes<'_>,
         sizes: &BTreeMap<Arc<str>, usize>,
         limits: Limits,
         lateness: &StallDetector,
@@ -218,7 +223,7 @@ mod tests {
     fn review(mass: &mut MassLosses, losses: &[NodeLoss], sizes: &[(&str, usize)], at_ms: u64) -> usize {
         let sizes = sizes.iter().map(|(name, size)| (Arc::from(*name), *size)).collect();
         mass.review(
-            (losses, &BTreeSet::new()),
+            LostNodes { losses, shown: &BTreeSet::new() },
             &sizes,
             LIMITS,
             &StallDetector::new(now(at_ms).boot),

@@ -34,7 +34,7 @@ pub enum RestoreError {
     #[error("failed to open `{}`", .0.display())]
     Open(PathBuf, #[source] io::Error),
     /// The backup is incomplete or invalid.
-    #[error("failed to restore `{}`", .0.display())]
+    #[error("`{}` is not an intact backup", .0.display())]
     Archive(PathBuf, #[source] ArchiveError),
     /// An aggregator is using the directory.
     #[error(transparent)]

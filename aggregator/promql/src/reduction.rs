@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::grid::Grid;
 use crate::labels::LabelSet;
 use crate::range::FloatFunction;
-use crate::select::{View, fill};
+use crate::select::{Steps, View, fill};
 use crate::source::Sample;
 use crate::window::{Columns, Ranges, Samples};
 use std::ops::Range;
@@ -66,7 +66,8 @@ impl Reducer<'_> {
             if let Kind::Latest(take) = kind {
                 let plain = |value: f64| if is_stale(value) { value } else { number(value) };
                 let sample = |at: usize| Sample { at_ms: times[at], value: plain(values[at]) };
-                fill(&mut latest, (times.len().min(values.len()), sample), view, grid, back_ms, take);
+                let steps = Steps { view, grid, lookback_ms: back_ms };
+                fill(&mut latest, times.len().min(values.len()), sample, steps, take);
             }
             return Ok(latest);
         };

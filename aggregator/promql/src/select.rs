@@ -87,7 +87,8 @@ impl Evaluator<'_, '_> {
             self.budget.check()?;
             let mut series = Series::empty(labels, false, grid.count);
             let samples: &[Sample] = &samples;
-            fill(&mut series.values, (samples.len(), |at| samples[at]), view, grid, self.lookback_ms(), take);
+            let steps = Steps { view, grid, lookback_ms: self.lookback_ms() };
+            fill(&mut series.values, samples.len(), |at| samples[at], steps, take);
             if series.has_values() {
                 matrix.push(series);
             }
@@ -145,13 +146,19 @@ impl Evaluator<'_, '_> {
     }
 }
 
+/// The times at which a selector is evaluated, and how far it looks back from each.
+pub(crate) struct Steps {
+    pub view: View,
+    pub grid: Grid,
+    pub lookback_ms: i64,
+}
+
 /// Sets the value of each step from the latest of `count` samples.
 pub(crate) fn fill(
     values: &mut [f64],
-    (count, sample): (usize, impl Fn(usize) -> Sample),
-    view: View,
-    grid: Grid,
-    lookback_ms: i64,
+    count: usize,
+    sample: impl Fn(usize) -> Sample,
+    Steps { view, grid, lookback_ms }: Steps,
     take: fn(Sample) -> f64,
 ) {
     let mut next = Cursor::default();
@@ -184,7 +191,7 @@ mod tests {
         let samples: Vec<_> =
             samples.iter().map(|(at_ms, value)| Sample { at_ms: *at_ms, value: *value }).collect();
         let mut values = vec![ABSENT; grid.count];
-        fill(&mut values, (samples.len(), |at| samples[at]), view, grid, 10, value_of);
+        fill(&mut values, samples.len(), |at| samples[at], Steps { view, grid, lookback_ms: 10 }, value_of);
         values.into_iter().map(|value| (!is_absent(value)).then_some(value)).collect()
     }
 

@@ -102,19 +102,19 @@ impl Source for CachingSource<'_> {
         let before = self.held.get(&key);
         // Finding the series' owners costs as much as reading them, so defer it to the second request.
         if before.is_none() && budget.is_in_memory() {
-            return self.note((key, None), selection, (from_ms, to_ms), budget);
+            return self.note(key, None, selection, (from_ms, to_ms), budget);
         }
         let selector = Selector::from(selection.clone());
         self.stored.may_search(&selector, budget)?;
         let editions = self.editions(&selector);
         let solid = |read: Arc<Read>| Some((self.solid_ms(&read, editions.as_deref())?, read));
         let Some((solid_ms, before)) = before.and_then(solid) else {
-            return self.note((key, editions), selection, (from_ms, to_ms), budget);
+            return self.note(key, editions, selection, (from_ms, to_ms), budget);
         };
         if to_ms > solid_ms && to_ms.saturating_sub(from_ms) < LONG_MS {
             return self.stored.share(selection, from_ms, to_ms, budget);
         }
-        if let Some(found) = self.recall((solid_ms, &before), selection, (from_ms, to_ms), budget) {
+        if let Some(found) = self.recall(solid_ms, &before, selection, (from_ms, to_ms), budget) {
             return found;
         }
         let (first_ms, last_ms) = before.widened(from_ms, to_ms);
@@ -176,7 +176,8 @@ impl CachingSource<'_> {
     /// Reads from the store, and records only that the selection was requested.
     fn note(
         &self,
-        (key, editions): (String, Option<Editions>),
+        key: String,
+        editions: Option<Editions>,
         selection: &Selection,
         (from_ms, to_ms): (i64, i64),
         budget: &mut Budget<'_>,
@@ -191,7 +192,8 @@ impl CachingSource<'_> {
     /// Serves from the cache, plus a short tail from the store if needed.
     fn recall(
         &self,
-        (solid_ms, read): (i64, &Read),
+        solid_ms: i64,
+        read: &Read,
         selection: &Selection,
         (from_ms, to_ms): (i64, i64),
         budget: &mut Budget<'_>,

@@ -48,13 +48,20 @@ pub(crate) fn current(
     if all.is_empty() || newer > NEWER_MAX {
         return None;
     }
-    Some(complete((stored, selector), (all, rest), (from_ms, to_ms), budget))
+    Some(complete(stored, selector, Partial { all, rest }, (from_ms, to_ms), budget))
+}
+
+/// The series that have a current sample, and the rest.
+struct Partial<'a> {
+    all: Vec<SourceSeries>,
+    rest: Vec<(Owner<'a>, Vec<Found>)>,
 }
 
 /// Completes the latest samples with the remaining series from history.
 fn complete(
-    (stored, selector): (&TsdbSource<'_>, &Selector),
-    (mut all, rest): (Vec<SourceSeries>, Vec<(Owner<'_>, Vec<Found>)>),
+    stored: &TsdbSource<'_>,
+    selector: &Selector,
+    Partial { mut all, rest }: Partial<'_>,
     span_ms: (i64, i64),
     budget: &mut Budget<'_>,
 ) -> Result<Vec<SourceSeries>, Error> {

@@ -81,7 +81,8 @@ impl Stream<'_> {
         let (mut values, mut series, mut samples) = (vec![Vec::new(); self.found.len()], 0, 0);
         let task = |task: usize| (task % plan.batches(), slices[task / plan.batches()].clone());
         let work = |at: usize, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
-            read(plan, task(at), (need, reduction), buffers, budget)
+            let (batch, steps) = task(at);
+            read(plan, Task { batch, steps, need, reduction }, buffers, budget)
         };
         let collect = |at: usize, (reduced, count): Part, budget: &mut Budget<'_>| {
             samples += count;
@@ -140,11 +141,18 @@ impl Stream<'_> {
     }
 }
 
-/// Reads and reduces one batch at some steps.
+/// One batch of a query at some steps.
+struct Task<'a> {
+    batch: usize,
+    steps: Range<usize>,
+    need: &'a Need<'a>,
+    reduction: &'a Reduction<'a>,
+}
+
+/// Reads and reduces a batch.
 fn read(
     plan: &ReadPlan<'_>,
-    (batch, steps): (usize, Range<usize>),
-    (need, reduction): (&Need<'_>, &Reduction<'_>),
+    Task { batch, steps, need, reduction }: Task<'_>,
     buffers: &mut ReadBuffers,
     budget: &Budget<'_>,
 ) -> Result<Part, Error> {

@@ -12,6 +12,7 @@ use crate::output::Output;
 use crate::view::{ClusterHealth, Node, NodeDetail};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::error::chain;
+use quorate_common::model::node::SANDBOXED_RIGHT;
 use quorate_common::model::node::{Health, Liveness};
 use quorate_common::model::time::WallTime;
 use quorate_common::terminal::finding::{Finding, Level, Report};
@@ -171,7 +172,7 @@ fn missing_rights(node: &Node) -> impl Iterator<Item = &String> {
 
 /// Whether the shipped systemd unit withholds the permission on purpose.
 fn is_sandbox(right: &str) -> bool {
-    right.ends_with("(needs CAP_SYS_PTRACE)")
+    right.ends_with(SANDBOXED_RIGHT)
 }
 
 /// One note for all nodes that run with the default permissions.

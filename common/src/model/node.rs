@@ -256,6 +256,9 @@ pub struct HostFacts {
     pub missing_rights: Vec<String>,
 }
 
+/// How an entry of `missing_rights` ends if the shipped systemd unit withholds that permission on purpose.
+pub const SANDBOXED_RIGHT: &str = "(needs CAP_SYS_PTRACE)";
+
 #[cfg(test)]
 mod tests {
     use super::*;

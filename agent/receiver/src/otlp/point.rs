@@ -111,6 +111,13 @@ impl Target {
     }
 }
 
+/// The buckets or quantiles of a distribution, and how their series are named.
+struct Parts {
+    suffix: &'static str,
+    label: &'static str,
+    parts: Vec<(f64, f64)>,
+}
+
 impl Family<'_> {
     pub(crate) fn number(&self, point: NumberPoint) -> Result<Point, PointError> {
         let mode = self.mode(point.flags);
@@ -138,15 +145,16 @@ impl Family<'_> {
         let finite = bounds.into_iter().zip(cumulative).filter(|(bound, _)| *bound < f64::INFINITY);
         let buckets = finite.chain([(f64::INFINITY, count as f64)]).collect();
         let sum = point.sum.or((mode == Mode::Stale).then_some(0.0));
-        let samples = self.distribution(point.attributes, (count, sum), "_bucket", "le", buckets)?;
+        let parts = Parts { suffix: "_bucket", label: "le", parts: buckets };
+        let samples = self.distribution(point.attributes, count, sum, parts)?;
         let span = Span { start_ns: point.start_time_unix_nano, end_ns: point.time_unix_nano };
         Ok(Point { samples, mode, span })
     }
 
     pub(crate) fn summary(&self, point: SummaryPoint) -> Result<Point, PointError> {
         let quantiles = point.quantile_values.iter().map(|it| (it.quantile, it.value)).collect();
-        let totals = (point.count, Some(point.sum));
-        let samples = self.distribution(point.attributes, totals, "", "quantile", quantiles)?;
+        let parts = Parts { suffix: "", label: "quantile", parts: quantiles };
+        let samples = self.distribution(point.attributes, point.count, Some(point.sum), parts)?;
         Ok(Point {
             samples,
             mode: self.mode(point.flags),
@@ -158,10 +166,9 @@ impl Family<'_> {
     fn distribution(
         &self,
         attributes: Vec<KeyValue>,
-        (count, sum): (u64, Option<f64>),
-        suffix: &str,
-        label: &str,
-        parts: Vec<(f64, f64)>,
+        count: u64,
+        sum: Option<f64>,
+        Parts { suffix, label, parts }: Parts,
     ) -> Result<Vec<(SeriesSpec, f64)>, PointError> {
         if parts.len() > BUCKETS_MAX {
             return Err(PointError::Buckets);

@@ -32,16 +32,24 @@ const FIELDS: [Field; 6] = [
 
 pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), SampleError> {
     let versions = [("proc2", "2", V2), ("proc3", "3", V3), ("proc4", "4", V4)];
-    rpc_statistics(&root.join("proc/net/rpc/nfs"), &FIELDS, (&catalog::NFS_REQUESTS, versions), &[], out)
+    let requests = Requests { metric: &catalog::NFS_REQUESTS, versions, omitted: &[] };
+    rpc_statistics(&root.join("proc/net/rpc/nfs"), &FIELDS, requests, out)
 }
 
-/// Reads the format that client and server share. Each of `versions` is a line, its protocol version and its methods,
-/// of which those in `omitted` get no series.
+/// The request counters of a file.
+pub(super) struct Requests<'a> {
+    pub metric: &'static MetricDef,
+    /// Each is a line, its protocol version and its methods.
+    pub versions: [(&'a str, &'a str, &'a str); 3],
+    /// Methods that get no series.
+    pub omitted: &'a [&'a str],
+}
+
+/// Reads the format that client and server share.
 pub(super) fn rpc_statistics(
     path: &Path,
     fields: &[Field],
-    (requests, versions): (&'static MetricDef, [(&str, &str, &str); 3]),
-    omitted: &[&str],
+    Requests { metric, versions, omitted }: Requests<'_>,
     out: &mut Output<'_>,
 ) -> Result<(), SampleError> {
     let read = rows(path, |name, values| {
@@ -52,7 +60,7 @@ pub(super) fn rpc_statistics(
         // The first column is the number of columns.
         for (method, value) in methods.split(' ').zip(values.iter().skip(1)) {
             if !omitted.contains(&method) {
-                out.set_cell(requests, &[("proto", version), ("method", method)], *value);
+                out.set_cell(metric, &[("proto", version), ("method", method)], *value);
             }
         }
     });

@@ -1,6 +1,6 @@
 //! The NFS server, from `/proc/net/rpc/nfsd`.
 
-use super::nfs::{Field, V2, V3, rpc_statistics};
+use super::nfs::{Field, Requests, V2, V3, rpc_statistics};
 use super::output::Output;
 use crate::sample::{HostPaths, SampleError};
 use quorate_common::catalog;
@@ -31,11 +31,6 @@ const FIELDS: [Field; 16] = [
 
 pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), SampleError> {
     let versions = [("proc2", "2", V2), ("proc3", "3", V3), ("proc4ops", "4", V4)];
-    rpc_statistics(
-        &root.join("proc/net/rpc/nfsd"),
-        &FIELDS,
-        (&catalog::NFSD_REQUESTS, versions),
-        &["Null", "-"],
-        out,
-    )
+    let requests = Requests { metric: &catalog::NFSD_REQUESTS, versions, omitted: &["Null", "-"] };
+    rpc_statistics(&root.join("proc/net/rpc/nfsd"), &FIELDS, requests, out)
 }

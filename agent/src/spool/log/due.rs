@@ -57,19 +57,23 @@ impl Log {
     fn stale_epoch(&self) -> Option<Epoch> {
         self.kept()
             .map(|held| held.epoch)
-            .find(|epoch| *epoch != self.me.0 && self.hold_back.is_stale(*epoch))
+            .find(|epoch| *epoch != self.run.epoch && self.hold_back.is_stale(*epoch))
     }
 
     /// A piece without frames, whose response reports on an epoch.
     fn query(&mut self, epoch: Epoch) -> Option<Backfill> {
         self.handed = None;
-        Some(Backfill::Piece(backfill::Piece { epoch, boot_id: self.me.1, packed: pack(&[]).ok()?.into() }))
+        Some(Backfill::Piece(backfill::Piece {
+            epoch,
+            boot_id: self.run.boot_id,
+            packed: pack(&[]).ok()?.into(),
+        }))
     }
 
     /// Frames that the leader waits for and the spool has deleted, because a former leader acknowledged them after the
     /// Hello had listed them. The hole would stop the leader's checkpoints.
     fn missing(&self) -> Option<Loss> {
-        let (epoch, first) = (self.me.0, self.known.durable.saturating_add(1));
+        let (epoch, first) = (self.run.epoch, self.known.durable.saturating_add(1));
         if self.hold_back.term() == 0 || first > self.age.old {
             return None;
         }
@@ -105,7 +109,7 @@ impl Log {
     /// Whether a segment has unacknowledged frames that no session will deliver.
     fn is_due(&self, entry: &Entry) -> bool {
         let last = entry.last.min(self.age.old);
-        match entry.epoch == self.me.0 {
+        match entry.epoch == self.run.epoch {
             true => entry.first <= last && !self.known.covers(entry.first, last),
             false => !self.hold_back.covers(entry.epoch, entry.first, entry.last),
         }

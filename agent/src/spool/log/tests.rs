@@ -321,7 +321,8 @@ fn each_tick_is_sent_or_reported_lost_after_any_disk_error() {
 
 /// The epochs that a Hello names, as an aggregator reads it.
 fn named(log: &Log) -> BTreeSet<Epoch> {
-    let me = AgentInfo { epoch: log.me.0, boot_id: BOOT, interval_ms: 1000, facts: HostFacts::default() };
+    let me =
+        AgentInfo { epoch: log.run.epoch, boot_id: BOOT, interval_ms: 1000, facts: HostFacts::default() };
     let mut spool = Spool::new(Config::default());
     spool.push(tick(9));
     let holding = HeldFrames::backed(me.epoch, &spool, log.held(), at(9).boot);

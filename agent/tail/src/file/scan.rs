@@ -5,7 +5,7 @@ use super::cursor::{Cursor, Position};
 use super::discover::{Found, discover};
 use super::glob::is_missing;
 use super::streams::Streams;
-use super::{FileSource, declare, key, save};
+use super::{FileSource, Loss, declare, key, save};
 use crate::config::Start;
 use crate::problems::Problem;
 use crate::sink::Sink;
@@ -180,7 +180,7 @@ impl FileSource {
                 found.log
             );
             let range = found.stat.modified_ns..=found.stat.changed_ns.saturating_add(PAUSE_NS_MAX);
-            declare(&self.settings, cursor, ("copytruncate", detail), range, sink);
+            declare(&self.settings, cursor, Loss { cause: "copytruncate", detail, range_ns: range }, sink);
         }
         self.limit_open_files(index);
         Ok(())
@@ -280,7 +280,7 @@ impl FileSource {
         if !is_safe {
             // `lost_ns` is the start of the step that noticed the loss, which may precede it.
             let range = cursor.position.caught_up_ns..=lost_ns.saturating_add(1_000_000_000);
-            declare(&self.settings, cursor, (cause, detail), range, sink);
+            declare(&self.settings, cursor, Loss { cause, detail, range_ns: range }, sink);
         }
     }
 }

@@ -76,7 +76,8 @@ const FULL_POINTS: f64 = 20.0;
 const MOUNT_POINTS: f64 = 20.0;
 
 const fn check(
-    (resource, symptom): (ResourceType, Symptom),
+    resource: ResourceType,
+    symptom: Symptom,
     vital: Vital,
     (from, to): (f64, f64),
     points: f64,
@@ -85,18 +86,18 @@ const fn check(
 }
 
 const CHECKS: [Check; 12] = [
-    check((ResourceType::Cpu, Symptom::Utilisation), Vital::CpuBusy, (85.0, 100.0), 20.0),
-    check((ResourceType::Cpu, Symptom::Saturation), Vital::CpuWaiting, (25.0, 75.0), 20.0),
-    check((ResourceType::Memory, Symptom::Utilisation), Vital::MemoryUsed, (85.0, 98.0), 20.0),
-    check((ResourceType::Memory, Symptom::Saturation), Vital::MemoryWaiting, (5.0, 30.0), 30.0),
-    check((ResourceType::Memory, Symptom::Saturation), Vital::Swapped, (100.0, 5000.0), 10.0),
-    check((ResourceType::Memory, Symptom::Errors), Vital::Killed, (1.0, 3.0), 30.0),
-    check((ResourceType::Disk, Symptom::Utilisation), Vital::DiskBusy, (80.0, 100.0), 15.0),
-    check((ResourceType::Disk, Symptom::Saturation), Vital::DiskWaiting, (15.0, 60.0), 25.0),
-    check((ResourceType::Network, Symptom::Utilisation), Vital::NetworkBusy, (75.0, 95.0), 15.0),
-    check((ResourceType::Network, Symptom::Saturation), Vital::Dropped, (10.0, 1000.0), 10.0),
-    check((ResourceType::Network, Symptom::Saturation), Vital::Resent, (2.0, 10.0), 15.0),
-    check((ResourceType::Network, Symptom::Errors), Vital::Broken, (1.0, 100.0), 15.0),
+    check(ResourceType::Cpu, Symptom::Utilisation, Vital::CpuBusy, (85.0, 100.0), 20.0),
+    check(ResourceType::Cpu, Symptom::Saturation, Vital::CpuWaiting, (25.0, 75.0), 20.0),
+    check(ResourceType::Memory, Symptom::Utilisation, Vital::MemoryUsed, (85.0, 98.0), 20.0),
+    check(ResourceType::Memory, Symptom::Saturation, Vital::MemoryWaiting, (5.0, 30.0), 30.0),
+    check(ResourceType::Memory, Symptom::Saturation, Vital::Swapped, (100.0, 5000.0), 10.0),
+    check(ResourceType::Memory, Symptom::Errors, Vital::Killed, (1.0, 3.0), 30.0),
+    check(ResourceType::Disk, Symptom::Utilisation, Vital::DiskBusy, (80.0, 100.0), 15.0),
+    check(ResourceType::Disk, Symptom::Saturation, Vital::DiskWaiting, (15.0, 60.0), 25.0),
+    check(ResourceType::Network, Symptom::Utilisation, Vital::NetworkBusy, (75.0, 95.0), 15.0),
+    check(ResourceType::Network, Symptom::Saturation, Vital::Dropped, (10.0, 1000.0), 10.0),
+    check(ResourceType::Network, Symptom::Saturation, Vital::Resent, (2.0, 10.0), 15.0),
+    check(ResourceType::Network, Symptom::Errors, Vital::Broken, (1.0, 100.0), 15.0),
 ];
 
 /// Finds bottlenecks in the evidence and scores the node.

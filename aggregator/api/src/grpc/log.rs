@@ -5,7 +5,7 @@ mod convert;
 use super::evaluate::status_of;
 use super::query::within;
 use crate::http::envelope::FailureKind;
-use crate::logs::{HOUR_NS, LIMIT_DEFAULT, Logs, MILLI_NS, Pager, StreamSet, TailEnd, TailRequest};
+use crate::logs::{Extent, HOUR_NS, LIMIT_DEFAULT, Logs, MILLI_NS, Pager, StreamSet, TailEnd, TailRequest};
 use crate::logs::{line_bytes, split};
 use crate::scheduler::Weight;
 use futures_util::stream::{self, BoxStream, StreamExt};
@@ -59,8 +59,8 @@ impl LogService for Logs {
                 let direction = if request.forward { Direction::Forward } else { Direction::Backward };
                 let limit = usize::try_from(request.limit).unwrap_or(usize::MAX);
                 let limit = if limit == 0 { LIMIT_DEFAULT } else { limit };
-                let source = (Arc::new(query), self.store.snapshot());
-                lines(Pager::new(self, source, (range, direction), limit)).await?
+                let extent = Extent { range, direction, limit };
+                lines(Pager::new(self, Arc::new(query), self.store.snapshot(), extent)).await?
             }
         };
         // A task forwards the messages, so that a client that stops reading does not hold the snapshot forever.

@@ -228,7 +228,13 @@ impl MatchedSeries {
         for (node, series) in &self.nodes {
             for some in series.chunks(TOGETHER) {
                 let ids = some.iter().map(|(id, _)| *id).collect();
-                let work = read(store.clone(), (*node, ids), &self.question, (left, replies.clone()));
+                let work = read(
+                    store.clone(),
+                    Batch { node: *node, series: ids },
+                    &self.question,
+                    left,
+                    replies.clone(),
+                );
                 let (points, rest) = work.await?;
                 left = rest;
                 for ((_, labels), points) in some.iter().zip(points).filter(|(_, it)| !it.is_empty()) {
@@ -257,12 +263,19 @@ impl MatchedSeries {
     }
 }
 
+/// Series of one node that are read together.
+struct Batch {
+    node: NodeId,
+    series: Vec<SeriesId>,
+}
+
 /// Reads a batch of series off the async runtime. Returns their points and the remaining sample budget.
 async fn read(
     store: Arc<dyn Select>,
-    (node, series): (NodeId, Vec<SeriesId>),
+    Batch { node, series }: Batch,
     question: &Question,
-    (mut left, replies): (usize, Replies),
+    mut left: usize,
+    replies: Replies,
 ) -> Result<(Vec<Vec<Point>>, usize), Status> {
     let (grid, reading) = (question.grid, question.reading);
     let work = move || {

@@ -99,15 +99,21 @@ impl<T> Default for ExpiringMap<T> {
     }
 }
 
+/// How long entries last, and how many there may be for one owner and in total.
+struct Bounds {
+    life: Duration,
+    of_one_max: usize,
+    max: u32,
+}
+
 impl<T: PartialEq> ExpiringMap<T> {
-    /// Inserts an entry, up to `max` in total. Evicts the owner's oldest entry if the owner has `of_one_max`.
+    /// Inserts an entry. Evicts the owner's oldest entry if the owner is at its limit.
     fn put(
         &mut self,
-        (hash, value): (Hash, T),
-        life: Duration,
-        of_one_max: usize,
+        hash: Hash,
+        value: T,
+        Bounds { life, of_one_max, max }: Bounds,
         now: BootTime,
-        max: u32,
     ) -> Result<(), SessionError> {
         self.0.retain(|_, (_, until)| now < *until);
         let own = || self.0.iter().filter(|(_, (other, _))| *other == value);
@@ -162,7 +168,8 @@ impl Sessions {
         let key = auth_cache.person(&caller.name, caller.role).ok_or(SessionError::Nobody)?;
         let text = secret_text("qrl_")?;
         let owner = Owner { name: caller.name.clone(), role: caller.role, key };
-        self.state().links.put((sha256(text.expose()), owner), LINK_LIFE, LINKS_OF_ONE_MAX, now, max)?;
+        let bounds = Bounds { life: LINK_LIFE, of_one_max: LINKS_OF_ONE_MAX, max };
+        self.state().links.put(sha256(text.expose()), owner, bounds, now)?;
         Ok(text)
     }
 
@@ -171,8 +178,8 @@ impl Sessions {
         let (text, lifetime) = (secret_text("qrs_")?, self.lifetime());
         let mut state = self.state();
         let owner = state.links.take(&sha256(link.as_bytes()), now).ok_or(SessionError::Unknown)?;
-        let new = (sha256(text.expose()), owner.clone());
-        state.sessions.put(new, lifetime, SESSIONS_OF_ONE_MAX, now, max)?;
+        let bounds = Bounds { life: lifetime, of_one_max: SESSIONS_OF_ONE_MAX, max };
+        state.sessions.put(sha256(text.expose()), owner.clone(), bounds, now)?;
         Ok((text, owner))
     }
 
@@ -188,8 +195,8 @@ impl Sessions {
         (now, max): (BootTime, u32),
     ) -> Result<Secret, SessionError> {
         let text = secret_text("qrw_")?;
-        let new = (sha256(text.expose()), credential);
-        self.state().tickets.put(new, TICKET_LIFE, TICKETS_OF_ONE_MAX, now, max)?;
+        let bounds = Bounds { life: TICKET_LIFE, of_one_max: TICKETS_OF_ONE_MAX, max };
+        self.state().tickets.put(sha256(text.expose()), credential, bounds, now)?;
         Ok(text)
     }
 

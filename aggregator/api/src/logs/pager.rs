@@ -37,12 +37,19 @@ pub(crate) struct Pager {
     pub warnings: Vec<String>,
 }
 
+/// The lines that a query asks for.
+pub(crate) struct Extent {
+    pub range: Range<i64>,
+    pub direction: Direction,
+    pub limit: usize,
+}
+
 impl Pager {
     pub(crate) fn new(
         logs: &Logs,
-        (query, snapshot): (Arc<LogQuery>, Snapshot),
-        (range, direction): (Range<i64>, Direction),
-        limit: usize,
+        query: Arc<LogQuery>,
+        snapshot: Snapshot,
+        Extent { range, direction, limit }: Extent,
     ) -> Pager {
         Pager {
             logs: logs.clone(),

@@ -8,7 +8,7 @@
 //!
 //! A tail does no work until its client reads, so a slow client costs no memory and never delays the store.
 
-use super::{Logs, MESSAGE_BYTES, Pager, line_bytes, split};
+use super::{Extent, Logs, MESSAGE_BYTES, Pager, line_bytes, split};
 use crate::http::envelope::{Failure, FailureKind};
 use crate::response_memory::Reservation;
 use futures_util::stream::{self, BoxStream, StreamExt};
@@ -89,8 +89,12 @@ impl Logs {
         })?;
         let (query, (snapshot, batches)) = (Arc::new(query), self.store.subscribe());
         // The range has no end, because a stored line with a time in the future is not in any later batch.
-        let range = (request.start_ns..i64::MAX, Direction::Backward);
-        let ready = history(Pager::new(self, (query.clone(), snapshot), range, request.limit)).await?;
+        let extent = Extent {
+            range: request.start_ns..i64::MAX,
+            direction: Direction::Backward,
+            limit: request.limit,
+        };
+        let ready = history(Pager::new(self, query.clone(), snapshot, extent)).await?;
         let (logs, delay) = (self.clone(), request.delay);
         let reservation =
             self.reserve(ready.iter().flat_map(|update| &update.lines).map(line_bytes).sum())?;

@@ -140,6 +140,13 @@ enum End {
     Ours(Reason, Status),
 }
 
+/// The agent of a session, and its limits.
+#[derive(Clone, Copy)]
+struct Sender<'a> {
+    caller: &'a Caller,
+    limits: AgentLimits,
+}
+
 impl Ingest {
     async fn run(self, caller: Caller, mut inbound: Streaming<v1::SessionRequest>, replies: Replies) {
         let Caller { node, ref name, ref peer } = caller;
@@ -153,7 +160,9 @@ impl Ingest {
             NodeHandle { id: node, row: self.live.row(node, name), delivery: attached.delivery.clone() };
         let mut session = Session::new(handle, self.store.clone(), self.name.clone(), limits, now)
             .numbered(attached.number);
-        let end = self.carry((&caller, limits), &mut session, &mut inbound, &replies, &mut attached).await;
+        let end = self
+            .carry(Sender { caller: &caller, limits }, &mut session, &mut inbound, &replies, &mut attached)
+            .await;
         let current = self.agents.detach(node, &attached).await;
         let end = match end {
             End::Theirs(end) => {
@@ -176,7 +185,7 @@ impl Ingest {
 
     async fn carry(
         &self,
-        (caller, limits): (&Caller, AgentLimits),
+        sender @ Sender { caller, limits }: Sender<'_>,
         session: &mut Session,
         inbound: &mut Streaming<v1::SessionRequest>,
         replies: &Replies,
@@ -203,7 +212,7 @@ impl Ingest {
                     continue;
                 }
                 message = inbound.message() => match message {
-                    Ok(Some(message)) => match self.take((caller, limits), session, (&mut reader, &mut records), buffer.hold(message)) {
+                    Ok(Some(message)) => match self.take(sender, session, &mut reader, &mut records, buffer.hold(message)) {
                         Ok(step) => step,
                         Err(end) => return end,
                     },
@@ -233,9 +242,10 @@ impl Ingest {
 
     fn take(
         &self,
-        (caller, limits): (&Caller, AgentLimits),
+        Sender { caller, limits }: Sender<'_>,
         session: &mut Session,
-        (reader, records): (&mut SessionReader, &mut Option<Replication>),
+        reader: &mut SessionReader,
+        records: &mut Option<Replication>,
         message: v1::SessionRequest,
     ) -> Result<Step, End> {
         let now = caller.peer.earliest_arrival(self.clock.now());

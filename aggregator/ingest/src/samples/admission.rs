@@ -151,6 +151,14 @@ struct WriterState {
     total: Outcome,
 }
 
+/// What admitting the series of one request changes.
+struct Admission<'a> {
+    writer: &'a Writer,
+    active: &'a mut ActiveSeries,
+    admitted: &'a mut Vec<UnframedSample>,
+    outcome: &'a mut Outcome,
+}
+
 impl Intake {
     /// Creates the admission stage for a store.
     pub fn new(store: Arc<dyn Append>) -> Intake {
@@ -158,9 +166,9 @@ impl Intake {
     }
 
     /// Checks and stores a writer's samples. They are durable once the batch from [`Intake::commit`] is.
-    pub fn take(&self, writer: &Writer, incoming: &[Incoming], terms: WriteSettings) -> Outcome {
+    pub fn take(&self, writer: &Writer, incoming: &[Incoming], settings: WriteSettings) -> Outcome {
         let series = incoming.iter().map(|one| (SeriesKey::of(&one.spec), one.samples.as_slice()));
-        self.take_all(writer, series, terms, &|at| {
+        self.take_all(writer, series, settings, &|at| {
             incoming.get(at).map(|one| one.spec.clone()).ok_or_else(String::new)
         })
     }
@@ -171,27 +179,33 @@ impl Intake {
         &self,
         writer: &Writer,
         batch: &Batch,
-        terms: WriteSettings,
+        settings: WriteSettings,
         decode: &dyn Fn(usize) -> Result<SeriesSpec, String>,
     ) -> Outcome {
-        self.take_all(writer, batch.series(), terms, decode)
+        self.take_all(writer, batch.series(), settings, decode)
     }
 
     fn take_all<'a>(
         &self,
         writer: &Writer,
         series: impl ExactSizeIterator<Item = (SeriesKey, &'a [Sample])>,
-        terms: WriteSettings,
+        settings: WriteSettings,
         decode: &dyn Fn(usize) -> Result<SeriesSpec, String>,
     ) -> Outcome {
         let state = self.state_of(writer);
         let mut state = lock(&state);
-        state.series.evict_idle(terms.now);
+        state.series.evict_idle(settings.now);
         let (mut outcome, mut runs) = (Outcome::default(), Vec::with_capacity(series.len()));
         let mut admitted = Vec::with_capacity(series.len());
         for (at, (key, samples)) in series.enumerate() {
-            let (first, series) = (admitted.len(), (key, samples, || decode(at)));
-            self.admit((writer, &mut state.series), series, terms, (&mut admitted, &mut outcome));
+            let first = admitted.len();
+            let admission = Admission {
+                writer,
+                active: &mut state.series,
+                admitted: &mut admitted,
+                outcome: &mut outcome,
+            };
+            self.admit(admission, key, samples, || decode(at), settings);
             runs.push((key, first..admitted.len()));
         }
         let results = self.store.put(writer.id(), writer.class(), &admitted);
@@ -207,10 +221,11 @@ impl Intake {
     /// staleness marker frees it.
     fn admit(
         &self,
-        (writer, active): (&Writer, &mut ActiveSeries),
-        (key, samples, decode): (SeriesKey, &[Sample], impl FnOnce() -> Result<SeriesSpec, String>),
+        Admission { writer, active, admitted, outcome }: Admission<'_>,
+        key: SeriesKey,
+        samples: &[Sample],
+        decode: impl FnOnce() -> Result<SeriesSpec, String>,
         WriteSettings { series_max, now }: WriteSettings,
-        (admitted, outcome): (&mut Vec<UnframedSample>, &mut Outcome),
     ) {
         let (spec, known) = (LazyCell::new(decode), active.newest(key));
         if known.is_none()

@@ -22,7 +22,7 @@ pub(crate) fn inquiry(services: &Services) -> Inquiry {
 }
 
 /// Builds the inputs for collecting evidence for alerts.
-pub(crate) fn looking(
+pub(crate) fn inputs(
     alerts: &Alerts,
     snapshots: watch::Receiver<Arc<Snapshot>>,
     agents: Agents,

@@ -1,7 +1,7 @@
 //! Builds routing and receivers from the configuration, and starts the evidence and notification tasks.
 
 use super::removed_checks::RemovedChecks;
-use crate::app::ha::leader::NotifyGate;
+use crate::app::ha::leader::{Leader, NotifyGate};
 use crate::app::ha::shards::DepartedNodes;
 use crate::config::Config;
 use quorate_alerting::handle::Alerts;
@@ -140,23 +140,29 @@ pub(crate) struct NotifyTasks {
     nodes: watch::Sender<Nodes>,
 }
 
+/// What notifications are made from, besides the alerts.
+pub(crate) struct Sources {
+    pub rules: watch::Receiver<Arc<RuleSet>>,
+    pub evidence: evidence::Inputs,
+    pub registry: Registry,
+}
+
 /// Loads the stored evidence and notification state.
 pub(crate) async fn open(
-    (settings, gate): (Settings, NotifyGate),
+    settings: Settings,
+    leader: Option<&Leader>,
     alerts: &Alerts,
-    rules: watch::Receiver<Arc<RuleSet>>,
-    looking: evidence::Inputs,
-    registry: Registry,
+    Sources { rules, evidence, registry }: Sources,
 ) -> Result<(NotifyReloader, NotifyTasks), Failure> {
-    let (transitions, clock) = (alerts.transitions(), looking.inquiry.clock.clone());
+    let (transitions, clock) = (alerts.transitions(), evidence.inquiry.clock.clone());
     let pool = transitions.database().read_pool().clone();
-    let looking = evidence::open(transitions.database().clone(), looking).await;
-    let (witness, evidence) = looking.map_err(|error| Failure::failed(&error))?;
+    let opened = evidence::open(transitions.database().clone(), evidence).await;
+    let (witness, evidence) = opened.map_err(|error| Failure::failed(&error))?;
     let evidence = evidence.with_rules(rules.clone());
     let nodes = watch::Sender::new(in_maintenance(&registry.auth_cache().borrow()));
     let rule_status = (rules, alerts.shown());
     let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged: rule_status, clock };
-    let removed = RemovedChecks::default();
+    let (gate, removed) = (NotifyGate::new(leader), RemovedChecks::default());
     let opened = task::open(witness.before(removed.wrap(gate.wrap(settings))), inputs).await;
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
     Ok((

@@ -234,6 +234,7 @@ impl Ready {
             ("See the notifications", format!("cat {}", quoted(&self.config.with_file_name("pages.log")))),
             ("Let a labelled, ephemeral node join for 10 s", join),
             ("Query by its label", format!(r#"{program} query promql 'node_load1{{env="prod"}}' --last 2m"#)),
+            ("List the scrape targets", format!("{program} targets")),
         ]
     }
 
@@ -380,7 +381,8 @@ mod tests {
         );
         assert_eq!(lines[46], "cat '/tmp/my demo/pages.log'");
         assert!(lines[49].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
-        assert_eq!(lines[58], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
-        assert!(lines[61].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
+        assert!(lines[55].ends_with(" targets"), "{text}");
+        assert_eq!(lines[61], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
+        assert!(lines[64].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
     }
 }
