@@ -13,7 +13,7 @@ mod status;
 mod storage;
 
 #[cfg(test)]
-pub(crate) use crate::app::ha::leader::reconnect_time;
+pub(crate) use crate::app::ha::leader::{Fleet, reconnect_time};
 
 use crate::app::alerting::alert;
 use crate::app::alerting::evidence;
@@ -266,7 +266,7 @@ impl Aggregator {
         let snapshots = publish.subscribe();
         let leader = self.leader.as_ref();
         leader.inspect(|leader| leader.begin(&self.settings.config.state_dir, &self.services, &shutdown));
-        health::start((inputs, publish), self.alerting.stored(), leader, &self.services, &shutdown);
+        health::start((inputs, publish), &self.alerting, leader, &self.services, &shutdown);
         self.alerting.begin(self.services.registry.clone(), &shutdown);
         shutdown.spawn("rules", self.services.rules.book.clone().run(shutdown.clone()));
         let (checks, notify) = (self.services.checks.checks().clone(), self.notify);

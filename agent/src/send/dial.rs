@@ -4,11 +4,12 @@
 //! supersedes the node's session, so trying another address of the same aggregator disturbs nothing.
 
 use super::route::Attempt;
-use quorate_proto::connect::{ConnectError, Options, any_channel};
+use quorate_proto::connect::{ConnectError, Options, any_channel, channel};
 use quorate_proto::v1;
 use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use rustls::ClientConfig;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
@@ -19,6 +20,10 @@ use tonic::{Request, Status, Streaming};
 const TERM_MIN: &str = "quorate-term-min";
 /// Response metadata: the aggregator's term.
 const TERM: &str = "quorate-term";
+/// Request metadata: the term of the leader that the agent has moved to.
+const TERM_JOINED: &str = "quorate-term-joined";
+/// The former leader misses this node's frames while it waits for the Bye.
+const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum message size, matching the aggregator's limit.
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
@@ -69,6 +74,18 @@ pub async fn dial(attempt: Attempt, tls: Arc<ClientConfig>, options: Options, qu
         }
         (addresses, term_min) = (std::mem::take(&mut outdated), 0);
     }
+}
+
+/// Tells a former leader the term of its successor, in a call that every aggregator refuses.
+pub(super) async fn announce_departure(address: &str, tls: Arc<ClientConfig>, term: u64) {
+    let mut request = Request::new(tokio_stream::empty());
+    request.metadata_mut().insert(TERM_MIN, u64::MAX.into());
+    request.metadata_mut().insert(TERM_JOINED, term.into());
+    let announce = async {
+        let channel = channel(address, tls, Options::CALL).await.ok()?;
+        IngestServiceClient::new(channel).session(request).await.ok()
+    };
+    tokio::time::timeout(DEPARTURE_TIMEOUT, announce).await.ok();
 }
 
 /// Begins the call; `None` if the aggregator's term is too low.

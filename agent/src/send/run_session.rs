@@ -1,5 +1,6 @@
 //! Runs one session on an open stream, until it ends or the stream that replaces it is open.
 
+use super::dial::announce_departure;
 use super::records::Replication;
 use super::stream::{Inbound, Stream};
 use super::successor::{Purpose, Successor};
@@ -196,7 +197,11 @@ impl Sender {
         let (address, term) = (&stream.address, stream.checkpoint.term);
         // A former leader must not take the move for the loss of this node.
         if let Some(former) = before.filter(|before| before.checkpoint.term != term) {
+            let tls = self.tls.borrow().clone();
             shutdown.spawn("farewell", async move {
+                if former.is_lease_lost {
+                    announce_departure(&former.address, tls, term).await;
+                }
                 former.close(AgentMessage::Bye(ByeReason::Drain)).await.ok();
             });
         }

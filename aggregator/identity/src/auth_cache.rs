@@ -208,7 +208,7 @@ impl AuthCache {
             return Err(Denied::Identity(PeerError));
         }
         // Aggregators have no row: each holds the CA's key, and could certify itself as anyone.
-        if identity.role == Role::Aggregator && self.placement.is_some() {
+        if identity.role == Role::Aggregator {
             let principal = Principal { role: identity.role, name: identity.name.clone(), node: None };
             return Ok(Admitted { principal, is_first: false });
         }

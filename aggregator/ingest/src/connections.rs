@@ -24,10 +24,11 @@ use quorate_common::model::node::{NodeId, NodeName};
 use quorate_common::model::session::{Response, ResponseBody};
 use quorate_common::records::FleetRecords;
 use quorate_tsdb::Append;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 /// Capacity of the command channel. Senders wait when it is full, since every command is quick.
 const COMMANDS_MAX: usize = 256;
@@ -126,6 +127,7 @@ pub struct Agents {
     records: FleetRecords,
     turns: Arc<Semaphore>,
     pub(crate) leadership: Option<Arc<Leadership>>,
+    departures: watch::Sender<BTreeSet<NodeId>>,
 }
 
 impl Agents {
@@ -134,12 +136,18 @@ impl Agents {
         let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
         let owner = Owner::new(store, commands.downgrade());
         let (records, turns) = (FleetRecords::default(), Arc::new(Semaphore::new(TURNS_MAX)));
-        (Agents { commands, gaps, records, turns, leadership: None }, owner.run(inbox))
+        let departures = watch::Sender::default();
+        (Agents { commands, gaps, records, turns, leadership: None, departures }, owner.run(inbox))
     }
 
     /// Makes sessions report a lease and its checkpoints.
     pub fn with_leadership(self, leadership: Option<Arc<Leadership>>) -> Agents {
         Agents { leadership, ..self }
+    }
+
+    /// The nodes whose agents have left for a higher term while the lease was not being renewed.
+    pub fn departures(&self) -> &watch::Sender<BTreeSet<NodeId>> {
+        &self.departures
     }
 
     /// Waits for a backfill permit, which is released on drop.

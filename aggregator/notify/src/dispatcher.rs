@@ -12,6 +12,9 @@
 mod compose;
 mod context;
 mod holds;
+mod unstored;
+
+pub(crate) use unstored::UNDATED;
 
 use crate::canary::Canaries;
 use crate::delivery_log::{DeliveryEvent, DeliveryLog};

@@ -34,6 +34,7 @@ pub mod receiver;
 pub mod routing;
 pub mod self_alerts;
 pub mod silence;
+pub mod standby;
 pub mod task;
 pub mod time_interval;
 pub mod timers;

@@ -31,6 +31,7 @@ pub use blocked::blocked;
 pub use links::DashboardUrl;
 pub(crate) use links::Links;
 pub use reason::{Code, Reason};
+pub(crate) use summary::MESSAGES;
 
 use crate::egress::Egress;
 use crate::page::Page;

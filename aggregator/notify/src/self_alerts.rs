@@ -89,11 +89,23 @@ fn all(incidents: &Incidents) -> Vec<Arc<Alert>> {
 fn begin(name: &str, severity: Severity, receiver: &str, summary: String, now: WallTime) -> Transition {
     let id = digest([RULE, name, receiver, &now.0.to_string()]);
     let labels = [("alertname", name), (RECEIVER, receiver), ("severity", severity.as_str())];
-    let alert = Alert {
-        id: id.get(..16).unwrap_or(&id).into(),
+    let alert = firing(&id, LabelSet::new(labels), severity, vec![("summary".into(), summary.into())], now);
+    Transition { seq: 0, at: now, change: Change::Fired, alert: Arc::new(alert) }
+}
+
+/// A self-alert that begins now. `digest` identifies it.
+pub(crate) fn firing(
+    digest: &str,
+    labels: LabelSet,
+    severity: Severity,
+    annotations: Vec<(Arc<str>, Arc<str>)>,
+    now: WallTime,
+) -> Alert {
+    Alert {
+        id: digest.get(..16).unwrap_or(digest).into(),
         rule: RULE.into(),
-        labels: LabelSet::new(labels),
-        annotations: vec![("summary".into(), summary.into())],
+        labels,
+        annotations,
         severity,
         state: AlertState::Firing,
         value: 1.0,
@@ -103,8 +115,7 @@ fn begin(name: &str, severity: Severity, receiver: &str, summary: String, now: W
         ack: None,
         is_stale: false,
         is_flapping: false,
-    };
-    Transition { seq: 0, at: now, change: Change::Fired, alert: Arc::new(alert) }
+    }
 }
 
 /// Resolves a self-alert.

@@ -15,6 +15,7 @@ use crate::eval_health::is_on_time;
 use crate::handle::{Notify, Status};
 use crate::incidents::MovedNodes;
 use crate::mute::MuteInputs;
+use crate::outbox::QueuedPage;
 use crate::page::Page;
 use crate::receiver::{Class, Delivery, DeliveryError, Receipt, Receiver};
 use crate::routing::RoutingConfig;
@@ -31,6 +32,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_rules::RuleSet;
 use status::status;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -94,6 +96,8 @@ pub struct Owner {
     /// The last batch failed to write.
     is_refused: bool,
     awaited: JoinSet<IoCompletion>,
+    /// The resolved pages for alerts that are only in memory.
+    prepared: Option<watch::Sender<Vec<QueuedPage>>>,
 }
 
 /// Loads the stored state. Returns the handle, and the task for the caller to run.
@@ -121,6 +125,7 @@ pub async fn open(settings: Settings, inputs: Inputs) -> Result<(Notify, Owner),
         unread: None,
         is_refused: false,
         awaited: JoinSet::new(),
+        prepared: None,
     };
     Ok((notify, owner))
 }
@@ -148,6 +153,14 @@ impl Owner {
     #[must_use]
     pub fn with_moved_nodes(mut self, moved: Arc<dyn MovedNodes>) -> Owner {
         self.pager.set_moved_nodes(moved);
+        self
+    }
+
+    /// Leaves the resolved pages for alerts that it cannot store in the state directory, for [`crate::standby`].
+    #[must_use]
+    pub fn with_state_dir(mut self, dir: PathBuf, shutdown: &Shutdown) -> Owner {
+        let pages = self.prepared.insert(watch::Sender::default()).subscribe();
+        shutdown.spawn("unstored pages", crate::standby::save_prepared(dir, pages));
         self
     }
 
@@ -290,6 +303,10 @@ impl Owner {
             let attempt = self.attempt(page, Some(recipient));
             self.awaited.spawn(async move { IoCompletion::Retried(id, attempt.await) });
         }
+        if let Some(prepared) = &self.prepared {
+            let pages = self.pager.unstored_resolutions();
+            prepared.send_if_modified(|old| std::mem::replace(old, pages) != *old);
+        }
         let status = Arc::new(self.partial.add_to(status(&self.pager, now)));
         self.status.send_if_modified(|shown| {
             let differs = *shown != status;
@@ -351,7 +368,7 @@ pub(super) async fn send(
 }
 
 /// Makes one delivery attempt, and enforces the timeout even if the receiver does not.
-async fn deliver(
+pub(super) async fn deliver(
     receiver: &dyn Receiver,
     page: &Page,
     only: Option<&str>,

@@ -24,6 +24,11 @@ impl Uncommitted {
         self.0.is_empty()
     }
 
+    /// The id of each alert that fired, and when in milliseconds.
+    pub(crate) fn fired(&self) -> impl Iterator<Item = (&str, i64)> {
+        self.0.iter().filter(|(_, change, _)| *change == Change::Fired).map(|(id, _, at_ms)| (&**id, *at_ms))
+    }
+
     /// Tracks and returns the transitions that are new. `uncommitted` must be unnumbered and contiguous.
     pub fn track<'a>(&mut self, uncommitted: &'a [Transition]) -> &'a [Transition] {
         let received = match self.0.back() {

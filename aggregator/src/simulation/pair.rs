@@ -12,7 +12,7 @@ mod oracle;
 use super::database::{Database, LEASE_MS, Write};
 use super::monitor::{Monitor, Store, clock};
 use super::scenario::{NodeState, State, TICK_MS};
-use crate::app::reconnect_time;
+use crate::app::{Fleet, reconnect_time};
 use oracle::PairOracle;
 use quorate_common::backoff::Backoff;
 use quorate_common::model::time::BootTime;
@@ -153,7 +153,7 @@ impl Pair<'_> {
         self.database.acquire(claim.previous_term, ms);
         let reconnect = match self.mutant {
             Some(Mutant::ShortGrace) => Some(Duration::from_secs(2)),
-            _ => reconnect_time(claim.succession, TIMING, now),
+            _ => reconnect_time(claim.succession, TIMING, Fleet::Slow, now),
         };
         let monitor = Monitor::take_over(NODES, self.rules, &self.database, reconnect, ms);
         let (term, tenure) = (claim.previous_term + 1, Tenure::new(TIMING, now));

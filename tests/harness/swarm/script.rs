@@ -102,7 +102,11 @@ impl Script {
             wall_ns: now.wall.0,
             interval_ms: self.interval_ms,
             held: held.map(|(first, last)| Held { epoch: self.epoch, first, last }).into_iter().collect(),
-            facts: HostFacts { hostname: format!("swarm-{}", self.node), ..HostFacts::default() },
+            facts: HostFacts {
+                hostname: format!("swarm-{}", self.node),
+                agent_version: env!("CARGO_PKG_VERSION").into(),
+                ..HostFacts::default()
+            },
         }
     }
 

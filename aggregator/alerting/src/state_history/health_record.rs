@@ -35,6 +35,8 @@ struct StoredNodeState {
     expire_after: Option<Duration>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     findings: Option<NodeFindings>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    agent_version: Option<String>,
 }
 
 /// The state of all nodes and clusters, by name.
@@ -60,14 +62,25 @@ impl HealthRecord {
     /// # Errors
     /// Serialization fails.
     pub fn follow(&mut self, snapshot: &Snapshot) -> Result<Vec<Entry>, serde_json::Error> {
-        let nodes = snapshot.nodes.iter().map(|node| (node.member.name.as_str().into(), portrait(node)));
+        let state = |node: &NodeVerdict| {
+            let (name, mut state) = (node.member.name.as_str(), portrait(node));
+            // A node has no facts until its agent connects to this run.
+            state.agent_version = state.agent_version.or_else(|| self.agent_version(name).map(str::to_owned));
+            (name.into(), state)
+        };
+        let nodes = snapshot.nodes.iter().map(state).collect();
         let clusters = snapshot.clusters.iter().map(|cluster| (cluster.name.clone(), cluster.clone()));
         let bare = |one: &StoredNodeState| StoredNodeState { reasons: Vec::new(), ..one.clone() };
-        let mut entries = follow(&mut self.nodes, nodes.collect(), Kind::Node, snapshot.at, bare)?;
+        let mut entries = follow(&mut self.nodes, nodes, Kind::Node, snapshot.at, bare)?;
         let bare =
             |one: &ClusterVerdict| ClusterVerdict { reasons: Vec::new(), since: WallTime(0), ..one.clone() };
         entries.extend(follow(&mut self.clusters, clusters.collect(), Kind::Cluster, snapshot.at, bare)?);
         Ok(entries)
+    }
+
+    /// The version of a node's agent, if it is recorded.
+    pub fn agent_version(&self, node: &str) -> Option<&str> {
+        self.nodes.get(node)?.agent_version.as_deref()
     }
 
     /// Rebuilds the health evaluator's snapshot.
@@ -122,6 +135,7 @@ fn portrait(node: &NodeVerdict) -> StoredNodeState {
         never_connected: node.never_connected(),
         labels: node.member.labels().iter().map(|(name, value)| (name.into(), value.into())).collect(),
         expire_after: node.member.attributes().expire_after,
+        agent_version: node.facts.as_ref().map(|facts| facts.agent_version.clone()),
     }
 }
 

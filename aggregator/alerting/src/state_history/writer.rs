@@ -70,6 +70,11 @@ impl Writer {
         self.picture.snapshot(self.clock.now().wall)
     }
 
+    /// The version of a node's agent that was stored last.
+    pub fn agent_version(&self, node: &str) -> Option<&str> {
+        self.picture.agent_version(node)
+    }
+
     /// Writes changes until shutdown.
     pub async fn run(mut self, shutdown: Shutdown) {
         let mut expiry = tokio::time::interval(EXPIRE_EVERY);

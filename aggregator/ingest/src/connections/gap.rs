@@ -122,6 +122,12 @@ impl Gaps {
         self.lines().iter().map(|(id, node)| (*id, node.clone())).collect()
     }
 
+    /// The delay that a node's newest frame announced for the next.
+    pub fn interval_ms(&self, id: NodeId) -> Option<u32> {
+        let node = self.lines().get(&id)?.clone();
+        Some(node.line.with(|line| line.last())?.due_ms)
+    }
+
     /// The time of each node's newest frame, also from before the aggregator started.
     pub fn last_frames(&self) -> Vec<(NodeId, WallTime)> {
         let nodes = self.nodes().into_iter();

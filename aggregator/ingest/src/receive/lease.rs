@@ -1,5 +1,6 @@
 //! Reports the leader's term, lease and checkpoint to agents.
 
+use crate::connections::Agents;
 use crate::connections::checkpoint::Leadership;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::session::Epoch;
@@ -14,6 +15,22 @@ use tonic::metadata::MetadataMap;
 const TERM_MIN: &str = "quorate-term-min";
 /// Response metadata: this aggregator's term, 0 without a lease.
 const TERM: &str = "quorate-term";
+/// Request metadata: the term of the leader that the agent has moved to.
+const TERM_JOINED: &str = "quorate-term-joined";
+
+/// Records the departure that a session call announces, if it does.
+pub(super) fn record_departure(agents: &Agents, node: NodeId, request: &MetadataMap) {
+    if let Some((leadership, joined)) = agents.leadership.as_ref().zip(number(request, TERM_JOINED))
+        && joined > leadership.term
+        && !*leadership.held.borrow()
+    {
+        agents.departures().send_if_modified(|nodes| nodes.insert(node));
+    }
+}
+
+fn number(metadata: &MetadataMap, key: &str) -> Option<u64> {
+    metadata.get(key)?.to_str().ok()?.parse().ok()
+}
 
 /// Returns the response metadata of a session call, or refuses an agent that is looking for a later leader. The node's
 /// session is unaffected, because the agent may only have reached this aggregator by another address.
@@ -22,9 +39,8 @@ pub(super) fn check_term(
     request: &MetadataMap,
 ) -> Result<MetadataMap, Status> {
     let (term, mut metadata) = (leadership.map_or(0, |leadership| leadership.term), MetadataMap::new());
-    let least = request.get(TERM_MIN).and_then(|least| least.to_str().ok()?.parse::<u64>().ok());
     metadata.insert(TERM, term.into());
-    match least.filter(|least| term < *least) {
+    match number(request, TERM_MIN).filter(|least| term < *least) {
         Some(least) => {
             let text = format!("this aggregator has term {term}, and the agent needs at least {least}");
             Err(Status::with_metadata(tonic::Code::FailedPrecondition, text, metadata))

@@ -4,7 +4,7 @@ mod backfill_stream;
 
 use super::backfill::Backfill;
 use super::buffer_pin::BufferPin;
-use super::lease::{LeaseReporter, check_term};
+use super::lease::{LeaseReporter, check_term, record_departure};
 use super::records::Replication;
 use super::session::{NodeHandle, Refusal, Session, Step};
 use crate::connections::{Agents, Arrival, Attached, SessionEndReason};
@@ -70,6 +70,7 @@ impl IngestService for Ingest {
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let caller = agent(&request)?;
+        record_departure(&self.agents, caller.node, request.metadata());
         let metadata = check_term(self.agents.leadership.as_ref(), request.metadata())?;
         let (replies, outbox) = mpsc::channel(REPLIES_MAX);
         let inbound = request.into_inner();

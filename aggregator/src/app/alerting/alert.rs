@@ -94,6 +94,11 @@ impl Alerting {
         self.writer.stored()
     }
 
+    /// The version of a node's agent, as the previous run stored it.
+    pub(crate) fn agent_version(&self, node: &str) -> Option<&str> {
+        self.writer.agent_version(node)
+    }
+
     /// Starts evaluating rules.
     pub(crate) fn begin(self, registry: Registry, shutdown: &Shutdown) {
         let Alerting { engine, writer, lines } = self;

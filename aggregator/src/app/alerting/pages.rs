@@ -23,6 +23,7 @@ use quorate_notify::task::{self, Inputs, Owner, Settings};
 use quorate_rules::RuleSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -138,6 +139,8 @@ pub(crate) struct NotifyTasks {
     registry: Registry,
     pool: Pool,
     nodes: watch::Sender<Nodes>,
+    /// The state directory of a leader.
+    dir: Option<PathBuf>,
 }
 
 /// What notifications are made from, besides the alerts.
@@ -167,14 +170,17 @@ pub(crate) async fn open(
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
     Ok((
         NotifyReloader { handle, removed, witness, gate },
-        NotifyTasks { evidence, owner, registry, pool, nodes },
+        NotifyTasks { evidence, owner, registry, pool, nodes, dir: leader.map(|leader| leader.dir.clone()) },
     ))
 }
 
 impl NotifyTasks {
     /// Starts the tasks.
     pub(crate) fn begin(self, shutdown: &Shutdown) {
-        let NotifyTasks { evidence, mut owner, registry, pool, nodes } = self;
+        let NotifyTasks { evidence, mut owner, registry, pool, nodes, dir } = self;
+        if let Some(dir) = dir {
+            owner = owner.with_state_dir(dir, shutdown);
+        }
         if let Some(departed) = DepartedNodes::start(&registry, pool, shutdown) {
             owner = owner.with_moved_nodes(departed);
         }

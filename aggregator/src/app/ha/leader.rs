@@ -6,13 +6,16 @@
 //!     └────────────── exec ◄── another term ──┘
 //! ```
 //!
-//! [`quorate_db::election`] makes the decisions; these modules run its statements.
+//! The database, the new leader or departing agents report another term. [`quorate_db::election`] makes the decisions; these modules run its statements.
 
 mod campaign;
 mod connection;
 mod gate;
+mod outage;
+mod peers;
 mod renewal;
 pub(crate) mod standby;
+mod successor;
 
 pub(crate) use gate::NotifyGate;
 
@@ -27,6 +30,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_db::Postgres;
 use quorate_db::election::{Succession, Timing};
 use quorate_ingest::samples::Value;
+use quorate_notify::standby::LeaderStatus;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +44,19 @@ const RECONNECT_MAX: Duration = Duration::from_secs(11);
 const RECONNECT_AFTER_SILENCE: Duration = Duration::from_secs(16);
 /// In a handover, agents are already waiting on the standby's port.
 const RECONNECT_MIN: Duration = Duration::from_secs(3);
+/// The two limits for [`Fleet::Prompt`]. Its agents retry within 1.5 s, give a stalled address 2 s, and search as soon
+/// as an acknowledgement is overdue.
+const PROMPT_MAX: Duration = Duration::from_millis(4_500);
+const PROMPT_AFTER_SILENCE: Duration = Duration::from_millis(9_500);
+
+/// How quickly the slowest agent finds a new leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fleet {
+    /// All are later than release 0.1.0, and send a frame every second.
+    Prompt,
+    /// Any other.
+    Slow,
+}
 
 /// This aggregator's lease.
 #[derive(Clone)]
@@ -52,25 +69,32 @@ pub(crate) struct Leader {
     pub(crate) is_takeover: bool,
     /// Whether renewals succeed.
     pub(crate) held: watch::Receiver<bool>,
+    /// The state directory.
+    pub(crate) dir: PathBuf,
     timing: Timing,
     succession: Succession,
     state: watch::Receiver<renewal::LeaseState>,
     release: mpsc::Sender<()>,
+    peers: peers::Peers,
+    leader_status: watch::Sender<LeaderStatus>,
+    restart: renewal::Restart,
 }
 
 impl Leader {
     /// How long agents need to find this leader. `None` if that is unknown, as after any start.
-    pub(crate) fn reconnect_time(&self) -> Option<Duration> {
-        reconnect_time(self.succession, self.timing, now())
+    pub(crate) fn reconnect_time(&self, fleet: Fleet) -> Option<Duration> {
+        reconnect_time(self.succession, self.timing, fleet, now())
     }
 
-    /// Records that the state directory holds this term, and exports the lease's series. Call it only after a
-    /// successful start, which has dealt with any hole in the local history.
+    /// Records that the state directory holds this term, watches for a successor, and exports the lease's series. Call
+    /// it only after a successful start, which has dealt with any hole in the local history.
     pub(crate) fn begin(&self, dir: &Path, services: &Services, shutdown: &Shutdown) {
         let text = term_line(&self.postgres, self.term);
         if let Err(error) = atomic_file::replace(&term_file(dir), text.as_bytes(), atomic_file::PRIVATE) {
             tracing::warn!(class = "failure", %error, "failed to record the term: the next start counts as a takeover");
         }
+        self.leader_status.send_replace(LeaderStatus::Present);
+        self.watch_for_successor(services, shutdown);
         let leader = self.clone();
         periodic_series::spawn("ha", services, shutdown, move || {
             let value = |def: &MetricDef, value: u64| Value {
@@ -82,6 +106,23 @@ impl Leader {
             let standbys =
                 leader.state.borrow().ready_standbys().map(|count| value(&catalog::HA_STANDBYS, count));
             [value(&catalog::HA_TERM, leader.term), held].into_iter().chain(standbys).collect()
+        });
+    }
+
+    fn watch_for_successor(&self, services: &Services, shutdown: &Shutdown) {
+        let (term, restart) = (self.term, self.restart.clone());
+        let watch = successor::SuccessorWatch {
+            term,
+            held: self.held.clone(),
+            state: self.state.clone(),
+            peers: self.peers.clone(),
+            departures: services.ingest.agents.departures().clone(),
+            members: services.registry.auth_cache(),
+        };
+        shutdown.watch("successor", async move {
+            if let Some(source) = watch.found().await {
+                restart.step_down(term, source);
+            }
         });
     }
 
@@ -111,12 +152,21 @@ pub(crate) fn include_in_status(routes: Routes, lease: Option<&LeaseSource>) -> 
 }
 
 /// How long agents need to find a leader that starts to serve at `now`.
-pub(crate) fn reconnect_time(succession: Succession, timing: Timing, now: BootTime) -> Option<Duration> {
+pub(crate) fn reconnect_time(
+    succession: Succession,
+    timing: Timing,
+    fleet: Fleet,
+    now: BootTime,
+) -> Option<Duration> {
+    let (longest, after_silence) = match fleet {
+        Fleet::Prompt => (PROMPT_MAX, PROMPT_AFTER_SILENCE),
+        Fleet::Slow => (RECONNECT_MAX, RECONNECT_AFTER_SILENCE),
+    };
     match succession {
         Succession::Unobserved => None,
-        Succession::Failover => Some(RECONNECT_MAX.max(RECONNECT_AFTER_SILENCE.saturating_sub(timing.lease))),
+        Succession::Failover => Some(longest.max(after_silence.saturating_sub(timing.lease))),
         // The longer agents had no leader, the further they have backed off.
-        Succession::Handover { since } => Some(RECONNECT_MAX.min(RECONNECT_MIN + now.since(since))),
+        Succession::Handover { since } => Some(longest.min(RECONNECT_MIN + now.since(since))),
     }
 }
 

@@ -1,22 +1,58 @@
 //! Starts the health task from the state that the previous run stored.
 
-use crate::app::ha::leader::Leader;
+use crate::app::alerting::alert::Alerting;
+use crate::app::ha::leader::{Fleet, Leader};
 use crate::app::listeners::Services;
 use crate::app::services::HealthTask;
-use quorate_common::model::cluster::Snapshot;
+use quorate_common::model::cluster::NodeVerdict;
+use quorate_common::model::node::Liveness;
 use quorate_common::shutdown::Shutdown;
 use quorate_health::{previous_states, task};
 
-/// Spawns the task. `stored` is the previous run's last snapshot.
+/// The longest sampling interval at which an agent notices a silent leader promptly.
+const PROMPT_INTERVAL_MS_MAX: u32 = 1_500;
+
+/// Spawns the task.
 pub(crate) fn start(
     (inputs, publish): HealthTask,
-    stored: Snapshot,
+    alerting: &Alerting,
     leader: Option<&Leader>,
     services: &Services,
     shutdown: &Shutdown,
 ) {
-    let agents = &services.ingest.agents;
+    let (agents, stored) = (&services.ingest.agents, alerting.stored());
+    let is_expected = |node: &&NodeVerdict| {
+        !matches!(node.liveness, Liveness::Down | Liveness::Left) && !node.never_connected()
+    };
+    let expected = stored.nodes.iter().filter(is_expected).map(|node| {
+        (alerting.agent_version(node.member.name.as_str()), agents.gaps().interval_ms(node.member.id))
+    });
+    let reconnect = leader.and_then(|leader| leader.reconnect_time(fleet(expected)));
     let previous = (previous_states(&stored, agents.gaps().last_frames()), stored);
-    let fleet = (agents.records().clone(), leader.and_then(Leader::reconnect_time));
+    let fleet = (agents.records().clone(), reconnect);
     shutdown.spawn("judge", task::take_over(inputs, previous, fleet, publish, shutdown.clone()));
+}
+
+/// Classifies agents by their versions and sampling intervals.
+fn fleet<'a>(mut agents: impl Iterator<Item = (Option<&'a str>, Option<u32>)>) -> Fleet {
+    let is_prompt = agents.all(|(version, interval_ms)| {
+        version.is_some_and(|version| version != "0.1.0")
+            && interval_ms.is_some_and(|interval_ms| interval_ms <= PROMPT_INTERVAL_MS_MAX)
+    });
+    if is_prompt { Fleet::Prompt } else { Fleet::Slow }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_old_slow_or_unknown_agent_keeps_the_long_grace() {
+        let prompt = (Some("0.1.1"), Some(1_000));
+        assert_eq!(fleet([prompt, prompt].into_iter()), Fleet::Prompt);
+        for slow in [(Some("0.1.0"), prompt.1), (None, prompt.1), (prompt.0, Some(60_000)), (prompt.0, None)]
+        {
+            assert_eq!(fleet([prompt, slow].into_iter()), Fleet::Slow, "{slow:?}");
+        }
+    }
 }

@@ -2,21 +2,36 @@
 
 use super::connection::LeaseConnection;
 use super::now;
+use crate::app::storage::database;
+use quorate_common::error::chain;
 use quorate_common::model::time::BootTime;
+use quorate_common::program::Failure;
 use quorate_common::systemd::Pulse;
 use quorate_db::election::{Candidate, Claim, POLL_EVERY};
+use quorate_db::{LeaseClient, OpenError, Postgres};
+use quorate_identity::init::StatePaths;
 use std::time::Duration;
 use tokio::sync::watch;
 
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
+const PREPARE_EVERY: Duration = Duration::from_secs(1);
+/// After failing for this long, a starting aggregator reports itself as a standby, so that systemd keeps it running.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// What a waiting aggregator shows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct StandbyStatus {
     /// For systemd and HTTP.
     pub(super) text: String,
-    /// It has seen a running leader. Until then, it may be waiting for the lease of its own crashed process.
+    /// It has seen a running leader, or cannot reach the database. Until then, it may be waiting for the lease of its own
+    /// crashed process.
     pub(super) is_standby: bool,
+    /// The database shows a running leader.
+    pub(super) has_leader: bool,
+    /// The last leader that the database showed.
+    pub(super) holder: Option<String>,
+    /// The last failure since it showed a running one.
+    pub(super) error: Option<String>,
     /// The leader is about to release the lease.
     pub(super) is_handover: bool,
 }
@@ -29,34 +44,81 @@ pub(super) struct Elected {
     pub(super) began: BootTime,
 }
 
-/// Waits for the lease. A standby beats `pulse` with every attempt.
+/// Publishes the outcome of each attempt.
+pub(super) struct Reporter {
+    status: watch::Sender<StandbyStatus>,
+    /// Beats with every attempt of a standby.
+    pulse: Pulse,
+    answered_at: BootTime,
+}
+
+impl Reporter {
+    pub(super) fn new(status: watch::Sender<StandbyStatus>, pulse: Pulse) -> Reporter {
+        Reporter { status, pulse, answered_at: now() }
+    }
+
+    fn report(&mut self, candidate: &Candidate, error: Option<String>) {
+        if error.is_none() {
+            self.answered_at = now();
+        }
+        let (old, lease) = (self.status.borrow().clone(), candidate.lease());
+        let text = describe(candidate);
+        match &error {
+            _ if old.text == text => {}
+            Some(error) => tracing::warn!(class = "failure", error, "{text}"),
+            None => tracing::info!(class = "action", "{text}"),
+        }
+        let has_leader = candidate.has_seen_leader() && lease.is_some_and(|lease| !lease.is_expired);
+        let is_cut_off = now().since(self.answered_at) >= UNREACHABLE_AFTER;
+        let new = StandbyStatus {
+            text,
+            is_standby: old.is_standby || candidate.has_seen_leader() || is_cut_off,
+            has_leader,
+            holder: lease.map(|lease| lease.holder.clone()).or(old.holder),
+            error: error.or(old.error).filter(|_| !has_leader),
+            is_handover: lease.is_some_and(|lease| lease.is_stopping),
+        };
+        if new.is_standby {
+            self.pulse.beat();
+        }
+        self.status.send_if_modified(|old| std::mem::replace(old, new) != *old);
+    }
+}
+
+/// Checks the database and creates the lease tables. An aggregator that has used PostgreSQL before outlasts its outage,
+/// and gets the cause as the inner error. For any other, the URL is more likely to be wrong.
+pub(super) async fn prepare(postgres: &Postgres, paths: &StatePaths) -> Result<Result<(), String>, Failure> {
+    if database::moved_to(paths).is_some()
+        && let Err(error @ OpenError::Connect { .. }) = postgres.inspect().await
+    {
+        return Ok(Err(chain(&error)));
+    }
+    database::check(postgres, paths).await?;
+    LeaseClient::prepare(postgres).await.map(Ok).map_err(|error| Failure::failed(&error))
+}
+
+/// Waits for the lease. `prepared` is the outcome of the first [`prepare`].
 pub(super) async fn run(
     mut connection: LeaseConnection,
+    mut prepared: Result<(), String>,
+    paths: &StatePaths,
     name: String,
-    status: watch::Sender<StandbyStatus>,
-    pulse: Pulse,
-) -> Elected {
+    mut reporter: Reporter,
+) -> Result<Elected, Failure> {
     let (mut candidate, mut announced) = (Candidate::new(connection.timing), BootTime::default());
+    while let Err(error) = prepared {
+        reporter.report(&candidate, Some(error));
+        tokio::time::sleep(PREPARE_EVERY).await;
+        prepared = prepare(&connection.postgres, paths).await?;
+    }
     loop {
-        let polled = poll(&mut connection, &mut candidate, &name, &mut announced).await;
-        let error = match polled {
-            Ok(Some((claim, began))) => return Elected { connection, claim, began },
-            Ok(None) => None,
+        match poll(&mut connection, &mut candidate, &name, &mut announced).await {
+            Ok(Some((claim, began))) => return Ok(Elected { connection, claim, began }),
+            Ok(None) => reporter.report(&candidate, None),
             Err(error) => {
                 candidate.fail();
-                Some(error)
+                reporter.report(&candidate, Some(error));
             }
-        };
-        let new = describe(&candidate);
-        if status.borrow().text != new.text {
-            match error {
-                Some(error) => tracing::warn!(class = "failure", error, "{}", new.text),
-                None => tracing::info!(class = "action", "{}", new.text),
-            }
-        }
-        status.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
-        if new.is_standby {
-            pulse.beat();
         }
         tokio::time::sleep(POLL_EVERY).await;
     }
@@ -85,15 +147,13 @@ async fn poll(
     Ok(None)
 }
 
-fn describe(candidate: &Candidate) -> StandbyStatus {
-    let (lease, is_standby) = (candidate.lease(), candidate.has_seen_leader());
-    let text = match lease {
+fn describe(candidate: &Candidate) -> String {
+    match candidate.lease() {
         None => "standby: PostgreSQL is unavailable, so the leader is unknown".to_owned(),
         Some(lease) if lease.is_stopping => format!("standby: the leader {} is stopping", lease.holder),
-        Some(lease) if lease.is_expired || !is_standby => {
+        Some(lease) if lease.is_expired || !candidate.has_seen_leader() => {
             format!("standby: waiting for the lease of {}", lease.holder)
         }
         Some(lease) => format!("standby: the leader is {}", lease.holder),
-    };
-    StandbyStatus { text, is_standby, is_handover: lease.is_some_and(|lease| lease.is_stopping) }
+    }
 }

@@ -2,12 +2,14 @@
 
 use super::campaign::Elected;
 use super::connection::LeaseConnection;
+use super::peers::Peers;
 use super::{Leader, has_held, now};
 use quorate_common::program::{FAILURE, SUCCESS};
 use quorate_common::shutdown::Shutdown;
 use quorate_db::election::{POLL_EVERY, Tenure};
+use quorate_notify::standby::LeaderStatus;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
@@ -33,9 +35,14 @@ impl LeaseState {
         self.announced.iter().filter(|(name, _)| *name != self.name)
     }
 
+    /// The names of the standbys that are ready.
+    pub(super) fn ready_names(&self) -> impl Iterator<Item = &String> {
+        self.standbys().filter_map(|(name, is_ready)| is_ready.then_some(name))
+    }
+
     /// `None` if the shard never had a standby.
     pub(super) fn ready_standbys(&self) -> Option<u64> {
-        (!self.announced.is_empty()).then(|| self.standbys().filter(|(_, is_ready)| *is_ready).count() as u64)
+        (!self.announced.is_empty()).then(|| self.ready_names().count() as u64)
     }
 }
 
@@ -45,18 +52,44 @@ struct Renewal {
     tenure: Tenure,
     state: watch::Sender<LeaseState>,
     held: watch::Sender<bool>,
-    program: PathBuf,
-    shutdown: Shutdown,
+    restart: Restart,
 }
 
-/// Starts renewing. `program` is this process's executable.
-pub(super) fn start(
-    elected: Elected,
-    name: String,
-    dir: &Path,
-    program: PathBuf,
-    shutdown: &Shutdown,
-) -> Leader {
+/// What a standby passes on to its term as the leader.
+pub(super) struct Host {
+    /// Its name in the lease.
+    pub(super) name: String,
+    /// The state directory.
+    pub(super) dir: PathBuf,
+    pub(super) peers: Peers,
+    pub(super) leader_status: watch::Sender<LeaderStatus>,
+    pub(super) restart: Restart,
+}
+
+/// Replaces the process with a standby.
+#[derive(Clone)]
+pub(super) struct Restart {
+    /// This process's executable.
+    pub(super) program: PathBuf,
+    pub(super) shutdown: Shutdown,
+}
+
+impl Restart {
+    /// Ends every task at once, as a crash would. A graceful stop would still send notifications. `source` has reported
+    /// the new leader.
+    pub(super) fn step_down(&self, term: u64, source: &str) -> ! {
+        tracing::warn!(class = "action", term, source, "another aggregator has taken the lease");
+        if self.shutdown.is_asked() {
+            std::process::exit(self.shutdown.failed().map_or(SUCCESS, |_| FAILURE).into());
+        }
+        let error = std::process::Command::new(&self.program).args(std::env::args_os().skip(1)).exec();
+        tracing::error!(class = "failure", %error, "failed to restart as a standby");
+        std::process::exit(FAILURE.into());
+    }
+}
+
+/// Starts renewing.
+pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, restart }: Host) -> Leader {
     let Elected { connection, claim, began } = elected;
     let (term, timing) = (claim.previous_term + 1, connection.timing);
     let tenure = Tenure::new(timing, began);
@@ -65,15 +98,20 @@ pub(super) fn start(
     let leader = Leader {
         postgres: connection.postgres.with_term(term),
         term,
-        is_takeover: !has_held(dir, &connection.postgres, claim.previous_term),
+        is_takeover: !has_held(&dir, &connection.postgres, claim.previous_term),
         held: held.subscribe(),
         timing,
         succession: claim.succession,
         state: state.subscribe(),
         release,
+        dir,
+        peers,
+        leader_status,
+        restart: restart.clone(),
     };
     tracing::info!(class = "success", term, takeover = leader.is_takeover, "took the lease");
-    let renewal = Renewal { connection, term, tenure, state, held, program, shutdown: shutdown.clone() };
+    let shutdown = restart.shutdown.clone();
+    let renewal = Renewal { connection, term, tenure, state, held, restart };
     // The lease must outlast the tasks that shutdown waits for.
     shutdown.watch("lease", renewal.run(released));
     leader
@@ -87,7 +125,7 @@ impl Renewal {
             tokio::select! {
                 biased;
                 _ = released.recv() => return self.release().await,
-                () = self.shutdown.asked(), if !is_stopping => {
+                () = self.restart.shutdown.asked(), if !is_stopping => {
                     is_stopping = true;
                     // Only an optimisation: the standby then keeps agents' connections waiting.
                     self.connection.run(move |client| Box::pin(client.announce_stop(term))).await.ok();
@@ -114,7 +152,10 @@ impl Renewal {
                 }
                 (began + timing.renew_every()).since(now())
             }
-            Ok(false) => self.step_down(),
+            Ok(false) => {
+                self.state.send_modify(|state| state.tenure = None);
+                self.restart.step_down(term, "database")
+            }
             Err(_) if is_reused => Duration::ZERO,
             Err(error) => {
                 if self.tenure.is_held() {
@@ -135,18 +176,6 @@ impl Renewal {
         self.state.send_modify(|state| state.tenure = Some(self.tenure));
         let is_held = self.tenure.is_held();
         self.held.send_if_modified(|held| std::mem::replace(held, is_held) != is_held);
-    }
-
-    /// Ends every task at once, as a crash would. A graceful stop would still send notifications.
-    fn step_down(&self) -> ! {
-        self.state.send_modify(|state| state.tenure = None);
-        tracing::warn!(class = "action", term = self.term, "another aggregator has taken the lease");
-        if self.shutdown.is_asked() {
-            std::process::exit(self.shutdown.failed().map_or(SUCCESS, |_| FAILURE).into());
-        }
-        let error = std::process::Command::new(&self.program).args(std::env::args_os().skip(1)).exec();
-        tracing::error!(class = "failure", %error, "failed to restart as a standby");
-        std::process::exit(FAILURE.into());
     }
 
     async fn release(&mut self) {

@@ -3,19 +3,22 @@
 //! It closes gRPC and enrolment connections before the TLS handshake, so that callers try their next address. Once
 //! the leader is stopping, it leaves them in the listen queue instead, where they are served right after the promotion.
 
-use super::campaign::{self, Elected, StandbyStatus};
+mod current;
+
+use super::campaign::{self, Elected, Reporter, StandbyStatus};
 use super::connection::LeaseConnection;
-use super::{Leader, renewal};
+use super::renewal::{self, Host, Restart};
+use super::{Leader, outage};
 use crate::app::State;
 use crate::app::command::run::open_listeners;
 use crate::app::configuration::reload::{LOOK_EVERY, text};
-use crate::app::configuration::{ConfigSource, Configured, configure_all, made};
+use crate::app::configuration::{ConfigSource, Configured, configure_all};
 use crate::app::ha::shards;
 use crate::app::listeners::Listeners;
 use crate::app::listeners::local_admin;
 use crate::app::process::write_ready;
-use crate::app::storage::database;
 use crate::config::{AddedConfig, Config};
+use current::Current;
 use quorate_api::http::server::serve_standby;
 use quorate_common::clock::{Clock, monotonic_us};
 use quorate_common::config::Loaded;
@@ -27,17 +30,22 @@ use quorate_common::service::Service;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{self, Notifier, Progress, Pulse};
 use quorate_common::telemetry::LogLevelHandle;
+use quorate_db::Postgres;
 use quorate_db::election::{POLL_EVERY, Timing};
-use quorate_db::{LeaseClient, Postgres};
 use quorate_identity::init::StatePaths;
+use quorate_notify::standby::{LeaderStatus, StandbyNotifier};
 use quorate_rules::RuleSet;
 use std::convert::Infallible;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::signal::unix::Signal;
 use tokio::sync::watch;
+
+/// Longer than any attempt to check the database.
+const ATTEMPT_MAX: Duration = Duration::from_secs(20);
 
 /// The rules and notification settings of a configuration.
 pub(in crate::app) type Compiled = (Arc<RuleSet>, quorate_notify::task::Settings);
@@ -64,6 +72,13 @@ pub(in crate::app) struct Standby<'a> {
     pub(in crate::app) wall: &'a dyn Clock,
 }
 
+/// The wait for the lease, and what it reports.
+struct Campaign<F> {
+    election: F,
+    status: watch::Receiver<StandbyStatus>,
+    progress: Progress,
+}
+
 impl Standby<'_> {
     /// Stands by until this aggregator has taken the lease. `None` on shutdown.
     pub(in crate::app) async fn run(
@@ -75,35 +90,53 @@ impl Standby<'_> {
         let program = std::env::current_exe().map_err(|error| Failure::failed(&error))?;
         let dir = self.loaded.value.state_dir.clone();
         let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
-        database::check(&postgres, &paths).await?;
+        let prepared = campaign::prepare(&postgres, &paths).await?;
         let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
-        let mut compiled = compile(self.loaded, &listeners)?;
+        let mut current = Current::new(self.loaded, &listeners)?;
         self.point_cli(&listeners);
-        LeaseClient::prepare(&postgres).await.map_err(|error| Failure::failed(&error))?;
+        let (notifier, leader_status) =
+            (StandbyNotifier::open(&dir, postgres.clone()).await, watch::Sender::default());
+        let notify = notifier.run(leader_status.subscribe(), current.receivers.subscribe(), shutdown.clone());
+        shutdown.spawn("standby pages", notify);
         let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
-        let connection = LeaseConnection::new(postgres, timing);
-        let Some(elected) = self.wait(connection, &listeners, &mut compiled, shutdown).await? else {
+        let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
+        let ((publish, status), pulse) = (watch::channel(starting), Pulse::default());
+        let progress = Progress::default().with("election", &pulse, ATTEMPT_MAX.max(timing.timeout() * 5));
+        let (connection, reporter) = (LeaseConnection::new(postgres, timing), Reporter::new(publish, pulse));
+        let outage = outage::watch(status.clone(), current.outage.subscribe(), timing, leader_status.clone());
+        let election = async {
+            tokio::select! {
+                elected = campaign::run(connection, prepared, &paths, name(&listeners), reporter) => elected,
+                never = outage => match never {},
+            }
+        };
+        let campaign = Campaign { election, status, progress };
+        let Some(elected) = self.wait(campaign, &listeners, &mut current, shutdown).await? else {
             self.notifier.notify(&[systemd::State::Stopping]);
             return Ok(None);
         };
-        let leader = Some(renewal::start(elected, name(&listeners), &dir, program, shutdown));
+        leader_status.send_replace(LeaderStatus::Unknown);
+        let (peers, restart) =
+            (current.outage.borrow().peers.clone(), Restart { program, shutdown: shutdown.clone() });
+        let leader = Some(renewal::start(
+            elected,
+            Host { name: name(&listeners), dir, peers, leader_status, restart },
+        ));
         self.notifier.notify(&[systemd::State::Status("taking over")]);
-        self.reload(&listeners, &mut compiled);
-        Ok(Some(Promotion { leader, lock: Some(lock), listeners: Some(listeners), compiled: Some(compiled) }))
+        self.reload(&listeners, &mut current);
+        let compiled = Some(current.compiled);
+        Ok(Some(Promotion { leader, lock: Some(lock), listeners: Some(listeners), compiled }))
     }
 
     async fn wait(
         &mut self,
-        connection: LeaseConnection,
+        Campaign { election, status, progress }: Campaign<impl Future<Output = Result<Elected, Failure>>>,
         listeners: &Listeners,
-        compiled: &mut Compiled,
+        current: &mut Current,
         shutdown: &Shutdown,
     ) -> Result<Option<Elected>, Failure> {
-        let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
-        let ((publish, status), pulse) = (watch::channel(starting), Pulse::default());
-        let progress = Progress::default().with("election", &pulse, connection.timing.timeout() * 5);
         let text = || status.borrow().text.clone();
-        let mut elected = pin!(campaign::run(connection, name(listeners), publish, pulse));
+        let mut elected = pin!(election);
         let mut report = pin!(self.notifier.clone().report(progress, text, shutdown.clone()));
         let mut ports = pin!(futures_util::future::join3(
             refuse(&listeners.grpc.0, status.clone()),
@@ -116,7 +149,7 @@ impl Standby<'_> {
             tokio::select! {
                 biased;
                 () = shutdown.asked() => return Ok(None),
-                elected = &mut elected => return Ok(Some(elected)),
+                elected = &mut elected => return elected.map(Some),
                 // Without a service manager, it returns at once.
                 () = &mut report, if is_reporting => is_reporting = false,
                 Ok(()) = changes.changed(), if !is_ready => {
@@ -127,7 +160,7 @@ impl Standby<'_> {
                 }
                 Some(()) = self.hangups.recv(), if is_ready => {
                     self.notifier.notify(&[systemd::State::Reloading { at_us: monotonic_us() }]);
-                    if self.reload(listeners, compiled) {
+                    if self.reload(listeners, current) {
                         tracing::info!(class = "success", what = "configuration", "reloaded");
                     }
                     self.notifier.notify(&[systemd::State::Ready]);
@@ -150,21 +183,21 @@ impl Standby<'_> {
 
     /// Reads the configuration and the certificates again. An error keeps the last valid ones, so that a bad edit
     /// cannot prevent a takeover.
-    fn reload(&mut self, listeners: &Listeners, compiled: &mut Compiled) -> bool {
-        let reloaded = self.read(listeners).map(|new| *compiled = new);
+    fn reload(&mut self, listeners: &Listeners, current: &mut Current) -> bool {
+        let reloaded = self.read(listeners).map(|new| current.replace(new));
         if let Err(error) = &reloaded {
             tracing::error!(class = "failure", error, "reload failed, keeping previous config");
         }
         reloaded.is_ok()
     }
 
-    fn read(&mut self, listeners: &Listeners) -> Result<Compiled, String> {
+    fn read(&mut self, listeners: &Listeners) -> Result<Current, String> {
         let common = &mut self.source.common;
         common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
         let Configured { mut loaded, added } = configure_all(self.source).map_err(text)?;
         let mut changed = self.loaded.value.needs_restart(&loaded.value);
         loaded.value = self.loaded.value.merged(loaded.value);
-        let compiled = compile(&mut loaded, listeners).map_err(text)?;
+        let current = Current::new(&mut loaded, listeners).map_err(text)?;
         let certificate = &listeners.certificate;
         certificate.follow_hosts(self.now()).map_err(|error| chain(&error))?;
         certificate.show(certificate.read(self.now()).map_err(|error| chain(&error))?);
@@ -176,7 +209,7 @@ impl Standby<'_> {
         self.log_level.set_level(loaded.value.log.level);
         *self.loaded = loaded;
         self.point_cli(listeners);
-        Ok(compiled)
+        Ok(current)
     }
 
     /// Lets the CLI on this host reach whichever aggregator leads.
@@ -191,13 +224,8 @@ impl Standby<'_> {
     }
 }
 
-fn compile(loaded: &mut Loaded<Config>, listeners: &Listeners) -> Result<Compiled, Failure> {
-    let dashboard = listeners.public_url.complete(&mut loaded.value);
-    made(loaded, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))
-}
-
 /// This aggregator's name in the lease. Certificates may share a name, so it includes the address.
-fn name(listeners: &Listeners) -> String {
+pub(super) fn name(listeners: &Listeners) -> String {
     let host = listeners.advertised.hosts.first().map_or("localhost", String::as_str);
     format!("{} at {}", listeners.name(), local_admin::with_port(host, listeners.grpc.1.port()))
 }

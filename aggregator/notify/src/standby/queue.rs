@@ -1,0 +1,186 @@
+//! Decides what an aggregator sends without the database. Pure: the time and the routing are arguments.
+
+use super::LeaderStatus;
+use crate::dispatcher::UNDATED;
+use crate::incidents::digest;
+use crate::mute::{MuteInputs, Mutes};
+use crate::outbox::{FailureOutcome, Outbox, QueuedPage};
+use crate::page::{Kind, Page};
+use crate::receiver::{DeliveryError, Receipt};
+use crate::routing::RoutingConfig;
+use crate::self_alerts;
+use quorate_alerting::Alert;
+use quorate_common::model::alert::{AlertState, Ending, Severity};
+use quorate_common::model::time::WallTime;
+use quorate_promql::LabelSet;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const STOPPED: &str = "Monitoring has stopped: no alerts are evaluated or sent";
+const RESUMED: &str = "Monitoring has resumed";
+
+/// The part of a [`StandbyQueue`] that survives a restart.
+#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
+pub(super) struct StoredQueue {
+    /// `MonitoringStopped` is firing.
+    is_stopped: bool,
+    /// Pages to deliver, in order.
+    waiting: Vec<QueuedPage>,
+    /// Resolved pages to queue once there is a leader.
+    resolutions: Vec<QueuedPage>,
+}
+
+/// The pages of an aggregator that does not lead.
+#[derive(Debug, Default)]
+pub(super) struct StandbyQueue {
+    is_stopped: bool,
+    outbox: Outbox,
+    resolutions: Vec<QueuedPage>,
+}
+
+impl StandbyQueue {
+    /// Resumes, and adds the resolved pages that this aggregator prepared while it led.
+    pub(super) fn new(stored: StoredQueue, mut prepared: Vec<QueuedPage>) -> StandbyQueue {
+        let StoredQueue { is_stopped, waiting, mut resolutions } = stored;
+        prepared.retain(|new| resolutions.iter().all(|known| known.page.key != new.page.key));
+        resolutions.extend(prepared);
+        StandbyQueue { is_stopped, outbox: Outbox::read((1..).zip(waiting)), resolutions }
+    }
+
+    pub(super) fn stored(&self) -> StoredQueue {
+        let waiting = self.outbox.waiting().map(|(_, queued)| queued.clone()).collect();
+        StoredQueue { is_stopped: self.is_stopped, waiting, resolutions: self.resolutions.clone() }
+    }
+
+    /// Whether nothing is open or undelivered.
+    pub(super) fn is_empty(&self) -> bool {
+        !self.is_stopped && self.resolutions.is_empty() && self.outbox.waiting().next().is_none()
+    }
+
+    /// Whether a prepared page waits for a leader.
+    pub(super) fn has_prepared(&self) -> bool {
+        self.resolutions.iter().any(|queued| !queued.cases.is_empty())
+    }
+
+    /// Drops the prepared pages about routed alerts that were stored after all. The leader resolves those.
+    pub(super) fn drop_stored(&mut self, is_stored: impl Fn(&str) -> bool) {
+        self.resolutions.retain(|queued| !queued.cases.iter().any(|key| is_stored(key)));
+    }
+
+    /// Queues the pages that are due.
+    pub(super) fn advance(&mut self, leader: &LeaderStatus, routing: &RoutingConfig, now: WallTime) {
+        match leader {
+            LeaderStatus::Unknown => {}
+            LeaderStatus::Missing { .. } if self.is_stopped => {}
+            LeaderStatus::Missing { labels, description } => {
+                let pages = firing_pages(&monitoring_stopped(labels, description, now), routing, now);
+                self.is_stopped = !pages.is_empty();
+                pages.into_iter().for_each(|page| self.add(page));
+            }
+            LeaderStatus::Present => {
+                self.is_stopped = false;
+                for QueuedPage { page, .. } in std::mem::take(&mut self.resolutions) {
+                    if routing.sends_resolved(&page.receiver) {
+                        self.add(dated(page, now));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The pages to send now. The caller must report the outcome of each.
+    pub(super) fn send(&mut self, routing: &RoutingConfig, now: WallTime) -> Vec<(u64, Page)> {
+        let numbers = self.outbox.next(&routing.receivers, (true, &|_| false), now);
+        numbers.iter().for_each(|number| self.outbox.leave(*number, now));
+        let page = |number| {
+            let queued = self.outbox.letters.get(&number)?;
+            Some((number, Page { is_possible_duplicate: queued.may_have_arrived, ..queued.page.clone() }))
+        };
+        numbers.into_iter().filter_map(page).collect()
+    }
+
+    /// Records the outcome of an attempt.
+    pub(super) fn answer(
+        &mut self,
+        number: u64,
+        answer: Result<Receipt, DeliveryError>,
+        routing: &RoutingConfig,
+        now: WallTime,
+    ) {
+        let (arrived, thread) = match answer {
+            Ok(receipt) => (self.outbox.taken(number), receipt.thread),
+            Err(error) => {
+                let receiver = self.outbox.letters.get(&number).map(|queued| &queued.page.receiver);
+                let fallback = receiver.and_then(|name| routing.receivers.get(name)?.fallback.as_ref());
+                match self.outbox.refused(number, &error, fallback, now) {
+                    Some(FailureOutcome::Moved(queued) | FailureOutcome::Dead(queued)) => {
+                        (queued.may_have_arrived.then_some(queued), None)
+                    }
+                    Some(FailureOutcome::Waits) | None => (None, None),
+                }
+            }
+        };
+        if let Some(firing) = arrived.filter(QueuedPage::reports_firing) {
+            self.resolutions.push(QueuedPage::new(resumed(firing.page, thread), Vec::new()));
+        }
+    }
+
+    fn add(&mut self, page: Page) {
+        self.outbox.add(QueuedPage::new(page, Vec::new()), usize::MAX);
+    }
+}
+
+fn monitoring_stopped(labels: &LabelSet, description: &str, now: WallTime) -> Arc<Alert> {
+    let mut labels = labels.clone();
+    labels.set("alertname", "MonitoringStopped");
+    labels.set("severity", Severity::Critical.as_str());
+    let annotations = vec![("summary".into(), STOPPED.into()), ("description".into(), description.into())];
+    let id = digest([&*labels.to_string(), &now.0.to_string()]);
+    Arc::new(self_alerts::firing(&id, labels, Severity::Critical, annotations, now))
+}
+
+/// One page for each receiver of the alert's routes; none while it is muted.
+fn firing_pages(alert: &Arc<Alert>, routing: &RoutingConfig, now: WallTime) -> Vec<Page> {
+    if Mutes::new(routing, &MuteInputs::default(), std::iter::empty(), now).why(alert).is_some() {
+        return Vec::new();
+    }
+    let routes = routing.routes(alert).into_iter().filter(|route| route.muted(now).is_none());
+    let groups: BTreeMap<Arc<str>, LabelSet> = routes
+        .flat_map(|route| route.audience(0).into_iter().map(|receiver| (receiver, route.group(alert))))
+        .collect();
+    let page = |(receiver, group): (Arc<str>, LabelSet)| Page {
+        key: digest([&*alert.id, &*receiver]),
+        incident: digest([&*alert.id]),
+        kind: Kind::Firing,
+        group,
+        alerts: vec![alert.clone()],
+        ..Page::test(&receiver, now)
+    };
+    groups.into_iter().map(page).collect()
+}
+
+/// The resolved page that follows a delivered `MonitoringStopped`.
+fn resumed(firing: Page, thread: Option<Arc<str>>) -> Page {
+    let resolve = |alert: &Arc<Alert>| Alert {
+        state: AlertState::Resolved,
+        resolved: Some((UNDATED, Ending::Recovered)),
+        annotations: vec![("summary".into(), RESUMED.into())],
+        value: 0.0,
+        ..(**alert).clone()
+    };
+    let alerts = firing.alerts.iter().map(resolve).map(Arc::new).collect();
+    Page { key: digest(["resolved", &*firing.key]), kind: Kind::Resolved, alerts, thread, ..firing }
+}
+
+fn dated(mut page: Page, now: WallTime) -> Page {
+    for alert in &mut page.alerts {
+        if let Some((UNDATED, ending)) = alert.resolved {
+            Arc::make_mut(alert).resolved = Some((now, ending));
+        }
+    }
+    Page { at: now, is_durable: true, ..page }
+}
+
+#[cfg(test)]
+mod tests;

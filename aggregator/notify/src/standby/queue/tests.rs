@@ -1,0 +1,88 @@
+use super::*;
+use crate::receiver::Class;
+use crate::test_util::terms;
+
+const ROUTE: &str = "[[route]]\nname = 'r'\nreceivers = ['a']\n";
+
+/// A queue that is stored as JSON and restarted after every second.
+struct Rig {
+    routing: RoutingConfig,
+    stored: String,
+    second: i64,
+    failure: Option<DeliveryError>,
+}
+
+fn missing() -> LeaderStatus {
+    LeaderStatus::Missing { labels: LabelSet::new([("aggregator", "b")]), description: "why".into() }
+}
+
+impl Rig {
+    fn new(config: &str) -> Rig {
+        Rig { routing: terms(config), stored: "{}".into(), second: 0, failure: None }
+    }
+
+    /// The delivered pages, as kind, receiver and thread.
+    fn run(&mut self, leader: &LeaderStatus, seconds: i64) -> Vec<String> {
+        let mut delivered = Vec::new();
+        for _ in 0..seconds {
+            self.second += 1;
+            let now = WallTime(self.second * 1_000_000_000);
+            let mut queue = StandbyQueue::new(serde_json::from_str(&self.stored).unwrap(), Vec::new());
+            queue.advance(leader, &self.routing, now);
+            for (number, page) in queue.send(&self.routing, now) {
+                let answer = self.failure.clone().map_or(Ok(Receipt { thread: Some("t".into()) }), Err);
+                assert!(page.alerts[0].resolved.is_none_or(|(at, _)| at > page.alerts[0].since));
+                let thread = page.thread.as_deref().unwrap_or("-");
+                delivered.extend(answer.is_ok().then(|| format!("{} {} {thread}", page.kind, page.receiver)));
+                queue.answer(number, answer, &self.routing, now);
+            }
+            self.stored = serde_json::to_string(&queue.stored()).unwrap();
+        }
+        delivered
+    }
+}
+
+#[test]
+fn notifies_once_for_each_outage_and_resolves_in_its_thread() {
+    let mut rig = Rig::new(ROUTE);
+    for _ in 0..2 {
+        assert_eq!(rig.run(&missing(), 100), ["firing a -"]);
+        assert_eq!(rig.run(&LeaderStatus::Unknown, 5), [""; 0]);
+        assert_eq!(rig.run(&missing(), 5), [""; 0]);
+        assert_eq!(rig.run(&LeaderStatus::Present, 5), ["resolved a t"]);
+        assert!(StandbyQueue::new(serde_json::from_str(&rig.stored).unwrap(), Vec::new()).is_empty());
+    }
+}
+
+#[test]
+fn goes_to_every_receiver_if_no_route_matches() {
+    let mut rig = Rig::new(&format!("{ROUTE}matchers = ['team=db']"));
+    assert_eq!(rig.run(&missing(), 1), ["firing a -", "firing b -", "firing c -", "firing d -"]);
+}
+
+#[test]
+fn reports_an_outage_that_ended_while_the_receiver_was_unreachable() {
+    let mut rig = Rig::new(ROUTE);
+    let class = Class::Retry { after: None };
+    rig.failure = Some(DeliveryError { class, may_have_arrived: false, text: "no".into() });
+    assert_eq!([rig.run(&missing(), 9), rig.run(&LeaderStatus::Present, 9)].concat(), [""; 0]);
+    rig.failure = None;
+    assert_eq!(rig.run(&LeaderStatus::Present, 60), ["firing a -", "resolved a t"]);
+}
+
+#[test]
+fn prepared_pages_wait_for_a_leader_unless_their_alerts_were_stored() {
+    let (routing, now) = (terms(ROUTE), WallTime(1));
+    let prepared = |case: &str| {
+        let page = Page { key: case.into(), kind: Kind::Resolved, ..Page::test(&"a".into(), UNDATED) };
+        QueuedPage::new(page, vec![case.into()])
+    };
+    let earlier = StandbyQueue::new(StoredQueue::default(), vec![prepared("lost")]).stored();
+    let mut queue = StandbyQueue::new(earlier, vec![prepared("lost"), prepared("stored")]);
+    queue.advance(&LeaderStatus::Unknown, &routing, now);
+    assert!(queue.has_prepared() && queue.send(&routing, now).is_empty());
+    queue.drop_stored(|key| key == "stored");
+    queue.advance(&LeaderStatus::Present, &routing, now);
+    let keys: Vec<_> = queue.stored().waiting.into_iter().map(|queued| queued.page.key).collect();
+    assert_eq!(keys, ["lost".into()]);
+}

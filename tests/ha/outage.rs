@@ -1,0 +1,48 @@
+//! With neither database nor leader, receivers learn that monitoring has stopped, and that it has resumed.
+
+use super::deposed::alerts;
+use quorate_db::testing::TestServer;
+use quorate_tests::cluster::Cluster;
+use quorate_tests::pair::{Peer, until_leading};
+use quorate_tests::sink::{Received, Sink, Turn, always};
+use quorate_tests::{http, programs};
+use std::time::Duration;
+
+fn states(received: &[Received]) -> Vec<String> {
+    let alerts = alerts(received, "MonitoringStopped");
+    alerts.iter().map(|alert| alert["status"].as_str().unwrap().to_owned()).collect()
+}
+
+#[tokio::test]
+async fn standby_reports_the_loss_of_database_and_leader_across_its_own_restart() {
+    let (mut database, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
+    let (url, config) = (database.url(), sink.receiver());
+    let variables = [("DATABASE_URL", &*url)];
+    let mut cluster = Cluster::configured(programs!(), &variables, Some(&config)).await;
+    let peer = Peer::provision(&cluster, "b").await;
+    let (standby, _) = peer.start(&variables, &config).await;
+
+    // The leader still notifies, so the standby keeps quiet for longer than its patience.
+    database.stop();
+    tokio::time::sleep(Duration::from_secs(18)).await;
+    assert_eq!(states(&sink.received()), [""; 0]);
+
+    cluster.aggregator.kill();
+    cluster.aggregator.ended().await;
+    let received = sink.until(|received| !states(received).is_empty()).await;
+    let alert = &alerts(&received, "MonitoringStopped")[0];
+    assert_eq!(alert["labels"]["aggregator"], format!("b at {}", peer.grpc));
+    assert!(alert["annotations"]["description"].as_str().unwrap().contains("PostgreSQL"), "{alert}");
+
+    standby.stop().await;
+    let (_standby, ports) = peer.start(&variables, &config).await;
+    assert_eq!(http::get(&ports.http, "/-/healthy", "").await.status, 200);
+    let ready = http::get(&ports.http, "/-/ready", "").await;
+    assert!(ready.status == 503 && ready.body.contains("PostgreSQL is unavailable"), "{}", ready.body);
+
+    database.resume();
+    until_leading(&cluster.admin(), &peer.grpc).await;
+    let received = sink.until(|received| states(received).len() > 1).await;
+    assert_eq!(states(&received), ["firing", "resolved"]);
+    assert_eq!(alerts(&received, "MonitoringStopped")[1]["fingerprint"], alert["fingerprint"]);
+}
