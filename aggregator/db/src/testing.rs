@@ -8,13 +8,16 @@ use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
 /// The password of the user `quorate`, which owns the database `quorate` and is no superuser.
 pub const PASSWORD: &str = "s3cret-for-tests";
+const POLL_EVERY: Duration = Duration::from_millis(50);
+const POLLS_MAX: u32 = 1200;
 
 /// Where a unit test stores what belongs in `file`.
 ///
@@ -48,12 +51,7 @@ pub struct TestServer {
 impl TestServer {
     /// Creates a cluster and starts its server on a free port.
     pub fn start() -> TestServer {
-        let directory = TempDir::new().unwrap();
-        std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o777)).unwrap();
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_reuseaddr(true).unwrap();
-        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let mut server = TestServer { directory, socket, server: None };
+        let mut server = TestServer::reserve();
         run(server
             .command("initdb")
             .args(["--no-sync", "--no-locale", "-EUTF8", "-Upostgres"])
@@ -62,6 +60,56 @@ impl TestServer {
         server.sql_in("postgres", &format!("CREATE USER quorate PASSWORD '{PASSWORD}'"));
         server.sql_in("postgres", "CREATE DATABASE quorate OWNER quorate");
         server
+    }
+
+    /// Starts an asynchronous streaming replica of this server.
+    pub fn replica(&self) -> TestServer {
+        let mut replica = TestServer::reserve();
+        run(replica
+            .command("pg_basebackup")
+            .args(["--no-sync", "--no-manifest", "--checkpoint=fast", "--write-recovery-conf", "-Upostgres"])
+            .arg(format!("-p{}", self.port()))
+            .arg("-h")
+            .arg(self.directory.path())
+            .arg("-D")
+            .arg(replica.data()));
+        replica.resume();
+        self.until("SELECT count(*) > 0 FROM pg_stat_replication WHERE state = 'streaming'", "t");
+        replica
+    }
+
+    /// Starts a streaming replica. From then on, this server's commits wait for it.
+    pub fn synchronous_replica(&self) -> TestServer {
+        let replica = self.replica();
+        self.set("synchronous_standby_names", "*");
+        self.until("SELECT count(*) > 0 FROM pg_stat_replication WHERE sync_state = 'sync'", "t");
+        replica
+    }
+
+    /// Makes this replica a primary, and waits until it accepts writes. Stop the former primary first.
+    pub fn promote(&self) {
+        assert_eq!(self.sql("SELECT pg_promote()"), "t");
+    }
+
+    /// Changes a setting that a reload applies, and waits until new connections have it.
+    pub fn set(&self, name: &str, value: &str) {
+        self.sql(&format!("ALTER SYSTEM SET {name} = '{value}'"));
+        self.reload();
+    }
+
+    /// Makes the server read its configuration and certificates again, and waits until it has.
+    pub fn reload(&self) {
+        let before = self.sql("SELECT pg_conf_load_time()");
+        self.sql("SELECT pg_reload_conf()");
+        self.until(&format!("SELECT pg_conf_load_time() > '{before}'"), "t");
+    }
+
+    /// Writes a file in the data directory that only the server can read, such as `pg_hba.conf` or `server.key`.
+    pub fn write(&self, name: &str, contents: &[u8]) {
+        let (file, owner) = (self.data().join(name), self.data().metadata().unwrap());
+        std::fs::write(&file, contents).unwrap();
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).unwrap();
+        std::os::unix::fs::chown(&file, Some(owner.uid()), Some(owner.gid())).unwrap();
     }
 
     /// The port on 127.0.0.1.
@@ -77,6 +125,12 @@ impl TestServer {
     /// The URL of the database through another port on 127.0.0.1, such as a proxy's.
     pub fn url_at(port: u16) -> String {
         format!("postgres://quorate:{PASSWORD}@127.0.0.1:{port}/quorate")
+    }
+
+    /// The URL of the database on whichever of these ports of 127.0.0.1 has the primary.
+    pub fn url_of_hosts(ports: &[u16]) -> String {
+        let hosts: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        format!("postgres://quorate:{PASSWORD}@{}/quorate", hosts.join(","))
     }
 
     /// Runs SQL as the superuser, and returns one line per row, with `|` between the columns.
@@ -98,11 +152,36 @@ impl TestServer {
         let mut server = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let (mut lines, mut log) = (BufReader::new(server.stderr.take().unwrap()).lines(), String::new());
         self.server = Some(server);
-        while !log.contains("ready to accept connections") {
+        while !["connections", "read-only connections"]
+            .iter()
+            .any(|it| log.contains(&format!("to accept {it}")))
+        {
             log += &lines.next().unwrap_or_else(|| panic!("PostgreSQL did not start: {log}")).unwrap();
         }
         // A full pipe would block the server.
         std::thread::spawn(move || lines.for_each(drop));
+    }
+
+    fn reserve() -> TestServer {
+        let directory = TempDir::new().unwrap();
+        std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o777)).unwrap();
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        TestServer { directory, socket, server: None }
+    }
+
+    fn data(&self) -> PathBuf {
+        self.directory.path().join("data")
+    }
+
+    #[allow(clippy::disallowed_methods, reason = "the server reports no event")]
+    fn until(&self, sql: &str, expect: &str) {
+        let is_met = (0..POLLS_MAX).any(|poll| {
+            std::thread::sleep(POLL_EVERY * poll.min(1));
+            self.sql(sql) == expect
+        });
+        assert!(is_met, "`{sql}` never returned `{expect}`");
     }
 
     fn sql_in(&self, database: &str, sql: &str) -> String {
@@ -122,7 +201,7 @@ impl TestServer {
             .arg("--pdeathsig=QUIT")
             .arg(newest.join("bin").join(program))
             .current_dir(self.directory.path());
-        command.env("PGDATA", self.directory.path().join("data")).env("PGPORT", self.port().to_string());
+        command.env("PGDATA", self.data()).env("PGPORT", self.port().to_string());
         command.env("LC_ALL", "C").stdin(Stdio::null());
         command
     }
