@@ -32,7 +32,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("aggregator/template", &["common", "promql", "regexp"]),
     ("aggregator/logstore", &["common", "logs"]),
     ("aggregator/logql", &["common", "logs", "promql", "regexp", "template"]),
-    ("aggregator/db", &["common"]),
+    ("aggregator/db", &["common", "fetch"]),
     ("aggregator/identity", &["common", "db"]),
     ("aggregator/limits", &["common", "identity"]),
     ("aggregator/health", &["common", "component", "probe", "tsdb", "identity"]),

@@ -44,3 +44,4 @@ pub use target::{InvalidUrl, Target};
 pub use tls::{TlsOptions, TlsVersion};
 pub use trace::{Phase, Trace};
 pub use url::Url;
+pub use verify::Verification;

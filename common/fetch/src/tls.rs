@@ -6,7 +6,7 @@
 use crate::auth::{SecretText, read_file};
 use crate::error::{FetchError, reason};
 use crate::trace::{Phase, Trace};
-use crate::verify::{Verifier, expired_at, expiry};
+use crate::verify::{Verification, Verifier, expired_at, expiry};
 use quorate_common::net::Stream;
 use quorate_common::text::strip_bom;
 use rustls::pki_types::pem::PemObject;
@@ -131,6 +131,23 @@ impl TlsOptions {
         self.build(None, || Verifier::with_roots(roots.to_vec()))
     }
 
+    /// As [`TlsOptions::client_config`], but verifies only this much, and trusts the system's CAs unless the options
+    /// name one.
+    ///
+    /// # Errors
+    /// A file is unreadable or invalid.
+    pub async fn config_verifying(&self, verification: Verification) -> Result<ClientConfig, FetchError> {
+        let verifier = match pem(self.ca.as_deref(), self.ca_file.as_deref())? {
+            Some(pem) => Verifier::private(certificates("ca", &pem)?),
+            None if verification == Verification::Key => Verifier::insecure(),
+            None => {
+                Verifier::load_system().await;
+                Verifier::system()
+            }
+        };
+        self.build_with(None, verifier.limited_to(verification))
+    }
+
     /// Runs the handshake with `host`, offering the protocol `alpn`, and leaves the trace in [`Phase::Processing`].
     ///
     /// # Errors
@@ -200,13 +217,21 @@ impl TlsOptions {
         alpn: Option<&'static str>,
         default: impl FnOnce() -> Arc<Verifier>,
     ) -> Result<ClientConfig, FetchError> {
-        let invalid =
-            |error: rustls::Error| FetchError::new(reason::CONFIG, format!("invalid TLS options: {error}"));
         let verifier = match pem(self.ca.as_deref(), self.ca_file.as_deref())? {
             _ if self.insecure_skip_verify => Verifier::insecure(),
-            Some(pem) => Verifier::with_roots(certificates("ca", &pem)?),
+            Some(pem) => Verifier::private(certificates("ca", &pem)?),
             None => default(),
         };
+        self.build_with(alpn, verifier)
+    }
+
+    fn build_with(
+        &self,
+        alpn: Option<&'static str>,
+        verifier: Arc<Verifier>,
+    ) -> Result<ClientConfig, FetchError> {
+        let invalid =
+            |error: rustls::Error| FetchError::new(reason::CONFIG, format!("invalid TLS options: {error}"));
         let builder = ClientConfig::builder_with_provider(quorate_common::tls::provider())
             .with_protocol_versions(&self.versions())
             .map_err(invalid)?

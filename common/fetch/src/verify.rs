@@ -1,9 +1,14 @@
 //! Verifies server certificates, and explains why a handshake failed.
 
+mod legacy;
+
 use crate::error::{FetchError, reason};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{
+    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
+    verify_tls13_signature_with_raw_key,
+};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
@@ -12,23 +17,47 @@ use std::time::Duration;
 use tokio::sync::OnceCell;
 use x509_parser::time::ASN1Time;
 
+/// How much of a server's certificate is verified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Verification {
+    /// Only that the server has the certificate's key, which channel binding relies on.
+    Key,
+    /// Also that it is from a trusted CA.
+    Chain,
+    /// Also that it names the host.
+    Name,
+}
+
 /// The usual chain verification, which also accepts a certificate that is itself listed as a CA. `openssl req -x509`
 /// marks self-signed server certificates as CAs, and Prometheus and curl accept them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Verifier {
     /// `None` accepts any certificate.
-    roots: Option<RootCertStore>,
+    verification: Option<Verification>,
+    roots: Arc<RootCertStore>,
     listed: Vec<CertificateDer<'static>>,
+    /// Whether the user has named the roots, so that [`legacy`] certificates are accepted.
+    is_private: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
     pub(crate) fn insecure() -> Arc<Verifier> {
-        Verifier::new(None, Vec::new())
+        Arc::new(Verifier { verification: None, ..Verifier::new(Vec::new()) })
     }
 
     pub(crate) fn with_roots(listed: Vec<CertificateDer<'static>>) -> Arc<Verifier> {
-        Verifier::new(Some(store(listed.clone())), listed)
+        Arc::new(Verifier::new(listed))
+    }
+
+    /// Trusts CAs that the user has named.
+    pub(crate) fn private(listed: Vec<CertificateDer<'static>>) -> Arc<Verifier> {
+        Arc::new(Verifier { is_private: true, ..Verifier::new(listed) })
+    }
+
+    pub(crate) fn limited_to(&self, verification: Verification) -> Arc<Verifier> {
+        Arc::new(Verifier { verification: Some(verification), ..self.clone() })
     }
 
     /// Trusts the system's CAs, which are loaded on first use.
@@ -38,7 +67,7 @@ impl Verifier {
             if roots.is_empty() {
                 tracing::warn!(class = "failure", "found no system CA certificates: install ca-certificates");
             }
-            Verifier::new(Some(roots), Vec::new())
+            Arc::new(Verifier { roots: Arc::new(roots), ..Verifier::new(Vec::new()) })
         });
         SYSTEM.clone()
     }
@@ -49,9 +78,10 @@ impl Verifier {
         LOADED.get_or_init(|| async { drop(tokio::task::spawn_blocking(Verifier::system).await) }).await;
     }
 
-    fn new(roots: Option<RootCertStore>, listed: Vec<CertificateDer<'static>>) -> Arc<Verifier> {
+    fn new(listed: Vec<CertificateDer<'static>>) -> Verifier {
         let algorithms = quorate_common::tls::provider().signature_verification_algorithms;
-        Arc::new(Verifier { roots, listed, algorithms })
+        let (verification, roots) = (Some(Verification::Name), Arc::new(store(listed.clone())));
+        Verifier { verification, roots, listed, is_private: false, algorithms }
     }
 }
 
@@ -64,20 +94,37 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(roots) = &self.roots else { return Ok(ServerCertVerified::assertion()) };
-        let parsed = ParsedCertificate::try_from(leaf)?;
-        if self.listed.iter().any(|listed| listed.as_ref() == leaf.as_ref()) {
-            verify_validity(leaf, now)?;
-        } else {
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                roots,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
+        if self.verification.is_none_or(|verification| verification == Verification::Key) {
+            return Ok(ServerCertVerified::assertion());
         }
-        verify_server_name(&parsed, name)?;
+        let (parsed, algorithms) = (ParsedCertificate::try_from(leaf), self.algorithms.all);
+        let private = self.is_private.then(|| legacy::parse(leaf)).flatten();
+        let issuers = legacy::Issuers { roots: &self.listed, intermediates, algorithms, now };
+        let is_listed = self.listed.iter().any(|listed| listed.as_ref() == leaf.as_ref());
+        match &private {
+            _ if is_listed => verify_validity(leaf, now)?,
+            Some(certificate) if legacy::is_legacy(certificate) => issuers.verify(certificate)?,
+            _ => {
+                let parsed = parsed.as_ref().map_err(Error::clone)?;
+                verify_server_cert_signed_by_trust_anchor(
+                    parsed,
+                    &self.roots,
+                    intermediates,
+                    now,
+                    algorithms,
+                )?;
+            }
+        }
+        if self.verification == Some(Verification::Name)
+            && let Err(error) = parsed.and_then(|parsed| verify_server_name(&parsed, name))
+        {
+            let certificate = private.ok_or(error)?;
+            legacy::verify_name(&certificate, name)?;
+            // webpki has not applied name constraints to the common name.
+            if !is_listed {
+                issuers.verify(&certificate)?;
+            }
+        }
         Ok(ServerCertVerified::assertion())
     }
 
@@ -87,11 +134,18 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.roots {
-            Some(_) => verify_tls12_signature(message, certificate, signature, &self.algorithms),
-            // The signature of an unverified certificate proves nothing, and X.509 v1 certificates would not parse.
-            None => Ok(HandshakeSignatureValid::assertion()),
+        // The signature of an unverified certificate proves nothing.
+        if self.verification.is_none() {
+            return Ok(HandshakeSignatureValid::assertion());
         }
+        let Some(parsed) = legacy::parse(certificate).filter(legacy::is_legacy) else {
+            return verify_tls12_signature(message, certificate, signature, &self.algorithms);
+        };
+        let is_valid = self.algorithms.mapping.iter().any(|(scheme, algorithms)| {
+            *scheme == signature.scheme
+                && legacy::is_signature(parsed.public_key(), algorithms, message, signature.signature())
+        });
+        is_valid.then(HandshakeSignatureValid::assertion).ok_or(CertificateError::BadSignature.into())
     }
 
     fn verify_tls13_signature(
@@ -100,10 +154,18 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match self.roots {
-            Some(_) => verify_tls13_signature(message, certificate, signature, &self.algorithms),
-            None => Ok(HandshakeSignatureValid::assertion()),
+        if self.verification.is_none() {
+            return Ok(HandshakeSignatureValid::assertion());
         }
+        let Some(parsed) = legacy::parse(certificate).filter(legacy::is_legacy) else {
+            return verify_tls13_signature(message, certificate, signature, &self.algorithms);
+        };
+        verify_tls13_signature_with_raw_key(
+            message,
+            &parsed.public_key().raw.into(),
+            signature,
+            &self.algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -164,9 +226,10 @@ pub(crate) fn explain(error: &Error) -> FetchError {
     FetchError::new(reason, message)
 }
 
-/// A self-signed certificate is rejected for being a CA before its issuer is looked up.
+/// Without a named CA, a [`legacy`] certificate is rejected before its issuer is looked up.
 fn is_unknown_issuer(problem: &CertificateError) -> bool {
-    *problem == CertificateError::UnknownIssuer || format!("{problem:?}").contains("CaUsedAsEndEntity")
+    let text = format!("{problem:?}");
+    ["UnknownIssuer", "CaUsedAsEndEntity", "UnsupportedCertVersion"].iter().any(|name| text.contains(name))
 }
 
 fn store(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {

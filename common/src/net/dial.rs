@@ -49,22 +49,36 @@ pub async fn connect(
     timeout: Duration,
 ) -> Result<TcpStream, DialError> {
     let reachable = |address: &SocketAddr| source.is_none_or(|source| source.is_ipv4() == address.is_ipv4());
-    let mut untried = interleave(addresses).into_iter().filter(reachable).peekable();
-    let (mut attempts, mut last) = (JoinSet::new(), DialError::NoAddress);
+    let attempts = interleave(addresses).into_iter().filter(reachable).map(|address| async move {
+        attempt(address, source, timeout).await.map_err(|source| DialError::Failed { address, source })
+    });
+    let attempts: Vec<_> = attempts.collect();
+    race(attempts).await.map_err(|mut errors| errors.pop().unwrap_or(DialError::NoAddress))
+}
+
+/// Starts each attempt when the one before has failed or has had its head start. The first to succeed wins, and the
+/// others are cancelled.
+///
+/// # Errors
+/// All attempts failed, with these errors in the order in which they ended.
+pub async fn race<T: Send + 'static, E: Send + 'static>(
+    attempts: Vec<impl Future<Output = Result<T, E>> + Send + 'static>,
+) -> Result<T, Vec<E>> {
+    let (mut untried, mut running, mut errors) = (attempts.into_iter(), JoinSet::new(), Vec::new());
     loop {
-        if let Some(address) = untried.next() {
-            attempts.spawn(async move { (address, attempt(address, source, timeout).await) });
+        if let Some(attempt) = untried.next() {
+            running.spawn(attempt);
         }
         tokio::select! {
             biased;
-            ended = attempts.join_next() => match ended {
-                Some(Ok((_, Ok(stream)))) => return Ok(stream),
-                Some(Ok((address, Err(source)))) => last = DialError::Failed { address, source },
+            ended = running.join_next() => match ended {
+                Some(Ok(Ok(winner))) => return Ok(winner),
+                Some(Ok(Err(error))) => errors.push(error),
                 // Cancelled: the runtime is shutting down.
                 Some(Err(_)) => {}
-                None => return Err(last),
+                None => return Err(errors),
             },
-            () = tokio::time::sleep(STAGGER), if untried.peek().is_some() => {}
+            () = tokio::time::sleep(STAGGER), if untried.len() > 0 => {}
         }
     }
 }
@@ -81,7 +95,7 @@ async fn attempt(address: SocketAddr, source: Option<IpAddr>, timeout: Duration)
 }
 
 /// Alternates IPv4 and IPv6, starting with the resolver's first choice: a filtered family then delays one attempt.
-fn interleave(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
+pub fn interleave(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
     let first = addresses.first().map(SocketAddr::is_ipv4);
     let (preferred, other): (Vec<SocketAddr>, Vec<SocketAddr>) =
         addresses.iter().partition(|address| Some(address.is_ipv4()) == first);

@@ -69,6 +69,12 @@ impl Resolver {
         }
     }
 
+    /// The same resolver for a caller with a short deadline, which waits only this long before it uses the last good
+    /// addresses.
+    pub fn with_stale_after(&self, stale_after: Duration) -> Resolver {
+        Resolver { stale_after, ..self.clone() }
+    }
+
     /// The addresses of a host name or IP address, at least one.
     ///
     /// # Errors
