@@ -10,12 +10,12 @@ const FENCED: &str = "QH001";
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The URL cannot be parsed.
-    #[error("the database URL {0}: expected postgres://USER:PASSWORD@HOST:5432/DATABASE")]
+    #[error("the database URL {0}")]
     Url(&'static str),
     /// The shard's name cannot be part of a schema's name.
     #[error("invalid shard name {0:?}: use 1 to 40 lowercase letters, digits and underscores")]
     Shard(String),
-    /// The server is unreachable, or refused the login.
+    /// No server is reachable, accepts the login, and is a primary that accepts writes.
     #[error("failed to connect to PostgreSQL at {server}")]
     Connect {
         /// The user, host, port and database.
@@ -73,6 +73,7 @@ pub(crate) struct Unavailable {
 
 impl Unavailable {
     pub(crate) fn error(postgres: &Postgres, reason: String) -> sqlx::Error {
+        let reason = postgres.recent_stall().map(|stall| format!("{reason}: {stall}")).unwrap_or(reason);
         std::io::Error::other(Unavailable { server: postgres.to_string(), reason }).into()
     }
 

@@ -9,6 +9,8 @@
 //! Statements are written once and run through a [`Pool`] on PostgreSQL or on the SQLite files `registry.db` and
 //! `alerts.db`.
 
+mod compat;
+mod connect;
 pub mod election;
 mod error;
 mod lease;
@@ -17,6 +19,7 @@ mod other_shards;
 mod pool;
 mod postgres;
 mod query;
+mod replication;
 mod schema;
 mod session;
 mod table;

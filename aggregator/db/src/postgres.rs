@@ -1,39 +1,20 @@
 //! Connections to PostgreSQL, and the migration of its schemas.
 
 use crate::OpenError;
+use crate::connect::{Config, Connector, Setup};
 use crate::migrations::LEASE_MIGRATIONS;
+use quorate_common::config::Environment;
+use quorate_common::net::resolve::Resolver;
 use sqlx::migrate::Migrator;
-use sqlx::postgres::PgConnectOptions;
-use sqlx::{AssertSqlSafe, ConnectOptions, Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::fmt;
-use std::time::Duration;
+use std::sync::Arc;
 use tokio::sync::watch;
 
-pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Leaves room for prefixes and the term within PostgreSQL's 63 bytes for a name.
 const SHARD_BYTES_MAX: usize = 40;
 /// The advisory lock that serializes migrations.
 const MIGRATION_LOCK: i64 = 0x7175_6f72_6174_6501;
-/// The URL parameters that the driver knows. It would log the value of any other.
-const PARAMETERS: [&str; 17] = [
-    "sslmode",
-    "ssl-mode",
-    "sslrootcert",
-    "ssl-root-cert",
-    "ssl-ca",
-    "sslcert",
-    "ssl-cert",
-    "sslkey",
-    "ssl-key",
-    "statement-cache-capacity",
-    "host",
-    "hostaddr",
-    "port",
-    "dbname",
-    "user",
-    "password",
-    "options",
-];
 
 /// One of Quorate's schemas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +30,7 @@ pub enum Schema {
 /// A PostgreSQL database, as one shard sees it. Displays without the password.
 #[derive(Clone)]
 pub struct Postgres {
-    options: PgConnectOptions,
+    pub(crate) connector: Arc<Connector>,
     shard: String,
     term: Option<u64>,
     /// Whether the last attempt of any pool to connect timed out.
@@ -57,31 +38,17 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// Parses a `postgres://` URL.
+    /// Parses a `postgres://` URL with libpq's parameters.
     pub fn parse(url: &str, shard: &str) -> Result<Postgres, OpenError> {
         let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         if !(1..=SHARD_BYTES_MAX).contains(&shard.len()) || !shard.bytes().all(is_plain) {
             return Err(OpenError::Shard(shard.to_owned()));
         }
-        let unreadable =
-            OpenError::Url("cannot be parsed (percent-encode special characters in the password)");
-        let Ok(url) = url::Url::parse(url.trim()) else { return Err(unreadable) };
-        if !["postgres", "postgresql"].contains(&url.scheme()) {
-            return Err(OpenError::Url("is not a PostgreSQL URL"));
-        }
-        // An unescaped `/`, `?` or `#` in the password turns its parts into the port and path, which messages show.
-        if url.path().contains('@') || url.fragment().is_some() {
-            return Err(unreadable);
-        }
-        if url.query_pairs().any(|(name, _)| !PARAMETERS.contains(&&*name)) {
-            return Err(OpenError::Url(
-                "has an unsupported parameter (for TLS: sslmode, sslrootcert, sslcert, sslkey)",
-            ));
-        }
-        let options =
-            PgConnectOptions::from_url(&url).map_err(|_| OpenError::Url("has an invalid parameter"))?;
-        let (options, is_silent) = (options.disable_statement_logging(), watch::Sender::new(false));
-        Ok(Postgres { options, shard: shard.to_owned(), term: None, is_silent })
+        // The released variant holds static text. A URL is parsed once, and a bad one ends the program.
+        let config =
+            Config::parse(url, &Environment::capture()).map_err(|text| OpenError::Url(text.leak()))?;
+        let (connector, is_silent) = (Connector::new(config, Resolver::system()), watch::Sender::new(false));
+        Ok(Postgres { connector, shard: shard.to_owned(), term: None, is_silent })
     }
 
     /// The same database for the leader of `term`. PostgreSQL refuses its writes once the lease has a later term.
@@ -113,9 +80,9 @@ impl Postgres {
         format!("quorate {} {}", self.shard, self.term.unwrap_or_default())
     }
 
-    /// Options for connections whose table names resolve in `schema`, and then in the registry.
-    pub fn options(&self, schema: Schema) -> PgConnectOptions {
-        let settings = [
+    /// For connections whose table names resolve in `schema`, and then in the registry.
+    pub(crate) fn setup(&self, schema: Schema) -> Setup {
+        let settings = vec![
             ("search_path", format!("{},{}", self.schema_name(schema), self.schema_name(Schema::Registry))),
             ("quorate.shard", self.shard.clone()),
             ("quorate.term", self.term.unwrap_or_default().to_string()),
@@ -123,16 +90,13 @@ impl Postgres {
             // A frozen aggregator must not hold the registry's lock against other shards.
             ("idle_in_transaction_session_timeout", "30s".to_owned()),
         ];
-        self.options.clone().application_name(&self.application_name()).options(settings)
+        Setup { application_name: self.application_name(), settings }
     }
 
-    /// Opens one connection.
+    /// Opens one connection to the primary. Dropping it ends its statement.
     pub async fn connect(&self, schema: Schema) -> Result<PgConnection, OpenError> {
-        let options = self.options(schema);
-        let connected = tokio::time::timeout(CONNECT_TIMEOUT, options.connect()).await;
-        let connected =
-            connected.unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()));
-        connected.map_err(|source| OpenError::Connect { server: self.to_string(), source })
+        let connected = self.connector.connect(self.setup(schema)).await;
+        connected.map_err(|error| OpenError::Connect { server: self.to_string(), source: error.into() })
     }
 
     /// Fails if a later release has migrated `schema` or the leases. Changes nothing.
@@ -193,9 +157,7 @@ impl Postgres {
 
 impl fmt::Display for Postgres {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (options, user) = (&self.options, self.options.get_username());
-        let host = options.get_socket().map_or(options.get_host().into(), |path| path.to_string_lossy());
-        write!(f, "{user}@{host}:{}/{}", options.get_port(), options.get_database().unwrap_or(user))
+        self.connector.config.fmt(f)
     }
 }
 

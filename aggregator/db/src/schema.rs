@@ -2,6 +2,7 @@
 //!
 //! A change to a table needs a migration for each backend.
 
+use crate::error::Unavailable;
 use crate::migrations::{LEASE_MIGRATIONS, POSTGRES_REGISTRY, POSTGRES_SHARD};
 use crate::session::DEADLINE;
 use crate::{OpenError, Pool, Postgres, Schema, Transaction, query, query_scalar};
@@ -71,15 +72,18 @@ impl Postgres {
         Ok(())
     }
 
-    async fn within<T>(
+    /// Runs `work` until a deadline. A server that is lost meanwhile counts as unreachable.
+    pub(crate) async fn within<T>(
         &self,
         deadline: Duration,
         work: impl Future<Output = Result<T, OpenError>>,
     ) -> Result<T, OpenError> {
-        tokio::time::timeout(deadline, work).await.unwrap_or_else(|_| {
-            let source = std::io::Error::from(std::io::ErrorKind::TimedOut).into();
-            Err(OpenError::Connect { server: self.to_string(), source })
-        })
+        let source = match tokio::time::timeout(deadline, work).await {
+            Ok(Err(OpenError::Failed(error))) if Unavailable::is_cause(&error) => error,
+            Ok(result) => return result,
+            Err(_) => std::io::Error::from(std::io::ErrorKind::TimedOut).into(),
+        };
+        Err(OpenError::Connect { server: self.to_string(), source })
     }
 }
 

@@ -3,10 +3,11 @@
 //! sqlx's pool tests a returned connection without one, so a server that stops answering would hold every connection
 //! until TCP gives up. Here a connection is closed after any error, timeout or cancellation.
 
+use crate::connect::CONNECT_TIMEOUT;
 use crate::error::Unavailable;
 use crate::{Postgres, Schema};
-use sqlx::postgres::PgConnectOptions;
-use sqlx::{ConnectOptions, Connection, Executor, PgConnection};
+use sqlx::{Connection, Executor, PgConnection};
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -23,7 +24,6 @@ const SILENT_WAIT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Sessions {
     pub(crate) postgres: Postgres,
-    options: PgConnectOptions,
     permits: Arc<Semaphore>,
     idle: Mutex<Vec<PgConnection>>,
 }
@@ -41,7 +41,6 @@ impl Sessions {
     pub(crate) fn new(postgres: &Postgres, connections: usize) -> Arc<Sessions> {
         Arc::new(Sessions {
             postgres: postgres.clone(),
-            options: postgres.options(Schema::Shard).options(SETTINGS),
             permits: Arc::new(Semaphore::new(connections)),
             idle: Mutex::default(),
         })
@@ -74,26 +73,43 @@ impl Sessions {
     async fn connect(self: Arc<Self>, permit: OwnedSemaphorePermit) -> sqlx::Result<Session> {
         let mut idle = self.idle().pop();
         if let Some(connection) = &mut idle
-            && !matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))
+            && !is_writable(connection).await
         {
             // The others are probably as dead.
             self.idle().clear();
             idle = None;
         }
-        let connected = match idle {
-            Some(connection) => Ok(Ok(connection)),
-            None => timeout(crate::postgres::CONNECT_TIMEOUT, self.options.connect()).await,
+        let connection = match idle {
+            Some(connection) => connection,
+            None => self.open().await?,
         };
-        let is_silent = connected.is_err();
-        self.postgres.is_silent.send_if_modified(|was| std::mem::replace(was, is_silent) != is_silent);
-        match connected {
-            Ok(Ok(connection)) => {
-                let (connection, permit) = (Some(connection), Some(permit));
-                Ok(Session { pool: self, connection, in_transaction: false, permit })
+        self.set_silent(false);
+        Ok(Session { pool: self, connection: Some(connection), in_transaction: false, permit: Some(permit) })
+    }
+
+    async fn open(&self) -> sqlx::Result<PgConnection> {
+        let mut setup = self.postgres.setup(Schema::Shard);
+        setup.settings.extend(SETTINGS.map(|(name, value)| (name, value.to_owned())));
+        let mut connecting = pin!(self.postgres.connector.connect(setup));
+        let connected = match timeout(CONNECT_TIMEOUT, &mut connecting).await {
+            Ok(connected) => connected,
+            // A name server or `connect_timeout` can take longer than callers should wait.
+            Err(_) => {
+                self.set_silent(true);
+                connecting.await
             }
-            Ok(Err(error)) => Err(Unavailable::because(&self.postgres, &error)),
-            Err(_) => Err(self.unavailable("it does not answer")),
-        }
+        };
+        connected.map_err(|error| {
+            self.set_silent(error.is_timeout());
+            match error.is_timeout() {
+                true => self.unavailable(&format!("it does not answer: {error}")),
+                false => self.unavailable(&error.to_string()),
+            }
+        })
+    }
+
+    fn set_silent(&self, is_silent: bool) {
+        self.postgres.is_silent.send_if_modified(|was| std::mem::replace(was, is_silent) != is_silent);
     }
 
     /// Closes the idle connections, and refuses further use.
@@ -112,6 +128,12 @@ impl Sessions {
     fn unavailable(&self, reason: &str) -> sqlx::Error {
         Unavailable::error(&self.postgres, reason.to_owned())
     }
+}
+
+/// Whether the server still answers and accepts writes. Reads from a former primary would be stale.
+async fn is_writable(connection: &mut PgConnection) -> bool {
+    let is_read_only = sqlx::query_scalar::<_, bool>("SELECT current_setting('transaction_read_only')::bool");
+    matches!(timeout(PING_TIMEOUT, is_read_only.fetch_one(connection)).await, Ok(Ok(false)))
 }
 
 impl Session {

@@ -2,6 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
+mod pooler;
+
+pub use pooler::TestPooler;
+
 use crate::{Location, Postgres};
 use quorate_common::config::Environment;
 use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection};
@@ -149,25 +153,12 @@ impl TestServer {
     pub fn resume(&mut self) {
         let mut command = self.command("postgres");
         command.args(["-F", "-h127.0.0.1", "-cshared_buffers=16MB", "-k"]).arg(self.directory.path());
-        let mut server = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        let (mut lines, mut log) = (BufReader::new(server.stderr.take().unwrap()).lines(), String::new());
-        self.server = Some(server);
-        while !["connections", "read-only connections"]
-            .iter()
-            .any(|it| log.contains(&format!("to accept {it}")))
-        {
-            log += &lines.next().unwrap_or_else(|| panic!("PostgreSQL did not start: {log}")).unwrap();
-        }
-        // A full pipe would block the server.
-        std::thread::spawn(move || lines.for_each(drop));
+        self.server =
+            Some(start_until(&mut command, &["to accept connections", "to accept read-only connections"]));
     }
 
     fn reserve() -> TestServer {
-        let directory = TempDir::new().unwrap();
-        std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o777)).unwrap();
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_reuseaddr(true).unwrap();
-        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (directory, socket) = reserve();
         TestServer { directory, socket, server: None }
     }
 
@@ -192,17 +183,8 @@ impl TestServer {
     fn command(&self, program: &str) -> Command {
         let versions = std::fs::read_dir("/usr/lib/postgresql").expect("install Debian's postgresql");
         let newest = versions.map(|entry| entry.unwrap().path()).max().unwrap();
-        let mut command = Command::new("setpriv");
-        // PostgreSQL refuses to run as root.
-        if self.directory.path().metadata().unwrap().uid() == 0 {
-            command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]);
-        }
-        command
-            .arg("--pdeathsig=QUIT")
-            .arg(newest.join("bin").join(program))
-            .current_dir(self.directory.path());
+        let mut command = unprivileged(&newest.join("bin").join(program), self.directory.path());
         command.env("PGDATA", self.data()).env("PGPORT", self.port().to_string());
-        command.env("LC_ALL", "C").stdin(Stdio::null());
         command
     }
 }
@@ -211,6 +193,39 @@ impl Drop for TestServer {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+/// A directory that a server can write to, and a free port.
+fn reserve() -> (TempDir, TcpSocket) {
+    let directory = TempDir::new().unwrap();
+    std::fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o777)).unwrap();
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    (directory, socket)
+}
+
+fn unprivileged(program: &Path, directory: &Path) -> Command {
+    let mut command = Command::new("setpriv");
+    // PostgreSQL and PgBouncer refuse to run as root.
+    if directory.metadata().unwrap().uid() == 0 {
+        command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]);
+    }
+    command.arg("--pdeathsig=QUIT").arg(program).current_dir(directory);
+    command.env("LC_ALL", "C").stdin(Stdio::null());
+    command
+}
+
+/// Starts a server, and waits until it logs one of `ready`.
+fn start_until(command: &mut Command, ready: &[&str]) -> Child {
+    let mut server = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let (mut lines, mut log) = (BufReader::new(server.stderr.take().unwrap()).lines(), String::new());
+    while !ready.iter().any(|text| log.contains(text)) {
+        log += &lines.next().unwrap_or_else(|| panic!("{command:?} did not start: {log}")).unwrap();
+    }
+    // A full pipe would block the server.
+    std::thread::spawn(move || lines.for_each(drop));
+    server
 }
 
 fn run(command: &mut Command) -> String {

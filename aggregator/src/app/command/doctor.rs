@@ -88,6 +88,10 @@ fn backend(config: &Config, dir: &Path) -> Vec<Finding> {
                 (postgres, true) => database::diagnose(postgres.as_ref(), &paths).await,
                 (Some(postgres), false) => database::inspect(postgres).await.map(drop),
                 (None, false) => Ok(()),
+            }?;
+            match &postgres {
+                Some(postgres) => database::check_commits(postgres).await,
+                None => Ok(()),
             }
         };
         runtime()?.block_on(check)?;

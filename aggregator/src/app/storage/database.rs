@@ -90,6 +90,12 @@ pub(crate) async fn inspect(postgres: &Postgres) -> Result<Vec<String>, Failure>
     postgres.inspect().await.map_err(|error| explain(postgres, &error))
 }
 
+/// Fails if commits wait for a synchronous standby. An aggregator starts nevertheless.
+pub(crate) async fn check_commits(postgres: &Postgres) -> Result<(), Failure> {
+    let stall = postgres.find_stall().await.map_err(|error| explain(postgres, &error))?;
+    stall.map_or(Ok(()), |stall| Err(Failure::Failed(format!("PostgreSQL {postgres}: {stall}"))))
+}
+
 /// Creates or migrates the schemas.
 pub(crate) async fn prepare(postgres: &Postgres) -> Result<(), Failure> {
     postgres.prepare().await.map_err(|error| explain(postgres, &error))
@@ -167,16 +173,13 @@ fn explain(postgres: &Postgres, error: &OpenError) -> Failure {
         .find_map(|error| error.downcast_ref::<sqlx::Error>());
     let code = cause.and_then(sqlx::Error::as_database_error).and_then(|error| error.code());
     let fix = match (code.as_deref(), error, cause) {
-        (Some("28P01"), ..) => "check the user and the password in the URL",
-        (Some("28000"), ..) => "check the user in the URL, `sslmode`, and the server's pg_hba.conf",
-        (Some("3D000"), ..) => "check the name in the URL, or create the database",
         (Some("42501"), ..) => "make the user the owner of the database, or grant it CREATE on the database",
         (Some("25006"), ..) => "connect to the primary server, not to a replica",
-        (Some("08P01"), ..) => "connect to the server itself, not through a connection pooler",
-        (_, _, Some(sqlx::Error::Tls(_))) => "check `sslmode` and `sslrootcert` in the URL",
-        (None, OpenError::Connect { .. }, _) => {
-            "check the host, port and TLS parameters in the URL, and that the server runs"
+        // An attempt to connect names its own fix.
+        (_, OpenError::Connect { .. }, Some(sqlx::Error::Io(cause))) if cause.get_ref().is_some() => {
+            return Failure::Failed(format!("{error}: {cause}"));
         }
+        (_, OpenError::Connect { .. }, _) => "check that the server runs, and see its log",
         (_, OpenError::OtherAuthority, _) => return Failure::Failed(format!("{postgres}: {error}")),
         _ => return Failure::failed(error),
     };

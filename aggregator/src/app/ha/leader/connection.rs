@@ -41,9 +41,11 @@ impl LeaseConnection {
             self.client = Some(client);
             Ok::<T, OpenError>(result)
         };
-        match tokio::time::timeout(timeout, attempt).await {
-            Ok(result) => result.map_err(|error| chain(&error)),
-            Err(_) => Err(format!("no answer from PostgreSQL within {timeout:?}")),
-        }
+        let error = match tokio::time::timeout(timeout, attempt).await {
+            Ok(Ok(result)) => return Ok(result),
+            Ok(Err(error)) => chain(&error),
+            Err(_) => format!("no answer from PostgreSQL within {timeout:?}"),
+        };
+        Err(self.postgres.recent_stall().map(|stall| format!("{error}: {stall}")).unwrap_or(error))
     }
 }
