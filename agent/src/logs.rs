@@ -4,6 +4,7 @@
 //!   thread `logs`: collector ─► spool ◄─ thread `logs-send`: shipper ══ its own connection ══► aggregator
 //! ```
 
+mod call;
 mod clock;
 mod ship;
 

@@ -37,6 +37,7 @@ use crate::app::storage::clock;
 use crate::app::storage::database;
 use crate::app::storage::export;
 use crate::app::storage::log_export;
+use crate::app::storage::log_takeover;
 use crate::app::storage::logs;
 use crate::app::storage::remote_read;
 use crate::app::storage::reserve;
@@ -165,8 +166,7 @@ async fn build(
     let State { paths, registry, lock } = State::open(&configured.loaded.value, postgres, lock).await?;
     // Certificates and tokens use the wall clock. Samples, health and alerts use the aggregator's own clock.
     let (own, last) = clock::resume(&registry, wall.clone()).await?;
-    let clock: Arc<dyn Clock> = own.clone();
-    let started = wall.now().wall;
+    let (clock, started): (Arc<dyn Clock>, _) = (own.clone(), wall.now().wall);
     let bound = open_listeners(&configured.loaded.value, &paths, listeners, started).await?;
     let settings = Settings::new(configured, compiled, &bound.public_url, log_level, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
@@ -176,10 +176,12 @@ async fn build(
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
     let agents = agents.with_leadership(checkpoints.as_ref().map(|task| task.leadership()));
-    let verdicts = watch::Sender::new(Arc::new(Snapshot::empty()));
+    let (verdicts, store) = (watch::Sender::new(Arc::new(Snapshot::empty())), history.store.clone());
     let (intake, writer) = history.writers(verdicts.subscribe())?;
+    let outage = last.unwrap_or(started)..clock.now().wall;
+    let logs = log_takeover::begin(&settings, &history.logs, leader.as_ref(), &registry, outage).await?;
     let rules = RuleManager::open(registry.clone(), settings.rules.subscribe(), wall.clone()).await;
-    let rules = rules.map_err(|error| Failure::failed(&error))?.with_logs(alert::logs(&history.logs));
+    let rules = rules.map_err(|error| Failure::failed(&error))?.with_logs(logs);
     let sources = alert::Sources {
         rules: rules.in_force(),
         snapshots: verdicts.subscribe(),
@@ -189,7 +191,6 @@ async fn build(
         record: Arc::new(alert::RuleWriter(writer.clone())),
     };
     let (alerts, alerting) = alert::open(&Location::new(postgres, &paths.alerts), sources).await?;
-    let store = history.store.clone();
     let evidence = evidence::inputs(&alerts, verdicts.subscribe(), agents.clone(), store, clock.clone());
     let sources = pages::Sources { rules: rules.in_force(), evidence, registry: registry.clone() };
     let (notify, paging) = pages::open(settings.pages.clone(), leader.as_ref(), &alerts, sources).await?;
@@ -279,6 +280,7 @@ impl Aggregator {
         shutdown.spawn("state files", files.run_with_services(checks.subscribe(), shutdown.clone()));
         self.paging.begin(&shutdown);
         start_upkeep(&self.services, &self.settings.config, &self.clock, &shutdown);
+        leader.inspect(|leader| log_takeover::start(leader, &self.services, &shutdown));
         log_export::start(&self.settings, &self.services, &shutdown).await?;
         // Ends when the last handle is dropped, so shutdown does not wait for it.
         shutdown.watch("agents", self.agents);

@@ -4,8 +4,10 @@ mod database;
 pub(crate) mod ha;
 
 use quorate_api::http::config as http;
+use quorate_common::quantity::Period;
 use quorate_common::telemetry;
 use quorate_export::remote_read::RemoteRead;
+use quorate_fetch::SecretText;
 use quorate_limits::Limits;
 use quorate_probe::HttpConfig;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -63,13 +65,55 @@ pub struct Config {
     pub log: telemetry::Config,
 }
 
-/// The keys that were added to [`Config`]: the options of HTTP clients.
+/// The keys that were added to [`Config`].
 #[derive(Clone, Debug, Default, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AddedConfig {
     pub export: quorate_export::AddedConfig,
     pub remote_read: HttpConfig,
     pub check: Vec<HttpConfig>,
+    /// How a leader reads the log lines that other leaders exported to Loki. It uses the credentials, the tenant and the
+    /// HTTP options of `[export.logs]`.
+    pub remote_read_logs: RemoteReadLogs,
+}
+
+/// The section `[remote_read_logs]`.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RemoteReadLogs {
+    /// Whether to read them. If not, they are declared as gaps.
+    pub enabled: bool,
+    /// Loki's base URL, as for a Grafana data source, such as `http://loki:3100`. If it is empty, it is `export.logs.url`
+    /// without `/loki/api/v1/push`.
+    pub url: SecretText,
+    /// The time limit for a request.
+    pub remote_timeout: Period,
+}
+
+impl Default for RemoteReadLogs {
+    fn default() -> RemoteReadLogs {
+        RemoteReadLogs { enabled: true, url: SecretText::default(), remote_timeout: Period::from_secs(10) }
+    }
+}
+
+impl RemoteReadLogs {
+    /// Each invalid key with a message that names it.
+    pub(crate) fn problems(&self, config: &Config) -> Vec<(String, String)> {
+        let like = RemoteRead {
+            url: self.url.clone(),
+            remote_timeout: self.remote_timeout,
+            ..RemoteRead::default()
+        };
+        let rename = |text: String| text.replace("remote_read.", "remote_read_logs.");
+        let mut problems: Vec<_> =
+            like.problems().into_iter().map(|(key, text)| (rename(key), rename(text))).collect();
+        if !self.url.expose().is_empty() && !config.export.logs.destination().is_enabled() {
+            let key = "remote_read_logs.url";
+            problems.push((key.to_owned(), format!("`{key}`: needs `export.logs.url`")));
+        }
+        problems
+    }
 }
 
 /// The section `[listen]`.
@@ -227,9 +271,11 @@ impl Config {
 impl AddedConfig {
     /// Takes the reloadable keys of `new`, and adds the other changed sections to `needs_restart`.
     pub(crate) fn reload(&mut self, new: AddedConfig, needs_restart: &mut Vec<&'static str>) {
-        for (name, differs) in
-            [("export", self.export != new.export), ("remote_read", self.remote_read != new.remote_read)]
-        {
+        for (name, differs) in [
+            ("export", self.export != new.export),
+            ("remote_read", self.remote_read != new.remote_read),
+            ("remote_read_logs", self.remote_read_logs != new.remote_read_logs),
+        ] {
             if differs && !needs_restart.contains(&name) {
                 needs_restart.push(name);
             }

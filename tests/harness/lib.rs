@@ -29,6 +29,7 @@ pub mod exporter;
 pub mod figure;
 pub mod http;
 pub mod launch;
+pub mod loki;
 pub mod measure;
 pub mod netns;
 pub mod pair;

@@ -32,6 +32,7 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.IngestService/Answer", AGENT, "InvalidArgument field `answer.body` is missing"),
     row("/quorate.v1.IngestService/Backfill", AGENT, "InvalidArgument field `message` is missing"),
     row("/quorate.v1.LogIngestService/ShipLogs", AGENT, "InvalidArgument field `sequence` is missing"),
+    row("/quorate.v1.LogHoldBackService/ShipHeldLogs", AGENT, "InvalidArgument field `sequence` is missing"),
     row("/quorate.v1.RenewalService/Renew", AGENT, NO_CSR),
     row("/quorate.v1.ClusterService/GetHealth", VIEWER, "Ok"),
     row("/quorate.v1.ClusterService/ListNodes", VIEWER, "Ok"),

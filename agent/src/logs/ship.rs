@@ -1,5 +1,6 @@
 //! Sends spooled log batches to the aggregator of the live session, a few at a time, and records the acknowledgements.
 
+use super::call::{self, Replies};
 use super::{Logs, Shared};
 use crate::send::SendStatus;
 use quorate_common::backoff::Backoff;
@@ -9,16 +10,15 @@ use quorate_common::rng::SystemRng;
 use quorate_common::shutdown::Shutdown;
 use quorate_proto::connect::{ConnectError, Options, channel};
 use quorate_proto::status::reason;
-use quorate_proto::v1::log_ingest_service_client::LogIngestServiceClient;
-use quorate_proto::v1::{ShipLogsRequest, ShipLogsResponse};
-use quorate_tail::{Shipment, Spool};
+use quorate_proto::v1::{ShipHeldLogsRequest, ShipHeldLogsResponse};
+use quorate_tail::Spool;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::StreamExt;
 use tonic::metadata::MetadataMap;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 
 const IN_FLIGHT_MAX: usize = 4;
 /// Enough for the largest batch on a slow link. Keepalives detect a dead connection sooner.
@@ -108,7 +108,7 @@ impl Shipper {
         let (outbox, mut replies) = self.open(address).await?;
         let mut progress = self.logs.clock.now().boot;
         let (end, mut sent, mut in_flight) = (progress + CONNECTION_LIFETIME, 0, 0);
-        let mut marker = self.spool().marker()?;
+        let (mut marker, mut last_id) = (self.spool().marker()?, None);
         loop {
             let now = self.logs.clock.now();
             if in_flight == 0 {
@@ -120,37 +120,35 @@ impl Shipper {
             while in_flight < IN_FLIGHT_MAX && now.boot < end {
                 let next = self.spool().next(sent, now.wall.0)?;
                 let Some(shipment) = marker.take().or(next) else { break };
-                let Shipment { spool_id, sequence, acknowledged, batch } = shipment;
+                let is_first = last_id.replace(shipment.spool_id) != Some(shipment.spool_id);
+                (sent, in_flight) = (shipment.sequence, in_flight + 1);
                 // If the stream is closed, the receiving half reports why.
-                outbox
-                    .try_send(ShipLogsRequest { spool_id, sequence, acknowledged, batch: batch.into() })
-                    .ok();
-                (sent, in_flight) = (sequence, in_flight + 1);
+                outbox.try_send(call::request(shipment, &self.spool(), is_first)).ok();
             }
             self.logs.count_cpu(&mut self.cpu);
             let reply = tokio::select! {
-                reply = replies.message() => reply?.ok_or(Ended::Closed)?,
+                reply = replies.next() => reply.ok_or(Ended::Closed)??,
                 () = self.shared.committed.notified() => continue,
                 () = tokio::time::sleep((progress + ACK_DEADLINE).since(now.boot)), if in_flight > 0 => {
                     return Err(Ended::Silent);
                 }
             };
             let now = self.logs.clock.now();
-            self.acknowledge(reply.sequence.min(sent), &reply.warnings, now);
-            (progress, in_flight) = (now.boot, in_flight.saturating_sub(1));
+            self.record(&reply, sent, now);
+            if let Some(stored) = reply.stored {
+                self.accepted(&stored.warnings, now);
+                (progress, in_flight) = (now.boot, in_flight.saturating_sub(1));
+            }
         }
     }
 
-    async fn open(
-        &mut self,
-        address: &str,
-    ) -> Result<(mpsc::Sender<ShipLogsRequest>, Streaming<ShipLogsResponse>), Ended> {
+    async fn open(&mut self, address: &str) -> Result<(mpsc::Sender<ShipHeldLogsRequest>, Replies), Ended> {
         let tls = self.logs.tls.borrow().clone();
-        let mut client = LogIngestServiceClient::new(channel(address, tls, Options::AGENT).await?);
-        let (outbox, requests) = mpsc::channel(IN_FLIGHT_MAX);
+        let channel = channel(address, tls, Options::AGENT).await?;
         let before = self.logs.clock.now();
-        let call = timeout(ACK_DEADLINE, client.ship_logs(ReceiverStream::new(requests)));
-        let response = call.await.map_err(|_| Ended::Silent)??;
+        let call = timeout(ACK_DEADLINE, call::open(channel, IN_FLIGHT_MAX));
+        let (outbox, response) = call.await.map_err(|_| Ended::Silent)??;
+        self.spool().follow(call::leader(response.metadata()));
         if let Some(date) = date(response.metadata()) {
             let seconds = self.shared.skew.measure(date, before, self.logs.clock.now()) / 1_000_000_000;
             if seconds != 0 {
@@ -166,8 +164,15 @@ impl Shipper {
         Ok((outbox, response.into_inner()))
     }
 
-    fn acknowledge(&mut self, sequence: u64, warnings: &[String], now: Now) {
-        self.spool().acknowledge(sequence, now.wall.0);
+    fn record(&self, reply: &ShipHeldLogsResponse, sent: u64, now: Now) {
+        let sequence = reply.stored.as_ref().map_or(0, |stored| stored.sequence.min(sent));
+        match call::hold_back(reply) {
+            Some(report) => self.spool().hold_back(sequence, report, now.wall.0),
+            None => self.spool().acknowledge(sequence, now.wall.0),
+        }
+    }
+
+    fn accepted(&mut self, warnings: &[String], now: Now) {
         self.backoff.accepted();
         if self.failure.take().is_some() {
             tracing::info!(class = "success", "sending logs again");

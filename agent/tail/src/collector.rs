@@ -94,6 +94,7 @@ impl Collector {
         if is_due {
             self.checkpoint_at = now.boot + CHECKPOINT;
         }
+        lock(&self.spool).make_room(self.spool_bytes_max);
         let trimmed = lock(&self.spool).trim(is_due);
         let may_read = skew_ns.is_some() && !self.is_paused(now.boot);
         if !may_read {

@@ -124,7 +124,8 @@ impl Sink {
             return Ok(None);
         }
         let batch = (!self.batch.is_empty()).then(|| self.batch.encode()).transpose()?;
+        let times = self.batch.times();
         (self.batch, self.label_bytes) = (Batch::default(), 0);
-        Ok(Some(Record { batch, positions: std::mem::take(&mut self.positions) }))
+        Ok(Some(Record { batch, times, positions: std::mem::take(&mut self.positions) }))
     }
 }

@@ -1,4 +1,4 @@
-//! Holds batches on disk until the aggregator acknowledges them, and the positions of all sources.
+//! Holds batches on disk until the aggregator no longer needs them, and the positions of all sources.
 //!
 //! ```text
 //!   checkpoint.json      spool ID │ last sequence │ acknowledged │ all positions as of that sequence
@@ -9,11 +9,13 @@
 //! after a checkpoint has taken over its positions. While the disk fails, batches are sent from memory under a spool ID
 //! of their own.
 
+mod hold_back;
 mod memory;
 mod state;
 #[cfg(test)]
 mod tests;
 
+use hold_back::Held;
 use memory::Memory;
 use quorate_common::disk::Disk;
 use quorate_common::journal::{self, Journal, Piece};
@@ -41,6 +43,8 @@ pub(crate) type Positions = BTreeMap<String, Value>;
 pub(crate) struct Record {
     pub batch: Option<Vec<u8>>,
     pub positions: Positions,
+    /// The times of the batch's oldest and newest line.
+    pub times: Option<(i64, i64)>,
 }
 
 /// A batch to send.
@@ -50,7 +54,7 @@ pub struct Shipment {
     pub spool_id: u64,
     /// The batch's number, from 1 and without holes.
     pub sequence: u64,
-    /// The highest number that was acknowledged.
+    /// The highest number that was acknowledged and is not held back.
     pub acknowledged: u64,
     /// The encoded batch.
     pub batch: Vec<u8>,
@@ -82,6 +86,7 @@ pub struct Spool {
     saved: u64,
     /// Present while the disk fails.
     memory: Option<Memory>,
+    held: Held,
 }
 
 impl Spool {
@@ -95,8 +100,9 @@ impl Spool {
             ..State::default()
         });
         let (saved, directory) = (state.acknowledged, directory.to_owned());
+        let held = Held::after(saved);
         let mut spool =
-            Spool { disk, directory, state, segments: Vec::new(), writer: None, saved, memory: None };
+            Spool { disk, directory, state, segments: Vec::new(), writer: None, saved, memory: None, held };
         let names = spool.disk.list(&spool.directory)?;
         let files = names.iter().filter_map(|name| {
             let (stem, salt) = journal::parse_name(name)?;
@@ -149,6 +155,7 @@ impl Spool {
 
     /// Takes all records, to disk if possible.
     pub(crate) fn commit(&mut self, records: &mut Vec<Record>) {
+        self.held.record_times(self.last_sequence(), records);
         if self.memory.is_none()
             && let Err(error) = self.write(records)
         {
@@ -158,6 +165,7 @@ impl Spool {
     }
 
     fn enter_memory(&mut self, error: io::Error) {
+        self.release(self.stored());
         self.state.begin_memory_range();
         self.memory = Some(Memory { records: Vec::new(), error });
     }
@@ -225,7 +233,7 @@ impl Spool {
 
     /// The first unacknowledged batch after `sent`. A corrupt one is replaced by a batch that declares its loss.
     pub fn next(&self, sent: u64, now_ns: i64) -> io::Result<Option<Shipment>> {
-        let sequence = sent.max(self.state.acknowledged) + 1;
+        let sequence = sent.max(self.stored()) + 1;
         if sequence > self.last_sequence() {
             return Ok(None);
         }
@@ -292,11 +300,9 @@ impl Spool {
         Ok(None)
     }
 
-    /// Records that the aggregator has stored all batches up to `sequence`.
+    /// Records that the aggregator has stored all batches up to `sequence`, and that none is to be held back.
     pub fn acknowledge(&mut self, sequence: u64, now_ns: i64) {
-        self.state.acknowledged =
-            sequence.clamp(self.state.acknowledged, self.last_sequence().max(self.state.acknowledged));
-        self.release_memory();
+        self.release(sequence.min(self.last_sequence()).max(self.stored()));
         if self.state.acknowledged == self.last_sequence() {
             self.state.drained_ns = now_ns;
         }
@@ -313,6 +319,8 @@ impl Spool {
             // If this fails too, a restart sends the lines since the last checkpoint again.
             if acknowledged > self.saved && self.state.save_in_reserve(&*self.disk, &self.directory).is_ok() {
                 self.saved = acknowledged;
+                // Segments that were held back may be what fills the disk.
+                self.remove_segments().ok();
             }
             return Ok(());
         }
@@ -323,6 +331,12 @@ impl Spool {
             return Ok(());
         }
         self.checkpoint()?;
+        self.remove_segments()
+    }
+
+    /// Deletes the segments that the saved state covers.
+    fn remove_segments(&mut self) -> io::Result<()> {
+        let acknowledged = self.saved;
         while let Some(segment) = self.segments.first().filter(|first| first.is_acknowledged(acknowledged)) {
             self.writer.take_if(|writer| writer.path() == segment.path);
             match self.disk.remove(&segment.path) {
@@ -341,9 +355,12 @@ impl Spool {
 
     /// The size of the unacknowledged records.
     pub(crate) fn backlog_bytes(&self) -> u64 {
+        self.bytes_after(self.stored())
+    }
+
+    fn bytes_after(&self, last: u64) -> u64 {
         let waiting = |segment: &Segment| {
-            let first =
-                segment.records.partition_point(|(sequence, ..)| *sequence <= self.state.acknowledged);
+            let first = segment.records.partition_point(|(sequence, ..)| *sequence <= last);
             segment.records.get(first).map_or(0, |(_, at, _)| segment.bytes - at)
         };
         let in_memory = self.memory.as_ref().map_or(0, Memory::bytes) as u64;

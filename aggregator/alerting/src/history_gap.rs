@@ -10,9 +10,11 @@
 //!                                 └ no ──► unknown
 //! ```
 //!
-//! A rule is *monotonic* if more data cannot remove a result, see [`analysis`].
+//! A rule is *monotonic* if more data cannot remove a result, see [`analysis`]. Log rules follow [`log_takeover`] in
+//! the run that took over.
 
 mod analysis;
+pub(crate) mod log_takeover;
 
 pub(crate) use analysis::operands;
 
@@ -163,11 +165,8 @@ impl HistoryGap {
             Ok(_) => partial.as_ref().is_some_and(|partial| partial.since == ALWAYS),
             Err(error) => self.is_remote_thread || Incomplete::of(error).is_some(),
         };
-        if is_unrecorded && matches!(rule.kind, Kind::Record) {
-            self.unrecorded
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(rule.name.clone(), context.at_ms);
+        if is_unrecorded {
+            self.mark_unrecorded(rule, context.at_ms);
         }
         output.map(|mut output| {
             if let RuleOutput::Alerts(_, result) = &mut output {
@@ -175,6 +174,13 @@ impl HistoryGap {
             }
             output
         })
+    }
+
+    /// Notes that a rule lacked history. If it is a recording rule, the rules that read its series wait for it.
+    pub(crate) fn mark_unrecorded(&self, rule: &Rule, at_ms: i64) {
+        if matches!(rule.kind, Kind::Record) {
+            self.unrecorded.lock().unwrap_or_else(PoisonError::into_inner).insert(rule.name.clone(), at_ms);
+        }
     }
 
     fn strategy(

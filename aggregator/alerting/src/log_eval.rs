@@ -2,12 +2,15 @@
 
 use crate::eval::{EvalResult, Inputs};
 use crate::health_series::DataSource;
+use crate::history_gap::log_takeover::LogTakeover;
 use crate::node_labels;
 use quorate_common::model::cluster::Snapshot;
+use quorate_common::model::time::WallTime;
 use quorate_logs::{LogSource, MemorySource};
 use quorate_promql::{Budget, Error, LabelSet};
 use quorate_rules::{LogRecover, LogRule};
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The minimum query offset of log rules. A line is stored about a second after it was written.
@@ -15,12 +18,28 @@ pub const OFFSET_MS_MIN: u32 = 3_000;
 
 /// Access to stored logs. The default has none.
 #[derive(Clone)]
-pub struct Logs(Arc<dyn Fn() -> Box<dyn LogSource> + Send + Sync>);
+pub struct Logs(Arc<dyn Fn() -> Box<dyn LogSource> + Send + Sync>, Option<Arc<LogTakeover>>);
 
 impl Logs {
     /// Reads from the snapshots that `snapshot` returns.
     pub fn new<S: LogSource + 'static>(snapshot: impl Fn() -> S + Send + Sync + 'static) -> Logs {
-        Logs(Arc::new(move || Box::new(snapshot())))
+        Logs(Arc::new(move || Box::new(snapshot())), None)
+    }
+
+    /// For a leader that has taken over. No rules were evaluated during `outage`, `is_awaiting_resends` says whether
+    /// agents may still be sending the former leader's lines, and `has_remote` whether snapshots read its older ones.
+    #[must_use]
+    pub fn after_takeover(
+        self,
+        outage: Range<WallTime>,
+        is_awaiting_resends: impl Fn() -> bool + Send + Sync + 'static,
+        has_remote: bool,
+    ) -> Logs {
+        Logs(self.0, Some(Arc::new(LogTakeover::new(outage, Box::new(is_awaiting_resends), has_remote))))
+    }
+
+    pub(crate) fn takeover(&self) -> Option<&LogTakeover> {
+        self.1.as_deref()
     }
 
     /// The logs that are stored now.

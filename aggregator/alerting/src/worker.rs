@@ -19,7 +19,7 @@ use crate::eval::{
 };
 use crate::fast_path::{FastPath, Prefetched};
 use crate::health_series::DataSource;
-use crate::history_gap::HistoryGap;
+use crate::history_gap::{HistoryGap, Incomplete};
 use crate::log_eval::{self, Logs};
 use crate::node_labels;
 use crate::query_cache::QueryCache;
@@ -195,8 +195,12 @@ fn run(
             }
         };
         let found = isolate(|| {
-            if job.group.is_none() { attempt(None) } else { gap.evaluate(rule, known, context, &mut attempt) }
+            let is_plain = job.group.is_none() || rule.logql.is_some() && logs.takeover().is_some();
+            if is_plain { attempt(None) } else { gap.evaluate(rule, known, context, &mut attempt) }
         });
+        if rule.logql.is_some() && found.as_ref().is_err_and(|error| Incomplete::of(error).is_some()) {
+            gap.mark_unrecorded(rule, at_ms);
+        }
         if let Ok(RuleOutput::Series(series)) = &found {
             made.extend(series.iter().cloned());
         }
@@ -288,8 +292,14 @@ fn evaluate_logs(
     options: EvalOptions<'_>,
     stop: &dyn Fn() -> Option<Stop>,
 ) -> Result<RuleOutput, Error> {
-    let (logs, nodes, mut budget) = (logs.snapshot(), &*context.world.snapshot, Budget::new(LIMITS, stop));
-    let mut result = match log_eval::evaluate((logql, known), (&*logs, nodes), context.at_ms, &mut budget) {
+    let (nodes, mut budget) = (&*context.world.snapshot, Budget::new(LIMITS, stop));
+    let result = match logs.takeover() {
+        Some(takeover) => {
+            takeover.evaluate(&LogJob { rule, logql, known }, (logs, nodes), context.at_ms, &mut budget)
+        }
+        None => log_eval::evaluate((logql, known), (&*logs.snapshot(), nodes), context.at_ms, &mut budget),
+    };
+    let mut result = match result {
         Err(Error::Overrun(Overrun::Stop(Stop::Deadline))) => Error::data(format!(
             "the log query took more than {DEADLINE:?}: select fewer streams, shorten the range or add a line filter"
         )),

@@ -14,6 +14,7 @@ mod enrolment_token;
 mod evaluate;
 pub(crate) mod gap;
 mod log;
+mod log_gap;
 pub mod log_ingest;
 pub mod login_link;
 pub mod notify;

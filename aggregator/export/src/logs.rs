@@ -10,18 +10,26 @@
 
 mod config;
 mod encode;
+mod query;
+mod reader;
 mod rejection;
+mod repeats;
+mod response;
 
 pub use config::LogDestination;
+pub(crate) use reader::LIMIT_ERRORS;
+pub use reader::LokiReader;
 
 use crate::{Backoff, Client, HttpConfig, SendError, SendErrorKind, Stats, reason};
-use encode::Encoder;
+use encode::{Encoder, ExportedLine};
 use quorate_common::clock::Clock;
+use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::SystemRng;
-use quorate_logs::Batch;
+use quorate_logs::{Gap, TAKEOVER_CAUSE};
 use quorate_logstore::{Cursor, Follower, Page};
 use rejection::Rejection;
+use repeats::Repeats;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +43,8 @@ pub struct LogExporter {
     follower: Follower,
     client: Client,
     encoder: Encoder,
+    /// `None` until the lines before the cursor are counted.
+    repeats: Option<Repeats>,
     clock: Arc<dyn Clock>,
     stats: Arc<Stats>,
     interval: Duration,
@@ -82,7 +92,12 @@ impl LogExporter {
                 http,
                 &[("content-type", "application/x-protobuf")],
             )?,
-            encoder: Encoder { external_labels: config.external_labels.clone(), has_metadata: true },
+            encoder: Encoder {
+                external_labels: config.external_labels.clone(),
+                has_metadata: true,
+                is_read_back: false,
+            },
+            repeats: None,
             clock,
             stats,
             interval: config.batch_send_deadline.duration(),
@@ -95,6 +110,11 @@ impl LogExporter {
         exporter.cursor =
             exporter.with_store(move |store| store.resume((backfill_ns > 0).then_some(started.0))).await;
         Ok(exporter)
+    }
+
+    /// Adds the structured metadata with which [`LokiReader`] restores lines as they were stored.
+    pub fn enable_read_back(&mut self) {
+        self.encoder.is_read_back = true;
     }
 
     /// Exports until the future is dropped.
@@ -112,6 +132,9 @@ impl LogExporter {
             self.cursor = self.with_store(move |store| store.resume(Some(since_ns))).await;
         }
         while let Some(cursor) = self.cursor {
+            if self.repeats.is_none() {
+                self.repeats = self.with_store(move |store| Repeats::before(store, cursor)).await;
+            }
             let now = self.clock.now().wall;
             self.stats.dropped(reason::RETENTION, self.follower.take_deleted());
             let Some(pages) = self.with_store(move |store| store.read(cursor)).await else { break };
@@ -122,6 +145,7 @@ impl LogExporter {
             }
             if is_head {
                 self.caught_up = now;
+                self.follower.set_exported(now.0);
                 return self.stats.set_waiting_since(None);
             }
         }
@@ -133,24 +157,32 @@ impl LogExporter {
         if let Some((_, first)) = batch.entries().next() {
             self.stats.set_waiting_since(Some(WallTime(first.at_ns).min(now).max(self.caught_up)));
         }
-        self.send(&batch).await;
+        let (numbers, counts) = self.repeats.get_or_insert_default().number(&batch);
+        let lines = batch.entries().zip(numbers).map(|((stream, entry), repeat)| ExportedLine {
+            stream,
+            entry,
+            repeat,
+        });
+        self.send(batch.streams(), lines.filter(|line| !is_takeover_gap(batch.streams(), line)).collect())
+            .await;
+        // Only now, because a cancelled page must get the same numbers again.
+        self.repeats.get_or_insert_default().record(counts);
         self.stats.dropped(reason::UNREADABLE, unreadable);
         self.cursor = Some(end);
         self.with_store(move |store| store.commit(end)).await;
     }
 
     /// Returns once every line is accepted or rejected.
-    async fn send(&mut self, batch: &Batch) {
-        let mut entries: Vec<_> = batch.entries().collect();
+    async fn send(&mut self, streams: &[Labels], mut entries: Vec<ExportedLine<'_>>) {
         // Loki rejects a line that is far older than an earlier one of its stream.
-        entries.sort_by_key(|(stream, entry)| (*stream, entry.at_ns));
+        entries.sort_by_key(|line| (line.stream, line.entry.at_ns));
         let mut pending = vec![entries.as_slice()];
         while let Some(lines) = pending.pop() {
             if lines.is_empty() {
                 continue;
             }
             let count = lines.len() as u64;
-            let Err(error) = self.post(self.encoder.encode(batch.streams(), lines)).await else {
+            let Err(error) = self.post(self.encoder.encode(streams, lines)).await else {
                 self.rejections = Backoff::default();
                 self.stats.sent(count);
                 continue;
@@ -210,4 +242,10 @@ impl LogExporter {
         self.is_store_failing = outcome.is_err();
         outcome.ok()
     }
+}
+
+/// Such a gap describes this aggregator's disk, and would be false for the other one.
+fn is_takeover_gap(streams: &[Labels], line: &ExportedLine<'_>) -> bool {
+    streams.get(line.stream).is_some_and(Gap::is_stream)
+        && Gap::parse(line.entry.line).is_some_and(|gap| gap.cause == TAKEOVER_CAUSE)
 }

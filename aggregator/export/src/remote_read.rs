@@ -3,6 +3,7 @@
 //! Queries run on threads of their own. Each request runs on the async runtime, while its thread polls for cancellation.
 
 use crate::config::{file_problems, named, settings};
+use crate::logs::LIMIT_ERRORS;
 use crate::{Authorization, BasicAuth, Destination};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
@@ -24,6 +25,8 @@ use tokio::runtime::Handle;
 
 /// The largest response. Larger ranges are split.
 const RESPONSE_BYTES_MAX: u64 = 32 << 20;
+/// The same for log lines, of which a query holds one response at a time.
+const LOG_RESPONSE_BYTES_MAX: u64 = 8 << 20;
 const IDLE_CONNECTIONS_MAX: usize = 8;
 /// How often a waiting query checks whether it was cancelled.
 const POLL_EVERY: Duration = Duration::from_millis(50);
@@ -61,6 +64,8 @@ pub struct HttpTransport {
 }
 
 struct Shared {
+    /// The section that has the URL.
+    section: &'static str,
     /// A request to the base URL.
     base: Request,
     options: HttpOptions,
@@ -144,17 +149,32 @@ impl HttpTransport {
     /// # Errors
     /// The section is invalid.
     pub fn with_http(config: &RemoteRead, http: &HttpConfig) -> Result<HttpTransport, String> {
-        let named = |(key, message)| format!("`remote_read.{key}`: {message}");
+        HttpTransport::open(config, http, "remote_read", RESPONSE_BYTES_MAX)
+    }
+
+    /// A transport for Loki's API, whose paths are like those of Prometheus below `/loki`.
+    pub(crate) fn for_logs(config: &RemoteRead, http: &HttpConfig) -> Result<HttpTransport, String> {
+        HttpTransport::open(config, http, "remote_read_logs", LOG_RESPONSE_BYTES_MAX)
+    }
+
+    fn open(
+        config: &RemoteRead,
+        http: &HttpConfig,
+        section: &'static str,
+        body_bytes_max: u64,
+    ) -> Result<HttpTransport, String> {
+        let named = |(key, message)| format!("`{section}.{key}`: {message}");
         let (base, settings) =
             (config.destination().request().map_err(named)?, settings(http).map_err(named)?);
         let options = HttpOptions {
             tls: http.tls_config.clone(),
             keep_alive: true,
             gzip: true,
-            body_bytes_max: RESPONSE_BYTES_MAX,
+            body_bytes_max,
             ..HttpOptions::default()
         };
         let shared = Shared {
+            section,
             base,
             options,
             settings,
@@ -191,7 +211,11 @@ impl Shared {
         let exchange = async {
             let mut response = client.send(&request, &mut trace).await?;
             let body = response.bytes().await?;
-            if response.status.is_success() { Ok(body) } else { Err(refusal(response.status, &body)) }
+            if response.status.is_success() {
+                Ok(body)
+            } else {
+                Err(refusal(response.status, &body, self.section))
+            }
         };
         let outcome = tokio::time::timeout(self.timeout, exchange).await;
         let outcome = outcome.unwrap_or_else(|_| Err(trace.timed_out(self.timeout)));
@@ -246,13 +270,16 @@ impl Shared {
     }
 }
 
-/// Quotes only the `error` of the API's own format. Other bodies may repeat the request's credentials.
-fn refusal(status: StatusCode, body: &[u8]) -> FetchError {
+/// Quotes only the `error` of the API's own format, and Loki's errors about limits. Other bodies may repeat the request's
+/// credentials.
+fn refusal(status: StatusCode, body: &[u8], section: &str) -> FetchError {
+    let (text, advice) = (String::from_utf8_lossy(body), format!("check `{section}.url`"));
+    let limit = text.lines().next().filter(|line| LIMIT_ERRORS.iter().any(|phrase| line.contains(phrase)));
     let envelope: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
-    let detail = match (status.as_u16(), envelope.get("error").and_then(|error| error.as_str())) {
+    let detail = match (status.as_u16(), envelope.get("error").and_then(|error| error.as_str()).or(limit)) {
         (401 | 403 | 407, _) => "check the credentials",
         (_, Some(error)) => error,
-        (400..500, None) if status != StatusCode::TOO_MANY_REQUESTS => "check `remote_read.url`",
+        (400..500, None) if status != StatusCode::TOO_MANY_REQUESTS => &advice,
         _ => "try again later",
     };
     FetchError::new(reason::PROTOCOL, format!("the store answered {status}: {detail}"))

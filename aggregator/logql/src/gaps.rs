@@ -1,11 +1,12 @@
 //! Warnings about declared losses that may affect a query's result.
 
-use crate::selector::Selector;
+use crate::selector::{Matcher, Selector};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{Entry, Flow, GAP_JOB, Gap, LogSource, Scan, Visitor};
+use quorate_logs::{Entry, Flow, GAP_JOB, Gap, LogSource, Scan, TAKEOVER_CAUSE, Visitor};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::Range;
 
 const WARNINGS_MAX: usize = 3;
@@ -19,7 +20,8 @@ pub fn gap_warnings(selectors: &[&Selector], source: &dyn LogSource, range: Rang
     // A gap is stored at its end, which may be after the range.
     let scan = Scan::new(&Gap::is_stream, range.start..i64::MAX);
     let mut collector = Collector { selectors, end_ns: range.end, groups: BTreeMap::new(), gaps: 0 };
-    let result = source.scan(&scan, &mut collector);
+    let job = Matcher::new("job".to_owned(), GAP_JOB.to_owned(), None, false);
+    let result = source.scan_with_remote(&[job], &scan, &mut collector);
     let mut groups: Vec<Group> = collector.groups.into_values().collect();
     groups.sort_by_key(|group| (group.gap.lines.is_none(), Reverse(group.gap.to_ns)));
     let mut warnings: Vec<String> = groups.iter().take(WARNINGS_MAX).map(describe).collect();
@@ -28,6 +30,23 @@ pub fn gap_warnings(selectors: &[&Selector], source: &dyn LogSource, range: Rang
     }
     warnings.extend(result.err().map(|error| format!("failed to check for lost log lines: {error}")));
     warnings
+}
+
+/// The takeover gaps that overlap the range and may affect these selectors. Their `stream` includes the node.
+pub fn takeover_gaps(
+    selectors: &[&Selector],
+    source: &dyn LogSource,
+    range: Range<i64>,
+) -> io::Result<Vec<Gap>> {
+    let mut collector = Collector { selectors, end_ns: range.end, groups: BTreeMap::new(), gaps: 0 };
+    // They describe the local store, and are not exported.
+    source.scan(&Scan::new(&Gap::is_stream, range.start..i64::MAX), &mut collector)?;
+    Ok(collector
+        .groups
+        .into_values()
+        .map(|group| group.gap)
+        .filter(|gap| gap.cause == TAKEOVER_CAUSE)
+        .collect())
 }
 
 /// Several gaps merged into one.
@@ -63,10 +82,15 @@ impl Visitor for Collector<'_> {
         }
         self.gaps += 1;
         gap.stream.retain(|_, value| !value.is_empty());
-        // Each unreadable path needs its own fix, which only the detail names.
-        let cause = if gap.cause == "unreadable" { &gap.detail } else { &gap.cause };
+        let cause = match &*gap.cause {
+            // Each unreadable path needs its own fix, which only the detail names.
+            "unreadable" => gap.detail.clone(),
+            // The lines between two takeovers are not missing.
+            TAKEOVER_CAUSE => format!("{TAKEOVER_CAUSE} {}", gap.from_ns),
+            cause => cause.to_owned(),
+        };
         self.groups
-            .entry((gap.stream.clone(), cause.clone()))
+            .entry((gap.stream.clone(), cause))
             .and_modify(|Group { gap: merged, count }| {
                 *count += 1;
                 merged.from_ns = merged.from_ns.min(gap.from_ns);

@@ -17,7 +17,7 @@ mod syntax;
 mod template;
 mod units;
 
-pub use gaps::gap_warnings;
+pub use gaps::{gap_warnings, takeover_gaps};
 pub use log_query::{Line, Lines, LogQuery, Page};
 pub use metric::MetricQuery;
 pub use selector::Selector;

@@ -83,7 +83,9 @@ impl Pipeline {
         let (needles, levels) = (hints::needles(&self.stages), hints::levels(&self.stages));
         let streams = |labels: &Labels| self.selector.matches(labels);
         let scan = Scan { streams: &streams, range, direction, needles: &needles, levels };
-        source.scan(&scan, visitor).map_err(|error| Error::Source(error.into()))
+        source
+            .scan_with_remote(&self.selector.matchers, &scan, visitor)
+            .map_err(|error| Error::Source(error.into()))
     }
 
     /// Runs the stages on an entry; `None` if a filter rejects it.

@@ -23,6 +23,11 @@ impl Selector {
         self.matchers.iter().all(|matcher| matcher.matches(labels.get(&matcher.name).unwrap_or_default()))
     }
 
+    /// Its matchers.
+    pub fn matchers(&self) -> &[Matcher] {
+        &self.matchers
+    }
+
     /// The labels that it names, sorted and without duplicates.
     pub fn label_names(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self.matchers.iter().map(|matcher| matcher.name.as_str()).collect();

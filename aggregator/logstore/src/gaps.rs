@@ -3,7 +3,7 @@
 //! The first loss of a node and cause is declared at once. Further ones are merged and declared every 30 seconds. The
 //! WAL holds the losses and not the entries made from them, so a crash neither drops nor repeats a declaration.
 
-use quorate_logs::{Batch, Gap};
+use quorate_logs::{Batch, Gap, TAKEOVER_CAUSE};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -39,6 +39,10 @@ pub(crate) struct GapCoalescer(BTreeMap<(Arc<str>, String), (i64, Option<Gap>)>)
 impl GapCoalescer {
     /// Declares a loss in `out`, or holds it back.
     pub(crate) fn add(&mut self, Loss { node, gap }: Loss, now_ns: i64, out: &mut Batch) {
+        // A merged range would include the lines between two takeovers, which are not missing.
+        if gap.cause == TAKEOVER_CAUSE {
+            return gap.push_to(out, &node);
+        }
         match self.0.entry((node.clone(), gap.cause.clone())) {
             Entry::Vacant(vacant) => {
                 gap.push_to(out, &node);

@@ -22,6 +22,7 @@ mod gaps;
 mod head;
 mod layout;
 mod needles;
+mod pair;
 mod recovery;
 mod request;
 mod sealer;
@@ -36,9 +37,10 @@ mod writer;
 pub use backup::BackupFile;
 pub use config::Config;
 pub use cursor::Cursor;
-pub use request::{AppendError, Appended, Origin, REJECTION_REASONS, Rejection};
+pub use pair::Term;
+pub use request::{AppendError, Appended, Origin, REJECTION_REASONS, Rejection, SpoolState};
 pub use shared::Stats;
-pub use snapshot::{Follower, Page, Snapshot};
+pub use snapshot::{Follower, Page, RemoteLogs, RemotePage, Snapshot};
 pub use store::LogStore;
 
 /// The store's directory, relative to the state directory.

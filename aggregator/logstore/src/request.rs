@@ -1,7 +1,7 @@
 //! What a caller appends, and what it gets back.
 
 use quorate_common::quantity::Size;
-use quorate_logs::Batch;
+use quorate_logs::{Batch, DeletedBatches};
 use std::sync::Arc;
 
 pub(crate) const TOO_MANY_STREAMS: &str = "too_many_streams";
@@ -23,6 +23,16 @@ pub struct Origin {
     pub sequence: u64,
     /// The highest number that the agent has seen acknowledged.
     pub acknowledged: u64,
+}
+
+/// What an agent that holds batches back reports with a batch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SpoolState {
+    /// The batches that it can no longer send, oldest first.
+    pub deleted: Vec<DeletedBatches>,
+    /// More batches are waiting.
+    pub is_backlog: bool,
 }
 
 /// The outcome of a durable append.
@@ -79,4 +89,11 @@ pub(crate) enum Payload {
 pub(crate) struct Request {
     pub payload: Payload,
     pub origin: Option<Origin>,
+    pub deleted: Vec<DeletedBatches>,
+}
+
+impl Request {
+    pub(crate) fn new(payload: Payload, origin: Option<Origin>) -> Request {
+        Request { payload, origin, deleted: Vec::new() }
+    }
 }

@@ -6,13 +6,14 @@ use crate::config::Config;
 use crate::cursor::Cursor;
 use crate::delivery::Deliveries;
 use crate::head::Segment;
+use crate::pair::Pair;
 use crate::unstored::Unstored;
 use quorate_common::clock::Clock;
 use quorate_common::disk::Disk;
 use quorate_logs::Batch;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::broadcast;
 
 /// Batches that a subscriber may lag behind. Each is at most about half a megabyte.
@@ -86,6 +87,13 @@ pub(crate) struct State {
 }
 
 impl State {
+    /// The time of the newest stored line.
+    pub(crate) fn newest_ns(&self) -> Option<i64> {
+        let blocks = self.blocks.iter().map(|block| block.name.max_ns);
+        let frozen = self.frozen.iter().flat_map(|frozen| &frozen.segments);
+        blocks.chain(frozen.chain(&self.head).map(|segment| segment.max_ns)).max()
+    }
+
     pub(crate) fn disk_bytes(&self) -> u64 {
         let blocks = self.blocks.iter().map(|block| block.bytes);
         blocks.chain(self.wal.values().map(|file| file.bytes)).sum()
@@ -101,6 +109,8 @@ pub(crate) struct Shared {
     pub changed: Condvar,
     /// Sent to under the state's lock, so that a snapshot and a subscription fit together.
     pub subscribers: broadcast::Sender<Arc<Batch>>,
+    /// Set for a leader with a lease.
+    pub pair: OnceLock<Pair>,
     state: Mutex<State>,
     files: Mutex<()>,
 }
@@ -120,6 +130,7 @@ impl Shared {
             sizes,
             changed: Condvar::new(),
             subscribers: broadcast::Sender::new(SUBSCRIBER_BATCHES_MAX),
+            pair: OnceLock::new(),
             state: Mutex::new(State { config, ..State::default() }),
             files: Mutex::default(),
         }

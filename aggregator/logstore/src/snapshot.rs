@@ -1,23 +1,25 @@
 //! An unchanging view of the blocks and the head. Memory holds one block's index and one chunk at a time.
 
 mod follow;
+mod remote;
 mod scan;
 mod selection;
 
 pub use follow::{Follower, Page};
+pub use remote::{RemoteLogs, RemotePage};
 
 use crate::block::{Block, BlockFile, Run};
 use crate::head::Segment;
 use crate::shared::{Shared, State};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
+use quorate_logs::{LabelMatcher, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
 use selection::Selection;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 /// The lines that were stored at one moment.
 #[derive(Clone)]
@@ -29,6 +31,8 @@ pub struct Snapshot {
     cutoff_ns: i64,
     evicted_ns: Option<i64>,
     failure: Option<String>,
+    /// The first failed remote read. Further ones are not tried, so that a query waits for one timeout at most.
+    remote_failure: OnceLock<remote::Failure>,
 }
 
 impl Snapshot {
@@ -44,6 +48,7 @@ impl Snapshot {
             cutoff_ns,
             evicted_ns: state.evicted_ns,
             failure: state.open_failure.clone(),
+            remote_failure: OnceLock::new(),
         };
         (snapshot, meanwhile(&state))
     }
@@ -91,6 +96,25 @@ fn report_damage(block: &Block, (min_ns, max_ns): (i64, i64), error: &io::Error)
 impl LogSource for Snapshot {
     fn scan(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> io::Result<ScanStats> {
         scan::run(self, &Scan { range: self.retained(&scan.range)?, ..scan.clone() }, visitor)
+    }
+
+    fn scan_with_remote(
+        &self,
+        matchers: &[LabelMatcher],
+        scan: &Scan<'_>,
+        visitor: &mut dyn Visitor,
+    ) -> io::Result<ScanStats> {
+        let mut stats = self.scan(scan, visitor)?;
+        self.scan_remote(matchers, scan, visitor, &mut stats)?;
+        Ok(stats)
+    }
+
+    fn remote_streams(&self, matchers: &[LabelMatcher], range: Range<i64>) -> Vec<Labels> {
+        self.list_remote(matchers, &range)
+    }
+
+    fn remote_failure(&self) -> Option<String> {
+        self.remote_failure.get().map(remote::Failure::warning)
     }
 
     fn streams(&self, streams: StreamFilter<'_>, range: Range<i64>) -> io::Result<Vec<StreamVolume>> {

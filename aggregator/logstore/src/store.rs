@@ -4,8 +4,9 @@ use crate::admission::admit;
 use crate::backup::{self, BackupFile};
 use crate::config::Config;
 use crate::delivery::BatchId;
+use crate::pair::{Pair, Term};
 use crate::recovery::recover;
-use crate::request::{AppendError, Appended, Origin, Payload, Request};
+use crate::request::{AppendError, Appended, Origin, Payload, Request, SpoolState};
 use crate::sealer::Sealer;
 use crate::shared::{Shared, Sizes, Stats};
 use crate::snapshot::{Follower, Snapshot};
@@ -13,7 +14,7 @@ use crate::streams::ActiveStreams;
 use crate::writer::{Group, Writer};
 use quorate_common::clock::Clock;
 use quorate_common::disk::Disk;
-use quorate_logs::Batch;
+use quorate_logs::{Batch, HoldBack, LeaderRun};
 use std::io;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -74,12 +75,69 @@ impl LogStore {
     /// With an origin, the `node` label is set and a sequence number is stored once; a spool's batches must be
     /// appended one at a time. Without one, a batch that is identical to a recent one is ignored.
     pub async fn append(&self, batch: Batch, origin: Option<Origin>) -> Result<Appended, AppendError> {
-        self.submit(batch.bytes(), Request { payload: Payload::Decoded(batch), origin }).await
+        if let Some(pair) = self.shared.pair.get().filter(|_| origin.is_none())
+            && let Some(gaps) = pair.missing_pushes(&self.shared)
+        {
+            self.submit(gaps.bytes(), Request::new(Payload::Decoded(gaps), None)).await?;
+            pair.forget_missing_pushes();
+        }
+        self.submit(batch.bytes(), Request::new(Payload::Decoded(batch), origin)).await
     }
 
     /// Like [`LogStore::append`], for a batch as an agent encoded it. A corrupt one is declared as a gap.
     pub async fn append_encoded(&self, batch: Vec<u8>, origin: Origin) -> Result<Appended, AppendError> {
-        self.submit(batch.len(), Request { payload: Payload::Encoded(batch), origin: Some(origin) }).await
+        self.append_held(batch, origin, SpoolState::default()).await
+    }
+
+    /// Like [`LogStore::append_encoded`], for an agent that holds batches back.
+    pub async fn append_held(
+        &self,
+        batch: Vec<u8>,
+        origin: Origin,
+        SpoolState { deleted, is_backlog }: SpoolState,
+    ) -> Result<Appended, AppendError> {
+        self.shared.pair.get().inspect(|pair| pair.note_batch(&self.shared, &origin.node, is_backlog));
+        self.submit(batch.len(), Request { payload: Payload::Encoded(batch), origin: Some(origin), deleted })
+            .await
+    }
+
+    /// Makes this the store of a leader with a lease. Call it once, before any append. Blocks.
+    pub fn begin_term(&self, term: Term) {
+        self.shared.pair.get_or_init(|| Pair::begin(&self.shared, term));
+    }
+
+    /// Identifies this leader to agents; `None` without a lease.
+    pub fn leader_run(&self) -> Option<&LeaderRun> {
+        self.shared.pair.get().map(|pair| &pair.run)
+    }
+
+    /// Which batches agents have to keep for the next leader; `None` without a lease.
+    pub fn hold_back(&self) -> Option<HoldBack> {
+        self.shared.pair.get().map(|pair| pair.hold_back(&self.shared))
+    }
+
+    /// Sets how far back rules read. Until the first call, agents keep all batches.
+    pub fn set_rule_range(&self, range: Duration) {
+        self.shared.pair.get().inspect(|pair| pair.set_rule_range(range));
+    }
+
+    /// Records that this aggregator still led at a time, which is where its next absence begins. Blocks.
+    pub fn record_leading(&self, at_ns: i64) {
+        self.shared.pair.get().inspect(|pair| pair.record_leading(&self.shared, at_ns));
+    }
+
+    /// Whether agents may still be sending the batches that the former leader had.
+    pub fn is_awaiting_resends(&self) -> bool {
+        self.shared.pair.get().is_some_and(|pair| pair.is_awaiting_resends(&self.shared))
+    }
+
+    /// Declares the lines that unreachable nodes may have sent to other leaders. Each node comes with the time at which
+    /// any leader last received from it.
+    pub async fn declare_unreachable(&self, nodes: &[(String, i64)]) -> Result<(), AppendError> {
+        let Some(gaps) = self.shared.pair.get().map(|pair| pair.unreachable(&self.shared, nodes)) else {
+            return Ok(());
+        };
+        self.submit(gaps.bytes(), Request::new(Payload::Decoded(gaps), None)).await.map(drop)
     }
 
     async fn submit(&self, bytes: usize, request: Request) -> Result<Appended, AppendError> {

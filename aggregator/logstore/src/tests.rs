@@ -80,7 +80,7 @@ impl Fixture {
 
     fn submit(&mut self, payload: Payload, origin: Option<Origin>) -> Result<Appended, AppendError> {
         let mut group = Group::default();
-        let outcome = self.writer.stage(Request { payload, origin }, &mut group);
+        let outcome = self.writer.stage(Request::new(payload, origin), &mut group);
         self.writer.commit(group).and(outcome)
     }
 

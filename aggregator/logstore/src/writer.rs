@@ -10,7 +10,7 @@ use crate::streams::ActiveStreams;
 use crate::wal::{Record, Wal};
 use quorate_common::error::chain;
 use quorate_common::journal::PAYLOAD_BYTES_MAX;
-use quorate_logs::{Batch, CodecError, Gap};
+use quorate_logs::{Batch, CodecError, DeletedBatches, Gap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, PoisonError};
 
@@ -50,7 +50,7 @@ pub(crate) struct Group {
 impl Writer {
     /// Adds a request to a group. The outcome holds only once the group is committed.
     pub(crate) fn stage(&mut self, request: Request, group: &mut Group) -> Result<Appended, AppendError> {
-        let (Request { payload, origin }, limits) = (request, self.shared.limits());
+        let (Request { payload, origin, deleted }, limits) = (request, self.shared.limits());
         let is_known =
             |id: &BatchId| self.deliveries.contains(id) || group.ids.iter().any(|(other, _)| other == id);
         let agent_id = origin.as_ref().map(|Origin { node, spool_id, sequence, .. }| BatchId::Agent {
@@ -73,7 +73,7 @@ impl Writer {
             }
             Err(error) => self.corrupt(origin.as_ref(), &error, &limits),
         };
-        losses.extend(origin.as_ref().and_then(|origin| self.missing_batches(origin, &limits)));
+        losses.extend(origin.as_ref().and_then(|origin| self.missing_batches(origin, &deleted, &limits)));
         let failed =
             |error: std::io::Error| AppendError::Storage(format!("failed to encode a log batch: {error}"));
         let mut batches = match encoded.filter(|_| rejected.is_empty()) {
@@ -132,12 +132,19 @@ impl Writer {
     }
 
     /// The batches that the agent has seen acknowledged, and that the store does not have.
-    fn missing_batches(&self, origin: &Origin, limits: &Limits) -> Option<Loss> {
-        let stored = self.deliveries.watermark(&origin.node, origin.spool_id).map_or(0, |mark| mark.sequence);
+    fn missing_batches(&self, origin: &Origin, deleted: &[DeletedBatches], limits: &Limits) -> Option<Loss> {
+        let mark = self.deliveries.watermark(&origin.node, origin.spool_id);
+        let stored = mark.map_or(0, |mark| mark.sequence);
+        if origin.acknowledged > stored
+            && let Some(pair) = self.shared.pair.get().filter(|pair| pair.explains(stored, deleted))
+        {
+            let gap = pair.missing_batches(&self.shared, mark, deleted)?;
+            return Some(Loss { node: origin.node.clone(), gap });
+        }
         (origin.acknowledged > stored).then(|| {
             let missing = origin.acknowledged - stored;
             let detail = format!(
-                "this aggregator lacks {missing} acknowledged {}: it took over from another leader or shard, it was \
+                "this aggregator lacks {missing} acknowledged {}: the node came from another shard, the aggregator was \
                  restored from a backup, or its log directory was deleted or damaged",
                 if missing == 1 { "batch" } else { "batches" }
             );

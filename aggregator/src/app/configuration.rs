@@ -138,6 +138,7 @@ fn read(common: &Common) -> (Option<Configured>, Vec<Problem>) {
         );
         let sections = loaded.value.evaluate.problems().chain(added.export.problems(&loaded.value.export));
         let sections = sections.chain(loaded.value.remote_read.problems_with(&added.remote_read));
+        let sections = sections.chain(added.remote_read_logs.problems(&loaded.value));
         problems.extend(sections.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
     }
     (configured, problems)

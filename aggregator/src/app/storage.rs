@@ -4,6 +4,7 @@ pub(crate) mod clock;
 pub(crate) mod database;
 pub(crate) mod export;
 pub(crate) mod log_export;
+pub(crate) mod log_takeover;
 pub(crate) mod logs;
 pub(crate) mod remote_read;
 pub(crate) mod reserve;

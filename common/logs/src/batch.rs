@@ -61,6 +61,12 @@ impl Batch {
         })
     }
 
+    /// The times of the oldest and the newest entry; `None` if there are none.
+    pub fn times(&self) -> Option<(i64, i64)> {
+        let times = || self.rows.iter().map(|row| row.at_ns);
+        times().min().zip(times().max())
+    }
+
     /// The number of entries.
     pub fn len(&self) -> usize {
         self.rows.len()

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 
 /// The `job` label of the gap stream.
 pub const GAP_JOB: &str = "quorate-log-gaps";
+/// The cause of a gap whose lines only an earlier leader has.
+pub const TAKEOVER_CAUSE: &str = "takeover";
 
 /// Lines that were, or may have been, lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]

@@ -5,6 +5,7 @@
 use crate::entry::Entry;
 use crate::level::LevelSet;
 use quorate_common::model::label::Labels;
+use quorate_regexp::LabelMatcher;
 use std::io;
 use std::ops::Range;
 
@@ -96,4 +97,24 @@ pub trait LogSource: Send + Sync {
 
     /// The matching streams with data in a range of nanoseconds, sorted by labels. Reads only indexes.
     fn streams(&self, streams: StreamFilter<'_>, range: Range<i64>) -> io::Result<Vec<StreamVolume>>;
+
+    /// Like `scan`, and also visits the entries that only a remote store has. Every wanted stream satisfies `matchers`.
+    fn scan_with_remote(
+        &self,
+        _matchers: &[LabelMatcher],
+        scan: &Scan<'_>,
+        visitor: &mut dyn Visitor,
+    ) -> io::Result<ScanStats> {
+        self.scan(scan, visitor)
+    }
+
+    /// The streams that satisfy `matchers` in the parts of a range that are read from a remote store.
+    fn remote_streams(&self, _matchers: &[LabelMatcher], _range: Range<i64>) -> Vec<Labels> {
+        Vec::new()
+    }
+
+    /// A warning with the missing range, if a remote read of this view has failed.
+    fn remote_failure(&self) -> Option<String> {
+        None
+    }
 }

@@ -65,11 +65,17 @@ pub const PROGRAMS: &[Program] = &[
     },
     Program {
         name: "aggregator",
-        defaults: || table(&quorate_aggregator::config::Config::default()),
+        defaults: || {
+            let mut defaults = table(&quorate_aggregator::config::Config::default());
+            let added = table(&quorate_aggregator::config::RemoteReadLogs::default());
+            defaults.insert("remote_read_logs".to_owned(), added.into());
+            defaults
+        },
         structs: &[
             ("Config", "aggregator/src/config.rs"),
             ("Listen", "aggregator/src/config.rs"),
             ("Advertise", "aggregator/src/config.rs"),
+            ("RemoteReadLogs", "aggregator/src/config.rs"),
             ("database::Database", "aggregator/src/config/database.rs"),
             ("ha::Ha", "aggregator/src/config/ha.rs"),
             ("quorate_identity::Config", "aggregator/identity/src/config.rs"),

@@ -1,8 +1,10 @@
 //! What the spool keeps between runs: the checkpoint, and a copy that can be saved on a full disk.
 
+use super::hold_back::DeletedRange;
 use super::{FILE_BYTES_MAX, Positions};
 use quorate_common::disk::Disk;
 use quorate_common::rng::{Rng, SystemRng};
+use quorate_logs::LeaderRun;
 use serde_json::Value;
 use std::io;
 use std::path::Path;
@@ -19,6 +21,7 @@ pub(super) struct State {
     pub id: u64,
     /// The last batch that is on disk or acknowledged.
     pub sequence: u64,
+    /// The last batch that is acknowledged and not held back.
     pub acknowledged: u64,
     /// No unacknowledged batch was written before this time.
     pub drained_ns: i64,
@@ -26,6 +29,17 @@ pub(super) struct State {
     pub positions: Positions,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_ids: Vec<IdRange>,
+    /// The leader that has the batches up to `stored`.
+    #[serde(default)]
+    pub leader: LeaderRun,
+    #[serde(default)]
+    pub stored: u64,
+    /// The last batch of each earlier leader, unless it is before `acknowledged`.
+    #[serde(default)]
+    pub leader_ends: Vec<u64>,
+    /// The batches up to `acknowledged`, oldest first.
+    #[serde(default)]
+    pub deleted: Vec<DeletedRange>,
 }
 
 /// The spool ID of the batches after the previous range, up to `last`.
@@ -101,6 +115,7 @@ impl State {
     /// Takes the numbers of batches that were lost with the process out of their range.
     pub(super) fn end_ranges_at_sequence(&mut self) {
         self.earlier_ids.iter_mut().for_each(|range| range.last = range.last.min(self.sequence));
+        self.stored = self.stored.min(self.sequence);
     }
 }
 

@@ -3,6 +3,7 @@
 use super::*;
 use quorate_common::disk::{Fault, MemoryDisk, Operation};
 use quorate_common::rng::SeededRng;
+use quorate_logs::{HoldBack, LeaderRun};
 
 fn open(disk: &MemoryDisk) -> Spool {
     Spool::open(Arc::new(disk.clone()), Path::new("/logs"), 0).unwrap()
@@ -11,7 +12,8 @@ fn open(disk: &MemoryDisk) -> Spool {
 /// A batch of the numbers in a range, and the position after them.
 fn record(numbers: std::ops::Range<u64>) -> Record {
     let positions = [("offset".to_owned(), numbers.end.into())].into();
-    Record { batch: Some(serde_json::to_vec(&numbers.collect::<Vec<_>>()).unwrap()), positions }
+    let times = Some((numbers.start as i64, numbers.end as i64 - 1));
+    Record { batch: Some(serde_json::to_vec(&numbers.collect::<Vec<_>>()).unwrap()), positions, times }
 }
 
 /// Stores each number of a spool ID once, as the aggregator does.
@@ -131,4 +133,61 @@ fn declares_a_corrupt_batch_and_keeps_its_neighbours() {
     assert_eq!((first.spool_id, &*first.batch, &*third.batch), (spool.state.id, &b"[0]"[..], &b"[2]"[..]));
     let batch = Batch::decode(&second.batch).unwrap();
     assert_eq!(Gap::parse(batch.entries().next().unwrap().1.line).unwrap().cause, "spool_corrupt");
+}
+
+/// The numbers of the batches that are due.
+fn due(spool: &Spool) -> Vec<u64> {
+    let next = |sent| spool.next(sent, 0).unwrap().map(|shipment| shipment.sequence);
+    std::iter::successors(next(0), |sent| next(*sent)).collect()
+}
+
+/// The first and last batch, the time range and the export state of each deleted range.
+fn deleted(spool: &Spool) -> Vec<(u64, u64, i64, i64, bool)> {
+    let ranges = spool.deleted(spool.state.id).into_iter();
+    ranges.map(|it| (it.first, it.last, it.from_ns, it.to_ns, it.is_exported)).collect()
+}
+
+/// A spool whose leader has stored batch N, of the lines 10 N to 10 N + 9, at time N.
+fn holding(disk: &MemoryDisk, count: u64) -> Spool {
+    let mut spool = open(disk);
+    spool.follow(LeaderRun::new(1, "default"));
+    for number in 1..=count {
+        spool.commit(&mut vec![record(10 * number..10 * number + 10)]);
+        spool.hold_back(number, HoldBack::new(number as i64, 0, 0), 0);
+    }
+    spool
+}
+
+#[test]
+fn resends_held_batches_only_to_another_leader() {
+    let disk = MemoryDisk::default();
+    let mut spool = holding(&disk, 4);
+    spool.hold_back(0, HoldBack::new(9, 3, 3), 0);
+    spool.trim(true).unwrap();
+    let mut restarted = open(&disk);
+    restarted.follow(LeaderRun::new(1, "default"));
+    assert_eq!((due(&restarted), restarted.backlog_bytes()), (vec![], 0));
+    restarted.follow(LeaderRun::new(2, "default"));
+    assert_eq!((due(&restarted), deleted(&restarted)), (vec![3, 4], vec![(1, 2, 10, 29, true)]));
+    assert_eq!(restarted.next(0, 0).unwrap().unwrap().acknowledged, 2);
+
+    // The first leader lacks only the batches after its own, so they get a range of their own.
+    spool.follow(LeaderRun::new(2, "default"));
+    spool.commit(&mut vec![record(50..60)]);
+    spool.hold_back(5, HoldBack::new(1, 0, 0), 0);
+    spool.hold_back(5, HoldBack::new(2, 2, 2), 0);
+    assert_eq!(deleted(&spool), [(1, 4, 10, 49, true), (5, 5, 50, 59, true)]);
+}
+
+#[test]
+fn a_full_spool_gives_up_held_batches_and_no_others() {
+    let mut spool = holding(&MemoryDisk::default(), 3);
+    spool.commit(&mut vec![record(40..50)]);
+    let room = spool.bytes_after(2);
+    spool.make_room(room);
+    assert_eq!((deleted(&spool), spool.is_full(room)), (vec![(1, 2, 10, 29, false)], false));
+    spool.make_room(1);
+    assert_eq!((deleted(&spool), due(&spool)), (vec![(1, 3, 10, 39, false)], vec![4]));
+    spool.hold_back(3, HoldBack::new(9, 0, 9), 0);
+    assert_eq!(deleted(&spool), [(1, 3, 10, 39, true)], "they were exported after all");
 }

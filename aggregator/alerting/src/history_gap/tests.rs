@@ -102,7 +102,7 @@ fn strategy_follows_the_range_and_the_shape() {
 }
 
 #[test]
-fn log_rules_never_read_remotely() {
+fn log_rules_never_read_the_store_of_samples() {
     let leader = Leader::new(Some(true));
     let strategy = |expr: &str, minutes| {
         let json =

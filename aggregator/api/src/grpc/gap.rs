@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use tonic::Status;
 
 /// Default time range of a request.
-const SPAN_DEFAULT_NS: i64 = 86_400 * 1_000_000_000;
+pub(super) const SPAN_DEFAULT_NS: i64 = 86_400 * 1_000_000_000;
 /// Up to this many nodes are queried individually. For more, the latest gaps of all nodes are filtered.
 const NODES_MAX: usize = 32;
 /// Maximum number of gaps attached to a query result.

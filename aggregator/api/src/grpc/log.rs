@@ -103,7 +103,8 @@ impl LogService for Logs {
         let range = self.range(request.start, request.end)?;
         let limit = within("limit", request.limit, STREAMS_DEFAULT, STREAMS_MAX)? as usize;
         let listed = self.read(Weight::Light, move |source, _| {
-            let (mut all, mut bytes) = (StreamSet::parse(&request.selector)?.read(source, range)?, 0);
+            let (mut all, mut bytes) =
+                (StreamSet::parse(&request.selector)?.read_with_remote(source, range)?, 0);
             all.sort_by_key(|stream| Reverse(stream.bytes));
             let fits = |stream: &v1::LogStream| {
                 bytes += stream.encoded_len();

@@ -1,14 +1,17 @@
-//! `LogIngestService`: stores an agent's log batches, and acknowledges each once it is durable.
+//! `LogIngestService` and `LogHoldBackService`: store an agent's log batches, and acknowledge each once it is durable.
 //!
 //! A batch is stored before the next is read, so a failure never leaves a hole below an acknowledged number. While the
 //! disk fails or hangs, batches are held in memory for rules, and answered with the last durable number: the agent keeps
 //! them in its spool, and goes on sending. When the disk recovers, the stream ends and the agent sends them again.
 
+mod hold_back;
+
 use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamExt};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
 use quorate_identity::close_reason::Ending;
-use quorate_logstore::{AppendError, LogStore, Origin};
+use quorate_logstore::{AppendError, LogStore, Origin, SpoolState};
 use quorate_proto::v1::log_ingest_service_server::{LogIngestService, LogIngestServiceServer};
 use quorate_proto::v1::{ShipLogsRequest, ShipLogsResponse};
 use std::pin::pin;
@@ -29,6 +32,7 @@ const APPEND_PATIENCE: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 type Reply = Result<ShipLogsResponse, Status>;
+type Requests = BoxStream<'static, Result<(ShipLogsRequest, SpoolState), Status>>;
 
 /// The service.
 pub struct LogIngest {
@@ -52,6 +56,15 @@ impl LogIngestService for LogIngest {
         &self,
         request: Request<Streaming<ShipLogsRequest>>,
     ) -> Result<Response<Self::ShipLogsStream>, Status> {
+        let request =
+            request.map(|requests| requests.map(|request| Ok((request?, SpoolState::default()))).boxed());
+        self.serve(request).map(Response::new)
+    }
+}
+
+impl LogIngest {
+    /// Spawns the task that stores an agent's batches, and returns its replies.
+    fn serve(&self, request: Request<Requests>) -> Result<ReceiverStream<Reply>, Status> {
         let agent = request.extensions().get::<Principal>().filter(|principal| principal.node.is_some());
         let agent = agent.ok_or_else(|| Status::permission_denied("only an enrolled agent may call this"))?;
         let node: Arc<str> = agent.name.to_string().into();
@@ -70,7 +83,7 @@ impl LogIngestService for LogIngest {
                 replies.try_send(Err(status)).ok();
             }
         });
-        Ok(Response::new(ReceiverStream::new(outbox)))
+        Ok(ReceiverStream::new(outbox))
     }
 }
 
@@ -80,8 +93,8 @@ async fn receive(
     replies: &mpsc::Sender<Reply>,
 ) -> Result<(), Status> {
     let mut durable = 0;
-    while let Some((batch, origin)) = batches.next().await? {
-        let mut append = pin!(store.append_encoded(batch.to_vec(), origin.clone()));
+    while let Some((batch, origin, spool)) = batches.next().await? {
+        let mut append = pin!(store.append_held(batch.to_vec(), origin.clone(), spool.clone()));
         let failed = match timeout(APPEND_PATIENCE, &mut append).await {
             Ok(Ok(appended)) => {
                 durable = origin.sequence;
@@ -101,7 +114,7 @@ async fn receive(
             while let Err(error) = outcome {
                 check_retryable(store, &error)?;
                 tokio::time::sleep(RETRY_INTERVAL).await;
-                outcome = store.append_encoded(batch.to_vec(), origin.clone()).await;
+                outcome = store.append_held(batch.to_vec(), origin.clone(), spool.clone()).await;
             }
             Err(Status::unavailable("log storage has recovered, and needs the unacknowledged batches again"))
         };
@@ -111,7 +124,7 @@ async fn receive(
                 let store = store.clone();
                 spawn_blocking(move || store.hold(&batch, origin)).await.ok();
                 replies.send(Ok(ShipLogsResponse { sequence: durable, warnings: Vec::new() })).await.ok();
-                next = batches.next().await?;
+                next = batches.next().await?.map(|(batch, origin, _)| (batch, origin));
             }
             Ok(())
         };
@@ -136,16 +149,16 @@ fn check_retryable(store: &LogStore, error: &AppendError) -> Result<(), Status> 
 /// The requests of one agent.
 struct Batches {
     node: Arc<str>,
-    requests: Streaming<ShipLogsRequest>,
+    requests: Requests,
 }
 
 impl Batches {
-    async fn next(&mut self) -> Result<Option<(Bytes, Origin)>, Status> {
-        let Some(request) = self.requests.message().await? else { return Ok(None) };
+    async fn next(&mut self) -> Result<Option<(Bytes, Origin, SpoolState)>, Status> {
+        let Some((request, spool)) = self.requests.next().await.transpose()? else { return Ok(None) };
         let ShipLogsRequest { spool_id, sequence, acknowledged, batch } = request;
         if sequence == 0 {
             return Err(Status::invalid_argument("field `sequence` is missing"));
         }
-        Ok(Some((batch, Origin { node: self.node.clone(), spool_id, sequence, acknowledged })))
+        Ok(Some((batch, Origin { node: self.node.clone(), spool_id, sequence, acknowledged }, spool)))
     }
 }

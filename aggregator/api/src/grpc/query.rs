@@ -2,7 +2,7 @@
 
 use super::cluster::known_node;
 use super::range::{Answers, Question, Ranges};
-use super::{evaluate, gap};
+use super::{evaluate, gap, log_gap};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::check_metric_name;
@@ -122,7 +122,12 @@ impl QueryService for Queries {
     ) -> Result<Response<v1::ListGapsResponse>, Status> {
         let (snapshot, now) = (self.snapshots.borrow().clone(), self.clock.now().wall);
         let registry = self.ranges.registry();
-        Ok(Response::new(gap::list(registry, &snapshot, request.into_inner(), now).await?))
+        let (logs, request) = (request.extensions().get().cloned(), request.into_inner());
+        let mut list = gap::list(registry, &snapshot, request.clone(), now).await?;
+        if let Some(logs) = logs {
+            log_gap::add(&mut list, logs, &request, now).await?;
+        }
+        Ok(Response::new(list))
     }
 
     async fn list_processes(

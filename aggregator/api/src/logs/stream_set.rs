@@ -26,4 +26,20 @@ impl StreamSet {
         let matches = |labels: &Labels| selectors.iter().any(|selector| selector.matches(labels));
         source.streams(&matches, range).map_err(|error| Error::Source(error.into()))
     }
+
+    /// Like `read`, and also lists the streams that only the remote store has. Their volume is unknown, and 0.
+    pub(crate) fn read_with_remote(
+        &self,
+        source: &dyn LogSource,
+        range: Range<i64>,
+    ) -> Result<Vec<StreamVolume>, Error> {
+        let mut streams = self.read(source, range.clone())?;
+        for selector in self.0.selectors() {
+            let remote = source.remote_streams(selector.matchers(), range.clone()).into_iter();
+            streams.extend(remote.map(|labels| StreamVolume { labels, chunks: 0, lines: 0, bytes: 0 }));
+        }
+        streams.sort_by(|one, other| one.labels.cmp(&other.labels));
+        streams.dedup_by(|later, earlier| later.labels == earlier.labels);
+        Ok(streams)
+    }
 }

@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const LABELS_SINCE_NS: i64 = 6 * HOUR_NS;
 
 pub(super) async fn names(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, LABELS_SINCE_NS, |streams, budget| {
-        JsonBody::success(values_by_name(streams).into_keys().collect::<Vec<_>>(), budget)
+    respond(&logs, &params, LABELS_SINCE_NS, |streams, warnings, budget| {
+        JsonBody::with_warnings(values_by_name(streams).into_keys().collect::<Vec<_>>(), warnings, budget)
     })
     .await
 }
@@ -26,9 +26,9 @@ pub(super) async fn values(
     Path(name): Path<String>,
     params: Params,
 ) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, LABELS_SINCE_NS, move |streams, budget| {
+    respond(&logs, &params, LABELS_SINCE_NS, move |streams, warnings, budget| {
         let values = streams.iter().filter_map(|stream| stream.labels.get(&name));
-        JsonBody::success(values.collect::<BTreeSet<_>>(), budget)
+        JsonBody::with_warnings(values.collect::<BTreeSet<_>>(), warnings, budget)
     })
     .await
 }
@@ -45,17 +45,17 @@ pub(super) async fn series(State(logs): State<Logs>, params: Params) -> Result<J
         // One selector at a time, because each may hold megabytes of compiled regular expressions.
         for text in texts {
             budget.check()?;
-            let selected = StreamSet::parse(&text)?.read(source, range.clone())?;
+            let selected = StreamSet::parse(&text)?.read_with_remote(source, range.clone())?;
             streams.extend(selected.into_iter().map(|stream| stream.labels));
         }
         let labels = streams.iter().map(|labels| labels.iter().collect::<BTreeMap<_, _>>());
-        JsonBody::success(labels.collect::<Vec<_>>(), budget)
+        JsonBody::with_warnings(labels.collect::<Vec<_>>(), source.remote_failure().as_slice(), budget)
     });
     Ok(body.await?)
 }
 
 pub(super) async fn stats(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, HOUR_NS, |streams, budget| {
+    respond(&logs, &params, HOUR_NS, |streams, _, budget| {
         let sum = |count: fn(&StreamVolume) -> u64| streams.iter().map(count).sum::<u64>();
         JsonBody::of(
             &json!({
@@ -72,7 +72,7 @@ pub(super) async fn stats(State(logs): State<Logs>, params: Params) -> Result<Js
 
 /// `detected_labels`: each label with its number of values.
 pub(super) async fn cardinalities(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    respond(&logs, &params, HOUR_NS, |streams, budget| {
+    respond(&logs, &params, HOUR_NS, |streams, _, budget| {
         let labels = values_by_name(streams).into_iter();
         let labels = labels.map(|(name, values)| json!({"label": name, "cardinality": values.len()}));
         JsonBody::of(&json!({"detectedLabels": labels.collect::<Value>()}), budget)
@@ -80,17 +80,18 @@ pub(super) async fn cardinalities(State(logs): State<Logs>, params: Params) -> R
     .await
 }
 
-/// Encodes the streams that `query` selects. Without a start, the range is `since_ns` long.
+/// Encodes the streams that `query` selects, and the warnings. Without a start, the range is `since_ns` long.
 async fn respond(
     logs: &Logs,
     params: &Params,
     since_ns: i64,
-    encode: impl FnOnce(&[StreamVolume], &mut Budget<'_>) -> Result<JsonBody, Error> + Send + 'static,
+    encode: impl FnOnce(&[StreamVolume], &[String], &mut Budget<'_>) -> Result<JsonBody, Error> + Send + 'static,
 ) -> Result<JsonBody, LokiError> {
     let (text, range) = (params.query(), params.range(since_ns)?);
     Ok(logs
         .read(Weight::Light, move |source, budget| {
-            encode(&StreamSet::parse(&text)?.read(source, range)?, budget)
+            let streams = StreamSet::parse(&text)?.read_with_remote(source, range)?;
+            encode(&streams, source.remote_failure().as_slice(), budget)
         })
         .await?)
 }

@@ -138,6 +138,15 @@ impl JsonBody {
         to_json(value, budget).map(JsonBody)
     }
 
+    /// A successful response.
+    pub(crate) fn with_warnings(
+        data: impl Serialize,
+        warnings: &[String],
+        budget: &mut Budget<'_>,
+    ) -> Result<JsonBody, Error> {
+        JsonBody::of(&Envelope { warnings, data }, budget)
+    }
+
     /// A successful response without warnings.
     pub(crate) fn success(data: impl Serialize, budget: &mut Budget<'_>) -> Result<JsonBody, Error> {
         JsonBody::of(&Envelope { warnings: &[], data }, budget)

@@ -8,6 +8,12 @@ use quorate_logs::{Entry, LEVEL_LABEL, Level};
 use std::collections::BTreeMap;
 
 const SECOND_NS: i64 = 1_000_000_000;
+/// Structured metadata: the number of equal lines before this one, unless it is 0.
+pub(super) const REPEAT: &str = "quorate_repeat";
+/// Structured metadata: the names of the stream's own labels as JSON, if Loki's labels would be read back as others.
+pub(super) const LABEL_NAMES: &str = "quorate_labels";
+/// Loki adds this label to a stream that lacks it.
+pub(super) const SERVICE_NAME: &str = "service_name";
 
 #[derive(Message)]
 struct PushRequest {
@@ -49,21 +55,32 @@ struct Pair {
     value: String,
 }
 
+/// An entry, the index of its stream, and the number of equal entries before it.
+pub(crate) struct ExportedLine<'a> {
+    pub stream: usize,
+    pub entry: Entry<'a>,
+    pub repeat: u32,
+}
+
 /// Builds request bodies.
 pub(crate) struct Encoder {
     pub external_labels: BTreeMap<String, String>,
     /// Whether entries carry their level and structured metadata.
     pub has_metadata: bool,
+    /// Whether the lines are read back after a takeover.
+    pub is_read_back: bool,
 }
 
 impl Encoder {
     /// Encodes entries that are sorted by their index into `streams`.
-    pub(crate) fn encode(&self, streams: &[Labels], entries: &[(usize, Entry<'_>)]) -> Bytes {
-        let stream = |run: &[(usize, Entry<'_>)]| {
-            let labels = self.labels(streams.get(run.first()?.0)?);
-            Some(Stream { labels, entries: run.iter().map(|(_, entry)| self.entry(entry)).collect() })
+    pub(crate) fn encode(&self, streams: &[Labels], entries: &[ExportedLine<'_>]) -> Bytes {
+        let stream = |run: &[ExportedLine<'_>]| {
+            let own = streams.get(run.first()?.stream)?;
+            let names = self.label_names(own);
+            let entries = run.iter().map(|line| self.entry(line, names.as_deref())).collect();
+            Some(Stream { labels: self.labels(own), entries })
         };
-        let streams = entries.chunk_by(|one, next| one.0 == next.0).filter_map(stream).collect();
+        let streams = entries.chunk_by(|one, next| one.stream == next.stream).filter_map(stream).collect();
         // Only an input of several gigabytes fails.
         snap::raw::Encoder::new()
             .compress_vec(&PushRequest { streams }.encode_to_vec())
@@ -71,34 +88,60 @@ impl Encoder {
             .into()
     }
 
-    /// Loki accepts only classic label names. JSON's escapes are valid in its quoted values.
+    /// JSON's escapes are valid in Loki's quoted values.
     fn labels(&self, own: &Labels) -> String {
         let mut all = self.external_labels.clone();
-        for (name, value) in own.iter() {
-            let prefix = if name.starts_with(|first: char| first.is_ascii_digit()) { "key_" } else { "" };
-            all.insert(
-                prefix.to_owned() + &name.replace(|c: char| !c.is_ascii_alphanumeric(), "_"),
-                value.to_owned(),
-            );
-        }
+        all.extend(own.iter().map(|(name, value)| (classic_name(name), value.to_owned())));
         let pairs = all.into_iter().map(|(name, value)| format!("{name}={}", serde_json::Value::from(value)));
         format!("{{{}}}", pairs.collect::<Vec<_>>().join(", "))
     }
 
-    fn entry(&self, entry: &Entry<'_>) -> StreamEntry {
-        let level = (entry.level != Level::Unknown).then(|| (LEVEL_LABEL, entry.level.name()));
-        let metadata = entry.metadata.iter().chain(level).filter(|_| self.has_metadata);
+    /// The value of [`LABEL_NAMES`], if the stream needs it.
+    fn label_names(&self, own: &Labels) -> Option<String> {
+        let names = || own.iter().map(|(name, _)| name);
+        let is_ambiguous = |name: &str| {
+            is_added_by_loki(name) || self.external_labels.contains_key(name) || classic_name(name) != name
+        };
+        (self.is_read_back && names().any(is_ambiguous))
+            .then(|| names().collect::<serde_json::Value>().to_string())
+    }
+
+    fn entry(
+        &self,
+        ExportedLine { entry, repeat, .. }: &ExportedLine<'_>,
+        names: Option<&str>,
+    ) -> StreamEntry {
+        // Loki detects a level of its own for a line without one.
+        let level =
+            (self.is_read_back || entry.level != Level::Unknown).then(|| (LEVEL_LABEL, entry.level.name()));
+        let number = (*repeat > 0).then(|| repeat.to_string());
+        let added = [
+            level,
+            number.as_deref().map(|number| (REPEAT, number)),
+            names.map(|names| (LABEL_NAMES, names)),
+        ];
+        let metadata = entry.metadata.iter().chain(added.into_iter().flatten()).filter(|_| self.has_metadata);
+        // Without metadata, only the time can tell equal lines apart.
+        let at_ns = entry.at_ns.saturating_add(if self.has_metadata { 0 } else { i64::from(*repeat) });
         StreamEntry {
-            timestamp: Timestamp {
-                seconds: entry.at_ns.div_euclid(SECOND_NS),
-                nanos: entry.at_ns.rem_euclid(SECOND_NS),
-            },
+            timestamp: Timestamp { seconds: at_ns.div_euclid(SECOND_NS), nanos: at_ns.rem_euclid(SECOND_NS) },
             line: entry.line.to_owned(),
             structured_metadata: metadata
                 .map(|(name, value)| Pair { name: name.into(), value: value.into() })
                 .collect(),
         }
     }
+}
+
+/// Loki accepts only classic label names.
+pub(super) fn classic_name(name: &str) -> String {
+    let prefix = if name.starts_with(|first: char| first.is_ascii_digit()) { "key_" } else { "" };
+    prefix.to_owned() + &name.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+}
+
+/// Whether Loki may add a label of this name to a stream.
+pub(super) fn is_added_by_loki(name: &str) -> bool {
+    [SERVICE_NAME, "__stream_shard__", "__time_shard__"].contains(&name)
 }
 
 #[cfg(test)]
@@ -110,7 +153,7 @@ mod tests {
         let external_labels =
             [("job", "other"), ("site", "eu")].map(|(name, value)| (name.into(), value.into())).into();
         let own = Labels::new([("job", "a\"\n"), ("k8s.pod", "é"), ("1st", "x")]).unwrap();
-        let text = Encoder { external_labels, has_metadata: true }.labels(&own);
+        let text = Encoder { external_labels, has_metadata: true, is_read_back: false }.labels(&own);
         assert_eq!(text, r#"{job="a\"\n", k8s_pod="é", key_1st="x", site="eu"}"#);
     }
 }

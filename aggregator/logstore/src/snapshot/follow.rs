@@ -66,6 +66,22 @@ impl Follower {
         cursor.store(&self.0)
     }
 
+    /// Records that every line that was stored before a time is exported, which lets agents delete it.
+    pub fn set_exported(&self, at_ns: i64) {
+        self.0.pair.get().inspect(|pair| pair.set_exported(at_ns));
+    }
+
+    /// Visits the lines before a cursor in its block or head.
+    pub fn preceding(&self, cursor: Cursor, mut visit: impl FnMut(&Labels, Entry<'_>)) -> io::Result<()> {
+        if cursor.place() > 0 {
+            for page in self.read(Cursor::after_block(cursor.block()))? {
+                let before = with_labels(&page.batch).zip(page.first_order..cursor.order);
+                before.for_each(|((labels, entry), _)| visit(labels, entry));
+            }
+        }
+        Ok(())
+    }
+
     /// The lines after the cursor that retention has deleted since the last call.
     pub fn take_deleted(&self) -> u64 {
         std::mem::take(&mut self.0.state().deleted_unread)

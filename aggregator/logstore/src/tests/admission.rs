@@ -42,7 +42,7 @@ fn resent_batches_are_stored_once() {
     }
     let mut group = Group::default();
     let stored = [1, 2].map(|_| {
-        let request = Request { payload: Payload::Decoded(sent.clone()), origin: Some(origin("n2", 1)) };
+        let request = Request::new(Payload::Decoded(sent.clone()), Some(origin("n2", 1)));
         store.writer.stage(request, &mut group).unwrap().stored
     });
     store.writer.commit(group).unwrap();

@@ -12,7 +12,9 @@ use tonic::service::Routes;
 pub(crate) fn new(ingest: &Ingest, logs: &Arc<LogStore>, limits: &AgentLimits) -> Routes {
     let server = |bytes_max| IngestServiceServer::new(ingest.clone()).max_decoding_message_size(bytes_max);
     let backfill = server(limits.piece_bytes_max.max(limits.message_bytes_max));
-    let logs = LogIngest::server(logs.clone(), ingest.shutdown.clone());
-    let router = Routes::new(server(limits.message_bytes_max)).add_service(logs).into_axum_router();
+    let router = Routes::new(server(limits.message_bytes_max))
+        .add_service(LogIngest::server(logs.clone(), ingest.shutdown.clone()))
+        .add_service(LogIngest::hold_back_server(logs.clone(), ingest.shutdown.clone()))
+        .into_axum_router();
     router.route_service("/quorate.v1.IngestService/Backfill", backfill).into()
 }

@@ -1,6 +1,7 @@
 //! Starts the export of logs.
 
 use super::export::write_series;
+use super::log_takeover;
 use crate::app::Settings;
 use crate::app::listeners::Services;
 use quorate_common::program::Failure;
@@ -19,15 +20,20 @@ pub(in crate::app) async fn start(
     services: &Services,
     shutdown: &Shutdown,
 ) -> Result<(), Failure> {
-    let (config, http) = (&settings.config.export.logs, &settings.added.export.logs);
+    let (mut config, http) = (log_takeover::destination(&settings.config), &settings.added.export.logs);
+    config.external_labels.retain(|_, value| !value.is_empty());
     let destination = config.destination();
     if !destination.is_enabled() {
         return Ok(());
     }
     tracing::info!(url = destination.redacted_url(), "exporting logs");
     let (clock, stats) = (services.clusters.clock.clone(), Arc::new(Stats::new(Signal::Logs)));
-    let exporter = LogExporter::with_http(config, http, services.logs.follower(), clock, stats.clone()).await;
+    let exporter =
+        LogExporter::with_http(&config, http, services.logs.follower(), clock, stats.clone()).await;
     let (mut exporter, stop) = (exporter.map_err(Failure::Configuration)?, shutdown.clone());
+    if services.lease.is_some() && log_takeover::read_url(settings).is_some() {
+        exporter.enable_read_back();
+    }
     shutdown.spawn("log export", async move {
         tokio::select! { () = exporter.run() => {}, () = stop.asked() => {} }
         if tokio::time::timeout(DRAIN_DEADLINE, exporter.flush()).await.is_err() {

@@ -41,6 +41,7 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.IngestService/Answer", AGENT),
     ("/quorate.v1.IngestService/Backfill", AGENT),
     ("/quorate.v1.LogIngestService/ShipLogs", AGENT),
+    ("/quorate.v1.LogHoldBackService/ShipHeldLogs", AGENT),
     ("/quorate.v1.RenewalService/Renew", AGENT),
     ("/quorate.v1.ClusterService/GetHealth", VIEWER),
     ("/quorate.v1.ClusterService/ListNodes", VIEWER),
@@ -318,6 +319,7 @@ mod tests {
         for (path, roles) in METHODS {
             let ingest = path.starts_with("/quorate.v1.IngestService/")
                 || path.starts_with("/quorate.v1.LogIngestService/")
+                || path.starts_with("/quorate.v1.LogHoldBackService/")
                 || path.starts_with("/quorate.v1.RenewalService/");
             assert_eq!(roles.contains(&Role::Agent), ingest, "{path}");
             assert!(!ingest || *roles == AGENT, "{path}");

@@ -1,0 +1,106 @@
+//! `LogHoldBackService`: adds to each acknowledgement which batches the agent has to keep for the next leader.
+
+use super::{LogIngest, MESSAGE_BYTES_MAX, Reply};
+use futures_util::stream::{self, BoxStream, StreamExt};
+use quorate_common::shutdown::Shutdown;
+use quorate_logs::{DeletedBatches, HoldBack, LeaderRun};
+use quorate_logstore::{LogStore, SpoolState};
+use quorate_proto::v1::log_hold_back_service_server::{LogHoldBackService, LogHoldBackServiceServer};
+use quorate_proto::v1::{
+    DeletedLogBatches, LogHoldBack, ShipHeldLogsRequest, ShipHeldLogsResponse, ShipLogsRequest,
+};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+
+/// How often an idle agent that holds batches gets a report.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// More than an agent keeps.
+const DELETED_MAX: usize = 64;
+
+impl LogIngest {
+    /// The service for agents that hold batches back, with its message size limit.
+    pub fn hold_back_server(store: Arc<LogStore>, shutdown: Shutdown) -> LogHoldBackServiceServer<LogIngest> {
+        LogHoldBackServiceServer::new(LogIngest { store, shutdown })
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+}
+
+#[tonic::async_trait]
+impl LogHoldBackService for LogIngest {
+    type ShipHeldLogsStream = BoxStream<'static, Result<ShipHeldLogsResponse, Status>>;
+
+    async fn ship_held_logs(
+        &self,
+        request: Request<Streaming<ShipHeldLogsRequest>>,
+    ) -> Result<Response<Self::ShipHeldLogsStream>, Status> {
+        let replies = self.serve(request.map(|requests| requests.map(|request| split(request?)).boxed()))?;
+        let reporter =
+            Reporter { store: self.store.clone(), replies, stored_ns: None, released_ns: i64::MIN };
+        let responses =
+            stream::unfold(reporter, |mut reporter| async { Some((reporter.next().await?, reporter)) });
+        let mut response = Response::new(responses.boxed());
+        if let Some(run) = self.store.leader_run() {
+            let metadata = response.metadata_mut();
+            metadata.insert(LeaderRun::ID_KEY, run.id.into());
+            if let Ok(shard) = run.shard.parse() {
+                metadata.insert(LeaderRun::SHARD_KEY, shard);
+            }
+        }
+        Ok(response)
+    }
+}
+
+/// The responses to one agent.
+struct Reporter {
+    store: Arc<LogStore>,
+    replies: ReceiverStream<Reply>,
+    /// The time of the last acknowledgement, or of the first report.
+    stored_ns: Option<i64>,
+    /// What was last reported as released.
+    released_ns: i64,
+}
+
+impl Reporter {
+    async fn next(&mut self) -> Option<Result<ShipHeldLogsResponse, Status>> {
+        let is_holding =
+            self.store.leader_run().is_some() && self.stored_ns.is_none_or(|at| self.released_ns <= at);
+        let reply = match is_holding {
+            true => timeout(REPORT_INTERVAL, self.replies.next()).await.ok(),
+            false => Some(self.replies.next().await),
+        };
+        let mut response = ShipHeldLogsResponse::default();
+        if let Some(reply) = reply {
+            match reply? {
+                Ok(stored) => (response.stored, self.stored_ns) = (Some(stored), None),
+                Err(status) => return Some(Err(status)),
+            }
+        }
+        if let Some(HoldBack { now_ns, released_ns, exported_ns, .. }) = self.store.hold_back() {
+            (self.stored_ns, self.released_ns) = (self.stored_ns.or(Some(now_ns)), released_ns);
+            let report: &mut LogHoldBack = response.hold_back.get_or_insert_default();
+            (report.now_ns, report.released_ns, report.exported_ns) = (now_ns, released_ns, exported_ns);
+        }
+        Some(Ok(response))
+    }
+}
+
+fn split(request: ShipHeldLogsRequest) -> Result<(ShipLogsRequest, SpoolState), Status> {
+    if request.deleted.len() > DELETED_MAX {
+        return Err(Status::invalid_argument(format!("field `deleted` has more than {DELETED_MAX} entries")));
+    }
+    let mut spool = SpoolState::default();
+    (spool.deleted, spool.is_backlog) =
+        (request.deleted.into_iter().map(deleted).collect(), request.is_backlog);
+    Ok((request.batch.unwrap_or_default(), spool))
+}
+
+fn deleted(wire: DeletedLogBatches) -> DeletedBatches {
+    let mut batches = DeletedBatches::default();
+    (batches.first, batches.last, batches.from_ns, batches.to_ns) =
+        (wire.first, wire.last, wire.from_ns, wire.to_ns);
+    (batches.is_exported, batches.shard) = (wire.is_exported, wire.shard);
+    batches
+}
