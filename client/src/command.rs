@@ -46,13 +46,18 @@ use crate::cli::{Cli, Command, Global};
 use crate::config::{self, Targets};
 use crate::conn::Connection;
 use crate::output::Output;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// Runs the parsed command.
 pub(crate) async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
-    let opened = OnceLock::new();
+    let opened = Arc::new(OnceLock::new());
+    let shard_warnings = {
+        let opened = opened.clone();
+        move || opened.get().map(Connection::warnings).unwrap_or_default()
+    };
+    output.set_shard_warnings(shard_warnings.clone());
     let result = dispatch(cli, &opened, output).await;
-    opened.get().iter().flat_map(|conn| conn.warnings()).for_each(|warning| output.message(&warning));
+    shard_warnings().iter().for_each(|warning| output.message(&format!("warning: {warning}")));
     result
 }
 

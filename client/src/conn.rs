@@ -45,7 +45,7 @@ use quorate_proto::v1::admin_service_client::AdminServiceClient;
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_proto::v1::diagnostic_service_client::DiagnosticServiceClient;
 use quorate_proto::v1::query_service_client::QueryServiceClient;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -65,6 +65,8 @@ pub(crate) struct Connection {
     limit: Duration,
     /// The effect and the reason, by shard.
     unreachable: Arc<Mutex<BTreeMap<String, (shard::Effect, String)>>>,
+    /// The notes of responses that cover only one shard.
+    omissions: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Connection {
@@ -80,7 +82,7 @@ impl Connection {
 
     /// Wraps an existing channel; `limit` is the timeout for each call.
     pub(crate) fn over(channel: Channel, limit: Duration) -> Connection {
-        Connection { channel, limit, unreachable: Arc::default() }
+        Connection { channel, limit, unreachable: Arc::default(), omissions: Arc::default() }
     }
 
     /// The health of one cluster, or of all if the name is empty.
@@ -163,7 +165,9 @@ impl Connection {
     /// Lists gaps in sample collection.
     pub(crate) async fn gaps(&self, question: &GapFilter) -> Result<view::GapList, CallError> {
         let request = self.request(v1::ListGapsRequest::from(question));
-        Ok(self.call("list gaps", self.query().list_gaps(request)).await?.into())
+        let answer = self.call("list gaps", self.query().list_gaps(request)).await?;
+        self.note_unreachable(&answer.unreachable_shards, shard::Effect::Gaps);
+        Ok(answer.into())
     }
 
     /// The process table of a node; 0 means all rows.
@@ -314,6 +318,11 @@ impl Connection {
     ) -> Result<T, CallError> {
         let late = |_| CallError::Late { action, limit: self.limit };
         let answer = tokio::time::timeout(self.limit, answer).await.map_err(late)?;
+        match &answer {
+            Ok(response) => self.note_omission(response.metadata()),
+            Err(status) if status.code() == tonic::Code::NotFound => self.note_omission(status.metadata()),
+            Err(_) => {}
+        }
         answer.map(Response::into_inner).map_err(|status| CallError::refused(action, &status))
     }
 }

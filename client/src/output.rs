@@ -22,6 +22,7 @@ pub(crate) struct Output {
     color: bool,
     marks: Marks,
     progress: ProgressBar,
+    shard_warnings: Box<dyn Fn() -> Vec<String> + Send>,
 }
 
 impl Output {
@@ -42,7 +43,20 @@ impl Output {
         format: Format,
     ) -> Output {
         let marks = Marks { unicode: true, width: None };
-        Output { results, messages, format, color: false, marks, progress: ProgressBar::hidden() }
+        Output {
+            results,
+            messages,
+            format,
+            color: false,
+            marks,
+            progress: ProgressBar::hidden(),
+            shard_warnings: Box::new(Vec::new),
+        }
+    }
+
+    /// Sets the source of the key `shard_warnings`, which tells scripts what a result lacks.
+    pub(crate) fn set_shard_warnings(&mut self, source: impl Fn() -> Vec<String> + Send + 'static) {
+        self.shard_warnings = Box::new(source);
     }
 
     /// Overrides the colour and character settings.
@@ -72,9 +86,16 @@ impl Output {
         draw: impl FnOnce(&T, Marks) -> Vec<Text>,
     ) -> io::Result<()> {
         match self.format {
-            Format::Json => self.document(&serde_json::to_string_pretty(value)?),
+            Format::Json => match self.with_shard_warnings(value)? {
+                Some(value) => self.document(&serde_json::to_string_pretty(&value)?),
+                None => self.document(&serde_json::to_string_pretty(value)?),
+            },
             Format::Csv => self.raw(csv::text(&serde_json::to_value(value)?).as_bytes()),
-            Format::Yaml => self.raw(yaml::text(&serde_json::to_value(value)?).as_bytes()),
+            Format::Yaml => {
+                let value =
+                    self.with_shard_warnings(value)?.map_or_else(|| serde_json::to_value(value), Ok)?;
+                self.raw(yaml::text(&value).as_bytes())
+            }
             Format::Table => self.lines(&draw(value, self.marks)),
         }
     }
@@ -138,6 +159,17 @@ impl Output {
         } else {
             self.progress.set_message(clean(text))
         }
+    }
+
+    /// `None` if there are no warnings, or the value is not an object.
+    fn with_shard_warnings(&self, value: &impl Serialize) -> io::Result<Option<serde_json::Value>> {
+        let warnings = (self.shard_warnings)();
+        if warnings.is_empty() {
+            return Ok(None);
+        }
+        let serde_json::Value::Object(mut fields) = serde_json::to_value(value)? else { return Ok(None) };
+        fields.insert("shard_warnings".to_owned(), warnings.into());
+        Ok(Some(fields.into()))
     }
 
     fn document(&mut self, json: &str) -> io::Result<()> {

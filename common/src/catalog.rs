@@ -494,6 +494,7 @@ catalog! {
     HA_LEASE_HELD = Gauge "quorate_ha_lease_held" COUNT "" Other "Whether the leader can renew its lease in PostgreSQL.";
     HA_STANDBYS = Gauge "quorate_ha_standbys" COUNT "aggregators" Other "Standby aggregators that are ready to take over.";
     HA_CHECKPOINT_AGE = Gauge "quorate_ha_checkpoint_age_seconds" FLOAT "seconds" Other "Age of the delivery checkpoint. Agents keep every later sample for the next leader.";
+    NODE_MOVING = Gauge "quorate_node_moving" COUNT "" Other "Set to 1 for a node that has moved from another shard, until it sends to this one.";
     SHARD_UP = Gauge "quorate_shard_up" COUNT "" Other "Whether the leader of another `shard` is reachable.";
 }
 

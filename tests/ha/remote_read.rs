@@ -21,10 +21,11 @@ groups:
       - { record: samples, expr: 'count(count_over_time(node_context_switches_total[1h]))' }
 "#;
 
+/// VictoriaMetrics adds the labels in the URL, as Thanos adds its own.
 fn config(store: &str) -> String {
     format!(
-        "[export.samples]\nurl = '{store}/api/v1/write'\nbatch_send_deadline = '200ms'\n\
-         external_labels = {{ shard = 'a' }}\n[remote_read]\nurl = '{store}'\nremote_timeout = '50s'\n"
+        "[export.samples]\nurl = '{store}/api/v1/write?extra_label=tenant_id=t&extra_label=replica=0'\n\
+         batch_send_deadline = '200ms'\nexternal_labels = {{ shard = 'a' }}\n[remote_read]\nurl = '{store}'\nremote_timeout = '50s'\n"
     )
 }
 

@@ -2,6 +2,7 @@
 
 mod fleet;
 mod moved_node;
+mod omissions;
 
 use fleet::{Fleet, column, list};
 use quorate_proto::v1::alert_service_client::AlertServiceClient;
@@ -40,6 +41,7 @@ async fn any_leader_serves_the_whole_fleet() {
     assert_eq!(column(&targets["targets"], "/shard"), ["east", "default", "default"]);
     checks_run_on_one_shard(&fleet).await;
     queries_run_on_the_shard_that_they_select(&fleet).await;
+    omissions::every_partial_result_names_the_other_shard(&fleet).await;
 
     agents[0].kill();
     agents[1].kill();
@@ -194,6 +196,7 @@ async fn a_lost_shard_is_never_left_out() {
     assert!(
         fleet.until_cli("targets", 0).await.contains("shard east is unreachable, so its targets are missing")
     );
+    assert!(fleet.until_cli("gaps", 0).await.contains("shard east is unreachable, so its gaps are missing"));
     for command in ["node db1", r#"query promql up{node="db1"}"#, r#"logs {node="db1"}"#] {
         let text = fleet.until_cli(command, 1).await;
         assert!(text.contains("shard east is unreachable") && !text.contains("no node is named"), "{text}");
@@ -204,8 +207,9 @@ async fn a_lost_shard_is_never_left_out() {
         let body = fleet.until(&main, path, |it| column(&it["data"], "/status") == ["unknown"]).await;
         assert!(body["warnings"][0].as_str().unwrap().starts_with("shard east is unreachable"), "{body}");
     }
-    let listed = fleet.http(&main, "GET /api/v2/alerts", "").await;
-    assert_eq!(listed.header("quorate-unreachable-shards"), Some("east"));
+    for line in ["GET /api/v2/alerts", "GET /api/v1/targets"] {
+        assert_eq!(fleet.http(&main, line, "").await.header("quorate-unreachable-shards"), Some("east"));
+    }
     assert_eq!(fleet.http(&main, "GET /api/v1/nodes/db1", "").await.status, 503);
     for change in ["add node=new --for 1h".to_owned(), format!("end {}", old.as_str().unwrap())] {
         let text = fleet.until_cli(&format!("silence {change}"), 0).await;

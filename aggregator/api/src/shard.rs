@@ -6,23 +6,31 @@
 //! ```
 //!
 //! A leader calls another with its server certificate, and names the user. Such a call is never passed on, so there are
-//! no loops. Silences are not fanned out on reads: each link copies them to its shard.
+//! no loops. `method` and `route` list every call; one that stays on this shard gets an `omission`.
+//!
+//! Silences are not fanned out on reads: each link copies them to its shard.
 
 mod caller;
 mod grpc;
+mod grpc_query;
 mod http;
 mod link;
 mod merge;
 mod method;
+mod omission;
+mod peer_lease;
 mod query;
 mod query_response;
 mod raw;
+mod route;
 mod service;
+mod stream_pool;
 mod unknown;
 mod watch;
 
 pub(crate) use caller::on_behalf;
 pub use link::TlsSource;
+pub use peer_lease::PeerLease;
 
 use futures_util::future::join_all;
 use link::Link;

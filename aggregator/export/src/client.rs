@@ -6,12 +6,14 @@ use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Version};
 use quorate_fetch::{
-    Dialer, FetchError, HttpClient, HttpConfig, HttpOptions, Request, Trace, reason, retry_after,
+    Dialer, FetchError, HttpClient, HttpConfig, HttpOptions, Request, Trace, Url, reason, retry_after,
 };
 use std::time::Duration;
 
 /// How much of a response is read. Only its beginning is logged.
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
+/// Every response of a VictoriaMetrics program has this header.
+const VICTORIA_METRICS_HEADER: &str = "x-server-hostname";
 
 /// What a failed request calls for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +22,7 @@ pub enum SendErrorKind {
     Unavailable,
     /// The store is throttling, or the URL or credentials are wrong. Retry.
     Refused,
-    /// Another 4xx status: the content is probably at fault, and the same request would fail again.
+    /// Another 4xx status, or a 500 for an old sample: the content is probably at fault, and the same request would fail again.
     Rejected,
 }
 
@@ -46,6 +48,9 @@ pub struct Client {
     was_interrupted: bool,
     /// The body of the last response.
     response: Vec<u8>,
+    /// Its status.
+    status: StatusCode,
+    is_victoria_metrics: bool,
 }
 
 impl Client {
@@ -83,7 +88,16 @@ impl Client {
             HttpClient::new(Dialer::default(), options).with_settings(settings),
             destination.remote_timeout.duration(),
         );
-        Ok(Client { http, request, timeout, is_open: false, was_interrupted: false, response: Vec::new() })
+        Ok(Client {
+            http,
+            request,
+            timeout,
+            is_open: false,
+            was_interrupted: false,
+            response: Vec::new(),
+            status: StatusCode::OK,
+            is_victoria_metrics: false,
+        })
     }
 
     /// Posts a body once.
@@ -101,7 +115,8 @@ impl Client {
                 .get(CONNECTION)
                 .is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"close"));
             self.is_open = text.is_ok() && !closes && response.version == Version::HTTP_11;
-            self.response = text.unwrap_or_default();
+            (self.response, self.status) = (text.unwrap_or_default(), response.status);
+            self.is_victoria_metrics = response.headers.contains_key(VICTORIA_METRICS_HEADER);
             Ok(classify(response.status, &response.headers, &self.response))
         };
         let outcome: Result<Result<_, FetchError>, _> = tokio::time::timeout(self.timeout, exchange).await;
@@ -124,6 +139,31 @@ impl Client {
         String::from_utf8_lossy(&self.response)
     }
 
+    /// The status of the last response.
+    pub(crate) fn status(&self) -> u16 {
+        self.status.as_u16()
+    }
+
+    /// Whether the last response came from VictoriaMetrics or its proxy.
+    pub(crate) fn is_victoria_metrics(&self) -> bool {
+        self.is_victoria_metrics
+    }
+
+    pub(crate) fn url(&self) -> &Url {
+        &self.request.url
+    }
+
+    /// Reads another path of the same server, without a time limit. `None` if it is unavailable.
+    pub(crate) async fn get(&mut self, path: &str) -> Option<String> {
+        let mut request = Request { method: http::Method::GET, ..self.request.clone() };
+        request.url.set_path(path);
+        request.url.set_query(None);
+        let mut trace = Trace::default();
+        let mut response = self.http.send(&request, &mut trace).await.ok()?;
+        let body = response.bytes().await.ok().filter(|_| !response.status.is_server_error())?;
+        Some(String::from_utf8_lossy(&body).into_owned())
+    }
+
     /// Whether the last response left the connection open.
     pub fn is_open(&self) -> bool {
         self.is_open
@@ -140,6 +180,7 @@ fn classify(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<(), 
         300..400 | 404 | 405 | 410 | 415 => (SendErrorKind::Refused, " (check `url`)"),
         408 | 429 => (SendErrorKind::Refused, ""),
         400..500 => (SendErrorKind::Rejected, ""),
+        500 if is_too_old(body) => (SendErrorKind::Rejected, " (raise `out_of_order_time_window`)"),
         _ => (SendErrorKind::Unavailable, ""),
     };
     let text = String::from_utf8_lossy(if is_page { &[] } else { body });
@@ -148,6 +189,12 @@ fn classify(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<(), 
     // This shortens the text and escapes its control characters.
     let message = FetchError::new(reason::PROTOCOL, message).message;
     Err(SendError { kind, message, retry_after: retry_after(headers) })
+}
+
+/// Prometheus before 2.50 answers 500 to a sample that is older than its out-of-order window. A list of errors may also
+/// have some that pass.
+fn is_too_old(body: &[u8]) -> bool {
+    body.trim_ascii_end().ends_with(b"too old sample") && !body.contains(&b';')
 }
 
 #[cfg(test)]
@@ -167,6 +214,9 @@ mod tests {
         assert_eq!([301, 401, 403, 404, 405, 429].map(kind), [Some(SendErrorKind::Refused); 6]);
         assert_eq!([400, 409, 413, 422].map(kind), [Some(SendErrorKind::Rejected); 4]);
         assert_eq!([500, 502, 503].map(kind), [Some(SendErrorKind::Unavailable); 3]);
+        let of_500 = |body| answer(500, &[], body).unwrap().kind;
+        assert_eq!(of_500("too old sample\n"), SendErrorKind::Rejected);
+        assert_eq!(of_500("2 errors: connection refused; too old sample"), SendErrorKind::Unavailable);
         let page = answer(200, &[(CONTENT_TYPE, "text/html; charset=utf-8")], "<html>").unwrap();
         assert_eq!(page.message, "the remote store answered 200 OK with a web page (check `url`)");
         assert!(!answer(400, &[], "a\x1b[2Jb").unwrap().message.contains('\x1b'));

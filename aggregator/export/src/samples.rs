@@ -11,8 +11,12 @@
 //! `task` runs the rounds, and `progress` tracks the ranges.
 
 mod batch;
+mod label_limits;
+mod limit_monitor;
+mod partial;
 mod progress;
 mod reader;
+mod rejected_series;
 mod sender;
 mod task;
 #[cfg(test)]

@@ -14,6 +14,12 @@ pub mod reason {
     pub const RETENTION: &str = "retention";
     /// It could not be read from the local disk.
     pub const UNREADABLE: &str = "unreadable";
+    /// It was in a request of which the remote store rejected a part, without saying how much.
+    pub const PARTLY_REJECTED: &str = "partly_rejected";
+    /// Its labels exceed a limit that the remote store would apply silently.
+    pub const LABEL_LIMIT: &str = "label_limit";
+    /// Its node was removed first.
+    pub const NODE_REMOVED: &str = "node_removed";
 }
 
 /// What is exported.
@@ -49,8 +55,10 @@ struct Counts {
 impl Stats {
     /// Creates the counters. All start at 0, so that `increase` sees the first drop.
     pub fn new(signal: Signal) -> Stats {
-        let dropped =
-            [reason::REJECTED, reason::RETENTION, reason::UNREADABLE].map(|reason| (reason, 0)).into();
+        let of_samples = [reason::PARTLY_REJECTED, reason::LABEL_LIMIT, reason::NODE_REMOVED];
+        let reasons = [reason::REJECTED, reason::RETENTION, reason::UNREADABLE].into_iter();
+        let reasons = reasons.chain(of_samples.into_iter().filter(|_| signal == Signal::Samples));
+        let dropped = reasons.map(|reason| (reason, 0)).collect();
         let signal = if signal == Signal::Samples { "samples" } else { "logs" };
         Stats { signal, counts: Mutex::new(Counts { dropped, ..Counts::default() }) }
     }

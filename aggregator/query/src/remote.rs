@@ -11,6 +11,7 @@
 mod api;
 mod merge;
 mod selector_text;
+mod store_labels;
 
 pub use api::{ApiRequest, RemoteError, RemoteStore, Transport};
 pub use merge::merge;
@@ -22,6 +23,7 @@ use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::WallTime;
 use quorate_promql::{Budget, Error, LabelSet, Need, Selection, Source, SourceSeries};
 use quorate_tsdb::{Resolution, Select};
+use store_labels::LabelFilter;
 
 /// The external label that tells the shards' series apart. With `read_recent`, all of its values are read.
 pub const SHARD_LABEL: &str = "quorate_shard";
@@ -51,6 +53,7 @@ pub enum Extent {
 #[derive(Clone, Copy)]
 pub struct RemotePart<'a> {
     remote: &'a RemoteStore,
+    stored: TsdbSource<'a>,
     span_ms: (i64, i64),
     extent: Extent,
 }
@@ -117,7 +120,7 @@ impl<'a> TsdbSource<'a> {
         let coverage = Coverage::of(self.store)?;
         let remote = coverage.remote.as_ref()?;
         if extent == Extent::Configured && remote.reads_recent() {
-            return Some(RemotePart { remote, span_ms: (from_ms, to_ms), extent });
+            return Some(RemotePart { remote, stored: *self, span_ms: (from_ms, to_ms), extent });
         }
         let is_retained = |resolution| from_ms >= self.store.thinned(resolution).as_millis();
         let is_after_takeover = from_ms >= coverage.since_ms();
@@ -129,6 +132,7 @@ impl<'a> TsdbSource<'a> {
         let local_ms = retained.as_millis().max(coverage.since_ms());
         (from_ms < local_ms).then(|| RemotePart {
             remote,
+            stored: *self,
             span_ms: (from_ms, to_ms.min(local_ms - 1)),
             extent,
         })
@@ -176,7 +180,13 @@ impl RemotePart<'_> {
         need: &Need<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        self.remote.samples(selection, need, self.span_ms.1, self.extent, budget)
+        let filter = self.filter(&selection.clone().into(), budget)?;
+        self.remote.samples(
+            &self.remote.selection(Some(selection), self.extent).with(filter),
+            need,
+            self.span_ms.1,
+            budget,
+        )
     }
 
     /// The series that match any selector.
@@ -184,7 +194,13 @@ impl RemotePart<'_> {
     /// # Errors
     /// A limit is exceeded, or the remote store fails.
     pub fn series(&self, selectors: &[Selector], budget: &mut Budget<'_>) -> Result<Vec<LabelSet>, Error> {
-        self.remote.series(selectors, self.span_ms, self.extent, budget)
+        let mut all = Vec::new();
+        for selector in selectors {
+            let selection = self.remote.selection(Some(selector.selection()), self.extent);
+            let selection = selection.with(self.filter(selector, budget)?);
+            all.extend(self.remote.series(&selection, self.span_ms, budget)?);
+        }
+        Ok(all)
     }
 
     /// The values of a label, or all label names, of the series that match any selector.
@@ -196,7 +212,14 @@ impl RemotePart<'_> {
         (selectors, label): (&[Selector], Option<&str>),
         budget: &mut Budget<'_>,
     ) -> Result<Vec<String>, Error> {
-        self.remote.labels(selectors, label, self.span_ms, self.extent, budget)
+        let added = self.remote.store_labels(self.span_ms, budget)?;
+        let mut all = self.remote.labels(selectors, label, self.span_ms, self.extent, budget)?;
+        all.retain(|text| !label.map_or_else(|| added.has_name(text), |name| added.has(name, text)));
+        Ok(all)
+    }
+
+    fn filter(&self, selector: &Selector, budget: &mut Budget<'_>) -> Result<LabelFilter, Error> {
+        LabelFilter::new(self.remote.store_labels(self.span_ms, budget)?, self.stored, selector, budget)
     }
 }
 

@@ -20,6 +20,7 @@ use crate::block::meta::{BlockMeta, Contents};
 use crate::block::store::BlockStore;
 use crate::db::Db;
 use crate::head::layout::Layout;
+use crate::read::plan::ReadPlan;
 use crate::{Sample, Select, SeriesId, UnframedSample};
 use cursor::{Cursor, CursorFile};
 use quorate_common::cell::Decoder;
@@ -35,6 +36,8 @@ const MS: i64 = 1_000_000;
 const HORIZON_NS: i64 = 30_000 * MS;
 /// The limit on buffered samples, of 24 bytes each.
 const SAMPLES_MAX: usize = 4_000_000;
+/// Samples this recent may be frames in the head, which a read plan leaves out.
+const RECENT_NS: i64 = 1_800_000 * MS;
 const END: WallTime = WallTime(i64::MAX);
 
 /// One owner's writes since the last [`Feed::take`].
@@ -71,6 +74,10 @@ struct State {
     saved_version: u64,
     /// Samples that retention deleted before they were released.
     expired: u64,
+    /// The part of `taken` that the consumer has not sent yet.
+    unsent: OwnerRanges,
+    /// Samples that were deleted with their node before they were sent.
+    forgotten: u64,
 }
 
 impl Db {
@@ -107,6 +114,21 @@ impl Db {
         series.iter().map(|id| head.dictionary.get(*id)).collect()
     }
 
+    /// The number of an owner's samples in some ranges. Beyond the last half hour, it is an estimate from the block
+    /// index. Blocks on the disk.
+    pub fn count_samples(&self, owner: NodeId, ranges: &TimeRanges) -> u64 {
+        let ids: Vec<SeriesId> = self.find(owner, &|_| true).into_iter().map(|(id, _)| id).collect();
+        let now = self.engine.as_ref().map_or(WallTime(i64::MIN), |engine| engine.clock.now().wall);
+        let mut recent = ranges.clone();
+        let older = recent.split_through(WallTime(now.0.saturating_sub(RECENT_NS)));
+        let mut count = ReadPlan::new(self, &[(owner, ids.clone())], older.as_slice(), u64::MAX).samples();
+        for (from, to) in recent.iter() {
+            let lists = ids.chunks(256).flat_map(|ids| self.samples(owner, ids, from, to));
+            count += lists.map(|samples| samples.len() as u64).sum::<u64>();
+        }
+        count
+    }
+
     /// A lower bound on an owner's first raw sample at or after `from`; `None` if it has none.
     pub fn next_stored(&self, owner: NodeId, from: WallTime) -> Option<WallTime> {
         let held = self.held(owner, (from, END)).into_iter().map(|(first, _)| first);
@@ -122,8 +144,33 @@ impl Feed {
         let mut state = self.state();
         let changes = std::mem::take(&mut state.changes);
         state.buffered = 0;
-        changes.iter().for_each(|(owner, change)| state.taken.add(*owner, &change.ranges));
+        for (owner, change) in &changes {
+            state.taken.add(*owner, &change.ranges);
+            state.unsent.add(*owner, &change.ranges);
+        }
         changes
+    }
+
+    /// Sets which of the ranges that were taken are still to be sent.
+    pub fn set_unsent(&self, unsent: OwnerRanges) {
+        self.state().unsent = unsent;
+    }
+
+    /// How many unsent samples were deleted with their node since the last call.
+    pub fn take_forgotten(&self) -> u64 {
+        std::mem::take(&mut self.state().forgotten)
+    }
+
+    /// Counts the unsent samples of a node that the store is about to forget.
+    pub(crate) fn count_forgotten(&self, store: &Db, node: NodeId) {
+        let mut state = self.state();
+        let mut unsent = state.unsent.remove(node);
+        state.changes.get(&node).into_iter().for_each(|change| unsent.merge(&change.ranges));
+        drop(state);
+        if unsent.start().is_some() {
+            let count = store.count_samples(node, &unsent);
+            self.state().forgotten += count;
+        }
     }
 
     /// Releases everything that was taken, except `kept`.

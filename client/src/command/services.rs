@@ -156,6 +156,8 @@ async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output
         let mut fields: Map<String, Value> = serde_json::from_value(serde_json::to_value(&detail)?)?;
         let uptime = fields.shift_remove_entry("uptime");
         fields.extend(uptime);
+        fields.shift_remove("warnings");
+        warn(&detail.warnings, output);
         return Ok(output.show(&fields, |_, _| Vec::new())?);
     }
     let period = detail.timestamp.map(|now| (now.before(last), now.after(Duration::from_secs(60))));
@@ -172,7 +174,9 @@ async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output
         }
         lines
     })?;
-    outages.iter().for_each(|list| warn(&list.warnings, output));
+    let mut warnings = [detail.warnings, outages.map(|list| list.warnings).unwrap_or_default()].concat();
+    warnings.dedup();
+    warn(&warnings, output);
     Ok(())
 }
 

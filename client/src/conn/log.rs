@@ -30,6 +30,8 @@ pub(crate) struct LogQuery {
 pub(crate) struct LogPages<T> {
     action: &'static str,
     messages: Streaming<T>,
+    /// A page that was read ahead.
+    first: Option<LogPage>,
 }
 
 /// The lines that are stored from now on.
@@ -38,6 +40,9 @@ pub(crate) type LogTail = LogPages<v1::TailLogsResponse>;
 impl<T: Into<LogPage>> LogPages<T> {
     /// The next message; `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<LogPage>, CallError> {
+        if let Some(page) = self.first.take() {
+            return Ok(Some(page));
+        }
         let message = self.messages.message().await;
         Ok(message.map_err(|status| CallError::refused(self.action, &status))?.map(Into::into))
     }
@@ -57,7 +62,11 @@ impl Connection {
             forward: query.limit.is_none(),
             step: query.step.and_then(|step| step.try_into().ok()),
         };
-        Ok(LogPages { action: QUERY, messages: self.call(QUERY, self.log().query_logs(request)).await? })
+        Ok(LogPages {
+            action: QUERY,
+            first: None,
+            messages: self.call(QUERY, self.log().query_logs(request)).await?,
+        })
     }
 
     /// The whole result of a query with a limit. The lines are oldest first.
@@ -75,9 +84,11 @@ impl Connection {
         let request =
             v1::TailLogsRequest { query: query.to_owned(), start: Some(timestamp(start.0)), limit: Some(0) };
         let messages = self.call(FOLLOW, self.log().tail_logs(request)).await?;
-        let mut tail = LogPages { action: FOLLOW, messages };
+        let mut tail = LogPages { action: FOLLOW, first: None, messages };
         // The first message has no lines, and confirms the subscription.
-        tail.next().await?;
+        let mut first = tail.next().await?.unwrap_or_default();
+        first.warnings.retain(|warning| warning.contains("only shard"));
+        tail.first = Some(first).filter(|page| !page.warnings.is_empty());
         Ok(tail)
     }
 

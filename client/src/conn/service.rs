@@ -85,6 +85,7 @@ impl Connection {
             history: answer.history.into_iter().filter_map(point).collect(),
             step: answer.step.and_then(|step| step.try_into().ok()).unwrap_or_default(),
             timestamp: stamp(answer.timestamp),
+            warnings: uptimes.warnings,
         })
     }
 

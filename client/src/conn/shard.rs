@@ -1,14 +1,19 @@
-//! Collects the shards that were unreachable during a command, so that no incomplete result goes without a warning.
+//! Collects the shards that a command's results lack, so that no incomplete result goes without a warning.
 
 use super::Connection;
 use quorate_proto::v1::UnreachableShard;
 use std::sync::PoisonError;
+use tonic::metadata::MetadataMap;
+
+/// Says which shards a response leaves out, if its message has no field for that.
+const NOTE_KEY: &str = "quorate-shard-note";
 
 /// What an unreachable shard means for a call. A command that makes several calls reports the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Effect {
     Silences,
     Status,
+    Gaps,
     Targets,
     Alerts,
     SilenceChange,
@@ -24,18 +29,27 @@ impl Connection {
         }
     }
 
-    /// One warning for each shard that a response lacked.
+    /// Records the note of a response that covers only the aggregator's own shard.
+    pub(super) fn note_omission(&self, metadata: &MetadataMap) {
+        let note = metadata.get(NOTE_KEY).and_then(|note| note.to_str().ok());
+        self.omissions.lock().unwrap_or_else(PoisonError::into_inner).extend(note.map(str::to_owned));
+    }
+
+    /// What the responses so far lacked of other shards.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let warning = |(name, (effect, reason)): (&String, &(Effect, String))| {
             let effect = match effect {
                 Effect::Silences => "its silences may differ",
                 Effect::Status => "the state of its clusters is unknown",
+                Effect::Gaps => "its gaps are missing",
                 Effect::Targets => "its targets are missing",
                 Effect::Alerts => "its alerts are missing",
                 Effect::SilenceChange => "the change takes effect there once it is reachable again",
             };
-            format!("warning: shard {name} is unreachable, so {effect}: {reason}")
+            format!("shard {name} is unreachable, so {effect}: {reason}")
         };
-        self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).iter().map(warning).collect()
+        let omissions = self.omissions.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let unreachable = self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
+        unreachable.iter().map(warning).chain(omissions).collect()
     }
 }

@@ -17,7 +17,7 @@ views! {
         /// The aggregator's time.
         timestamp: Option<Stamp>,
         /// Why the uptime lacks a part of the history.
-        #[serde(skip)]
+        #[serde(skip_serializing_if = "Vec::is_empty")]
         warnings: Vec<String>,
     }
 
@@ -81,7 +81,7 @@ views! {
         /// The number of older outages beyond the aggregator's limit.
         left_out: u64,
         /// Why a part of the history is missing.
-        #[serde(skip)]
+        #[serde(skip_serializing_if = "Vec::is_empty")]
         warnings: Vec<String>,
     }
 
@@ -111,6 +111,9 @@ views! {
         step: Duration,
         /// The aggregator's time.
         timestamp: Option<Stamp>,
+        /// Why the uptime lacks a part of the history.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        warnings: Vec<String>,
     }
 
     /// The last run against one endpoint from one location.

@@ -1,10 +1,11 @@
-//! A node that is down while it moves to another shard.
+//! Nodes that move to another shard.
 
 use super::NODE_DOWN;
 use super::fleet::{Fleet, column};
 use quorate_proto::v1::Liveness;
+use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::sink::{Received, Sink, Turn, always};
-use quorate_tests::wait::WAIT_MAX;
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use std::collections::BTreeSet;
 
 /// The clusters under which `NodeDown` was notified with this status.
@@ -37,4 +38,32 @@ async fn stays_down_and_resolves_only_when_it_returns() {
 
     let _agent = fleet.main.start_agent("n1");
     sink.until(|received| clusters(received, "resolved") == clusters(received, "firing")).await;
+}
+
+#[tokio::test]
+async fn a_running_node_moves_there_and_back_without_an_alert() {
+    let fleet = Fleet::start().await;
+    for (name, cluster) in [("db1", "db"), ("web1", "web"), ("n1", "web")] {
+        fleet.enrol(name, cluster).await;
+    }
+    let _agents = ["db1", "web1", "n1"].map(|name| fleet.main.start_agent(name));
+    fleet.main.until_all("up", &["db1", "web1", "n1"], Liveness::Up, WAIT_MAX).await;
+    for (cluster, leader) in [("db", &fleet.east.1), ("web", &fleet.main.ports)] {
+        // The agent must have deleted samples that only the former shard has.
+        let stored = async || fleet.main.node("n1").await.delivery.map_or(0, |delivery| delivery.stored);
+        let before = stored().await;
+        eventually("durable samples", async || require(stored().await, |now| *now > before)).await;
+        fleet.until_cli(&format!("nodes edit n1 --cluster {cluster}"), 0).await;
+        let api = PrometheusApi { address: leader.http.clone(), token: fleet.token.clone() };
+        api.until("sum(quorate_samples_dropped_total{node='n1'}) > bool 0", &[1.0]).await;
+        assert_eq!(fleet.http(leader, "POST /api/v1/alerts/check", "{}").await.status, 200);
+    }
+    let path = "/api/v1/alerts?status=pending,firing,resolved";
+    let all = fleet.until(&fleet.main.ports, path, |it| it["warnings"].is_null()).await;
+    let mut names = column(&all["data"]["alerts"], "/labels/alertname");
+    // Other alerts are about the host that runs the test.
+    names.retain(|name| {
+        ["Node", "Quorum", "Samples", "Mass", "Cluster"].iter().any(|it| name.starts_with(it))
+    });
+    assert_eq!(names, [""; 0], "{all}");
 }

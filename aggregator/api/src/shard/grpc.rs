@@ -1,18 +1,16 @@
 //! Sits in front of the gRPC services: redirects other shards' agents, and makes users' calls fleet-wide.
 
+use super::grpc_query::{annotate, single};
 use super::link::{Link, within};
-use super::method::Method;
-use super::query::{Language, Target};
+use super::method::{Method, Notes};
 use super::raw::{self, Raw, decode, encode};
 use super::unknown::NodePage;
-use super::{
-    LIST_DEADLINE, LOOKUP_DEADLINE, QUERY_DEADLINE, Shards, caller, describe, merge, not_found_so_far, watch,
-};
+use super::{LIST_DEADLINE, LOOKUP_DEADLINE, Shards, caller, merge, not_found_so_far, watch};
 use axum::Router;
 use axum::extract::State;
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
-use futures_util::stream::{FuturesUnordered, StreamExt, TryStreamExt};
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::uri::PathAndQuery;
 use prost::Message;
 use quorate_common::model::identity::Role;
@@ -84,8 +82,13 @@ async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -
     let certificate = extensions.get::<Arc<Peer>>().and_then(|peer| peer.certificate.as_ref());
     let is_forwarded = certificate.is_some_and(|it| it.identity.role == Role::Aggregator);
     let method = Method::of(path).filter(|_| !is_forwarded);
-    let Some((method, path)) = method.zip(request.uri().path_and_query().cloned()) else {
-        let Ok(response) = local.oneshot(request).await;
+    let is_local = |method: &Method| matches!(method, Method::OwnShard(_) | Method::Complete);
+    let Some((method, path)) = method.filter(|it| !is_local(it)).zip(request.uri().path_and_query().cloned())
+    else {
+        let Ok(mut response) = local.oneshot(request).await;
+        if let Some(Method::OwnShard(subject)) = method {
+            shards.omission(subject).iter().for_each(|it| it.add_note(response.headers_mut()));
+        }
         return response;
     };
     let call = Call { shards, local, path, user, extensions: extensions.clone() };
@@ -101,8 +104,8 @@ async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -
 pub(super) struct Call {
     pub shards: Arc<Shards>,
     local: Routes,
-    path: PathAndQuery,
-    user: Principal,
+    pub path: PathAndQuery,
+    pub user: Principal,
     extensions: http::Extensions,
 }
 
@@ -128,9 +131,13 @@ impl Call {
         let message = match method {
             Method::WatchClusters => return watch::clusters(self, request).await.map(Response::new),
             Method::WatchAlerts => return watch::alerts(self, request).await.map(Response::new),
-            Method::Query(language, notes) => {
-                return self.query(language, notes, request).await.map(Response::new);
+            Method::Query(language, notes) => return self.query(language, notes, false, request).await,
+            Method::StreamQuery(language, notes) => return self.query(language, notes, true, request).await,
+            Method::Explain if decode::<v1::ExplainAlertRequest>(&request)?.alert_id.is_empty() => {
+                let message = single(self.lookup(request).await?);
+                return Ok(annotate(message, self.shards.omission("alerts"), Notes::Metadata));
             }
+            Method::OwnShard(_) | Method::Complete => self.local(request).await?,
             Method::Status => {
                 let response = decode(&self.local(request).await?)?;
                 encode(&v1::GetStatusResponse { shards: self.shards.statuses().collect(), ..response })
@@ -141,7 +148,7 @@ impl Call {
             Method::Gaps => self.gaps(request).await?,
             Method::Targets => encode(&self.targets(request).await?),
             Method::Lookup => self.lookup(request).await?,
-            Method::AlertLookup => self.lookup(self.with_full_id(request).await?).await?,
+            Method::AlertLookup | Method::Explain => self.lookup(self.with_full_id(request).await?).await?,
             Method::ListSilences => {
                 let response = decode(&self.local(request).await?)?;
                 encode(&v1::ListSilencesResponse {
@@ -159,7 +166,7 @@ impl Call {
                 encode(&v1::EndSilenceResponse { unreachable_shards: self.shards.push_silences().await })
             }
         };
-        Ok(Response::new(futures_util::stream::iter([Ok(message)]).boxed()))
+        Ok(Response::new(single(message)))
     }
 
     pub(crate) async fn open_local(&self, request: Bytes) -> Result<Streaming<Bytes>, Status> {
@@ -262,36 +269,6 @@ impl Call {
         Ok(crate::grpc::target::sort_and_limit(all))
     }
 
-    /// Passes a query to the shard whose data it selects. `notes` is the number of the response's field for notes.
-    async fn query(
-        &self,
-        language: Language,
-        notes: Option<u32>,
-        request: Bytes,
-    ) -> Result<watch::Messages, Status> {
-        // A string is a message with only field 1.
-        let query: String = decode(&request).unwrap_or_default();
-        let mut note = match self.shards.target(language, &query) {
-            Target::Local(note) => notes.zip(note),
-            Target::Remote(link) => {
-                let opened = link.unless_lost(QUERY_DEADLINE, self.open_remote(link, request)).await;
-                return opened.map(StreamExt::boxed).map_err(|status| {
-                    match is_from_transport(link, &status) {
-                        true => Status::unavailable(describe(&link.failure(&status))),
-                        false => status,
-                    }
-                });
-            }
-        };
-        let annotate = move |message: Bytes| {
-            let Some((field, note)) = note.take() else { return message };
-            let mut message = Vec::from(message);
-            prost::encoding::string::encode(field, &note, &mut message);
-            message.into()
-        };
-        Ok(self.open_local(request).await?.map_ok(annotate).boxed())
-    }
-
     /// Asks this shard, and the others if the object is not here.
     async fn lookup(&self, request: Bytes) -> Result<Bytes, Status> {
         let not_found = match self.local(request.clone()).await {
@@ -344,7 +321,7 @@ impl Call {
 }
 
 /// Whether the error is not the other shard's own response.
-fn is_from_transport(link: &Link, status: &Status) -> bool {
+pub(super) fn is_from_transport(link: &Link, status: &Status) -> bool {
     link.outage().is_some() || status.code() == Code::Cancelled || std::error::Error::source(status).is_some()
 }
 

@@ -1,11 +1,12 @@
-//! Sits in front of the HTTP router, and makes requests for status, alerts and silences fleet-wide.
+//! Sits in front of the HTTP router, and makes requests fleet-wide or says what they leave out.
 //!
 //! Unreachable shards are named in a header, because Alertmanager's lists have no room for them, and also in
 //! `warnings` wherever the body is an object.
 
 use super::link::{Link, within};
 use super::query::{Language, Target};
-use super::query_response;
+use super::query_response::{self, Notes, annotate};
+use super::route::{List, Route};
 use super::unknown::{NodePage, Unknown};
 use super::{
     LIST_DEADLINE, LOOKUP_DEADLINE, MESSAGE_BYTES_MAX, Shards, caller, describe, merge, not_found_so_far,
@@ -25,7 +26,7 @@ use axum::{Json, Router};
 use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::header::{ACCEPT_ENCODING, CONTENT_TYPE};
-use http::{Method, StatusCode, Uri};
+use http::{StatusCode, Uri};
 use quorate_identity::auth_cache::Principal;
 use quorate_proto::v1::shard_service_client::ShardServiceClient;
 use quorate_proto::v1::{self, UnreachableShard};
@@ -35,56 +36,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const UNREACHABLE_HEADER: &str = "quorate-unreachable-shards";
-
-/// How a request becomes fleet-wide.
-#[derive(Clone, Copy)]
-pub(super) enum Route {
-    List(List),
-    /// Answered by the shard that has the node or alert.
-    Lookup,
-    /// Answered by the shard whose data it selects.
-    Query(Language),
-    ReadSilences,
-    ChangeSilence,
-}
-
-#[derive(Clone, Copy)]
-pub(super) enum List {
-    Clusters,
-    Nodes,
-    Fleet,
-    Alerts,
-    Gaps,
-    /// Alertmanager's alerts or groups: a bare array.
-    Alertmanager,
-}
-
-impl Route {
-    pub(crate) fn of(method: &Method, path: &str) -> Option<Route> {
-        let path = path.strip_prefix("/prometheus").or(path.strip_prefix("/alertmanager")).unwrap_or(path);
-        let (language, api) =
-            path.strip_prefix("/loki").map_or((Language::PromQl, path), |api| (Language::LogQl, api));
-        if matches!((method.as_str(), api), ("GET" | "POST", "/api/v1/query" | "/api/v1/query_range")) {
-            return Some(Route::Query(language));
-        }
-        let segments: Vec<&str> = path.strip_prefix("/api/")?.splitn(5, '/').collect();
-        Some(match (method.as_str(), &segments[..]) {
-            ("GET", ["v1", "clusters"]) => Route::List(List::Clusters),
-            ("GET", ["v1", "nodes"]) => Route::List(List::Nodes),
-            ("GET", ["v1", "fleet"]) => Route::List(List::Fleet),
-            ("GET", ["v1", "gaps"]) => Route::List(List::Gaps),
-            ("GET", ["v1", "alerts"]) => Route::List(List::Alerts),
-            ("GET", ["v2", "alerts"] | ["v2", "alerts", "groups"]) => Route::List(List::Alertmanager),
-            ("GET" | "PATCH", ["v1", "alerts", _])
-            | ("POST", ["v1", "alerts"])
-            | ("GET", ["v1", "nodes", _] | ["v1", "nodes", _, "snapshot"] | ["v1", "explain"])
-            | ("GET", ["v1", "metrics", ..]) => Route::Lookup,
-            ("GET", ["v2", "silences"] | ["v2", "silence", _]) => Route::ReadSilences,
-            ("POST", ["v2", "silences"]) | ("DELETE", ["v2", "silence", _]) => Route::ChangeSilence,
-            _ => return None,
-        })
-    }
-}
 
 impl Shards {
     /// Wraps this shard's HTTP router.
@@ -99,6 +50,39 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
     let Some((route, user)) = route.zip(request.extensions().get::<Principal>().cloned()) else {
         return next.run(request).await;
     };
+    match route {
+        Route::Complete => next.run(request).await,
+        Route::Tail => tail(&shards, request, next).await,
+        Route::OwnShardStream(subject) => {
+            let mut response = next.run(request).await;
+            shards.omission(subject).iter().for_each(|it| it.add_note(response.headers_mut()));
+            response
+        }
+        _ => buffered(&shards, route, &user, request, next).await,
+    }
+}
+
+/// Refuses a tail of another shard's nodes, which would stay empty.
+async fn tail(shards: &Shards, request: Request, next: Next) -> Response {
+    let mut head = Request::new(Body::empty());
+    *head.uri_mut() = request.uri().clone();
+    let parameters = Parameters::from_request(head, &()).await.unwrap_or_default();
+    match shards.target(Language::LogQl, parameters.get("query").unwrap_or_default()) {
+        Target::Remote(link) => {
+            let text =
+                format!("shard {} has these logs: tail them at its leader, or over gRPC", link.shard.name);
+            (StatusCode::BAD_REQUEST, text).into_response()
+        }
+        Target::Local(omission) => {
+            let mut response = next.run(request).await;
+            omission.iter().for_each(|it| it.add_note(response.headers_mut()));
+            response
+        }
+    }
+}
+
+/// Handles a request that may be passed on, or whose response is edited.
+async fn buffered(shards: &Shards, route: Route, user: &Principal, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let body = match Bytes::from_request(Request::from_parts(parts.clone(), body), &()).await {
         Ok(body) => body,
@@ -107,7 +91,7 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
     parts.headers.remove(ACCEPT_ENCODING);
     let forward = v1::ForwardHttpRequest {
         user: user.name.to_string(),
-        role: caller::forwarded_role(&user).to_string(),
+        role: caller::forwarded_role(user).to_string(),
         method: parts.method.to_string(),
         path_and_query: parts.uri.path_and_query().map(ToString::to_string).unwrap_or_default(),
         content_type: parts
@@ -122,20 +106,31 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
     let request = || Request::from_parts(parts.clone(), Body::from(body.clone()));
     let local = next.run(request());
     match route {
-        Route::Query(language) => {
+        Route::Query(language) | Route::Index(language) => {
             let parameters = Parameters::from_request(request(), &()).await.unwrap_or_default();
-            match shards.target(language, parameters.get("query").unwrap_or_default()) {
-                Target::Local(None) => local.await,
-                Target::Local(Some(note)) => query_response::annotate(local.await, language, note).await,
+            let query = parameters.get("query").filter(|_| route == Route::Query(language));
+            // Loki's API has no infos.
+            let notes = if language == Language::LogQl { Notes::Warnings } else { Notes::Infos };
+            match shards.target(language, query.unwrap_or_default()) {
+                Target::Local(omission) => annotate(local.await, omission, notes).await,
                 Target::Remote(link) => query_response::fetch(link, forward).await,
             }
         }
         Route::List(list) => {
             let remote: Vec<_> = shards.links.iter().map(|link| ask(link, &forward, LIST_DEADLINE)).collect();
             let (local, remote) = join(local, join_all(remote)).await;
-            merged(&shards, list, &uri, local, remote).await
+            merged(shards, list, &uri, local, remote).await
         }
-        Route::Lookup => lookup(&shards, &forward, local.await).await,
+        Route::Lookup => lookup(shards, &forward, local.await).await,
+        Route::LookupBy(parameter, subject) => {
+            let parameters = Parameters::from_request(request(), &()).await.unwrap_or_default();
+            let local = local.await;
+            let is_partial = parameters.get(parameter).is_none() && local.status() == StatusCode::OK;
+            let omission = shards.omission(subject).filter(|_| is_partial);
+            annotate(lookup(shards, &forward, local).await, omission, Notes::Warnings).await
+        }
+        Route::OwnShard(subject) => annotate(local.await, shards.omission(subject), Notes::Warnings).await,
+        Route::Complete | Route::Tail | Route::OwnShardStream(_) => local.await,
         Route::ReadSilences => with_header(local.await, &shards.unreachable()),
         Route::ChangeSilence => match local.await {
             response if response.status() != StatusCode::OK => response,
@@ -223,6 +218,7 @@ impl List {
         let pointer = match self {
             List::Clusters | List::Nodes | List::Fleet | List::Gaps => "/data",
             List::Alerts => "/data/alerts",
+            List::Targets => "/data/activeTargets",
             List::Alertmanager => "",
         };
         // `infos` says that another page follows.
@@ -232,6 +228,7 @@ impl List {
         let mut items: Vec<Value> = arrays.flat_map(std::mem::take).collect();
         let (data, info) = match self {
             List::Alertmanager => return items.into(),
+            List::Targets => (merge::targets(items, bodies), None),
             List::Gaps => return newest_gaps(items, uri, was_cut),
             List::Clusters => {
                 let missing = unknown.clusters("", &items.iter().map(|it| text(it, "name")).collect());

@@ -1,6 +1,7 @@
 //! The connection to another shard's leader. It is pinged every second, so requests do not wait for a shard that is
 //! known to be down.
 
+use super::stream_pool::StreamPool;
 use super::{LIST_DEADLINE, Shards};
 use quorate_common::clock::Clock;
 use quorate_common::model::time::WallTime;
@@ -35,6 +36,7 @@ enum State {
 
 pub(super) struct Link {
     pub shard: Shard,
+    pub streams: StreamPool,
     state: watch::Sender<State>,
     /// The end of each silence that the shard is known to have.
     copied: Mutex<HashMap<Arc<str>, WallTime>>,
@@ -44,7 +46,13 @@ pub(super) struct Link {
 impl Link {
     pub(crate) fn new(shard: Shard, clock: Arc<dyn Clock>) -> Link {
         let state = State::Down { reason: "not connected yet".to_owned(), since: clock.now().wall };
-        Link { shard, state: watch::Sender::new(state), copied: Mutex::default(), clock }
+        Link {
+            shard,
+            streams: StreamPool::default(),
+            state: watch::Sender::new(state),
+            copied: Mutex::default(),
+            clock,
+        }
     }
 
     pub(crate) fn agrees(&self) -> Option<bool> {
@@ -90,9 +98,12 @@ impl Link {
     }
 
     /// Resolves once the link is down.
-    pub(crate) async fn lost(&self) -> Status {
-        drop(self.state.subscribe().wait_for(|state| matches!(state, State::Down { .. })).await);
-        Status::unavailable("the connection was lost")
+    pub(crate) fn lost(&self) -> impl Future<Output = Status> + use<> {
+        let mut state = self.state.subscribe();
+        async move {
+            drop(state.wait_for(|state| matches!(state, State::Down { .. })).await);
+            Status::unavailable("the connection was lost")
+        }
     }
 
     /// Applies a long deadline to a call, which also fails as soon as the link is down.
@@ -132,6 +143,7 @@ impl Link {
     async fn session(&self, shards: &Shards, tls: &TlsSource) -> Result<Infallible, String> {
         let connected = any_channel(&self.shard.addresses, tls()?, Options::CALL).await;
         let (address, channel) = connected.map_err(|error| format!("{error}: {}", root_cause(&error)))?;
+        self.streams.follow(&address, tls).await;
         let (mut client, shard) = (ShardServiceClient::new(channel.clone()), &self.shard.name);
         loop {
             let response = within(LIST_DEADLINE, client.ping_shard(v1::PingShardRequest {})).await;
@@ -195,7 +207,7 @@ pub(super) async fn within<T>(
 }
 
 /// A transport error's chain repeats itself, and the text is shown beside every node of the shard.
-fn root_cause(error: &dyn Error) -> String {
+pub(super) fn root_cause(error: &dyn Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }
 
@@ -205,7 +217,7 @@ fn is_connection_error(status: &Status) -> bool {
         .any(|error| error.is::<std::io::Error>() || error.is::<tonic::ConnectError>())
 }
 
-fn reason(status: &Status) -> String {
+pub(super) fn reason(status: &Status) -> String {
     status.source().map_or_else(|| status.message().to_owned(), root_cause)
 }
 

@@ -1,9 +1,11 @@
-//! Merges the shards' protobuf lists. Every shard pages in the same order, so one page token is valid on all of them.
+//! Merges the shards' lists. Every shard pages in the same order, so one page token is valid on all of them.
 
 use super::unknown::{NodePage, Unknown};
 use quorate_proto::convert::wall_time;
 use quorate_proto::v1;
+use serde_json::{Value, json};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// As in the service that lists gaps.
 pub(super) const GAPS_DEFAULT: usize = 1000;
@@ -60,6 +62,21 @@ pub(super) fn gaps(lists: Vec<v1::ListGapsResponse>, limit: u32) -> v1::ListGaps
     gaps.sort_by_key(|gap| Reverse(gap.from.as_ref().map(wall_time)));
     let cut = gaps.drain(gaps.len().min(if limit == 0 { GAPS_DEFAULT } else { limit as usize })..).count();
     v1::ListGapsResponse { gaps, left_out: left_out + cut as u64, ..Default::default() }
+}
+
+/// The `data` of `/api/v1/targets`, from all active targets and the rest of each shard's response.
+pub(super) fn targets(active: Vec<Value>, bodies: Vec<Value>) -> Value {
+    let (mut dropped, mut counts) = (Vec::new(), BTreeMap::<String, u64>::new());
+    for mut body in bodies {
+        if let Some(targets) = body.pointer_mut("/data/droppedTargets").and_then(Value::as_array_mut) {
+            dropped.append(targets);
+        }
+        for (pool, count) in body["data"]["droppedTargetCounts"].as_object().into_iter().flatten() {
+            *counts.entry(pool.clone()).or_default() += count.as_u64().unwrap_or(0);
+        }
+    }
+    let lists = [("activeTargets", active.into()), ("droppedTargets", dropped.into())];
+    Value::from_iter(lists.into_iter().chain([("droppedTargetCounts", json!(counts))]))
 }
 
 #[cfg(test)]

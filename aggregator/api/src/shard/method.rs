@@ -1,8 +1,8 @@
-//! The gRPC methods that involve other shards.
+//! What every gRPC method does in a sharded fleet. A test compares the list with the methods that are served.
 
 use super::query::Language::{self, LogQl, PromQl, Selector};
 
-/// How a method becomes fleet-wide.
+/// How a method becomes fleet-wide, or what it leaves out.
 #[derive(Clone, Copy)]
 pub(super) enum Method {
     Health,
@@ -15,14 +15,31 @@ pub(super) enum Method {
     Lookup,
     /// The same for an alert, whose ID is field 1 of the request.
     AlertLookup,
-    /// Answered by the shard whose data it selects. The query is field 1 of the request. The number is that of the
-    /// response's field for notes, if it has one.
-    Query(Language, Option<u32>),
+    /// The same with an alert's ID. An explanation by rule covers only this shard.
+    Explain,
+    /// Answered by the shard whose data it selects. The query is field 1 of the request.
+    Query(Language, Notes),
+    /// The same, with a stream of responses.
+    StreamQuery(Language, Notes),
     ListSilences,
     CreateSilence,
     EndSilence,
     WatchClusters,
     WatchAlerts,
+    /// Has only this shard's part of the subject.
+    OwnShard(&'static str),
+    /// Leaves nothing out: shared state, a write, or facts about the responding aggregator.
+    Complete,
+}
+
+/// Where the response to a query has its notes.
+#[derive(Clone, Copy)]
+pub(super) enum Notes {
+    /// In this field of its first message.
+    Field(u32),
+    /// In the `RangeEnd`.
+    RangeEnd,
+    Metadata,
 }
 
 impl Method {
@@ -38,21 +55,40 @@ impl Method {
             ("Query", "ListGaps") => Method::Gaps,
             ("Target", "ListTargets") => Method::Targets,
             ("Diagnostic", "GetStatus") => Method::Status,
-            ("Query", "Evaluate") => Method::Query(PromQl, Some(8)),
-            ("Query", "QueryLatest" | "QueryRecent") => Method::Query(Selector, Some(3)),
-            ("Query", "QueryRange") => Method::Query(PromQl, None),
-            ("Log", "QueryLogs") => Method::Query(LogQl, Some(3)),
-            ("Log", "TailLogs") => Method::Query(LogQl, Some(2)),
-            ("Log", "ListLogStreams") => Method::Query(LogQl, None),
+            ("Query", "Evaluate") => Method::Query(PromQl, Notes::Field(8)),
+            ("Query", "QueryLatest" | "QueryRecent") => Method::Query(Selector, Notes::Field(3)),
+            ("Query", "QueryRange") => Method::StreamQuery(PromQl, Notes::RangeEnd),
+            ("Log", "QueryLogs") => Method::StreamQuery(LogQl, Notes::Field(3)),
+            ("Log", "TailLogs") => Method::StreamQuery(LogQl, Notes::Field(2)),
+            ("Log", "ListLogStreams") => Method::Query(LogQl, Notes::Metadata),
             ("Alert", "ListAlerts") => Method::Alerts,
             ("Alert", "WatchAlerts") => Method::WatchAlerts,
-            (
-                "Alert",
-                "GetAlert" | "GetAlertHistory" | "AcknowledgeAlert" | "ResolveAlert" | "ExplainAlert",
-            ) => Method::AlertLookup,
+            ("Alert", "GetAlert" | "GetAlertHistory" | "AcknowledgeAlert" | "ResolveAlert") => {
+                Method::AlertLookup
+            }
+            ("Alert", "ExplainAlert") => Method::Explain,
             ("Silence", "ListSilences") => Method::ListSilences,
             ("Silence", "CreateSilence") => Method::CreateSilence,
             ("Silence", "EndSilence") => Method::EndSilence,
+            ("Alert", "GetAlertStats" | "CheckAlerts") | ("Rule", "PlanRules") => Method::OwnShard("alerts"),
+            ("Rule", "ListRules" | "GetRule") => Method::OwnShard("rule states"),
+            ("Check", "ListServices" | "GetService") | ("Uptime", "ListUptimes" | "ListOutages") => {
+                Method::OwnShard("services")
+            }
+            ("Notify", "ListReceivers") => Method::OwnShard("deliveries"),
+            ("Live", "WatchTopics") => Method::OwnShard("updates"),
+            ("Admin", "Backup") => Method::OwnShard("history"),
+            ("Admin", "CreateToken" | "ListTokens" | "RevokeToken" | "ListUsers" | "RevokeUser")
+            | ("Admin", "RevokeNode" | "UpdateNode" | "ForgetNode" | "SetMaintenance")
+            | ("Admin", "ListAudit" | "CreateWebLink")
+            | ("Rule", "CreateRule" | "UpdateRule" | "DeleteRule")
+            | (
+                "Check",
+                "ListChecks" | "PutCheck" | "DeleteCheck" | "SendHeartbeat" | "CreateHeartbeatToken",
+            )
+            | ("Alert", "CreateAlert")
+            | ("Notify", "SendTest")
+            | ("Diagnostic", "GetDebugTrace") => Method::Complete,
             _ => return None,
         })
     }
@@ -61,16 +97,30 @@ impl Method {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::grpc::server::auth::METHODS;
     use prost::Message;
+    use quorate_common::model::identity::Role;
     use quorate_proto::v1;
 
     fn annotated<M: Message + Default>(method: &str) -> M {
-        let Some(Method::Query(_, Some(field))) = Method::of(&format!("/quorate.v1.{method}")) else {
+        let Some(Method::Query(_, Notes::Field(field)) | Method::StreamQuery(_, Notes::Field(field))) =
+            Method::of(&format!("/quorate.v1.{method}"))
+        else {
             panic!("{method}")
         };
         let mut message = Vec::new();
         prost::encoding::string::encode(field, &"note".to_owned(), &mut message);
         M::decode(&*message).unwrap()
+    }
+
+    #[test]
+    fn every_method_of_users_is_listed() {
+        let of_users = METHODS
+            .iter()
+            .filter(|(path, roles)| path.starts_with("/quorate.") && roles.contains(&Role::Admin));
+        let missing: Vec<_> =
+            of_users.map(|(path, _)| path).filter(|path| Method::of(path).is_none()).collect();
+        assert!(missing.is_empty(), "say in `Method::of` what these do in a sharded fleet: {missing:?}");
     }
 
     #[test]

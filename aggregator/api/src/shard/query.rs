@@ -1,7 +1,8 @@
 //! Decides which shard evaluates a query. Samples and logs stay on their shard, so a query runs on exactly one.
 
-use super::Shards;
 use super::link::Link;
+use super::omission::Omission;
+use super::{Shards, describe};
 use quorate_identity::auth_cache::AuthCache;
 use quorate_promql::{Query, Selection};
 use std::collections::BTreeSet;
@@ -17,7 +18,7 @@ pub(super) enum Language {
 /// Where a query runs.
 pub(super) enum Target<'a> {
     /// On this shard, with a note if other shards may have matching data.
-    Local(Option<String>),
+    Local(Option<Omission>),
     Remote(&'a Link),
 }
 
@@ -25,29 +26,41 @@ impl Shards {
     pub(super) fn target(&self, language: Language, query: &str) -> Target<'_> {
         let (auth_cache, own) = (self.auth_cache(), self.placement.own());
         let reads_fleet = language == Language::PromQl && self.reads_fleet;
-        match owners(language, query, &auth_cache).map(Vec::from_iter).as_deref() {
-            Some([]) => Target::Local(None),
-            Some([owner]) => {
-                let link = self.link(owner).filter(|link| !reads_fleet || link.outage().is_none());
-                link.map_or(Target::Local(None), Target::Remote)
-            }
-            _ if reads_fleet || self.links.is_empty() => Target::Local(None),
-            _ => Target::Local(Some(format!(
-                "the result covers only shard {own}: to query another shard, select only nodes of that shard"
-            ))),
+        let owners = owners(language, query, &auth_cache);
+        let only = owners.as_ref().filter(|owners| owners.len() == 1).and_then(|owners| owners.first());
+        match only.and_then(|owner| self.link(owner)) {
+            Some(link) if !reads_fleet || link.outage().is_none() => return Target::Remote(link),
+            _ => {}
         }
+        let is_selected = |name: &str| owners.as_ref().is_none_or(|owners| owners.contains(name));
+        let links = self.links.iter().filter(|link| is_selected(&link.shard.name));
+        let (shards, note): (Vec<String>, _) = if reads_fleet {
+            let down: Vec<_> = links.filter_map(|link| link.outage()).collect();
+            let causes: Vec<String> = down.iter().map(describe).collect();
+            let note = format!("the newest samples may be missing, because {}", causes.join("; "));
+            (down.into_iter().map(|shard| shard.name).collect(), note)
+        } else {
+            let advice = "to query another shard, select only nodes of that shard";
+            (
+                links.map(|link| link.shard.name.clone()).collect(),
+                format!("the result covers only shard {own}: {advice}"),
+            )
+        };
+        Target::Local((!shards.is_empty()).then_some(Omission { shards, note }))
     }
 }
 
-/// The shards whose data a query selects; `None` if that could be any. It is empty for an invalid query.
+/// The shards whose data a query selects; `None` if that could be any, as for an empty query.
 fn owners<'a>(language: Language, query: &str, auth_cache: &'a AuthCache) -> Option<BTreeSet<&'a str>> {
-    let selections = |text: &str| Query::parse(text).map(|query| query.selections()).unwrap_or_default();
+    let selections = |text: &str| Some(Query::parse(text).ok()?.selections());
     let selections = match language {
-        Language::PromQl | Language::Selector => selections(query),
+        Language::PromQl | Language::Selector => selections(query)?,
         Language::LogQl => {
-            let Ok(query) = quorate_logql::Query::parse(query) else { return Some(BTreeSet::new()) };
+            let query = quorate_logql::Query::parse(query).ok()?;
             // A stream selector is a PromQL selector, except that it may match everything.
-            query.selectors().iter().flat_map(|selector| selections(&format!("logs{selector}"))).collect()
+            let selectors = query.selectors();
+            let each = selectors.iter().map(|selector| selections(&format!("logs{selector}")));
+            each.collect::<Option<Vec<_>>>()?.into_iter().flatten().collect()
         }
     };
     let owners = selections.iter().map(|(selection, _)| owners_of(selection, auth_cache));
@@ -88,7 +101,8 @@ mod tests {
             (PromQl, r#"up{node!="n2b"}"#, None),
             (PromQl, r#"up{node=~"n.b"}"#, None),
             (PromQl, "time()", Some("")),
-            (PromQl, "up{", Some("")),
+            (PromQl, "", None),
+            (LogQl, "", None),
             (LogQl, r#"sum(count_over_time({node="n4c", unit="a \"b\""} |= "x" [1m]))"#, Some("c")),
             (LogQl, r#"{} | node="n4c""#, None),
         ] {

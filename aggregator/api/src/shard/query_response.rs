@@ -1,21 +1,28 @@
-//! HTTP responses to queries in a sharded fleet. Results can be large, so they are never decoded.
+//! HTTP responses that come from one shard. Results can be large, so they are never decoded.
 
 use super::http::{forward, with_header};
 use super::link::Link;
-use super::query::Language;
+use super::omission::Omission;
 use super::{QUERY_DEADLINE, describe};
 use crate::http::envelope::{Failure, FailureKind};
-use axum::Json;
 use axum::body::to_bytes;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use quorate_proto::v1;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// The body of a successful query, in Prometheus' and Loki's API.
+/// The list of a response that takes a note.
+#[derive(Clone, Copy)]
+pub(super) enum Notes {
+    Infos,
+    Warnings,
+}
+
+/// The body of a success, in the REST API and in those of Prometheus and Loki.
 #[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
 struct Envelope<'a> {
     status: &'a str,
     data: &'a RawValue,
@@ -40,20 +47,39 @@ pub(super) async fn fetch(link: &Link, request: v1::ForwardHttpRequest) -> Respo
     }
 }
 
-/// Adds a note to this shard's response.
-pub(super) async fn annotate(response: Response, language: Language, note: String) -> Response {
-    if response.status() != StatusCode::OK {
-        return response;
-    }
-    let (parts, body) = response.into_parts();
+/// Adds an omission to this shard's response: to its headers, and to its body if that has a place for it.
+pub(super) async fn annotate(response: Response, omission: Option<Omission>, notes: Notes) -> Response {
+    let is_result = matches!(response.status(), StatusCode::OK | StatusCode::NOT_FOUND);
+    let Some(omission) = omission.filter(|_| is_result) else { return response };
+    let (mut parts, body) = response.into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
-    let Ok(mut envelope) = serde_json::from_slice::<Envelope<'_>>(&body) else {
+    let note = omission.note.clone();
+    let annotated = match parts.status {
+        StatusCode::OK => with_note(&body, note, notes),
+        _ => with_cause(&body, &note),
+    };
+    let Some(annotated) = annotated else {
+        omission.add_note(&mut parts.headers);
         return Response::from_parts(parts, body.into());
     };
-    match language {
-        Language::PromQl | Language::Selector => envelope.infos.push(note),
-        // Loki's API has no infos.
-        Language::LogQl => envelope.warnings.push(note),
+    omission.add_shards(&mut parts.headers);
+    parts.headers.remove(CONTENT_LENGTH);
+    Response::from_parts(parts, annotated.into())
+}
+
+fn with_note(body: &[u8], note: String, notes: Notes) -> Option<Vec<u8>> {
+    let mut envelope: Envelope<'_> = serde_json::from_slice(body).ok()?;
+    match notes {
+        Notes::Infos => envelope.infos.push(note),
+        Notes::Warnings => envelope.warnings.push(note),
     }
-    Json(envelope).into_response()
+    serde_json::to_vec(&envelope).ok()
+}
+
+/// What was not found may be on another shard.
+fn with_cause(body: &[u8], note: &str) -> Option<Vec<u8>> {
+    let mut failure: serde_json::Value = serde_json::from_slice(body).ok()?;
+    let error = failure.get_mut("error")?;
+    *error = format!("{}; {note}", error.as_str()?).into();
+    serde_json::to_vec(&failure).ok()
 }

@@ -1,6 +1,6 @@
 //! `ShardService`: what a leader does for the leaders of other shards.
 
-use super::http::Route;
+use super::route::Route;
 use super::{MESSAGE_BYTES_MAX, Shards, caller};
 use crate::grpc::notify::{finish, refused};
 use crate::http::access;
@@ -55,7 +55,7 @@ impl ShardService for Service {
         let request = request.header(http::header::CONTENT_TYPE, content_type).body(Body::from(body));
         let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (method, path) = (request.method(), request.uri().path());
-        if !matches!(Route::of(method, path), Some(Route::List(_) | Route::Lookup | Route::Query(_))) {
+        if !Route::of(method, path).is_some_and(Route::is_forwarded) {
             return Err(Status::permission_denied("this request is not passed between shards"));
         }
         let allowed = access::least(method, path).and_then(|least| access::check(role, least));

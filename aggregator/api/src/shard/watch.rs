@@ -13,7 +13,7 @@ use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
 use quorate_proto::v1::{self, UnreachableShard, watch_alerts_response, watch_response};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 /// A response stream.
 pub(super) type Messages = BoxStream<'static, Result<Bytes, Status>>;
@@ -115,7 +115,7 @@ struct Remote {
     call: Call,
     link: Arc<Link>,
     request: Bytes,
-    stream: Option<Streaming<Bytes>>,
+    stream: Option<Messages>,
     has_failed: bool,
 }
 
@@ -132,16 +132,11 @@ impl Remote {
     async fn read(&mut self) -> Result<Bytes, Status> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
-            None => within(LIST_DEADLINE, self.call.open_remote(&self.link, self.request.clone())).await?,
+            None => within(LIST_DEADLINE, self.call.open_stream(&self.link, self.request.clone())).await?,
         };
-        let message = tokio::select! {
-            message = stream.message() => message?,
-            status = self.link.lost() => return Err(status),
-        };
+        let message = stream.next().await.ok_or_else(|| Status::unavailable("its leader is stopping"))??;
         self.stream = Some(stream);
-        message
-            .ok_or_else(|| Status::unavailable("its leader is stopping"))
-            .inspect_err(|_| self.stream = None)
+        Ok(message)
     }
 }
 

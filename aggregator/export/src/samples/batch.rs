@@ -30,12 +30,31 @@ pub(super) struct Batch {
     series: Vec<(Range<usize>, Range<usize>)>,
 }
 
+/// One series of a batch.
+pub(super) struct Series<'a> {
+    /// Encoded.
+    pub labels: &'a [u8],
+    pub samples: &'a [Sample],
+}
+
+impl Series<'_> {
+    /// The times of its first and last sample.
+    pub(super) fn span_ms(&self) -> (i64, i64) {
+        let ms = |sample: Option<&Sample>| sample.map_or(0, |sample| sample.at.as_millis());
+        (ms(self.samples.first()), ms(self.samples.last()))
+    }
+}
+
+/// Sorts labels, and removes empty ones. Of two labels with one name the first wins, as in queries.
+pub(super) fn normalize(labels: &mut Vec<Label<'_>>) {
+    labels.retain(|(_, value)| !value.is_empty());
+    labels.sort_by(|left, right| left.0.cmp(&right.0));
+    labels.dedup_by(|left, right| left.0 == right.0);
+}
+
 impl Batch {
-    /// Adds a series, whose samples are in time order. Of two labels with one name the first wins, as in queries.
-    pub(crate) fn push(&mut self, labels: &mut Vec<Label<'_>>, samples: impl Iterator<Item = Sample>) {
-        labels.retain(|(_, value)| !value.is_empty());
-        labels.sort_by(|left, right| left.0.cmp(&right.0));
-        labels.dedup_by(|left, right| left.0 == right.0);
+    /// Adds a series with normalised labels, whose samples are in time order.
+    pub(crate) fn push(&mut self, labels: &[Label<'_>], samples: impl Iterator<Item = Sample>) {
         let (first_label, first_sample) = (self.labels.len(), self.samples.len());
         for (name, value) in labels {
             put_header(&mut self.labels, BYTES_1, field_len(name.len()) + field_len(value.len()));
@@ -46,6 +65,22 @@ impl Batch {
         }
         self.samples.extend(samples);
         self.series.push((first_label..self.labels.len(), first_sample..self.samples.len()));
+    }
+
+    /// Adds a series of another batch.
+    pub(super) fn push_encoded(&mut self, series: &Series<'_>) {
+        let (first_label, first_sample) = (self.labels.len(), self.samples.len());
+        self.labels.extend_from_slice(series.labels);
+        self.samples.extend_from_slice(series.samples);
+        self.series.push((first_label..self.labels.len(), first_sample..self.samples.len()));
+    }
+
+    /// The whole series to which some samples belong.
+    pub(super) fn series<'a>(&'a self, part: &Range<usize>) -> impl Iterator<Item = Series<'a>> + use<'a> {
+        self.series_of(part).iter().map(|(labels, samples)| Series {
+            labels: &self.labels[labels.clone()],
+            samples: &self.samples[samples.clone()],
+        })
     }
 
     /// The number of samples.

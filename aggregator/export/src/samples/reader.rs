@@ -1,7 +1,8 @@
 //! Turns one round's samples and backlog into requests. Blocks on the disk, and while the senders are busy.
 
 use super::Members;
-use super::batch::Batch;
+use super::batch::{Batch, normalize};
+use super::label_limits::{Excess, LabelLimits};
 use bytes::Bytes;
 use quorate_common::clock::Clock;
 use quorate_common::model::node::NodeId;
@@ -44,6 +45,8 @@ pub(super) struct Outcome {
     pub damaged: Vec<(NodeId, WallTime)>,
     /// Nodes with series but without labels, because the registry does not list them.
     pub unknown: Vec<NodeId>,
+    /// The series beyond the label limits.
+    pub excess: Excess,
 }
 
 #[derive(Clone)]
@@ -52,11 +55,14 @@ pub(super) struct Reader {
     pub members: Members,
     pub external_labels: Arc<BTreeMap<String, String>>,
     pub clock: Arc<dyn Clock>,
+    pub limits: Option<LabelLimits>,
 }
 
 /// Collects series into requests. Its methods return `None` once the senders have given up.
 struct Output<'a> {
     external_labels: &'a BTreeMap<String, String>,
+    limits: Option<LabelLimits>,
+    excess: Excess,
     batch: Batch,
     requests: mpsc::Sender<Request>,
 }
@@ -66,11 +72,18 @@ impl Reader {
     pub(crate) fn run(&self, jobs: Vec<(NodeId, Job)>, requests: mpsc::Sender<Request>) -> Option<Outcome> {
         let members = (self.members)(&jobs.iter().map(|(id, _)| *id).collect());
         let members: HashMap<_, _> = members.into_iter().map(|member| (member.id, member)).collect();
-        let mut output = Output { external_labels: &self.external_labels, batch: Batch::default(), requests };
+        let mut output = Output {
+            external_labels: &self.external_labels,
+            limits: self.limits,
+            excess: Excess::default(),
+            batch: Batch::default(),
+            requests,
+        };
         let (mut outcome, mut backlog_began) = (Outcome::default(), None);
         for (id, job) in jobs {
             let owner = if id.0 < 0 { Some(Owner::Writer(id)) } else { members.get(&id).map(Owner::Node) };
             match (owner, job) {
+                // The store counted the unsent samples when it forgot the node.
                 (None, _) if self.store.find(id, &|_| true).is_empty() => outcome.read.push((id, END)),
                 (None, _) => outcome.unknown.push(id),
                 (Some(owner), Job::Fresh(writes)) => {
@@ -91,7 +104,7 @@ impl Reader {
                 }
             }
         }
-        output.flush().map(|()| outcome)
+        output.flush().map(|()| Outcome { excess: output.excess, ..outcome })
     }
 
     fn fresh(
@@ -156,7 +169,10 @@ impl Output<'_> {
             labels.extend(seen(owner, spec));
             labels
                 .extend(external.iter().map(|(name, value)| (Cow::Borrowed(name.as_str()), value.as_str())));
-            self.batch.push(&mut labels, samples);
+            normalize(&mut labels);
+            if self.limits.is_none_or(|limits| limits.admits(&labels, samples.len(), &mut self.excess)) {
+                self.batch.push(&labels, samples);
+            }
             if self.batch.is_full() {
                 self.flush()?;
             }

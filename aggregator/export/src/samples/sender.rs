@@ -1,11 +1,14 @@
-//! Sends batches over one connection. A rejected batch is split until only the bad samples are left.
+//! Sends batches over one connection. A rejected batch is split until only the bad samples are left, unless the store
+//! has kept its valid part.
 
 use super::batch::Batch;
+use super::partial::PartialWrite;
+use super::rejected_series::{Groups, RejectedSeries};
 use crate::{Backoff, Client, Destination, HttpConfig, SendError, SendErrorKind, Stats, reason};
 use bytes::Bytes;
 use quorate_common::rng::SystemRng;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const HEADERS: [(&str, &str); 3] = [
     ("content-encoding", "snappy"),
@@ -24,6 +27,8 @@ pub(super) struct Sender {
     pub client: Client,
     stats: Arc<Stats>,
     rejections: u32,
+    /// Shared by all senders.
+    rejected: Arc<Mutex<RejectedSeries>>,
     /// Set if the store was unavailable for more than one attempt, so that it may have restarted behind a proxy.
     pub saw_outage: bool,
 }
@@ -33,11 +38,13 @@ impl Sender {
         destination: &Destination,
         http: &HttpConfig,
         stats: Arc<Stats>,
+        rejected: Arc<Mutex<RejectedSeries>>,
     ) -> Result<Sender, String> {
         Ok(Sender {
             client: Client::with_http(destination, http, &HEADERS)?,
             stats,
             rejections: 0,
+            rejected,
             saw_outage: false,
         })
     }
@@ -49,14 +56,33 @@ impl Sender {
 
     /// Succeeds once every sample is accepted or counted as dropped.
     pub(crate) async fn deliver(&mut self, batch: &Batch, body: Bytes) -> Result<(), SendError> {
-        if self.send(body, batch.len()).await? {
+        let groups = self.rejected().divide(batch);
+        let Some(Groups { accepted, due, held }) = groups else {
+            return self.deliver_splitting(batch, body).await;
+        };
+        for group in [&accepted, &due].into_iter().filter(|group| group.len() > 0) {
+            self.deliver_splitting(group, group.encode(&(0..group.len()))).await?;
+        }
+        if held.len() > 0 && !self.send(&held, 0..held.len()).await? {
+            self.check_empty_request().await?;
+            self.stats.dropped(reason::REJECTED, held.len() as u64);
+        }
+        Ok(())
+    }
+
+    /// VictoriaMetrics answers a wrong path with 400. If even an empty request fails, no sample is at fault.
+    async fn check_empty_request(&mut self) -> Result<(), SendError> {
+        self.post(EMPTY).await.inspect_err(|error| self.stats.failed(error))
+    }
+
+    async fn deliver_splitting(&mut self, batch: &Batch, body: Bytes) -> Result<(), SendError> {
+        if self.send_encoded(batch, 0..batch.len(), body).await? {
             return Ok(());
         }
-        // VictoriaMetrics answers a wrong path with 400. If even an empty request fails, no sample is at fault.
-        self.post(EMPTY).await.inspect_err(|error| self.stats.failed(error))?;
+        self.check_empty_request().await?;
         let mut parts = self.split(batch, 0..batch.len()).await?;
         while let Some(part) = parts.pop() {
-            if !part.is_empty() && !self.send(batch.encode(&part), part.len()).await? {
+            if !part.is_empty() && !self.send(batch, part.clone()).await? {
                 parts.extend(self.split(batch, part).await?);
             }
         }
@@ -70,10 +96,10 @@ impl Sender {
             return Ok(vec![middle..end, start..middle]);
         }
         if part.len() == 1 {
-            self.stats.dropped(reason::REJECTED, 1);
+            self.drop_rejected(batch, &part);
             return Ok(Vec::new());
         }
-        if self.send(batch.encode(&(start..start + 1)), 1).await? {
+        if self.send(batch, start..start + 1).await? {
             let middle = (start + 1).midpoint(end);
             return Ok(vec![middle..end, start + 1..middle]);
         }
@@ -81,27 +107,56 @@ impl Sender {
         // that needs samples in order rejects all before the first one that it accepts.
         let steps = (1..usize::BITS).map(|power| (1 << power) - 1).take_while(|step| *step < part.len() - 1);
         for at in steps.map(|step| start + step).chain([end - 1]) {
-            if self.send(batch.encode(&(at..at + 1)), 1).await? {
+            if self.send(batch, at..at + 1).await? {
                 self.stats.dropped(reason::REJECTED, 1);
                 return Ok(vec![at + 1..end, start + 1..at]);
             }
         }
-        self.stats.dropped(reason::REJECTED, part.len() as u64);
+        self.drop_rejected(batch, &part);
         Ok(Vec::new())
     }
 
-    /// Returns whether the store accepted the samples.
-    async fn send(&mut self, body: Bytes, samples: usize) -> Result<bool, SendError> {
+    fn drop_rejected(&self, batch: &Batch, part: &Range<usize>) {
+        self.stats.dropped(reason::REJECTED, part.len() as u64);
+        self.rejected().reject(batch, part);
+    }
+
+    fn rejected(&self) -> MutexGuard<'_, RejectedSeries> {
+        self.rejected.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn send(&mut self, batch: &Batch, part: Range<usize>) -> Result<bool, SendError> {
+        let body = batch.encode(&part);
+        self.send_encoded(batch, part, body).await
+    }
+
+    /// Returns whether the store has all of the samples that it will take.
+    async fn send_encoded(
+        &mut self,
+        batch: &Batch,
+        part: Range<usize>,
+        body: Bytes,
+    ) -> Result<bool, SendError> {
+        let samples = part.len() as u64;
         match self.post(body).await {
             Ok(()) => {
                 self.rejections = 0;
-                self.stats.sent(samples as u64);
+                self.stats.sent(samples);
+                self.rejected().accept(batch, &part);
                 Ok(true)
             }
             Err(error) if error.kind == SendErrorKind::Rejected => {
-                self.rejections = self.rejections.saturating_add(1);
                 self.stats.rejected(&error);
-                Ok(false)
+                let partial = PartialWrite::of(self.client.status(), &self.client.response_text());
+                match partial.map(|write| write.rejected.filter(|rejected| *rejected <= samples)) {
+                    None => self.rejections = self.rejections.saturating_add(1),
+                    Some(None) => self.stats.dropped(reason::PARTLY_REJECTED, samples),
+                    Some(Some(rejected)) => {
+                        self.stats.dropped(reason::REJECTED, rejected);
+                        self.stats.sent(samples - rejected);
+                    }
+                }
+                Ok(partial.is_some())
             }
             Err(error) => {
                 self.stats.failed(&error);

@@ -3,18 +3,19 @@
 //! The probe is an empty request on a connection of its own. While that connection stays open, the remote store has
 //! not restarted, so what it accepted `flush_delay` ago is durable. During an outage, probes spare reading the store.
 
+use super::limit_monitor::LimitMonitor;
 use super::progress::{Progress, Round};
 use super::reader::{Job, Outcome, Reader};
 use super::sender::Sender;
 use super::{Members, SampleExport};
-use crate::{Backoff, Destination, HttpConfig, SendError, SendErrorKind, Stats, reason};
+use crate::{Backoff, Client, Destination, HttpConfig, SendError, SendErrorKind, Stats, reason};
 use futures_util::future::try_join_all;
 use quorate_common::clock::Clock;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::{BootTime, WallTime};
 use quorate_common::rng::SystemRng;
 use quorate_tsdb::db::Db;
-use quorate_tsdb::feed::Feed;
+use quorate_tsdb::feed::{Feed, OwnerRanges};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,6 +41,7 @@ pub struct Exporter {
     reader: Reader,
     prober: Sender,
     senders: Vec<Sender>,
+    limits: LimitMonitor,
     progress: Progress,
     /// When the newest round began.
     taken_at: WallTime,
@@ -88,7 +90,8 @@ impl Exporter {
         stats: Arc<Stats>,
     ) -> Result<Exporter, String> {
         let Source { store, members } = source;
-        let sender = || Sender::new(destination, http, stats.clone());
+        let rejected = Arc::default();
+        let sender = || Sender::new(destination, http, stats.clone(), Arc::clone(&rejected));
         let (prober, senders) = (sender()?, (0..SENDERS).map(|_| sender()).collect::<Result<_, _>>()?);
         let history_ns =
             i64::try_from(destination.initial_backfill.duration().as_nanos()).unwrap_or(i64::MAX);
@@ -99,7 +102,8 @@ impl Exporter {
             destination: destination.clone(),
             stats,
             feed: feed.ok_or("the sample store cannot be exported")?,
-            reader: Reader { store, members, external_labels, clock },
+            reader: Reader { store, members, external_labels, clock, limits: None },
+            limits: LimitMonitor::new(Client::with_http(destination, http, &[])?),
             prober,
             senders,
             progress: Progress::default(),
@@ -150,6 +154,10 @@ impl Exporter {
             // The rewound samples are older, so they go first.
             fresh.clear();
         }
+        self.reader.limits = match self.prober.client.is_victoria_metrics() {
+            true => Some(self.limits.limits(self.reader.clock.now().boot).await),
+            false => None,
+        };
         let mut backlog: Vec<_> =
             self.progress.unsent().filter(|(owner, _)| !fresh.contains_key(owner)).collect();
         // Oldest first, since remote stores accept only so much disorder.
@@ -192,6 +200,7 @@ impl Exporter {
             || outcome.as_ref().is_err_and(|error| error.kind == SendErrorKind::Unavailable);
         if has_restarted {
             self.progress.rewind();
+            self.limits.invalidate();
         }
         match outcome {
             Err(error) if error.kind != SendErrorKind::Rejected => {
@@ -227,8 +236,10 @@ impl Exporter {
     }
 
     /// Records what was sent, and gives up on what stays unreadable.
-    fn settle(&mut self, Outcome { mut read, damaged, unknown }: Outcome) {
+    fn settle(&mut self, Outcome { mut read, damaged, unknown, excess }: Outcome) {
         let now = self.reader.clock.now().boot;
+        self.stats.dropped(reason::LABEL_LIMIT, excess.skipped);
+        self.limits.report(&excess, now);
         read.iter().for_each(|(owner, _)| _ = self.retried.remove(owner));
         let mut gives_up = |owner: NodeId| now.since(*self.retried.entry(owner).or_insert(now)) >= PATIENCE;
         for (owner, last) in damaged.into_iter().filter(|(owner, _)| gives_up(*owner)) {
@@ -238,20 +249,30 @@ impl Exporter {
             read.push((owner, last));
         }
         // Queries do not show these either.
-        for owner in unknown.into_iter().filter(|owner| gives_up(*owner)) {
-            tracing::warn!(
-                class = "failure",
-                owner = owner.0,
-                "export skipped the samples of a removed node"
-            );
+        let unknown: Vec<NodeId> = unknown.into_iter().filter(|owner| gives_up(*owner)).collect();
+        for owner in unknown {
+            let unsent = self.progress.unsent().find(|(other, _)| *other == owner);
+            let samples = unsent.map_or(0, |(_, ranges)| self.reader.store.count_samples(owner, ranges));
+            self.count_removed(samples);
             read.push((owner, WallTime(i64::MAX)));
         }
         self.progress.accept(&read, now);
     }
 
+    fn count_removed(&self, samples: u64) {
+        if samples > 0 {
+            tracing::warn!(class = "failure", samples, "export skipped the samples of a removed node");
+            self.stats.dropped(reason::NODE_REMOVED, samples);
+        }
+    }
+
     fn publish(&self) {
         self.publish_lag();
         self.stats.dropped(reason::RETENTION, self.feed.take_expired());
+        self.count_removed(self.feed.take_forgotten());
+        let mut unsent = OwnerRanges::default();
+        self.progress.unsent().for_each(|(owner, ranges)| unsent.add(owner, ranges));
+        self.feed.set_unsent(unsent);
         let watermarks = self.progress.watermarks();
         self.handle.0.watermarks.send_if_modified(|old| std::mem::replace(old, watermarks) != watermarks);
     }

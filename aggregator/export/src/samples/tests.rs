@@ -99,6 +99,15 @@ impl World {
         values.iter().filter(|(def, ..)| def.name.contains(part)).map(|(.., value)| value).sum()
     }
 
+    /// The dropped samples, by reason.
+    fn dropped(&self) -> Vec<(&'static str, f64)> {
+        let values = self.stats.values(self.clock.now().wall).into_iter();
+        values
+            .filter_map(|(_, labels, value)| Some((labels.get(1)?.1, value)))
+            .filter(|it| it.1 > 0.0)
+            .collect()
+    }
+
     async fn assert_all_arrive(&self) {
         in_time(self.export.drain()).await;
         assert_eq!(self.remote.state().points, self.written);
@@ -244,4 +253,67 @@ async fn unknown_node_delays_no_other_and_is_given_up() {
     world.remote.wait(1).await;
     world.advance(30);
     world.assert_all_arrive().await;
+    assert_eq!(world.dropped(), [("node_removed", 1.0)]);
+}
+
+#[tokio::test]
+async fn forgotten_node_counts_only_its_unsent_samples() {
+    let world = World::start().await;
+    world.put(NodeId(1), &[], 0, 1.0);
+    in_time(world.export.drain()).await;
+    world.remote.answer(|_| "429 X");
+    (1..=5).for_each(|second| world.put(NodeId(1), &[], second, 1.0));
+    world.remote.wait(2).await;
+    world.put(NodeId(1), &[], 6, 1.0);
+    world.store.forget(NodeId(1));
+    world.remote.answer(|_| "200 OK");
+    in_time(world.export.drain()).await;
+    assert_eq!((world.dropped(), world.metric("sent")), (vec![("node_removed", 6.0)], 1.0));
+}
+
+/// A tenth of the series.
+fn is_over_limit((labels, ..): &Point) -> bool {
+    labels.ends_with('7')
+}
+
+#[tokio::test]
+async fn store_that_keeps_the_valid_part_gets_nothing_twice() {
+    for (response, dropped) in [
+        (
+            "400 X\n\nper-user series limit of 90 exceeded (err-mimir-max-series-per-user)",
+            ("partly_rejected", 100.0),
+        ),
+        ("409 X\n\nstore locally for endpoint a: add 10 samples: too old sample", ("rejected", 10.0)),
+    ] {
+        let mut world = World::start().await;
+        world.remote.state().is_kept = Some(|point| !is_over_limit(point));
+        world.remote.answer(move |points| if points.iter().any(is_over_limit) { response } else { "200 OK" });
+        world.write(100, [0]);
+        world.written.retain(|point| !is_over_limit(point));
+        world.assert_all_arrive().await;
+        assert_eq!((world.remote.state().accepted, world.metric("failed")), (90, 1.0), "{response}");
+        assert_eq!(world.dropped(), [dropped]);
+    }
+}
+
+#[tokio::test]
+async fn series_that_stay_rejected_are_sent_apart_and_rejoin_once_accepted() {
+    let mut world = World::start().await;
+    let round = async |world: &mut World, second, is_bad: fn(&Point) -> bool| {
+        world.remote.answer(move |points| if points.iter().any(is_bad) { "400 X" } else { "200 OK" });
+        let before = (world.remote.state().accepted, world.metric("failed"));
+        world.write(100, [second]);
+        world.written.retain(|point| point.1 != (START_S + second) * 1_000 || !is_bad(point));
+        world.assert_all_arrive().await;
+        (world.remote.state().accepted - before.0, world.metric("failed") - before.1)
+    };
+    // The response does not show that this store keeps the valid part.
+    world.remote.state().is_kept = Some(|point| !is_over_limit(point));
+    assert!(round(&mut world, 0, is_over_limit).await.0 > 90);
+    assert_eq!(round(&mut world, 10, is_over_limit).await, (90, 19.0), "each is tried on its own");
+    assert_eq!(round(&mut world, 12, is_over_limit).await, (90, 1.0), "they are held");
+    assert_eq!(world.dropped(), [("rejected", 30.0)]);
+    world.remote.state().is_kept = None;
+    assert_eq!(round(&mut world, 20, |point| point.0.ends_with("n=7")).await.0, 99);
+    assert_eq!(round(&mut world, 22, |_| false).await, (100, 0.0));
 }

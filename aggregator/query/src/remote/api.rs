@@ -5,6 +5,7 @@
 //! responses.
 
 use super::selector_text::RemoteSelection;
+use super::store_labels::StoreLabels;
 use super::{Extent, SHARD_LABEL};
 use crate::scan::APART_MS;
 use crate::selector::Selector;
@@ -14,6 +15,7 @@ use quorate_promql::{Budget, Error, LabelSet, Need, Overrun, Sample, Selection, 
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 /// The length of the first slice.
 const SLICE_MS: i64 = 600_000;
@@ -23,6 +25,9 @@ const SLICE_MS_MIN: i64 = 1_000;
 const RESPONSE_BYTES: usize = 8 << 20;
 /// Stores treat the time 0 as unset, and refuse times beyond the year 2262.
 const TIMES_MS: (i64, i64) = (1_000, 9_000_000_000_000);
+/// How far before a read the store's own labels are looked for, and for how many times they are remembered.
+const STORE_LABELS_AGE_MS_MAX: i64 = 30 * 86_400_000;
+const STORE_LABELS_KEPT: usize = 256;
 const MESSAGE_CHARS_MAX: usize = 300;
 
 /// A request to the Prometheus HTTP API.
@@ -64,6 +69,8 @@ pub struct RemoteStore {
     transport: Box<dyn Transport>,
     external_labels: BTreeMap<String, String>,
     reads_recent: bool,
+    /// The labels that the store added, by the number of the slice; `None` if they are not looked for.
+    store_labels: Option<Mutex<BTreeMap<i64, StoreLabels>>>,
     succeeded: AtomicU64,
     failed: AtomicU64,
 }
@@ -112,7 +119,13 @@ impl RemoteStore {
         reads_recent: bool,
     ) -> RemoteStore {
         let (succeeded, failed) = Default::default();
-        RemoteStore { transport, external_labels, reads_recent, succeeded, failed }
+        RemoteStore { transport, external_labels, reads_recent, store_labels: None, succeeded, failed }
+    }
+
+    /// Removes the labels that the store adds to all exported series.
+    #[must_use]
+    pub fn hiding_store_labels(self) -> RemoteStore {
+        RemoteStore { store_labels: Some(Mutex::default()), ..self }
     }
 
     /// Whether it is also read for ranges that the local store has.
@@ -126,21 +139,58 @@ impl RemoteStore {
             .map(|(name, count)| (name, count.load(Ordering::Relaxed)))
     }
 
-    fn selection<'a>(&'a self, selection: Option<&'a Selection>, extent: Extent) -> RemoteSelection<'a> {
+    pub(super) fn selection<'a>(
+        &'a self,
+        selection: Option<&'a Selection>,
+        extent: Extent,
+    ) -> RemoteSelection<'a> {
         let own = RemoteSelection::new(selection, &self.external_labels);
         if extent == Extent::Configured && self.reads_recent { own.for_any(SHARD_LABEL) } else { own }
+    }
+
+    /// The labels that the store added at the end of a span, or else earlier in it.
+    pub(super) fn store_labels(
+        &self,
+        span_ms: (i64, i64),
+        budget: &Budget<'_>,
+    ) -> Result<StoreLabels, Error> {
+        let (Some(cache), Ok(reference)) = (&self.store_labels, Selector::parse(&StoreLabels::reference()))
+        else {
+            return Ok(StoreLabels::default());
+        };
+        let to_ms = span_ms.1.clamp(TIMES_MS.0, TIMES_MS.1);
+        let cache = || cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = cache().get(&(to_ms / SLICE_MS)) {
+            return Ok(known.clone());
+        }
+        let selection = self.selection(Some(reference.selection()), Extent::Missing);
+        let (text, length_ms) = (selection.texts().concat(), to_ms.saturating_sub(span_ms.0));
+        let recent = format!("{text}[{SLICE_MS}ms]");
+        let earlier = format!("last_over_time({text}[{}ms])", length_ms.min(STORE_LABELS_AGE_MS_MAX));
+        for query in [recent].into_iter().chain((length_ms > SLICE_MS).then_some(earlier)) {
+            let body = self.send(&["query"], vec![("query", query), ("time", seconds(to_ms))], budget)?;
+            let copies = self.parse::<Matrix<'_>>(&body)?.result;
+            if let Some(found) = StoreLabels::of(copies.iter().filter_map(|it| selection.accept(&it.metric)))
+            {
+                let mut cache = cache();
+                if cache.len() >= STORE_LABELS_KEPT {
+                    cache.clear();
+                }
+                cache.insert(to_ms / SLICE_MS, found.clone());
+                return Ok(found);
+            }
+        }
+        Ok(StoreLabels::default())
     }
 
     /// The needed samples up to `until_ms`, sorted by labels.
     pub(super) fn samples(
         &self,
-        selection: &Selection,
+        selection: &RemoteSelection<'_>,
         need: &Need<'_>,
         until_ms: i64,
-        extent: Extent,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        let selection = self.selection(Some(selection), extent);
         let (mut all, mut slice_ms) = (SamplesBySeries::new(), SLICE_MS);
         for text in selection.texts() {
             for (from_ms, to_ms) in need.stretches(APART_MS) {
@@ -159,7 +209,7 @@ impl RemoteStore {
                     let slice = (to_ms - length_ms + 1, to_ms);
                     let is_needed =
                         |at_ms, next_ms| (slice.0..=slice.1).contains(&at_ms) && need.has(at_ms, next_ms);
-                    add(self.parse(&body)?, &selection, is_needed, &mut all, budget)?;
+                    add(self.parse(&body)?, selection, is_needed, &mut all, budget)?;
                     let growth = (RESPONSE_BYTES / body.len().max(1)).clamp(1, 4);
                     slice_ms = slice_ms.max(length_ms * i64::try_from(growth).unwrap_or(1));
                     to_ms -= length_ms;
@@ -176,21 +226,14 @@ impl RemoteStore {
 
     pub(super) fn series(
         &self,
-        selectors: &[Selector],
+        selection: &RemoteSelection<'_>,
         span_ms: (i64, i64),
-        extent: Extent,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<LabelSet>, Error> {
-        let mut all = Vec::new();
-        for selector in selectors {
-            let selection = self.selection(Some(selector.selection()), extent);
-            let body =
-                self.send(&["series"], metadata_parameters(&selection, span_ms.0, span_ms.1), budget)?;
-            let found: Vec<BTreeMap<String, String>> = self.parse(&body)?;
-            budget.take(body.len())?;
-            all.extend(found.iter().filter_map(|labels| selection.accept(labels)));
-        }
-        Ok(all)
+        let body = self.send(&["series"], metadata_parameters(selection, span_ms.0, span_ms.1), budget)?;
+        let found: Vec<BTreeMap<String, String>> = self.parse(&body)?;
+        budget.take(body.len())?;
+        Ok(found.iter().filter_map(|labels| selection.accept(labels)).collect())
     }
 
     pub(super) fn labels(

@@ -1,6 +1,7 @@
 //! Writes selections in the syntax that Prometheus 2, Prometheus 3 and VictoriaMetrics share. Matchers that it cannot
 //! express are left out, so results must be filtered again.
 
+use super::store_labels::LabelFilter;
 use promql_parser::label::{MatchOp, Matcher};
 use quorate_common::model::label::is_legacy_name;
 use quorate_promql::labels::NAME;
@@ -17,6 +18,7 @@ pub(crate) struct RemoteSelection<'a> {
     added: Vec<(&'a str, &'a str)>,
     /// A label that only this shard's series have in the remote store, and that their local parts lack.
     own: Option<(&'a str, &'a str)>,
+    filter: LabelFilter,
 }
 
 impl<'a> RemoteSelection<'a> {
@@ -36,7 +38,13 @@ impl<'a> RemoteSelection<'a> {
             selection,
             added: external.filter(|(name, _)| !is_matched(name)).collect(),
             own: None,
+            filter: LabelFilter::default(),
         }
+    }
+
+    /// Also hides the labels that the store has added.
+    pub(super) fn with(self, filter: LabelFilter) -> RemoteSelection<'a> {
+        RemoteSelection { filter, ..self }
     }
 
     /// Matches every value of this external label, and hides only this shard's own.
@@ -82,7 +90,9 @@ impl<'a> RemoteSelection<'a> {
     pub(crate) fn accept(&self, labels: &BTreeMap<String, String>) -> Option<LabelSet> {
         let is_hidden = |name: &str, value: &str| self.is_added(name) || self.own == Some((name, value));
         let labels = LabelSet::new(labels.iter().filter(|(name, value)| !is_hidden(name, value)));
-        self.selection.is_none_or(|selection| selection.matches(&labels)).then_some(labels)
+        // A selector that needs one of the store's labels keeps them.
+        let mut candidates = self.filter.original(&labels).into_iter().chain([labels]);
+        candidates.find(|labels| self.selection.is_none_or(|selection| selection.matches(labels)))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Wiring for a sharded fleet: the placement, the links to other shards, their metric, and nodes that move.
 
+mod arrivals;
 mod moved_nodes;
 
 pub(crate) use moved_nodes::DepartedNodes;
@@ -114,6 +115,9 @@ pub(crate) fn start(
     let shards = Shards::start(parts, reads_fleet, &tls, &clock, shutdown)?;
     shutdown.spawn("moved nodes", release_nodes(services.clusters.clone(), connections, shutdown.clone()));
     let pool = services.alerts.board.alerts.transitions().database().read_pool().clone();
+    let arrivals =
+        arrivals::report(services.clusters.clone(), pool.clone(), writer.clone(), shutdown.clone());
+    shutdown.spawn("moving nodes", arrivals);
     shutdown.spawn(
         "moved outages",
         moved_nodes::adopt_outages(services.clusters.clone(), pool, shutdown.clone()),
@@ -129,7 +133,10 @@ pub(crate) fn start(
 }
 
 /// Reads the server certificate for each connection, because it is renewed while the aggregator runs.
-fn client_tls(paths: &StatePaths, authority: &Authority) -> Result<Arc<rustls::ClientConfig>, TlsError> {
+pub(crate) fn client_tls(
+    paths: &StatePaths,
+    authority: &Authority,
+) -> Result<Arc<rustls::ClientConfig>, TlsError> {
     let roots = tls::certificates_from_pem(authority.root_pem().as_bytes(), "ca")?;
     let own = Credential::load(&paths.server_chain, &paths.server_key)?;
     tls::client_config(&roots, Some(own)).map(Arc::new)

@@ -101,11 +101,10 @@ fn connect(config: &Config, http: &HttpConfig) -> Result<Option<RemoteStore>, Fa
     tracing::info!(url = destination.redacted_url(), "reading older samples from the remote store");
     let transport =
         Box::new(HttpTransport::with_http(&config.remote_read, http).map_err(Failure::Configuration)?);
-    Ok(Some(RemoteStore::new(
-        transport,
-        crate::app::ha::shards::external_labels(config),
-        config.remote_read.read_recent,
-    )))
+    let labels = crate::app::ha::shards::external_labels(config);
+    let store = RemoteStore::new(transport, labels, config.remote_read.read_recent);
+    // Without an export, the store has no series by which to tell its own labels from those of another installation.
+    Ok(Some(if config.export.samples.is_enabled() { store.hiding_store_labels() } else { store }))
 }
 
 /// Spawns a task that regularly writes the number of remote reads, if there is a remote store.

@@ -1,5 +1,6 @@
 // The current state that several pages show.
-import { api, type Data } from "./client";
+import { signal } from "@preact/signals";
+import { api, request, type Data } from "./client";
 import { useResource, type Resource } from "./resource";
 
 export type Cluster = Data<"/api/v1/clusters">[number];
@@ -15,11 +16,16 @@ export function useClusters(): Resource<Cluster[]> {
   });
 }
 
+/** What the list of services lacks: other shards, or a part of the history behind the uptimes. */
+export const serviceWarnings = signal<string[]>([]);
+
 export function useServices(): Resource<Service[]> {
-  return useResource("services", (signal) => api("get", "/api/v1/services", { signal }), {
-    topics: ["services"],
-    everyMs: 5000,
-  });
+  const load = async (signal: AbortSignal): Promise<Service[]> => {
+    const response = await request<{ data: Service[]; warnings?: string[] }>("get", "/api/v1/services", { signal });
+    serviceWarnings.value = response.warnings ?? [];
+    return response.data;
+  };
+  return useResource("services", load, { topics: ["services"], everyMs: 5000 });
 }
 
 /** Pending, firing and acknowledged alerts, the most urgent first. */

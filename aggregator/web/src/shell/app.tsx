@@ -6,7 +6,7 @@ import { messageOf, token } from "../api/client";
 import { connection, outage } from "../api/live";
 import { user } from "../api/session";
 import { Notice } from "../components/feedback";
-import { ShardBanner } from "../components/shards";
+import { OwnShardNotice, ShardBanner } from "../components/shards";
 import { formatTime } from "../format";
 import { route } from "../route";
 import { Header } from "./header";
@@ -36,6 +36,7 @@ function Dashboard(): JSX.Element {
       <Header onSkip={() => main.current?.focus()} />
       {isLost ? <OutageBanner /> : <ShardBanner />}
       <main ref={main} tabIndex={-1} class={isLost ? "outdated" : undefined}>
+        <OwnShardNotice path={route.value.path} />
         <CurrentPage key={path} />
       </main>
     </>

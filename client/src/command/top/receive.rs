@@ -89,6 +89,7 @@ impl State {
             Response::Series(result) => self.store_series(request, result),
             Response::Processes(list) => self.processes = Some(list.processes),
             Response::Services(list) if request.slot == Slot::Uptime => {
+                self.link.uptime_warning = list.warnings.into_iter().next();
                 self.uptimes = list.services.into_iter().map(|it| (it.name.clone(), it)).collect();
             }
             Response::Services(list) => self.set_services(list),
@@ -150,6 +151,8 @@ impl State {
         let now = status.timestamp.map_or(self.now.wall, |now| now.0);
         self.link.clock_offset = Some(now.0.saturating_sub(self.now.boot.0.cast_signed()));
         self.link.aggregator_started = status.started;
+        let others = status.shards.iter().filter(|shard| !shard.is_local);
+        self.link.other_shards = others.map(|shard| shard.name.clone()).collect();
         self.link.watched_since = self.link.watched_since.or(Some(self.clock()));
         if let Some(moment) = self.options.at.take() {
             self.go_to(moment);

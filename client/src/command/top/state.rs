@@ -157,6 +157,10 @@ pub(crate) struct Link {
     pub watched_since: Option<Stamp>,
     /// The shards that the aggregator cannot reach.
     pub unreachable_shards: Vec<String>,
+    /// All shards but the aggregator's own.
+    pub other_shards: Vec<String>,
+    /// Why the uptime lacks a part of the history.
+    pub uptime_warning: Option<String>,
 }
 
 /// The whole state.

@@ -6,6 +6,7 @@ tests:
       - {series: 'quorate_export_lag_seconds{signal="samples"}', values: '2 900 900 2x7'}
       - {series: 'quorate_export_dropped_total{signal="samples",reason="retention"}', values: '0 0 7x30'}
       - {series: 'quorate_export_dropped_total{signal="logs",reason="rejected"}', values: '0x32'}
+      - {series: 'quorate_export_dropped_total{signal="samples",reason="node_removed"}', values: '0 0 7x30'}
     alert_rule_test:
       - {eval_time: 7m, alertname: ExportLagging}
       - eval_time: 8m

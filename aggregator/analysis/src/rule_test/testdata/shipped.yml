@@ -330,6 +330,25 @@ tests:
           - exp_labels: {node: a, cause: overflow, severity: warning}
             exp_annotations: {summary: "Dropped 150 samples from a (cause: overflow)"}
 
+  # A move to another shard is no loss, but other losses of that node and later ones are.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_node_moving{node="a"}', values: '_x4 1 stale'}
+      - {series: 'quorate_samples_dropped_total{node="a",cause="earlier"}', values: '_x5 70x30 90x9'}
+      - {series: 'quorate_samples_dropped_total{node="a",cause="quota"}', values: '_x5 3x40'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: SamplesDropped
+        exp_alerts:
+          - exp_labels: {node: a, cause: quota, severity: warning}
+            exp_annotations: {summary: "Dropped 3 samples from a (cause: quota)"}
+      - {eval_time: 25m, alertname: SamplesDropped}
+      - eval_time: 40m
+        alertname: SamplesDropped
+        exp_alerts:
+          - exp_labels: {node: a, cause: earlier, severity: warning}
+            exp_annotations: {summary: "Dropped 21.43 samples from a (cause: earlier)"}
+
   # Clocks, the aggregator and applications, with healthy series beside the unhealthy ones.
   - interval: 1m
     input_series:

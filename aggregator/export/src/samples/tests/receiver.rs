@@ -1,4 +1,5 @@
-//! A remote write receiver on loopback. Like Prometheus, it stores nothing of a request that it refuses.
+//! A remote write receiver on loopback. Like Prometheus, it stores nothing of a request that it refuses, unless it is
+//! set to keep the valid part.
 
 use prost::Message;
 use std::collections::BTreeSet;
@@ -9,7 +10,7 @@ use tokio::sync::watch;
 
 /// Labels in wire order, the time in milliseconds, and the value's bits.
 pub(crate) type Point = (String, i64, u64);
-/// The status line and further headers for a request.
+/// The status line and further headers for a request, and its body after an empty line.
 type Policy = Box<dyn FnMut(&[Point]) -> &'static str + Send>;
 
 #[derive(Message)]
@@ -48,6 +49,8 @@ pub(crate) struct State {
     /// Including duplicates.
     pub accepted: usize,
     pub head: String,
+    /// Selects the samples that are stored although their request is refused.
+    pub is_kept: Option<fn(&Point) -> bool>,
     policy: Option<Policy>,
 }
 
@@ -111,10 +114,9 @@ impl Receiver {
             let mut body = vec![0; length.parse().unwrap()];
             stream.read_exact(&mut body).await.ok()?;
             let status = self.handle(head, &body);
-            stream
-                .write_all(format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n").as_bytes())
-                .await
-                .ok()?;
+            let (head, text) = status.split_once("\n\n").unwrap_or((status, ""));
+            let response = format!("HTTP/1.1 {head}\r\ncontent-length: {}\r\n\r\n{text}", text.len());
+            stream.write_all(response.as_bytes()).await.ok()?;
         }
     }
 
@@ -131,10 +133,9 @@ impl Receiver {
         }
         let mut state = self.state();
         let status = state.policy.as_mut().map_or("200 OK", |policy| policy(&points));
-        if status.starts_with('2') {
-            state.accepted += points.len();
-            state.points.extend(points);
-        }
+        points.retain(|point| status.starts_with('2') || state.is_kept.is_some_and(|is_kept| is_kept(point)));
+        state.accepted += points.len();
+        state.points.extend(points);
         state.head = head;
         self.requests.send_modify(|count| *count += 1);
         status

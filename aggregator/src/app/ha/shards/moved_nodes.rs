@@ -36,8 +36,8 @@ const IDS_MAX: usize = 1_000;
 
 /// A node's last frame on another shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct LastFrame {
-    at_ms: i64,
+pub(super) struct LastFrame {
+    pub at_ms: i64,
     interval_ms: i64,
     /// Until when that shard is known to have run.
     shard_ran_ms: i64,
@@ -65,7 +65,7 @@ impl DepartedNodes {
             Arc::new(DepartedNodes { auth_cache: AssertUnwindSafe(auth_cache), state: Mutex::default() });
         let (own, stop) = (departed.clone(), shutdown.clone());
         shutdown.spawn("departed nodes", async move {
-            let mut reader = Reader { pool, failures: 0 };
+            let mut reader = Reader::new(pool);
             while tokio::time::timeout(POLL_EVERY, stop.asked()).await.is_err() {
                 let wanted = std::mem::take(&mut own.state().wanted);
                 let frames = reader.last_frames(&wanted, &stop).await;
@@ -101,7 +101,7 @@ impl std::fmt::Debug for DepartedNodes {
 
 /// Gives the nodes that have only ever connected to another shard, and have stopped sending, their last frame there.
 pub(super) async fn adopt_outages(clusters: Clusters, pool: Pool, shutdown: Shutdown) {
-    let (mut reader, mut adoption) = (Reader { pool, failures: 0 }, Adoption::default());
+    let (mut reader, mut adoption) = (Reader::new(pool), Adoption::default());
     while tokio::time::timeout(POLL_EVERY, shutdown.asked()).await.is_err() {
         let snapshot = clusters.snapshots.borrow().clone();
         let unseen = snapshot.nodes.iter().filter(|node| node.never_connected());
@@ -173,15 +173,28 @@ impl LastFrame {
 }
 
 /// Reads from the other shards' schemas.
-struct Reader {
+pub(super) struct Reader {
     pool: Pool,
     /// Consecutive failed reads.
     failures: u32,
 }
 
 impl Reader {
+    pub(super) fn new(pool: Pool) -> Reader {
+        Reader { pool, failures: 0 }
+    }
+
+    /// Whether the last read failed.
+    pub(super) fn has_failed(&self) -> bool {
+        self.failures > 0
+    }
+
     /// The newest frame of each node on any other shard. After a failure there are none, and the caller retries.
-    async fn last_frames(&mut self, nodes: &[NodeId], shutdown: &Shutdown) -> HashMap<NodeId, LastFrame> {
+    pub(super) async fn last_frames(
+        &mut self,
+        nodes: &[NodeId],
+        shutdown: &Shutdown,
+    ) -> HashMap<NodeId, LastFrame> {
         let mut frames = HashMap::new();
         let read = async {
             for some in nodes.chunks(IDS_MAX) {

@@ -2,8 +2,8 @@
 import "./services.css";
 import type { JSX } from "preact";
 import { can } from "../../api/session";
-import { useServices, type Service } from "../../api/state";
-import { Empty, Loaded } from "../../components/feedback";
+import { serviceWarnings, useServices, type Service } from "../../api/state";
+import { Empty, Loaded, Notices } from "../../components/feedback";
 import { FilterInput } from "../../components/form";
 import { Page } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
@@ -39,6 +39,7 @@ export function ServiceList(): JSX.Element {
   );
   return (
     <Page title="Services" badge={counts} actions={controls}>
+      <Notices tone="warn" messages={serviceWarnings.value} />
       <Loaded from={services}>
         {(all) => (matching.length > 0 ? <Services services={matching} /> : <NoServices total={all.length} />)}
       </Loaded>

@@ -5,7 +5,7 @@ import { api } from "../../api/client";
 import { quote } from "../../api/promql";
 import { useResource } from "../../api/resource";
 import { can } from "../../api/session";
-import { Empty, Loaded, Notice } from "../../components/feedback";
+import { Empty, Loaded, Notice, Notices } from "../../components/feedback";
 import { Facts, LabelList, Page, Panel } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
 import { RelatedAlerts } from "../../components/related-alerts";
@@ -48,6 +48,7 @@ export function ServicePage({ name }: { name: string }): JSX.Element {
   );
   return (
     <Page title={name} badge={badge} actions={<RangePicker />}>
+      <Notices tone="warn" messages={service?.warnings ?? []} />
       <Loaded from={resource}>{(service) => <Content service={service} />}</Loaded>
     </Page>
   );

@@ -1,18 +1,21 @@
 // One service, and the queries for the series of its check.
-import { api, type Data } from "../../api/client";
+import { request, type Data } from "../../api/client";
 import { quote } from "../../api/promql";
 import { useResource, type Resource } from "../../api/resource";
 import { anyOf } from "../../api/vectors";
 
-export type ServiceDetail = Data<"/api/v1/services/{name}">;
+export type ServiceDetail = Data<"/api/v1/services/{name}"> & { warnings?: string[] };
 export type Result = ServiceDetail["results"][number];
 
 /** The location of checks that no agent runs. */
 export const AGGREGATOR = "aggregator";
 
 export function useService(name: string): Resource<ServiceDetail> {
-  const load = (signal: AbortSignal): Promise<ServiceDetail> =>
-    api("get", "/api/v1/services/{name}", { path: { name }, signal });
+  const load = async (signal: AbortSignal): Promise<ServiceDetail> => {
+    type Response = { data: ServiceDetail; warnings?: string[] };
+    const { data, warnings } = await request<Response>("get", "/api/v1/services/{name}", { path: { name }, signal });
+    return { ...data, warnings };
+  };
   return useResource(`service ${name}`, load, { topics: ["services"], everyMs: 3000 });
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     tabs(canvas, third, state);
 }
 
-/// One line each for the past, an unreachable aggregator and unreachable shards.
+/// One line each for the past, for an unreachable aggregator or shard, and for what the view lacks.
 pub(crate) fn banners(state: &State, theme: &Theme) -> Vec<Text> {
     let past = state.at.map(|at| {
         let stored = state.past.stored_at.filter(|stored| age(at, *stored).as_secs() > STORED_AGE_MAX_S);
@@ -68,7 +68,22 @@ pub(crate) fn banners(state: &State, theme: &Theme) -> Vec<Text> {
             Text::new()
                 .with(Style::Bad, format!("Shard Unreachable: {names}: clusters unknown, alerts incomplete"))
         });
-    outage.or(shards).into_iter().chain(past).collect()
+    let uptime =
+        state.link.uptime_warning.as_ref().filter(|_| state.view == View::Services && state.at.is_none());
+    let uptime = uptime.map(|warning| Text::new().with(Style::Warn, warning));
+    outage.or(shards).into_iter().chain(past).chain(omission(state)).chain(uptime).collect()
+}
+
+/// What the view does not show of the other shards.
+fn omission(state: &State) -> Option<Text> {
+    let subject = match state.view {
+        View::Dashboard | View::Cluster | View::Services if state.at.is_some() => "past states",
+        View::Dashboard | View::Services => "services",
+        View::Cluster => "usage figures",
+        View::Processes | View::Alerts | View::Logs => return None,
+    };
+    let names = Some(state.link.other_shards.join(", ")).filter(|names| !names.is_empty())?;
+    Some(Text::new().with(Style::Warn, format!("Not shown: {subject} of other shards ({names})")))
 }
 
 /// `available 3/3, margin 1`.

@@ -169,3 +169,13 @@ fn nothing_is_healthy_beside_its_own_alert() {
         assert!(!screen.to_lowercase().contains("healthy"), "{screen}");
     }
 }
+
+#[test]
+fn banners_say_what_the_services_view_lacks() {
+    let mut top = Top::new(1, "");
+    top.keys("4");
+    top.state.link.other_shards = vec!["east".into()];
+    let list = ServiceList { warnings: vec!["uptime lacks history".into()], ..ServiceList::default() };
+    top.answer(Slot::Uptime, Ok(Response::Services(list)));
+    top.assert_shows(SMALL, &["Not shown: services of other shards (east)", "uptime lacks history"]);
+}

@@ -1,0 +1,168 @@
+//! What every HTTP route does in a sharded fleet. A test compares the table with the OpenAPI document.
+
+use super::query::Language::{self, LogQl, PromQl};
+use http::Method;
+
+/// How a request becomes fleet-wide, or what it leaves out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Route {
+    List(List),
+    /// Answered by the shard that has the node or alert.
+    Lookup,
+    /// The same with this parameter. Without it, the result has only this shard's part of the subject.
+    LookupBy(&'static str, &'static str),
+    /// Answered by the shard whose data the parameter `query` selects.
+    Query(Language),
+    /// Answered by this shard, as a query that may select the data of any.
+    Index(Language),
+    /// The live tail of logs, which cannot be passed on.
+    Tail,
+    ReadSilences,
+    ChangeSilence,
+    /// Has only this shard's part of the subject.
+    OwnShard(&'static str),
+    /// The same for a body that is a stream or not JSON.
+    OwnShardStream(&'static str),
+    /// Leaves nothing out: shared state, a write, or facts about the responding aggregator.
+    Complete,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum List {
+    Clusters,
+    Nodes,
+    Fleet,
+    Alerts,
+    Gaps,
+    Targets,
+    /// Alertmanager's alerts or groups: a bare array.
+    Alertmanager,
+}
+
+/// Methods and a path as in the OpenAPI document. The first match counts.
+#[rustfmt::skip]
+const ROUTES: &[(Route, &[&str])] = &[
+    (Route::List(List::Clusters), &["GET /api/v1/clusters"]),
+    (Route::List(List::Nodes), &["GET /api/v1/nodes"]),
+    (Route::List(List::Fleet), &["GET /api/v1/fleet"]),
+    (Route::List(List::Alerts), &["GET /api/v1/alerts"]),
+    (Route::List(List::Gaps), &["GET /api/v1/gaps"]),
+    (Route::List(List::Targets), &["GET /api/v1/targets"]),
+    (Route::List(List::Alertmanager), &["GET /api/v2/alerts", "GET /api/v2/alerts/groups"]),
+    (Route::Query(PromQl), &["GET,POST /api/v1/query", "GET,POST /api/v1/query_range"]),
+    (Route::Query(LogQl), &[
+        "GET,POST /loki/api/v1/query", "GET,POST /loki/api/v1/query_range", "GET,POST /loki/api/v1/label",
+        "GET,POST /loki/api/v1/labels", "GET,POST /loki/api/v1/label/{name}/values",
+        "GET,POST /loki/api/v1/index/stats", "GET,POST /loki/api/v1/index/volume",
+        "GET,POST /loki/api/v1/index/volume_range", "GET,POST /loki/api/v1/detected_labels",
+        "GET,POST /loki/api/v1/detected_fields", "GET,POST /loki/api/v1/detected_field/{name}/values",
+    ]),
+    (Route::Index(PromQl), &["GET,POST /api/v1/series", "GET,POST /api/v1/labels", "GET /api/v1/label/{name}/values"]),
+    (Route::Index(LogQl), &["GET,POST /loki/api/v1/series"]),
+    (Route::Tail, &["GET /loki/api/v1/tail"]),
+    (Route::ReadSilences, &["GET /api/v2/silences", "GET /api/v2/silence/{id}"]),
+    (Route::ChangeSilence, &["POST /api/v2/silences", "DELETE /api/v2/silence/{id}"]),
+    (Route::OwnShard("alerts"), &["GET /api/v1/alerts/stats", "POST /api/v1/alerts/check", "POST /api/v1/rules/plan"]),
+    (Route::OwnShard("rule states"), &[
+        "GET /api/v1/rules", "GET /api/v1/alert-rules", "GET /api/v1/alert-rules/{rule_id}",
+    ]),
+    (Route::OwnShard("services"), &[
+        "GET /api/v1/services", "GET /api/v1/services/{name}", "GET /api/v1/services/{name}/outages",
+    ]),
+    (Route::OwnShard("deliveries"), &["GET /api/v1/receivers"]),
+    (Route::OwnShard("metrics"), &["GET /api/v1/metadata", "GET /api/v1/status/tsdb"]),
+    (Route::OwnShard("nodes"), &[
+        "GET /health", "GET /status", "GET /api/v1/system/overview", "GET /api/v1/system/health",
+        "GET /api/v1/dashboard/overview", "GET /api/v1/dashboard/metrics/summary", "POST /api/v1/metrics/collect",
+        "GET /api/v1/diagnostics/system-state", "GET /api/v1/diagnostics/performance-analysis",
+    ]),
+    (Route::OwnShardStream("metrics"), &["GET /metrics", "GET /federate"]),
+    (Route::OwnShardStream("updates"), &["GET /ws", "GET /api/v1/events"]),
+    (Route::LookupBy("hostname", "nodes"), &["GET /api/v1/metrics/system", "GET /api/v1/metrics/processes"]),
+    (Route::LookupBy("alert", "alerts"), &["GET /api/v1/explain"]),
+    (Route::Lookup, &[
+        "GET,PATCH /api/v1/alerts/{alert_id}", "POST /api/v1/alerts", "GET /api/v1/nodes/{node}",
+        "GET /api/v1/nodes/{node}/snapshot", "GET /api/v1/metrics/latest/{hostname}",
+    ]),
+    // The registry.
+    (Route::Complete, &[
+        "DELETE /api/v1/nodes/{node}", "PUT,DELETE /api/v1/nodes/{node}/maintenance", "POST /api/v1/alert-rules",
+        "PATCH,DELETE /api/v1/alert-rules/{rule_id}", "GET,POST /api/v1/checks", "PUT,DELETE /api/v1/checks/{name}",
+        "POST /api/v1/checks/{name}/token", "GET,POST /api/v1/tokens", "DELETE /api/v1/tokens/{id}",
+        "GET /api/v1/users", "DELETE /api/v1/users/{name}", "GET /api/v1/shards",
+    ]),
+    // Writes to this shard.
+    (Route::Complete, &[
+        "POST /api/v1/write", "POST /loki/api/v1/push", "POST /api/v2/alerts", "POST /heartbeat/{name}",
+        "POST /api/v1/receivers/{name}/test", "POST /-/reload", "GET,POST,DELETE /auth/session", "POST /auth/ticket",
+    ]),
+    // The responding aggregator, and what needs no data.
+    (Route::Complete, &[
+        "GET /", "GET /-/healthy", "GET /-/ready", "GET /ready", "GET /api/openapi.json",
+        "GET /api/v1/diagnostics/debug-trace", "GET /api/v1/alertmanagers", "GET /api/v1/status/buildinfo",
+        "GET /api/v1/status/config", "GET /api/v1/status/flags", "GET /api/v1/status/runtimeinfo",
+        "GET /api/v2/receivers", "GET /api/v2/status", "GET /loki/api/v1/status/buildinfo",
+        "GET,POST /api/v1/format_query", "GET,POST /api/v1/parse_query", "GET,POST /api/v1/query_exemplars",
+        "GET,POST /loki/api/v1/format_query",
+    ]),
+];
+
+impl Route {
+    /// `None` for the files of the web dashboard, and for what does not exist.
+    pub(super) fn of(method: &Method, path: &str) -> Option<Route> {
+        let path = path.strip_prefix("/prometheus").or(path.strip_prefix("/alertmanager")).unwrap_or(path);
+        let is_match = |row: &&str| {
+            let (methods, pattern) = row.split_once(' ').unwrap_or_default();
+            methods.split(',').any(|it| it == method.as_str()) && fits(pattern, path)
+        };
+        ROUTES.iter().find(|(_, rows)| rows.iter().any(is_match)).map(|(route, _)| *route)
+    }
+
+    /// Whether another shard's leader may pass it on.
+    pub(super) fn is_forwarded(self) -> bool {
+        matches!(self, Route::List(_) | Route::Lookup | Route::LookupBy(..) | Route::Query(_))
+    }
+}
+
+fn fits(pattern: &str, path: &str) -> bool {
+    // A rule's ID has slashes.
+    if let Some(prefix) = pattern.strip_suffix("{rule_id}") {
+        return path.starts_with(prefix);
+    }
+    let mut segments = path.split('/');
+    let is_next = |wanted: &str| segments.next().is_some_and(|it| it == wanted || wanted.starts_with('{'));
+    pattern.split('/').all(is_next) && segments.next().is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn every_route_has_one_row_that_no_other_hides() {
+        let mut rows = BTreeSet::new();
+        for (route, row) in ROUTES.iter().flat_map(|(route, rows)| rows.iter().map(move |row| (route, row))) {
+            let (methods, path) = row.split_once(' ').unwrap();
+            for method in methods.split(',') {
+                assert_eq!(Route::of(&method.parse().unwrap(), path), Some(*route), "{row}");
+                assert!(rows.insert((method.to_lowercase(), path.to_owned())), "{row}");
+            }
+        }
+        let document = crate::rest::openapi::whole().unwrap();
+        let served = document["paths"].as_object().unwrap().iter().flat_map(|(path, methods)| {
+            methods.as_object().unwrap().keys().map(move |method| (method.clone(), path.clone()))
+        });
+        let served: BTreeSet<_> = served.collect();
+        let different: Vec<_> = served.symmetric_difference(&rows).collect();
+        assert!(different.is_empty(), "say in `ROUTES` what these do in a sharded fleet: {different:?}");
+    }
+
+    #[test]
+    fn aliases_and_parameters_match() {
+        let of = |path| Route::of(&Method::GET, path);
+        assert_eq!(of("/prometheus/api/v1/targets"), Some(Route::List(List::Targets)));
+        assert_eq!(of("/api/v1/alert-rules/a/b"), Some(Route::OwnShard("rule states")));
+        assert_eq!([of("/api/v1/nodes/n1"), of("/api/v1/nodes/n1/other")], [Some(Route::Lookup), None]);
+    }
+}

@@ -1,0 +1,100 @@
+//! Results that cover only one shard, and streams that are passed on from another.
+
+use super::fleet::{Fleet, column};
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_proto::v1::{self, log_service_client::LogServiceClient};
+use quorate_tests::pair::until_leading;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// `db1` is on `east`, and `web1` and `web2` on `default`.
+pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
+    let main = &fleet.main.ports;
+    let nodes = |it: &Value| column(&it["data"]["activeTargets"], "/labels/node") == ["web1", "web2", "db1"];
+    fleet.until(main, "/api/v1/targets", nodes).await;
+    for path in [
+        "/api/v1/services",
+        "/api/v1/services/vacuum",
+        "/api/v1/alerts/stats",
+        "/api/v1/rules",
+        "/api/v1/metadata",
+        "/api/v1/metrics/system",
+        "/api/v1/explain?rule=NodeDown&node=web1",
+        "/api/v1/dashboard/overview",
+        "/prometheus/api/v1/labels",
+        "/api/v1/series?match[]=up",
+        "/loki/api/v1/labels",
+        "/loki/api/v1/index/stats?query=%7Bjob=%22a%22%7D",
+        "/health",
+        "/metrics",
+    ] {
+        let answer = fleet.http(main, &format!("GET {path}"), "").await;
+        assert_eq!(answer.header("quorate-omitted-shards"), Some("east"), "{path}: {}", answer.body);
+        let note = answer.header("quorate-shard-note").unwrap_or(&answer.body);
+        assert!(note.contains("of shard east") || note.contains("only shard default"), "{path}: {note}");
+    }
+    for path in ["/api/v1/metrics/system?hostname=db1", "/loki/api/v1/labels?query=%7Bnode=%22db1%22%7D"] {
+        let answer = fleet.http(main, &format!("GET {path}"), "").await;
+        assert_eq!((answer.status, answer.header("quorate-omitted-shards")), (200, None), "{path}");
+    }
+    let tail = fleet.http(main, "GET /loki/api/v1/tail?query=%7Bnode=%22db1%22%7D", "").await;
+    assert!(tail.status == 400 && tail.body.starts_with("shard east has these logs"), "{}", tail.body);
+
+    for (command, code, note) in [
+        ("services", 0, "lacks the services of shard east"),
+        ("services vacuum", 1, "lacks the services of shard east"),
+        ("rules", 0, "lacks the rule states of shard east"),
+        ("logs --streams", 0, "only shard default"),
+        ("query range up", 0, "only shard default"),
+    ] {
+        let text = fleet.until_cli(command, code).await;
+        assert_eq!(text.matches(note).count(), 1, "{command}: {text}");
+    }
+    let listed = fleet.main.run_client(&["services", "-o", "json"]).await.stdout;
+    let listed: Value = serde_json::from_str(&listed).unwrap();
+    assert_eq!(
+        listed["shard_warnings"],
+        json!(["the result lacks the services of shard east: ask its leader"])
+    );
+}
+
+#[tokio::test]
+async fn streams_that_no_user_reads_hold_up_no_other_call() {
+    let mut fleet = Fleet::start().await;
+    fleet.enrol("db1", "db").await;
+    let start_ns = SystemClock.now().wall.0 - 60_000_000_000;
+    // More than fits into the buffers between `east` and the user.
+    for push in 0..8 {
+        let line = |n: i64| json!([(start_ns + push * 100 + n).to_string(), "x".repeat(8_000)]);
+        let body =
+            json!({"streams": [{"stream": {"node": "db1"}, "values": Vec::from_iter((0..100).map(line))}]});
+        let answer = fleet.http(&fleet.east.1, "POST /loki/api/v1/push", &body.to_string()).await;
+        assert_eq!(answer.status, 204, "{}", answer.body);
+    }
+    let (query, main) = (r#"{node="db1"}"#.to_owned(), fleet.main.ports.clone());
+    let request = v1::QueryLogsRequest { query: query.clone(), limit: 800, ..Default::default() };
+    let mut stalled = Vec::new();
+    let mut user = LogServiceClient::new(until_leading(&fleet.main.admin(), &main.grpc).await);
+    for _ in 0..6 {
+        stalled.push(user.query_logs(request.clone()).await.unwrap());
+    }
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    fleet.until(&main, "/api/v1/nodes", |it| it["warnings"].is_null()).await;
+    let mut reader = LogServiceClient::new(fleet.main.channel.clone());
+    let (mut pages, mut lines) = (reader.query_logs(request).await.unwrap().into_inner(), 0);
+    while let Some(page) = pages.message().await.unwrap() {
+        lines += page.lines.len();
+    }
+    assert_eq!(lines, 800);
+    assert!(!fleet.main.aggregator.log().contains("no response within"));
+
+    // A tail does not just fall silent.
+    let request = v1::TailLogsRequest { query, limit: Some(0), ..Default::default() };
+    let mut tail = reader.tail_logs(request).await.unwrap().into_inner();
+    tail.message().await.unwrap();
+    fleet.east.0.freeze();
+    let failure = tail.message().await.unwrap_err();
+    assert!(failure.message().starts_with("shard east is unreachable"), "{failure}");
+    fleet.east.0.kill();
+    fleet.east.0.ended().await;
+}
