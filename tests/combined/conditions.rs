@@ -43,6 +43,7 @@ pub fn conditions(record: &Record) -> Vec<Condition> {
     all.extend(SERVICES.into_iter().flat_map(|service| of_service(record, service)));
     all.extend(of_quorum(record));
     all.extend(of_aggregator(record));
+    all.extend(of_database(record));
     let job = record.when(|kind| matches!(kind, Kind::JobFails(_)));
     // A push check waits 32 s before it alerts.
     all.push(Condition::required(&["ServiceDown"], JOB, job).within(32 + 3, 3));
@@ -141,6 +142,15 @@ fn of_aggregator(record: &Record) -> [Condition; 3] {
     .map(|condition| Condition { restart_s: 75, ..condition })
 }
 
+fn of_database(record: &Record) -> [Condition; 2] {
+    let (down, lag_s) = (record.when(|kind| matches!(kind, Kind::DatabaseDown { .. })), 2 * INTERVAL_S);
+    [
+        Condition::required(&["LeaseNotRenewed"], "", down).within(30 + lag_s, lag_s),
+        // The oracle requires no page without a leader, so it checks this one separately.
+        Condition::permitted(&["MonitoringStopped"], "", record.during(Kind::NoLeader)),
+    ]
+}
+
 impl Condition {
     fn required(alerts: &'static [Name], subject: Name, failing: Timeline) -> Condition {
         Condition { failing: failing.clone(), ..Condition::permitted(alerts, subject, failing) }
@@ -205,7 +215,7 @@ impl Record {
     }
 
     pub fn downtime(&self) -> Timeline {
-        self.when(|kind| matches!(kind, Kind::AggregatorDown { .. }))
+        self.when(Kind::is_downtime)
     }
 }
 

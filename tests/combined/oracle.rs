@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const FLAP_WINDOW_S: u32 = 300;
 /// Flap damping may take this much longer to report a new failure of an alert that stayed open.
 const REPEAT_S: u32 = 120;
+/// A standby reports a missing leader after this time.
+const NO_LEADER_S: u32 = 15;
 const UPTIME_POINTS_MAX: f64 = 1.0;
 /// The longest time for which the last stored status of a service counts.
 const LAST_STATUS_S: usize = 20;
@@ -65,6 +67,7 @@ pub fn check(record: &Record) -> Verdict {
             verdict.fail(at, text);
         }
     }
+    verdict.check_outages(record);
     SERVICES.into_iter().chain([JOB]).for_each(|service| verdict.check_uptime(record, service));
     NODES.into_iter().for_each(|node| verdict.check_membership(record, node));
     verdict
@@ -115,6 +118,18 @@ impl Verdict {
             let is_over = at + 1 == record.length_s || tracker.recovered_s > tracker.resolve_s(condition);
             for open in tracker.open.values().filter(|_| is_over) {
                 self.fail(at, format!("unresolved page: {} {}", open.label("alertname"), condition.subject));
+            }
+        }
+    }
+
+    fn check_outages(&mut self, record: &Record) {
+        for outage in record.events.iter().filter(|it| it.kind == Kind::NoLeader) {
+            let within = outage.during.start..outage.during.start + NO_LEADER_S + SLACK_S;
+            let is_report = |it: &Notification| it.label("alertname") == "MonitoringStopped" && it.is_page();
+            if outage.during.end >= within.end
+                && !record.notifications.iter().any(|it| is_report(it) && within.contains(&it.at))
+            {
+                self.fail(within.end, "missed page: MonitoringStopped".to_owned());
             }
         }
     }
@@ -297,12 +312,12 @@ fn team(record: &Record, node: Name, at: u32) -> Name {
 /// has once for each second that may count after it. Without an export, each host of a pair has only its own terms.
 fn observed(record: &Record) -> (Vec<usize>, Vec<usize>, Vec<usize>) {
     let down = record.downtime();
-    let failovers = record.events.iter().filter(|it| matches!(it.kind, Kind::AggregatorDown { .. }));
+    let failovers = record.events.iter().filter(|it| it.kind.is_downtime());
     let is_own = |at: usize| {
         !record.setup.is_pair || failovers.clone().filter(|it| it.during.start as usize > at).count() % 2 == 0
     };
     let is_observed = |at: usize| !down[at] && is_own(at);
-    let crashes = failovers.clone().filter(|it| it.kind == Kind::AggregatorDown { is_crash: true });
+    let crashes = failovers.clone().filter(|it| it.kind.is_crash());
     let crashes = crashes.map(|it| it.during.start as usize).filter(|at| is_observed(at - 1));
     let after_crash = crashes
         .flat_map(|crash| (crash..crash + LAST_STATUS_S).filter(|at| !is_observed(*at)).map(move |_| crash));

@@ -1,6 +1,7 @@
 //! The driver for real time: the three programs on loopback, with PostgreSQL for a pair. The operator uses the CLI.
 
 mod aggregators;
+mod database;
 mod disk;
 mod node;
 mod service;
@@ -167,6 +168,17 @@ impl Driver for Deployment {
             Kind::JobFails(report) => self.report_job(is_on.then_some(report)).await?,
             Kind::AggregatorDown { is_crash } if is_on => self.aggregators.stop_leader(is_crash).await,
             Kind::AggregatorDown { .. } => self.aggregators.recover().await,
+            Kind::LeaderCutOff => self.aggregators.cut_off_leader(is_on).await,
+            Kind::NoLeader if is_on => {
+                self.aggregators.database().stop();
+                self.aggregators.stop_leader(true).await;
+            }
+            Kind::NoLeader => {
+                self.aggregators.database().resume(false);
+                self.aggregators.recover().await;
+            }
+            Kind::DatabaseDown { .. } if is_on => self.aggregators.database().stop(),
+            Kind::DatabaseDown { is_promotion } => self.aggregators.database().resume(is_promotion),
             Kind::Silence(label, value) => self.silence(format!("{label}={value}"), is_on).await?,
             Kind::Maintenance(name) => {
                 let state = if is_on { "on" } else { "off" };

@@ -95,16 +95,17 @@ pub async fn run(scenario: Scenario, driver: &mut impl Driver, receiver: &Sink) 
     record
 }
 
-/// Whether a user or job would have to wait: the API needs a running aggregator, and changes need its disk.
+/// Whether a user or job would have to wait: the API needs a running aggregator, and changes need its database.
 fn is_blocked(injection: &Injection, all: &[Injection], now: u32) -> bool {
     let active = || all.iter().filter(|it| it.began.is_some() && !it.is_over).map(|it| it.planned.kind);
-    let is_down = active().any(|kind| matches!(kind, Kind::AggregatorDown { .. }));
+    let is_down = active().any(|kind| kind.is_downtime() || kind.needs_postgres());
     match injection.planned.kind {
         Kind::NodeDead(node) => all.iter().any(|it| it.planned.kind == Kind::Replace(node) && it.is_due(now)),
         // An aggregator does not start with an invalid file.
-        Kind::AggregatorDown { .. } => {
+        kind if kind.is_downtime() => {
             injection.began.is_none() && (is_down || active().any(|kind| kind == Kind::BadReload))
         }
+        Kind::DatabaseDown { .. } => injection.began.is_none() && is_down,
         Kind::JobFails(_) | Kind::BadReload | Kind::Acknowledge(_) => is_down,
         Kind::Silence(..)
         | Kind::Maintenance(_)
@@ -117,8 +118,14 @@ fn is_blocked(injection: &Injection, all: &[Injection], now: u32) -> bool {
 
 impl Injection {
     fn is_due(&self, now: u32) -> bool {
-        !self.is_over
-            && now >= if self.began.is_some() { self.planned.during.end } else { self.planned.during.start }
+        let Event { kind, during } = &self.planned;
+        let at = match self.began {
+            None => during.start,
+            // These wait for each other, and need their whole length to have an effect.
+            Some(began) if kind.needs_postgres() => began + during.len() as u32,
+            Some(_) => during.end,
+        };
+        !self.is_over && now >= at
     }
 
     async fn step(&mut self, driver: &mut impl Driver, record: &mut Record) {

@@ -56,6 +56,14 @@ pub enum Kind {
     AggregatorDown {
         is_crash: bool,
     },
+    /// The leader of a pair loses its path to the database, and the standby takes over.
+    LeaderCutOff,
+    /// The database stops and the leader crashes. The standby takes over once the database is back.
+    NoLeader,
+    /// The database stops under a running leader. It restarts, or its synchronous replica is promoted.
+    DatabaseDown {
+        is_promotion: bool,
+    },
     /// A label and its value.
     Silence(Name, Name),
     Maintenance(Name),
@@ -111,6 +119,21 @@ impl Setup {
 }
 
 impl Kind {
+    /// Whether a leader's run ends, and there is none for a while.
+    pub fn is_downtime(self) -> bool {
+        matches!(self, Kind::AggregatorDown { .. }) || self.is_crash()
+    }
+
+    /// Whether a leader's run ends without its last writes.
+    pub fn is_crash(self) -> bool {
+        matches!(self, Kind::AggregatorDown { is_crash: true } | Kind::LeaderCutOff | Kind::NoLeader)
+    }
+
+    /// Whether it is a fault of PostgreSQL, or of the path to it.
+    pub fn needs_postgres(self) -> bool {
+        matches!(self, Kind::LeaderCutOff | Kind::NoLeader | Kind::DatabaseDown { .. })
+    }
+
     /// Whether it happens once, rather than beginning and ending.
     pub fn is_instant(self) -> bool {
         matches!(self, Kind::Acknowledge(_) | Kind::EditCheck(_) | Kind::EditNode(_) | Kind::Replace(_))
@@ -156,6 +179,17 @@ impl Generator {
         self.services();
         self.mutes(nodes);
         self.operations(nodes);
+        if self.setup.is_pair {
+            self.database();
+        }
+    }
+
+    fn database(&mut self) {
+        self.add(Kind::LeaderCutOff, 20..120, 6..8);
+        // There is one replica to promote.
+        self.add(Kind::DatabaseDown { is_promotion: self.round_start_s == 0 }, 130..220, 90..110);
+        self.add(Kind::NoLeader, 340..420, 35..50);
+        self.add(Kind::DatabaseDown { is_promotion: false }, 480..600, 5..40);
     }
 
     /// Two short failures, and then one that lasts. In four of five runs, the short ones are acknowledged.

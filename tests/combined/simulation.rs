@@ -40,7 +40,8 @@ const EPOCH_MS: u64 = 1_800_000_000_000;
 async fn failures_are_paged_and_resolved_and_uptime_is_true() {
     let mut records = Vec::new();
     for seed in crate::seeds(quorate_common::seeds::count(3, 48)) {
-        let (scenario, dir) = (Scenario::new(seed, ROUND_S), tempfile::tempdir().unwrap());
+        let (mut scenario, dir) = (Scenario::new(seed, ROUND_S), tempfile::tempdir().unwrap());
+        scenario.events.retain(|it| !it.kind.needs_postgres());
         let receiver = Sink::web(None, always(Turn::status(200))).await;
         let mut simulation = Simulation::start(dir.path(), scenario.setup, &receiver).await;
         records.push(run(scenario, &mut simulation, &receiver).await);

@@ -9,6 +9,7 @@ const EDGES: &[&str] = &[
     "agent/src/send.rs",
     "agent/src/requests.rs",
     "agent/src/backfill.rs",
+    "agent/src/logs/call.rs",
     "agent/src/logs/ship.rs",
     "agent/src/send/",
     "agent/src/enrol.rs",

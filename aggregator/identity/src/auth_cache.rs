@@ -28,6 +28,8 @@ pub struct AuthCache {
     pub(super) placement: Option<Arc<Placement>>,
     /// Other shards' nodes, by name.
     pub(super) foreign: Vec<Member>,
+    /// Whether other aggregators may share the registry.
+    pub(super) is_shared: bool,
 }
 
 /// What the registry knows of one name.
@@ -208,7 +210,7 @@ impl AuthCache {
             return Err(Denied::Identity(PeerError));
         }
         // Aggregators have no row: each holds the CA's key, and could certify itself as anyone.
-        if identity.role == Role::Aggregator {
+        if identity.role == Role::Aggregator && (self.is_shared || self.placement.is_some()) {
             let principal = Principal { role: identity.role, name: identity.name.clone(), node: None };
             return Ok(Admitted { principal, is_first: false });
         }

@@ -241,8 +241,9 @@ impl Registry {
         let nodes = rows.iter().map(|row| (row.member.name.as_str().into(), row.entry())).collect();
         let members: Vec<Member> = rows.into_iter().map(|row| row.member).collect();
         let people = self.people().await?;
-        let auth_cache =
+        let mut auth_cache =
             AuthCache::new(&self.trust_domain, members, nodes, people).with_grants(self.grants().await?);
+        auth_cache.is_shared = self.pool.postgres().is_some();
         self.auth_cache.send_replace(Arc::new(auth_cache.with_placement(self.placement.clone())));
         self.auth_revision.store(revision, Ordering::SeqCst);
         *published = covered;

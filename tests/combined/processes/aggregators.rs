@@ -1,9 +1,9 @@
 //! One aggregator on SQLite, or a pair on PostgreSQL, and the CLI that knows their addresses.
 
+use super::database::{Database, Links};
 use super::disk::Disk;
 use crate::scenario::Setup;
 use quorate_common::atomic_file;
-use quorate_db::testing::TestServer;
 use quorate_tests::Programs;
 use quorate_tests::cluster::Ports;
 use quorate_tests::credentials::Files;
@@ -11,6 +11,7 @@ use quorate_tests::launch::{listen, reserve};
 use quorate_tests::pair::until_leading;
 use quorate_tests::process::Process;
 use quorate_tests::sink::Sink;
+use quorate_tests::wait::{eventually, require};
 use rustix::process::Signal;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -26,7 +27,7 @@ pub struct Aggregators {
     programs: Programs,
     admin: Files,
     dir: PathBuf,
-    _database: Option<TestServer>,
+    database: Option<Database>,
     /// Where the aggregator probes the hosts of dead nodes.
     _probe_port: TcpSocket,
 }
@@ -37,24 +38,27 @@ struct Host {
     dir: PathBuf,
     /// For gRPC and enrolment.
     ports: [TcpSocket; 2],
+    links: Option<Links>,
 }
 
 impl Aggregators {
     pub async fn start(dir: &Path, setup: Setup, receiver: &Sink, programs: &Programs) -> Aggregators {
         let names = if setup.is_pair { &["a", "b"][..] } else { &["a"] };
         let mut hosts: Vec<Host> = names.iter().map(|name| Host::new(&dir.join(name))).collect();
-        let (database, probe_port) = (setup.is_pair.then(TestServer::start), reserve(LOOPBACK));
+        let (database, probe_port) = (setup.is_pair.then(Database::start), reserve(LOOPBACK));
         let [grpc, enrol] =
             [0, 1].map(|port| hosts.iter().map(|host| host.address(port)).collect::<Vec<_>>());
         let port = probe_port.local_addr().unwrap().port();
-        let mut more =
-            format!("advertise = {{ grpc = {grpc:?}, enrol = {enrol:?} }}\nevaluate.probe_port = {port}\n");
-        if let Some(database) = &database {
-            let file = dir.join("database-url");
-            atomic_file::create(&file, database.url().as_bytes(), atomic_file::PRIVATE).unwrap();
-            more += &format!("database.url_file = {file:?}\n");
-        }
-        for host in &hosts {
+        for host in &mut hosts {
+            let mut more = format!(
+                "advertise = {{ grpc = {grpc:?}, enrol = {enrol:?} }}\nevaluate.probe_port = {port}\n"
+            );
+            if let Some(database) = &database {
+                let (file, url) =
+                    (host.dir.join("database-url"), host.links.insert(database.links().await).url());
+                atomic_file::create(&file, url.as_bytes(), atomic_file::PRIVATE).unwrap();
+                more += &format!("database.url_file = {file:?}\n");
+            }
             crate::configuration::write(&host.dir, setup, receiver, &programs.aggregator, &more).await;
         }
         hosts[0].run(programs, &format!("init --no-token --name a --address {LOOPBACK}")).await;
@@ -68,7 +72,7 @@ impl Aggregators {
             standby.start(programs).await;
         }
         let (programs, dir) = (programs.clone(), dir.into());
-        Aggregators { hosts, programs, admin, dir, _database: database, _probe_port: probe_port }
+        Aggregators { hosts, programs, admin, dir, database, _probe_port: probe_port }
     }
 
     /// Runs a command of the CLI as the admin, and returns its output.
@@ -108,6 +112,23 @@ impl Aggregators {
         self.channel().await;
     }
 
+    pub fn database(&mut self) -> &mut Database {
+        self.database.as_mut().unwrap()
+    }
+
+    /// Cuts the leader's path to the database, or restores it once the former leader has stopped serving.
+    pub async fn cut_off_leader(&mut self, is_cut: bool) {
+        if is_cut {
+            self.hosts.rotate_left(1);
+        } else {
+            self.channel().await;
+            let former = self.hosts[1].address(0);
+            let is_closed = async || require(self.admin.open(&former).await.is_err(), |is_closed| *is_closed);
+            eventually("the former leader to step down", is_closed).await;
+        }
+        self.hosts[1].links.as_ref().unwrap().set_cut(is_cut);
+    }
+
     /// Adds a misspelt key to the leader's file, or removes it, and sends SIGHUP.
     pub fn reload(&self, is_invalid: bool) {
         let file = self.hosts[0].dir.join("aggregator.toml");
@@ -133,6 +154,7 @@ impl Host {
             disk: Disk::new(&dir.join("aggregator")),
             dir: dir.into(),
             ports: [LOOPBACK; 2].map(reserve),
+            links: None,
         }
     }
 

@@ -56,7 +56,7 @@ fn notifies_once_for_each_outage_and_resolves_in_its_thread() {
 
 #[test]
 fn goes_to_every_receiver_if_no_route_matches() {
-    let mut rig = Rig::new(&format!("{ROUTE}matchers = ['team=db']"));
+    let mut rig = Rig::new(&format!("{ROUTE}match = ['team=db']"));
     assert_eq!(rig.run(&missing(), 1), ["firing a -", "firing b -", "firing c -", "firing d -"]);
 }
 

@@ -3,6 +3,7 @@
 
 use super::peers::Peers;
 use super::renewal::LeaseState;
+use quorate_api::shard::PeerLease;
 use quorate_common::model::node::NodeId;
 use quorate_identity::auth_cache::AuthCache;
 use std::collections::BTreeSet;
@@ -44,9 +45,8 @@ impl SuccessorWatch {
     async fn named_by_peer(&self) {
         let names: Vec<String> = self.state.borrow().ready_names().cloned().collect();
         // A lower term with a valid lease belongs to a restored database.
-        let is_successor = |lease: &quorate_proto::v1::Lease| {
-            lease.term > self.term || lease.is_held && lease.term != self.term
-        };
+        let is_successor =
+            |lease: &PeerLease| lease.term > self.term || lease.is_held && lease.term != self.term;
         while self.peers.find_leader(&names, is_successor).await.is_none() {
             sleep(ASK_EVERY).await;
         }

@@ -12,7 +12,6 @@ use quorate_api::shard::TlsSource;
 use quorate_common::config::Loaded;
 use quorate_common::error::chain;
 use quorate_common::program::Failure;
-use quorate_common::tls::{self, Credential};
 use quorate_identity::init::StatePaths;
 use quorate_notify::standby::SettingsSource;
 use quorate_promql::LabelSet;
@@ -59,10 +58,6 @@ fn client_tls(config: &Config) -> TlsSource {
     Arc::new(move || {
         let authority =
             quorate_identity::ca::Authority::load(&paths.authority).map_err(|error| chain(&error))?;
-        let build = || {
-            let roots = tls::certificates_from_pem(authority.root_pem().as_bytes(), "ca")?;
-            tls::client_config(&roots, Some(Credential::load(&paths.server_chain, &paths.server_key)?))
-        };
-        build().map(Arc::new).map_err(|error| chain(&error))
+        shards::client_tls(&paths, &authority).map_err(|error| chain(&error))
     })
 }
