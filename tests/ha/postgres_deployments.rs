@@ -40,8 +40,11 @@ async fn a_pair_follows_a_promotion_with_its_alerts_and_silences() {
     agent.kill();
     client(&cluster, "silence add node=n8 --for 1h --comment before").await;
     sink.until(|received| received.iter().any(|page| nodes_down(page) == ["n1"])).await;
-    until_sql(&replica, "SELECT count(*) = 1 FROM quorate_shard_default.alerts WHERE rule = 'NodeDown'")
-        .await;
+    until_sql(
+        &replica,
+        "SELECT count(*) = 1 FROM quorate_shard_default.alerts WHERE rule = 'cluster/NodeDown'",
+    )
+    .await;
 
     primary.stop();
     replica.promote();

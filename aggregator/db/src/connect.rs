@@ -15,9 +15,11 @@ mod login;
 mod parameters;
 mod password_file;
 mod pooler;
+mod recent;
 mod relay;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod tls;
 mod transport;
 
@@ -27,19 +29,18 @@ pub(crate) use error::ConnectError;
 use backend::Backend;
 use error::Failure;
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::model::time::BootTime;
 use quorate_common::net::dial;
 use quorate_common::net::resolve::Resolver;
+use recent::Recent;
 use sqlx::PgConnection;
 use std::sync::Arc;
 use std::time::Duration;
+use timeline::Timeline;
 use tokio::sync::{Mutex, watch};
 use transport::{Address, Endpoint};
 
 /// How long a name server may delay a connection to a name that has resolved before.
-const DNS_PATIENCE: Duration = Duration::from_millis(250);
-/// Longer than the interval between a leader's attempts to renew the lease.
-const STALL_MEMORY: Duration = Duration::from_secs(10);
+const DNS_STALE_AFTER: Duration = Duration::from_millis(250);
 /// A standby's transactions are read-only too.
 const IDENTIFY: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only'), pg_backend_pid(), \
                         extract(epoch FROM pg_postmaster_start_time())";
@@ -50,17 +51,19 @@ pub(crate) struct Connector {
     resolver: Resolver,
     /// Where the last connection went. Connections to any other server are closed.
     primary: watch::Sender<Option<Primary>>,
-    /// When a commit was last found waiting for a synchronous standby.
-    stalled_at: watch::Sender<Option<BootTime>>,
+    recent: watch::Sender<Recent>,
     /// Limits the connections that end abandoned statements to one.
     cleanup: Mutex<()>,
 }
 
 /// How a session is set up.
+#[derive(Clone)]
 pub(crate) struct Setup {
     pub(crate) application_name: String,
     /// Neither names nor values contain quotes.
     pub(crate) settings: Vec<(&'static str, String)>,
+    /// Whether a read-only primary will do if no server accepts writes.
+    pub(crate) may_be_read_only: bool,
 }
 
 #[derive(Clone)]
@@ -68,21 +71,59 @@ struct Primary {
     endpoint: Endpoint,
     /// When the server started, which identifies it behind several addresses or poolers.
     started: String,
+    timeline: Option<Timeline>,
 }
 
 impl Connector {
     pub(crate) fn new(config: Config, resolver: &Resolver) -> Arc<Connector> {
         Arc::new(Connector {
             config,
-            resolver: resolver.with_stale_after(DNS_PATIENCE),
+            resolver: resolver.with_stale_after(DNS_STALE_AFTER),
             primary: watch::Sender::new(None),
-            stalled_at: watch::Sender::new(None),
+            recent: watch::Sender::default(),
             cleanup: Mutex::new(()),
         })
     }
 
-    /// Connects to a server that accepts writes.
+    /// Connects to the primary.
     pub(crate) async fn connect(self: &Arc<Self>, setup: Setup) -> Result<PgConnection, ConnectError> {
+        let found = match self.try_hosts(Setup { may_be_read_only: false, ..setup.clone() }).await {
+            Err(error) if setup.may_be_read_only && error.has_read_only() => self.try_hosts(setup).await,
+            found => found,
+        };
+        // A finished attempt reports its own failures.
+        self.recent.send_modify(|recent| recent.refusals.clear());
+        let (backend, primary) = found?;
+        let before = self.primary.send_replace(Some(primary.clone()));
+        let server = self.config.describe(&primary.endpoint);
+        if before.is_some_and(|it| it.started != primary.started && it.endpoint != primary.endpoint) {
+            tracing::info!(class = "action", server, "connected to another PostgreSQL primary");
+        }
+        let connection = Box::pin(relay::start(self.clone(), backend, primary)).await;
+        connection.map_err(|error| ConnectError::new(server, Failure::Relay(error)))
+    }
+
+    /// Whether commits have recently waited for a synchronous standby until they were abandoned.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.recent.borrow().is_stalled(SystemClock.now().boot)
+    }
+
+    pub(crate) fn explain(&self, reason: String) -> String {
+        self.recent.borrow().explain(reason, SystemClock.now().boot)
+    }
+
+    fn record_stall(&self) {
+        if !self.is_stalled() {
+            tracing::warn!(
+                class = "failure",
+                "abandoned a commit in PostgreSQL: {}",
+                crate::replication::STALLED
+            );
+        }
+        self.recent.send_modify(|recent| recent.stalled_at = Some(SystemClock.now().boot));
+    }
+
+    async fn try_hosts(self: &Arc<Self>, setup: Setup) -> Result<(Backend, Primary), ConnectError> {
         let last = self.primary.borrow().as_ref().map(|primary| primary.endpoint.clone());
         let mut hosts: Vec<_> = (0..self.config.hosts.len()).collect();
         hosts.sort_by_key(|host| last.as_ref().is_none_or(|last| last.host != *host));
@@ -94,30 +135,7 @@ impl Connector {
         let setup = Arc::new(setup);
         let attempts: Vec<_> =
             hosts.into_iter().map(|host| self.clone().try_host(host, last.clone(), setup.clone())).collect();
-        let (backend, primary) = dial::race(attempts).await.map_err(ConnectError::join)?;
-        let before = self.primary.send_replace(Some(primary.clone()));
-        let server = self.config.describe(&primary.endpoint);
-        if before.is_some_and(|it| it.started != primary.started && it.endpoint != primary.endpoint) {
-            tracing::info!(class = "action", server, "connected to another PostgreSQL primary");
-        }
-        let connection = Box::pin(relay::start(self.clone(), backend, primary)).await;
-        connection.map_err(|error| ConnectError::new(server, Failure::Relay(error)))
-    }
-
-    /// Whether commits have recently waited for a synchronous standby until they were given up.
-    pub(crate) fn is_stalled(&self) -> bool {
-        self.stalled_at.borrow().is_some_and(|at| SystemClock.now().boot.since(at) < STALL_MEMORY)
-    }
-
-    fn record_stall(&self) {
-        if !self.is_stalled() {
-            tracing::warn!(
-                class = "failure",
-                "gave up on a commit in PostgreSQL: {}",
-                crate::replication::STALLED
-            );
-        }
-        self.stalled_at.send_replace(Some(SystemClock.now().boot));
+        dial::race(attempts).await.map_err(ConnectError::join)
     }
 
     async fn addresses(&self, host: usize) -> Result<Vec<Address>, Failure> {
@@ -151,34 +169,51 @@ impl Connector {
         setup: Arc<Setup>,
     ) -> Result<(Backend, Primary), ConnectError> {
         let limit = self.config.timeout;
-        let opened = tokio::time::timeout(limit, Box::pin(open(&self.config, &endpoint, &setup))).await;
-        match opened.unwrap_or(Err(Failure::Timeout(limit))) {
-            Ok((backend, started)) => Ok((backend, Primary { endpoint, started })),
-            Err(failure) => Err(ConnectError::new(self.config.describe(&endpoint), failure)),
-        }
+        let opened = tokio::time::timeout(limit, Box::pin(self.open(&endpoint, &setup))).await;
+        opened.unwrap_or(Err(Failure::Timeout(limit))).map_err(|failure| {
+            let server = self.config.describe(&endpoint);
+            // The caller's deadline may pass while another address is still silent.
+            if let Some(refusal) = failure.refusal() {
+                let entry = (SystemClock.now().boot, refusal);
+                self.recent.send_modify(|recent| drop(recent.refusals.insert(server.clone(), entry)));
+            }
+            ConnectError::new(server, failure)
+        })
     }
-}
 
-/// Returns a session that is ready for use, and when its server started.
-async fn open(config: &Config, endpoint: &Endpoint, setup: &Setup) -> Result<(Backend, String), Failure> {
-    let mut backend = login::connect(config, endpoint, &setup.application_name).await?;
-    let [in_recovery, read_only, pid, started] = backend.query(IDENTIFY).await?;
-    if in_recovery == "t" {
-        return Err(Failure::Standby);
+    /// Returns a session that is ready for use.
+    async fn open(&self, endpoint: &Endpoint, setup: &Setup) -> Result<(Backend, Primary), Failure> {
+        let mut backend = login::connect(&self.config, endpoint, &setup.application_name).await?;
+        let [in_recovery, read_only, pid, started] = backend.query(IDENTIFY).await?;
+        if in_recovery == "t" {
+            return Err(Failure::Standby);
+        }
+        if read_only == "on" && !setup.may_be_read_only {
+            return Err(Failure::ReadOnly);
+        }
+        let pid = pid.parse().map_err(|_| Failure::Protocol)?;
+        if std::mem::replace(&mut backend.pid, pid) != pid {
+            pooler::check(&self.config, endpoint, &mut backend).await?;
+        }
+        let last = self.primary.borrow().clone();
+        let timeline = match &last {
+            Some(last) if last.started == started => last.timeline.clone(),
+            _ => Timeline::read(&mut backend).await?,
+        };
+        if timeline
+            .as_ref()
+            .zip(last.and_then(|it| it.timeline))
+            .is_some_and(|(own, last)| own.precedes(&last))
+        {
+            return Err(Failure::Superseded);
+        }
+        // Not as the startup parameter `options`, which poolers refuse or drop.
+        let settings: Vec<_> = setup
+            .settings
+            .iter()
+            .map(|(name, value)| format!("SELECT set_config('{name}', '{value}', false)"))
+            .collect();
+        let [_] = backend.query(&settings.join(";")).await?;
+        Ok((backend, Primary { endpoint: endpoint.clone(), started, timeline }))
     }
-    if read_only == "on" {
-        return Err(Failure::ReadOnly);
-    }
-    let pid = pid.parse().map_err(|_| Failure::Protocol)?;
-    if std::mem::replace(&mut backend.pid, pid) != pid {
-        pooler::check(config, endpoint, &mut backend).await?;
-    }
-    // Not as the startup parameter `options`, which poolers refuse or drop.
-    let settings: Vec<_> = setup
-        .settings
-        .iter()
-        .map(|(name, value)| format!("SELECT set_config('{name}', '{value}', false)"))
-        .collect();
-    let [_] = backend.query(&settings.join(";")).await?;
-    Ok((backend, started))
 }

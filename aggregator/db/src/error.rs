@@ -73,7 +73,7 @@ pub(crate) struct Unavailable {
 
 impl Unavailable {
     pub(crate) fn error(postgres: &Postgres, reason: String) -> sqlx::Error {
-        let reason = postgres.recent_stall().map(|stall| format!("{reason}: {stall}")).unwrap_or(reason);
+        let reason = postgres.explain(reason);
         std::io::Error::other(Unavailable { server: postgres.to_string(), reason }).into()
     }
 

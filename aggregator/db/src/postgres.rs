@@ -90,13 +90,18 @@ impl Postgres {
             // A frozen aggregator must not hold the registry's lock against other shards.
             ("idle_in_transaction_session_timeout", "30s".to_owned()),
         ];
-        Setup { application_name: self.application_name(), settings }
+        Setup { application_name: self.application_name(), settings, may_be_read_only: false }
     }
 
     /// Opens one connection to the primary. Dropping it ends its statement.
     pub async fn connect(&self, schema: Schema) -> Result<PgConnection, OpenError> {
         let connected = self.connector.connect(self.setup(schema)).await;
         connected.map_err(|error| OpenError::Connect { server: self.to_string(), source: error.into() })
+    }
+
+    /// Adds the probable causes to a failure: commits that wait for a synchronous standby, and servers' refusals.
+    pub fn explain(&self, reason: String) -> String {
+        self.connector.explain(reason)
     }
 
     /// Fails if a later release has migrated `schema` or the leases. Changes nothing.

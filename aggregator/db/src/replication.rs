@@ -19,11 +19,6 @@ pub(crate) const WAITS_FOR_STANDBY: &str =
     "wait_event = 'SyncRep' AND query_start < clock_timestamp() - interval '1 second'";
 
 impl Postgres {
-    /// The cause and the fix, if a recent commit of this process waited for a synchronous standby until it was given up.
-    pub fn recent_stall(&self) -> Option<&'static str> {
-        self.connector.is_stalled().then_some(STALLED)
-    }
-
     /// The cause and the fix, if the server's commits wait for a synchronous standby. Changes nothing. With synchronous
     /// replication, it watches the server for a few seconds.
     pub async fn find_stall(&self) -> Result<Option<&'static str>, OpenError> {

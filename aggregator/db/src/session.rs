@@ -90,6 +90,8 @@ impl Sessions {
     async fn open(&self) -> sqlx::Result<PgConnection> {
         let mut setup = self.postgres.setup(Schema::Shard);
         setup.settings.extend(SETTINGS.map(|(name, value)| (name, value.to_owned())));
+        // For backups and history. The server refuses the writes.
+        setup.may_be_read_only = true;
         let mut connecting = pin!(self.postgres.connector.connect(setup));
         let connected = match timeout(CONNECT_TIMEOUT, &mut connecting).await {
             Ok(connected) => connected,
@@ -130,7 +132,7 @@ impl Sessions {
     }
 }
 
-/// Whether the server still answers and accepts writes. Reads from a former primary would be stale.
+/// Whether the server still answers and accepts writes. If it does not, another server may be the primary now.
 async fn is_writable(connection: &mut PgConnection) -> bool {
     let is_read_only = sqlx::query_scalar::<_, bool>("SELECT current_setting('transaction_read_only')::bool");
     matches!(timeout(PING_TIMEOUT, is_read_only.fetch_one(connection)).await, Ok(Ok(false)))

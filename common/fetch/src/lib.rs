@@ -41,7 +41,7 @@ pub use response::{Response, retry_after};
 pub use route::{Connector, Route};
 pub use settings::{HttpSettings, InvalidOption};
 pub use target::{InvalidUrl, Target};
-pub use tls::{TlsOptions, TlsVersion};
+pub use tls::{POSTGRESQL_ALPN, TlsOptions, TlsVersion};
 pub use trace::{Phase, Trace};
 pub use url::Url;
 pub use verify::Verification;

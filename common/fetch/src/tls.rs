@@ -22,6 +22,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+/// With this protocol, a named CA's certificates are accepted as by libpq, which is more lenient than Prometheus.
+pub const POSTGRESQL_ALPN: &str = "postgresql";
 const CONFIGS_MAX: usize = 256;
 
 /// How to verify a server and authenticate to it.
@@ -219,7 +221,8 @@ impl TlsOptions {
     ) -> Result<ClientConfig, FetchError> {
         let verifier = match pem(self.ca.as_deref(), self.ca_file.as_deref())? {
             _ if self.insecure_skip_verify => Verifier::insecure(),
-            Some(pem) => Verifier::private(certificates("ca", &pem)?),
+            Some(pem) if alpn == Some(POSTGRESQL_ALPN) => Verifier::private(certificates("ca", &pem)?),
+            Some(pem) => Verifier::with_roots(certificates("ca", &pem)?),
             None => default(),
         };
         self.build_with(alpn, verifier)

@@ -25,6 +25,8 @@ pub(super) enum Failure {
     Standby,
     #[error("the server is read-only")]
     ReadOnly,
+    #[error("the server is a former primary, and its replica has been promoted")]
+    Superseded,
     #[error("the pooler shares server connections between clients, as in transaction or statement mode")]
     Pooler,
     #[error("{first}; then {how} TLS: {second}")]
@@ -52,6 +54,12 @@ impl Failure {
         }
     }
 
+    /// The reason and the fix, unless the server could not be reached.
+    pub(super) fn refusal(&self) -> Option<String> {
+        let is_unreachable = matches!(self, Failure::Resolve(_) | Failure::Network(_) | Failure::Timeout(_));
+        (!is_unreachable).then(|| format!("{self}: {}", self.fix()))
+    }
+
     fn fix(&self) -> &'static str {
         match self {
             Failure::Resolve(_) => "check the host in the URL, and the name servers",
@@ -74,6 +82,9 @@ impl Failure {
             Failure::Login { fix, .. } => fix,
             Failure::Standby => "list the primary in the URL, or promote a standby",
             Failure::ReadOnly => "list the primary in the URL, or turn `default_transaction_read_only` off",
+            Failure::Superseded => {
+                "start the promoted server, or restart the aggregator to use this one and lose the changes since"
+            }
             Failure::Pooler => "set `pool_mode = session` for this database, or connect to the server itself",
             Failure::Fallback { first, second, .. } if second.may_depend_on_tls() => first.fix(),
             Failure::Fallback { second, .. } => second.fix(),
@@ -84,7 +95,7 @@ impl Failure {
     /// Lower for a failure that is more likely to be the primary's, and to need a change.
     fn rank(&self) -> u8 {
         match self {
-            Failure::Standby => 2,
+            Failure::Standby | Failure::Superseded => 2,
             Failure::Resolve(_) | Failure::Network(_) | Failure::Timeout(_) => 1,
             _ => 0,
         }
@@ -117,6 +128,10 @@ impl ConnectError {
         let mut all: Vec<_> = errors.into_iter().flat_map(|error| error.0).collect();
         all.sort_by(|left, right| left.0.cmp(&right.0));
         ConnectError(all)
+    }
+
+    pub(super) fn has_read_only(&self) -> bool {
+        self.0.iter().any(|(_, failure)| matches!(failure, Failure::ReadOnly))
     }
 
     /// Whether an address did not answer.

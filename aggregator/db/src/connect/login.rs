@@ -88,6 +88,13 @@ pub(super) async fn connect(config: &Config, endpoint: &Endpoint, name: &str) ->
         Ok(transport) => log_in(config, endpoint, transport, name).await,
         Err(failure) => Err(failure),
     };
+    if had_tls && second.is_ok() {
+        tracing::warn!(
+            class = "failure",
+            server = config.describe(endpoint),
+            "connected to PostgreSQL without encryption, because TLS failed: {first}; set `sslmode` to `verify-full` or `disable`"
+        );
+    }
     let how = if had_tls { "without" } else { "with" };
     second.map_err(|second| Failure::Fallback { first: first.into(), how, second: second.into() })
 }
@@ -163,7 +170,10 @@ async fn authenticate(
 async fn scram(backend: &mut Backend, mechanism: &str, mut scram: ScramSha256) -> Result<(), Failure> {
     let failed = |error: io::Error| Failure::Login {
         reason: format!("SCRAM authentication failed: {error}"),
-        fix: "check that the URL leads to the right server",
+        fix: match error.to_string().contains("iteration count") {
+            true => "lower the server's `scram_iterations` to 100000 or less, and set the password again",
+            false => "check that the URL leads to the right server",
+        },
     };
     backend.send(|output| frontend::sasl_initial_response(mechanism, scram.message(), output)).await?;
     let Message::AuthenticationSaslContinue(body) = backend.receive().await? else {

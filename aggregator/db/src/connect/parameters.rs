@@ -63,6 +63,9 @@ const REFUSED: &[(&str, &str)] = &[
     ("replication", "a replication connection cannot store data, so remove it"),
 ];
 
+/// Variables with which libpq demands more than Quorate checks. They may be set for other programs, so they only warn.
+const UNMET_VARIABLES: [&str; 4] = ["PGSSLCRL", "PGSSLCRLDIR", "PGREQUIREPEER", "PGGSSENCMODE"];
+
 /// The parameters that have a value, by libpq's names.
 #[derive(Default)]
 pub(crate) struct Parameters(BTreeMap<&'static str, String>);
@@ -73,6 +76,11 @@ impl Parameters {
         let mut parameters = Parameters::default();
         for (name, variable) in SUPPORTED {
             parameters.set(name, environment.get(variable).unwrap_or_default());
+        }
+        for variable in UNMET_VARIABLES {
+            if environment.get(variable).is_some_and(|value| !["", "disable", "prefer"].contains(&value)) {
+                tracing::warn!(class = "failure", "{variable} is not supported, and has no effect");
+            }
         }
         let (url, hosts) = split(text.trim()).ok_or_else(unreadable)?;
         if !["postgres", "postgresql"].contains(&url.scheme()) {

@@ -3,8 +3,9 @@
 use super::Config;
 use super::error::Failure;
 use super::transport::{Address, Endpoint};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Reads the files for each connection, so a changed password needs no restart.
 pub(super) fn password(config: &Config, endpoint: &Endpoint) -> Result<String, Failure> {
@@ -17,17 +18,30 @@ pub(super) fn password(config: &Config, endpoint: &Endpoint) -> Result<String, F
         config.parameters.get("passfile").map(PathBuf::from),
         std::env::home_dir().map(|home| home.join(".pgpass")),
     ];
-    let is_private = |file: &PathBuf| file.metadata().is_ok_and(|it| it.permissions().mode() & 0o077 == 0);
-    let mut texts =
-        files.into_iter().flatten().filter(is_private).filter_map(|file| std::fs::read_to_string(file).ok());
-    let found = texts.find_map(|text| {
-        let of = |name: &str| find(&text, [name, &port, &config.database, &config.user]);
-        of(&host.name).or_else(|| of("localhost").filter(|_| is_socket))
-    });
-    found.ok_or_else(|| Failure::Login {
-        reason: "the server asks for a password".to_owned(),
-        fix: "put it in the URL, or in a `passfile` with mode 0600",
+    let mut reason = "the server asks for a password".to_owned();
+    for file in files.into_iter().flatten() {
+        match read_private(&file) {
+            Ok(text) => {
+                let of = |name: &str| find(&text, [name, &port, &config.database, &config.user]);
+                if let Some(password) = of(&host.name).or_else(|| of("localhost").filter(|_| is_socket)) {
+                    return Ok(password);
+                }
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound && file.ends_with(".pgpass") => {}
+            Err(error) => reason += &format!(", and `{}` cannot be used: {error}", file.display()),
+        }
+    }
+    Err(Failure::Login {
+        reason,
+        fix: "put it in the URL, or in a `passfile` with mode 0600 that this user owns",
     })
+}
+
+fn read_private(file: &Path) -> io::Result<String> {
+    match file.metadata()?.permissions().mode() & 0o077 {
+        0 => std::fs::read_to_string(file),
+        _ => Err(io::Error::other("other users have access to it")),
+    }
 }
 
 /// The password of the first line that matches.

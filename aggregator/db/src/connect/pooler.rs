@@ -7,14 +7,16 @@ use super::backend::Backend;
 use super::error::Failure;
 use super::transport::Endpoint;
 use super::{Config, login};
+use std::pin::pin;
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// The setting makes a proxy that pins sessions on demand do so.
 const PROBE: &str = "SET quorate.probe = on; SELECT pg_backend_pid()";
 /// Which of two clients asks next. It shows a pool that reuses the last free connection, and one that rotates.
 const TURNS: [usize; 6] = [0, 1, 1, 0, 1, 0];
-/// A second client that waits longer is queued for a full pool, so the first one has kept its server connection.
-const QUEUE_WAIT: Duration = Duration::from_millis(500);
+/// A second client that waits longer may be queued for a full pool.
+const QUEUE_WAIT: Duration = Duration::from_millis(300);
 
 /// Fails if `backend` changes its server process, or shares it with a second client.
 pub(super) async fn check(
@@ -22,28 +24,32 @@ pub(super) async fn check(
     endpoint: &Endpoint,
     backend: &mut Backend,
 ) -> Result<(), Failure> {
-    // The pooler may be at its limit of clients.
-    let mut second = login::connect(config, endpoint, "quorate pooler test").await.ok();
+    let mut second = login::connect(config, endpoint, "quorate pooler test").await?;
     let mut seen: Vec<(usize, String)> = Vec::new();
     for client in TURNS {
-        let [pid] = match (client, &mut second) {
-            (0, _) => backend.query(PROBE).await?,
-            (_, None) => continue,
-            (_, Some(other)) => match tokio::time::timeout(QUEUE_WAIT, other.query(PROBE)).await {
-                Ok(Ok(row)) => row,
-                _ => {
-                    second = None;
-                    continue;
-                }
-            },
+        let row = match client {
+            0 => Some(backend.query(PROBE).await?),
+            _ => probe_unless_queued(&mut second, backend).await?,
         };
+        let Some([pid]) = row else { return Ok(()) };
         if seen.iter().any(|(earlier, its_pid)| (*earlier == client) != (*its_pid == pid)) {
             return Err(Failure::Pooler);
         }
         seen.push((client, pid));
     }
-    if let Some(second) = second {
-        second.close().await;
-    }
+    second.close().await;
     Ok(())
+}
+
+/// `None` if `first` overtakes `second`. A full pool serves its clients in order, so `first` then owns a connection.
+async fn probe_unless_queued(
+    second: &mut Backend,
+    first: &mut Backend,
+) -> Result<Option<[String; 1]>, Failure> {
+    let mut probe = pin!(second.query(PROBE));
+    if let Ok(row) = timeout(QUEUE_WAIT, &mut probe).await {
+        return row.map(Some);
+    }
+    let [_] = first.query(PROBE).await?;
+    timeout(QUEUE_WAIT, probe).await.ok().transpose()
 }

@@ -72,7 +72,17 @@ impl Relay {
     async fn run(mut self, driver: UnixStream) {
         let limit = self.connector.config.timeout;
         if self.copy(driver).await && timeout(GRACE, drain(&mut self.backend.stream)).await.is_err() {
-            timeout(limit, Box::pin(self.terminate())).await.ok();
+            // If the server is unreachable, the statement's caller has reported that.
+            if let Ok(Err(failure)) = timeout(limit, Box::pin(self.terminate())).await
+                && let Some(refusal) = failure.refusal()
+            {
+                let pid = self.backend.pid;
+                tracing::warn!(
+                    class = "failure",
+                    pid,
+                    "failed to end an abandoned statement in PostgreSQL: {refusal}"
+                );
+            }
         }
         timeout(limit, self.backend.stream.shutdown()).await.ok();
     }

@@ -3,7 +3,7 @@
 mod tls;
 
 use super::*;
-use crate::replication::WAITS_FOR_STANDBY;
+use crate::replication::{STALLED, WAITS_FOR_STANDBY};
 use crate::testing::{PASSWORD, TestPooler, TestServer};
 use crate::{LeaseClient, OpenError, Pool, Postgres, Schema, is_fenced, is_unavailable, query, query_scalar};
 use quorate_common::error::chain;
@@ -46,7 +46,7 @@ fn assert_fails<T: std::fmt::Debug>(outcome: Result<T, String>, expect: &[&str])
 #[tokio::test]
 async fn follows_the_primary_among_the_hosts() {
     let first = TestServer::start();
-    let second = first.replica();
+    let mut second = first.replica();
     let ports = [&first, &second].map(TestServer::port);
     let postgres = parse(&TestServer::url_of_hosts(&[ports[1], ports[0]]));
     let pool = Pool::for_postgres(&postgres, 1).await;
@@ -60,13 +60,36 @@ async fn follows_the_primary_among_the_hosts() {
     let reasons =
         [format!("{}: the server is read-only", ports[0]), format!("{}: the server is a standby", ports[1])];
     assert_fails::<()>(Err(chain(&error)), &[&reasons[0], &reasons[1], "list the primary"]);
-    assert!(is_unavailable(&pooled().await.unwrap_err()), "the idle connection is not used for reads either");
+    assert_eq!(pooled().await.unwrap(), ports[0].to_string(), "a backup can still be taken");
+    assert!(is_unavailable(&query("CREATE TABLE public.t ()").execute(&pool).await.unwrap_err()));
 
     second.promote();
     assert_eq!(pooled().await.unwrap(), ports[1].to_string());
     let sql = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'quorate'";
     until("connections to the former primary to close", || first.sql(sql) == "0").await;
     assert!(held.ping().await.is_err());
+
+    first.set("default_transaction_read_only", "off");
+    second.stop();
+    assert_fails(ask(&postgres, PORT).await, &["the server is a former primary"]);
+}
+
+#[tokio::test]
+async fn a_silent_host_hides_no_refusal_and_a_socket_needs_no_network() {
+    let (server, mute) = (TestServer::start(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let url = TestServer::url_of_hosts(&[mute.local_addr().unwrap().port(), server.port()]);
+    let postgres = parse(&(url.replace(PASSWORD, "wrong") + "?connect_timeout=0"));
+    tokio::select! {
+        done = postgres.connect(Schema::Leases) => panic!("{done:?}"),
+        () = until("the refusal", || postgres.explain(String::new()).contains("check the user and the password")) => {}
+    }
+
+    let (directory, port) = (server.sql("SHOW unix_socket_directories"), server.port());
+    // A server that forbids reading its timeline is usable too.
+    server.sql("REVOKE EXECUTE ON FUNCTION pg_control_system FROM PUBLIC");
+    let local =
+        parse(&format!("postgres:///quorate?host={directory}&port={port}&user=quorate&sslmode=require"));
+    assert_eq!(ask(&local, PORT).await, Ok(port.to_string()));
 }
 
 #[tokio::test]
@@ -115,10 +138,13 @@ async fn a_pooler_works_in_session_mode_only() {
         "pool_mode = transaction",
         "pool_mode = transaction\nserver_round_robin = 1\nignore_startup_parameters = options",
         "pool_mode = statement",
+        "pool_mode = transaction\ndefault_pool_size = 1",
     ] {
         let pooler = TestPooler::start(&server, settings);
         assert_fails(ask(&parse(&pooler.url()), PORT).await, &["set `pool_mode = session`"]);
     }
+    let crowded = TestPooler::start(&server, "pool_mode = transaction\nmax_client_conn = 1");
+    assert_fails(ask(&parse(&crowded.url()), PORT).await, &["max_client_conn"]);
     let full = TestPooler::start(&server, "default_pool_size = 1");
     assert_eq!(ask(&parse(&full.url()), PORT).await, Ok(server.port().to_string()));
 
@@ -146,15 +172,15 @@ async fn commits_that_wait_for_a_standby_leave_no_server_process() {
     let waiting = || server.sql(&format!("SELECT count(*) FROM pg_stat_activity WHERE {WAITS_FOR_STANDBY}"));
     for postgres in [server.url(), pooler.url()].map(|url| parse(&url)) {
         let pool = Pool::for_postgres(&postgres, 1).await;
-        assert_eq!(postgres.recent_stall(), None);
+        assert!(!postgres.connector.is_stalled());
         tokio::select! {
             done = query("INSERT INTO public.numbers VALUES (1)").execute(&pool) => panic!("{done:?}"),
             () = until("the commit to wait", || waiting() == "1") => {}
         }
-        until("its process to end", || postgres.recent_stall().is_some() && waiting() == "0").await;
+        until("its process to end", || postgres.connector.is_stalled() && waiting() == "0").await;
         let error = query("SET statement_timeout = 1").execute(&pool).await.map(drop);
         let error = error.and(query("SELECT pg_sleep(60)").execute(&pool).await.map(drop)).unwrap_err();
         assert!(error.to_string().contains("`synchronous_standby_names`"), "{error}");
-        assert_eq!(postgres.find_stall().await.unwrap(), postgres.recent_stall());
+        assert_eq!(postgres.find_stall().await.unwrap(), Some(STALLED));
     }
 }

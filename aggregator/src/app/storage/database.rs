@@ -96,8 +96,9 @@ pub(crate) async fn check_commits(postgres: &Postgres) -> Result<(), Failure> {
     stall.map_or(Ok(()), |stall| Err(Failure::Failed(format!("PostgreSQL {postgres}: {stall}"))))
 }
 
-/// Creates or migrates the schemas.
+/// Creates or migrates the schemas for a command, which could not end a stalled commit before it exits.
 pub(crate) async fn prepare(postgres: &Postgres) -> Result<(), Failure> {
+    check_commits(postgres).await?;
     postgres.prepare().await.map_err(|error| explain(postgres, &error))
 }
 
@@ -113,7 +114,7 @@ pub(crate) async fn open_registry(
     trust_domain: &str,
 ) -> Result<Registry, Failure> {
     if let Some(postgres) = postgres {
-        prepare(postgres).await?;
+        postgres.prepare().await.map_err(|error| explain(postgres, &error))?;
     }
     let registry = Registry::open_at(&Location::new(postgres, &paths.registry), trust_domain).await;
     registry.map_err(|error| Failure::failed(&error))

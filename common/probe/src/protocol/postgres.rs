@@ -11,7 +11,7 @@ use crate::report::reason;
 use bytes::BytesMut;
 use postgres_protocol::message::frontend;
 use quorate_common::net::Stream;
-use quorate_fetch::{Credential, TlsOptions};
+use quorate_fetch::{Credential, POSTGRESQL_ALPN, TlsOptions};
 use session::Session;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -94,7 +94,7 @@ impl PostgresProbe {
         frontend::ssl_request(&mut request);
         stream.write_all(&request).await.map_err(failed)?;
         match stream.read_u8().await.map_err(failed)? {
-            b'S' => Ok(Box::new(tls.handshake(stream, host, Some("postgresql"), &mut run.trace).await?)),
+            b'S' => Ok(Box::new(tls.handshake(stream, host, Some(POSTGRESQL_ALPN), &mut run.trace).await?)),
             b'N' if self.is_tls_required => Err(Failure::new(reason::TLS, "the server does not offer TLS")),
             b'N' => Ok(Box::new(stream)),
             b'E' => {

@@ -2,8 +2,11 @@
 
 use super::{ask, assert_fails, parse};
 use crate::testing::{PASSWORD, TestServer};
+use quorate_fetch::{POSTGRESQL_ALPN, TlsOptions, Trace};
 use std::process::Command;
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 const HAS_TLS: &str = "SELECT ssl::text FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
 const TLS: Result<&str, &str> = Ok("true");
@@ -29,6 +32,12 @@ request limited limited; sign limited root -extfile limited.ext
 request outside db.test; sign outside limited; cat limited.crt >> outside.crt
 echo subjectAltName=DNS:san.test > san.ext; request san db.test; sign san root -extfile san.ext
 echo extendedKeyUsage=serverAuth > cn.ext; request cn db.test; sign cn root -extfile cn.ext
+echo extendedKeyUsage=clientAuth > user.ext; request user db.test; sign user root -extfile user.ext
+echo basicConstraints=critical,CA:true,pathlen:0 > last.ext; request last last; sign last root -extfile last.ext
+request extra extra; sign extra last -extfile ca.ext
+request deep db.test; sign deep extra; cat extra.crt last.crt >> deep.crt
+(cat ca.ext; echo keyUsage=digitalSignature) > signer.ext; request signer signer; sign signer root -extfile signer.ext
+request misused db.test; sign misused signer; cat signer.crt >> misused.crt
 request client quorate; sign client root -days -1
 "#;
 
@@ -139,7 +148,10 @@ async fn modes_mean_what_they_mean_to_psql() {
     let url = bench.url("passfile=./passwords").replace(&format!(":{PASSWORD}"), "");
     assert_eq!(ask(&parse(&url), HAS_TLS).await.as_deref(), Ok("true"));
     bench.shell("chmod 644 passwords");
-    assert_fails(ask(&parse(&url), HAS_TLS).await, &["`passfile` with mode 0600"]);
+    assert_fails(
+        ask(&parse(&url), HAS_TLS).await,
+        &["passwords` cannot be used: other users", "`passfile` with mode 0600"],
+    );
 }
 
 #[tokio::test]
@@ -153,6 +165,9 @@ async fn certificates_are_verified_as_by_psql_and_read_for_each_connection() {
         ("expired", "root", "db.test", Err("expired on")),
         ("forged", "root", "db.test", UNTRUSTED),
         ("outside", "root", "db.test", Err("the certificate is invalid")),
+        ("user", "root", "db.test", Err("certificate")),
+        ("deep", "root", "db.test", Err("the certificate is invalid")),
+        ("misused", "root", "db.test", Err("the certificate is invalid")),
         ("san", "root", "san.test", TLS),
         ("san", "root", "db.test", Err("not valid for name")),
         ("cn", "root", "db.test", TLS),
@@ -160,6 +175,16 @@ async fn certificates_are_verified_as_by_psql_and_read_for_each_connection() {
     ] {
         bench.present(certificate);
         bench.check(&[(&format!("sslmode=verify-full&sslrootcert=./{root}.crt&host={host}"), expect)]).await;
+    }
+
+    // Checks of PostgreSQL accept that last certificate too. Other protocols refuse it, as Prometheus does.
+    let options = TlsOptions { ca_file: Some(bench.dir.path().join("root.crt")), ..TlsOptions::default() };
+    for (protocol, expect) in [(Some(POSTGRESQL_ALPN), true), (None, false)] {
+        let mut stream = TcpStream::connect(("127.0.0.1", bench.server.port())).await.unwrap();
+        stream.write_all(b"\0\0\0\x08\x04\xd2\x16\x2f").await.unwrap();
+        assert_eq!(stream.read_u8().await.unwrap(), b'S');
+        let mut trace = Trace::default();
+        assert_eq!(options.handshake(stream, "db.test", protocol, &mut trace).await.is_ok(), expect);
     }
 
     bench.install("root.crt", "root.crt");

@@ -46,6 +46,6 @@ impl LeaseConnection {
             Ok(Err(error)) => chain(&error),
             Err(_) => format!("no answer from PostgreSQL within {timeout:?}"),
         };
-        Err(self.postgres.recent_stall().map(|stall| format!("{error}: {stall}")).unwrap_or(error))
+        Err(self.postgres.explain(error))
     }
 }
