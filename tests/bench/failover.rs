@@ -19,7 +19,7 @@ use std::time::Duration;
 const NODES: usize = 1_000;
 const SERIES: usize = 100;
 const VICTIM: &str = "victim";
-const GOAL_S: f64 = 20.0;
+const GOAL_S: f64 = 12.0;
 /// Longer than the start grace before the failure, and than detection and `group_wait` after it.
 const QUIET: Duration = Duration::from_secs(30);
 

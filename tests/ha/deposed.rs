@@ -69,6 +69,9 @@ pub(super) fn alerts(received: &[Received], name: &str) -> Vec<Value> {
 #[tokio::test]
 async fn leader_yields_to_its_peer_and_withdraws_what_it_could_not_store() {
     let pair = Pair::start("127.0.0.1").await;
+    // For the leader's restart as a standby, which cannot read the addresses in the database.
+    let addresses = [&pair.cluster.ports.grpc, &pair.peer.grpc];
+    pair.cluster.configure(&format!("{}[advertise]\ngrpc = {addresses:?}\n", pair.sink.receiver()));
     let victim = pair.start_agent("victim", MemberRole::Observer).await;
     pair.standby.0.freeze();
     pair.cut();
@@ -87,6 +90,7 @@ async fn leader_yields_to_its_peer_and_withdraws_what_it_could_not_store() {
         (vec!["firing".into(), "resolved".into()], vec!["firing".into()])
     );
     assert!(old[1]["annotations"]["summary"].as_str().unwrap().starts_with("Withdrawn"), "{old:?}");
+    assert!(alerts(&received, "MonitoringStopped").is_empty());
 }
 
 #[tokio::test]

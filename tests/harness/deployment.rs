@@ -49,8 +49,10 @@ impl Deployment {
         let proxied = TestServer::url_at(link.address.rsplit_once(':').unwrap().1.parse().unwrap());
         let cluster = Cluster::configured(programs, &[("DATABASE_URL", &proxied)], Some(&config)).await;
         let peer = Peer::provision(&cluster, "second").await;
-        let standby = Some(peer.start(&[("DATABASE_URL", &database.url())], &config).await);
         let addresses = [cluster.ports.grpc.clone(), peer.grpc.clone()];
+        let config = format!("{config}[advertise]\ngrpc = {addresses:?}\n");
+        cluster.configure(&config);
+        let standby = Some(peer.start(&[("DATABASE_URL", &database.url())], &config).await);
         Deployment { cluster, standby, link, database, victoria, sink, addresses, _peer: peer }
     }
 

@@ -22,7 +22,7 @@ const TERM_MIN: &str = "quorate-term-min";
 const TERM: &str = "quorate-term";
 /// Request metadata: the term of the leader that the agent has moved to.
 const TERM_JOINED: &str = "quorate-term-joined";
-/// The former leader misses this node's frames while it waits for the Bye.
+/// Limits the call to a former leader, which misses this node's frames until the Bye follows.
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum message size, matching the aggregator's limit.
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;

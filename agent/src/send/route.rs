@@ -59,6 +59,8 @@ pub struct Route {
     was_redirected: bool,
     highest_term: u64,
     session_term: u64,
+    /// Whether the last aggregator had a lease. `None` before the first session.
+    had_lease: Option<bool>,
     /// Searches since the session's leader was last in good order.
     searches: u32,
     /// Addresses without a higher term than the session's.
@@ -137,6 +139,7 @@ impl Route {
         // A lower term with a valid lease belongs to a restored database or to another shard.
         self.highest_term = if is_lease_lost { self.highest_term.max(term) } else { term };
         (self.session_term, self.failures, self.was_redirected) = (term, 0, false);
+        self.had_lease = Some(term > 0);
         self.stop_searching();
         if !self.redirect.iter().any(|one| one == address) {
             self.redirect.clear();
@@ -175,8 +178,9 @@ impl Route {
         let is_refused = status.is_some_and(is_refusal);
         let again = if was_live && !is_refused { backoff.lost(now, rng) } else { backoff.refused(now, rng) };
         let delay = again.since(now);
-        let has_standby = self.highest_term > 0 && self.addresses().len() > 1;
-        if has_standby && !is_refused && delay > RETRY_MAX { Route::search_delay(rng) } else { delay }
+        // A new leader waits only briefly for its agents, also for those that know it by a single address.
+        let awaits_leader = self.had_lease.unwrap_or(self.addresses().len() > 1);
+        if awaits_leader && !is_refused && delay > RETRY_MAX { Route::search_delay(rng) } else { delay }
     }
 
     fn demote(&mut self, address: &str) {
@@ -239,7 +243,10 @@ mod tests {
         let (unreachable, slow) = (Failure::default(), Duration::from_secs(4));
         assert!(Rig::new(&["a", "b"], 1).longest_delay(unreachable) <= RETRY_MAX);
         assert!(Rig::new(&["a", "b"], 0).longest_delay(unreachable) > slow);
-        assert!(Rig::new(&["a"], 1).longest_delay(unreachable) > slow);
+        assert!(Rig::new(&["a"], 1).longest_delay(unreachable) <= RETRY_MAX);
+        let mut restarted = Rig::new(&["a", "b"], 0);
+        restarted.route.had_lease = None;
+        assert!(restarted.longest_delay(unreachable) <= RETRY_MAX);
         let revoked = Status::unauthenticated("revoked");
         assert!(Rig::new(&["a", "b"], 1).longest_delay(Failure { status: Some(&revoked), ..LOST }) > slow);
     }

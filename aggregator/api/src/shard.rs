@@ -18,7 +18,7 @@ mod link;
 mod merge;
 mod method;
 mod omission;
-mod peer_lease;
+mod peer;
 mod query;
 mod query_response;
 mod raw;
@@ -30,7 +30,7 @@ mod watch;
 
 pub(crate) use caller::on_behalf;
 pub use link::TlsSource;
-pub use peer_lease::PeerLease;
+pub use peer::{PeerLease, peer_alerts};
 
 use futures_util::future::join_all;
 use link::Link;
@@ -55,6 +55,8 @@ const LOOKUP_DEADLINE: Duration = Duration::from_secs(8);
 const QUERY_DEADLINE: Duration = Duration::from_secs(300);
 /// The largest message between shards.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// Why a shard of an earlier release is missing from a result.
+const TOO_OLD: &str = "its aggregator is too old for this call; upgrade it";
 
 /// This leader's view of all shards.
 pub struct Shards {
@@ -126,15 +128,15 @@ impl Shards {
                 is_local: link.is_none(),
                 addresses: shard.addresses.clone(),
                 clusters: shard.clusters.clone(),
-                unreachable: link.and_then(Link::outage).map(|outage| outage.reason),
+                unreachable: link.and_then(|link| link.outage()).map(|outage| outage.reason),
                 config_differs: link.is_some_and(|link| link.agrees() == Some(false)),
             }
         })
     }
 
     /// `None` for this shard.
-    fn link(&self, shard: &str) -> Option<&Link> {
-        self.links.iter().map(|link| &**link).find(|link| link.shard.name == shard)
+    fn link(&self, shard: &str) -> Option<&Arc<Link>> {
+        self.links.iter().find(|link| link.shard.name == shard)
     }
 
     /// The shards that are not connected.

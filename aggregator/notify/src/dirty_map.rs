@@ -59,6 +59,11 @@ impl<K: Ord + Clone, V: Clone> DirtyMap<K, V> {
         Some(row)
     }
 
+    /// The keys of the dirty rows.
+    pub(crate) fn changed(&self) -> impl Iterator<Item = &K> {
+        self.changed.iter()
+    }
+
     /// Whether no row is dirty.
     pub fn are_kept(&self) -> bool {
         self.changed.is_empty()

@@ -13,17 +13,19 @@ mod file;
 mod queue;
 
 use crate::dispatcher::undefined;
+use crate::incidents::RoutedAlert;
 use crate::outbox::QueuedPage;
 use crate::receiver::{DeliveryError, Receipt};
 use crate::routing::RoutingConfig;
 use crate::task::{SEND_WAIT, Settings, deliver};
 use file::StateFile;
+use futures_util::future::BoxFuture;
 use queue::StandbyQueue;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::shutdown::Shutdown;
 use quorate_db::{Postgres, Schema};
 use quorate_promql::LabelSet;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +38,7 @@ const PREPARED_FILE: &str = "unstored-pages.json";
 const TICK: Duration = Duration::from_millis(500);
 /// How long a new leader needs to store the routed alerts that follow from its predecessor's last commits.
 const REPLAY_WAIT: Duration = Duration::from_secs(2);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What an aggregator knows about its shard's leader.
@@ -60,26 +63,40 @@ pub enum LeaderStatus {
 /// repeat a resolved alert that the leader has fired again.
 pub type SettingsSource = Arc<dyn Fn() -> Settings + Send + Sync>;
 
+/// The leader's firing alerts, as labels by ID.
+pub type OpenAlerts = BTreeMap<Arc<str>, LabelSet>;
+
+/// Asks the leader for its alerts. `None` if it does not answer.
+pub type LeaderLookup = Box<dyn Fn() -> BoxFuture<'static, Option<OpenAlerts>> + Send + Sync>;
+
 /// The task that sends the pages.
 pub struct StandbyNotifier {
     queue: StandbyQueue,
     file: StateFile,
     postgres: Postgres,
-    /// That of the last attempts.
+    ask_leader: LeaderLookup,
+    /// The routing that the running attempts began with.
     routing: Arc<RoutingConfig>,
     attempts: JoinSet<(u64, Result<Receipt, DeliveryError>)>,
 }
 
 impl StandbyNotifier {
     /// Loads the pages in the state directory. Call it before this process leads.
-    pub async fn open(dir: &Path, postgres: Postgres) -> StandbyNotifier {
+    pub async fn open(dir: &Path, postgres: Postgres, ask_leader: LeaderLookup) -> StandbyNotifier {
         let ((file, stored), (mut prepared_file, prepared)) =
             (StateFile::open(dir.join(QUEUE_FILE)), StateFile::open(dir.join(PREPARED_FILE)));
         let queue = StandbyQueue::new(stored, prepared);
-        let mut notifier =
-            StandbyNotifier { queue, file, postgres, routing: Arc::default(), attempts: JoinSet::new() };
-        notifier.save().await;
-        prepared_file.set(None::<()>).await;
+        let mut notifier = StandbyNotifier {
+            queue,
+            file,
+            postgres,
+            ask_leader,
+            routing: Arc::default(),
+            attempts: JoinSet::new(),
+        };
+        if notifier.save().await {
+            prepared_file.set(None::<()>).await;
+        }
         notifier
     }
 
@@ -124,8 +141,11 @@ impl StandbyNotifier {
             let status = leader.borrow().clone();
             if status == LeaderStatus::Present && self.queue.has_prepared() {
                 sleep(REPLAY_WAIT).await;
-                let stored = stored_cases(&self.postgres).await.unwrap_or_default();
-                self.queue.drop_stored(|key| stored.contains(key));
+                let open = match stored_alerts(&self.postgres).await {
+                    None => (self.ask_leader)().await,
+                    stored => stored,
+                };
+                open.inspect(|open| self.queue.withdraw(open, &settings.terms, SystemClock.now().wall));
             }
             self.turn(&status, settings).await;
         }
@@ -144,7 +164,10 @@ impl StandbyNotifier {
                 let delivery = deliver(&*receiver, &page, None, SEND_WAIT).await;
                 let (receiver, kind) = (&*page.receiver, page.kind.as_str());
                 match &delivery {
-                    Ok(_) => {
+                    Ok(delivery) => {
+                        for (recipient, error) in &delivery.rejected {
+                            tracing::warn!(class = "failure", receiver, recipient, %error, "delivery failed");
+                        }
                         tracing::info!(class = "success", receiver, kind, "notified without the database")
                     }
                     Err(error) => tracing::warn!(class = "failure", receiver, %error, "delivery failed"),
@@ -161,10 +184,11 @@ impl StandbyNotifier {
         }
     }
 
-    async fn save(&mut self) {
+    /// Returns whether the file is up to date.
+    async fn save(&mut self) -> bool {
         let stored = (!self.queue.is_empty()).then(|| self.queue.stored());
         // A hung disk must not hold back a page.
-        timeout(IO_TIMEOUT, self.file.set(stored)).await.ok();
+        timeout(IO_TIMEOUT, self.file.set(stored)).await.unwrap_or(false)
     }
 }
 
@@ -177,11 +201,18 @@ pub(crate) async fn save_prepared(dir: impl AsRef<Path>, mut pages: watch::Recei
     }
 }
 
-/// The keys of the stored routed alerts. A commit whose confirmation was lost may have added some.
-async fn stored_cases(postgres: &Postgres) -> Option<BTreeSet<String>> {
+/// The stored routed alerts that fire. A commit whose confirmation was lost may have added some.
+async fn stored_alerts(postgres: &Postgres) -> Option<OpenAlerts> {
     let lookup = async {
         let mut connection = postgres.connect(Schema::Shard).await.ok()?;
-        sqlx::query_scalar::<_, String>("SELECT key FROM page_cases").fetch_all(&mut connection).await.ok()
+        sqlx::query_scalar::<_, String>("SELECT body FROM page_cases").fetch_all(&mut connection).await.ok()
     };
-    Some(timeout(IO_TIMEOUT, lookup).await.ok()??.into_iter().collect())
+    let rows = timeout(LOOKUP_TIMEOUT, lookup).await.ok()??;
+    let cases = rows.iter().filter_map(|body| serde_json::from_str::<RoutedAlert>(body).ok());
+    Some(
+        cases
+            .filter(|case| !case.is_over())
+            .map(|case| (case.alert.id.clone(), case.alert.labels.clone()))
+            .collect(),
+    )
 }

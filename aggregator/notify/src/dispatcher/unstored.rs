@@ -2,25 +2,27 @@
 //! them, the next leader will not know these alerts, and [`crate::standby`] sends the pages instead.
 
 use super::Dispatcher;
-use crate::incidents::Grouped;
+use crate::incidents::{Grouped, RoutedAlert};
 use crate::outbox::QueuedPage;
 use crate::page::Kind;
 use crate::receiver::MESSAGES;
+use crate::self_alerts;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::{AlertState, Ending};
 use quorate_common::model::time::WallTime;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Stands for the time at which a prepared page is queued.
 pub(crate) const UNDATED: WallTime = WallTime(0);
 const WITHDRAWN: &str = "Withdrawn, because the aggregator that sent this alert could not store it and no longer \
-                         leads. The leader notifies again if the problem remains.";
+                         leads. If the problem remains, the leader reports it as a separate alert.";
 
 impl Dispatcher {
     /// One complete page for each receiver and incident with such alerts.
     pub(crate) fn unstored_resolutions(&self) -> Vec<QueuedPage> {
         let unstored = self.ahead.fired().flat_map(|(id, at_ms)| self.cases_of(id, at_ms));
-        let unstored: Vec<Arc<str>> = unstored.cloned().collect();
+        let unstored: Vec<Arc<str>> = unstored.chain(self.unwritten_self_alerts()).cloned().collect();
         if unstored.is_empty() {
             return Vec::new();
         }
@@ -44,6 +46,17 @@ impl Dispatcher {
         }
         let queued = pages.drafts(Kind::Resolved, 0).into_iter().map(|draft| ended.write(draft, UNDATED));
         queued.map(|queued| QueuedPage { page: ended.page(&queued), ..queued }).collect()
+    }
+
+    /// Self-alerts have no transitions, so they count as unstored while a change to them cannot be written.
+    fn unwritten_self_alerts(&self) -> impl Iterator<Item = &Arc<str>> {
+        let in_flight = self.flight.iter().flat_map(|batch| &batch.cases).map(|(key, _)| key);
+        let unwritten: BTreeSet<_> = match self.is_failing || !self.ahead.is_empty() {
+            true => self.state.cases.changed().chain(in_flight).collect(),
+            false => BTreeSet::new(),
+        };
+        let is_self_alert = |case: &RoutedAlert| self_alerts::about(&case.alert).is_some();
+        unwritten.into_iter().filter(move |key| self.state.cases.get(key).is_some_and(is_self_alert))
     }
 
     /// The keys of the routed alerts that one firing created. A rise in severity creates none.
@@ -128,6 +141,23 @@ mod tests {
         dispatcher.process_uncommitted(&[fired("y", 0)]);
         deliver(&mut dispatcher);
         assert_eq!(resolutions(&dispatcher), ["resolved y 1"]);
+    }
+
+    #[test]
+    fn covers_a_self_alert_that_cannot_be_written() {
+        let mut dispatcher = dispatcher();
+        let labels = quorate_promql::LabelSet::new([
+            ("alertname", "ReceiverFailing"),
+            ("receiver", "b"),
+            ("node", "own"),
+        ]);
+        let alert = Arc::new(self_alerts::firing("id", labels, Severity::Critical, Vec::new(), NOW));
+        dispatcher.state.apply(&Transition { alert, ..fired("x", 0) }, &dispatcher.terms);
+        deliver(&mut dispatcher);
+        assert_eq!(resolutions(&dispatcher), ["resolved own 0"]);
+        dispatcher.take();
+        dispatcher.settle(true);
+        assert_eq!(resolutions(&dispatcher), [""; 0]);
     }
 
     #[test]

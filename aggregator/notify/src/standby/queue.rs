@@ -1,19 +1,19 @@
 //! Decides what an aggregator sends without the database. Pure: the time and the routing are arguments.
 
-use super::LeaderStatus;
+use super::{LeaderStatus, OpenAlerts};
 use crate::dispatcher::UNDATED;
 use crate::incidents::digest;
 use crate::mute::{MuteInputs, Mutes};
 use crate::outbox::{FailureOutcome, Outbox, QueuedPage};
 use crate::page::{Kind, Page};
 use crate::receiver::{DeliveryError, Receipt};
-use crate::routing::RoutingConfig;
+use crate::routing::{Protocol, RoutingConfig};
 use crate::self_alerts;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::{AlertState, Ending, Severity};
 use quorate_common::model::time::WallTime;
 use quorate_promql::LabelSet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const STOPPED: &str = "Monitoring has stopped: no alerts are evaluated or sent";
@@ -63,9 +63,27 @@ impl StandbyQueue {
         self.resolutions.iter().any(|queued| !queued.cases.is_empty())
     }
 
-    /// Drops the prepared pages about routed alerts that were stored after all. The leader resolves those.
-    pub(super) fn drop_stored(&mut self, is_stored: impl Fn(&str) -> bool) {
-        self.resolutions.retain(|queued| !queued.cases.iter().any(|key| is_stored(key)));
+    /// Queues the prepared pages, without the alerts that would be resolved while the leader has them open.
+    pub(super) fn withdraw(&mut self, open: &OpenAlerts, routing: &RoutingConfig, now: WallTime) {
+        let prepared: Vec<_> = self.resolutions.extract_if(.., |queued| !queued.cases.is_empty()).collect();
+        let open_labels: BTreeSet<&LabelSet> = open.values().collect();
+        for QueuedPage { mut page, cases, .. } in prepared {
+            // Alertmanager identifies an alert by its labels.
+            let is_by_labels = routing.protocol(&page.receiver) == Protocol::Alertmanager;
+            page.alerts.retain(|alert| {
+                let is_open =
+                    open.contains_key(&alert.id) || is_by_labels && open_labels.contains(&alert.labels);
+                !(is_open && alert.resolved.is_some())
+            });
+            let is_stored =
+                |key: &&Arc<str>| key.split_once('/').is_some_and(|(id, _)| open.contains_key(id));
+            let stored = u32::try_from(cases.iter().filter(is_stored).count()).unwrap_or(u32::MAX);
+            page.remaining = page.remaining.saturating_add(stored);
+            page.unattended = page.unattended.saturating_add(stored);
+            if page.alerts.iter().any(|alert| alert.resolved.is_some()) {
+                self.add_resolved(page, routing, now);
+            }
+        }
     }
 
     /// Queues the pages that are due.
@@ -80,11 +98,9 @@ impl StandbyQueue {
             }
             LeaderStatus::Present => {
                 self.is_stopped = false;
-                for QueuedPage { page, .. } in std::mem::take(&mut self.resolutions) {
-                    if routing.sends_resolved(&page.receiver) {
-                        self.add(dated(page, now));
-                    }
-                }
+                let resumed: Vec<_> =
+                    self.resolutions.extract_if(.., |queued| queued.cases.is_empty()).collect();
+                resumed.into_iter().for_each(|queued| self.add_resolved(queued.page, routing, now));
             }
         }
     }
@@ -123,6 +139,12 @@ impl StandbyQueue {
         };
         if let Some(firing) = arrived.filter(QueuedPage::reports_firing) {
             self.resolutions.push(QueuedPage::new(resumed(firing.page, thread), Vec::new()));
+        }
+    }
+
+    fn add_resolved(&mut self, page: Page, routing: &RoutingConfig, now: WallTime) {
+        if routing.sends_resolved(&page.receiver) {
+            self.add(dated(page, now));
         }
     }
 

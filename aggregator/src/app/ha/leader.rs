@@ -52,7 +52,7 @@ const PROMPT_AFTER_SILENCE: Duration = Duration::from_millis(9_500);
 /// How quickly the slowest agent finds a new leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fleet {
-    /// All are later than release 0.1.0, and send a frame every second.
+    /// All are of version 0.1.1 or later, and send a frame at least every 1.5 s.
     Prompt,
     /// Any other.
     Slow,
@@ -83,6 +83,8 @@ pub(crate) struct Leader {
 impl Leader {
     /// How long agents need to find this leader. `None` if that is unknown, as after any start.
     pub(crate) fn reconnect_time(&self, fleet: Fleet) -> Option<Duration> {
+        // An agent that starts without a leader and knows one address backs off as it does for a single aggregator.
+        let fleet = if self.peers.addresses.len() < 2 { Fleet::Slow } else { fleet };
         reconnect_time(self.succession, self.timing, fleet, now())
     }
 
@@ -132,7 +134,9 @@ impl Leader {
         Arc::new(move || {
             let state = state.borrow().clone();
             let standbys = state.standbys().cloned().collect();
-            LeaseStatus { leader: state.name, term, is_held: *held.borrow(), standbys }
+            // After a pause, the last renewal says nothing, and a peer must not yield to it.
+            let is_held = *held.borrow() && state.tenure.is_some_and(|tenure| tenure.may_notify(now()));
+            LeaseStatus { leader: state.name, term, is_held, standbys }
         })
     }
 

@@ -1,6 +1,6 @@
 use super::*;
 use crate::receiver::Class;
-use crate::test_util::terms;
+use crate::test_util::{alert, terms};
 
 const ROUTE: &str = "[[route]]\nname = 'r'\nreceivers = ['a']\n";
 
@@ -70,19 +70,36 @@ fn reports_an_outage_that_ended_while_the_receiver_was_unreachable() {
     assert_eq!(rig.run(&LeaderStatus::Present, 60), ["firing a -", "resolved a t"]);
 }
 
-#[test]
-fn prepared_pages_wait_for_a_leader_unless_their_alerts_were_stored() {
-    let (routing, now) = (terms(ROUTE), WallTime(1));
-    let prepared = |case: &str| {
-        let page = Page { key: case.into(), kind: Kind::Resolved, ..Page::test(&"a".into(), UNDATED) };
-        QueuedPage::new(page, vec![case.into()])
+/// The pages that withdraw the alerts of the nodes x and y, as their nodes and the number of remaining alerts.
+fn withdrawn(routing: &RoutingConfig, open: &[(&str, &str)]) -> Vec<String> {
+    let ended =
+        |node: &str| Alert { id: node.into(), resolved: Some((UNDATED, Ending::RuleGone)), ..alert(node) };
+    let alerts = ["x", "y"].map(ended).map(Arc::new).into();
+    let page = Page { kind: Kind::Resolved, alerts, ..Page::test(&"a".into(), UNDATED) };
+    let prepared = vec![QueuedPage::new(page, vec!["x/1/r".into(), "y/1/r".into()])];
+    let mut queue =
+        StandbyQueue::new(StandbyQueue::new(StoredQueue::default(), prepared.clone()).stored(), prepared);
+    queue.advance(&LeaderStatus::Present, routing, WallTime(1));
+    assert!(
+        queue.has_prepared() && queue.send(routing, WallTime(1)).is_empty(),
+        "the leader's alerts are unknown"
+    );
+    let open = open.iter().map(|(id, node)| ((*id).into(), alert(node).labels)).collect();
+    queue.withdraw(&open, routing, WallTime(1));
+    let line = |QueuedPage { page, .. }| {
+        let nodes: Vec<&str> = page.alerts.iter().map(|alert| alert.labels.get("node")).collect();
+        format!("{} {}", nodes.join(","), page.remaining)
     };
-    let earlier = StandbyQueue::new(StoredQueue::default(), vec![prepared("lost")]).stored();
-    let mut queue = StandbyQueue::new(earlier, vec![prepared("lost"), prepared("stored")]);
-    queue.advance(&LeaderStatus::Unknown, &routing, now);
-    assert!(queue.has_prepared() && queue.send(&routing, now).is_empty());
-    queue.drop_stored(|key| key == "stored");
-    queue.advance(&LeaderStatus::Present, &routing, now);
-    let keys: Vec<_> = queue.stored().waiting.into_iter().map(|queued| queued.page.key).collect();
-    assert_eq!(keys, ["lost".into()]);
+    assert!(!queue.has_prepared());
+    queue.stored().waiting.into_iter().map(line).collect()
+}
+
+#[test]
+fn a_withdrawal_resolves_nothing_that_the_leader_has_open() {
+    let routing = terms(ROUTE);
+    assert_eq!(withdrawn(&routing, &[("new", "x")]), ["x,y 0"]);
+    assert_eq!(withdrawn(&routing, &[("x", "x")]), ["y 1"]);
+    assert_eq!(withdrawn(&routing, &[("x", "x"), ("y", "y")]), [""; 0]);
+    let by_labels = terms(&format!("{ROUTE}[receiver.a.alertmanager]\nurl = 'http://127.0.0.1:9'\n"));
+    assert_eq!(withdrawn(&by_labels, &[("new", "x")]), ["y 0"]);
 }

@@ -15,6 +15,9 @@ use tokio::sync::watch;
 
 const ANNOUNCE_EVERY: Duration = Duration::from_secs(1);
 const PREPARE_EVERY: Duration = Duration::from_secs(1);
+/// The first attempt delays the ports and the pages, so it is shorter.
+pub(super) const FIRST_PREPARE_LIMIT: Duration = Duration::from_secs(3);
+const PREPARE_LIMIT: Duration = Duration::from_secs(10);
 /// After failing for this long, a starting aggregator reports itself as a standby, so that systemd keeps it running.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(5);
 
@@ -30,7 +33,7 @@ pub(super) struct StandbyStatus {
     pub(super) has_leader: bool,
     /// The last leader that the database showed.
     pub(super) holder: Option<String>,
-    /// The last failure since it showed a running one.
+    /// The last failure since the database showed a running leader.
     pub(super) error: Option<String>,
     /// The leader is about to release the lease.
     pub(super) is_handover: bool,
@@ -87,14 +90,30 @@ impl Reporter {
 
 /// Checks the database and creates the lease tables. An aggregator that has used PostgreSQL before outlasts its outage,
 /// and gets the cause as the inner error. For any other, the URL is more likely to be wrong.
-pub(super) async fn prepare(postgres: &Postgres, paths: &StatePaths) -> Result<Result<(), String>, Failure> {
-    if database::moved_to(paths).is_some()
-        && let Err(error @ OpenError::Connect { .. }) = postgres.inspect().await
-    {
-        return Ok(Err(chain(&error)));
+pub(super) async fn prepare(
+    postgres: &Postgres,
+    paths: &StatePaths,
+    limit: Duration,
+) -> Result<Result<(), String>, Failure> {
+    let attempt = async || {
+        database::check(postgres, paths).await?;
+        LeaseClient::prepare(postgres).await.map_err(|error| Failure::failed(&error))
+    };
+    if database::moved_to(paths).is_none() {
+        return attempt().await.map(Ok);
     }
-    database::check(postgres, paths).await?;
-    LeaseClient::prepare(postgres).await.map(Ok).map_err(|error| Failure::failed(&error))
+    let outlast = async {
+        if attempt().await.is_ok() {
+            return Ok(Ok(()));
+        }
+        match postgres.inspect().await {
+            Err(error @ OpenError::Connect { .. }) => Ok(Err(chain(&error))),
+            // The database may just have come back.
+            _ => attempt().await.map(Ok),
+        }
+    };
+    let silence = || Ok(Err(postgres.explain(format!("no answer from PostgreSQL within {limit:?}"))));
+    tokio::time::timeout(limit, outlast).await.unwrap_or_else(|_| silence())
 }
 
 /// Waits for the lease. `prepared` is the outcome of the first [`prepare`].
@@ -109,7 +128,7 @@ pub(super) async fn run(
     while let Err(error) = prepared {
         reporter.report(&candidate, Some(error));
         tokio::time::sleep(PREPARE_EVERY).await;
-        prepared = prepare(&connection.postgres, paths).await?;
+        prepared = prepare(&connection.postgres, paths, PREPARE_LIMIT).await?;
     }
     loop {
         match poll(&mut connection, &mut candidate, &name, &mut announced).await {

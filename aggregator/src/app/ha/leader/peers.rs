@@ -1,7 +1,8 @@
-//! Asks the shard's aggregators whether they lead, for when the database cannot say.
+//! Asks the shard's aggregators whether they lead and for their alerts, for when the database cannot say.
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use quorate_api::shard::{PeerLease, TlsSource};
+use quorate_api::shard::{PeerLease, TlsSource, peer_alerts};
+use quorate_notify::standby::OpenAlerts;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -16,23 +17,43 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    /// The first leader that `accepts` takes. `names` are names in the lease tables, which end in further addresses.
+    /// The first leader that `accepts` takes. `names` are from the lease tables, and each adds its address.
     pub(super) async fn find_leader(
         &self,
         names: &[String],
         accepts: impl Fn(&PeerLease) -> bool,
     ) -> Option<PeerLease> {
-        let named = names.iter().filter_map(|name| Some(name.rsplit_once(" at ")?.1));
-        let addresses: BTreeSet<&str> = self.addresses.iter().map(String::as_str).chain(named).collect();
-        let mut answers = FuturesUnordered::new();
-        for address in addresses {
-            answers.push(tokio::time::timeout(TIMEOUT, PeerLease::read(address, &self.tls)));
+        let answers = FuturesUnordered::new();
+        for address in self.all(names) {
+            let (lease, accepts) = (PeerLease::read(address, &self.tls), &accepts);
+            answers.push(async move { lease.await.filter(accepts) });
         }
+        first_answer(answers).await
+    }
+
+    /// The firing alerts of the first leader that answers.
+    pub(super) async fn open_alerts(&self, names: &[String]) -> Option<OpenAlerts> {
+        let answers = FuturesUnordered::new();
+        for address in self.all(names) {
+            answers.push(peer_alerts(address, &self.tls));
+        }
+        first_answer(answers).await
+    }
+
+    fn all<'a>(&'a self, names: &'a [String]) -> BTreeSet<&'a str> {
+        let named = names.iter().filter_map(|name| Some(name.rsplit_once(" at ")?.1));
+        self.addresses.iter().map(String::as_str).chain(named).collect()
+    }
+}
+
+async fn first_answer<T>(mut answers: FuturesUnordered<impl Future<Output = Option<T>>>) -> Option<T> {
+    let first = async {
         while let Some(answer) = answers.next().await {
-            if let Some(lease) = answer.ok().flatten().filter(&accepts) {
-                return Some(lease);
+            if answer.is_some() {
+                return answer;
             }
         }
         None
-    }
+    };
+    tokio::time::timeout(TIMEOUT, first).await.ok().flatten()
 }

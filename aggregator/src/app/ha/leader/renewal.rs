@@ -35,14 +35,9 @@ impl LeaseState {
         self.announced.iter().filter(|(name, _)| *name != self.name)
     }
 
-    /// The names of the standbys that are ready.
-    pub(super) fn ready_names(&self) -> impl Iterator<Item = &String> {
-        self.standbys().filter_map(|(name, is_ready)| is_ready.then_some(name))
-    }
-
     /// `None` if the shard never had a standby.
     pub(super) fn ready_standbys(&self) -> Option<u64> {
-        (!self.announced.is_empty()).then(|| self.ready_names().count() as u64)
+        (!self.announced.is_empty()).then(|| self.standbys().filter(|(_, is_ready)| *is_ready).count() as u64)
     }
 }
 

@@ -46,6 +46,8 @@ use tokio::sync::watch;
 
 /// Longer than any attempt to check the database.
 const ATTEMPT_MAX: Duration = Duration::from_secs(20);
+/// For a page in flight to get its answer, and for saving that.
+const STOP_WAIT: Duration = Duration::from_secs(5);
 
 /// The rules and notification settings of a configuration.
 pub(in crate::app) type Compiled = (Arc<RuleSet>, quorate_notify::task::Settings);
@@ -90,17 +92,19 @@ impl Standby<'_> {
         let program = std::env::current_exe().map_err(|error| Failure::failed(&error))?;
         let dir = self.loaded.value.state_dir.clone();
         let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
-        let prepared = campaign::prepare(&postgres, &paths).await?;
+        let prepared = campaign::prepare(&postgres, &paths, campaign::FIRST_PREPARE_LIMIT).await?;
         let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
         let mut current = Current::new(self.loaded, &listeners)?;
         self.point_cli(&listeners);
-        let (notifier, leader_status) =
-            (StandbyNotifier::open(&dir, postgres.clone()).await, watch::Sender::default());
-        let notify = notifier.run(leader_status.subscribe(), current.receivers.subscribe(), shutdown.clone());
-        shutdown.spawn("standby pages", notify);
         let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
         let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
         let ((publish, status), pulse) = (watch::channel(starting), Pulse::default());
+        let (notifier, leader_status) = (
+            StandbyNotifier::open(&dir, postgres.clone(), current.leader_lookup(status.clone())).await,
+            watch::Sender::default(),
+        );
+        let notify = notifier.run(leader_status.subscribe(), current.receivers.subscribe(), shutdown.clone());
+        shutdown.spawn("standby pages", notify);
         let progress = Progress::default().with("election", &pulse, ATTEMPT_MAX.max(timing.timeout() * 5));
         let (connection, reporter) = (LeaseConnection::new(postgres, timing), Reporter::new(publish, pulse));
         let outage = outage::watch(status.clone(), current.outage.subscribe(), timing, leader_status.clone());
@@ -113,6 +117,7 @@ impl Standby<'_> {
         let campaign = Campaign { election, status, progress };
         let Some(elected) = self.wait(campaign, &listeners, &mut current, shutdown).await? else {
             self.notifier.notify(&[systemd::State::Stopping]);
+            shutdown.finished(STOP_WAIT).await;
             return Ok(None);
         };
         leader_status.send_replace(LeaderStatus::Unknown);

@@ -43,7 +43,7 @@ impl SuccessorWatch {
     }
 
     async fn named_by_peer(&self) {
-        let names: Vec<String> = self.state.borrow().ready_names().cloned().collect();
+        let names: Vec<String> = self.state.borrow().standbys().map(|(name, _)| name.clone()).collect();
         // A lower term with a valid lease belongs to a restored database.
         let is_successor =
             |lease: &PeerLease| lease.term > self.term || lease.is_held && lease.term != self.term;

@@ -3,6 +3,7 @@
 use super::{Compiled, name};
 use crate::app::alerting::pages;
 use crate::app::configuration::made;
+use crate::app::ha::leader::campaign::StandbyStatus;
 use crate::app::ha::leader::outage::OutageSettings;
 use crate::app::ha::leader::peers::Peers;
 use crate::app::ha::shards;
@@ -13,7 +14,7 @@ use quorate_common::config::Loaded;
 use quorate_common::error::chain;
 use quorate_common::program::Failure;
 use quorate_identity::init::StatePaths;
-use quorate_notify::standby::SettingsSource;
+use quorate_notify::standby::{LeaderLookup, SettingsSource};
 use quorate_promql::LabelSet;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -42,6 +43,15 @@ impl Current {
         let peers = Peers { addresses: shards::own_addresses(config).to_vec(), tls: client_tls(config) };
         let outage = watch::Sender::new(OutageSettings { peers, labels });
         Ok(Current { compiled, receivers: watch::Sender::new(receivers), outage })
+    }
+
+    /// Asks the configured aggregators, and the last leader that the database showed.
+    pub(super) fn leader_lookup(&self, status: watch::Receiver<StandbyStatus>) -> LeaderLookup {
+        let settings = self.outage.subscribe();
+        Box::new(move || {
+            let (peers, holder) = (settings.borrow().peers.clone(), status.borrow().holder.clone());
+            Box::pin(async move { peers.open_alerts(holder.as_slice()).await })
+        })
     }
 
     /// Passes a reloaded configuration to the consumers.
