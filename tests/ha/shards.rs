@@ -111,7 +111,8 @@ async fn queries_run_on_the_shard_that_they_select(fleet: &Fleet) {
     assert!(fleet.until(main, logs, |_| true).await["warnings"][0].as_str().unwrap().starts_with(note));
     assert!(fleet.until_cli(r#"logs {unit="a"}"#, 0).await.contains(note));
     assert!(fleet.until_cli("logs --gaps", 0).await.contains(note));
-    assert!(!fleet.until_cli(r#"logs {node="db1"}"#, 0).await.contains(note));
+    let text = fleet.until_cli(r#"logs {node="db1"}"#, 0).await;
+    assert!(!text.contains(note) && text.contains("no lines match"), "{text}");
 }
 
 /// `db1` and `web1` are down.

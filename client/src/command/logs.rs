@@ -113,10 +113,11 @@ async fn report_empty(what: &str, args: &Args, query: &LogQuery, conn: &Connecti
     }
 }
 
-/// The streams of all time, or `None` if they cannot be listed.
+/// The streams of all time, or `None` if they cannot be listed or other shards may have more.
 async fn stored_streams(conn: &Connection, limit: u32) -> Option<LogStreamList> {
     let now = aggregator_time(conn).await.ok()?;
-    conn.log_streams("", Stamp(WallTime(0))..now, limit).await.ok()
+    let aside = conn.without_warnings();
+    aside.log_streams("", Stamp(WallTime(0))..now, limit).await.ok().filter(|_| aside.warnings().is_empty())
 }
 
 /// Says how to collect logs if none are stored, and returns whether that is so.

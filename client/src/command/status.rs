@@ -1,12 +1,13 @@
 //! `quorate status`: quorum and health of each cluster, with reasons.
 
+use crate::cli::Format;
 use crate::conn::Connection;
 use crate::firing::{Condition, Firing};
 use crate::mark::{Marks, Verdict};
 use crate::output::Output;
 use crate::quantity::{age, span};
 use crate::text::{Style, Text};
-use crate::view::{ClusterHealth, HealthReport, Quorum, Stamp};
+use crate::view::{ClusterHealth, HealthReport, Quorum, ServiceList, Stamp};
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::Health;
 
@@ -29,7 +30,11 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         report.unreachable_shards.clear();
     }
     // An older aggregator has no services, and the state of the clusters is worth showing without them.
-    let services = conn.services(false).await.unwrap_or_default();
+    let services = match output.format() {
+        Format::Table => conn.services(false).await.unwrap_or_default(),
+        // The other formats have no services, so they must not warn that those of other shards are missing.
+        _ => ServiceList::default(),
+    };
     let firing = Firing::read(conn).await;
     output.show(&report, |report, marks| {
         [draw(report, &firing, marks), super::services::summary(&services, marks)].concat()

@@ -83,12 +83,16 @@ impl Connection {
     pub(crate) async fn tail_logs(&self, query: &str, start: Stamp) -> Result<LogTail, CallError> {
         let request =
             v1::TailLogsRequest { query: query.to_owned(), start: Some(timestamp(start.0)), limit: Some(0) };
-        let messages = self.call(FOLLOW, self.log().tail_logs(request)).await?;
+        let (mut client, mut omits_shards) = (self.log(), false);
+        let open = async {
+            let response = client.tail_logs(request).await;
+            response.inspect(|it| omits_shards = it.metadata().contains_key(super::shard::SHARDS_KEY))
+        };
+        let messages = self.call(FOLLOW, open).await?;
         let mut tail = LogPages { action: FOLLOW, first: None, messages };
-        // The first message has no lines, and confirms the subscription.
-        let mut first = tail.next().await?.unwrap_or_default();
-        first.warnings.retain(|warning| warning.contains("only shard"));
-        tail.first = Some(first).filter(|page| !page.warnings.is_empty());
+        // The first message has no lines, and confirms the subscription. Its last warning names omitted shards.
+        let note = tail.next().await?.and_then(|mut page| page.warnings.pop()).filter(|_| omits_shards);
+        tail.first = note.map(|note| LogPage { warnings: vec![note], ..LogPage::default() });
         Ok(tail)
     }
 

@@ -5,6 +5,8 @@ use quorate_proto::v1::UnreachableShard;
 use std::sync::PoisonError;
 use tonic::metadata::MetadataMap;
 
+/// Names the shards that a response leaves out.
+pub(super) const SHARDS_KEY: &str = "quorate-omitted-shards";
 /// Says which shards a response leaves out, if its message has no field for that.
 const NOTE_KEY: &str = "quorate-shard-note";
 
@@ -33,6 +35,11 @@ impl Connection {
     pub(super) fn note_omission(&self, metadata: &MetadataMap) {
         let note = metadata.get(NOTE_KEY).and_then(|note| note.to_str().ok());
         self.omissions.lock().unwrap_or_else(PoisonError::into_inner).extend(note.map(str::to_owned));
+    }
+
+    /// The same connection with a list of warnings of its own, for a call that is no part of the result.
+    pub(crate) fn without_warnings(&self) -> Connection {
+        Connection::over(self.channel.clone(), self.limit)
     }
 
     /// What the responses so far lacked of other shards.

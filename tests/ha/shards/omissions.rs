@@ -4,6 +4,7 @@ use super::fleet::{Fleet, column};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::{self, log_service_client::LogServiceClient};
 use quorate_tests::pair::until_leading;
+use quorate_tests::wait::{eventually, require};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
         "/api/v1/rules",
         "/api/v1/metadata",
         "/api/v1/metrics/system",
-        "/api/v1/explain?rule=NodeDown&node=web1",
+        "/api/v1/explain?rule=NodeDown",
         "/api/v1/dashboard/overview",
         "/prometheus/api/v1/labels",
         "/api/v1/series?match[]=up",
@@ -33,9 +34,26 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
         let note = answer.header("quorate-shard-note").unwrap_or(&answer.body);
         assert!(note.contains("of shard east") || note.contains("only shard default"), "{path}: {note}");
     }
-    for path in ["/api/v1/metrics/system?hostname=db1", "/loki/api/v1/labels?query=%7Bnode=%22db1%22%7D"] {
-        let answer = fleet.http(main, &format!("GET {path}"), "").await;
-        assert_eq!((answer.status, answer.header("quorate-omitted-shards")), (200, None), "{path}");
+    for (path, expect) in [
+        ("/api/v1/metrics/system?hostname=db1", "db1"),
+        ("/api/v1/label/cluster/values?match[]=node_load1%7Bnode=%22db1%22%7D", "success"),
+        ("/api/v1/series?match[]=%7Bnode=%22db1%22%7D", "db1"),
+        ("/api/v1/explain?rule=NodeDown&node=db1", "db1 was in state"),
+        ("/api/v1/explain?rule=NodeDown&node=web1", "web1 was in state"),
+        ("/loki/api/v1/labels?query=%7Bnode=%22db1%22%7D", "success"),
+        ("/loki/api/v1/series?match=%7Bnode=%22db1%22%7D", "success"),
+    ] {
+        let complete = async || {
+            let answer = fleet.http(main, &format!("GET {path}"), "").await;
+            assert_eq!((answer.status, answer.header("quorate-omitted-shards")), (200, None), "{path}");
+            require(answer.body, |body| body.contains(expect))
+        };
+        eventually(path, complete).await;
+    }
+    for (command, expect) in [("explain NodeDown --node db1", "db1 was in state"), ("status -o json", "web")]
+    {
+        let text = fleet.until_cli(command, 0).await;
+        assert!(text.contains(expect) && !text.contains("lacks"), "{command}: {text}");
     }
     let tail = fleet.http(main, "GET /loki/api/v1/tail?query=%7Bnode=%22db1%22%7D", "").await;
     assert!(tail.status == 400 && tail.body.starts_with("shard east has these logs"), "{}", tail.body);
@@ -43,6 +61,7 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
     for (command, code, note) in [
         ("services", 0, "lacks the services of shard east"),
         ("services vacuum", 1, "lacks the services of shard east"),
+        ("explain NodeDown", 0, "lacks the alerts of shard east"),
         ("rules", 0, "lacks the rule states of shard east"),
         ("logs --streams", 0, "only shard default"),
         ("query range up", 0, "only shard default"),
@@ -94,7 +113,7 @@ async fn streams_that_no_user_reads_hold_up_no_other_call() {
     tail.message().await.unwrap();
     fleet.east.0.freeze();
     let failure = tail.message().await.unwrap_err();
-    assert!(failure.message().starts_with("shard east is unreachable"), "{failure}");
+    assert_eq!(failure.message().rfind("shard east is unreachable"), Some(0), "{failure}");
     fleet.east.0.kill();
     fleet.east.0.ended().await;
 }

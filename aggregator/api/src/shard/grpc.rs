@@ -1,11 +1,11 @@
 //! Sits in front of the gRPC services: redirects other shards' agents, and makes users' calls fleet-wide.
 
-use super::grpc_query::{annotate, single};
+use super::grpc_query::single;
 use super::link::{Link, within};
-use super::method::{Method, Notes};
+use super::method::Method;
 use super::raw::{self, Raw, decode, encode};
 use super::unknown::NodePage;
-use super::{LIST_DEADLINE, LOOKUP_DEADLINE, Shards, caller, merge, not_found_so_far, watch};
+use super::{LIST_DEADLINE, LOOKUP_DEADLINE, Shards, TOO_OLD, caller, merge, not_found_so_far, watch};
 use axum::Router;
 use axum::extract::State;
 use bytes::Bytes;
@@ -134,8 +134,7 @@ impl Call {
             Method::Query(language, notes) => return self.query(language, notes, false, request).await,
             Method::StreamQuery(language, notes) => return self.query(language, notes, true, request).await,
             Method::Explain if decode::<v1::ExplainAlertRequest>(&request)?.alert_id.is_empty() => {
-                let message = single(self.lookup(request).await?);
-                return Ok(annotate(message, self.shards.omission("alerts"), Notes::Metadata));
+                return self.explain_rule(request).await;
             }
             Method::OwnShard(_) | Method::Complete => self.local(request).await?,
             Method::Status => {
@@ -178,7 +177,7 @@ impl Call {
         raw::open(link.channel()?, self.path.clone(), caller::request(&self.user, request)).await
     }
 
-    async fn local(&self, request: Bytes) -> Result<Bytes, Status> {
+    pub(super) async fn local(&self, request: Bytes) -> Result<Bytes, Status> {
         raw::only(self.open_local(request).await?).await
     }
 
@@ -210,8 +209,7 @@ impl Call {
                 Err(status) if status.code() == Code::NotFound => {}
                 Err(status) if status.code() == Code::InvalidArgument => return Err(status),
                 Err(status) if status.code() == Code::Unimplemented => {
-                    let status = Status::unimplemented("its aggregator is too old for this call; upgrade it");
-                    all.unreachable.push(link.describe_failure(&status));
+                    all.unreachable.push(link.describe_failure(&Status::unimplemented(TOO_OLD)));
                 }
                 Err(status) => all.unreachable.push(link.describe_failure(&status)),
             }
@@ -271,10 +269,13 @@ impl Call {
 
     /// Asks this shard, and the others if the object is not here.
     async fn lookup(&self, request: Bytes) -> Result<Bytes, Status> {
-        let not_found = match self.local(request.clone()).await {
-            Err(status) if status.code() == Code::NotFound => status,
-            result => return result,
-        };
+        match self.local(request.clone()).await {
+            Err(status) if status.code() == Code::NotFound => self.lookup_elsewhere(request, status).await,
+            result => result,
+        }
+    }
+
+    pub(super) async fn lookup_elsewhere(&self, request: Bytes, not_found: Status) -> Result<Bytes, Status> {
         let mut calls: FuturesUnordered<_> = self
             .shards
             .links

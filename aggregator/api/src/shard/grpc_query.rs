@@ -1,7 +1,7 @@
 //! Runs a gRPC query on the shard whose data it selects, and opens streams on other shards.
 
 use super::grpc::{Call, is_from_transport};
-use super::link::{Link, reason};
+use super::link::Link;
 use super::method::Notes;
 use super::omission::Omission;
 use super::query::{Language, Target};
@@ -11,9 +11,9 @@ use super::{QUERY_DEADLINE, caller, describe};
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use quorate_proto::v1::{self, query_range_response::Part};
-use std::error::Error;
+use std::sync::Arc;
 use tonic::metadata::MetadataMap;
-use tonic::{Response, Status};
+use tonic::{Code, Response, Status};
 
 /// The first byte of a `QueryRangeResponse` with a `RangeEnd`: field 3, with a length.
 const RANGE_END_KEY: u8 = 3 << 3 | 2;
@@ -28,25 +28,25 @@ impl Call {
     ) -> Result<Response<Messages>, Status> {
         // A string is a message with only field 1.
         let query: String = decode(&request).unwrap_or_default();
-        let link = match self.shards.target(language, &query) {
-            Target::Local(omission) => {
-                return Ok(annotate(self.open_local(request).await?.boxed(), omission, notes));
-            }
-            Target::Remote(link) => link,
+        match self.shards.target(language, &[&query]) {
+            Target::Local(omission) => Ok(annotate(self.open_local(request).await?.boxed(), omission, notes)),
+            Target::Remote(link) => self.forward(link, is_stream, request).await,
+        }
+    }
+
+    pub(super) async fn explain_rule(&self, request: Bytes) -> Result<Response<Messages>, Status> {
+        let v1::ExplainAlertRequest { labels, .. } = decode(&request)?;
+        let omission = match self.shards.explain_target(labels.get("node").map(String::as_str)) {
+            Target::Local(omission) => omission,
+            Target::Remote(link) => return self.forward(link, false, request).await,
         };
-        let open = async {
-            match is_stream {
-                true => self.open_stream(link, request).await,
-                // Read at once, so that a user who does not read holds up no other call.
-                false => Ok(single(raw::only(self.open_remote(link, request).await?).await?)),
+        match self.local(request.clone()).await {
+            // The rule's name may be the prefix of an alert's ID.
+            Err(status) if status.code() == Code::NotFound => {
+                self.lookup_elsewhere(request, status).await.map(single).map(Response::new)
             }
-        };
-        link.unless_lost(QUERY_DEADLINE, open).await.map(Response::new).map_err(|status| {
-            match is_from_transport(link, &status) {
-                true => Status::unavailable(describe(&link.failure(&status))),
-                false => status,
-            }
-        })
+            result => Ok(annotate(single(result?), omission, Notes::Metadata)),
+        }
     }
 
     /// Another shard's stream. It fails once that shard is unreachable, rather than falling silent.
@@ -55,22 +55,42 @@ impl Call {
         let connection = link.streams.connection().await?;
         let request = caller::request(&self.user, request);
         let messages = raw::open((*connection).clone(), self.path.clone(), request).await?;
-        let open = (messages, Box::pin(link.lost()), link.shard.name.clone(), connection);
-        let next = stream::try_unfold(open, |mut open| async move {
-            let (messages, lost, shard, _) = &mut open;
-            let unreachable =
-                |status| Status::unavailable(format!("shard {shard} is unreachable: {}", reason(&status)));
+        let next = stream::try_unfold((messages, Box::pin(link.lost()), connection), |mut open| async move {
+            let (messages, lost, _) = &mut open;
             let message = tokio::select! {
                 biased;
-                message = messages.message() => match message {
-                    Err(status) if status.source().is_some() => Err(unreachable(status)),
-                    message => message,
-                },
-                status = lost => Err(unreachable(status)),
+                message = messages.message() => message,
+                status = lost => Err(status),
             };
             Ok::<_, Status>(message?.map(|message| (message, open)))
         });
         Ok(next.boxed())
+    }
+
+    async fn forward(
+        &self,
+        link: &Arc<Link>,
+        is_stream: bool,
+        request: Bytes,
+    ) -> Result<Response<Messages>, Status> {
+        let open = async {
+            match is_stream {
+                true => self.open_stream(link, request).await,
+                // Read at once, so that a user who does not read holds up no other call.
+                false => Ok(single(raw::only(self.open_remote(link, request).await?).await?)),
+            }
+        };
+        let opened = link.unless_lost(QUERY_DEADLINE, open).await;
+        let (messages, link) = (opened.map_err(|status| name_shard(link, status))?, link.clone());
+        Ok(Response::new(messages.map_err(move |status| name_shard(&link, status)).boxed()))
+    }
+}
+
+/// Names the shard in an error that is not its own response.
+fn name_shard(link: &Link, status: Status) -> Status {
+    match is_from_transport(link, &status) {
+        true => Status::unavailable(describe(&link.failure(&status))),
+        false => status,
     }
 }
 

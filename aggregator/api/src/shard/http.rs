@@ -7,9 +7,11 @@ use super::link::{Link, within};
 use super::query::{Language, Target};
 use super::query_response::{self, Notes, annotate};
 use super::route::{List, Route};
+use super::service::NOT_FORWARDED;
 use super::unknown::{NodePage, Unknown};
 use super::{
-    LIST_DEADLINE, LOOKUP_DEADLINE, MESSAGE_BYTES_MAX, Shards, caller, describe, merge, not_found_so_far,
+    LIST_DEADLINE, LOOKUP_DEADLINE, MESSAGE_BYTES_MAX, Shards, TOO_OLD, caller, describe, merge,
+    not_found_so_far,
 };
 use crate::http::envelope::{Failure, FailureKind};
 use crate::prometheus::parameter::Parameters;
@@ -67,7 +69,7 @@ async fn tail(shards: &Shards, request: Request, next: Next) -> Response {
     let mut head = Request::new(Body::empty());
     *head.uri_mut() = request.uri().clone();
     let parameters = Parameters::from_request(head, &()).await.unwrap_or_default();
-    match shards.target(Language::LogQl, parameters.get("query").unwrap_or_default()) {
+    match shards.target(Language::LogQl, parameters.get("query").as_slice()) {
         Target::Remote(link) => {
             let text =
                 format!("shard {} has these logs: tail them at its leader, or over gRPC", link.shard.name);
@@ -105,30 +107,35 @@ async fn buffered(shards: &Shards, route: Route, user: &Principal, request: Requ
     let uri = parts.uri.clone();
     let request = || Request::from_parts(parts.clone(), Body::from(body.clone()));
     let local = next.run(request());
+    let parameters = Parameters::from_request(request(), &()).await.unwrap_or_default();
     match route {
         Route::Query(language) | Route::Index(language) => {
-            let parameters = Parameters::from_request(request(), &()).await.unwrap_or_default();
-            let query = parameters.get("query").filter(|_| route == Route::Query(language));
             // Loki's API has no infos.
             let notes = if language == Language::LogQl { Notes::Warnings } else { Notes::Infos };
-            match shards.target(language, query.unwrap_or_default()) {
-                Target::Local(omission) => annotate(local.await, omission, notes).await,
-                Target::Remote(link) => query_response::fetch(link, forward).await,
+            let target = shards.target(language, &queries(route, &parameters));
+            query_response::respond(target, forward, local, notes).await
+        }
+        Route::Explain if parameters.get("alert").is_none() => {
+            match shards.explain_target(parameters.get("node")) {
+                Target::Local(omission) => {
+                    let local = local.await;
+                    let omission = omission.filter(|_| local.status() == StatusCode::OK);
+                    annotate(lookup(shards, &forward, local).await, omission, Notes::Warnings).await
+                }
+                remote @ Target::Remote(_) => {
+                    query_response::respond(remote, forward, local, Notes::Warnings).await
+                }
             }
+        }
+        Route::LookupByHost if parameters.get("hostname").is_none() => {
+            annotate(local.await, shards.omission("nodes"), Notes::Warnings).await
         }
         Route::List(list) => {
             let remote: Vec<_> = shards.links.iter().map(|link| ask(link, &forward, LIST_DEADLINE)).collect();
             let (local, remote) = join(local, join_all(remote)).await;
             merged(shards, list, &uri, local, remote).await
         }
-        Route::Lookup => lookup(shards, &forward, local.await).await,
-        Route::LookupBy(parameter, subject) => {
-            let parameters = Parameters::from_request(request(), &()).await.unwrap_or_default();
-            let local = local.await;
-            let is_partial = parameters.get(parameter).is_none() && local.status() == StatusCode::OK;
-            let omission = shards.omission(subject).filter(|_| is_partial);
-            annotate(lookup(shards, &forward, local).await, omission, Notes::Warnings).await
-        }
+        Route::Lookup | Route::LookupByHost | Route::Explain => lookup(shards, &forward, local.await).await,
         Route::OwnShard(subject) => annotate(local.await, shards.omission(subject), Notes::Warnings).await,
         Route::Complete | Route::Tail | Route::OwnShardStream(_) => local.await,
         Route::ReadSilences => with_header(local.await, &shards.unreachable()),
@@ -145,6 +152,15 @@ async fn buffered(shards: &Shards, route: Route, user: &Principal, request: Requ
     }
 }
 
+/// The parameters that select a request's data.
+fn queries(route: Route, parameters: &Parameters) -> Vec<&str> {
+    match route {
+        Route::Index(Language::LogQl) => parameters.all("match[]").chain(parameters.all("match")).collect(),
+        Route::Index(_) => parameters.all("match[]").collect(),
+        _ => parameters.get("query").into_iter().collect(),
+    }
+}
+
 type Reply = Result<(StatusCode, Value), UnreachableShard>;
 
 async fn ask(link: &Link, request: &v1::ForwardHttpRequest, deadline: Duration) -> Reply {
@@ -153,13 +169,16 @@ async fn ask(link: &Link, request: &v1::ForwardHttpRequest, deadline: Duration) 
     Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
 }
 
-/// Returns the status and body of another shard's response.
+/// Returns the status and body of another shard's response, or `UNIMPLEMENTED` if its release does not take the route.
 pub(super) async fn forward(
     link: &Link,
     request: v1::ForwardHttpRequest,
 ) -> Result<(StatusCode, Vec<u8>), tonic::Status> {
     let mut client = ShardServiceClient::new(link.channel()?).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let response = client.forward_http(request).await?.into_inner();
+    let response = match client.forward_http(request).await {
+        Err(status) if status.message() == NOT_FORWARDED => Err(tonic::Status::unimplemented(TOO_OLD)),
+        result => result.map(tonic::Response::into_inner),
+    }?;
     let status = u16::try_from(response.status).ok().and_then(|code| StatusCode::from_u16(code).ok());
     Ok((status.unwrap_or(StatusCode::BAD_GATEWAY), response.body))
 }

@@ -217,7 +217,7 @@ fn is_connection_error(status: &Status) -> bool {
         .any(|error| error.is::<std::io::Error>() || error.is::<tonic::ConnectError>())
 }
 
-pub(super) fn reason(status: &Status) -> String {
+fn reason(status: &Status) -> String {
     status.source().map_or_else(|| status.message().to_owned(), root_cause)
 }
 

@@ -15,7 +15,7 @@ pub(super) enum Method {
     Lookup,
     /// The same for an alert, whose ID is field 1 of the request.
     AlertLookup,
-    /// The same with an alert's ID. An explanation by rule covers only this shard.
+    /// The same with an alert's ID. An explanation by rule comes from the shard of its node, or else this one.
     Explain,
     /// Answered by the shard whose data it selects. The query is field 1 of the request.
     Query(Language, Notes),

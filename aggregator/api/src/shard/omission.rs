@@ -1,6 +1,6 @@
 //! Says which shards a result leaves out, other than by `unreachable_shards`.
 
-use super::Shards;
+use super::{Shards, TOO_OLD};
 use http::{HeaderMap, HeaderValue};
 
 /// The names of the shards, as an HTTP header and as gRPC metadata.
@@ -24,6 +24,14 @@ impl Shards {
 }
 
 impl Omission {
+    /// For a request that a shard of an earlier release does not take from another.
+    pub(super) fn too_old(shard: &str) -> Omission {
+        Omission {
+            shards: vec![shard.to_owned()],
+            note: format!("the result lacks shard {shard}: {TOO_OLD}"),
+        }
+    }
+
     fn of(shards: Vec<String>, subject: &str) -> Option<Omission> {
         let names = match &shards[..] {
             [] => return None,

@@ -6,6 +6,10 @@ use super::{Shards, describe};
 use quorate_identity::auth_cache::AuthCache;
 use quorate_promql::{Query, Selection};
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The most queries of one request that are parsed here, outside the limits of a query.
+const QUERIES_MAX: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Language {
@@ -19,14 +23,15 @@ pub(super) enum Language {
 pub(super) enum Target<'a> {
     /// On this shard, with a note if other shards may have matching data.
     Local(Option<Omission>),
-    Remote(&'a Link),
+    Remote(&'a Arc<Link>),
 }
 
 impl Shards {
-    pub(super) fn target(&self, language: Language, query: &str) -> Target<'_> {
+    /// For a request that selects what any of its queries does. Without one, it selects everything.
+    pub(super) fn target(&self, language: Language, queries: &[&str]) -> Target<'_> {
         let (auth_cache, own) = (self.auth_cache(), self.placement.own());
         let reads_fleet = language == Language::PromQl && self.reads_fleet;
-        let owners = owners(language, query, &auth_cache);
+        let owners = owners_of_all(language, queries, &auth_cache);
         let only = owners.as_ref().filter(|owners| owners.len() == 1).and_then(|owners| owners.first());
         match only.and_then(|owner| self.link(owner)) {
             Some(link) if !reads_fleet || link.outage().is_none() => return Target::Remote(link),
@@ -48,6 +53,29 @@ impl Shards {
         };
         Target::Local((!shards.is_empty()).then_some(Omission { shards, note }))
     }
+
+    /// For the explanation of a rule, which may be about one node.
+    pub(super) fn explain_target(&self, node: Option<&str>) -> Target<'_> {
+        let auth_cache = self.auth_cache();
+        let foreign = node.and_then(|node| auth_cache.foreign_member(node));
+        match foreign.and_then(|member| self.link(&self.placement.owner(&member.cluster).name)) {
+            Some(link) => Target::Remote(link),
+            None if node.is_some_and(|node| auth_cache.node(node).is_some()) => Target::Local(None),
+            None => Target::Local(self.omission("alerts")),
+        }
+    }
+}
+
+fn owners_of_all<'a>(
+    language: Language,
+    queries: &[&str],
+    auth_cache: &'a AuthCache,
+) -> Option<BTreeSet<&'a str>> {
+    if !(1..=QUERIES_MAX).contains(&queries.len()) {
+        return None;
+    }
+    let each = queries.iter().map(|query| owners(language, query, auth_cache));
+    Some(each.collect::<Option<Vec<_>>>()?.into_iter().flatten().collect())
 }
 
 /// The shards whose data a query selects; `None` if that could be any, as for an empty query.
@@ -109,5 +137,8 @@ mod tests {
             let found = owners(language, query, &members).map(|owners| Vec::from_iter(owners).join(" "));
             assert_eq!(found.as_deref(), expect, "{query}");
         }
+        let of_all = |queries: &[&str]| owners_of_all(PromQl, queries, &members).map(Vec::from_iter);
+        assert_eq!(of_all(&["a{node='n2b'}", "b{node='n4c'}"]), Some(vec!["b", "c"]));
+        assert_eq!([of_all(&[]), of_all(&["a{node='n2b'}", "b"])], [None, None]);
     }
 }

@@ -1,8 +1,8 @@
 //! HTTP responses that come from one shard. Results can be large, so they are never decoded.
 
 use super::http::{forward, with_header};
-use super::link::Link;
 use super::omission::Omission;
+use super::query::Target;
 use super::{QUERY_DEADLINE, describe};
 use crate::http::envelope::{Failure, FailureKind};
 use axum::body::to_bytes;
@@ -12,6 +12,7 @@ use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use quorate_proto::v1;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tonic::Code;
 
 /// The list of a response that takes a note.
 #[derive(Clone, Copy)]
@@ -32,13 +33,25 @@ struct Envelope<'a> {
     infos: Vec<String>,
 }
 
-/// Another shard's response.
-pub(super) async fn fetch(link: &Link, request: v1::ForwardHttpRequest) -> Response {
+/// The response of the target. `local` is this shard's, which also stands in for a shard that is too old.
+pub(super) async fn respond(
+    target: Target<'_>,
+    request: v1::ForwardHttpRequest,
+    local: impl Future<Output = Response>,
+    notes: Notes,
+) -> Response {
+    let link = match target {
+        Target::Local(omission) => return annotate(local.await, omission, notes).await,
+        Target::Remote(link) => link,
+    };
     match link.unless_lost(QUERY_DEADLINE, forward(link, request)).await {
         Ok((status, body)) => {
             // Loki's errors are plain text.
             let kind = if body.starts_with(b"{") { "application/json" } else { "text/plain; charset=utf-8" };
             (status, [(CONTENT_TYPE, kind)], body).into_response()
+        }
+        Err(status) if status.code() == Code::Unimplemented => {
+            annotate(local.await, Some(Omission::too_old(&link.shard.name)), notes).await
         }
         Err(status) => {
             let shard = link.failure(&status);

@@ -9,11 +9,13 @@ pub(super) enum Route {
     List(List),
     /// Answered by the shard that has the node or alert.
     Lookup,
-    /// The same with this parameter. Without it, the result has only this shard's part of the subject.
-    LookupBy(&'static str, &'static str),
+    /// The same with the parameter `hostname`. Without it, the result has only this shard's nodes.
+    LookupByHost,
+    /// Answered by the shard that has the alert, or else the node.
+    Explain,
     /// Answered by the shard whose data the parameter `query` selects.
     Query(Language),
-    /// Answered by this shard, as a query that may select the data of any.
+    /// The same for the parameters `match[]`.
     Index(Language),
     /// The live tail of logs, which cannot be passed on.
     Tail,
@@ -78,8 +80,8 @@ const ROUTES: &[(Route, &[&str])] = &[
     ]),
     (Route::OwnShardStream("metrics"), &["GET /metrics", "GET /federate"]),
     (Route::OwnShardStream("updates"), &["GET /ws", "GET /api/v1/events"]),
-    (Route::LookupBy("hostname", "nodes"), &["GET /api/v1/metrics/system", "GET /api/v1/metrics/processes"]),
-    (Route::LookupBy("alert", "alerts"), &["GET /api/v1/explain"]),
+    (Route::LookupByHost, &["GET /api/v1/metrics/system", "GET /api/v1/metrics/processes"]),
+    (Route::Explain, &["GET /api/v1/explain"]),
     (Route::Lookup, &[
         "GET,PATCH /api/v1/alerts/{alert_id}", "POST /api/v1/alerts", "GET /api/v1/nodes/{node}",
         "GET /api/v1/nodes/{node}/snapshot", "GET /api/v1/metrics/latest/{hostname}",
@@ -120,7 +122,8 @@ impl Route {
 
     /// Whether another shard's leader may pass it on.
     pub(super) fn is_forwarded(self) -> bool {
-        matches!(self, Route::List(_) | Route::Lookup | Route::LookupBy(..) | Route::Query(_))
+        use Route::{Explain, Index, List, Lookup, LookupByHost, Query};
+        matches!(self, List(_) | Lookup | LookupByHost | Explain | Query(_) | Index(_))
     }
 }
 

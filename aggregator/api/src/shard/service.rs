@@ -12,6 +12,9 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use tower::ServiceExt;
 
+/// Other releases recognise the refusal by this text.
+pub(super) const NOT_FORWARDED: &str = "this request is not passed between shards";
+
 pub(super) struct Service {
     shards: Arc<Shards>,
     /// Answers from this shard alone.
@@ -56,7 +59,7 @@ impl ShardService for Service {
         let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (method, path) = (request.method(), request.uri().path());
         if !Route::of(method, path).is_some_and(Route::is_forwarded) {
-            return Err(Status::permission_denied("this request is not passed between shards"));
+            return Err(Status::permission_denied(NOT_FORWARDED));
         }
         let allowed = access::least(method, path).and_then(|least| access::check(role, least));
         allowed.map_err(|denied| Status::permission_denied(denied.to_string()))?;

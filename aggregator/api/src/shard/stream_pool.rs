@@ -6,12 +6,15 @@
 use super::link::{TlsSource, root_cause};
 use quorate_proto::connect::{Options, channel};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use tokio::sync::Mutex;
 use tonic::Status;
 use tonic::transport::Channel;
 
 /// A channel's window is that of four streams.
 const STREAMS_PER_CONNECTION: usize = 3;
+/// The link's pings do not show that a firewall has dropped one of these connections.
+const OPTIONS: Options = Options { keepalive: Some(Duration::from_secs(5)), ..Options::CALL };
 
 #[derive(Default)]
 pub(super) struct StreamPool(Mutex<Option<Leader>>);
@@ -39,8 +42,7 @@ impl StreamPool {
         if let Some(connection) = with_room.find_map(Weak::upgrade) {
             return Ok(connection);
         }
-        let connected =
-            channel(&leader.address, (leader.tls)().map_err(Status::cancelled)?, Options::CALL).await;
+        let connected = channel(&leader.address, (leader.tls)().map_err(Status::cancelled)?, OPTIONS).await;
         let connection = Arc::new(
             connected.map_err(|error| Status::cancelled(format!("{error}: {}", root_cause(&error))))?,
         );

@@ -37,12 +37,13 @@ pub(super) async fn report(clusters: Clusters, pool: Pool, writer: InternalWrite
         let (current, now) = (auth_cache.borrow_and_update().clone(), clusters.clock.now().wall);
         let edited = current.members().iter().filter(|it| before.foreign_member(it.name.as_str()).is_some());
         moving.extend(edited.map(|member| (member.id, now)));
-        let members = current.members().iter().filter(|member| moving.contains_key(&member.id));
-        let values: Vec<Value> = members.filter_map(value).collect();
+        let members: Vec<_> = current.members().iter().filter(|it| moving.contains_key(&it.id)).collect();
+        let values: Vec<Value> = members.iter().copied().filter_map(value).collect();
         if !(std::mem::replace(&mut was_empty, values.is_empty()) && values.is_empty()) {
             writer.keep(InternalBatch { source: "moving nodes".into(), at: now, values });
         }
-        moving.retain(|id, since| last_frame(*id).is_none_or(|at| at <= *since));
+        let own = members.iter().filter_map(|member| Some((member.id, *moving.get(&member.id)?)));
+        moving = own.filter(|(id, since)| last_frame(*id).is_none_or(|at| at <= *since)).collect();
         before = current;
         tokio::select! {
             () = shutdown.asked() => return,
