@@ -73,8 +73,6 @@ async fn answers_survive_the_history(store: &str) -> (Cluster, PrometheusApi, i6
     api.until(&format!("count_over_time({METRIC}[1h]) > bool 3"), &[1.0]).await;
     let end = SystemClock.now().wall.as_millis() / 1_000;
     api.until(&format!("timestamp({METRIC}) > bool {end}"), &[1.0]).await;
-    let expect = answers(&cluster, &api, end).await;
-    assert!(expect.len() == 7 && expect[0]["result"][0]["values"][1].is_array(), "{expect:?}");
     let remote = PrometheusApi { address: store.trim_start_matches("http://").into(), token: String::new() };
     eventually("the export", async || {
         let query = format!("{METRIC}[1h]");
@@ -83,6 +81,10 @@ async fn answers_survive_the_history(store: &str) -> (Cluster, PrometheusApi, i6
         last.filter(|last| *last > end as f64).ok_or(values.to_string())
     })
     .await;
+    // The range begins before this aggregator's history, so the store is asked already.
+    let expect = answers(&cluster, &api, end).await;
+    assert!(expect.len() == 7 && expect[0]["result"][0]["values"][1].is_array(), "{expect:?}");
+    assert_eq!(expect[4], json!(["__name__", "cluster", "instance", "job", "node"]));
     agent.stop().await;
 
     let rules = cluster.dir().join("rules.yml");

@@ -22,7 +22,8 @@ pub enum SendErrorKind {
     Unavailable,
     /// The store is throttling, or the URL or credentials are wrong. Retry.
     Refused,
-    /// Another 4xx status, or a 500 for an old sample: the content is probably at fault, and the same request would fail again.
+    /// Another 4xx status, or a 500 for an old sample: the content is probably at fault, and the same request would
+    /// fail again.
     Rejected,
 }
 

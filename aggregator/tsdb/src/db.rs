@@ -306,7 +306,7 @@ impl Append for Db {
             self.ledgers().learn(LedgerUpdate::Forgotten(node));
             return;
         };
-        engine.log.feed.get().into_iter().for_each(|feed| feed.count_forgotten(self, node));
+        let _forgetting = engine.log.feed.get().map(|feed| feed.count_forgotten(self, node));
         let next = self.with(node, Head::forget);
         let record = Record::Forgotten { node, next };
         engine.log.name(&record);

@@ -56,6 +56,8 @@ pub struct Feed {
     state: Mutex<State>,
     file: Mutex<CursorFile>,
     filling: Notify,
+    /// Held from the count of a node's unsent samples to their deletion, because two tasks may forget it at once.
+    forgetting: Mutex<()>,
     samples_max: usize,
 }
 
@@ -102,7 +104,8 @@ impl Db {
             }
         }
         let (state, file) = (Mutex::new(state), Mutex::new(file));
-        let feed = Arc::new(Feed { state, file, filling: Notify::new(), samples_max });
+        let feed =
+            Arc::new(Feed { state, file, filling: Notify::new(), forgetting: Mutex::default(), samples_max });
         feed.save(engine.clock.now().wall);
         engine.log.feed.set(feed.clone()).ok().map(|()| feed)
     }
@@ -161,8 +164,9 @@ impl Feed {
         std::mem::take(&mut self.state().forgotten)
     }
 
-    /// Counts the unsent samples of a node that the store is about to forget.
-    pub(crate) fn count_forgotten(&self, store: &Db, node: NodeId) {
+    /// Counts the unsent samples of a node that the store is about to forget. Keep the guard until it has.
+    pub(crate) fn count_forgotten(&self, store: &Db, node: NodeId) -> MutexGuard<'_, ()> {
+        let guard = self.forgetting.lock().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.state();
         let mut unsent = state.unsent.remove(node);
         state.changes.get(&node).into_iter().for_each(|change| unsent.merge(&change.ranges));
@@ -171,6 +175,7 @@ impl Feed {
             let count = store.count_samples(node, &unsent);
             self.state().forgotten += count;
         }
+        guard
     }
 
     /// Releases everything that was taken, except `kept`.

@@ -10,6 +10,7 @@ const NAME_BYTES_DEFAULT: usize = 256;
 const LABELS_FLAG: &str = "maxLabelsPerTimeseries";
 const NAME_FLAG: &str = "maxLabelNameLen";
 const VALUE_FLAG: &str = "maxLabelValueLen";
+const RELABEL_FLAGS: [&str; 2] = ["relabelConfig", "remoteWrite.relabelConfig"];
 /// How much of each label a warning shows, and how many labels.
 const SHOWN_CHARS_MAX: usize = 60;
 const SHOWN_LABELS: [&str; 4] = ["__name__", "job", "instance", "node"];
@@ -50,12 +51,16 @@ impl LabelLimits {
         format!("{}/metrics", &path[..end.unwrap_or(0)])
     }
 
-    /// `None` for the page of a proxy, or of a vmagent without limits.
+    /// `None` for the page of a proxy, of a vmagent without limits, or of a store that relabels before it applies them.
     pub(super) fn parse(page: &str, write: &Url) -> Option<LabelLimits> {
-        let flag = |name: &str| {
+        let text = |name: &str| {
             let (_, rest) = page.split_once(&format!("flag{{name=\"{name}\", value=\""))?;
-            rest.split_once('"')?.0.parse::<usize>().ok().filter(|limit| *limit > 0)
+            Some(rest.split_once('"')?.0)
         };
+        if RELABEL_FLAGS.iter().any(|name| text(name).is_some_and(|file| !file.is_empty())) {
+            return None;
+        }
+        let flag = |name: &str| text(name)?.parse::<usize>().ok().filter(|limit| *limit > 0);
         let added = write.query_pairs().filter(|(name, _)| name == "extra_label").count();
         Some(LabelLimits {
             labels_max: flag(LABELS_FLAG)?.saturating_sub(added),
@@ -117,7 +122,8 @@ mod tests {
         let url = "http://store.example/api/v1/write?extra_label=a=b".parse().unwrap();
         let page =
             |labels| format!("flag{{name=\"{LABELS_FLAG}\", value=\"{labels}\", is_set=\"true\"}} 1\n");
-        assert_eq!(LabelLimits::parse(&page(0), &url), None);
+        let relabelling = page(3) + "flag{name=\"relabelConfig\", value=\"drop.yml\", is_set=\"true\"} 1\n";
+        assert_eq!([page(0), relabelling].map(|page| LabelLimits::parse(&page, &url)), [None, None]);
         let (known, mut excess) = (LabelLimits::parse(&page(3), &url).unwrap(), Excess::default());
         let long = "x".repeat(5_000);
         let labels: [Label<'_>; 3] = [("__name__".into(), "m\x1b"), ("a".into(), &long), ("b".into(), "1")];

@@ -49,7 +49,7 @@ impl LimitMonitor {
         self.warned_at = Some(now);
         let text = match skipped {
             0 => {
-                "VictoriaMetrics may drop or merge series for their labels, and does not report its limits: check its flags"
+                "VictoriaMetrics may drop or merge series for their labels, and its limits are unknown: check its flags"
             }
             _ => {
                 "export skipped series beyond the label limits of VictoriaMetrics: raise its flag, or drop labels"

@@ -148,6 +148,9 @@ impl Sender {
             Err(error) if error.kind == SendErrorKind::Rejected => {
                 self.stats.rejected(&error);
                 let partial = PartialWrite::of(self.client.status(), &self.client.response_text());
+                if partial.is_some() {
+                    self.check_empty_request().await?;
+                }
                 match partial.map(|write| write.rejected.filter(|rejected| *rejected <= samples)) {
                     None => self.rejections = self.rejections.saturating_add(1),
                     Some(None) => self.stats.dropped(reason::PARTLY_REJECTED, samples),

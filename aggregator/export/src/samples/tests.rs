@@ -137,7 +137,7 @@ async fn sends_the_labels_of_queries_in_sorted_order_and_each_sample_once() {
 #[tokio::test]
 async fn outages_and_wrong_settings_lose_nothing() {
     // VictoriaMetrics answers a wrong path with 400.
-    for status in ["503 X", "429 X", "401 X", "404 X", "400 X", "302 X\r\nlocation: /login"] {
+    for status in ["503 X", "429 X", "401 X", "404 X", "400 X", "409 X", "302 X\r\nlocation: /login"] {
         let mut world = World::start().await;
         world.remote.answer(move |_| status);
         world.write(3, 0..3);
@@ -265,7 +265,13 @@ async fn forgotten_node_counts_only_its_unsent_samples() {
     (1..=5).for_each(|second| world.put(NodeId(1), &[], second, 1.0));
     world.remote.wait(2).await;
     world.put(NodeId(1), &[], 6, 1.0);
-    world.store.forget(NodeId(1));
+    // The admin service and the task that follows the registry both forget it.
+    let (store, start) = (&world.store, std::sync::Barrier::new(2));
+    let forget = || {
+        start.wait();
+        store.forget(NodeId(1));
+    };
+    std::thread::scope(|scope| drop([scope.spawn(forget), scope.spawn(forget)]));
     world.remote.answer(|_| "200 OK");
     in_time(world.export.drain()).await;
     assert_eq!((world.dropped(), world.metric("sent")), (vec![("node_removed", 6.0)], 1.0));

@@ -148,7 +148,8 @@ impl RemoteStore {
         if extent == Extent::Configured && self.reads_recent { own.for_any(SHARD_LABEL) } else { own }
     }
 
-    /// The labels that the store added at the end of a span, or else earlier in it.
+    /// The labels that the store added at the end of a span, or else earlier in it, or else adds now. VictoriaMetrics
+    /// lists series and labels by the day, also for a span from before the first export.
     pub(super) fn store_labels(
         &self,
         span_ms: (i64, i64),
@@ -167,8 +168,12 @@ impl RemoteStore {
         let (text, length_ms) = (selection.texts().concat(), to_ms.saturating_sub(span_ms.0));
         let recent = format!("{text}[{SLICE_MS}ms]");
         let earlier = format!("last_over_time({text}[{}ms])", length_ms.min(STORE_LABELS_AGE_MS_MAX));
-        for query in [recent].into_iter().chain((length_ms > SLICE_MS).then_some(earlier)) {
-            let body = self.send(&["query"], vec![("query", query), ("time", seconds(to_ms))], budget)?;
+        let at_end = |query| vec![("query", query), ("time", seconds(to_ms))];
+        let earlier = (length_ms > SLICE_MS).then(|| at_end(earlier));
+        for parameters in
+            [Some(at_end(recent.clone())), earlier, Some(vec![("query", recent)])].into_iter().flatten()
+        {
+            let body = self.send(&["query"], parameters, budget)?;
             let copies = self.parse::<Matrix<'_>>(&body)?.result;
             if let Some(found) = StoreLabels::of(copies.iter().filter_map(|it| selection.accept(&it.metric)))
             {
