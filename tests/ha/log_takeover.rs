@@ -154,7 +154,8 @@ async fn every_line_and_sample_is_returned_once_after_five_takeovers() {
     let (repeated, special) = (format!("{} login failed", now()), r#"{job=~"app|pushed"} != "line""#);
     ["one", "two"].iter().for_each(|file| pair.write(file, &format!("{repeated}\n").repeat(40)));
     pair.push(json!({"job": "pushed", "service_name": "own", "site": "eu"}), "from a client").await;
-    let expect = [vec![&*repeated; 80], vec!["from a client"]].concat();
+    pair.push(json!({"job": "pushed", "site": "us"}), "from abroad").await;
+    let expect = [vec![&*repeated; 80], vec!["from a client", "from abroad"]].concat();
     let original = pair.until_lines(special, &expect).await["data"]["result"].take();
 
     let (numbered, mut written, mut sampled) = (r#"{job="app"} |= "line""#, Vec::new(), Vec::new());
@@ -180,7 +181,9 @@ async fn every_line_and_sample_is_returned_once_after_five_takeovers() {
         write(&pair);
         pair.take_over(signal).await;
         loki.set_down(false);
-        assert_eq!(pair.until_lines(numbered, &written).await["warnings"], Value::Null, "term {term}");
+        pair.until_lines(numbered, &written).await;
+        until("the end of the resend", async || pair.query(numbered).await["warnings"].is_null()).await;
+        assert_eq!(lines(&pair.query(numbered).await).len(), written.len(), "term {term}");
         assert_eq!(pair.query(special).await["data"]["result"], original, "term {term}");
     }
 
@@ -238,6 +241,7 @@ async fn without_an_export_only_what_was_not_resent_is_a_takeover_gap() {
     assert!(matches!(&gaps[..], [gap] if gap.node == "n1" && ends(gap) == [old; 2]), "{gaps:?}");
     assert!(pair.cluster.run_client(&["gaps"]).await.stdout.contains("takeover"));
 
+    assert!(pair.query("{job=\"pushed\"}").await["warnings"].to_string().contains("that were pushed from"));
     pair.push(json!({"job": "pushed"}), "new").await;
     let [from, to] = ends(pair.log_gaps().await.iter().find(|gap| gap.node.is_empty()).unwrap());
     assert!((old.0 - 600_000_000_000..old.0).contains(&from.0) && recent < to, "{from} to {to}");
@@ -260,8 +264,10 @@ async fn log_alerts_page_once_across_a_failover() {
     ];
     let file = rules.path().join("rules.toml");
     std::fs::write(&file, text.concat()).unwrap();
+    let (loki, receiver) = (Loki::start().await, sink.receiver());
+    let export = format!("[export.logs]\nurl = '{}'\n", loki.push_url());
     let mut pair =
-        Pair::start(&format!("[rules]\ninterval = '1s'\nfiles = [{file:?}]\n{}", sink.receiver())).await;
+        Pair::start(&format!("{export}[rules]\ninterval = '1s'\nfiles = [{file:?}]\n{receiver}")).await;
     let pages = |name: &str| -> Vec<Value> {
         let alerts = notified_alerts(&sink.received()).into_iter();
         alerts
@@ -269,13 +275,17 @@ async fn log_alerts_page_once_across_a_failover() {
             .map(|alert| alert["status"].clone())
             .collect()
     };
-    pair.write("app", "first\n");
-    until("the first page", async || !pages("LogFiring").is_empty()).await;
+    // Loki rejects the older line when the next leader exports it again.
+    pair.write("app", &format!("{} old\n{} first\n", WallTime(now().0 - 7_200_000_000_000), now()));
+    until("the first page", async || !pages("LogFiring").is_empty() && loki.lines().len() == 2).await;
     pair.write("app", "second\n");
-    pair.until_lines("{job=\"app\"}", &["first", "second"]).await;
+    pair.until_lines("{job=\"app\"} |= \"second\"", &["second"]).await;
     pair.take_over(Signal::KILL).await;
 
     until("both pages", async || !pages("LogBrief").is_empty() && !pages("LogRatio").is_empty()).await;
     assert_eq!([pages("LogFiring"), pages("LogRatio")], [["firing"]; 2]);
     assert_eq!(pages("LogBrief").iter().filter(|status| *status == "firing").count(), 1);
+    let api = PrometheusApi::of(&pair.cluster).await;
+    api.until("quorate_export_sent_total{signal='logs'}", &[3.0]).await;
+    api.until("sum(quorate_export_dropped_total{signal='logs'})", &[0.0]).await;
 }

@@ -1,7 +1,8 @@
 //! A mock of Loki's push and query API, with the habits of Loki 3 that matter to the export and to reading it back.
 //!
 //! It drops a line that equals one of its stream in time, text and metadata, adds `service_name`, `detected_level` and
-//! `__stream_shard__`, and refuses a query above its line limit or without a matcher that requires a value.
+//! `__stream_shard__`, rejects a line an hour behind its stream, and refuses a query above its line limit or without a
+//! matcher that requires a value.
 
 use crate::exporter::{Exporter, Reply};
 use prost::Message;
@@ -13,6 +14,9 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
+/// Half of the default `max_chunk_age`.
+const BEHIND_NS_MAX: i64 = 3_600_000_000_000;
+
 type Pairs = BTreeMap<String, String>;
 
 /// A running server, stopped on drop.
@@ -21,6 +25,7 @@ pub struct Loki {
     server: Exporter,
 }
 
+#[derive(Default)]
 struct State {
     is_down: bool,
     lines_max: usize,
@@ -28,6 +33,8 @@ struct State {
     /// In the order of arrival.
     lines: Vec<Line>,
     known: BTreeSet<Line>,
+    /// The time of each stream's newest line.
+    newest_ns: BTreeMap<String, i64>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,9 +72,7 @@ struct PushedEntry {
 impl Loki {
     /// Starts an empty store with Loki's default limit.
     pub async fn start() -> Loki {
-        let state =
-            State { is_down: false, lines_max: 5_000, pushes: 0, lines: Vec::new(), known: BTreeSet::new() };
-        let state = Arc::new(Mutex::new(state));
+        let state = Arc::new(Mutex::new(State { lines_max: 5_000, ..State::default() }));
         let shared = state.clone();
         let reply = move |head: &str, body: &[u8]| shared.lock().unwrap().reply(head, body);
         Loki { state, server: Exporter::receiving(Arc::new(reply)).await }
@@ -116,8 +121,10 @@ impl State {
     fn push(&mut self, body: &[u8]) -> Reply {
         let request = PushRequest::decode(&*snap::raw::Decoder::new().decompress_vec(body).unwrap()).unwrap();
         self.pushes += 1;
+        let mut reply = Reply::Status(204);
         for PushedStream { labels, entries } in request.streams {
             let selector = Selector::parse(&labels).unwrap();
+            let newest_ns = self.newest_ns.entry(labels).or_default();
             let mut labels: Pairs =
                 selector.matchers().iter().map(|it| (it.name.clone(), it.value.clone())).collect();
             let service = labels.get("job").map_or("unknown_service", |job| job).to_owned();
@@ -127,13 +134,19 @@ impl State {
                 // Loki's detection differs from the aggregator's.
                 metadata.entry("detected_level".to_owned()).or_insert_with(|| "trace".to_owned());
                 let at_ns = timestamp.seconds * 1_000_000_000 + i64::from(timestamp.nanos);
+                *newest_ns = at_ns.max(*newest_ns);
+                if at_ns < *newest_ns - BEHIND_NS_MAX {
+                    reply =
+                        Reply::Text(400, "entry with timestamp … ignored, reason: 'entry too far behind'");
+                    continue;
+                }
                 let line = Line { labels: labels.clone(), at_ns, text, metadata };
                 if self.known.insert(line.clone()) {
                     self.lines.push(line);
                 }
             }
         }
-        Reply::Status(204)
+        reply
     }
 
     fn query_range(&self, parameters: &[(String, String)], is_categorized: bool) -> Result<Value, String> {

@@ -193,9 +193,7 @@ impl HistoryGap {
         let is_early = takeover_after(context.store, context.at_ms.saturating_sub(lookback_ms())).is_some();
         let partial = |since, proof| PartialData { since, proof, is_early, is_for_aggregates: false };
         if let Some(logql) = &rule.logql {
-            let queries = [&logql.condition].into_iter().chain(logql.recover.iter().map(|it| &it.operand));
-            let from_ms =
-                context.at_ms.saturating_sub(queries.map(|query| query.lookback_ms()).max().unwrap_or(0));
+            let from_ms = context.at_ms.saturating_sub(logql.lookback_ms());
             return match coverage.since.filter(|since| from_ms < since.as_millis()) {
                 None => Strategy::Local(None),
                 Some(since) if analysis::is_monotonic_log_alert(rule) => {

@@ -182,9 +182,13 @@ fn run(
                     node_labels::use_keys(&mut evaluation, &context.world.snapshot);
                     find(rule, NamedResult { evaluation, names: None }, context, options, &stop)
                 }
-                (None, Some(logql)) => {
-                    evaluate_logs(LogJob { rule, logql, known }, context, logs, options, &stop)
-                }
+                (None, Some(logql)) => evaluate_logs(
+                    LogJob { rule, logql, known, offset_ms: job.offset_ms },
+                    context,
+                    logs,
+                    options,
+                    &stop,
+                ),
                 (None, None) => evaluate_prefetched(
                     rule,
                     known,
@@ -279,14 +283,17 @@ fn evaluate_prefetched(
 }
 
 /// A log rule and the labels of its open alerts.
+#[derive(Clone, Copy)]
 pub(crate) struct LogJob<'a> {
     pub rule: &'a Rule,
     pub logql: &'a LogRule,
     pub known: &'a [LabelSet],
+    /// The query offset.
+    pub offset_ms: u32,
 }
 
 fn evaluate_logs(
-    LogJob { rule, logql, known }: LogJob<'_>,
+    job @ LogJob { rule, logql, known, .. }: LogJob<'_>,
     context: EvalContext<'_>,
     logs: &Logs,
     options: EvalOptions<'_>,
@@ -294,9 +301,7 @@ fn evaluate_logs(
 ) -> Result<RuleOutput, Error> {
     let (nodes, mut budget) = (&*context.world.snapshot, Budget::new(LIMITS, stop));
     let result = match logs.takeover() {
-        Some(takeover) => {
-            takeover.evaluate(&LogJob { rule, logql, known }, (logs, nodes), context.at_ms, &mut budget)
-        }
+        Some(takeover) => takeover.evaluate(&job, (logs, nodes), context.at_ms, &mut budget),
         None => log_eval::evaluate((logql, known), (&*logs.snapshot(), nodes), context.at_ms, &mut budget),
     };
     let mut result = match result {

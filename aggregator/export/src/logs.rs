@@ -28,7 +28,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::rng::SystemRng;
 use quorate_logs::{Gap, TAKEOVER_CAUSE};
 use quorate_logstore::{Cursor, Follower, Page};
-use rejection::Rejection;
+use rejection::{Rejection, TOO_FAR_BEHIND};
 use repeats::Repeats;
 use std::io;
 use std::sync::Arc;
@@ -163,8 +163,12 @@ impl LogExporter {
             entry,
             repeat,
         });
-        self.send(batch.streams(), lines.filter(|line| !is_takeover_gap(batch.streams(), line)).collect())
-            .await;
+        let (streams, takeover_ns) = (batch.streams(), self.follower.takeover_ns().unwrap_or(i64::MIN));
+        let (resent, new) = lines
+            .filter(|line| !is_takeover_gap(streams, line))
+            .partition(|line| line.entry.at_ns < takeover_ns && streams[line.stream].get("node").is_some());
+        self.send(streams, resent, true).await;
+        self.send(streams, new, false).await;
         // Only now, because a cancelled page must get the same numbers again.
         self.repeats.get_or_insert_default().record(counts);
         self.stats.dropped(reason::UNREADABLE, unreadable);
@@ -172,8 +176,8 @@ impl LogExporter {
         self.with_store(move |store| store.commit(end)).await;
     }
 
-    /// Returns once every line is accepted or rejected.
-    async fn send(&mut self, streams: &[Labels], mut entries: Vec<ExportedLine<'_>>) {
+    /// Returns once every line is accepted or rejected. `is_resent` says that another leader may have exported them.
+    async fn send(&mut self, streams: &[Labels], mut entries: Vec<ExportedLine<'_>>, is_resent: bool) {
         // Loki rejects a line that is far older than an earlier one of its stream.
         entries.sort_by_key(|line| (line.stream, line.entry.at_ns));
         let mut pending = vec![entries.as_slice()];
@@ -182,7 +186,10 @@ impl LogExporter {
                 continue;
             }
             let count = lines.len() as u64;
-            let Err(error) = self.post(self.encoder.encode(streams, lines)).await else {
+            let error = self.post(self.encoder.encode(streams, lines)).await.err();
+            // Loki has far newer lines of their stream, which the other leader exported after them.
+            let is_known = is_resent && self.client.response_text().contains(TOO_FAR_BEHIND);
+            let Some(error) = error.filter(|_| !is_known) else {
                 self.rejections = Backoff::default();
                 self.stats.sent(count);
                 continue;

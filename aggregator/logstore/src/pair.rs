@@ -7,14 +7,14 @@
 //! |---|---|---|
 //! | An agent | Its deleted batches | When it connects |
 //! | An unreachable node | This aggregator's absence | When the wait for agents ends |
-//! | A client of the push API | This aggregator's absence | At the next push |
+//! | A client of the push API | This aggregator's absence | At the next push; until then, queries without streams warn |
 
 mod record;
 
 use crate::delivery::Watermark;
 use crate::shared::Shared;
 use crate::snapshot::RemoteLogs;
-use quorate_common::model::time::BootTime;
+use quorate_common::model::time::{BootTime, WallTime};
 use quorate_common::rng::{Rng, SystemRng};
 use quorate_logs::{Batch, DeletedBatches, Gap, HoldBack, LeaderRun, TAKEOVER_CAUSE};
 use record::{Record, TimeRanges};
@@ -66,18 +66,22 @@ struct State {
     awaited_until: BootTime,
     /// The nodes that have sent a batch to this leader.
     senders: HashSet<Arc<str>>,
+    /// Those whose last batch had more behind it, during the wait for agents.
+    resending: HashSet<Arc<str>>,
 }
 
 impl Pair {
-    pub(crate) fn begin(shared: &Shared, term: Term) -> Pair {
-        let (now, mut record) = (shared.clock.now(), Record::load(shared));
+    pub(crate) fn begin(shared: &Shared, mut term: Term) -> Pair {
+        let (now, newest_ns) = (shared.clock.now(), shared.state().newest_ns());
+        let mut record = Record::load(shared, term.remote.is_some());
+        // Lines without a record are from a backup or an earlier release, and their gaps have the cause `restored`.
+        term.is_takeover &= record.led_until_ns.is_some() || newest_ns.is_none() || term.remote.is_some();
         if term.is_takeover {
-            let led_until_ns = record.led_until_ns.or_else(|| shared.state().newest_ns());
-            let from_ns = led_until_ns.unwrap_or(term.installed_ns).min(now.wall.0);
+            let from_ns = record.led_until_ns.unwrap_or(term.installed_ns).min(now.wall.0);
             record.absence = Some(from_ns..now.wall.0);
             match term.remote {
                 // Lines may be older than the installation.
-                Some(_) => record.remote.insert(led_until_ns.unwrap_or(i64::MIN)..now.wall.0),
+                Some(_) => record.remote.insert(record.led_until_ns.unwrap_or(i64::MIN)..now.wall.0),
                 None => record.missing_pushes.insert(from_ns..now.wall.0),
             };
         }
@@ -88,6 +92,7 @@ impl Pair {
             exported_ns: i64::MIN,
             awaited_until,
             senders: HashSet::new(),
+            resending: HashSet::new(),
         };
         let run = LeaderRun::new(SystemRng.u64().max(1), &term.shard);
         let pair = Pair { run, term, began: now.boot, state: Mutex::new(state), file: Mutex::default() };
@@ -120,6 +125,9 @@ impl Pair {
         state.senders.insert(node.clone());
         if is_backlog && now < state.awaited_until {
             state.awaited_until = state.awaited_until.max(now + BACKLOG_WAIT).min(self.began + WAIT_MAX);
+            state.resending.insert(node.clone());
+        } else {
+            state.resending.remove(node);
         }
     }
 
@@ -127,48 +135,83 @@ impl Pair {
         shared.clock.now().boot < self.state().awaited_until
     }
 
+    /// When this aggregator last took over.
+    pub(crate) fn takeover_ns(&self) -> Option<i64> {
+        self.state().record.absence.as_ref().map(|absence| absence.end)
+    }
+
     /// The parts of a range that are read from the remote store, oldest first.
     pub(crate) fn remote_ranges(&self, range: &Range<i64>) -> Vec<Range<i64>> {
         self.state().record.remote.within(range)
     }
 
-    /// Whether a takeover is why the batches after `stored` are missing, rather than a move from another shard.
-    pub(crate) fn explains(&self, stored: u64, deleted: &[DeletedBatches]) -> bool {
-        let is_own = |batches: &DeletedBatches| batches.shard.is_empty() || batches.shard == self.run.shard;
-        self.state().record.absence.is_some() && deleted.iter().filter(|it| it.last > stored).all(is_own)
+    /// A warning for queries while agents resend their batches.
+    pub(crate) fn resend_warning(&self, shared: &Shared) -> Option<String> {
+        let count = self.state().resending.len();
+        let agents = if count == 1 { "1 agent is".to_owned() } else { format!("{count} agents are") };
+        (count > 0 && self.is_awaiting_resends(shared)).then(|| {
+            format!("log lines may be missing (takeover): {agents} still sending them to the new leader")
+        })
     }
 
-    /// Accounts for a spool's deleted batches after `mark`. Returns a gap unless the remote store has them all.
+    /// A warning for each part of a range whose gap of pushed lines is not declared yet.
+    pub(crate) fn push_warnings(&self, range: &Range<i64>) -> Vec<String> {
+        let warning = |Range { start, end }| {
+            let (from, to) = (WallTime(start), WallTime(end));
+            format!(
+                "any log lines that were pushed from {from} to {to} are on another leader's disk (takeover): {ADVICE}"
+            )
+        };
+        self.state().record.missing_pushes.within(range).into_iter().map(warning).collect()
+    }
+
+    /// Accounts for a spool's deleted batches after `mark`, and returns the gaps of those that the remote store lacks.
+    /// `None` if there was no takeover that explains them.
     pub(crate) fn missing_batches(
         &self,
         shared: &Shared,
         mark: Option<Watermark>,
         deleted: &[DeletedBatches],
-    ) -> Option<Gap> {
+    ) -> Option<Vec<Gap>> {
         let (stored, absence) = (mark.map_or(0, |mark| mark.sequence), self.state().record.absence.clone()?);
-        let missing = deleted.iter().filter(|batches| batches.last > stored);
-        // An agent of an earlier release does not describe its batches.
-        let is_described =
-            missing.clone().next().is_some_and(|first| first.first <= stored.saturating_add(1));
-        let from_ns = mark.map_or(self.term.installed_ns, |mark| mark.at_ns).min(absence.end);
-        let undescribed = (!is_described).then_some((from_ns, absence.end, false));
-        let all = missing.map(|it| (it.from_ns, it.to_ns, it.is_exported)).chain(undescribed);
-        let extent = |without_exported: bool| {
-            let parts = all.clone().filter(|(.., is_exported)| !(without_exported && *is_exported));
-            parts.map(|(from_ns, to_ns, _)| (from_ns, to_ns)).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+        let missing: Vec<_> = deleted.iter().filter(|batches| batches.last > stored).collect();
+        // An agent of an earlier release does not describe its batches, nor did it before its upgrade.
+        let undescribed =
+            missing.first().is_none_or(|first| first.first > stored.saturating_add(1)).then(|| {
+                let from_ns = mark.map_or(self.term.installed_ns, |mark| mark.at_ns).min(absence.end);
+                let next_ns = missing.first().map(|first| first.from_ns).filter(|at_ns| *at_ns > from_ns);
+                (from_ns, next_ns.unwrap_or(i64::MAX).min(absence.end))
+            });
+        let is_own = |batches: &DeletedBatches| batches.shard.is_empty() || batches.shard == self.run.shard;
+        let times = |is_wanted: &dyn Fn(&DeletedBatches) -> bool, more: Option<(i64, i64)>| {
+            let all = missing.iter().filter(|it| is_wanted(it)).map(|it| (it.from_ns, it.to_ns)).chain(more);
+            let (from_ns, to_ns) = all.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
+            // One line with a wrong date must not extend the range into the future.
+            Some((from_ns, to_ns.min(shared.clock.now().wall.0)))
         };
-        let (from_ns, to_ns) = extent(false)?;
+        let (own, mut gaps) = (times(&is_own, undescribed), Vec::new());
+        let mut declare = |cause: &str, detail: &str, times: Option<(i64, i64)>| {
+            let gap = times.and_then(|(from_ns, to_ns)| gap(shared, detail.to_owned(), from_ns, to_ns));
+            gaps.extend(gap.map(|gap| Gap { cause: cause.to_owned(), ..gap }));
+        };
+        declare(
+            "restored",
+            "the node came from another shard, which has them",
+            times(&|it| !is_own(it), None),
+        );
         if self.term.remote.is_none() {
             let detail =
                 format!("this aggregator took over from another leader, whose disk has them: {ADVICE}");
-            return gap(shared, detail, from_ns, to_ns);
+            declare(TAKEOVER_CAUSE, &detail, own);
+            return Some(gaps);
         }
-        if self.state().record.remote.insert(from_ns..to_ns.saturating_add(1)) {
+        if own.is_some_and(|(from_ns, to_ns)| self.state().record.remote.insert(from_ns..to_ns + 1)) {
             self.save(shared);
         }
-        let detail = "this aggregator took over from another leader, which may not have exported them: upgrade the \
-                      agent, or raise its `logs.spool_size_max`";
-        extent(true).and_then(|(from_ns, to_ns)| gap(shared, detail.to_owned(), from_ns, to_ns))
+        let detail = "this aggregator took over from another leader, which may not have exported them: the agent was of \
+                      an earlier release, its spool or disk was full, or the export was not enabled yet";
+        declare(TAKEOVER_CAUSE, detail, times(&|it| is_own(it) && !it.is_exported, undescribed));
+        Some(gaps)
     }
 
     /// The gaps of nodes that cannot report what they sent during this aggregator's absence.

@@ -13,7 +13,7 @@ use crate::head::Segment;
 use crate::shared::{Shared, State};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{LabelMatcher, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
+use quorate_logs::{GAP_JOB, LabelMatcher, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
 use selection::Selection;
 use std::collections::BTreeMap;
 use std::io;
@@ -69,6 +69,19 @@ impl Snapshot {
         }
     }
 
+    /// What a takeover may have left out of a scan without a declared gap.
+    fn takeover_warnings(&self, scan: &Scan<'_>, has_streams: bool) -> io::Result<Vec<String>> {
+        let Some(pair) = self.shared.pair.get() else { return Ok(Vec::new()) };
+        let mut warnings = pair.push_warnings(&self.retained(&scan.range)?);
+        if !warnings.is_empty()
+            && (has_streams || !self.streams(scan.streams, scan.range.clone())?.is_empty())
+        {
+            warnings.clear();
+        }
+        warnings.extend(pair.resend_warning(&self.shared));
+        Ok(warnings)
+    }
+
     fn blocks_in(&self, range: &Range<i64>) -> impl Iterator<Item = &Block> {
         let overlaps = |block: &&Block| block.name.min_ns < range.end && block.name.max_ns >= range.start;
         self.blocks.iter().map(|block| &**block).filter(overlaps)
@@ -106,6 +119,10 @@ impl LogSource for Snapshot {
     ) -> io::Result<ScanStats> {
         let mut stats = self.scan(scan, visitor)?;
         self.scan_remote(matchers, scan, visitor, &mut stats)?;
+        // The scan for gaps accompanies every query, and its warnings are not shown.
+        if matchers.iter().all(|matcher| matcher.value != GAP_JOB) {
+            stats.warnings.extend(self.takeover_warnings(scan, stats.chunks > 0)?);
+        }
         Ok(stats)
     }
 

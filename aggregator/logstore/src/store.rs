@@ -77,8 +77,9 @@ impl LogStore {
     pub async fn append(&self, batch: Batch, origin: Option<Origin>) -> Result<Appended, AppendError> {
         if let Some(pair) = self.shared.pair.get().filter(|_| origin.is_none())
             && let Some(gaps) = pair.missing_pushes(&self.shared)
+            // After a failure the push must still be submitted, so that rules see it.
+            && self.submit(gaps.bytes(), Request::new(Payload::Decoded(gaps), None)).await.is_ok()
         {
-            self.submit(gaps.bytes(), Request::new(Payload::Decoded(gaps), None)).await?;
             pair.forget_missing_pushes();
         }
         self.submit(batch.bytes(), Request::new(Payload::Decoded(batch), origin)).await
@@ -101,9 +102,10 @@ impl LogStore {
             .await
     }
 
-    /// Makes this the store of a leader with a lease. Call it once, before any append. Blocks.
-    pub fn begin_term(&self, term: Term) {
-        self.shared.pair.get_or_init(|| Pair::begin(&self.shared, term));
+    /// Makes this the store of a leader with a lease, and returns whether missing lines count as a takeover's. Call it
+    /// once, before any append. Blocks.
+    pub fn begin_term(&self, term: Term) -> bool {
+        self.shared.pair.get_or_init(|| Pair::begin(&self.shared, term)).term.is_takeover
     }
 
     /// Identifies this leader to agents; `None` without a lease.

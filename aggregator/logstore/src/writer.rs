@@ -73,7 +73,7 @@ impl Writer {
             }
             Err(error) => self.corrupt(origin.as_ref(), &error, &limits),
         };
-        losses.extend(origin.as_ref().and_then(|origin| self.missing_batches(origin, &deleted, &limits)));
+        losses.extend(origin.iter().flat_map(|origin| self.missing_batches(origin, &deleted, &limits)));
         let failed =
             |error: std::io::Error| AppendError::Storage(format!("failed to encode a log batch: {error}"));
         let mut batches = match encoded.filter(|_| rejected.is_empty()) {
@@ -132,24 +132,23 @@ impl Writer {
     }
 
     /// The batches that the agent has seen acknowledged, and that the store does not have.
-    fn missing_batches(&self, origin: &Origin, deleted: &[DeletedBatches], limits: &Limits) -> Option<Loss> {
+    fn missing_batches(&self, origin: &Origin, deleted: &[DeletedBatches], limits: &Limits) -> Vec<Loss> {
         let mark = self.deliveries.watermark(&origin.node, origin.spool_id);
-        let stored = mark.map_or(0, |mark| mark.sequence);
-        if origin.acknowledged > stored
-            && let Some(pair) = self.shared.pair.get().filter(|pair| pair.explains(stored, deleted))
-        {
-            let gap = pair.missing_batches(&self.shared, mark, deleted)?;
-            return Some(Loss { node: origin.node.clone(), gap });
+        let missing = origin.acknowledged.saturating_sub(mark.map_or(0, |mark| mark.sequence));
+        if missing == 0 {
+            return Vec::new();
         }
-        (origin.acknowledged > stored).then(|| {
-            let missing = origin.acknowledged - stored;
-            let detail = format!(
-                "this aggregator lacks {missing} acknowledged {}: the node came from another shard, the aggregator was \
-                 restored from a backup, or its log directory was deleted or damaged",
-                if missing == 1 { "batch" } else { "batches" }
-            );
-            self.loss_since_watermark(Some(origin), "restored", detail, limits)
-        })
+        if let Some(gaps) =
+            self.shared.pair.get().and_then(|pair| pair.missing_batches(&self.shared, mark, deleted))
+        {
+            return gaps.into_iter().map(|gap| Loss { node: origin.node.clone(), gap }).collect();
+        }
+        let detail = format!(
+            "this aggregator lacks {missing} acknowledged {}: it took over from another leader or shard, it was \
+             restored from a backup, or its log directory was deleted or damaged",
+            if missing == 1 { "batch" } else { "batches" }
+        );
+        vec![self.loss_since_watermark(Some(origin), "restored", detail, limits)]
     }
 
     /// Makes a group durable, and then visible.

@@ -48,6 +48,18 @@ pub struct LogRecover {
     comparison: Option<Comparison>,
 }
 
+impl LogRule {
+    /// The queries that an evaluation may run.
+    pub fn queries(&self) -> impl Iterator<Item = &LogExpr> {
+        [&self.condition].into_iter().chain(self.recover.iter().map(|recover| &recover.operand))
+    }
+
+    /// How far before an evaluation they read, in milliseconds.
+    pub fn lookback_ms(&self) -> i64 {
+        self.queries().map(LogExpr::lookback_ms).max().unwrap_or(0)
+    }
+}
+
 impl LogExpr {
     /// Parses a metric query.
     ///

@@ -27,8 +27,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const MILLI_NS: i64 = 1_000_000;
 /// How far back missed evaluations are made up.
 const CATCH_UP_MS_MAX: i64 = 600_000;
-/// The former leader may have evaluated rules for this long after the last time that it recorded.
-const UNRECORDED_MS: i64 = 10_000;
 
 pub(crate) struct LogTakeover {
     /// From the former leader's last recorded time to the takeover.
@@ -60,19 +58,17 @@ impl LogTakeover {
         let (is_awaiting, since) = ((self.is_awaiting_resends)(), self.outage.end);
         let logs = &*logs.snapshot();
         let mut result = log_eval::evaluate((job.logql, job.known), (logs, nodes), at_ms, budget)?;
-        let missed = self.missed(job, logs, at_ms, budget)?;
-        let queries =
-            || [&job.logql.condition].into_iter().chain(job.logql.recover.iter().map(|it| &it.operand));
-        let lookback_ms = queries().map(LogExpr::lookback_ms).max().unwrap_or(0);
-        let first_ms = missed.as_ref().map_or(at_ms, |_| at_ms.min(self.outage.start.as_millis()));
-        let range =
-            first_ms.saturating_sub(lookback_ms).saturating_mul(MILLI_NS)..at_ms.saturating_mul(MILLI_NS);
+        let catch_up_ms = self.catch_up_from(job, at_ms);
+        let missed =
+            catch_up_ms.map(|start_ms| last_results(job, logs, start_ms..at_ms, budget)).transpose()?;
+        let from_ms = catch_up_ms.unwrap_or(at_ms).saturating_sub(job.logql.lookback_ms());
+        let range = from_ms.saturating_mul(MILLI_NS)..at_ms.saturating_mul(MILLI_NS);
         let is_unsettled = is_awaiting || logs.remote_failure().is_some();
         if !is_awaiting && missed.is_some() {
             self.caught_up().insert(job.rule.id.clone());
         }
         let is_local = !is_unsettled && range.start >= since.0;
-        let selectors: Vec<&Selector> = queries().flat_map(LogExpr::selectors).collect();
+        let selectors: Vec<&Selector> = job.logql.queries().flat_map(LogExpr::selectors).collect();
         let is_whole = is_local || !is_unsettled && self.has_no_gap(&selectors, logs, &range);
         if !is_whole && !analysis::is_monotonic_log_alert(job.rule) {
             return Err(Error::Source(Incomplete::Takeover(since).into()));
@@ -103,35 +99,38 @@ impl LogTakeover {
             && (self.has_remote || selectors.iter().all(has_streams))
     }
 
-    /// The results that an alert had since the former leader stopped, unless they are made up already. An alert with
-    /// `for` needs none: its condition has to last.
-    fn missed(
-        &self,
-        job: &LogJob<'_>,
-        logs: &dyn LogSource,
-        at_ms: i64,
-        budget: &mut Budget<'_>,
-    ) -> Result<Option<Vec<(LabelSet, f64)>>, Error> {
-        let start_ms = self.outage.start.as_millis().max(at_ms.saturating_sub(CATCH_UP_MS_MAX));
+    /// The time from which an alert's missed evaluations are made up, unless they are already. An alert with `for` needs
+    /// none: its condition has to last.
+    ///
+    /// The former leader may have run for a few seconds more than it recorded. A page that it sent and resolved in that
+    /// time is repeated, because the alternative is to lose one.
+    fn catch_up_from(&self, job: &LogJob<'_>, at_ms: i64) -> Option<i64> {
+        let [start_ms, end_ms] =
+            [self.outage.start, self.outage.end].map(|at| at.as_millis() - i64::from(job.offset_ms));
+        let start_ms = start_ms.max(at_ms.saturating_sub(CATCH_UP_MS_MAX));
         let is_due = matches!(&job.rule.kind, Kind::Alert(condition) if condition.for_ms == 0)
-            && start_ms < at_ms.min(self.outage.end.as_millis())
+            && start_ms < at_ms.min(end_ms)
             && !self.caught_up().contains(&job.rule.id);
-        if !is_due {
-            return Ok(None);
-        }
-        let grid =
-            Grid::query(start_ms, at_ms, (job.logql.condition.lookback_ms() / 2).clamp(1_000, 15_000))?;
-        let series = job.logql.condition.range(logs, grid, budget)?.into_iter().filter_map(|series| {
-            let (last_ms, value) =
-                grid.times().zip(&series.values).filter(|(_, it)| !is_absent(**it)).last()?;
-            // The former leader may have paged and resolved a result that was already ending.
-            let is_new = is_absent(series.at(0)) || last_ms >= start_ms + UNRECORDED_MS;
-            is_new.then_some((series.labels.clone(), *value))
-        });
-        Ok(Some(series.collect()))
+        is_due.then_some(start_ms)
     }
 
     fn caught_up(&self) -> MutexGuard<'_, HashSet<Arc<str>>> {
         self.caught_up.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+/// Every result that a rule had in a range of milliseconds, with its last value.
+fn last_results(
+    job: &LogJob<'_>,
+    logs: &dyn LogSource,
+    range: Range<i64>,
+    budget: &mut Budget<'_>,
+) -> Result<Vec<(LabelSet, f64)>, Error> {
+    let step_ms = (job.logql.condition.lookback_ms() / 2).clamp(1_000, 15_000);
+    let series = job.logql.condition.range(logs, Grid::query(range.start, range.end, step_ms)?, budget)?;
+    let last = |values: &[f64]| values.iter().copied().rfind(|value| !is_absent(*value));
+    Ok(series.iter().filter_map(|series| Some((series.labels.clone(), last(&series.values)?))).collect())
+}
+
+#[cfg(test)]
+mod tests;

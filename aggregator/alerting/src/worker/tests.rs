@@ -123,7 +123,9 @@ fn a_log_query_past_its_deadline_fails_with_advice() {
     let context = EvalContext { world: &world, store: &PanickingStore, at_ms: 0, made: &[] };
     let options = EvalOptions { limit: 0, external: &External::default() };
     let (rule, stop) =
-        (LogJob { rule: &rule, logql: rule.logql.as_ref().unwrap(), known: &[] }, || Some(Stop::Deadline));
+        (LogJob { rule: &rule, logql: rule.logql.as_ref().unwrap(), known: &[], offset_ms: 0 }, || {
+            Some(Stop::Deadline)
+        });
     let error = evaluate_logs(rule, context, &Logs::default(), options, &stop).unwrap_err().to_string();
     assert!(error.starts_with("the log query took more than 30s: select fewer streams"), "{error}");
 }

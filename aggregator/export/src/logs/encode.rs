@@ -12,6 +12,8 @@ const SECOND_NS: i64 = 1_000_000_000;
 pub(super) const REPEAT: &str = "quorate_repeat";
 /// Structured metadata: the names of the stream's own labels as JSON, if Loki's labels would be read back as others.
 pub(super) const LABEL_NAMES: &str = "quorate_labels";
+/// A label of the streams that have their own value for an external label, by which they can still be found.
+pub(super) const ORIGIN: &str = "quorate_origin";
 /// Loki adds this label to a stream that lacks it.
 pub(super) const SERVICE_NAME: &str = "service_name";
 
@@ -92,6 +94,10 @@ impl Encoder {
     fn labels(&self, own: &Labels) -> String {
         let mut all = self.external_labels.clone();
         all.extend(own.iter().map(|(name, value)| (classic_name(name), value.to_owned())));
+        if self.is_read_back && self.external_labels.iter().any(|(name, value)| all.get(name) != Some(value))
+        {
+            all.insert(ORIGIN.to_owned(), origin(&self.external_labels));
+        }
         let pairs = all.into_iter().map(|(name, value)| format!("{name}={}", serde_json::Value::from(value)));
         format!("{{{}}}", pairs.collect::<Vec<_>>().join(", "))
     }
@@ -100,7 +106,7 @@ impl Encoder {
     fn label_names(&self, own: &Labels) -> Option<String> {
         let names = || own.iter().map(|(name, _)| name);
         let is_ambiguous = |name: &str| {
-            is_added_by_loki(name) || self.external_labels.contains_key(name) || classic_name(name) != name
+            is_added(name) || self.external_labels.contains_key(name) || classic_name(name) != name
         };
         (self.is_read_back && names().any(is_ambiguous))
             .then(|| names().collect::<serde_json::Value>().to_string())
@@ -139,9 +145,15 @@ pub(super) fn classic_name(name: &str) -> String {
     prefix.to_owned() + &name.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
 }
 
-/// Whether Loki may add a label of this name to a stream.
-pub(super) fn is_added_by_loki(name: &str) -> bool {
-    [SERVICE_NAME, "__stream_shard__", "__time_shard__"].contains(&name)
+/// Whether the export or Loki may add a label of this name to a stream, besides the external labels.
+pub(super) fn is_added(name: &str) -> bool {
+    [ORIGIN, SERVICE_NAME, "__stream_shard__", "__time_shard__"].contains(&name)
+}
+
+/// The value of [`ORIGIN`]; empty without external labels.
+pub(super) fn origin(external: &BTreeMap<String, String>) -> String {
+    let present = external.iter().filter(|(_, value)| !value.is_empty());
+    present.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
@@ -153,7 +165,10 @@ mod tests {
         let external_labels =
             [("job", "other"), ("site", "eu")].map(|(name, value)| (name.into(), value.into())).into();
         let own = Labels::new([("job", "a\"\n"), ("k8s.pod", "é"), ("1st", "x")]).unwrap();
-        let text = Encoder { external_labels, has_metadata: true, is_read_back: false }.labels(&own);
-        assert_eq!(text, r#"{job="a\"\n", k8s_pod="é", key_1st="x", site="eu"}"#);
+        let mut encoder = Encoder { external_labels, has_metadata: true, is_read_back: false };
+        assert_eq!(encoder.labels(&own), r#"{job="a\"\n", k8s_pod="é", key_1st="x", site="eu"}"#);
+        encoder.is_read_back = true;
+        assert!(encoder.labels(&own).ends_with(r#"quorate_origin="job=other,site=eu", site="eu"}"#));
+        assert_eq!(encoder.labels(&Labels::default()), r#"{job="other", site="eu"}"#);
     }
 }

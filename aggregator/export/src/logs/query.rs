@@ -1,6 +1,6 @@
 //! Writes the LogQL that fetches exported lines. It may select too many, because the caller filters them again.
 
-use super::encode::{SERVICE_NAME, classic_name, is_added_by_loki};
+use super::encode::{ORIGIN, SERVICE_NAME, classic_name, is_added, origin};
 use quorate_logs::LabelMatcher;
 use std::collections::BTreeMap;
 
@@ -11,26 +11,29 @@ const FILTERS_MAX: usize = 2;
 /// The matchers of disjoint selectors that together select the exported streams that satisfy `matchers`.
 pub(super) fn selectors(matchers: &[LabelMatcher], external: &BTreeMap<String, String>) -> Vec<String> {
     // A label that is absent here may be present in Loki.
-    let is_added = |name: &str| is_added_by_loki(name) || external.contains_key(name);
+    let may_be_added = |name: &str| is_added(name) || external.contains_key(name);
     let is_same = |it: &&LabelMatcher| {
         classic_name(&it.name) == it.name
             && it.value.len() <= PATTERN_BYTES_MAX
-            && !(is_added(&it.name) && it.matches(""))
+            && !(may_be_added(&it.name) && it.matches(""))
     };
     let own: Vec<&LabelMatcher> = matchers.iter().filter(is_same).collect();
-    let external: Vec<_> =
-        external.iter().filter(|(name, _)| own.iter().all(|it| it.name != **name)).collect();
-    let texts = own.iter().map(|it| matcher(&it.name, it.operator(), &it.value));
-    let texts: Vec<String> =
-        texts.chain(external.iter().map(|(name, value)| matcher(name, "=", value))).collect();
-    // Loki requires a positive matcher that an empty value does not satisfy.
-    if own.iter().any(|it| !it.is_negated && !it.matches(""))
-        || external.iter().any(|(_, value)| !value.is_empty())
-    {
-        return vec![texts.join(", ")];
+    let with = |more: &[String]| {
+        let own = own.iter().map(|it| matcher(&it.name, it.operator(), &it.value));
+        own.chain(more.iter().cloned()).collect::<Vec<_>>().join(", ")
+    };
+    let (origin, external) =
+        (origin(external), external.iter().map(|(name, value)| matcher(name, "=", value)));
+    let external: Vec<String> = external.collect();
+    if !origin.is_empty() {
+        return vec![with(&external), with(&[matcher(ORIGIN, "=", &origin)])];
     }
-    let with = |more: String| texts.iter().cloned().chain([more]).collect::<Vec<_>>().join(", ");
-    vec![with(matcher("node", "=~", ".+")), with(format!(r#"node="", {SERVICE_NAME}=~".+""#))]
+    // Loki requires a positive matcher that an empty value does not satisfy.
+    if own.iter().any(|it| !it.is_negated && !it.matches("")) {
+        return vec![with(&external)];
+    }
+    let halves = [matcher("node", "=~", ".+"), format!(r#"node="", {SERVICE_NAME}=~".+""#)];
+    halves.map(|half| with(&[&external[..], &[half]].concat())).into()
 }
 
 /// Line filters that pass at least the lines that contain one needle of each list, ignoring ASCII case.
@@ -68,10 +71,11 @@ mod tests {
             let external = external.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
             assert_eq!(selectors(&own.collect::<Vec<_>>(), &external), expect);
         };
-        let site = [("site", "eu")];
-        check(&[("job", "a\"}"), ("k8s.pod", "x")], &site, &[r#"job="a\"}", site="eu""#]);
-        check(&[("site", ""), ("service_name", "")], &site, &[r#"site="eu""#]);
-        check(&[("site", "us")], &site, &[r#"site="us""#]);
+        let (site, origin) = ([("site", "eu")], r#"quorate_origin="site=eu""#);
+        check(&[("job", "a\"}"), ("k8s.pod", "x")], &[("shard", "")], &[r#"job="a\"}", shard="""#]);
+        check(&[("site", ""), ("service_name", "")], &site, &[r#"site="eu""#, origin]);
+        // Not the streams of another installation, whose external label has that value.
+        check(&[("site", "us")], &site, &[r#"site="us", site="eu""#, &format!(r#"site="us", {origin}"#)]);
         check(&[("a", "")], &[], &[r#"a="", node=~".+""#, r#"a="", node="", service_name=~".+""#]);
     }
 

@@ -40,7 +40,7 @@ const TOO_LARGE: &str = "larger than";
 
 /// Reads from the Loki to which lines are exported.
 pub struct LokiReader {
-    transport: HttpTransport,
+    transport: Box<dyn Transport>,
     /// An empty value selects the streams without that label.
     external_labels: Pairs,
     /// Loki's limits, as far as its errors have shown them.
@@ -89,14 +89,12 @@ impl LokiReader {
             remote_timeout: timeout,
             ..RemoteRead::default()
         };
-        let (transport, external_labels) =
-            (HttpTransport::for_logs(&config, http)?, export.external_labels.clone());
-        Ok(LokiReader {
-            transport,
-            external_labels,
-            lines_max: LINES_MAX.into(),
-            window_ns: WINDOW_NS.into(),
-        })
+        let transport = Box::new(HttpTransport::for_logs(&config, http)?);
+        Ok(LokiReader::with_transport(transport, export.external_labels.clone()))
+    }
+
+    fn with_transport(transport: Box<dyn Transport>, external_labels: Pairs) -> LokiReader {
+        LokiReader { transport, external_labels, lines_max: LINES_MAX.into(), window_ns: WINDOW_NS.into() }
     }
 
     fn get(
@@ -285,13 +283,4 @@ fn describe(error: &RemoteError) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn base_url_keeps_a_prefix_and_needs_lokis_path() {
-        let urls = ["http://a:3100/loki/api/v1/push", "https://a/x/loki/api/v1/push/?b=c", "http://a/push"];
-        let expect = [Some("http://a:3100/"), Some("https://a/x?b=c"), None];
-        assert_eq!(urls.map(LokiReader::base_url), expect.map(|url| url.map(str::to_owned)));
-    }
-}
+mod tests;

@@ -3,6 +3,9 @@
 //! Loki stores the valid lines of a request and answers 400 for the others. Sending any part again would duplicate
 //! lines, so only a response that is not recognised is narrowed down by splitting the request.
 
+/// Loki's reason for rejecting a line that is much older than the newest of its stream.
+pub(crate) const TOO_FAR_BEHIND: &str = "entry too far behind";
+
 /// Phrases of Loki's errors about single lines or streams.
 const LINE_ERRORS: [&str; 10] = [
     "ignored, reason:",

@@ -1,6 +1,6 @@
 //! Decodes Loki's responses, and undoes what the export and Loki have changed in a line.
 
-use super::encode::{LABEL_NAMES, REPEAT, SERVICE_NAME, classic_name, is_added_by_loki};
+use super::encode::{LABEL_NAMES, REPEAT, SERVICE_NAME, classic_name, is_added};
 use quorate_common::model::label::Labels;
 use quorate_logs::{Batch, Entry, LEVEL_LABEL, Level, Metadata};
 use serde::Deserialize;
@@ -139,8 +139,7 @@ fn stored_labels(row: &Row, external: &Pairs) -> Option<Labels> {
 }
 
 fn own_labels<'a>(labels: &'a Pairs, external: &'a Pairs) -> impl Iterator<Item = (&'a str, &'a str)> {
-    let own =
-        labels.iter().filter(|(name, value)| !is_added_by_loki(name) && external.get(*name) != Some(value));
+    let own = labels.iter().filter(|(name, value)| !is_added(name) && external.get(*name) != Some(value));
     own.map(|(name, value)| (&**name, &**value))
 }
 

@@ -27,15 +27,18 @@ pub(super) struct Record {
 pub(super) struct TimeRanges(Vec<Range<i64>>);
 
 impl Record {
-    /// Reads the file. Without a valid one, an absence begins at the store's newest line.
-    pub(super) fn load(shared: &Shared) -> Record {
+    /// Reads the file. If it is damaged, any earlier line may be one that only the remote store has.
+    pub(super) fn load(shared: &Shared, has_remote: bool) -> Record {
         let content = shared.disk.read(&shared.directory.join(FILE), FILE_BYTES_MAX);
         content.and_then(|content| Ok(serde_json::from_slice(&content)?)).unwrap_or_else(|error| {
+            let mut record = Record::default();
             if error.kind() != io::ErrorKind::NotFound {
-                let effect = "lines of earlier takeovers are not read from Loki";
-                tracing::error!(class = "failure", file = FILE, %error, effect, "failed to read a file of the log store");
+                tracing::error!(class = "failure", file = FILE, %error, "failed to read a file of the log store");
+                if has_remote {
+                    record.remote.insert(i64::MIN..shared.clock.now().wall.0);
+                }
             }
-            Record::default()
+            record
         })
     }
 
@@ -74,5 +77,22 @@ impl TimeRanges {
     pub(super) fn within(&self, outer: &Range<i64>) -> Vec<Range<i64>> {
         let parts = self.0.iter().map(|range| range.start.max(outer.start)..range.end.min(outer.end));
         parts.filter(|part| !part.is_empty()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_merge_and_never_lose_a_time() {
+        let mut ranges = TimeRanges::default();
+        let changed = [30..40, 10..20, 12..15, 7..7, 20..25].map(|range| ranges.insert(range));
+        assert_eq!(
+            (changed, ranges.within(&(15..35))),
+            ([true, true, false, false, true], vec![15..25, 30..35])
+        );
+        (5..100).for_each(|number| assert!(ranges.insert(10 * number..10 * number + 1)));
+        assert_eq!((ranges.0.len(), &ranges.0[..2]), (RANGES_MAX, &[10..361, 370..371][..]));
     }
 }

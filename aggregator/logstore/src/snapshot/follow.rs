@@ -71,6 +71,11 @@ impl Follower {
         self.0.pair.get().inspect(|pair| pair.set_exported(at_ns));
     }
 
+    /// The time before which another leader may have exported an agent's lines already.
+    pub fn takeover_ns(&self) -> Option<i64> {
+        self.0.pair.get()?.takeover_ns()
+    }
+
     /// Visits the lines before a cursor in its block or head.
     pub fn preceding(&self, cursor: Cursor, mut visit: impl FnMut(&Labels, Entry<'_>)) -> io::Result<()> {
         if cursor.place() > 0 {

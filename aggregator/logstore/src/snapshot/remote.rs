@@ -7,7 +7,7 @@ use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_logs::{Batch, Direction, Entry, Flow, LabelMatcher, LogSource, Scan, ScanStats, Visitor};
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::ops::Range;
 
@@ -132,13 +132,16 @@ impl Snapshot {
         let lines = page.entries().map(|(stream, entry)| (&page.streams()[stream], entry));
         let mut copies = LocalCopies {
             lines: lines.collect(),
-            by_time: HashMap::new(),
+            by_time: BTreeMap::new(),
             is_local: vec![false; page.len()],
         };
         for (at, (_, entry)) in copies.lines.iter().enumerate() {
             copies.by_time.entry(entry.at_ns).or_default().entry(entry.line).or_default().push(at);
         }
-        self.scan(&Scan::new(scan.streams, min_ns..max_ns.saturating_add(1)), &mut copies)?;
+        // Not by level, because the remote store may have detected another one.
+        let local =
+            Scan { needles: scan.needles, ..Scan::new(scan.streams, min_ns..max_ns.saturating_add(1)) };
+        self.scan(&local, &mut copies)?;
         let mut previous = (i64::MIN, FIRST_ORDER);
         for ((stream, entry), is_local) in page.entries().zip(copies.is_local) {
             // The order must not depend on where the page begins, because clients page by it.
@@ -159,13 +162,14 @@ impl Snapshot {
 struct LocalCopies<'a> {
     lines: Vec<(&'a Labels, Entry<'a>)>,
     /// The places in `lines` that have no local copy so far, by time and text.
-    by_time: HashMap<i64, HashMap<&'a str, Vec<usize>>>,
+    by_time: BTreeMap<i64, HashMap<&'a str, Vec<usize>>>,
     is_local: Vec<bool>,
 }
 
 impl Visitor for LocalCopies<'_> {
-    fn before(&mut self, _: i64, _: i64) -> Flow {
-        Flow::Read
+    fn before(&mut self, min_ns: i64, max_ns: i64) -> Flow {
+        let next = self.by_time.range(min_ns..).next();
+        if next.is_some_and(|(at_ns, _)| *at_ns <= max_ns) { Flow::Read } else { Flow::Skip }
     }
 
     fn entry(&mut self, labels: &Labels, _: u64, entry: Entry<'_>) {

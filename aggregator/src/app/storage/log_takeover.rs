@@ -41,15 +41,16 @@ pub(in crate::app) async fn begin(
     outage: Range<WallTime>,
 ) -> Result<Logs, Failure> {
     let Some(leader) = leader else { return Ok(alert::logs(store)) };
-    let (mut term, is_takeover) = (Term::default(), leader.is_takeover && leader.term > 1);
-    (term.shard, term.is_takeover) = (settings.config.ha.shard.clone(), is_takeover);
+    let mut term = Term::default();
+    (term.shard, term.is_takeover) =
+        (settings.config.ha.shard.clone(), leader.is_takeover && leader.term > 1);
     term.reconnect_time = leader.reconnect_time(Fleet::Slow).unwrap_or(RECONNECT_DEFAULT) + LOG_CONNECT;
     term.exports = settings.config.export.logs.destination().is_enabled();
     term.remote = connect(settings)?;
     let installed = timeout(QUERY_DEADLINE, installed_ns(leader, registry, outage.end));
     term.installed_ns = installed.await.ok().flatten().unwrap_or(i64::MIN);
     let (has_remote, (own, for_rules)) = (term.remote.is_some(), (store.clone(), store.clone()));
-    blocking(move || own.begin_term(term)).await?;
+    let is_takeover = blocking(move || own.begin_term(term)).await?;
     let logs = alert::logs(store);
     Ok(if is_takeover {
         logs.after_takeover(outage, move || for_rules.is_awaiting_resends(), has_remote)
@@ -140,10 +141,7 @@ async fn installed_ns(leader: &Leader, registry: &Registry, now: WallTime) -> Op
 fn longest_range(rules: &RuleSet) -> Duration {
     let ranges = rules.groups.iter().flat_map(|group| {
         let logs = group.rules.iter().filter_map(|rule| rule.logql.as_ref());
-        let queries =
-            logs.flat_map(|it| [&it.condition].into_iter().chain(it.recover.iter().map(|it| &it.operand)));
-        queries
-            .map(|query| query.lookback_ms().unsigned_abs() + u64::from(group.offset_ms.max(OFFSET_MS_MIN)))
+        logs.map(|rule| rule.lookback_ms().unsigned_abs() + u64::from(group.offset_ms.max(OFFSET_MS_MIN)))
     });
     Duration::from_millis(ranges.max().unwrap_or(0))
 }
