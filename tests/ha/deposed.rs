@@ -18,7 +18,7 @@ struct Pair {
     link: Chaos,
     sink: Sink,
     peer: Peer,
-    _database: TestServer,
+    database: TestServer,
 }
 
 impl Pair {
@@ -36,7 +36,7 @@ impl Pair {
             lease.iter().flat_map(|lease| &lease.standbys).any(|standby| standby.is_ready)
         };
         eventually("the standby", async || require(cluster.status().await.lease, is_listed)).await;
-        Pair { cluster, standby, link, sink, peer, _database: database }
+        Pair { cluster, standby, link, sink, peer, database }
     }
 
     async fn start_agent(&self, name: &str, role: MemberRole) -> Process {
@@ -73,6 +73,9 @@ async fn leader_yields_to_its_peer_and_withdraws_what_it_could_not_store() {
     let addresses = [&pair.cluster.ports.grpc, &pair.peer.grpc];
     pair.cluster.configure(&format!("{}[advertise]\ngrpc = {addresses:?}\n", pair.sink.receiver()));
     let victim = pair.start_agent("victim", MemberRole::Observer).await;
+    // Otherwise the next leader would take it for a node that has never connected.
+    let sql = "SELECT bool_or(body::json->>'liveness' = 'up') FROM quorate_shard_default.chronicle WHERE subject = 'victim'";
+    eventually("its state to be stored", async || require(pair.database.sql(sql), |it| it == "t")).await;
     pair.standby.0.freeze();
     pair.cut();
     victim.kill();
