@@ -185,6 +185,8 @@ async fn every_line_and_sample_is_returned_once_after_five_takeovers() {
         until("the end of the resend", async || pair.query(numbered).await["warnings"].is_null()).await;
         assert_eq!(lines(&pair.query(numbered).await).len(), written.len(), "term {term}");
         assert_eq!(pair.query(special).await["data"]["result"], original, "term {term}");
+        let series = pair.get("series", &[("match[]", r#"{service_name="app"}"#)]).await;
+        assert_eq!(series["data"].as_array().unwrap().len(), 3, "term {term}: {series}");
     }
 
     let count = pair.get("query", &[("query", &format!("sum(count_over_time({numbered} [1h]))"))]).await;

@@ -65,3 +65,46 @@ fn deleted(batches: DeletedBatches) -> DeletedLogBatches {
     (wire.is_exported, wire.shard) = (batches.is_exported, batches.shard);
     wire
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::stream::BoxStream;
+    use quorate_proto::v1::ShipLogsResponse;
+    use quorate_proto::v1::log_ingest_service_server::{LogIngestService, LogIngestServiceServer};
+    use tokio_stream::wrappers::TcpListenerStream;
+    use tonic::transport::Server;
+    use tonic::{Request, Streaming};
+
+    /// An aggregator that has only `ShipLogs`.
+    struct EarlierRelease;
+
+    #[tonic::async_trait]
+    impl LogIngestService for EarlierRelease {
+        type ShipLogsStream = BoxStream<'static, Result<ShipLogsResponse, Status>>;
+
+        async fn ship_logs(
+            &self,
+            request: Request<Streaming<ShipLogsRequest>>,
+        ) -> Result<Response<Self::ShipLogsStream>, Status> {
+            let stored =
+                |batch: ShipLogsRequest| ShipLogsResponse { sequence: batch.sequence, warnings: Vec::new() };
+            Ok(Response::new(Box::pin(request.into_inner().map(move |batch| batch.map(stored)))))
+        }
+    }
+
+    #[tokio::test]
+    async fn an_earlier_aggregator_gets_batches_and_has_none_held_back() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = Channel::from_shared(format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let server = Server::builder().add_service(LogIngestServiceServer::new(EarlierRelease));
+        tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+        let (outbox, response) = open(endpoint.connect().await.unwrap(), 1).await.unwrap();
+        assert_eq!(leader(response.metadata()), LeaderRun::default());
+        let mut request = ShipHeldLogsRequest::default();
+        request.batch = Some(ShipLogsRequest { sequence: 7, ..ShipLogsRequest::default() });
+        outbox.send(request).await.unwrap();
+        let reply = response.into_inner().next().await.unwrap().unwrap();
+        assert_eq!((hold_back(&reply), reply.stored.unwrap().sequence), (None, 7));
+    }
+}

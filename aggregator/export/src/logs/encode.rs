@@ -14,7 +14,7 @@ pub(super) const REPEAT: &str = "quorate_repeat";
 pub(super) const LABEL_NAMES: &str = "quorate_labels";
 /// A label of the streams that have their own value for an external label, by which they can still be found.
 pub(super) const ORIGIN: &str = "quorate_origin";
-/// Loki adds this label to a stream that lacks it.
+/// Loki adds this label to a stream that lacks it, which here is normally only the gap stream.
 pub(super) const SERVICE_NAME: &str = "service_name";
 
 #[derive(Message)]
@@ -108,7 +108,7 @@ impl Encoder {
         let is_ambiguous = |name: &str| {
             is_added(name) || self.external_labels.contains_key(name) || classic_name(name) != name
         };
-        (self.is_read_back && names().any(is_ambiguous))
+        (self.is_read_back && (own.get(SERVICE_NAME).is_none() || names().any(is_ambiguous)))
             .then(|| names().collect::<serde_json::Value>().to_string())
     }
 
@@ -145,9 +145,10 @@ pub(super) fn classic_name(name: &str) -> String {
     prefix.to_owned() + &name.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
 }
 
-/// Whether the export or Loki may add a label of this name to a stream, besides the external labels.
+/// Whether the export or Loki may add a label of this name to a stream, besides the external labels and
+/// [`SERVICE_NAME`].
 pub(super) fn is_added(name: &str) -> bool {
-    [ORIGIN, SERVICE_NAME, "__stream_shard__", "__time_shard__"].contains(&name)
+    [ORIGIN, "__stream_shard__", "__time_shard__"].contains(&name)
 }
 
 /// The value of [`ORIGIN`]; empty without external labels.

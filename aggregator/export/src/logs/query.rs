@@ -11,7 +11,7 @@ const FILTERS_MAX: usize = 2;
 /// The matchers of disjoint selectors that together select the exported streams that satisfy `matchers`.
 pub(super) fn selectors(matchers: &[LabelMatcher], external: &BTreeMap<String, String>) -> Vec<String> {
     // A label that is absent here may be present in Loki.
-    let may_be_added = |name: &str| is_added(name) || external.contains_key(name);
+    let may_be_added = |name: &str| is_added(name) || name == SERVICE_NAME || external.contains_key(name);
     let is_same = |it: &&LabelMatcher| {
         classic_name(&it.name) == it.name
             && it.value.len() <= PATTERN_BYTES_MAX

@@ -2,28 +2,11 @@
 
 use super::encode::{LABEL_NAMES, REPEAT, SERVICE_NAME, classic_name, is_added};
 use quorate_common::model::label::Labels;
-use quorate_logs::{Batch, Entry, LEVEL_LABEL, Level, Metadata};
+use quorate_logs::{Batch, Entry, GAP_JOB, LEVEL_LABEL, Level, Metadata};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
-
-/// By default, Loki copies the first of these labels to `service_name`.
-const SERVICE_LABELS: [&str; 13] = [
-    "service",
-    "app",
-    "application",
-    "app_name",
-    "name",
-    "app_kubernetes_io_name",
-    "container",
-    "container_name",
-    "k8s_container_name",
-    "component",
-    "workload",
-    "job",
-    "k8s_job_name",
-];
 
 pub(super) type Pairs = BTreeMap<String, String>;
 
@@ -87,15 +70,9 @@ pub(super) fn rows(body: &[u8]) -> Result<(Vec<Row>, Vec<String>), String> {
     Ok((rows, warnings.iter().flatten().map(describe).collect()))
 }
 
-/// The streams of a `series` response. It has no metadata, so `service_name` counts as added if Loki would add it.
+/// The streams of a `series` response. It has no metadata, so labels that the export renamed stay so.
 pub(super) fn streams(body: &[u8], external: &Pairs) -> Result<Vec<Labels>, String> {
-    let restore = |labels: &Pairs| {
-        let added =
-            SERVICE_LABELS.iter().find_map(|name| labels.get(*name)).map_or("unknown_service", |value| value);
-        let own =
-            labels.get(SERVICE_NAME).filter(|value| *value != added).map(|value| (SERVICE_NAME, &**value));
-        Labels::new(own_labels(labels, external).chain(own)).ok()
-    };
+    let restore = |labels: &Pairs| Labels::new(own_labels(labels, external)).ok();
     Ok(decode::<Option<Vec<Pairs>>>(body)?.data.iter().flatten().filter_map(restore).collect())
 }
 
@@ -139,7 +116,10 @@ fn stored_labels(row: &Row, external: &Pairs) -> Option<Labels> {
 }
 
 fn own_labels<'a>(labels: &'a Pairs, external: &'a Pairs) -> impl Iterator<Item = (&'a str, &'a str)> {
-    let own = labels.iter().filter(|(name, value)| !is_added(name) && external.get(*name) != Some(value));
+    let is_gap = labels.get("job").is_some_and(|job| job == GAP_JOB);
+    let is_added = move |name: &str| is_added(name) || is_gap && name == SERVICE_NAME;
+    let own =
+        labels.iter().filter(move |(name, value)| !is_added(name) && external.get(*name) != Some(value));
     own.map(|(name, value)| (&**name, &**value))
 }
 

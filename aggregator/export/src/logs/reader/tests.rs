@@ -132,7 +132,8 @@ fn requests_shrink_to_the_limits_of_length_and_size() {
         LokiReader::with_transport(Box::new(loki.clone()), Pairs::new()).streams(&[job()], 0..30 * DAY_NS);
     assert_eq!(
         streams.unwrap(),
-        ["a", "z"].map(|node| Labels::new([("job", "app"), ("node", node)]).unwrap())
+        ["a", "z"]
+            .map(|node| Labels::new([("job", "app"), ("node", node), ("service_name", "app")]).unwrap())
     );
     let error = Loki { response_lines_max: 0, ..loki }.read(Direction::Forward).unwrap_err();
     assert_eq!(error, "the response is larger than the limit");
@@ -160,7 +161,7 @@ fn lines_are_restored_as_they_were_stored() {
         .map(|(stream, it)| (&batch.streams()[stream], it.level.name(), it.metadata.iter().count()))
         .collect();
     let own = Labels::new([("job", "a"), ("k8s.pod", "p"), ("site", "eu")]).unwrap();
-    let plain = Labels::new([("job", "a"), ("k8s_pod", "p")]).unwrap();
+    let plain = Labels::new([("job", "a"), ("k8s_pod", "p"), ("service_name", "a")]).unwrap();
     assert_eq!(found, [(&own, "error", 1), (&plain, "unknown", 0), (&plain, "unknown", 0)]);
     assert_eq!(warnings, ["Loki warns: a b"]);
     assert!(response::rows(b"<html>").is_err_and(|error| error.ends_with("check `remote_read_logs.url`")));
