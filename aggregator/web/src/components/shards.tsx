@@ -50,22 +50,20 @@ export function OtherShardNotice({ cluster }: { cluster: string }): JSX.Element 
   );
 }
 
-/** What a page shows only for this shard, by the first part of its path. The others have notes from the API. */
-const OWN_SHARD_ONLY: Record<string, string> = {
-  "": "services",
-  nodes: "services",
-  rules: "rule states and previews",
-  admin: "deliveries",
-};
+/** What a page shows only for this shard. The other pages have notes from the API. */
+function ownShardSubject([section, name]: string[]): string | undefined {
+  if (section === "rules") return "rule states and previews";
+  return section === "admin" && name === "receivers" ? "deliveries" : undefined;
+}
 
-export function OwnShardNotice({ path: [section = "", name] }: { path: string[] }): JSX.Element | null {
+export function OwnShardNotice({ path }: { path: string[] }): JSX.Element | null {
   const others = useShards().filter((shard) => !shard.local);
-  const isWhole = (section === "nodes" && name !== undefined) || (section === "admin" && name !== "receivers");
-  if (others.length === 0 || isWhole || !Object.hasOwn(OWN_SHARD_ONLY, section)) return null;
+  const subject = ownShardSubject(path);
+  if (others.length === 0 || subject === undefined) return null;
   return (
     <Notice tone="info">
-      This page lacks the {OWN_SHARD_ONLY[section]} of other shards ({others.map((shard) => shard.name).join(", ")}).
-      They are in each shard’s own dashboard.
+      This page lacks the {subject} of other shards ({others.map((shard) => shard.name).join(", ")}). They are in each
+      shard’s own dashboard.
     </Notice>
   );
 }

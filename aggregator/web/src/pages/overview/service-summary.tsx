@@ -1,8 +1,8 @@
 // The services that need attention, followed by as many of the others as fit.
 import type { JSX } from "preact";
 import { can } from "../../api/session";
-import { useServices } from "../../api/state";
-import { Loaded } from "../../components/feedback";
+import { serviceWarnings, useServices } from "../../api/state";
+import { Loaded, Notices } from "../../components/feedback";
 import { Panel } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
 import { byServiceStatus, ServiceCards } from "../../components/service-cards";
@@ -26,6 +26,7 @@ export function ServiceSummary(): JSX.Element {
       <Loaded from={services}>
         {() => (
           <>
+            <Notices tone="warn" messages={serviceWarnings.value} />
             {all.length > 0 && <ServiceCards services={all.toSorted(byServiceStatus).slice(0, CARDS_MAX)} />}
             {all.length > CARDS_MAX && <a href={href(["services"])}>All {count(all.length, "service")}</a>}
             {all.length === 0 && (

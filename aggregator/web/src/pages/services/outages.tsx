@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { request, type Data } from "../../api/client";
 import { useResource } from "../../api/resource";
 import { secondsOf } from "../../clock";
-import { Loaded, Notice } from "../../components/feedback";
+import { Loaded, Notices } from "../../components/feedback";
 import { Panel } from "../../components/layout";
 import { Table, type Column } from "../../components/table";
 import { coverageOf } from "../../components/uptime";
@@ -26,7 +26,8 @@ const COLUMNS: Column<Outage>[] = [
   },
 ];
 
-export function Outages({ name }: { name: string }): JSX.Element {
+/** `shown` are the warnings that the page has already. */
+export function Outages({ name, shown = [] }: { name: string; shown?: string[] }): JSX.Element {
   const range = timeRange();
   const load = (signal: AbortSignal): Promise<{ data: List; warnings?: string[] }> => {
     const { from, to } = resolve(range);
@@ -42,7 +43,7 @@ export function Outages({ name }: { name: string }): JSX.Element {
       <Loaded from={resource}>
         {({ data, warnings = [] }) => (
           <>
-            {warnings.length > 0 && <Notice tone="warn">{warnings.join(". ")}</Notice>}
+            <Notices tone="warn" messages={warnings.filter((warning) => !shown.includes(warning))} />
             <p>{summaryOf(data)}</p>
             {outages.length > 0 && (
               <Table

@@ -76,7 +76,7 @@ function Content({ service }: { service: ServiceDetail }): JSX.Element {
       </div>
       {!isPush(service) && <ResponseTimes service={service} />}
       <Results service={service} />
-      <Outages name={service.name} />
+      <Outages name={service.name} shown={service.warnings} />
     </>
   );
 }
