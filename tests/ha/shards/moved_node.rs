@@ -2,8 +2,11 @@
 
 use super::NODE_DOWN;
 use super::fleet::{Fleet, column};
+use quorate_common::model::session::ACK_EVERY;
 use quorate_proto::v1::Liveness;
-use quorate_tests::scraping::PrometheusApi;
+use quorate_tests::cluster::Ports;
+use quorate_tests::programs;
+use quorate_tests::scraping::{PrometheusApi, start_agent};
 use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use std::collections::BTreeSet;
@@ -40,24 +43,38 @@ async fn stays_down_and_resolves_only_when_it_returns() {
     sink.until(|received| clusters(received, "resolved") == clusters(received, "firing")).await;
 }
 
+/// Waits until the agent of `n1` has deleted samples that only this leader has.
+async fn until_acknowledged(fleet: &Fleet, leader: &Ports) {
+    let is_stored = |line: &str| {
+        line.starts_with("quorate_samples_stored_total") && line.contains("\"n1\"") && !line.ends_with(" 0")
+    };
+    let page = async || fleet.http(leader, "GET /metrics", "").await.body;
+    eventually("a commit", async || require(page().await.lines().any(is_stored), |is| *is)).await;
+    tokio::time::sleep(2 * ACK_EVERY).await;
+}
+
+/// Moves `n1`, and evaluates the rules once its new leader has counted samples as dropped.
+async fn move_to(fleet: &Fleet, cluster: &str, leader: &Ports) {
+    fleet.until_cli(&format!("nodes edit n1 --cluster {cluster}"), 0).await;
+    let api = PrometheusApi { address: leader.http.clone(), token: fleet.token.clone() };
+    api.until("sum(quorate_samples_dropped_total{node='n1'}) > bool 0", &[1.0]).await;
+    assert_eq!(fleet.http(leader, "POST /api/v1/alerts/check", "{}").await.status, 200);
+}
+
 #[tokio::test]
 async fn a_running_node_moves_there_and_back_without_an_alert() {
     let fleet = Fleet::start().await;
     for (name, cluster) in [("db1", "db"), ("web1", "web"), ("n1", "web")] {
         fleet.enrol(name, cluster).await;
     }
-    let _agents = ["db1", "web1", "n1"].map(|name| fleet.main.start_agent(name));
+    let _agents = ["db1", "web1"].map(|name| fleet.main.start_agent(name));
+    // A spool deletes whole segments, which takes minutes.
+    let _moving = start_agent(&fleet.main, &programs!().agent, "n1", "[spool]\nsize_max = '0B'\n");
     fleet.main.until_all("up", &["db1", "web1", "n1"], Liveness::Up, WAIT_MAX).await;
-    for (cluster, leader) in [("db", &fleet.east.1), ("web", &fleet.main.ports)] {
-        // The agent must have deleted samples that only the former shard has.
-        let stored = async || fleet.main.node("n1").await.delivery.map_or(0, |delivery| delivery.stored);
-        let before = stored().await;
-        eventually("durable samples", async || require(stored().await, |now| *now > before)).await;
-        fleet.until_cli(&format!("nodes edit n1 --cluster {cluster}"), 0).await;
-        let api = PrometheusApi { address: leader.http.clone(), token: fleet.token.clone() };
-        api.until("sum(quorate_samples_dropped_total{node='n1'}) > bool 0", &[1.0]).await;
-        assert_eq!(fleet.http(leader, "POST /api/v1/alerts/check", "{}").await.status, 200);
-    }
+    let (main, east) = (&fleet.main.ports, &fleet.east.1);
+    until_acknowledged(&fleet, main).await;
+    tokio::join!(move_to(&fleet, "db", east), until_acknowledged(&fleet, east));
+    move_to(&fleet, "web", main).await;
     let path = "/api/v1/alerts?status=pending,firing,resolved";
     let all = fleet.until(&fleet.main.ports, path, |it| it["warnings"].is_null()).await;
     let mut names = column(&all["data"]["alerts"], "/labels/alertname");
