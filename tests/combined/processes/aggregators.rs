@@ -36,8 +36,8 @@ struct Host {
     running: Option<(Process, Ports)>,
     disk: Disk,
     dir: PathBuf,
-    /// For gRPC and enrolment.
-    ports: [TcpSocket; 2],
+    /// For gRPC, enrolment and HTTP, which stay the same when a leader restarts as a standby.
+    ports: [TcpSocket; 3],
     links: Option<Links>,
 }
 
@@ -153,7 +153,7 @@ impl Host {
             running: None,
             disk: Disk::new(&dir.join("aggregator")),
             dir: dir.into(),
-            ports: [LOOPBACK; 2].map(reserve),
+            ports: [LOOPBACK; 3].map(reserve),
             links: None,
         }
     }
@@ -170,6 +170,7 @@ impl Host {
     }
 
     async fn start(&mut self, programs: &Programs) {
-        self.running = Some(listen(programs, &self.dir, (&self.address(0), &self.address(1)), &[]).await);
+        let http = [("QUORATE_LISTEN__HTTP".to_owned(), self.address(2))];
+        self.running = Some(listen(programs, &self.dir, (&self.address(0), &self.address(1)), &http).await);
     }
 }

@@ -94,7 +94,7 @@ impl GapTask {
     pub(crate) async fn run(self, shutdown: Shutdown) {
         let mut every = tokio::time::interval(SWEEP_EVERY);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut waiting = PendingGapWrites::default();
+        let (mut waiting, mut is_failing) = (PendingGapWrites::default(), false);
         for number in 0_u64.. {
             let is_last = tokio::select! {
                 () = shutdown.asked() => true,
@@ -103,7 +103,11 @@ impl GapTask {
             self.sweep(&mut waiting);
             let is_due = number % SWEEPS_PER_NOTE == 0 || is_last;
             if is_due || !waiting.parts.is_empty() {
-                log_failure(self.write(&mut waiting, is_due).await);
+                let written = self.write(&mut waiting, is_due).await;
+                // Once for each outage, because the write is repeated every second.
+                if !std::mem::replace(&mut is_failing, written.is_err()) {
+                    log_failure(written);
+                }
             }
             if number % SWEEPS_PER_TRIM == 0 {
                 let since = before(self.clock.now().wall, self.clock.retention(KEPT));
