@@ -350,7 +350,7 @@ fn ended(why: SessionEndReason, caller: &Caller) -> End {
             End::Ours(Reason::Superseded, Status::aborted(format!("superseded by connection from {by}")))
         }
         SessionEndReason::Removed => {
-            let text = format!("node {} was revoked or forgotten", caller.name);
+            let text = format!("node {} was revoked, forgotten or moved to another shard", caller.name);
             End::Ours(Reason::Unauthenticated, Status::unauthenticated(text))
         }
     }
