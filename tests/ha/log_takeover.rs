@@ -288,6 +288,7 @@ async fn log_alerts_page_once_across_a_failover() {
     assert_eq!([pages("LogFiring"), pages("LogRatio")], [["firing"]; 2]);
     assert_eq!(pages("LogBrief").iter().filter(|status| *status == "firing").count(), 1);
     let api = PrometheusApi::of(&pair.cluster).await;
-    api.until("quorate_export_sent_total{signal='logs'}", &[3.0]).await;
-    api.until("sum(quorate_export_dropped_total{signal='logs'})", &[0.0]).await;
+    api.until("quorate_export_sent_total{signal='logs'}", &[2.0]).await;
+    api.until("sum(quorate_export_dropped_total{signal='logs', reason='before_takeover'})", &[1.0]).await;
+    api.until("sum(quorate_export_dropped_total{signal='logs'})", &[1.0]).await;
 }

@@ -28,7 +28,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::rng::SystemRng;
 use quorate_logs::{Gap, TAKEOVER_CAUSE};
 use quorate_logstore::{Cursor, Follower, Page};
-use rejection::{Rejection, TOO_FAR_BEHIND};
+use rejection::{Rejection, is_only_behind};
 use repeats::Repeats;
 use std::io;
 use std::sync::Arc;
@@ -186,23 +186,26 @@ impl LogExporter {
                 continue;
             }
             let count = lines.len() as u64;
-            let error = self.post(self.encoder.encode(streams, lines)).await.err();
-            // Loki has far newer lines of their stream, which the other leader exported after them.
-            let is_known = is_resent && self.client.response_text().contains(TOO_FAR_BEHIND);
-            let Some(error) = error.filter(|_| !is_known) else {
+            let Err(error) = self.post(self.encoder.encode(streams, lines)).await else {
                 self.rejections = Backoff::default();
                 self.stats.sent(count);
                 continue;
             };
-            self.stats.rejected(&error);
-            match Rejection::of(&self.client.response_text()) {
+            let text = self.client.response_text();
+            // Loki has far newer lines of their stream, so the other leader has probably exported these too.
+            let is_expected = is_resent && is_only_behind(&text);
+            if !is_expected {
+                self.stats.rejected(&error);
+            }
+            match Rejection::of(&text) {
                 Rejection::Metadata if self.encoder.has_metadata => {
                     tracing::warn!("Loki does not allow structured metadata: exporting lines without it");
                     self.encoder.has_metadata = false;
                     pending.push(lines);
                 }
                 Rejection::Lines(rejected) => {
-                    self.stats.dropped(reason::REJECTED, rejected.min(count));
+                    let reason = if is_expected { reason::BEFORE_TAKEOVER } else { reason::REJECTED };
+                    self.stats.dropped(reason, rejected.min(count));
                     self.stats.sent(count.saturating_sub(rejected));
                 }
                 _ if count > 1 => {

@@ -18,6 +18,8 @@ pub mod reason {
     pub const PARTLY_REJECTED: &str = "partly_rejected";
     /// Its labels exceed a limit that the remote store would apply silently.
     pub const LABEL_LIMIT: &str = "label_limit";
+    /// It is from before a takeover, and Loki has far newer lines of its stream.
+    pub const BEFORE_TAKEOVER: &str = "before_takeover";
     /// Its node was removed first.
     pub const NODE_REMOVED: &str = "node_removed";
 }

@@ -29,6 +29,8 @@ const MARGIN_NS: i64 = 5_000_000_000;
 const BACKLOG_WAIT: Duration = Duration::from_secs(2);
 /// An agent that never catches up must not extend the wait for ever.
 const WAIT_MAX: Duration = Duration::from_secs(120);
+/// How far ahead of its clock an agent keeps the time of a line.
+const AHEAD_NS_MAX: i64 = 60_000_000_000;
 const ADVICE: &str = "set `[export.logs]` to a Loki, from which either leader reads them";
 
 /// The circumstances of a leader's start.
@@ -186,8 +188,8 @@ impl Pair {
         let times = |is_wanted: &dyn Fn(&DeletedBatches) -> bool, more: Option<(i64, i64)>| {
             let all = missing.iter().filter(|it| is_wanted(it)).map(|it| (it.from_ns, it.to_ns)).chain(more);
             let (from_ns, to_ns) = all.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
-            // One line with a wrong date must not extend the range into the future.
-            Some((from_ns, to_ns.min(shared.clock.now().wall.0)))
+            // One line with a wrong date must not extend the range far into the future.
+            Some((from_ns, to_ns.min(shared.clock.now().wall.0.saturating_add(AHEAD_NS_MAX))))
         };
         let (own, mut gaps) = (times(&is_own, undescribed), Vec::new());
         let mut declare = |cause: &str, detail: &str, times: Option<(i64, i64)>| {

@@ -25,7 +25,7 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::shutdown::Shutdown;
 use quorate_db::{Postgres, Schema};
 use quorate_promql::LabelSet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,6 +65,13 @@ pub type SettingsSource = Arc<dyn Fn() -> Settings + Send + Sync>;
 
 /// The leader's firing alerts, as labels by ID.
 pub type OpenAlerts = BTreeMap<Arc<str>, LabelSet>;
+
+/// What is known of the leader's alerts.
+struct LeaderAlerts {
+    open: OpenAlerts,
+    /// The keys of their routed alerts, if the answer is from the database.
+    cases: Option<BTreeSet<Arc<str>>>,
+}
 
 /// Asks the leader for its alerts. `None` if it does not answer.
 pub type LeaderLookup = Box<dyn Fn() -> BoxFuture<'static, Option<OpenAlerts>> + Send + Sync>;
@@ -142,7 +149,7 @@ impl StandbyNotifier {
             if status == LeaderStatus::Present && self.queue.has_prepared() {
                 sleep(REPLAY_WAIT).await;
                 let open = match stored_alerts(&self.postgres).await {
-                    None => (self.ask_leader)().await,
+                    None => (self.ask_leader)().await.map(|open| LeaderAlerts { open, cases: None }),
                     stored => stored,
                 };
                 open.inspect(|open| self.queue.withdraw(open, &settings.terms, SystemClock.now().wall));
@@ -202,17 +209,18 @@ pub(crate) async fn save_prepared(dir: impl AsRef<Path>, mut pages: watch::Recei
 }
 
 /// The stored routed alerts that fire. A commit whose confirmation was lost may have added some.
-async fn stored_alerts(postgres: &Postgres) -> Option<OpenAlerts> {
+async fn stored_alerts(postgres: &Postgres) -> Option<LeaderAlerts> {
     let lookup = async {
         let mut connection = postgres.connect(Schema::Shard).await.ok()?;
-        sqlx::query_scalar::<_, String>("SELECT body FROM page_cases").fetch_all(&mut connection).await.ok()
+        let rows = sqlx::query_as::<_, (String, String)>("SELECT key, body FROM page_cases");
+        rows.fetch_all(&mut connection).await.ok()
     };
-    let rows = timeout(LOOKUP_TIMEOUT, lookup).await.ok()??;
-    let cases = rows.iter().filter_map(|body| serde_json::from_str::<RoutedAlert>(body).ok());
-    Some(
-        cases
-            .filter(|case| !case.is_over())
-            .map(|case| (case.alert.id.clone(), case.alert.labels.clone()))
-            .collect(),
-    )
+    let (mut open, mut cases) = (OpenAlerts::new(), BTreeSet::new());
+    for (key, body) in timeout(LOOKUP_TIMEOUT, lookup).await.ok()?? {
+        if let Some(case) = serde_json::from_str::<RoutedAlert>(&body).ok().filter(|case| !case.is_over()) {
+            open.insert(case.alert.id.clone(), case.alert.labels.clone());
+            cases.insert(key.into());
+        }
+    }
+    Some(LeaderAlerts { open, cases: Some(cases) })
 }

@@ -64,7 +64,7 @@ impl LogTakeover {
         let from_ms = catch_up_ms.unwrap_or(at_ms).saturating_sub(job.logql.lookback_ms());
         let range = from_ms.saturating_mul(MILLI_NS)..at_ms.saturating_mul(MILLI_NS);
         let is_unsettled = is_awaiting || logs.remote_failure().is_some();
-        if !is_awaiting && missed.is_some() {
+        if !is_unsettled && missed.is_some() {
             self.caught_up().insert(job.rule.id.clone());
         }
         let is_local = !is_unsettled && range.start >= since.0;

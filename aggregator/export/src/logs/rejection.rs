@@ -4,7 +4,7 @@
 //! lines, so only a response that is not recognised is narrowed down by splitting the request.
 
 /// Loki's reason for rejecting a line that is much older than the newest of its stream.
-pub(crate) const TOO_FAR_BEHIND: &str = "entry too far behind";
+const TOO_FAR_BEHIND: &str = "entry too far behind";
 
 /// Phrases of Loki's errors about single lines or streams.
 const LINE_ERRORS: [&str; 10] = [
@@ -29,6 +29,13 @@ pub(crate) enum Rejection {
     Metadata,
     /// It may have stored nothing.
     Request,
+}
+
+/// Whether the age of lines within their stream is the response's only complaint.
+pub(crate) fn is_only_behind(body: &str) -> bool {
+    let body = body.to_ascii_lowercase();
+    // The first phrase introduces that reason.
+    body.contains(TOO_FAR_BEHIND) && !LINE_ERRORS[1..].iter().any(|phrase| body.contains(phrase))
 }
 
 impl Rejection {
@@ -77,5 +84,14 @@ mod tests {
         ] {
             assert_eq!(Rejection::of(body), expect, "{body}");
         }
+    }
+
+    #[test]
+    fn an_old_line_hides_no_other_reason() {
+        let behind = "entry ignored, reason: 'entry too far behind'";
+        assert!(
+            is_only_behind(behind)
+                && !is_only_behind(&format!("Max entry size '9' bytes exceeded; {behind}"))
+        );
     }
 }

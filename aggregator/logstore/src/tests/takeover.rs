@@ -119,7 +119,7 @@ fn gaps_cover_the_deleted_batches_that_cannot_be_read() {
         ),
         ("old agent", true, vec![], vec![(takeover, 0, 100)]),
         ("upgraded agent", true, vec![own((5, 9), (20, 50), true)], vec![(takeover, 0, 20)]),
-        ("wrong date", false, vec![own((2, 9), (20, 90_000_000), true)], vec![(takeover, 20, 100)]),
+        ("wrong date", false, vec![own((2, 9), (20, 90_000_000), true)], vec![(takeover, 20, 160)]),
         (
             "moved node",
             false,

@@ -1,6 +1,6 @@
 //! Decides what an aggregator sends without the database. Pure: the time and the routing are arguments.
 
-use super::{LeaderStatus, OpenAlerts};
+use super::{LeaderAlerts, LeaderStatus};
 use crate::dispatcher::UNDATED;
 use crate::incidents::digest;
 use crate::mute::{MuteInputs, Mutes};
@@ -64,24 +64,13 @@ impl StandbyQueue {
     }
 
     /// Queues the prepared pages, without the alerts that would be resolved while the leader has them open.
-    pub(super) fn withdraw(&mut self, open: &OpenAlerts, routing: &RoutingConfig, now: WallTime) {
+    pub(super) fn withdraw(&mut self, leader: &LeaderAlerts, routing: &RoutingConfig, now: WallTime) {
         let prepared: Vec<_> = self.resolutions.extract_if(.., |queued| !queued.cases.is_empty()).collect();
-        let open_labels: BTreeSet<&LabelSet> = open.values().collect();
-        for QueuedPage { mut page, cases, .. } in prepared {
-            // Alertmanager identifies an alert by its labels.
-            let is_by_labels = routing.protocol(&page.receiver) == Protocol::Alertmanager;
-            page.alerts.retain(|alert| {
-                let is_open =
-                    open.contains_key(&alert.id) || is_by_labels && open_labels.contains(&alert.labels);
-                !(is_open && alert.resolved.is_some())
-            });
-            let is_stored =
-                |key: &&Arc<str>| key.split_once('/').is_some_and(|(id, _)| open.contains_key(id));
-            let stored = u32::try_from(cases.iter().filter(is_stored).count()).unwrap_or(u32::MAX);
-            page.remaining = page.remaining.saturating_add(stored);
-            page.unattended = page.unattended.saturating_add(stored);
-            if page.alerts.iter().any(|alert| alert.resolved.is_some()) {
-                self.add_resolved(page, routing, now);
+        for queued in prepared {
+            match without_open(&queued, leader, routing.protocol(&queued.page.receiver)) {
+                None => self.resolutions.push(queued),
+                Some(page) if page.alerts.iter().all(|alert| alert.resolved.is_none()) => {}
+                Some(page) => self.add_resolved(page, routing, now),
             }
         }
     }
@@ -151,6 +140,28 @@ impl StandbyQueue {
     fn add(&mut self, page: Page) {
         self.outbox.add(QueuedPage::new(page, Vec::new()), usize::MAX);
     }
+}
+
+/// The page without the alerts that its receiver cannot tell from the leader's. `None` if only the database can say.
+fn without_open(queued: &QueuedPage, leader: &LeaderAlerts, protocol: Protocol) -> Option<Page> {
+    let mut ids = BTreeSet::new();
+    for key in &queued.cases {
+        let id = key.split('/').next().filter(|id| leader.open.contains_key(*id));
+        // If the leader has fired the same alert itself, that opened another thread or PagerDuty incident.
+        let is_by_case = matches!(protocol, Protocol::Message | Protocol::PagerDuty);
+        if id.is_some() && (!is_by_case || leader.cases.as_ref()?.contains(key)) {
+            ids.extend(id);
+        }
+    }
+    let labels: BTreeSet<&LabelSet> =
+        leader.open.values().filter(|_| protocol == Protocol::Alertmanager).collect();
+    let (mut page, count) = (queued.page.clone(), u32::try_from(ids.len()).unwrap_or(u32::MAX));
+    page.alerts.retain(|alert| {
+        alert.resolved.is_none() || !ids.contains(&*alert.id) && !labels.contains(&alert.labels)
+    });
+    (page.remaining, page.unattended) =
+        (page.remaining.saturating_add(count), page.unattended.saturating_add(count));
+    Some(page)
 }
 
 fn monitoring_stopped(labels: &LabelSet, description: &str, now: WallTime) -> Arc<Alert> {

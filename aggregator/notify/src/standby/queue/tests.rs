@@ -71,7 +71,7 @@ fn reports_an_outage_that_ended_while_the_receiver_was_unreachable() {
 }
 
 /// The pages that withdraw the alerts of the nodes x and y, as their nodes and the number of remaining alerts.
-fn withdrawn(routing: &RoutingConfig, open: &[(&str, &str)]) -> Vec<String> {
+fn withdrawn(routing: &RoutingConfig, open: &[(&str, &str)], cases: Option<&[&str]>) -> Vec<String> {
     let ended =
         |node: &str| Alert { id: node.into(), resolved: Some((UNDATED, Ending::RuleGone)), ..alert(node) };
     let alerts = ["x", "y"].map(ended).map(Arc::new).into();
@@ -85,21 +85,30 @@ fn withdrawn(routing: &RoutingConfig, open: &[(&str, &str)]) -> Vec<String> {
         "the leader's alerts are unknown"
     );
     let open = open.iter().map(|(id, node)| ((*id).into(), alert(node).labels)).collect();
-    queue.withdraw(&open, routing, WallTime(1));
+    let cases = cases.map(|keys| keys.iter().map(|&key| key.into()).collect());
+    queue.withdraw(&LeaderAlerts { open, cases }, routing, WallTime(1));
     let line = |QueuedPage { page, .. }| {
         let nodes: Vec<&str> = page.alerts.iter().map(|alert| alert.labels.get("node")).collect();
         format!("{} {}", nodes.join(","), page.remaining)
     };
-    assert!(!queue.has_prepared());
-    queue.stored().waiting.into_iter().map(line).collect()
+    queue
+        .stored()
+        .waiting
+        .into_iter()
+        .map(line)
+        .chain(queue.has_prepared().then(|| "waits".to_owned()))
+        .collect()
 }
 
 #[test]
 fn a_withdrawal_resolves_nothing_that_the_leader_has_open() {
-    let routing = terms(ROUTE);
-    assert_eq!(withdrawn(&routing, &[("new", "x")]), ["x,y 0"]);
-    assert_eq!(withdrawn(&routing, &[("x", "x")]), ["y 1"]);
-    assert_eq!(withdrawn(&routing, &[("x", "x"), ("y", "y")]), [""; 0]);
-    let by_labels = terms(&format!("{ROUTE}[receiver.a.alertmanager]\nurl = 'http://127.0.0.1:9'\n"));
-    assert_eq!(withdrawn(&by_labels, &[("new", "x")]), ["y 0"]);
+    let (by_case, same) = (terms(ROUTE), [("x", "x")]);
+    assert_eq!(withdrawn(&by_case, &[("new", "x")], None), ["x,y 0"]);
+    assert_eq!(withdrawn(&by_case, &same, Some(&["x/1/r"])), ["y 1"]);
+    assert_eq!(withdrawn(&by_case, &same, Some(&["x/2/r"])), ["x,y 0"], "the leader fired it again");
+    assert_eq!(withdrawn(&by_case, &same, None), ["waits"]);
+    assert_eq!(withdrawn(&by_case, &[("x", "x"), ("y", "y")], Some(&["x/1/r", "y/1/r"])), [""; 0]);
+    let of_kind = |kind: &str| terms(&format!("{ROUTE}[receiver.a.{kind}]\nurl = 'http://127.0.0.1:9'\n"));
+    assert_eq!(withdrawn(&of_kind("webhook"), &same, None), ["y 1"]);
+    assert_eq!(withdrawn(&of_kind("alertmanager"), &[("new", "x")], None), ["y 0"]);
 }
