@@ -178,10 +178,11 @@ impl Condition {
     /// again. A new leader without a remote store waits until the range of a rule on stored series is in its own history.
     pub fn stale_s(&self, record: &Record) -> u32 {
         let reads_health = ["NodeDown", "QuorumLost", "QuorumAtRisk"].contains(&self.alerts[0]);
+        let needs_no_history = ["ServiceDown", "ServiceDegraded", "ReloadFailed"].contains(&self.alerts[0]);
         let stale_s = if reads_health {
             // An agent that reconnects sends its first heartbeat with its next round.
             START_GRACE_S + record.setup.sampling_s
-        } else if record.setup.is_pair {
+        } else if record.setup.is_pair && !needs_no_history {
             LOOKBACK_S
         } else {
             75

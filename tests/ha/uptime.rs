@@ -1,4 +1,4 @@
-//! Uptime across a handover.
+//! Uptime and service alerts across a handover.
 
 use quorate_tests::cluster::Cluster;
 use quorate_tests::deployment::Deployment;
@@ -21,6 +21,12 @@ async fn until(cluster: &Cluster, what: &str, holds: impl Fn(&Value) -> bool) ->
     .await
 }
 
+/// Waits until the service `late` has an alert, or none.
+async fn until_alerting(cluster: &Cluster, is_wanted: bool) {
+    let holds = |alerts: &String| alerts.contains("late is down") == is_wanted;
+    eventually("the alert to change", async || require(run(cluster, "alerts -o json").await, holds)).await;
+}
+
 fn seconds(service: &Value, key: &str) -> f64 {
     service["uptime"]["24h"][key].as_f64().unwrap_or(0.0)
 }
@@ -28,8 +34,10 @@ fn seconds(service: &Value, key: &str) -> f64 {
 #[tokio::test]
 async fn the_next_leader_has_the_same_outage_or_says_that_history_is_missing() {
     let mut pair = Deployment::start(programs!(), "batch_send_deadline = '200ms'").await;
-    run(&pair.cluster, "services add job push: --interval 1h").await;
-    run(&pair.cluster, "services heartbeat job --failed").await;
+    for service in ["job", "late"] {
+        run(&pair.cluster, &format!("services add {service} push: --interval 1h")).await;
+        run(&pair.cluster, &format!("services heartbeat {service} --failed")).await;
+    }
     until(&pair.cluster, "an outage", |it| seconds(it, "down_seconds") > 2.0).await;
     run(&pair.cluster, "services heartbeat job").await;
     let has_recovered = |it: &Value| seconds(it, "observed_seconds") > seconds(it, "down_seconds") + 1.0;
@@ -40,11 +48,15 @@ async fn the_next_leader_has_the_same_outage_or_says_that_history_is_missing() {
     })
     .await;
 
+    until_alerting(&pair.cluster, true).await;
     pair.victoria.stop(Signal::INT).await;
     pair.cluster.aggregator.signal(Signal::TERM);
     pair.follow_standby().await;
     let is_missing = |it: &Value| it["warnings"][0].as_str().is_some_and(|it| it.contains("lacks history"));
     until(&pair.cluster, "the warning", is_missing).await;
+
+    run(&pair.cluster, "services heartbeat late").await;
+    until_alerting(&pair.cluster, false).await;
 
     pair.victoria.resume().await;
     let after = until(&pair.cluster, "the merged history", |it| it["warnings"].is_null()).await;

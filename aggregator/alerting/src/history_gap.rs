@@ -49,7 +49,9 @@ pub(crate) enum Incomplete {
     /// The engine passes it on to a thread that may wait for the remote store.
     #[error("the rule is evaluated with the remote store")]
     Deferred,
-    #[error("its range begins before this aggregator took over at {0}, so its alerts keep their state")]
+    #[error(
+        "its range begins before this aggregator took over at {0}, so its alerts keep their state until the range has passed that time"
+    )]
     Takeover(WallTime),
     #[error("the recording rule `{0}` lacks history, so the alerts of this rule keep their state")]
     Recorded(String),
@@ -100,14 +102,10 @@ impl PartialData {
             return None;
         }
         let names = metrics(&analysis::reads(rule, now.at.as_millis()));
-        // These exist only during a problem, so that their absence is the recovery.
-        let is_event = |name: &String| {
-            [&catalog::SERVICE_PROBLEM, &catalog::RELOAD_SUCCESS].iter().any(|it| it.name == name)
-        };
         let is_reset = |name: &String| RESET_BY_START.iter().any(|prefix| name.starts_with(prefix));
         let proof = (!names.iter().any(is_reset)).then(|| vec![String::new()]);
         let partial = PartialData { since: started.at, proof, is_early: false, is_for_aggregates: false };
-        (!names.is_empty() && !names.iter().any(is_event)).then_some(partial)
+        (!names.is_empty() && !names.iter().any(|name| is_event(name))).then_some(partial)
     }
 
     /// Combines the result of [`PartialData::after_start`] with what a takeover has left incomplete. The latter asks for
@@ -204,7 +202,9 @@ impl HistoryGap {
         }
         let mut reads = analysis::reads(rule, context.at_ms);
         let is_fleet_wide = reads_recent(context.store) && !stays_on_its_shard(rule, &reads);
-        reads.retain(|read| read.is_past || !is_current(&read.selection));
+        let is_known =
+            |selection: &Selection| is_current(selection) || selection.metric().is_some_and(is_event);
+        reads.retain(|read| read.is_past || !is_known(&read.selection));
         let stored = TsdbSource { members: &context.world.members, store: context.store };
         let is_missing = |read: &&Read| {
             let span_ms = (read.from_ms, context.at_ms);
@@ -256,6 +256,11 @@ fn lookback_ms() -> i64 {
 /// The selected metrics. An empty name stands for any.
 fn metrics(reads: &[Read]) -> Vec<String> {
     reads.iter().map(|read| read.selection.metric().unwrap_or_default().to_owned()).collect()
+}
+
+/// Whether the absence of a metric is the recovery. Every run writes these from its start, if there is a problem.
+fn is_event(name: &str) -> bool {
+    [&catalog::SERVICE_PROBLEM, &catalog::RELOAD_SUCCESS].iter().any(|it| it.name == name)
 }
 
 /// Whether the latest values of a selection come from the health state, and so need no history.

@@ -108,6 +108,7 @@ fn describe(Group { gap, count }: &Group) -> String {
     let loss = match gap.lines {
         Some(1) => format!("1 log line{streams} was lost"),
         Some(lines) => format!("{lines} log lines{streams} were lost"),
+        None if gap.cause == TAKEOVER_CAUSE => format!("log lines{streams} may be missing"),
         None => format!("log lines{streams} may have been lost"),
     };
     let (from, to) = (WallTime(gap.from_ns), WallTime(gap.to_ns));

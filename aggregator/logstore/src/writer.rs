@@ -229,7 +229,8 @@ impl Writer {
     /// Shows parts and declared gaps to queries and subscribers.
     fn publish(&mut self, mut parts: Vec<Part>, declared: &Batch) {
         for gap in declared.entries().filter_map(|(_, entry)| Gap::parse(entry.line)) {
-            tracing::warn!(cause = gap.cause, lines = gap.lines, detail = gap.detail, "log lines were lost");
+            let state = if gap.cause == quorate_logs::TAKEOVER_CAUSE { "are missing" } else { "were lost" };
+            tracing::warn!(cause = gap.cause, lines = gap.lines, detail = gap.detail, "log lines {state}");
         }
         copy_entries(&mut parts, declared, declared.streams(), |_, _| true);
         let added = self.head.add(parts);

@@ -42,7 +42,7 @@ pub(crate) async fn open(targets: &Targets) -> Result<Channel, OpenError> {
             let cause = match targets.others.is_empty() {
                 true => cause,
                 false => format!(
-                    "no leader at any of these addresses ({address}: {cause}); a takeover takes a few seconds, so try again"
+                    "no leader at any of these addresses ({address}: {cause}); a takeover takes a few seconds, so try again, and then check PostgreSQL"
                 ),
             };
             Err(OpenError::Connect(targets.to_string(), cause))

@@ -4,6 +4,8 @@ use quorate_fetch::{FetchError, reason};
 use std::time::Duration;
 use std::{fmt, io};
 
+pub(super) const NO_TLS: &str = "the server does not support TLS";
+
 /// Why one address cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
@@ -66,6 +68,12 @@ impl Failure {
             Failure::Network(_) | Failure::Timeout(_) | Failure::Protocol => {
                 "check the host and port in the URL, and that the server runs"
             }
+            Failure::Tls(text) if text.contains("valid for") => {
+                "use the certificate's name as the host in the URL, with `hostaddr` if it does not resolve"
+            }
+            Failure::Tls(text) if text == NO_TLS => {
+                "turn TLS on in the server or pooler, or change `sslmode`"
+            }
             Failure::Tls(_) => "check `sslmode`, `sslrootcert`, `sslcert` and `sslkey` in the URL",
             Failure::Server { code, message } => match code.as_str() {
                 "28P01" => "check the user and the password in the URL",
@@ -74,6 +82,9 @@ impl Failure {
                 "42501" => "grant the user CONNECT on the database",
                 "53300" => "raise the server's `max_connections`, or the limit of the user or the database",
                 "08P01" if message.contains("startup parameter") => "remove `options` from the URL",
+                "08P01" if message.contains("server login has been failing") => {
+                    "check that the server behind the pooler runs, and see the pooler's log"
+                }
                 "08P01" => {
                     "check the user, password, database and `sslmode` in the URL, and the pooler's log"
                 }
@@ -109,6 +120,7 @@ impl From<FetchError> for Failure {
         }
         // The messages name the keys of a check's `tls` section.
         let names = [
+            ("set `ca_file`,", "set `sslrootcert` to the server's CA,"),
             ("`ca` or `ca_file`", "`sslrootcert`"),
             ("`ca_file`", "`sslrootcert`"),
             ("`cert` or `cert_file`", "`sslcert`"),

@@ -107,7 +107,7 @@ impl Bench {
 async fn modes_mean_what_they_mean_to_psql() {
     let bench = Bench::start();
     let unbound = Err("`channel_binding=require` cannot be met");
-    let no_tls = Err("does not support TLS");
+    let no_tls = Err("does not support TLS: turn TLS on");
     bench
         .check(&[
             ("sslmode=prefer", PLAIN),
@@ -127,7 +127,10 @@ async fn modes_mean_what_they_mean_to_psql() {
         ("sslmode=verify-ca&sslrootcert=./missing.crt", Err("missing.crt`: No such file")),
         ("sslmode=verify-ca&sslrootcert=./root.key", Err("`sslrootcert` holds no valid PEM")),
         ("sslmode=verify-ca&sslrootcert=./root.crt&host=x.test", TLS),
-        ("sslmode=verify-full&sslrootcert=./root.crt&host=x.test", Err("not valid for name")),
+        (
+            "sslmode=verify-full&sslrootcert=./root.crt&host=x.test",
+            Err("use the certificate's name as the host"),
+        ),
         ("sslmode=verify-full&sslrootcert=./root.crt&ssl_max_protocol_version=TLSv1.2", TLS),
         ("sslmode=verify-full", UNTRUSTED),
         ("sslmode=verify-ca", UNTRUSTED),
