@@ -77,7 +77,7 @@ async fn an_unusable_database_is_refused_with_the_fix_and_nothing_changes() {
         (url.replace(PASSWORD, &format!("{PASSWORD}x")), "check the user and the password"),
         (format!("{url}x"), "or create the database"),
         (TestServer::url_at(free_address().port()), "that the server runs"),
-        (format!("{url}?sslmode=require"), "check `sslmode`"),
+        (format!("{url}?sslmode=require"), "turn TLS on in the server"),
         (url.replace("postgres:", "mysql:"), "is not a PostgreSQL URL"),
     ] {
         fails(&state, &wrong, init, expect).await;

@@ -64,15 +64,25 @@ fn http_profile_changes_only_the_port() {
 
 #[test]
 fn shipped_configs_equal_defaults() {
+    use quorate_common::config::Extended;
+    use serde::{Deserialize, Serialize};
+
+    /// The sections that the shipped files have beyond the released structs.
+    #[derive(Default, Deserialize, Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    struct Added {
+        remote_read_logs: quorate_aggregator::config::RemoteReadLogs,
+    }
     fn check<T>(name: &str)
     where
-        T: serde::de::DeserializeOwned + serde::Serialize + Default,
+        T: serde::de::DeserializeOwned + Serialize + Default,
     {
         let path = root().join("deploy/config").join(format!("{name}.toml"));
-        let loaded = quorate_common::config::load::<T>(name, Some(&path), &Environment::default());
+        let loaded = Extended::<T, Added>::load(name, Some(&path), &Environment::default());
         let loaded = loaded.unwrap_or_else(|error| panic!("{error}")).value;
-        let text = |value: &T| toml::to_string(value).expect("a configuration is TOML");
-        assert_eq!(text(&loaded), text(&T::default()), "{name}");
+        let text =
+            |value: &T, added: &Added| [toml::to_string(value), toml::to_string(added)].map(Result::unwrap);
+        assert_eq!(text(&loaded, &loaded.added), text(&T::default(), &Added::default()), "{name}");
     }
     check::<quorate_agent::config::Config>("agent");
     check::<Config>("aggregator");
