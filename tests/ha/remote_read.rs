@@ -6,7 +6,7 @@ use quorate_tests::cluster::Cluster;
 use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::servers::Server;
 use quorate_tests::victoria::Victoria;
-use quorate_tests::wait::{WAIT_MAX, eventually};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -81,10 +81,16 @@ async fn answers_survive_the_history(store: &str) -> (Cluster, PrometheusApi, i6
         last.filter(|last| *last > end as f64).ok_or(values.to_string())
     })
     .await;
-    // The range begins before this aggregator's history, so the store is asked already.
-    let expect = answers(&cluster, &api, end).await;
+    // The range begins before this aggregator's history, so the store is asked already. It shows each new series
+    // after a delay of its own, also the one that reveals the added labels.
+    let expect = eventually("the added labels to be known", async || {
+        let is_plain = |all: &Vec<Value>| all[4] == json!(["__name__", "cluster", "instance", "job", "node"]);
+        require(answers(&cluster, &api, end).await, |all| {
+            is_plain(all) && all[3].as_array().unwrap().len() == 1
+        })
+    })
+    .await;
     assert!(expect.len() == 7 && expect[0]["result"][0]["values"][1].is_array(), "{expect:?}");
-    assert_eq!(expect[4], json!(["__name__", "cluster", "instance", "job", "node"]));
     agent.stop().await;
 
     let rules = cluster.dir().join("rules.yml");
