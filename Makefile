@@ -10,8 +10,10 @@ INSTALL_SH = PREFIX="$(PREFIX)" DESTDIR="$(DESTDIR)" BIN="$(BIN_DIR)" deploy/ins
 # The bitcode lets `make build` optimise the agent at link time, from the libraries that it has already compiled.
 CARGO_RELEASE = RUSTFLAGS="$(RUSTFLAGS) -Cembed-bitcode=yes" cargo
 RELEASE := --release --locked -p quorate-programs --all-features
+# As in .ci/test, so that the debug builds share their dependencies.
+CARGO_DEBUG := AWS_LC_SYS_NO_JITTER_ENTROPY=1 cargo
 # The compiler and the features of `make test`, so that its build is reused. See deploy/programs/Cargo.toml.
-CARGO_TEST := RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo
+CARGO_TEST := RUSTC_WORKSPACE_WRAPPER=clippy-driver $(CARGO_DEBUG)
 NEXTEST := $(CARGO_TEST) nextest run --locked -p quorate-programs
 
 WEB := aggregator/web
@@ -49,15 +51,15 @@ uninstall: ## Removes what `make install` installed, and keeps configuration and
 
 demo: ## Runs an aggregator and three agents on this machine until Ctrl-C
 	@$(MAKE) --no-print-directory web || echo "the demo serves the plain status page instead of the dashboard" >&2
-	cargo build --locked -p quorate-agent -p quorate-aggregator -p quorate
+	$(CARGO_DEBUG) build --locked -p quorate-agent -p quorate-aggregator -p quorate
 	$(TARGET)/debug/quorate demo
 
 demo-ha: ## Runs PostgreSQL, VictoriaMetrics, two aggregators and three agents on this machine until Ctrl-C
-	cargo build --locked -p quorate-agent -p quorate-aggregator -p quorate
+	$(CARGO_DEBUG) build --locked -p quorate-agent -p quorate-aggregator -p quorate
 	deploy/demo-ha $(TARGET)/debug
 
 screenshots: web ## Captures both dashboards from the demo into target/screenshots; NODES=1000 adds virtual nodes
-	$(if $(NODES),$(CARGO_RELEASE) build $(RELEASE),cargo build --locked) -p quorate-tests --bin agent --bin aggregator --bin client --bin swarm
+	$(if $(NODES),$(CARGO_RELEASE) build $(RELEASE),$(CARGO_DEBUG) build --locked) -p quorate-tests --bin agent --bin aggregator --bin client --bin swarm
 	cd $(WEB) && QUORATE_BIN="$(abspath $(TARGET))/$(if $(NODES),release,debug)" npx playwright test --project screenshots
 
 test: ## Installs the test dependencies, and runs the lints and tests
