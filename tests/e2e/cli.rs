@@ -67,6 +67,8 @@ async fn nouns_take_list_and_show() {
     assert_eq!(json(&cluster, &["node", "show", "n1"]).await["node"]["name"], "n1");
     assert!(json(&cluster, &["gaps", "list"]).await["gaps"].is_array());
     cluster.enrol("list", MemberRole::Voter, "").await;
+    // The API lists the nodes of the last health sweep.
+    cluster.until("the node is listed", WAIT_MAX, |record| record.liveness("list").is_some()).await;
     assert_eq!(json(&cluster, &["node", "list"]).await["node"]["name"], "list");
 
     json(&cluster, &["silences", "add", "node=n1", "--for", "1h"]).await;
