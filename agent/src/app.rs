@@ -128,8 +128,8 @@ fn configure(common: &Common) -> Result<FullConfig, Failure> {
     config.sample.check().map_err(|error| Failure::configuration(&error))?;
     config.sample.check_patterns().map_err(|error| Failure::configuration(&error))?;
     config.path.check().map_err(|error| Failure::configuration(&error))?;
-    config.receiver.check().map_err(|error| Failure::configuration(&error))?;
-    quorate_tail::Settings::new(&config.logs).map_err(|error| Failure::configuration(&error))?;
+    receiver::validate(&config)?;
+    logs::validate(&config)?;
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
     crate::check::complete(&mut config.released.check, &Environment::capture())
         .and_then(|()| crate::check::validate_definitions(&own_checks(&config)))

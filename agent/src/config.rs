@@ -40,11 +40,13 @@ pub struct Config {
     pub log: telemetry::Config,
 }
 
-/// The keys that were added to [`Config`]: the options of each check's HTTP client.
+/// The keys that were added to [`Config`].
 #[derive(Clone, Debug, Default, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AddedConfig {
+    pub receiver: quorate_receiver::AddedConfig,
     pub check: Vec<quorate_probe::HttpConfig>,
+    pub logs: quorate_tail::AddedConfig,
 }
 
 /// All keys of `agent.toml`.
@@ -53,6 +55,11 @@ pub(crate) type FullConfig = quorate_common::config::Extended<Config, AddedConfi
 /// The agent's own checks, with their HTTP options.
 pub(crate) fn own_checks(config: &FullConfig) -> Vec<quorate_probe::CheckDefinition> {
     quorate_probe::CheckDefinition::zip(&config.check, &config.added.check)
+}
+
+/// All keys of `[logs]`.
+pub(crate) fn logs(config: &FullConfig) -> quorate_tail::FullConfig {
+    quorate_tail::FullConfig::new(config.logs.clone(), config.added.logs.clone())
 }
 
 impl Default for Config {

@@ -16,7 +16,7 @@ use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, worked};
 use quorate_common::disk::SystemDisk;
 use quorate_common::shutdown::Shutdown;
-use quorate_tail::{Collector, Settings, Spool};
+use quorate_tail::{Collector, FullConfig, Settings, Spool};
 use rustls::ClientConfig;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, mpsc};
@@ -56,21 +56,21 @@ impl Logs {
     pub(crate) async fn run<C>(
         self,
         mut config: watch::Receiver<C>,
-        section: fn(&C) -> &quorate_tail::Config,
+        section: fn(&C) -> FullConfig,
         shutdown: Shutdown,
     ) {
         tokio::select! {
             true = async { config.wait_for(|config| section(config).has_sources()).await.is_ok() } => {}
             () = shutdown.asked() => return,
         }
-        let (publish, current) = watch::channel(section(&config.borrow_and_update()).clone());
+        let (publish, current) = watch::channel(section(&config.borrow_and_update()));
         let (wake, woken) = mpsc::sync_channel(1);
         let stop = shutdown.clone();
         let collecting = spawn("logs", &shutdown, move || self.collect(current, &woken, &stop));
         loop {
             tokio::select! {
                 Ok(()) = config.changed() => {
-                    publish.send_replace(section(&config.borrow_and_update()).clone());
+                    publish.send_replace(section(&config.borrow_and_update()));
                     wake.try_send(()).ok();
                 }
                 () = shutdown.asked() => break,
@@ -83,7 +83,7 @@ impl Logs {
     /// The collector's thread. It ends when `woken` is closed.
     fn collect(
         self,
-        mut config: watch::Receiver<quorate_tail::Config>,
+        mut config: watch::Receiver<FullConfig>,
         woken: &mpsc::Receiver<()>,
         shutdown: &Shutdown,
     ) -> io::Result<()> {
@@ -97,8 +97,8 @@ impl Logs {
         }));
 
         let settings = |config: &mut watch::Receiver<_>| {
-            let config: quorate_tail::Config = Clone::clone(&*config.borrow_and_update());
-            Settings::new(&config)
+            let config: FullConfig = Clone::clone(&*config.borrow_and_update());
+            Settings::compile(&config)
         };
         let started = self.clock.now();
         let first = settings(&mut config).map_err(io::Error::other)?;

@@ -478,6 +478,7 @@ catalog! {
     AGENT_LOG_FAILING = Gauge "quorate_agent_log_source_failing" COUNT "" System "Whether the agent cannot read all or part of a log `source`.";
     AGENT_LOG_LAG = Gauge "quorate_agent_log_unread_bytes" COUNT "bytes" System "Text in the files of a log `source` that the agent has not read yet.";
     AGENT_LOG_SPOOL = Gauge "quorate_agent_log_spool_bytes" COUNT "bytes" System "Compressed log lines that the aggregator has not acknowledged yet.";
+    AGENT_LOG_DROPPED = Counter "quorate_agent_log_dropped_total" COUNT "lines" System "Syslog messages that the agent or the kernel dropped because they arrived too fast, by `source`.";
     LOG_LINES = Counter "quorate_log_lines_total" COUNT "lines" Other "Log lines that the aggregator stored.";
     LOG_REJECTED = Counter "quorate_log_rejected_lines_total" COUNT "lines" Other "Log lines that the aggregator rejected, by `reason`.";
     LOG_GAPS = Counter "quorate_log_gaps_total" COUNT "gaps" Other "Declared losses of log lines, by `cause`.";

@@ -38,6 +38,12 @@ impl Default for Config {
     }
 }
 
+/// The keys that were added to [`Config`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AddedConfig {}
+
 /// Why the section is invalid.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "the messages describe the variants")]

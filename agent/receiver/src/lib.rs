@@ -19,7 +19,7 @@ mod state_file;
 mod store;
 mod task;
 
-pub use config::{Config, ConfigError};
+pub use config::{AddedConfig, Config, ConfigError};
 pub use otlp::{Encoding, translate_alone};
 pub use store::{SampleSink, Samples};
 pub use task::Receiver;

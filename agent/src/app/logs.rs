@@ -1,7 +1,7 @@
 //! Starts log collection, and checks its sources for `check-config`.
 
 use super::sources::Sources;
-use crate::config::Config;
+use crate::config::{self, FullConfig};
 use crate::logs::Logs;
 use crate::send::SendStatus;
 use quorate_common::account::{self, Account};
@@ -12,6 +12,13 @@ use rustls::ClientConfig;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+/// Validates `[logs]`.
+pub(super) fn validate(config: &FullConfig) -> Result<(), Failure> {
+    quorate_tail::Settings::compile(&config::logs(config))
+        .map(drop)
+        .map_err(|error| Failure::configuration(&error))
+}
+
 pub(super) fn start(
     sources: &Sources,
     status: watch::Receiver<SendStatus>,
@@ -20,11 +27,11 @@ pub(super) fn start(
 ) {
     let Sources { config, samples, clock, .. } = sources.clone();
     let logs = Logs { directory: config.borrow().state_dir.join("logs"), status, tls, samples, clock };
-    shutdown.spawn("logs", logs.run(config, |config| &config.logs, shutdown.clone()));
+    shutdown.spawn("logs", logs.run(config, |it| config::logs(it), shutdown.clone()));
 }
 
 /// Prints what the agent's user can read. A missing or unreadable file is only a warning: it must not block a reload.
-pub(super) fn print_check(config: &Config, user: Option<&Account>) -> Result<(), Failure> {
+pub(super) fn print_check(config: &FullConfig, user: Option<&Account>) -> Result<(), Failure> {
     for finding in account::run_as(user, || Ok(quorate_tail::findings(&config.logs)))? {
         let prefix = if finding.level == Level::Ok { "" } else { "warning: " };
         let advice = finding.advice.map(|advice| format!("; {advice}")).unwrap_or_default();

@@ -1,11 +1,18 @@
 //! Starts the receiver when the configuration first enables it, and passes reloads on to it.
 
 use super::sources::Sources;
+use crate::config::FullConfig;
 use crate::sample;
+use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_receiver::Receiver;
 use std::sync::Arc;
 use tokio::sync::watch;
+
+/// Validates `[receiver]`.
+pub(super) fn validate(config: &FullConfig) -> Result<(), Failure> {
+    config.receiver.check().map_err(|error| Failure::configuration(&error))
+}
 
 /// Runs until shutdown.
 pub(super) async fn run(sources: Sources, shutdown: Shutdown) {

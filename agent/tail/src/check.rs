@@ -1,10 +1,11 @@
 //! Checks that the current user can read the sources, for `check-config` and `doctor`.
 
-use crate::config::{Config, DockerConfig, JournalConfig};
-use crate::file::is_excluded;
+use crate::config::{Config, JournalConfig};
+use crate::file::settings::FileSettings;
+use crate::file::{DockerConfig, is_excluded};
 use crate::journal::access_problems;
 use crate::problems::Problem;
-use crate::settings::{FileSettings, JOURNAL, Settings};
+use crate::settings::{JOURNAL, Settings};
 use quorate_common::terminal::finding::Finding;
 use std::fs::File;
 use std::path::Path;

@@ -1,5 +1,7 @@
 //! The `[logs]` section of the agent's configuration.
 
+use crate::file::{AddedFileConfig, DockerConfig, FileConfig};
+use quorate_common::config::Extended;
 use quorate_common::quantity::{Period, Size};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -40,83 +42,17 @@ impl Config {
     }
 }
 
-/// A set of log files.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+/// The keys that were added to [`Config`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct FileConfig {
-    /// The `job` label. Read positions are stored under this name.
-    pub name: String,
-    /// Absolute paths or globs. `**` matches any number of directories.
-    pub paths: Vec<String>,
-    /// Globs of files to skip. One without a slash matches the file name.
-    pub exclude: Vec<String>,
-    /// More stream labels.
-    pub labels: BTreeMap<String, String>,
-    /// Where to start in files that exist when a path is first configured.
-    pub start: Start,
-    /// How the time and level are found.
-    pub format: LineFormat,
-    /// A regular expression whose named groups are the line's fields.
-    pub regex: String,
-    /// The field that holds the time. If empty, the usual names are tried.
-    pub time_field: String,
-    /// A `strftime` format, `auto` for the common formats, or `none` for the time of reading.
-    pub time_format: String,
-    /// The zone of times that have no offset. If empty, the host's.
-    pub time_zone: String,
-    /// The field that holds the level. If empty, the usual names are tried.
-    pub level_field: String,
-    /// A regular expression for the first line of a record. Other lines are appended to the previous one.
-    pub multiline_start: String,
-    /// How long a multi-line record waits for more lines.
-    pub multiline_timeout: Period,
+#[non_exhaustive]
+pub struct AddedConfig {
+    /// The added keys of each `[[logs.file]]` section.
+    pub file: Vec<AddedFileConfig>,
 }
 
-impl Default for FileConfig {
-    fn default() -> FileConfig {
-        FileConfig {
-            name: String::new(),
-            paths: Vec::new(),
-            exclude: Vec::new(),
-            labels: BTreeMap::new(),
-            start: Start::default(),
-            format: LineFormat::default(),
-            regex: String::new(),
-            time_field: String::new(),
-            time_format: "auto".to_owned(),
-            time_zone: String::new(),
-            level_field: String::new(),
-            multiline_start: String::new(),
-            multiline_timeout: Period::from_secs(1),
-        }
-    }
-}
-
-/// Where to start in a file that existed before it was configured.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Start {
-    /// Read all of it.
-    #[default]
-    Beginning,
-    /// Read only new lines.
-    End,
-}
-
-/// The syntax of a line's fields.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum LineFormat {
-    /// JSON, logfmt or plain text, detected for each line; or `regex`, if one is set.
-    #[default]
-    Auto,
-    /// A JSON object.
-    Json,
-    /// `name=value` pairs.
-    Logfmt,
-    /// The named groups of `regex`.
-    Regex,
-}
+/// All keys of `[logs]`.
+pub type FullConfig = Extended<Config, AddedConfig>;
 
 /// The systemd journal.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -144,37 +80,6 @@ impl Default for JournalConfig {
             exclude_units: Vec::new(),
             age_max: Period::from_secs(12 * 3600),
             directory: PathBuf::new(),
-            labels: BTreeMap::new(),
-        }
-    }
-}
-
-/// Docker's `json-file` logs.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct DockerConfig {
-    /// Whether container logs are collected, as `job="docker"`.
-    pub enabled: bool,
-    /// The `containers` directory in Docker's data root.
-    pub directory: PathBuf,
-    /// Globs of the container names to skip.
-    pub exclude_containers: Vec<String>,
-    /// Where to start in logs that exist when they are first collected.
-    pub start: Start,
-    /// A regular expression for the first line of a multi-line record, in all containers.
-    pub multiline_start: String,
-    /// More stream labels.
-    pub labels: BTreeMap<String, String>,
-}
-
-impl Default for DockerConfig {
-    fn default() -> DockerConfig {
-        DockerConfig {
-            enabled: false,
-            directory: PathBuf::from("/var/lib/docker/containers"),
-            exclude_containers: Vec::new(),
-            start: Start::default(),
-            multiline_start: String::new(),
             labels: BTreeMap::new(),
         }
     }

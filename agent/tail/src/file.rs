@@ -8,6 +8,7 @@
 //!      └──────── truncated ────────────────────────────►  └─ a copy appears ─► rotated
 //! ```
 
+mod config;
 mod content;
 mod cursor;
 mod discover;
@@ -15,20 +16,22 @@ mod glob;
 mod inherit;
 mod rewrite;
 mod scan;
+pub(crate) mod settings;
 mod streams;
 #[cfg(test)]
 mod tests;
 mod warnings;
 
+pub use config::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
 pub(crate) use glob::{Glob, is_excluded};
 
 use crate::problems::Problems;
-use crate::settings::FileSettings;
 use crate::sink::{Counts, Sink};
 use crate::spool::Positions;
 use cursor::{CHUNK_BYTES, Cursor, INCOMPLETE_WAIT, Position, Turn};
 use quorate_common::model::time::BootTime;
 use serde::Deserialize;
+use settings::FileSettings;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;

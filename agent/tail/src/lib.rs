@@ -29,6 +29,7 @@ mod zone;
 
 pub use check::findings;
 pub use collector::Collector;
-pub use config::{Config, DockerConfig, FileConfig, JournalConfig, LineFormat, RedactConfig, Start};
+pub use config::{AddedConfig, Config, FullConfig, JournalConfig, RedactConfig};
+pub use file::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
 pub use settings::{ConfigError, Settings};
 pub use spool::{Shipment, Spool};

@@ -1,7 +1,7 @@
 //! Finds the time and level of a record. The text is not changed: queries extract the other fields.
 
-use crate::config::{FileConfig, LineFormat};
-use crate::time::TimeParser;
+use crate::file::{FileConfig, LineFormat};
+use crate::time::{TimeContext, TimeParser};
 use quorate_logs::{Level, is_level_field, json_log_fields, level_in_text, level_of_field, logfmt_fields};
 use quorate_regexp::group_name;
 use regex::Regex;
@@ -73,7 +73,7 @@ impl Parser {
     }
 
     /// The record's own time, if it has one, and its level.
-    pub(crate) fn parse(&self, text: &str, now_ns: i64) -> (Option<i64>, Level) {
+    pub(crate) fn parse(&self, text: &str, TimeContext { now_ns, .. }: TimeContext) -> (Option<i64>, Level) {
         let first_line = || &text[..memchr::memchr(b'\n', text.as_bytes()).unwrap_or(text.len())];
         let is_json = || text.trim_ascii_start().starts_with('{');
         let (at_ns, level) = match (&self.regex, self.format) {
@@ -158,7 +158,9 @@ mod tests {
         ] {
             let config = toml::from_str(&format!("[[file]]\nname = 'a'\npaths = ['/a']\n{options}")).unwrap();
             assert_eq!(
-                Settings::new(&config).unwrap().files[0].parser.parse(text, i64::MAX),
+                Settings::new(&config).unwrap().files[0]
+                    .parser
+                    .parse(text, TimeContext { now_ns: i64::MAX, previous_ns: None }),
                 expected,
                 "{text}"
             );

@@ -27,6 +27,15 @@ pub(crate) struct TimeParser {
     pub ambiguous_zone: OnceLock<&'static str>,
 }
 
+/// What completes a time without a year or an offset.
+#[derive(Clone, Copy)]
+pub(crate) struct TimeContext {
+    pub now_ns: i64,
+    /// The time of the line before it.
+    #[allow(dead_code)]
+    pub previous_ns: Option<i64>,
+}
+
 /// A time as written.
 type Written = (DateTime, Zone);
 

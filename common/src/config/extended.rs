@@ -75,6 +75,23 @@ impl<R: Serialize, A: Serialize> Serialize for Extended<R, A> {
     }
 }
 
+impl<R, A> Extended<R, A> {
+    /// Pairs the two parts of a section.
+    pub fn new(released: R, added: A) -> Extended<R, A> {
+        Extended { released, added }
+    }
+}
+
+/// Reads one TOML document, without variables or a location in the error.
+impl<R: DeserializeOwned, A: DeserializeOwned> std::str::FromStr for Extended<R, A> {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let document = DeTable::parse(text).map_err(Rejection::from);
+        document.and_then(Self::from_document).map_err(|rejection| rejection.message)
+    }
+}
+
 impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
     pub(super) fn from_document(mut document: Spanned<DeTable<'_>>) -> Result<Self, Rejection> {
         let mut splitter = Splitter {

@@ -55,7 +55,7 @@ pub const PROGRAMS: &[Program] = &[
             ("quorate_receiver::Config", "agent/receiver/src/config.rs"),
             ("quorate_tail::Config", "agent/tail/src/config.rs"),
             ("JournalConfig", "agent/tail/src/config.rs"),
-            ("DockerConfig", "agent/tail/src/config.rs"),
+            ("DockerConfig", "agent/tail/src/file/config.rs"),
             ("RedactConfig", "agent/tail/src/config.rs"),
             ("sample::BudgetConfig", "agent/src/sample/budget.rs"),
             ("quorate_scrape::Config", "common/scrape/src/config.rs"),

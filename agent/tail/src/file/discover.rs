@@ -2,8 +2,8 @@
 
 use super::content::{Compression, Stat};
 use super::glob::is_excluded;
+use super::settings::FileSettings;
 use crate::problems::Problem;
-use crate::settings::FileSettings;
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 

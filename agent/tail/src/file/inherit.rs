@@ -1,5 +1,6 @@
 //! Gives a line without a time that of the timed line before it, so that a stack trace stays with its error.
 
+use crate::time::TimeContext;
 use quorate_common::model::time::BootTime;
 use std::time::Duration;
 
@@ -29,6 +30,11 @@ pub(super) struct LastTime {
 }
 
 impl LastTime {
+    /// What the parser needs to complete the time of the next line.
+    pub(crate) fn context(&self, now_ns: i64) -> TimeContext {
+        TimeContext { now_ns, previous_ns: self.at_ns }
+    }
+
     /// A line's own time, or the one that it inherits. `None` stands for the time of reading.
     pub(crate) fn time_of(&mut self, text: &str, own_ns: Option<i64>, reading: Reading) -> Option<i64> {
         if own_ns.is_some() {

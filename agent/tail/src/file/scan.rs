@@ -1,12 +1,12 @@
 //! Matches the files on disk with the cursors: first by inode, then by content.
 
+use super::config::Start;
 use super::content::{Content, Fingerprint, Head};
 use super::cursor::{Cursor, Position};
 use super::discover::{Found, discover};
 use super::glob::is_missing;
 use super::streams::Streams;
 use super::{FileSource, Loss, declare, key, save};
-use crate::config::Start;
 use crate::problems::Problem;
 use crate::sink::Sink;
 use std::collections::HashMap;

@@ -2,9 +2,10 @@
 
 use super::cursor::Position;
 use super::inherit::Reading;
+use super::settings::FileSettings;
 use crate::docker::Container;
 use crate::multiline::Piece;
-use crate::settings::{FileSettings, stream_labels};
+use crate::settings::stream_labels;
 use crate::sink::{Counts, Line, Sink};
 use quorate_common::model::label::Labels;
 use quorate_logs::Metadata;
@@ -68,7 +69,7 @@ impl Streams {
                 },
                 Cow::from,
             );
-            let (at_ns, level) = settings.parser.parse(&text, sink.now.wall.0);
+            let (at_ns, level) = settings.parser.parse(&text, position.last_time.context(sink.now.wall.0));
             let at_ns = position.last_time.time_of(&text, piece.at_ns.or(at_ns), reading);
             let line = Line { text: &text, at_ns, level, metadata: Metadata::default() };
             sink.push(stream, &line, &mut position.in_private_key, counts);

@@ -1,0 +1,73 @@
+//! Validates the configuration of files, and compiles its globs and regular expressions.
+
+use super::Glob;
+use super::config::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
+use crate::parse::Parser;
+use crate::settings::{DOCKER, labels, patterns, regex, search};
+use crate::time::TimeParser;
+use ::glob::Pattern;
+use quorate_common::model::label::Labels;
+use quorate_regexp::compile_bytes;
+use std::time::Duration;
+
+const REGEX_BYTES_MAX: usize = 4 << 20;
+
+/// A `[[logs.file]]` section, or Docker's files.
+pub(crate) struct FileSettings {
+    pub name: String,
+    pub globs: Vec<Glob>,
+    pub exclude: Vec<Pattern>,
+    pub labels: Labels,
+    pub start: Start,
+    pub parser: Parser,
+    pub multiline_start: Option<regex::bytes::Regex>,
+    pub multiline_timeout: Duration,
+    /// Set for Docker's files.
+    pub excluded_containers: Option<Vec<Pattern>>,
+}
+
+pub(crate) fn file(config: &FileConfig, _added: &AddedFileConfig) -> Result<FileSettings, String> {
+    if config.paths.is_empty() {
+        return Err("needs `paths`, such as [\"/var/log/app/*.log\"]".to_owned());
+    }
+    let start = Some(&config.multiline_start).filter(|text| !text.is_empty());
+    Ok(FileSettings {
+        name: config.name.clone(),
+        globs: config.paths.iter().map(|path| Glob::new(path)).collect::<Result<_, _>>()?,
+        exclude: patterns("exclude", &config.exclude)?,
+        labels: labels(&config.name, &config.labels)?,
+        start: config.start,
+        parser: parser(config)?,
+        multiline_start: start
+            .map(|text| regex("multiline_start", text, |text| compile_bytes(text, REGEX_BYTES_MAX)))
+            .transpose()?,
+        multiline_timeout: config.multiline_timeout.duration(),
+        excluded_containers: None,
+    })
+}
+
+fn parser(config: &FileConfig) -> Result<Parser, String> {
+    let pattern = match (config.format, config.regex.as_str()) {
+        (LineFormat::Regex, "") => return Err("`format = \"regex\"` needs `regex`".to_owned()),
+        (_, "") => None,
+        (LineFormat::Auto | LineFormat::Regex, text) => Some(regex("regex", text, search)?),
+        _ => return Err("`regex` needs `format = \"regex\"`".to_owned()),
+    };
+    let time = TimeParser::new(&config.time_format, &config.time_zone)?;
+    Parser::new(config, pattern, time)
+}
+
+pub(crate) fn docker(config: &DockerConfig) -> Result<FileSettings, String> {
+    let directory = Pattern::escape(&config.directory.to_string_lossy());
+    let files = FileConfig {
+        name: DOCKER.to_owned(),
+        paths: vec![format!("{directory}/*/*-json.log")],
+        labels: config.labels.clone(),
+        start: config.start,
+        multiline_start: config.multiline_start.clone(),
+        time_format: "none".to_owned(),
+        ..FileConfig::default()
+    };
+    let excluded_containers = Some(patterns("exclude_containers", &config.exclude_containers)?);
+    Ok(FileSettings { excluded_containers, ..file(&files, &AddedFileConfig::default())? })
+}
