@@ -28,7 +28,7 @@ pub(crate) fn complete(checks: &mut Vec<Check>, environment: &Environment) -> Re
     if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
 }
 
-/// Validates the checks with their HTTP options.
+/// Validates the checks with their added keys.
 pub(crate) fn validate_definitions(checks: &[CheckDefinition]) -> Result<(), ConfigError> {
     check_each(checks, CheckDefinition::validate)
 }

@@ -45,14 +45,14 @@ pub struct Config {
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AddedConfig {
     pub receiver: quorate_receiver::AddedConfig,
-    pub check: Vec<quorate_probe::HttpConfig>,
+    pub check: Vec<quorate_probe::AddedCheck>,
     pub logs: quorate_tail::AddedConfig,
 }
 
 /// All keys of `agent.toml`.
 pub(crate) type FullConfig = quorate_common::config::Extended<Config, AddedConfig>;
 
-/// The agent's own checks, with their HTTP options.
+/// The agent's own checks, with their added keys.
 pub(crate) fn own_checks(config: &FullConfig) -> Vec<quorate_probe::CheckDefinition> {
     quorate_probe::CheckDefinition::zip(&config.check, &config.added.check)
 }

@@ -71,7 +71,7 @@ pub struct Config {
 pub(crate) struct AddedConfig {
     pub export: quorate_export::AddedConfig,
     pub remote_read: HttpConfig,
-    pub check: Vec<HttpConfig>,
+    pub check: Vec<quorate_probe::AddedCheck>,
     /// How a leader reads the log lines that other leaders exported to Loki. It uses the credentials, the tenant and the
     /// HTTP options of `[export.logs]`.
     pub remote_read_logs: RemoteReadLogs,

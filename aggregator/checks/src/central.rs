@@ -1,5 +1,7 @@
 //! Checks that are defined on the aggregator, and where each one runs.
 
+use crate::heartbeat::Timing;
+use crate::schedule::Schedule;
 use crate::selector::NodeSelector;
 use crate::service::Origin;
 use quorate_common::model::node::Member;
@@ -33,6 +35,8 @@ pub(crate) struct Central {
     pub endpoints: Vec<(String, CheckReport)>,
     /// The nodes that run it; `None` if the aggregator does.
     pub nodes: Option<Vec<Member>>,
+    /// When its heartbeats are due, if it is a push check.
+    pub timing: Option<Timing>,
     /// When the definition or the nodes last changed.
     pub since: WallTime,
 }
@@ -45,11 +49,12 @@ pub fn validate(check: &Check) -> Result<(), CheckError> {
     validate_definition(&check.clone().into())
 }
 
-/// As [`validate`], with the options of the HTTP client.
+/// As [`validate`], with the added keys.
 ///
 /// # Errors
 /// The first problem.
 pub fn validate_definition(check: &CheckDefinition) -> Result<(), CheckError> {
+    Schedule::of(check).map_err(|problem| check.error(&problem))?;
     if check.locations.is_empty() {
         return Ok(());
     }
@@ -90,10 +95,11 @@ pub(crate) fn other_shard<'a>(check: &Check, auth_cache: &'a AuthCache) -> Optio
 
 impl Definition {
     pub(crate) fn new(check: &CheckDefinition, origin: Origin) -> Definition {
-        let keys = match serde_json::to_value(check.redacted()) {
+        let mut keys = match serde_json::to_value(check.redacted()) {
             Ok(Value::Object(keys)) => keys,
             _ => Map::new(),
         };
+        keys.retain(|key, _| key != "interval" || check.schedule().is_none());
         Definition { name: check.name.clone(), origin, keys }
     }
 }
@@ -110,10 +116,12 @@ impl Central {
             (Origin::Config, None) => Job::local_report_id(&check.name, index),
             _ => AssignedCheck::report_id(&format!("{ASSIGNMENT_PREFIX}{}", check.name), index),
         };
-        let endpoints =
-            check.all_urls().enumerate().map(|(index, url)| (id(index), CheckReport::new(check, url)));
+        let timing = check.is_push().then(|| Timing::new(check));
+        let interval = timing.as_ref().map_or(check.interval, Timing::interval);
+        let settings = |url| CheckReport { interval, ..CheckReport::new(check, url) };
+        let endpoints = check.all_urls().enumerate().map(|(index, url)| (id(index), settings(url)));
         let (endpoints, assigned) = (endpoints.collect(), Assignment::new(check.clone()));
-        Central { assigned, origin, endpoints, nodes, since: now }
+        Central { assigned, origin, endpoints, nodes, timing, since: now }
     }
 
     /// Whether only other shards run it. One that selects no node anywhere is reported by a single shard.

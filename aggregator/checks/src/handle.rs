@@ -15,7 +15,7 @@ use quorate_common::secret::Secret;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::sha256;
 use quorate_identity::registry::{NewCheck, Registry, RegistryError};
-use quorate_probe::{CheckDefinition, HttpConfig};
+use quorate_probe::{AddedCheck, CheckDefinition};
 use quorate_promql::LabelSet;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -187,9 +187,9 @@ impl Checks {
         self.configure_with(settings, &[]);
     }
 
-    /// As [`Checks::configure`], with the HTTP options of each check.
-    pub fn configure_with(&self, settings: Settings, http: &[HttpConfig]) {
-        let checks = CheckDefinition::zip(&settings.checks, http);
+    /// As [`Checks::configure`], with the added keys of each check.
+    pub fn configure_with(&self, settings: Settings, added: &[AddedCheck]) {
+        let checks = CheckDefinition::zip(&settings.checks, added);
         self.define(|defined| (defined.configured, defined.api_config) = (checks, settings.api));
     }
 
@@ -252,9 +252,9 @@ impl Checks {
         self.ensure_here(name)?;
         {
             let mut heartbeats = lock(&self.0.heartbeats);
-            let heartbeat = Heartbeat::received(run, self.0.clock.now().wall);
-            self.0.store.set(format!("{HEARTBEAT_PREFIX}{name}"), Some(&heartbeat));
-            heartbeats.insert(name.to_owned(), heartbeat);
+            let heartbeat = heartbeats.entry(name.to_owned()).or_default();
+            heartbeat.receive(run, self.0.clock.now().wall);
+            self.0.store.set(format!("{HEARTBEAT_PREFIX}{name}"), Some(&*heartbeat));
         }
         drop(tokio::time::timeout(PATIENCE, self.0.store.flush()).await);
         Ok(())

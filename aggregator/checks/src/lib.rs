@@ -22,6 +22,7 @@ mod intermittent;
 mod problem;
 mod reading;
 mod removal;
+mod schedule;
 mod selector;
 mod series;
 mod service;
@@ -44,6 +45,12 @@ pub use task::{Inputs, ServiceTask};
 use quorate_common::model::time::WallTime;
 use quorate_common::terminal::text::clean;
 use std::time::Duration;
+
+/// The first start of a cron schedule after `time`, for the fuzzer. Not a stable interface.
+#[doc(hidden)]
+pub fn next_start(schedule: &str, time_zone: &str, time: WallTime) -> Result<Option<WallTime>, String> {
+    schedule::Schedule::parse(schedule, time_zone).map(|schedule| schedule.next_after(time))
+}
 
 fn after(time: WallTime, span: Duration) -> WallTime {
     WallTime(time.0.saturating_add(i64::try_from(span.as_nanos()).unwrap_or(i64::MAX)))

@@ -8,7 +8,7 @@ use crate::config::Settings;
 use crate::evaluator::Evaluator;
 use crate::finding::{InstanceKey, Kind};
 use crate::handle::{Checks, Defined, HEARTBEAT_PREFIX, Shared, lock};
-use crate::heartbeat::Heartbeat;
+use crate::heartbeat::{Heartbeat, Timing};
 use crate::problem::{Problem, Problems};
 use crate::reading::{Fleet, Reports, Sources};
 use crate::series::{ProblemSeries, SERVICE_WRITER, StateSeries};
@@ -23,7 +23,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
 use quorate_ingest::samples::{Intake, LocalAppendable, Writer};
-use quorate_probe::{Assignment, Check, CheckDefinition, CheckReport, Dialer, HostPaths, HttpConfig, Runner};
+use quorate_probe::{AddedCheck, Assignment, CheckDefinition, CheckReport, Dialer, HostPaths, Runner};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -99,13 +99,13 @@ impl ServiceTask {
         ServiceTask::open_with(inputs, &[]).await
     }
 
-    /// As [`ServiceTask::open`], with the HTTP options of each configured check.
+    /// As [`ServiceTask::open`], with the added keys of each configured check.
     ///
     /// # Errors
     /// The registry cannot be read.
     pub async fn open_with(
         inputs: Inputs,
-        http: &[HttpConfig],
+        added: &[AddedCheck],
     ) -> Result<(Checks, ServiceTask), RegistryError> {
         let Inputs { settings, registry, records, snapshots, intake, clock, stopped } = inputs;
         let state = registry.service_state().await?;
@@ -114,7 +114,7 @@ impl ServiceTask {
             store: StateStore::new(registry.clone()),
             defined: watch::Sender::new(Defined {
                 revision: 0,
-                configured: CheckDefinition::zip(&settings.checks, http),
+                configured: CheckDefinition::zip(&settings.checks, added),
                 api_config: settings.api,
                 api: api_checks(&registry).await?,
             }),
@@ -233,15 +233,19 @@ impl ServiceTask {
         self.expect_heartbeats(now);
     }
 
-    /// Starts the first period of new push checks, and forgets removed ones.
+    /// Starts the first period of new push checks and schedules, and forgets removed checks.
     fn expect_heartbeats(&self, now: WallTime) {
         let mut heartbeats = lock(&self.shared.heartbeats);
         let mut old = std::mem::take(&mut *heartbeats);
-        for Check { name, .. } in self.push_checks() {
-            let heartbeat = old.remove(name).unwrap_or_else(|| {
-                self.shared.store.set(format!("{HEARTBEAT_PREFIX}{name}"), Some(&Heartbeat::awaited(now)));
-                Heartbeat::awaited(now)
-            });
+        for (name, timing) in self.push_checks() {
+            let known = old.remove(name);
+            let mut heartbeat = known.clone().unwrap_or_else(|| Heartbeat::awaited(now));
+            let is_down =
+                || self.stored.keys().any(|(key, kind)| key.service == *name && *kind == Kind::Down);
+            heartbeat.follow(timing, is_down, now);
+            if known.as_ref() != Some(&heartbeat) {
+                self.shared.store.set(format!("{HEARTBEAT_PREFIX}{name}"), Some(&heartbeat));
+            }
             heartbeats.insert(name.clone(), heartbeat);
         }
         old.keys().for_each(|name| self.shared.store.set(format!("{HEARTBEAT_PREFIX}{name}"), None::<&()>));
@@ -249,19 +253,17 @@ impl ServiceTask {
 
     fn excuse(&self, downtime: &Range<WallTime>) {
         let mut heartbeats = lock(&self.shared.heartbeats);
-        for check in self.push_checks() {
-            if let Some(heartbeat) = heartbeats.get_mut(&check.name)
-                && heartbeat.excuse(check, downtime)
+        for (name, timing) in self.push_checks() {
+            if let Some(heartbeat) = heartbeats.get_mut(name)
+                && heartbeat.excuse(timing, downtime)
             {
-                self.shared.store.set(format!("{HEARTBEAT_PREFIX}{}", check.name), Some(heartbeat));
+                self.shared.store.set(format!("{HEARTBEAT_PREFIX}{name}"), Some(heartbeat));
             }
         }
     }
 
-    fn push_checks(&self) -> impl Iterator<Item = &Check> {
-        let all =
-            self.central.iter().filter(|it| it.endpoints.iter().any(|(_, it)| crate::status::is_push(it)));
-        all.map(Central::check)
+    fn push_checks(&self) -> impl Iterator<Item = (&String, &Timing)> {
+        self.central.iter().filter_map(|central| Some((&central.check().name, central.timing.as_ref()?)))
     }
 
     fn evaluate(&mut self) {
@@ -272,9 +274,9 @@ impl ServiceTask {
         }
         self.read_reports(now);
         let states = lock(&self.shared.heartbeats);
-        let report = |check: &Check| {
-            let state = states.get(&check.name)?;
-            Some((check.name.clone(), (state.report(check, now), state.last)))
+        let report = |(name, timing): (&String, &Timing)| {
+            let state = states.get(name)?;
+            Some((name.clone(), (state.report(timing, now), state.last)))
         };
         let heartbeats = self.push_checks().filter_map(report).collect();
         drop(states);

@@ -34,8 +34,8 @@ Examples:
 #[group(id = "check_args")]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Endpoints: http(s)://, tcp://, tls://, dns://, grpc(s)://, postgres://, redis(s)://, process: or systemd:
-    /// [default: those in SERVICE_ENDPOINTS]
+    /// Endpoints: http(s)://, tcp://, tls://, icmp://, dns://, grpc(s)://, postgres://, redis(s)://, smtp(s)://,
+    /// imap(s)://, pop3(s)://, process: or systemd: [default: those in SERVICE_ENDPOINTS]
     #[arg(value_name = "URL")]
     urls: Vec<String>,
     /// Check once and exit (the default)

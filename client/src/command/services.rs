@@ -84,6 +84,15 @@ pub(crate) struct Add {
     /// Time between runs, or between heartbeats [default: 30s]
     #[arg(long, value_name = "DURATION")]
     pub interval: Option<String>,
+    /// When the job of a push check starts, as in a crontab, such as '30 2 * * mon-fri'
+    #[arg(long, value_name = "CRON", conflicts_with = "interval")]
+    pub schedule: Option<String>,
+    /// Time zone of the schedule, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE")]
+    pub time_zone: Option<String>,
+    /// How long the scheduled job may run before its heartbeat is due [default: 0s]
+    #[arg(long, value_name = "DURATION")]
+    pub run_time: Option<String>,
     /// How long the service must be down before it alerts [default: two failed runs]
     #[arg(long = "for", value_name = "DURATION")]
     pub for_duration: Option<String>,
@@ -192,9 +201,15 @@ impl Add {
             [url] => keys.insert("url".to_owned(), url.as_str().into()),
             urls => keys.insert("urls".to_owned(), urls.into()),
         };
-        let Add { interval, for_duration, severity, locations, .. } = self;
-        let flags =
-            [("interval", interval), ("for", for_duration), ("severity", severity), ("locations", locations)];
+        let flags = [
+            ("interval", &self.interval),
+            ("schedule", &self.schedule),
+            ("time_zone", &self.time_zone),
+            ("run_time", &self.run_time),
+            ("for", &self.for_duration),
+            ("severity", &self.severity),
+            ("locations", &self.locations),
+        ];
         keys.extend(
             flags.into_iter().filter_map(|(key, text)| Some((key.to_owned(), text.as_deref()?.into()))),
         );

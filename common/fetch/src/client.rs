@@ -5,6 +5,7 @@
 
 use crate::auth::{Auth, redact_url};
 use crate::connection::Connection;
+use crate::cookie::CookieJar;
 use crate::dialer::Dialer;
 use crate::error::{FetchError, reason};
 use crate::response::Response;
@@ -72,6 +73,7 @@ pub struct HttpClient {
     dialer: Dialer,
     options: HttpOptions,
     settings: Option<Arc<HttpSettings>>,
+    has_cookies: bool,
     /// With a URL of its origin.
     idle: Option<(Url, Connection)>,
     /// The TLS files before the connection was opened.
@@ -84,6 +86,8 @@ struct TracedConnector<'a> {
     dialer: &'a Dialer,
     tls: Cow<'a, TlsOptions>,
     trace: &'a mut Trace,
+    /// The server's address, unless a proxy leads to it.
+    direct: Option<SocketAddr>,
 }
 
 /// One request of a chain of redirects.
@@ -91,6 +95,8 @@ struct Hop<'a> {
     url: Cow<'a, Url>,
     /// Whether a redirect has changed the method to GET.
     is_get: bool,
+    /// What the earlier responses have set.
+    cookies: CookieJar,
 }
 
 impl Default for HttpOptions {
@@ -120,6 +126,7 @@ impl HttpClient {
             dialer,
             options,
             settings: None,
+            has_cookies: false,
             idle: None,
             stamps: Stamps::new(),
             stamps_checked: None,
@@ -132,6 +139,12 @@ impl HttpClient {
         HttpClient { settings: Some(settings), ..self }
     }
 
+    /// Returns the cookies that redirects set, as a browser does. They last until the final response.
+    #[must_use]
+    pub fn with_cookies(self) -> HttpClient {
+        HttpClient { has_cookies: true, ..self }
+    }
+
     /// Sends a request and waits for the headers of the final response, whatever its status.
     ///
     /// # Errors
@@ -141,7 +154,7 @@ impl HttpClient {
         request: &Request,
         trace: &'a mut Trace,
     ) -> Result<Response<'a>, FetchError> {
-        let mut hop = Hop { url: Cow::Borrowed(&request.url), is_get: false };
+        let mut hop = Hop { url: Cow::Borrowed(&request.url), is_get: false, cookies: CookieJar::default() };
         if self.options.keep_alive {
             self.close_if_renewed();
         }
@@ -159,6 +172,10 @@ impl HttpClient {
                 let idle = self.options.keep_alive.then(|| (&mut self.idle, hop.url.into_owned()));
                 return Ok(Response::new(response, connection, idle, &self.options, trace));
             };
+            if self.has_cookies {
+                let site = hop.site(request);
+                hop.cookies.store(&site, response.headers(), now_s());
+            }
             let keeps_method = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT];
             hop.is_get |= !keeps_method.contains(&response.status()) && request.method != Method::HEAD;
             hop.url = Cow::Owned(url);
@@ -207,7 +224,8 @@ impl HttpClient {
             (tls.cert, tls.cert_file, tls.key, tls.key_file) = (None, None, None, None);
             tls.server_name.take_if(|_| request.url.host() != hop.url.host());
         }
-        let mut connection = route.connect(&mut TracedConnector { dialer: &self.dialer, tls, trace }).await?;
+        let mut connector = TracedConnector { dialer: &self.dialer, tls, trace, direct: None };
+        let mut connection = route.connect(&mut connector).await?;
         let response = connection.send(message).await.map_err(|error| FetchError::http(&error))?;
         Ok((connection, response))
     }
@@ -238,6 +256,9 @@ impl HttpClient {
             for (name, value) in own.iter().filter(|(name, _)| PUBLIC_HEADERS.contains(name)) {
                 headers.insert(name.clone(), value.clone());
             }
+        }
+        if self.has_cookies {
+            hop.cookies.apply(&hop.site(request), &mut headers, now_s());
         }
         let (method, body) = if hop.is_get {
             (Method::GET, Bytes::new())
@@ -272,13 +293,29 @@ impl HttpClient {
     }
 }
 
+impl Hop<'_> {
+    /// The URL as its server sees it, with the host of a configured `Host` header.
+    fn site(&self, request: &Request) -> Url {
+        let mut url = Url::clone(&self.url);
+        let host = request.headers.get(header::HOST).filter(|_| is_same_origin(&request.url, &url));
+        if let Some(authority) = host.and_then(|host| http::uri::Authority::try_from(host.as_bytes()).ok()) {
+            url.set_host(Some(authority.host())).ok();
+        }
+        url
+    }
+}
+
 impl Connector for TracedConnector<'_> {
     type Error = FetchError;
 
     async fn dial(&mut self, route: &Route<'_>) -> Result<TcpStream, FetchError> {
         self.trace.tls_version = None;
         let Target { host, port, .. } = route.target();
-        let Some(proxy) = route.proxy() else { return self.dialer.connect(host, *port, self.trace).await };
+        let Some(proxy) = route.proxy() else {
+            let stream = self.dialer.connect(host, *port, self.trace).await?;
+            self.direct = stream.peer_addr().ok().filter(|_| route.target().is_tls);
+            return Ok(stream);
+        };
         self.dialer.admit(host, *port, self.trace).await?;
         self.dialer.connect(&proxy.host, proxy.port, self.trace).await.map_err(of_proxy)
     }
@@ -290,7 +327,13 @@ impl Connector for TracedConnector<'_> {
         is_proxy: bool,
     ) -> Result<Box<dyn Stream>, FetchError> {
         if !is_proxy {
-            return Ok(Box::new(self.tls.handshake_over(stream, host, Some("http/1.1"), self.trace).await?));
+            let error = match self.tls.handshake_over(stream, host, Some("http/1.1"), self.trace).await {
+                Ok(stream) => return Ok(Box::new(stream)),
+                Err(error) => error,
+            };
+            let address = self.direct.filter(|_| self.trace.is_tls_refused);
+            let cause = self.tls.diagnose(address, host, |stream| std::future::ready(Ok(stream))).await;
+            return Err(cause.unwrap_or(error));
         }
         // The trace describes the target's certificate only.
         let (tls, mut trace) = (TlsOptions { server_name: None, ..(*self.tls).clone() }, Trace::default());
@@ -312,6 +355,10 @@ impl Connector for TracedConnector<'_> {
     fn http_error(_: &str, error: hyper::Error) -> FetchError {
         FetchError::http(&error)
     }
+}
+
+fn now_s() -> i64 {
+    SystemClock.now().wall.as_millis() / 1000
 }
 
 fn of_proxy(error: FetchError) -> FetchError {

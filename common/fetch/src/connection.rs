@@ -10,7 +10,9 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 
 /// Limits the response headers, and the memory of an idle connection.
-const BUFFER_BYTES_MAX: usize = 128 << 10;
+pub(crate) const BUFFER_BYTES_MAX: usize = 128 << 10;
+/// hyper reserves room for this many while it parses a response.
+pub(crate) const HEADERS_MAX: usize = 2000;
 
 /// An open connection.
 pub struct Connection {
@@ -24,7 +26,7 @@ struct Driver(Option<Pin<Box<dyn Future<Output = hyper::Result<()>> + Send>>>);
 impl Connection {
     pub(crate) async fn new(stream: Box<dyn Stream>) -> hyper::Result<Connection> {
         let mut builder = Builder::new();
-        builder.max_buf_size(BUFFER_BYTES_MAX).title_case_headers(true);
+        builder.max_buf_size(BUFFER_BYTES_MAX).max_headers(HEADERS_MAX).title_case_headers(true);
         // Go's client, and so Prometheus, accepts these.
         builder.allow_obsolete_multiline_headers_in_responses(true).ignore_invalid_headers_in_responses(true);
         let (sender, driver) = builder.handshake(TokioIo::new(stream)).await?;

@@ -156,10 +156,12 @@ fn cache() -> MutexGuard<'static, Cache> {
 }
 
 fn not_allowed(host: &str, port: u16, ip: Option<IpAddr>) -> FetchError {
+    // Port 0 stands for a protocol without ports.
+    let port = if port == 0 { String::new() } else { format!(":{port}") };
     let target = match (host.parse::<IpAddr>(), ip) {
-        (Ok(ip), _) => SocketAddr::new(ip, port).to_string(),
-        (Err(_), Some(ip)) => format!("{host}:{port} ({ip})"),
-        (Err(_), None) => format!("{host}:{port}"),
+        (Ok(IpAddr::V6(ip)), _) => format!("[{ip}]{port}"),
+        (Err(_), Some(ip)) => format!("{host}{port} ({ip})"),
+        _ => format!("{host}{port}"),
     };
     let message =
         format!("{target} is not allowed: add it to `remote_checks.allow` in the agent's configuration");

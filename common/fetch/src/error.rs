@@ -1,5 +1,6 @@
 //! Why an exchange failed: a reason for programs and a message for people.
 
+use crate::connection::{BUFFER_BYTES_MAX, HEADERS_MAX};
 use quorate_common::terminal::text::clean;
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -96,6 +97,9 @@ impl FetchError {
             FetchError::io("read the response", cause)
         } else if error.is_incomplete_message() || error.is_canceled() || error.is_closed() {
             FetchError::io("read the response", &ErrorKind::UnexpectedEof.into())
+        } else if error.is_parse_too_large() {
+            let limits = format!("{HEADERS_MAX} headers or {} KiB of them", BUFFER_BYTES_MAX >> 10);
+            FetchError::new(reason::PROTOCOL, format!("the response has more than {limits}"))
         } else {
             let cause = quorate_common::error::chain(error);
             FetchError::new(reason::PROTOCOL, format!("the response is not valid HTTP: {cause}"))

@@ -14,8 +14,11 @@ mod auth;
 mod client;
 mod config;
 mod connection;
+mod cookie;
 mod dialer;
 mod error;
+#[doc(hidden)]
+pub mod fuzzing;
 mod network;
 mod proxy;
 mod response;
@@ -44,4 +47,4 @@ pub use target::{InvalidUrl, Target};
 pub use tls::{POSTGRESQL_ALPN, TlsOptions, TlsVersion};
 pub use trace::{Phase, Trace};
 pub use url::Url;
-pub use verify::Verification;
+pub use verify::{Chain, Verification};

@@ -45,10 +45,11 @@ impl<'a> Response<'a> {
         trace: &'a mut Trace,
     ) -> Response<'a> {
         let (head, body) = response.into_parts();
-        let encoding = head.headers.get(CONTENT_ENCODING);
+        let encodings: Vec<_> = head.headers.get_all(CONTENT_ENCODING).iter().collect();
+        let is_gzip = matches!(encodings[..], [only] if only.as_bytes().eq_ignore_ascii_case(b"gzip"));
         trace.body_bytes = 0;
         Response {
-            is_gzip: encoding.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"gzip")),
+            is_gzip,
             status: head.status,
             headers: head.headers,
             version: head.version,
@@ -76,6 +77,11 @@ impl<'a> Response<'a> {
             return Err(FetchError::new(reason::BODY_TOO_LARGE, message));
         }
         Ok(chunk)
+    }
+
+    /// Whether the body is decompressed as it is read. That is so if its only content encoding is `gzip`.
+    pub fn is_decompressed(&self) -> bool {
+        self.is_gzip
     }
 
     /// The rest of the body.

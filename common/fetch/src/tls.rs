@@ -3,10 +3,13 @@
 //! Equal options share one client configuration, which is rebuilt when one of its files changes. Sessions are not
 //! resumed, because a resumed session would not show the server's current certificate.
 
+mod groups;
+pub(crate) mod hello;
+
 use crate::auth::{SecretText, read_file};
 use crate::error::{FetchError, reason};
 use crate::trace::{Phase, Trace};
-use crate::verify::{Verification, Verifier, expired_at, expiry};
+use crate::verify::{Chain, Verification, Verifier, expired_at, expiry, is_refusal};
 use quorate_common::net::Stream;
 use quorate_common::text::strip_bom;
 use rustls::pki_types::pem::PemObject;
@@ -15,9 +18,11 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, InconsistentKeys, ProtocolVersion};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -25,6 +30,8 @@ use tokio_rustls::client::TlsStream;
 /// With this protocol, a named CA's certificates are accepted as by libpq, which is more lenient than Prometheus.
 pub const POSTGRESQL_ALPN: &str = "postgresql";
 const CONFIGS_MAX: usize = 256;
+/// How long finding the cause of a refused handshake may delay its error.
+const DIAGNOSIS_WITHIN: Duration = Duration::from_secs(2);
 
 /// How to verify a server and authenticate to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -78,7 +85,9 @@ pub enum TlsVersion {
 
 /// Inode, size and change time of each file.
 pub(crate) type Stamps = Vec<Option<(u64, u64, i64, i64)>>;
-type Configs = HashMap<(TlsOptions, Option<&'static str>), (Stamps, Arc<ClientConfig>)>;
+type Configs = HashMap<(TlsOptions, Option<&'static str>), (Stamps, Shared)>;
+/// A configuration and its verifier.
+type Shared = (Arc<ClientConfig>, Arc<Verifier>);
 
 impl TlsOptions {
     /// Validates the options without reading files.
@@ -121,7 +130,9 @@ impl TlsOptions {
     /// # Errors
     /// A file is unreadable or invalid.
     pub fn verify_files(&self) -> Result<(), FetchError> {
-        self.files().next().map_or(Ok(()), |_| self.build(None, Verifier::system).map(drop))
+        self.files()
+            .next()
+            .map_or(Ok(()), |_| self.build(None, self.verifier(None, Verifier::system)?).map(drop))
     }
 
     /// A client configuration for a caller that runs the handshake itself. It trusts `roots`, unless the options name a
@@ -130,7 +141,7 @@ impl TlsOptions {
     /// # Errors
     /// A file is unreadable or invalid.
     pub fn client_config(&self, roots: &[CertificateDer<'static>]) -> Result<ClientConfig, FetchError> {
-        self.build(None, || Verifier::with_roots(roots.to_vec()))
+        self.build(None, self.verifier(None, || Verifier::with_roots(roots.to_vec()))?)
     }
 
     /// As [`TlsOptions::client_config`], but verifies only this much, and trusts the system's CAs unless the options
@@ -147,7 +158,7 @@ impl TlsOptions {
                 Verifier::system()
             }
         };
-        self.build_with(None, verifier.limited_to(verification))
+        self.build(None, verifier.limited_to(verification))
     }
 
     /// Runs the handshake with `host`, offering the protocol `alpn`, and leaves the trace in [`Phase::Processing`].
@@ -161,7 +172,50 @@ impl TlsOptions {
         alpn: Option<&'static str>,
         trace: &mut Trace,
     ) -> Result<TlsStream<TcpStream>, FetchError> {
-        self.handshake_over(stream, host, alpn, trace).await
+        self.handshake_after(|stream| std::future::ready(Ok(stream)), stream, host, alpn, trace).await
+    }
+
+    /// As [`TlsOptions::handshake`], for a protocol that first negotiates TLS in `prepare`. If the server refuses the
+    /// handshake, further connections to the same address are prepared, to find out why.
+    ///
+    /// # Errors
+    /// As for [`TlsOptions::handshake`], or `prepare` fails.
+    pub async fn handshake_after<F: Future<Output = Result<TcpStream, FetchError>>>(
+        &self,
+        prepare: impl Fn(TcpStream) -> F,
+        stream: TcpStream,
+        host: &str,
+        alpn: Option<&'static str>,
+        trace: &mut Trace,
+    ) -> Result<TlsStream<TcpStream>, FetchError> {
+        let address = stream.peer_addr().ok();
+        let stream = prepare(stream).await?;
+        match self.handshake_over(stream, host, alpn, trace).await {
+            Err(error) if trace.is_tls_refused => {
+                Err(self.diagnose(address, host, prepare).await.unwrap_or(error))
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// The error that names the old version, cipher or group that the server at `address` needs, if it does.
+    pub(crate) async fn diagnose<F: Future<Output = Result<TcpStream, FetchError>>>(
+        &self,
+        address: Option<SocketAddr>,
+        host: &str,
+        prepare: impl Fn(TcpStream) -> F,
+    ) -> Option<FetchError> {
+        let (address, name) = (address?, self.name(host).ok()?);
+        let asking = async move {
+            let stream = prepare(TcpStream::connect(address).await.ok()?).await.ok()?;
+            let problem = hello::ask(stream, &name, true).await?.problem()?;
+            // A server may prefer an old cipher, and have refused for another reason.
+            let stream = prepare(TcpStream::connect(address).await.ok()?).await.ok()?;
+            let is_compatible =
+                hello::ask(stream, &name, false).await.is_some_and(|it| it.problem().is_none());
+            (!is_compatible).then(|| FetchError::new(reason::TLS, problem))
+        };
+        tokio::time::timeout(DIAGNOSIS_WITHIN, Box::pin(asking)).await.ok()?
     }
 
     pub(crate) async fn handshake_over<S: Stream>(
@@ -172,18 +226,21 @@ impl TlsOptions {
         trace: &mut Trace,
     ) -> Result<TlsStream<S>, FetchError> {
         trace.enter(Phase::Tls);
-        let name = server_name(self.server_name.as_deref().filter(|name| !name.is_empty()).unwrap_or(host))?;
+        let name = self.name(host)?;
         if !self.insecure_skip_verify && self.ca.is_none() && self.ca_file.is_none() {
             Verifier::load_system().await;
         }
-        let connector = TlsConnector::from(self.config(alpn)?);
+        let (config, verifier) = self.config(alpn)?;
         // Boxed, so that plain connections do not carry the large TLS state in their futures.
-        let stream = Box::pin(connector.connect(name, stream)).await.map_err(|error| {
-            trace.cert_expiry = expired_at(&error);
+        let stream = Box::pin(TlsConnector::from(config).connect(name, stream)).await.map_err(|error| {
+            trace.add_certificates(None, expired_at(&error));
+            // Some servers refuse by closing the connection.
+            trace.is_tls_refused = error.get_ref().and_then(|it| it.downcast_ref()).is_none_or(is_refusal);
             FetchError::io("complete the TLS handshake", &error)
         })?;
         let session = stream.get_ref().1;
-        trace.cert_expiry = session.peer_certificates().into_iter().flatten().filter_map(expiry).min();
+        let sent = session.peer_certificates().unwrap_or_default();
+        trace.add_certificates(Chain::new(sent, host, &verifier), sent.iter().filter_map(expiry).min());
         let is_latest = session.protocol_version() == Some(ProtocolVersion::TLSv1_3);
         trace.tls_version = Some(if is_latest { "TLS 1.3" } else { "TLS 1.2" });
         trace.enter(Phase::Processing);
@@ -198,7 +255,11 @@ impl TlsOptions {
         self.files().map(stamp).collect()
     }
 
-    fn config(&self, alpn: Option<&'static str>) -> Result<Arc<ClientConfig>, FetchError> {
+    fn name(&self, host: &str) -> Result<ServerName<'static>, FetchError> {
+        server_name(self.server_name.as_deref().filter(|name| !name.is_empty()).unwrap_or(host))
+    }
+
+    fn config(&self, alpn: Option<&'static str>) -> Result<Shared, FetchError> {
         static CONFIGS: LazyLock<Mutex<Configs>> = LazyLock::new(Mutex::default);
         let stamps = self.stamps();
         let key = (TlsOptions { server_name: None, ..self.clone() }, alpn);
@@ -206,7 +267,8 @@ impl TlsOptions {
         if let Some((_, config)) = configs.get(&key).filter(|(known, _)| *known == stamps) {
             return Ok(config.clone());
         }
-        let config = Arc::new(self.build(alpn, Verifier::system)?);
+        let verifier = self.verifier(alpn, Verifier::system)?;
+        let config = (Arc::new(self.build(alpn, verifier.clone())?), verifier);
         if configs.len() >= CONFIGS_MAX {
             configs.clear();
         }
@@ -214,28 +276,23 @@ impl TlsOptions {
         Ok(config)
     }
 
-    fn build(
+    fn verifier(
         &self,
         alpn: Option<&'static str>,
         default: impl FnOnce() -> Arc<Verifier>,
-    ) -> Result<ClientConfig, FetchError> {
-        let verifier = match pem(self.ca.as_deref(), self.ca_file.as_deref())? {
+    ) -> Result<Arc<Verifier>, FetchError> {
+        Ok(match pem(self.ca.as_deref(), self.ca_file.as_deref())? {
             _ if self.insecure_skip_verify => Verifier::insecure(),
             Some(pem) if alpn == Some(POSTGRESQL_ALPN) => Verifier::private(certificates("ca", &pem)?),
             Some(pem) => Verifier::with_roots(certificates("ca", &pem)?),
             None => default(),
-        };
-        self.build_with(alpn, verifier)
+        })
     }
 
-    fn build_with(
-        &self,
-        alpn: Option<&'static str>,
-        verifier: Arc<Verifier>,
-    ) -> Result<ClientConfig, FetchError> {
+    fn build(&self, alpn: Option<&'static str>, verifier: Arc<Verifier>) -> Result<ClientConfig, FetchError> {
         let invalid =
             |error: rustls::Error| FetchError::new(reason::CONFIG, format!("invalid TLS options: {error}"));
-        let builder = ClientConfig::builder_with_provider(quorate_common::tls::provider())
+        let builder = ClientConfig::builder_with_provider(groups::provider())
             .with_protocol_versions(&self.versions())
             .map_err(invalid)?
             .dangerous()

@@ -1,6 +1,7 @@
 //! What one exchange did and how long each phase took. It survives a timeout, which can then name the phase.
 
 use crate::error::{FetchError, reason};
+use crate::verify::Chain;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_common::quantity::Period;
@@ -27,14 +28,20 @@ pub enum Phase {
 pub struct Trace {
     /// The address of the first host: the one that was connected to, or else its first address.
     pub address: Option<SocketAddr>,
-    /// The earliest expiry in the last server's certificate chain, in Unix seconds.
+    /// The earliest expiry in the certificate chain of any server, in Unix seconds.
     pub cert_expiry: Option<i64>,
+    /// The same for all certificates that the servers sent, whether or not their chains need them.
+    pub sent_cert_expiry: Option<i64>,
+    /// The chain that expires first, among the completed handshakes.
+    pub chain: Option<Chain>,
     /// The last connection's TLS version, such as `TLS 1.3`.
     pub tls_version: Option<&'static str>,
     /// Redirects followed.
     pub redirects: u32,
     /// Body bytes read, after decompression.
     pub body_bytes: u64,
+    /// The last handshake ended as it does without a common version, cipher or group.
+    pub(crate) is_tls_refused: bool,
     current: Option<(Phase, BootTime)>,
     spent: [Duration; 5],
 }
@@ -71,6 +78,14 @@ impl Trace {
             (Some(Phase::Processing) | None, _) => format!("no response within {timeout}"),
         };
         FetchError::new(reason::TIMEOUT, message)
+    }
+
+    /// Adds the certificates of one server.
+    pub(crate) fn add_certificates(&mut self, chain: Option<Chain>, sent_expiry: Option<i64>) {
+        let expiry = chain.as_ref().map(Chain::expiry).or(sent_expiry);
+        self.cert_expiry = self.cert_expiry.into_iter().chain(expiry).min();
+        self.sent_cert_expiry = self.sent_cert_expiry.into_iter().chain(sent_expiry).min();
+        self.chain = self.chain.take().into_iter().chain(chain).min_by_key(Chain::expiry);
     }
 
     fn end_phase(&mut self) -> BootTime {

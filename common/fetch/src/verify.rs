@@ -1,6 +1,9 @@
 //! Verifies server certificates, and explains why a handshake failed.
 
+mod chain;
 mod legacy;
+
+pub use chain::Chain;
 
 use crate::error::{FetchError, reason};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -11,7 +14,9 @@ use rustls::crypto::{
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    AlertDescription, CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use tokio::sync::OnceCell;
@@ -35,11 +40,19 @@ pub enum Verification {
 pub(crate) struct Verifier {
     /// `None` accepts any certificate.
     verification: Option<Verification>,
-    roots: Arc<RootCertStore>,
+    roots: Arc<Roots>,
     listed: Vec<CertificateDer<'static>>,
     /// Whether the user has named the roots, so that [`legacy`] certificates are accepted.
     is_private: bool,
     algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// Trusted CAs.
+#[derive(Debug)]
+struct Roots {
+    store: RootCertStore,
+    /// The expiry of each, which the store drops.
+    expiries: Vec<Option<i64>>,
 }
 
 impl Verifier {
@@ -64,7 +77,7 @@ impl Verifier {
     pub(crate) fn system() -> Arc<Verifier> {
         static SYSTEM: LazyLock<Arc<Verifier>> = LazyLock::new(|| {
             let roots = store(rustls_native_certs::load_native_certs().certs);
-            if roots.is_empty() {
+            if roots.store.is_empty() {
                 tracing::warn!(class = "failure", "found no system CA certificates: install ca-certificates");
             }
             Arc::new(Verifier { roots: Arc::new(roots), ..Verifier::new(Vec::new()) })
@@ -108,7 +121,7 @@ impl ServerCertVerifier for Verifier {
                 let parsed = parsed.as_ref().map_err(Error::clone)?;
                 verify_server_cert_signed_by_trust_anchor(
                     parsed,
-                    &self.roots,
+                    &self.roots.store,
                     intermediates,
                     now,
                     algorithms,
@@ -218,6 +231,11 @@ pub(crate) fn explain(error: &Error) -> FetchError {
             _ => (reason::TLS_UNTRUSTED, format!("the certificate is invalid: {problem}")),
         },
         Error::InvalidMessage(_) => (reason::TLS, "the server did not answer with TLS".to_owned()),
+        Error::AlertReceived(alert) if is_refusal(error) => {
+            let causes = "it may need a client certificate, another server name, or a TLS version or cipher other \
+                          than TLS 1.2 or 1.3 with ECDHE and AES-GCM or ChaCha20";
+            (reason::TLS, format!("the server refused the TLS handshake: {alert:?}; {causes}"))
+        }
         Error::AlertReceived(alert) => {
             (reason::TLS, format!("the server refused the TLS handshake: {alert:?}"))
         }
@@ -226,16 +244,29 @@ pub(crate) fn explain(error: &Error) -> FetchError {
     FetchError::new(reason, message)
 }
 
+/// Whether a server without a common version, cipher or group could cause this error.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    use AlertDescription::{HandshakeFailure, InsufficientSecurity, ProtocolVersion};
+    matches!(
+        error,
+        Error::PeerIncompatible(_)
+            | Error::AlertReceived(HandshakeFailure | InsufficientSecurity | ProtocolVersion)
+    )
+}
+
 /// Without a named CA, a [`legacy`] certificate is rejected before its issuer is looked up.
 fn is_unknown_issuer(problem: &CertificateError) -> bool {
     let text = format!("{problem:?}");
     ["UnknownIssuer", "CaUsedAsEndEntity", "UnsupportedCertVersion"].iter().any(|name| text.contains(name))
 }
 
-fn store(certificates: Vec<CertificateDer<'static>>) -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates);
-    roots
+fn store(certificates: Vec<CertificateDer<'static>>) -> Roots {
+    let mut store = RootCertStore::empty();
+    let added = certificates.into_iter().filter_map(|root| {
+        let end = expiry(&root);
+        store.add(root).ok().map(|()| end)
+    });
+    Roots { expiries: added.collect(), store }
 }
 
 fn validity(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {

@@ -1,11 +1,13 @@
-//! A [`Check`] together with the options of its HTTP client, as one table of keys.
+//! A [`Check`] together with its added keys, as one table of keys.
 //!
 //! Only options that are set are serialised. An agent that lacks one refuses the check, instead of ignoring the option.
 
+use crate::added::AddedCheck;
 use crate::check::Check;
 use crate::endpoint::Scheme;
 use crate::job::AssignedCheck;
-use crate::validate::CheckError;
+use crate::validate::{CheckError, INTERVAL_MAX};
+use quorate_common::quantity::Period;
 use quorate_common::records::Record;
 use quorate_fetch::{HttpConfig, HttpSettings, Target, Url};
 use serde::de::Error;
@@ -14,23 +16,13 @@ use serde_json::{Map, Value};
 use std::fmt;
 use std::ops::Deref;
 
-/// The keys of [`HttpConfig`] that [`Check`] does not have.
-const HTTP_KEYS: [&str; 8] = [
-    "basic_auth",
-    "authorization",
-    "http_headers",
-    "proxy_url",
-    "proxy_password_file",
-    "no_proxy",
-    "proxy_from_environment",
-    "proxy_connect_header",
-];
-
 /// All keys of a `[[check]]`. It holds secrets: show only [`CheckDefinition::redacted`].
 #[derive(Clone, PartialEq)]
 pub struct CheckDefinition {
     pub(crate) check: Check,
     pub(crate) client: HttpConfig,
+    /// The added keys that are not in `client`.
+    added: AddedCheck,
 }
 
 /// A check that the aggregator asks an agent to run. It supersedes [`AssignedCheck`], in the same format.
@@ -58,15 +50,30 @@ impl Assignment {
 }
 
 impl CheckDefinition {
-    /// Pairs checks with their HTTP options. Checks from the environment come last, and have none.
-    pub fn zip(checks: &[Check], clients: &[HttpConfig]) -> Vec<CheckDefinition> {
-        let pair = |(index, check): (usize, &Check)| {
-            let mut client = clients.get(index).cloned().unwrap_or_default();
-            // The check has these keys itself.
-            (client.bearer_token, client.bearer_token_file, client.tls_config) = Default::default();
-            CheckDefinition { check: check.clone(), client }
-        };
-        checks.iter().enumerate().map(pair).collect()
+    /// Pairs checks with their added keys. Checks from the environment come last, and have none.
+    pub fn zip(checks: &[Check], added: &[AddedCheck]) -> Vec<CheckDefinition> {
+        let added = added.iter().cloned().chain(std::iter::repeat_with(AddedCheck::default));
+        checks.iter().zip(added).map(|(check, added)| CheckDefinition::new(check.clone(), added)).collect()
+    }
+
+    fn new(check: Check, added: AddedCheck) -> CheckDefinition {
+        let (client, added) = added.split();
+        CheckDefinition { check, client, added }
+    }
+
+    /// When the job of a push check starts. The aggregator validates the syntax.
+    pub fn schedule(&self) -> Option<&str> {
+        self.added.schedule.as_deref()
+    }
+
+    /// The time zone of the schedule.
+    pub fn time_zone(&self) -> Option<&str> {
+        self.added.time_zone.as_deref()
+    }
+
+    /// How long a scheduled job may run.
+    pub fn run_time(&self) -> Period {
+        self.added.run_time.unwrap_or_default()
     }
 
     /// As [`Check::validate`].
@@ -75,6 +82,7 @@ impl CheckDefinition {
     /// The first problem.
     pub fn validate(&self) -> Result<(), CheckError> {
         self.check.validate()?;
+        self.validate_schedule()?;
         let settings = self
             .client
             .strict_settings()
@@ -90,6 +98,22 @@ impl CheckDefinition {
             return Err(self.error("set only one of `basic_auth`, `authorization`, `bearer_token`, and `username` with `password`"));
         }
         self.http.headers.keys().try_for_each(|name| self.validate_header(name, &settings))
+    }
+
+    fn validate_schedule(&self) -> Result<(), CheckError> {
+        let AddedCheck { schedule, time_zone, run_time, .. } = &self.added;
+        let problem = match schedule {
+            None if time_zone.is_some() || run_time.is_some() => "`time_zone` and `run_time` need `schedule`",
+            Some(_) if !self.is_push() => "`schedule` applies only to these URL schemes: push",
+            Some(_) if self.interval != Check::default().interval => {
+                "set only one of `interval` and `schedule`"
+            }
+            Some(_) if self.run_time() > INTERVAL_MAX => {
+                &format!("`run_time` must be at most {INTERVAL_MAX}")
+            }
+            _ => return Ok(()),
+        };
+        Err(self.error(problem))
     }
 
     /// Refuses a header of `http.headers` that would not reach the server.
@@ -134,13 +158,17 @@ impl CheckDefinition {
 
     /// A copy that is safe to show.
     pub fn redacted(&self) -> CheckDefinition {
-        CheckDefinition { check: self.check.redacted(), client: self.client.redacted() }
+        CheckDefinition {
+            check: self.check.redacted(),
+            client: self.client.redacted(),
+            added: self.added.clone(),
+        }
     }
 }
 
 impl From<Check> for CheckDefinition {
     fn from(check: Check) -> CheckDefinition {
-        CheckDefinition { check, client: HttpConfig::default() }
+        CheckDefinition::new(check, AddedCheck::default())
     }
 }
 
@@ -166,20 +194,22 @@ impl Serialize for CheckDefinition {
             check: &'a Check,
             #[serde(flatten)]
             client: Map<String, Value>,
+            #[serde(flatten)]
+            added: &'a AddedCheck,
         }
-        Keys { check: &self.check, client: self.client.keys() }.serialize(serializer)
+        Keys { check: &self.check, client: self.client.keys(), added: &self.added }.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for CheckDefinition {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<CheckDefinition, D::Error> {
         let keys = Map::<String, Value>::deserialize(deserializer)?;
-        let (client, check): (Map<_, _>, Map<_, _>) =
-            keys.into_iter().partition(|(key, _)| HTTP_KEYS.contains(&key.as_str()));
-        Ok(CheckDefinition {
-            check: serde_json::from_value(check.into()).map_err(D::Error::custom)?,
-            client: serde_json::from_value(client.into()).map_err(D::Error::custom)?,
-        })
+        let (added, check): (Map<_, _>, Map<_, _>) =
+            keys.into_iter().partition(|(key, _)| AddedCheck::KEYS.contains(&key.as_str()));
+        Ok(CheckDefinition::new(
+            serde_json::from_value(check.into()).map_err(D::Error::custom)?,
+            serde_json::from_value(added.into()).map_err(D::Error::custom)?,
+        ))
     }
 }
 

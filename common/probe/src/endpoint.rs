@@ -5,14 +5,16 @@ use percent_encoding::percent_decode_str;
 use quorate_fetch::{Auth, Credential, Url, host_of, redact_url};
 
 /// The schemes, for error messages.
-pub(crate) const SCHEMES: &str =
-    "http, https, tcp, tls, dns, grpc, grpcs, postgres, redis, rediss, process, systemd or push";
+pub(crate) const SCHEMES: &str = "http, https, tcp, tls, icmp, dns, grpc, grpcs, postgres, redis, rediss, smtp, smtps, imap, imaps, pop3, \
+     pop3s, process, systemd or push";
 
 /// The protocol that a URL selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scheme {
     Http,
     Tcp,
+    Icmp,
+    Mail,
     Dns,
     Grpc,
     Postgres,
@@ -34,6 +36,8 @@ impl Scheme {
         Some(match url.split_once(':')?.0.to_ascii_lowercase().as_str() {
             "http" | "https" => Scheme::Http,
             "tcp" | "tls" => Scheme::Tcp,
+            "icmp" => Scheme::Icmp,
+            "smtp" | "smtps" | "imap" | "imaps" | "pop3" | "pop3s" => Scheme::Mail,
             "dns" => Scheme::Dns,
             "grpc" | "grpcs" => Scheme::Grpc,
             "postgres" | "postgresql" => Scheme::Postgres,

@@ -7,6 +7,7 @@
 //!
 //! A report describes one endpoint from one location. The aggregator combines reports into the state of a service.
 
+mod added;
 mod check;
 pub mod dbus;
 mod definition;
@@ -23,6 +24,7 @@ mod runner;
 mod series;
 mod validate;
 
+pub use added::AddedCheck;
 pub use check::{Check, Require, Severity};
 pub use definition::{Assignment, CheckDefinition};
 pub use environment::{checks_from_environment, parse_service_endpoints};

@@ -8,7 +8,7 @@ use crate::series::Gauges;
 use crate::validate::CheckError;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::quantity::Period;
-use quorate_fetch::{Phase, Trace};
+use quorate_fetch::{Chain, Phase, Trace};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,7 +91,7 @@ impl Probe {
         };
         let (duration, trace, time_ms) =
             (SystemClock.now().boot.since(start), run.trace, clock.now().wall.as_millis());
-        let outcome = outcome.and_then(|()| verify_expiry(&self.job.check, trace.cert_expiry, time_ms));
+        let outcome = outcome.and_then(|()| verify_expiry(&self.job.check, &trace, time_ms));
         let (verdict, failure) = evaluate(&self.job.check, outcome, duration);
         let report = &mut self.report;
         (report.result, report.state) = verdict.unzip();
@@ -116,8 +116,16 @@ impl Probe {
                 trace.address.map_or(0.0, |to| if to.is_ipv4() { 4.0 } else { 6.0 }),
             );
         }
-        if let Some(expiry) = trace.cert_expiry {
+        if let Some(expiry) = trace.sent_cert_expiry {
             gauges.set("probe_ssl_earliest_cert_expiry", expiry as f64);
+        }
+        if let Some(chain) = &trace.chain {
+            gauges.set_info("probe_ssl_last_chain_info", chain.labels());
+        }
+        if let Some(expiry) =
+            trace.cert_expiry.filter(|_| trace.chain.as_ref().is_some_and(Chain::is_verified))
+        {
+            gauges.set("probe_ssl_last_chain_expiry_timestamp_seconds", expiry as f64);
         }
         if let Some(version) = trace.tls_version {
             gauges.set_labelled("probe_tls_version_info", ("version", version), 1.0);
@@ -149,8 +157,10 @@ fn evaluate(
     }
 }
 
-fn verify_expiry(check: &Check, expiry: Option<i64>, now_ms: i64) -> Result<(), Failure> {
-    let Some((min, expiry)) = check.cert_validity_min.zip(expiry) else { return Ok(()) };
+fn verify_expiry(check: &Check, trace: &Trace, now_ms: i64) -> Result<(), Failure> {
+    let Some((min, expiry)) = check.cert_validity_min.zip(trace.cert_expiry) else { return Ok(()) };
+    let host =
+        trace.chain.as_ref().filter(|_| trace.redirects > 0).map(|chain| format!(" of {}", chain.host()));
     let Ok(left) = u64::try_from(expiry - now_ms / 1000) else {
         return Err(Failure::new(reason::TLS_EXPIRED, "a certificate in the server's chain has expired"));
     };
@@ -160,6 +170,9 @@ fn verify_expiry(check: &Check, expiry: Option<i64>, now_ms: i64) -> Result<(), 
     let left = Period::from_secs(left - left % if left < 3600 { 1 } else { 3600 });
     Err(Failure::new(
         reason::TLS_EXPIRING,
-        format!("the certificate expires in {left}, `cert_validity_min` is {min}"),
+        format!(
+            "the certificate{} expires in {left}, `cert_validity_min` is {min}",
+            host.unwrap_or_default()
+        ),
     ))
 }

@@ -5,8 +5,10 @@
 
 pub(crate) mod dns;
 pub(crate) mod grpc;
-mod http;
+pub(crate) mod http;
+pub(crate) mod icmp;
 mod json;
+pub(crate) mod mail;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod redis;
@@ -40,6 +42,8 @@ pub(crate) struct Run<'a> {
 pub(crate) enum Protocol {
     Http(Box<http::HttpProbe>),
     Tcp(Box<tcp::TcpProbe>),
+    Icmp(Box<icmp::IcmpProbe>),
+    Mail(Box<mail::MailProbe>),
     Dns(Box<dns::DnsProbe>),
     Grpc(Box<grpc::GrpcProbe>),
     Postgres(Box<postgres::PostgresProbe>),
@@ -58,6 +62,8 @@ impl Protocol {
         Ok(match Scheme::of(url) {
             Some(Scheme::Http) => Protocol::Http(http::HttpProbe::new(url, check, client, dialer)?.into()),
             Some(Scheme::Tcp) => Protocol::Tcp(tcp::TcpProbe::new(url, check)?.into()),
+            Some(Scheme::Icmp) => Protocol::Icmp(icmp::IcmpProbe::new(url)?.into()),
+            Some(Scheme::Mail) => Protocol::Mail(mail::MailProbe::new(url, check)?.into()),
             Some(Scheme::Dns) => Protocol::Dns(dns::DnsProbe::new(url, check)?.into()),
             Some(Scheme::Grpc) => Protocol::Grpc(grpc::GrpcProbe::new(url, check)?.into()),
             Some(Scheme::Postgres) => Protocol::Postgres(postgres::PostgresProbe::new(url, check)?.into()),
@@ -80,6 +86,8 @@ impl Protocol {
         match self {
             Protocol::Http(probe) => Box::pin(probe.run(run)),
             Protocol::Tcp(probe) => Box::pin(probe.run(run)),
+            Protocol::Icmp(probe) => Box::pin(probe.run(run)),
+            Protocol::Mail(probe) => Box::pin(probe.run(run)),
             Protocol::Dns(probe) => Box::pin(probe.run(run)),
             Protocol::Grpc(probe) => Box::pin(probe.run(run)),
             Protocol::Postgres(probe) => Box::pin(probe.run(run)),
@@ -91,8 +99,10 @@ impl Protocol {
 
     /// Sets the gauges that come from the trace, also after a timeout.
     pub(crate) fn finish(&self, run: &mut Run<'_>) {
-        if let Protocol::Http(_) = self {
-            http::finish(run);
+        match self {
+            Protocol::Http(_) => http::finish(run),
+            Protocol::Icmp(_) => icmp::finish(run),
+            _ => {}
         }
     }
 }

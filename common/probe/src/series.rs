@@ -3,9 +3,14 @@
 use crate::report::CheckReport;
 use quorate_common::appender::{SeriesList, series};
 use quorate_common::model::label::Labels;
+use std::borrow::Cow;
 
-/// A metric name and an optional extra label.
-type Key = (&'static str, Option<(&'static str, &'static str)>);
+/// A server decides the text of some labels.
+const LABEL_BYTES_MAX: usize = 2000;
+
+/// A metric name and its extra labels.
+type Key = (&'static str, Vec<Label>);
+type Label = (&'static str, Cow<'static, str>);
 
 /// The values of one run. The series list is rebuilt only when a run has other gauges than the previous one.
 #[derive(Debug, Default)]
@@ -24,7 +29,7 @@ impl Gauges {
 
     /// Sets a gauge, replacing its earlier value in this run.
     pub(crate) fn set(&mut self, name: &'static str, value: f64) {
-        self.put((name, None), value);
+        self.put((name, Vec::new()), value);
     }
 
     /// Sets a gauge that has one more label.
@@ -34,18 +39,22 @@ impl Gauges {
         label: (&'static str, &'static str),
         value: f64,
     ) {
-        self.put((name, Some(label)), value);
+        self.put((name, vec![(label.0, label.1.into())]), value);
+    }
+
+    /// Sets a gauge that is always 1, and describes something in its labels.
+    pub(crate) fn set_info(&mut self, name: &'static str, labels: Vec<(&'static str, String)>) {
+        let shortened =
+            |text: String| Cow::from(text[..text.floor_char_boundary(LABEL_BYTES_MAX)].to_owned());
+        self.put((name, labels.into_iter().map(|(name, text)| (name, shortened(text))).collect()), 1.0);
     }
 
     /// The series and their values.
     pub(crate) fn samples(&mut self, report: &CheckReport) -> (&SeriesList, &[f64]) {
         if self.keys != self.listed {
-            let plain = labels(report, None);
+            let plain = labels(report, &[]);
             let spec = |(name, extra): &Key| {
-                series(
-                    (*name).into(),
-                    extra.map_or_else(|| plain.clone(), |extra| labels(report, Some(extra))),
-                )
+                series((*name).into(), if extra.is_empty() { plain.clone() } else { labels(report, extra) })
             };
             self.list = self.keys.iter().map(spec).collect();
             self.listed.clone_from(&self.keys);
@@ -64,11 +73,12 @@ impl Gauges {
     }
 }
 
-fn labels(report: &CheckReport, extra: Option<(&str, &str)>) -> Labels {
+fn labels(report: &CheckReport, extra: &[Label]) -> Labels {
     let fixed =
         [("job", "check"), ("instance", report.endpoint.as_str()), ("service", report.service.as_str())];
     let own = report.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let own = own.filter(|(name, _)| extra.is_none_or(|(taken, _)| taken != *name));
+    let own = own.filter(|(name, _)| extra.iter().all(|(taken, _)| taken != name));
+    let extra = extra.iter().map(|(name, value)| (*name, &**value));
     // Validation has accepted these labels.
     Labels::new(fixed.into_iter().chain(own).chain(extra)).unwrap_or_default()
 }

@@ -19,7 +19,7 @@ const LABEL_BYTES_MAX: usize = 4096;
 /// The labels that the runner sets.
 const RESERVED_LABELS: [&str; 4] = ["job", "instance", "service", "phase"];
 const INTERVAL_MIN: Period = Period::from_secs(1);
-const INTERVAL_MAX: Period = Period::from_secs(400 * 86_400);
+pub(crate) const INTERVAL_MAX: Period = Period::from_secs(400 * 86_400);
 const TIMEOUT_MAX: Period = Period::from_secs(300);
 
 /// Why a check is invalid.
@@ -176,8 +176,9 @@ fn credentials(check: &Check) -> Result<(), String> {
 /// An option that no endpoint uses would be a condition that is silently never checked.
 fn applicable(check: &Check) -> Result<(), String> {
     let secure = ["https", "tls", "grpcs", "rediss", "postgres", "postgresql"];
+    let mail = ["smtp", "smtps", "imap", "imaps", "pop3", "pop3s"];
     // An `http` endpoint may redirect to `https`.
-    let maybe_secure = [&secure[..], &["http"]].concat();
+    let maybe_secure = [&secure[..], &mail, &["http"]].concat();
     let web = ["http", "https", "grpc", "grpcs"];
     let login = [&web[..], &["postgres", "postgresql", "redis", "rediss"]].concat();
     let options: [(&str, bool, &[&str]); 11] = [

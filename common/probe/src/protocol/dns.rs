@@ -237,13 +237,42 @@ fn present(data: &RData<'_>) -> Option<String> {
 
 /// A record with several fields also matches by its last one, the host name.
 fn is_match(kind: TYPE, value: &str, expected: &str) -> bool {
-    let is_same =
-        |value: &str| value.trim_end_matches('.').eq_ignore_ascii_case(expected.trim_end_matches('.'));
+    let is_same = |value: &str, expected: &str| {
+        value.trim_end_matches('.').eq_ignore_ascii_case(expected.trim_end_matches('.'))
+    };
+    let fields = zone_fields(expected);
     match kind {
-        TYPE::TXT => value == expected,
-        TYPE::A | TYPE::AAAA => value.parse::<IpAddr>() == expected.parse(),
-        _ => is_same(value) || value.rsplit(' ').next().is_some_and(is_same),
+        // The strings of one record are joined.
+        TYPE::TXT => value == expected || expected.trim_start().starts_with('"') && value == fields.concat(),
+        TYPE::A | TYPE::AAAA => value.parse::<IpAddr>() == fields.concat().parse(),
+        _ => [expected, &fields.join(" ")].iter().any(|expected| {
+            is_same(value, expected) || value.rsplit(' ').next().is_some_and(|last| is_same(last, expected))
+        }),
     }
+}
+
+/// The fields of a value as in a zone file, without their quotes and escapes.
+fn zone_fields(text: &str) -> Vec<String> {
+    let (mut fields, mut field, mut is_quoted, mut rest) =
+        (Vec::new(), Vec::new(), false, text.trim().as_bytes());
+    while let Some(byte) = rest.split_off_first() {
+        match byte {
+            b'"' => is_quoted = !is_quoted,
+            b' ' | b'\t' if !is_quoted => {
+                fields.push(std::mem::take(&mut field));
+                rest = rest.trim_ascii_start();
+            }
+            b'\\' => match rest.get(..3).and_then(|digits| str::from_utf8(digits).ok()?.parse::<u8>().ok()) {
+                Some(code) => {
+                    field.push(code);
+                    rest = &rest[3..];
+                }
+                None => field.extend(rest.split_off_first()),
+            },
+            _ => field.push(*byte),
+        }
+    }
+    fields.iter().chain([&field]).map(|field| String::from_utf8_lossy(field).into_owned()).collect()
 }
 
 #[cfg(test)]
@@ -262,6 +291,23 @@ mod tests {
         assert_eq!(parse("dns://[::1]/_a._tcp.x?type=srv").unwrap(), "Some((\"::1\", 53)) _a._tcp.x SRV");
         for url in ["dns:", "dns://10.0.0.53", "dns://ns:53", "dns:a?type=AXFR", "dns:a?class=IN"] {
             assert_eq!(parse(url), None, "{url}");
+        }
+    }
+
+    #[test]
+    fn answers_match_as_in_a_zone_file() {
+        for (kind, value, expected, is_same) in [
+            (TYPE::CAA, "0 issue ca.test", "0 issue ca.test", true),
+            (TYPE::CAA, "0 issue ca.test; a=b", r#"0  issue "ca.test; a=b""#, true),
+            (TYPE::CAA, "0 issue ca.test", r#"0 issuewild "ca.test""#, false),
+            (TYPE::TXT, "v=spf1 -all", r#""v=spf1 -all""#, true),
+            (TYPE::TXT, "v=DKIM1; p=abcd", r#""v=DKIM1\; p=ab" "cd""#, true),
+            (TYPE::TXT, "say \"ä\"", r#""say \"\195\164\"""#, true),
+            (TYPE::TXT, "\"a\"", "\"a\"", true),
+            (TYPE::TXT, "ab", "a b", false),
+            (TYPE::MX, "10 mail.test", "10\tMail.test.", true),
+        ] {
+            assert_eq!(is_match(kind, value, expected), is_same, "{expected}");
         }
     }
 

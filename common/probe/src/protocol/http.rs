@@ -1,5 +1,8 @@
 //! Checks an HTTP response. Each run opens a new connection, as a new client would.
 
+pub(crate) mod charset;
+pub(crate) mod coding;
+
 use super::json::JsonMatcher;
 use super::{Failure, Run, compile, excerpt};
 use crate::check::Check;
@@ -7,12 +10,16 @@ use crate::endpoint::Endpoint;
 use crate::options::{HttpOptions, StatusRange};
 use crate::report::reason;
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, HOST, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
+use coding::Coding;
+use http::header::{
+    CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING,
+};
 use http::uri::Authority;
 use http::{Method, StatusCode, Version};
 use quorate_common::quantity::Size;
 use quorate_fetch::{Dialer, HttpClient, HttpConfig, Phase, Request};
 use regex::bytes::Regex;
+use std::borrow::Cow;
 
 const BODY_BYTES_DEFAULT: u64 = 10 << 20;
 /// Parsed JSON takes many times the size of its text.
@@ -31,6 +38,7 @@ pub(crate) struct HttpProbe {
     client: HttpClient,
     request: Request,
     conditions: Conditions,
+    body_bytes_max: u64,
 }
 
 struct Conditions {
@@ -71,16 +79,17 @@ impl HttpProbe {
         tls.server_name =
             tls.server_name.or(host.map(|host| host.host().trim_matches(['[', ']']).to_owned()));
         let expects_redirect = REDIRECTS.iter().any(|status| conditions.accepts(*status));
+        let body_bytes_max = body_limit(options)?;
         let client = quorate_fetch::HttpOptions {
             tls,
             follow_redirects: options.follow_redirects.unwrap_or(!expects_redirect),
-            body_bytes_max: body_limit(options)?,
+            body_bytes_max,
             body_limit_setting: "`http.body_size_max`",
             ..quorate_fetch::HttpOptions::default()
         };
         let settings = config.settings().map_err(|(key, problem)| format!("`{key}` {problem}"))?;
-        let client = HttpClient::new(dialer.clone(), client).with_settings(settings.into());
-        Ok(HttpProbe { client, request, conditions })
+        let client = HttpClient::new(dialer.clone(), client).with_settings(settings.into()).with_cookies();
+        Ok(HttpProbe { client, request, conditions, body_bytes_max })
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
@@ -98,11 +107,25 @@ impl HttpProbe {
         self.conditions.verify_status(response.status)?;
         let mut mismatch = |_: &Failure| gauges.set("probe_failed_due_to_regex", 1.0);
         self.conditions.verify_headers(&response.headers).inspect_err(&mut mismatch)?;
-        if self.conditions.needs_body() {
-            return self.conditions.verify_body(&response.bytes().await?).inspect_err(mismatch);
+        let codings =
+            if response.is_decompressed() { Ok(Vec::new()) } else { Coding::list(&response.headers) };
+        // An unknown coding matters only to conditions on the body.
+        if !self.conditions.needs_body() && !codings.as_ref().is_ok_and(|all| !all.is_empty()) {
+            while response.chunk().await?.is_some() {}
+            return Ok(());
         }
-        while response.chunk().await?.is_some() {}
-        Ok(())
+        let (codings, content_type) = (codings?, response.headers.remove(CONTENT_TYPE));
+        let mut body = response.bytes().await?;
+        drop(response);
+        for coding in codings.into_iter().rev() {
+            body = coding.decode(&body, self.body_bytes_max).await?;
+            trace.body_bytes = body.len() as u64;
+        }
+        if !self.conditions.needs_body() {
+            return Ok(());
+        }
+        let readings = charset::readings(&body, content_type.as_ref().map_or(&[][..], HeaderValue::as_bytes));
+        self.conditions.verify_body(&readings).inspect_err(mismatch)
     }
 }
 
@@ -180,15 +203,18 @@ impl Conditions {
         Ok(())
     }
 
-    fn verify_body(&self, body: &[u8]) -> Result<(), Failure> {
-        if let Some(broken) = self.body.iter().find(|one| one.pattern.is_match(body) != one.must_match) {
+    /// A pattern matches if it does in any reading of the body.
+    fn verify_body(&self, readings: &[Cow<'_, [u8]>]) -> Result<(), Failure> {
+        let is_match = |pattern: &Regex| readings.iter().any(|text| pattern.is_match(text));
+        if let Some(broken) = self.body.iter().find(|one| is_match(&one.pattern) != one.must_match) {
             return Err(Failure::new(reason::BODY, &broken.failure));
         }
         if self.json.is_empty() {
             return Ok(());
         }
         let not_json = |error| Failure::new(reason::JSON, format!("the body is not JSON: {error}"));
-        let document = serde_json::from_slice(body).map_err(not_json)?;
+        let text = readings.iter().find(|text| str::from_utf8(text).is_ok());
+        let document = serde_json::from_slice(text.map_or(&[][..], |text| &text[..])).map_err(not_json)?;
         let verified = self.json.iter().try_for_each(|matcher| matcher.verify(&document));
         verified.map_err(|message| Failure::new(reason::JSON, message))
     }

@@ -15,6 +15,7 @@ use quorate_fetch::{Credential, POSTGRESQL_ALPN, TlsOptions};
 use session::Session;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 /// Parameters of libpq that do not affect a check.
 const IGNORED_PARAMETERS: [&str; 2] = ["application_name", "connect_timeout"];
@@ -89,14 +90,30 @@ impl PostgresProbe {
         let Endpoint { host, port, .. } = &self.endpoint;
         let mut stream = run.dialer.connect(host, *port, &mut run.trace).await?;
         let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
+        if !self.request_tls(&mut stream).await? {
+            return Ok(Box::new(stream));
+        }
+        // The first connection has already asked. Further ones only find out why a handshake was refused.
+        let first = stream.local_addr().ok();
+        let prepare = |mut stream: TcpStream| async move {
+            if stream.local_addr().ok() != first {
+                self.request_tls(&mut stream).await?;
+            }
+            Ok(stream)
+        };
+        Ok(Box::new(tls.handshake_after(prepare, stream, host, Some(POSTGRESQL_ALPN), &mut run.trace).await?))
+    }
+
+    /// Returns whether the server agrees to TLS.
+    async fn request_tls(&self, stream: &mut TcpStream) -> Result<bool, Failure> {
         let (mut request, failed) =
             (BytesMut::new(), |error: io::Error| Failure::io("negotiate TLS", &error));
         frontend::ssl_request(&mut request);
         stream.write_all(&request).await.map_err(failed)?;
         match stream.read_u8().await.map_err(failed)? {
-            b'S' => Ok(Box::new(tls.handshake(stream, host, Some(POSTGRESQL_ALPN), &mut run.trace).await?)),
+            b'S' => Ok(true),
             b'N' if self.is_tls_required => Err(Failure::new(reason::TLS, "the server does not offer TLS")),
-            b'N' => Ok(Box::new(stream)),
+            b'N' => Ok(false),
             b'E' => {
                 Err(Failure::new(reason::SERVER_ERROR, "the server could not start a session: see its log"))
             }

@@ -1,0 +1,147 @@
+//! Checks that a host answers an ICMP echo request.
+//!
+//! It uses a ping socket, which needs no capability, and a raw socket only where the kernel refuses that.
+
+use super::{Failure, Run};
+use crate::endpoint::Endpoint;
+use crate::report::reason;
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::rng::{Rng, SystemRng};
+use quorate_fetch::Phase;
+use rustix::io::Errno;
+use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with};
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::net::UdpSocket;
+
+/// One lost packet makes a run slow, not failed.
+const RESEND_AFTER: Duration = Duration::from_secs(1);
+const HEADER_BYTES: usize = 8;
+/// The random payload tells this run's replies from others, which a raw socket also receives.
+pub(crate) type Token = [u8; 24];
+
+pub(crate) struct IcmpProbe {
+    host: String,
+    /// Whether to use only IPv4, or only IPv6.
+    is_ipv4: Option<bool>,
+}
+
+impl IcmpProbe {
+    pub(crate) fn new(url: &str) -> Result<IcmpProbe, String> {
+        // The parser insists on a port.
+        let Endpoint { url, host, .. } = Endpoint::parse(url, Some(1))?;
+        if url.port().is_some() || url.path().len() > 1 || url.authority().contains('@') {
+            return Err("ICMP has no port, path or user: write icmp://db.example.com".to_owned());
+        }
+        let is_ipv4 = match url.query() {
+            None => None,
+            Some("ip=4") => Some(true),
+            Some("ip=6") => Some(false),
+            Some(_) => return Err("the only parameter is `ip=4` or `ip=6`".to_owned()),
+        };
+        Ok(IcmpProbe { host, is_ipv4 })
+    }
+
+    pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+        let addresses = run.dialer.resolve(&self.host, 0, &mut run.trace).await?;
+        let addresses = addresses.into_iter().map(|address| SocketAddr::new(address.ip().to_canonical(), 0));
+        let mut addresses =
+            addresses.filter(|it| self.is_ipv4.is_none_or(|v4| v4 == it.is_ipv4())).peekable();
+        while let Some(address) = addresses.next() {
+            // The last address gets the rest of the check's timeout.
+            let patience = if addresses.peek().is_some() { RESEND_AFTER } else { Duration::MAX };
+            match tokio::time::timeout(patience, ping(address, run)).await {
+                Ok(outcome) if outcome.is_ok() || addresses.peek().is_none() => return outcome,
+                _ => {}
+            }
+        }
+        let version = if self.is_ipv4 == Some(true) { 4 } else { 6 };
+        Err(Failure::new(
+            reason::DNS,
+            format!("`{}` has no IPv{version} address that may be contacted", self.host),
+        ))
+    }
+}
+
+pub(super) fn finish(run: &mut Run<'_>) {
+    for (phase, name) in [(Phase::Resolve, "resolve"), (Phase::Connect, "setup")] {
+        set_duration(run, name, run.trace.spent(phase));
+    }
+}
+
+/// The sequence number, if the packet answers a request with this token.
+pub(crate) fn sequence(packet: &[u8], is_ipv4: bool, token: &Token) -> Option<usize> {
+    // A raw IPv4 socket also delivers the IP header, so the message is located from the end.
+    let (header, payload) =
+        packet[packet.len().checked_sub(HEADER_BYTES + token.len())?..].split_at(HEADER_BYTES);
+    let is_reply = header[0] == if is_ipv4 { 0 } else { 129 };
+    (is_reply && payload == token).then(|| u16::from_be_bytes([header[6], header[7]]).into())
+}
+
+async fn ping(address: SocketAddr, run: &mut Run<'_>) -> Result<(), Failure> {
+    run.trace.address = Some(address);
+    run.trace.enter(Phase::Connect);
+    set_duration(run, "rtt", Duration::ZERO);
+    let failed = |error: io::Error| Failure::io(&format!("ping {}", address.ip()), &error);
+    let socket = open(address)?;
+    socket.connect(address).await.map_err(failed)?;
+    run.trace.enter(Phase::Processing);
+    let (mut token, mut sent, mut packet) = (Token::default(), Vec::new(), [0; 128]);
+    SystemRng.fill(&mut token);
+    let mut resend = tokio::time::interval(RESEND_AFTER);
+    loop {
+        tokio::select! {
+            _ = resend.tick() => {
+                let request = request(address.is_ipv4(), sent.len() as u16, &token);
+                sent.push(SystemClock.now().boot);
+                socket.send(&request).await.map_err(failed)?;
+            }
+            length = socket.recv(&mut packet) => {
+                let answered = sequence(&packet[..length.map_err(failed)?], address.is_ipv4(), &token);
+                if let Some(start) = answered.and_then(|index| sent.get(index)) {
+                    set_duration(run, "rtt", SystemClock.now().boot.since(*start));
+                    return Ok(());
+                }
+            }
+        }
+    }
+}
+
+fn open(address: SocketAddr) -> Result<UdpSocket, Failure> {
+    let (family, protocol) = match address {
+        SocketAddr::V4(_) => (AddressFamily::INET, ipproto::ICMP),
+        SocketAddr::V6(_) => (AddressFamily::INET6, ipproto::ICMPV6),
+    };
+    let open = |kind| socket_with(family, kind, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, Some(protocol));
+    let failed = |error: io::Error| Failure::io("open an ICMP socket", &error);
+    let message = match open(SocketType::DGRAM).or_else(|error| open(SocketType::RAW).map_err(|_| error)) {
+        Ok(socket) => return UdpSocket::from_std(socket.into()).map_err(failed),
+        Err(Errno::ACCESS | Errno::PERM) => {
+            let group = rustix::process::getegid().as_raw();
+            format!(
+                "the kernel does not let group {group} send pings: include it in the sysctl \
+                 `net.ipv4.ping_group_range`, as in `sysctl -w net.ipv4.ping_group_range=\"{group} {group}\"`"
+            )
+        }
+        Err(Errno::AFNOSUPPORT | Errno::PROTONOSUPPORT) => {
+            format!("the kernel has no ICMP sockets for {}: run the check on another host", address.ip())
+        }
+        Err(error) => return Err(failed(error.into())),
+    };
+    Err(Failure::new(reason::UNSUPPORTED, message))
+}
+
+fn request(is_ipv4: bool, sequence: u16, token: &Token) -> Vec<u8> {
+    let kind = if is_ipv4 { 8 } else { 128 };
+    let mut packet = [&[kind, 0, 0, 0][..], &token[..2], &sequence.to_be_bytes(), token].concat();
+    // The kernel sets the checksum itself, except on a raw IPv4 socket.
+    let sum: u32 = packet.chunks(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1])).sum();
+    let folded = (sum & 0xffff) + (sum >> 16);
+    packet[2..4].copy_from_slice(&(!(folded + (folded >> 16)) as u16).to_be_bytes());
+    packet
+}
+
+fn set_duration(run: &mut Run<'_>, phase: &'static str, duration: Duration) {
+    run.gauges.set_labelled("probe_icmp_duration_seconds", ("phase", phase), duration.as_secs_f64());
+}
