@@ -25,7 +25,6 @@ mod spool;
 #[cfg(test)]
 mod testing;
 mod time;
-mod zone;
 
 pub use check::findings;
 pub use collector::Collector;

@@ -2,14 +2,30 @@
 
 use crate::file::{FileConfig, LineFormat};
 use crate::time::{TimeContext, TimeParser};
-use quorate_logs::{Level, is_level_field, json_log_fields, level_in_text, level_of_field, logfmt_fields};
+use quorate_logs::{
+    Level, detect_level, is_level_field, json_log_fields, level_in_text, level_of_field, logfmt_fields,
+};
 use quorate_regexp::group_name;
 use regex::Regex;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
 /// The names of time fields in common logging libraries.
-const TIME_FIELDS: [&str; 9] =
-    ["time", "ts", "timestamp", "@timestamp", "t", "@t", "asctime", "time_local", "time_iso8601"];
+const TIME_FIELDS: [&str; 14] = [
+    "time",
+    "ts",
+    "timestamp",
+    "@timestamp",
+    "t",
+    "@t",
+    "asctime",
+    "time_local",
+    "time_iso8601",
+    "datetime",
+    "date",
+    "timemillis",
+    "timeunixnano",
+    "_time",
+];
 
 /// An option is reported once it has failed on this many lines and matched none.
 const MISSES_MAX: u8 = 3;
@@ -73,51 +89,77 @@ impl Parser {
     }
 
     /// The record's own time, if it has one, and its level.
-    pub(crate) fn parse(&self, text: &str, TimeContext { now_ns, .. }: TimeContext) -> (Option<i64>, Level) {
-        let first_line = || &text[..memchr::memchr(b'\n', text.as_bytes()).unwrap_or(text.len())];
-        let is_json = || text.trim_ascii_start().starts_with('{');
+    pub(crate) fn parse(&self, text: &str, context: TimeContext) -> (Option<i64>, Level) {
+        let is_json = text.trim_ascii_start().starts_with('{');
+        let first_line = &text[..memchr::memchr(b'\n', text.as_bytes()).unwrap_or(text.len())];
         let (at_ns, level) = match (&self.regex, self.format) {
             (Some(regex), _) => {
-                let groups = regex.captures(first_line());
+                let groups = regex.captures(first_line);
                 self.regex_misses.record(groups.is_some());
                 let field = |name| Some((group_name(name), groups.as_ref()?.name(name)?.as_str()));
-                self.in_fields(regex.capture_names().flatten().filter_map(field), None, now_ns)
+                let fields = || regex.capture_names().flatten().filter_map(field);
+                (self.time_in(fields(), context), self.level_in(fields()))
             }
-            (None, LineFormat::Logfmt) => self.in_fields(logfmt_fields(first_line()), None, now_ns),
-            (None, LineFormat::Auto) if !is_json() => {
-                // A leading time belongs to the line; a field after it may be about something else.
-                let leading = self.time_field.is_empty().then(|| self.time.in_text(text, now_ns)).flatten();
-                let is_logfmt = text.bytes().find(|byte| matches!(byte, b' ' | b'=')) == Some(b'=');
-                let (at_ns, level) =
-                    self.in_fields(logfmt_fields(first_line()), leading.filter(|_| !is_logfmt), now_ns);
-                (at_ns.or(leading), level)
+            (None, LineFormat::Logfmt) => (
+                self.time_in(logfmt_fields(first_line), context),
+                self.chosen_level(logfmt_fields(first_line)),
+            ),
+            (None, LineFormat::Auto) if !is_json => {
+                (self.time_in_text(first_line, context), self.chosen_level(logfmt_fields(first_line)))
             }
-            (None, _) => self.in_fields(json_log_fields(text), None, now_ns),
+            (None, _) => {
+                (self.time_in(json_log_fields(text), context), self.chosen_level(json_log_fields(text)))
+            }
         };
         if self.time.has_custom_format() {
             self.time_format_misses.record(at_ns.is_some());
         }
-        (at_ns, level.unwrap_or_else(|| if is_json() { Level::Unknown } else { level_in_text(first_line()) }))
+        let detect = || match (self.level_field.is_empty(), is_json) {
+            (true, _) => detect_level(if is_json { text } else { first_line }),
+            (false, true) => Level::Unknown,
+            (false, false) => level_in_text(first_line),
+        };
+        (at_ns, level.unwrap_or_else(detect))
     }
 
-    fn in_fields<'a>(
+    /// A leading time belongs to the line; a field after it may be about something else.
+    fn time_in_text(&self, line: &str, context: TimeContext) -> Option<i64> {
+        let leading = || self.time_field.is_empty().then(|| self.time.in_text(line, context))?;
+        let field = || self.time_in(logfmt_fields(line), context);
+        let is_logfmt = line.bytes().find(|byte| matches!(byte, b' ' | b'=')) == Some(b'=');
+        if is_logfmt { field().or_else(leading) } else { leading().or_else(field) }
+    }
+
+    /// A number in `time` may be a duration, and `date` may be about something else. Unless such a time is near, any
+    /// other time field wins.
+    fn time_in<'a>(
         &self,
         fields: impl Iterator<Item = (&'a str, &'a str)>,
-        mut at_ns: Option<i64>,
-        now_ns: i64,
-    ) -> (Option<i64>, Option<Level>) {
-        let mut level = None;
-        for (name, value) in fields {
-            if at_ns.is_none() && self.is_time(name) {
-                at_ns = self.time.of_field(value, now_ns);
-            } else if level.is_none() && self.is_level(name) {
-                level = level_of_field(value);
+        context: TimeContext,
+    ) -> Option<i64> {
+        let is_chosen = !self.time_field.is_empty() || self.regex.is_some();
+        let mut doubtful = None;
+        for (name, value) in fields.filter(|(name, _)| self.is_time(name)) {
+            let Some(at_ns) = self.time.of_field(value, context) else { continue };
+            let is_named = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
+            let is_duration = || is_named(&["time", "t"]) && value.parse::<f64>().is_ok();
+            if is_chosen || context.is_near(at_ns) || !is_duration() && !is_named(&["date", "datetime"]) {
+                return Some(at_ns);
             }
-            if at_ns.is_some() && level.is_some() {
-                break;
-            }
+            // From 1 to 10 s in nanoseconds has as many digits as a Unix time.
+            let is_unlikely = (value.len() == 10 || is_named(&["date"])) && !context.is_plausible(at_ns);
+            doubtful = doubtful.or((!is_unlikely).then_some(at_ns));
         }
-        (at_ns, level)
+        doubtful
+    }
+
+    /// The level in `level_field`, if that is set.
+    fn chosen_level<'a>(&self, fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Level> {
+        if self.level_field.is_empty() { None } else { self.level_in(fields) }
+    }
+
+    fn level_in<'a>(&self, mut fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Level> {
+        fields.find_map(|(name, value)| self.is_level(name).then(|| level_of_field(value))?)
     }
 
     fn is_time(&self, name: &str) -> bool {
@@ -146,6 +188,16 @@ mod tests {
             ("", "2026-01-02T03:04:05Z INFO due time=2020-01-01T00:00:00Z", (AT, Level::Info)),
             ("", r#"{"t":{"$date":"2026-01-02T04:04:05.000+01:00"},"s":"E"}"#, (AT, Level::Error)),
             ("", r#"{"@timestamp":"2026-01-02T03:04:05Z","log":{"level":"error"}}"#, (AT, Level::Error)),
+            ("", r#"{"time":1400000000,"ts":"2026-01-02T03:04:05Z"}"#, (AT, Level::Unknown)),
+            ("", r#"{"time":1760000000,"ts":1767323045}"#, (AT, Level::Unknown)),
+            ("", r#"{"time":1400000000,"msg":"took"}"#, (None, Level::Unknown)),
+            ("", r#"{"time":1767323045}"#, (AT, Level::Unknown)),
+            ("", r#"{"date":"2026-01-01T00:00:00Z","timestamp":1767323045}"#, (AT, Level::Unknown)),
+            ("", r#"{"timeMillis":1767323045000,"level":"WARN"}"#, (AT, Level::Warn)),
+            ("", r#"{"instant":{"epochSecond":1767323045,"nanoOfSecond":0}}"#, (AT, Level::Unknown)),
+            ("", r#"{"level":300,"datetime":"2026-01-02T03:04:05+00:00"}"#, (AT, Level::Warn)),
+            ("", r#"{"timeUnixNano":"1767323045000000000","severityNumber":9}"#, (AT, Level::Info)),
+            (r"regex = '^(?P<level>\w) (?P<time>\d+)'", "W 1767323045 x", (AT, Level::Warn)),
             ("", "no time\nlevel=error", (None, Level::Unknown)),
             ("time_format = 'none'", "ts=1767323045 level=error", (None, Level::Error)),
             (
@@ -160,7 +212,7 @@ mod tests {
             assert_eq!(
                 Settings::new(&config).unwrap().files[0]
                     .parser
-                    .parse(text, TimeContext { now_ns: i64::MAX, previous_ns: None }),
+                    .parse(text, TimeContext { now_ns: 1_770_000_000_000_000_000, previous_ns: None }),
                 expected,
                 "{text}"
             );

@@ -1,17 +1,26 @@
-//! Parses the timestamps of log lines into nanoseconds since the Unix epoch.
+//! Parses the timestamps of log lines into nanoseconds since the Unix epoch. A time is read in full or not used.
 
-use crate::zone::Zone;
+mod header;
+mod layout;
+mod scan;
+#[cfg(test)]
+mod tests;
+mod zone;
+
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::fmt::strtime::BrokenDownTime;
-use jiff::tz::{Offset, TimeZone};
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
+use layout::{Day, Written};
+use quorate_logs::json_fields;
+use scan::Scan;
 use std::sync::OnceLock;
+use zone::Zone;
 
-const MONTHS: [&[u8; 3]; 12] =
-    [b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec"];
-const DAY_NS: i64 = 86_400_000_000_000;
-/// The time of an access log follows the client's address and user name.
-const ACCESS_PREFIX_BYTES: usize = 128;
+const SECOND_NS: i64 = 1_000_000_000;
+const DAY_NS: i64 = 86_400 * SECOND_NS;
+/// Lines of several threads can be out of order by this much.
+const DISORDER_NS: i64 = 60 * SECOND_NS;
 
 enum Format {
     Auto,
@@ -32,12 +41,20 @@ pub(crate) struct TimeParser {
 pub(crate) struct TimeContext {
     pub now_ns: i64,
     /// The time of the line before it.
-    #[allow(dead_code)]
     pub previous_ns: Option<i64>,
 }
 
-/// A time as written.
-type Written = (DateTime, Zone);
+impl TimeContext {
+    /// Whether a time is within a day of the previous line or of the present.
+    pub(crate) fn is_near(self, at_ns: i64) -> bool {
+        self.previous_ns.into_iter().chain([self.now_ns]).any(|known| known.abs_diff(at_ns) <= DAY_NS as u64)
+    }
+
+    /// Whether a time is near, or in the last year. Digits that give any other time may well be no time.
+    pub(crate) fn is_plausible(self, at_ns: i64) -> bool {
+        self.is_near(at_ns) || (0..=366 * DAY_NS).contains(&self.now_ns.saturating_sub(at_ns))
+    }
+}
 
 impl TimeParser {
     pub(crate) fn new(format: &str, zone: &str) -> Result<TimeParser, String> {
@@ -56,7 +73,7 @@ impl TimeParser {
             text => {
                 let example = Timestamp::UNIX_EPOCH.to_zoned_datetime(TimeZone::UTC);
                 let example = jiff::fmt::strtime::format(text, &example).ok();
-                if example.and_then(|example| strftime(text, &example, || 1970)).is_none() {
+                if example.and_then(|example| strftime(text, &example)).is_none() {
                     return Err(format!(
                         "`time_format`: {text:?} is not `auto`, `none` or a strftime format with a date and a time, \
                          such as `%Y-%m-%d %H:%M:%S`"
@@ -72,282 +89,181 @@ impl TimeParser {
         matches!(self.format, Format::Strftime(_))
     }
 
-    /// The time in a field's value.
-    pub(crate) fn of_field(&self, value: &str, now_ns: i64) -> Option<i64> {
-        let number = || matches!(self.format, Format::Auto).then(|| unix(value.as_bytes()))?;
-        self.at_start(value, now_ns).or_else(number)
+    /// The time that is a field's value.
+    pub(crate) fn of_field(&self, value: &str, context: TimeContext) -> Option<i64> {
+        if !matches!(self.format, Format::Auto) {
+            return self.at_start(value, context);
+        }
+        let mut scan = Scan(value.as_bytes());
+        match layout::read(&mut scan) {
+            // The rest may be a zone or a half of the day in an unknown form.
+            Some(Written { zone: Zone::Unstated, .. })
+                if !scan.0.iter().all(|byte| b" ,;)]".contains(byte)) =>
+            {
+                None
+            }
+            Some(written) => self.resolve(&written, context),
+            None if value.starts_with('{') => seconds_and_nanoseconds(value),
+            None => unix(value.as_bytes()).and_then(|(at_ns, rest)| rest.is_empty().then_some(at_ns)),
+        }
     }
 
-    /// The time at the start of plain text, or where an access log, Redis or a coloured line has it.
-    pub(crate) fn in_text(&self, line: &str, now_ns: i64) -> Option<i64> {
-        self.at_start(line, now_ns).or_else(|| {
-            let prefix = &line.as_bytes()[..line.len().min(ACCESS_PREFIX_BYTES)];
-            let bracket = memchr::memchr2(b'[', 0x1b, prefix).and_then(|at| match prefix[at] {
-                b'[' => self.at_start(line.get(at + 1..)?, now_ns),
-                _ => memchr::memchr_iter(0x1b, prefix).find_map(|at| {
-                    let code = line.get(at + 1..)?.strip_prefix('[')?;
-                    let text = code
-                        .trim_start_matches(|c: char| c.is_ascii_digit() || c == ';')
-                        .strip_prefix('m')?;
-                    self.at_start(text.trim_start_matches([' ', '[']), now_ns)
-                }),
-            });
-            bracket.or_else(|| {
-                let after_pid = line.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix(':')?;
-                self.at_start(after_pid.get(2..)?, now_ns)
-            })
-        })
+    /// The time in the header of plain text.
+    pub(crate) fn in_text(&self, line: &str, context: TimeContext) -> Option<i64> {
+        let written = || header::find(line, |text| self.at_start(text, context));
+        match self.format {
+            Format::Ignored => None,
+            Format::Auto => written().or_else(|| unix_in_text(line, context)),
+            Format::Strftime(_) => self.at_start(line, context).or_else(written),
+        }
     }
 
-    fn at_start(&self, text: &str, now_ns: i64) -> Option<i64> {
-        let bytes = text.as_bytes();
+    /// The time at the very start of text, and the text after it.
+    fn split<'a>(&self, text: &'a str, context: TimeContext) -> Option<(Option<i64>, &'a str)> {
+        let mut scan = Scan(text.as_bytes());
+        let written = layout::read(&mut scan)?;
+        Some((self.resolve(&written, context), text.get(text.len() - scan.0.len()..)?))
+    }
+
+    fn at_start(&self, text: &str, context: TimeContext) -> Option<i64> {
         match &self.format {
             Format::Ignored => None,
-            Format::Auto => match iso(bytes).or_else(|| day_first(bytes)).or_else(|| ctime(bytes)) {
-                Some(written) => self.resolve(written, now_ns),
-                None => self.with_year(now_ns, |year| syslog(bytes, year).or_else(|| klog(bytes, year))),
-            },
-            Format::Strftime(format) => self.with_year(now_ns, |year| strftime(format, text, year)),
+            Format::Auto => self.split(text, context)?.0,
+            Format::Strftime(format) => self.resolve(&strftime(format, text)?, context),
         }
     }
 
-    /// A time without a year is in the latest year that does not put it in the future.
-    fn with_year(&self, now_ns: i64, parse: impl Fn(&dyn Fn() -> i16) -> Option<Written>) -> Option<i64> {
-        let tomorrow = now_ns.saturating_add(DAY_NS);
-        let year = || {
-            Timestamp::from_nanosecond(tomorrow.into()).map_or(1970, |at| Offset::UTC.to_datetime(at).year())
-        };
-        let at_ns = self.resolve(parse(&year)?, now_ns)?;
-        if at_ns <= tomorrow { Some(at_ns) } else { self.resolve(parse(&|| year() - 1)?, now_ns) }
+    fn resolve(&self, Written { day, time, zone }: &Written, context: TimeContext) -> Option<i64> {
+        let on = |date: Option<jiff::civil::Date>| self.in_zone(date?.to_datetime(*time), zone, context);
+        let tomorrow = context.now_ns.saturating_add(DAY_NS);
+        match *day {
+            Day::Known(date) => on(Some(date)),
+            // The latest year that does not put it in the future.
+            Day::NoYear { month, day } => {
+                let year = Offset::UTC.to_datetime(Timestamp::from_nanosecond(tomorrow.into()).ok()?).year();
+                let mut times =
+                    [year, year - 1].into_iter().filter_map(|year| on(layout::date(year.into(), month, day)));
+                times.find(|at_ns| *at_ns <= tomorrow)
+            }
+            Day::Ambiguous { readings, has_century } => {
+                let is_possible =
+                    |at_ns: &i64| *at_ns <= tomorrow && (has_century || context.is_plausible(*at_ns));
+                let times = readings.map(|date| on(date).filter(is_possible));
+                let only = |accepts: &dyn Fn(i64) -> bool| {
+                    let mut times = times.into_iter().flatten().filter(|at_ns| accepts(*at_ns));
+                    times.next().filter(|first| times.all(|other| other == *first))
+                };
+                only(&|_| true).or_else(|| only(&|at_ns| context.is_near(at_ns)))
+            }
+        }
     }
 
-    fn resolve(&self, written: Written, now_ns: i64) -> Option<i64> {
-        let at_ns = resolve(written, &self.zone, now_ns);
-        if let (None, Zone::Named(name, None)) = (at_ns, written.1) {
-            self.ambiguous_zone.get_or_init(|| name);
+    fn in_zone(&self, civil: DateTime, stated: &Zone, context: TimeContext) -> Option<i64> {
+        match stated {
+            Zone::Offset(offset) => nanoseconds(offset.to_timestamp(civil)),
+            Zone::Unstated => local(civil, &self.zone, context),
+            Zone::Named(zone) => local(civil, zone, context),
+            Zone::Abbreviated(name, offset) => {
+                let ambiguous = self.zone.to_ambiguous_timestamp(civil);
+                let mut own = [ambiguous.earlier(), ambiguous.later()].into_iter().flatten();
+                let own = own.find(|at| self.zone.to_offset_info(*at).abbreviation() == *name);
+                let at = own.map(Ok).or_else(|| Some(offset.as_ref()?.to_timestamp(civil)));
+                if at.is_none() {
+                    self.ambiguous_zone.get_or_init(|| name);
+                }
+                nanoseconds(at?)
+            }
         }
-        at_ns
     }
 }
 
 /// Parses RFC 3339. A time without an offset is UTC.
 pub(crate) fn rfc3339(text: &str) -> Option<i64> {
-    resolve(iso(text.as_bytes())?, &TimeZone::UTC, 0)
+    let Written { day: Day::Known(date), time, zone } = layout::read(&mut Scan(text.as_bytes()))? else {
+        return None;
+    };
+    let offset = if let Zone::Offset(offset) = zone { offset } else { Offset::UTC };
+    nanoseconds(offset.to_timestamp(date.to_datetime(time)))
 }
 
-fn resolve((civil, stated): Written, zone: &TimeZone, now_ns: i64) -> Option<i64> {
-    let nanoseconds = |at: Result<Timestamp, jiff::Error>| i64::try_from(at.ok()?.as_nanosecond()).ok();
-    if let Zone::Offset(offset) = stated {
-        return nanoseconds(offset.to_timestamp(civil));
-    }
+/// An hour repeats when daylight saving time ends. A line is in the second pass if it has just been written, or if
+/// the first pass would put it before the previous line.
+fn local(civil: DateTime, zone: &TimeZone, TimeContext { now_ns, previous_ns }: TimeContext) -> Option<i64> {
     let ambiguous = zone.to_ambiguous_timestamp(civil);
-    if let Zone::Named(name, offset) = stated {
-        let mut local = [ambiguous.earlier(), ambiguous.later()].into_iter().flatten();
-        let local = local.find(|at| zone.to_offset_info(*at).abbreviation() == name);
-        return nanoseconds(local.map(Ok).or_else(|| Some(offset?.to_timestamp(civil)))?);
+    if !matches!(ambiguous.offset(), AmbiguousOffset::Fold { .. }) {
+        return nanoseconds(ambiguous.compatible());
     }
-    // An hour repeats when daylight saving time ends. Its second pass cannot be in the future.
-    nanoseconds(ambiguous.later())
-        .filter(|later| *later <= now_ns)
-        .or_else(|| nanoseconds(ambiguous.earlier()))
+    let (first, second) = (nanoseconds(ambiguous.earlier())?, nanoseconds(ambiguous.later())?);
+    let age_ns = now_ns.saturating_sub(second);
+    let steps_back = previous_ns.is_some_and(|previous| first < previous.saturating_sub(DISORDER_NS));
+    Some(if age_ns >= -SECOND_NS && (steps_back || age_ns <= DISORDER_NS) { second } else { first })
 }
 
-fn strftime(format: &str, text: &str, year: impl Fn() -> i16) -> Option<Written> {
-    let (mut parsed, _) = BrokenDownTime::parse_prefix(format, text).ok()?;
+fn nanoseconds(at: Result<Timestamp, jiff::Error>) -> Option<i64> {
+    i64::try_from(at.ok()?.as_nanosecond()).ok()
+}
+
+/// Also reads the fraction, half of the day and zone that follow the configured format.
+fn strftime(format: &str, text: &str) -> Option<Written> {
+    let (mut parsed, length) = BrokenDownTime::parse_prefix(format, text).ok()?;
     if let Ok(at) = parsed.to_timestamp() {
-        return Some((Offset::UTC.to_datetime(at), Zone::Offset(Offset::UTC)));
+        let civil = Offset::UTC.to_datetime(at);
+        return Some(Written {
+            day: Day::Known(civil.date()),
+            time: civil.time(),
+            zone: Zone::Offset(Offset::UTC),
+        });
     }
-    if parsed.year().is_none() {
-        parsed.set_year(Some(year())).ok()?;
+    let mut rest = Scan(text.as_bytes().get(length..)?);
+    if format.ends_with("%S") || format.ends_with("%T") {
+        parsed.set_subsec_nanosecond(Some(rest.fraction())).ok()?;
     }
     parsed.hour()?;
-    Some((parsed.to_datetime().ok()?, parsed.offset().map_or(Zone::Unstated, Zone::Offset)))
-}
-
-/// `2026-01-02T03:04:05.678+01:00`, also with slashes, a space or a decimal comma.
-fn iso(mut text: &[u8]) -> Option<Written> {
-    let rest = &mut text;
-    let year = digits(rest, 4)?;
-    let month = skip(rest, b"-/").and_then(|()| digits(rest, 2))?;
-    let day = skip(rest, b"-/").and_then(|()| digits(rest, 2))?;
-    skip(rest, b"T ")?;
-    time_of_day(rest, year, month, day)
-}
-
-/// `02/Jan/2026:03:04:05 +0100` and `02 Jan 2026 03:04:05.678`.
-fn day_first(mut text: &[u8]) -> Option<Written> {
-    let rest = &mut text;
-    let day = digits(rest, 2)?;
-    let month = skip(rest, b"/ -").and_then(|()| month(rest))?;
-    let year = skip(rest, b"/ -").and_then(|()| digits(rest, 4))?;
-    skip(rest, b": ")?;
-    time_of_day(rest, year, month, day)
-}
-
-/// `Jan  2 03:04:05`.
-fn syslog(mut text: &[u8], year: &dyn Fn() -> i16) -> Option<Written> {
-    let rest = &mut text;
-    let month = month(rest)?;
-    *rest = rest.trim_ascii_start();
-    let day = digits(rest, 2).or_else(|| digits(rest, 1))?;
-    skip(rest, b" ")?;
-    time_of_day(rest, year(), month, day)
-}
-
-/// `Fri Jan 02 03:04:05.678901 2026`, as in Apache's error log.
-fn ctime(text: &[u8]) -> Option<Written> {
-    let [b'M' | b'T' | b'W' | b'F' | b'S', _, _, b' ', text @ ..] = text else { return None };
-    let after_time = text.get("Jan 02 03:04:05".len()..)?;
-    let mut rest = &after_time[after_time.iter().take(11).position(|byte| *byte == b' ')? + 1..];
-    let year = digits(&mut rest, 4)?;
-    syslog(text, &|| year)
-}
-
-/// `E0102 03:04:05.678901`.
-fn klog(mut text: &[u8], year: &dyn Fn() -> i16) -> Option<Written> {
-    let rest = &mut text;
-    let month = skip(rest, b"IWEF").and_then(|()| digits(rest, 2))?;
-    let day = digits(rest, 2)?;
-    skip(rest, b" ")?;
-    time_of_day(rest, year(), month, day)
-}
-
-fn time_of_day(rest: &mut &[u8], year: i16, month: i16, day: i16) -> Option<Written> {
-    let hour = digits(rest, 2)?;
-    let minute = skip(rest, b":").and_then(|()| digits(rest, 2))?;
-    let second = skip(rest, b":").and_then(|()| digits(rest, 2))?.min(59);
-    let nanosecond = skip(rest, b".,").map_or(0, |()| fraction(rest));
-    let [month, day, hour, minute, second] = [month, day, hour, minute, second].map(|part| part as i8);
-    let named = || rest.strip_prefix(b" ").map_or(Zone::Unstated, Zone::named);
-    let zone = offset(rest).map_or_else(named, Zone::Offset);
-    Some((DateTime::new(year, month, day, hour, minute, second, nanosecond).ok()?, zone))
-}
-
-fn offset(mut rest: &[u8]) -> Option<Offset> {
-    if rest.starts_with(b"Z") {
-        return Some(Offset::UTC);
-    }
-    skip(&mut rest, b" ");
-    let named = rest.strip_prefix(b"UTC").or_else(|| rest.strip_prefix(b"GMT"));
-    let (sign, mut rest) = match named.unwrap_or(rest) {
-        [b'+', rest @ ..] => (1, rest),
-        [b'-', rest @ ..] => (-1, rest),
-        _ => return named.map(|_| Offset::UTC),
+    let day = match parsed.to_date() {
+        Ok(date) => Day::Known(date),
+        Err(_) if parsed.year().is_none() => {
+            Day::NoYear { month: parsed.month()?.into(), day: parsed.day()?.into() }
+        }
+        Err(_) => return None,
     };
-    let hours = digits(&mut rest, 2).filter(|hours| *hours <= 14)?;
-    skip(&mut rest, b":");
-    let minutes = digits(&mut rest, 2).unwrap_or(0);
-    Offset::from_seconds(sign * (i32::from(hours) * 3600 + i32::from(minutes) * 60)).ok()
+    let time = layout::half_of_day(&mut rest, parsed.to_time().ok()?, true);
+    let zone = parsed.offset().map(Zone::Offset).or_else(|| Zone::read(&mut rest))?;
+    Some(Written { day, time, zone })
 }
 
-/// Seconds, milliseconds, microseconds or nanoseconds, told apart by their length. A shorter number is a duration.
-fn unix(text: &[u8]) -> Option<i64> {
-    let (whole, mut rest) = text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count());
+/// Seconds, milliseconds, microseconds or nanoseconds, told apart by their length, and the text after them. A shorter
+/// number is a duration.
+fn unix(text: &[u8]) -> Option<(i64, &[u8])> {
+    let mut scan = Scan(text);
+    let whole = scan.take_while(|byte| byte.is_ascii_digit());
     let unit_ns: i64 = match whole.len() {
-        10 => 1_000_000_000,
+        10 => SECOND_NS,
         13 => 1_000_000,
         16 => 1_000,
         19 => 1,
         _ => return None,
     };
-    let part = skip(&mut rest, b".").map_or(0, |()| i64::from(fraction(&mut rest)) * unit_ns / 1_000_000_000);
-    let whole: i64 = str::from_utf8(whole).ok()?.parse().ok().filter(|_| rest.is_empty())?;
-    whole.checked_mul(unit_ns)?.checked_add(part)
+    let part = i64::from(scan.fraction()) * unit_ns / SECOND_NS;
+    let whole: i64 = str::from_utf8(whole).ok()?.parse().ok()?;
+    Some((whole.checked_mul(unit_ns)?.checked_add(part)?, scan.0))
 }
 
-/// The digits after a decimal point, in billionths.
-fn fraction(rest: &mut &[u8]) -> i32 {
-    let (digits, after) = rest.split_at(rest.iter().take_while(|byte| byte.is_ascii_digit()).count());
-    *rest = after;
-    (0..9).fold(0, |value, at| value * 10 + digits.get(at).map_or(0, |digit| i32::from(digit - b'0')))
-}
-
-fn digits(rest: &mut &[u8], count: usize) -> Option<i16> {
-    let (digits, after) = rest.split_at_checked(count)?;
-    let add = |value: i16, digit: &u8| digit.is_ascii_digit().then(|| value * 10 + i16::from(digit - b'0'));
-    digits.iter().try_fold(0, add).inspect(|_| *rest = after)
-}
-
-fn month(rest: &mut &[u8]) -> Option<i16> {
-    let (name, after) = rest.split_first_chunk::<3>()?;
-    *rest = after;
-    (1..).zip(MONTHS).find(|(_, known)| *known == name).map(|(number, _)| number)
-}
-
-fn skip(rest: &mut &[u8], one_of: &[u8]) -> Option<()> {
-    *rest = rest.split_first().filter(|(first, _)| one_of.contains(first))?.1;
-    Some(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(text: &str) -> i64 {
-        text.parse::<Timestamp>().unwrap().as_nanosecond().try_into().unwrap()
+/// The Unix times of auditd, Squid, Nagios and Mosquitto.
+fn unix_in_text(line: &str, context: TimeContext) -> Option<i64> {
+    if line.starts_with("type=") || line.starts_with("node=") {
+        return Some(unix(line.split_once(" msg=audit(")?.1.as_bytes())?.0);
     }
+    let text = line.strip_prefix('[').unwrap_or(line);
+    let (at_ns, rest) = unix(text.as_bytes())?;
+    let has_fraction = text.as_bytes().get(10) == Some(&b'.');
+    (context.is_plausible(at_ns) && (has_fraction || matches!(rest, [b']' | b':', ..]))).then_some(at_ns)
+}
 
-    #[test]
-    fn parses_common_formats_in_the_configured_zone() {
-        let parser = TimeParser::new("auto", "Europe/Berlin").unwrap();
-        let now = at("2026-01-03T00:00:00Z");
-        for (line, expected) in [
-            ("2026-01-02T03:04:05.123456789123Z x", "2026-01-02T03:04:05.123456789Z"),
-            ("2026-01-02 03:04:05,678 - app", "2026-01-02T02:04:05.678Z"),
-            ("2026-01-02 03:04:05.678 UTC [7] LOG:", "2026-01-02T03:04:05.678Z"),
-            ("[2026-01-02T03:04:05-05:30] x", "2026-01-02T08:34:05Z"),
-            ("2026/01/02 03:04:05 [error]", "2026-01-02T02:04:05Z"),
-            ("::1 - ann [02/Jan/2026:03:04:05 +0200] \"GET /\"", "2026-01-02T01:04:05Z"),
-            ("7:M 02 Jan 2026 03:04:05.678 * Ready", "2026-01-02T02:04:05.678Z"),
-            ("Jan  2 03:04:05 host sshd[1]: x", "2026-01-02T02:04:05Z"),
-            ("[Fri Jan 02 03:04:05.123456 2026] [core:error] x", "2026-01-02T02:04:05.123456Z"),
-            ("[Thu Jan  2 03:04:05 2020] [error] x", "2020-01-02T02:04:05Z"),
-            ("E1226 09:52:38.123456       1 main.go:1] x", "2025-12-26T08:52:38.123456Z"),
-            ("\x1b[2m2026-01-02T03:04:05.5Z\x1b[0m \x1b[32m INFO", "2026-01-02T03:04:05.5Z"),
-            ("\x1b[1;36mINFO\x1b[0m[2026-01-02T03:04:05Z] x", "2026-01-02T03:04:05Z"),
-            ("Dec 31 23:59:59 host sshd[1]: x", "2025-12-31T22:59:59Z"),
-        ] {
-            assert_eq!(parser.in_text(line, now), Some(at(expected)), "{line}");
-        }
-        for value in ["1767323045.5", "1767323045500", "1767323045500000", "1767323045500000000"] {
-            assert_eq!(parser.of_field(value, now), Some(at("2026-01-02T03:04:05.5Z")), "{value}");
-        }
-        for value in ["", "0.25", "12ms", "2026-13-02T03:04:05Z", "9999999999999999999", "1:é"] {
-            assert_eq!(parser.of_field(value, now).or(parser.in_text(value, now)), None, "{value}");
-        }
-        for now in ["2025-10-26T00:30:01Z", "2025-10-26T01:30:01Z"].map(at) {
-            assert_eq!(parser.of_field("2025-10-26 02:30:00", now), Some(now - 1_000_000_000));
-        }
-    }
-
-    #[test]
-    fn resolves_zone_abbreviations_or_reports_them() {
-        for (zone, line, expected) in [
-            ("UTC", "2026-12-26 04:52:38.600 EST [80] LOG:", Some("2026-12-26T09:52:38.6Z")),
-            ("UTC", "2026-12-26 10:52:38 CET", Some("2026-12-26T09:52:38Z")),
-            ("UTC", "2026-12-26 09:52:38 POST /", Some("2026-12-26T09:52:38Z")),
-            ("UTC", "2026-12-26 09:52:38 ESTABLISHED", Some("2026-12-26T09:52:38Z")),
-            ("UTC", "2026-12-26 03:52:38 CST [80] LOG:", None),
-            ("Asia/Shanghai", "2026-12-26 17:52:38 CST [80]", Some("2026-12-26T09:52:38Z")),
-            ("America/Chicago", "2025-11-02 01:30:00 CDT [80]", Some("2025-11-02T06:30:00Z")),
-            ("America/Chicago", "2025-11-02 01:30:00 CST [80]", Some("2025-11-02T07:30:00Z")),
-        ] {
-            let parser = TimeParser::new("auto", zone).unwrap();
-            assert_eq!(parser.in_text(line, at("2026-12-27T00:00:00Z")), expected.map(at), "{line}");
-            assert_eq!(parser.ambiguous_zone.get().is_some(), expected.is_none(), "{line}");
-        }
-    }
-
-    #[test]
-    fn parses_strftime_formats() {
-        let expected = Some(at("2026-01-02T03:04:05Z"));
-        for (format, text) in [
-            ("%d.%m.%Y %H:%M:%S", "02.01.2026 03:04:05 x"),
-            ("%m%d %H:%M:%S %z", "0102 04:04:05 +0100"),
-            ("%s", "1767323045"),
-        ] {
-            let parser = TimeParser::new(format, "UTC").unwrap();
-            assert_eq!(parser.in_text(text, at("2026-06-01T00:00:00Z")), expected, "{format}");
-        }
-    }
+/// The time objects of Log4j and Google Cloud.
+fn seconds_and_nanoseconds(object: &str) -> Option<i64> {
+    let part =
+        |names: [&str; 2]| json_fields(object).find(|(name, _)| names.contains(name))?.1.parse::<i64>().ok();
+    part(["epochSecond", "seconds"])?
+        .checked_mul(SECOND_NS)?
+        .checked_add(part(["nanoOfSecond", "nanos"]).unwrap_or(0))
 }

@@ -20,7 +20,9 @@ mod source;
 
 pub use batch::Batch;
 pub use codec::{BATCH_BYTES_MAX, CodecError};
-pub use detect::{detect_level, is_level_field, json_log_fields, level_in_text, level_of_field};
+pub use detect::{
+    detect_level, is_level_field, json_log_fields, level_in_text, level_of_field, level_of_severity_number,
+};
 pub use entry::{Entry, LINE_BYTES_MAX, Metadata};
 pub use fields::{json_fields, logfmt_fields};
 pub use gap::{GAP_JOB, Gap, TAKEOVER_CAUSE};
