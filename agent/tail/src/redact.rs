@@ -1,8 +1,11 @@
 //! Replaces secrets in a record. In JSON only the contents of strings and numbers change, so it stays valid.
 
+mod command;
+mod named;
 mod secrets;
 #[cfg(test)]
 mod tests;
+mod text;
 
 use regex::Regex;
 use secrets::Finder;

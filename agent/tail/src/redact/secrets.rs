@@ -1,18 +1,17 @@
 //! Finds well-known secrets. One search for literals finds the candidates, so most lines cost little more than a copy.
 
-use super::Span;
+use super::text::{is_base64, is_word, quoted, run, until};
+use super::{Span, command, named};
 use memchr::memmem;
 use regex::bytes::Regex;
 
 /// A name that ends in one of these has a secret value. `token_count` does not.
 const NAMES: &str = "password|passwd|passphrase|pwd|secret|token|credentials?|authorization|cookie|\
-                     (?:api|access|secret|private)[_-]?key";
+                     (?:api|access|secret|private|account)[_-]?key";
 /// The starts of secrets that need no name.
-const SHAPES: &str =
-    r"://|bearer |identified |q1\.|eyj|akia|asia|-----begin |gh[opsu]_|glpat-|xox[bp]-|sk_live_";
-const SCHEMES: [&[u8]; 5] = [b"bearer ", b"basic ", b"token ", b"negotiate ", b"apikey "];
+const SHAPES: &str = r"://|bearer |identified |q1\.|eyj|akia|asia|-----begin |gh[opsu]_|glpat-|xox[bp]-|sk_live_|mysql|mariadb|curl |sshpass ";
 /// A shorter word after `Bearer` or a vendor's prefix is not a token.
-const TOKEN_BYTES_MIN: usize = 16;
+pub(super) const TOKEN_BYTES_MIN: usize = 16;
 
 pub(super) struct Finder {
     candidates: Regex,
@@ -64,57 +63,20 @@ impl Finder {
                 b"-----begin " => private_key(text, end, is_json, in_private_key),
                 [.., b'_' | b'-'] => starts_word.then(word).filter(|span| span.end - end >= TOKEN_BYTES_MIN),
                 b"identified " => identified_by(text, end, is_json),
-                name @ b"password" => {
-                    value(text, name, end, is_json).or_else(|| sql_string(text, end, is_json))
+                b"mysql" | b"mariadb" | b"curl " | b"sshpass " => {
+                    // Other secrets may lie before this one.
+                    spans.extend(starts_word.then(|| command::password(original, start, is_json)).flatten());
+                    None
                 }
-                name => value(text, name, end, is_json),
+                b"password" => {
+                    named::value(text, start..end, is_json).or_else(|| sql_string(text, end, is_json))
+                }
+                _ => named::value(text, start..end, is_json),
             };
             at = span.as_ref().map_or(end, |span| span.end.max(end));
             spans.extend(span);
         }
     }
-}
-
-/// The value after a name, in JSON, logfmt, a query string or a header.
-fn value(text: &[u8], name: &[u8], name_end: usize, is_json: bool) -> Option<Span> {
-    let spaces = |at| run(text, at, |byte| byte == b' ');
-    let mut at = name_end;
-    // `secret_key` is found as `secret`.
-    at += [&b"_key"[..], b"-key", b"key"]
-        .iter()
-        .find(|end| text[at..].starts_with(end))
-        .map_or(0, |end| end.len());
-    let name_quote = quote(&text[at..]);
-    at = spaces(at + name_quote.len());
-    let separator = [&b"=>"[..], b"=", b":", b"%3d"].into_iter().find(|sign| text[at..].starts_with(sign))?;
-    let is_assignment = separator != b":" && name_quote.is_empty();
-    let is_spaced = text[..at].ends_with(b" ");
-    at += separator.len();
-    // In logfmt, `password= user=ann` has an empty value.
-    if !is_assignment || is_spaced {
-        at = spaces(at);
-    }
-    if text[at..].starts_with(b"[") && !quote(&text[at + 1..]).is_empty() {
-        let end = run(text, at, |byte| byte != b']').max(quoted(text, at + 1, is_json).end);
-        return Some(at + 1..end);
-    }
-    let span = match quote(&text[at..]) {
-        // This quote closes the string that contains the name.
-        b"\"" if name_quote != b"\"" && (is_json || matches!(text.get(at + 1), None | Some(b' '))) => {
-            return None;
-        }
-        [] if !name_quote.is_empty() => {
-            let end = run(text, at, |byte| byte.is_ascii_alphanumeric() || b"+-._".contains(&byte));
-            at..end
-        }
-        [] => bare(text, name, at, is_assignment)?,
-        _ => quoted(text, at, is_json),
-    };
-    let value = &text[span.clone()];
-    let is_directory = name == b"pwd" && value.starts_with(b"/");
-    let is_constant = [&b"true"[..], b"false", b"null", b"none", b"nil", b"yes", b"no"]
-        .contains(&value.strip_suffix(b")").unwrap_or(value));
-    (!is_directory && !is_constant).then_some(span)
 }
 
 /// The password in `IDENTIFIED [WITH plugin] BY 'secret'`.
@@ -145,62 +107,18 @@ fn sql_string(text: &[u8], keyword_end: usize, is_json: bool) -> Option<Span> {
     Some(span)
 }
 
-/// A value without quotes.
-fn bare(text: &[u8], name: &[u8], at: usize, is_assignment: bool) -> Option<Span> {
-    let word = |at| at..until(text, at, |byte| byte <= b' ' || byte == b'&');
-    if let Some(scheme) =
-        SCHEMES.iter().find(|scheme| name == b"authorization" && text[at..].starts_with(scheme))
-    {
-        return Some(word(at + scheme.len()));
-    }
-    let span = word(at);
-    if is_assignment {
-        return Some(span);
-    }
-    let value = &text[span.clone()];
-    let is_header =
-        name == b"cookie" && value.contains(&b'=') || value == b"digest" || value.starts_with(b"aws4-");
-    if is_header {
-        return Some(at..until(text, at, |byte| byte == b'\n'));
-    }
-    // After a colon, a plain word is usually prose, as in `invalid token: expired`.
-    let is_prose = value.len() < TOKEN_BYTES_MIN
-        && value.iter().all(|byte| byte.is_ascii_alphabetic() || b".,:".contains(byte));
-    let is_last = text.get(span.end) != Some(&b' ');
-    (!is_prose || is_last && name.starts_with(b"pass")).then_some(span)
-}
-
-/// The quote at the start of the text, which is escaped in a document inside a string.
-fn quote(text: &[u8]) -> &[u8] {
-    match text {
-        [b'"' | b'\'', ..] => &text[..1],
-        [b'\\', b'"', ..] => &text[..2],
-        _ => &[],
-    }
-}
-
-/// The contents of the string whose opening quote is at `at`.
-fn quoted(text: &[u8], at: usize, is_json: bool) -> Span {
-    let quote = quote(&text[at..]);
-    let start = at + quote.len();
-    let mut end = start;
-    while end < text.len() && !text[end..].starts_with(quote) && !(is_json && text[end] == b'"') {
-        end += match &text[end..] {
-            [b'\\', b'\\', b'\\', _, ..] if quote.len() == 2 => 4,
-            [b'\\', _, ..] => 2,
-            _ => 1,
-        };
-    }
-    start..end
-}
-
-/// The password in `scheme://user:password@host`, or a user name that stands alone and is long enough to be a token.
+/// The password in `scheme://user:password@host`, or a user name that stands alone and looks like a token.
 fn url_credentials(text: &[u8], at: usize) -> Option<Span> {
     let authority = &text[at..run(text, at, |byte| byte > b' ' && !matches!(byte, b'/' | b'"' | b'?'))];
     let end = memchr::memrchr(b'@', authority)?;
     match memchr::memchr(b':', &authority[..end]) {
         Some(colon) => Some(at + colon + 1..at + end),
-        None => (end >= TOKEN_BYTES_MIN).then_some(at..at + end),
+        None => {
+            let user = &authority[..end];
+            let digit_runs = user.split(|byte| !byte.is_ascii_digit()).filter(|run| !run.is_empty()).count();
+            (end >= TOKEN_BYTES_MIN && digit_runs >= 2 && user.iter().all(|byte| is_word(*byte)))
+                .then_some(at..at + end)
+        }
     }
 }
 
@@ -219,30 +137,4 @@ fn private_key(text: &[u8], at: usize, is_json: bool, in_private_key: &mut bool)
     let end = memmem::find(&text[start..limit], b"-----end").map(|length| start + length);
     *in_private_key = end.is_none();
     Some(start..end.unwrap_or(limit))
-}
-
-/// The end of the run of bytes that `accepts` allows.
-fn run(text: &[u8], at: usize, accepts: impl Fn(u8) -> bool) -> usize {
-    at + text[at..].iter().take_while(|byte| accepts(**byte)).count()
-}
-
-/// The position of the first byte that `stops`, or of a quote that ends the enclosing string.
-fn until(text: &[u8], mut at: usize, stops: impl Fn(u8) -> bool) -> usize {
-    loop {
-        at += match &text[at..] {
-            [] | [b'"', ..] | [b'\\', b'"', ..] => return at,
-            [b'\\', b'n' | b'r', ..] if stops(b'\n') => return at,
-            [b'\\', b'\\', ..] => 2,
-            [byte, ..] if stops(*byte) => return at,
-            _ => 1,
-        };
-    }
-}
-
-fn is_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')
-}
-
-fn is_base64(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=')
 }

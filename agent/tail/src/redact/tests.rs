@@ -26,6 +26,27 @@ fn redacts_well_known_secrets() {
         ("CREATE USER 'a'@'%' IDENTIFIED BY 'x y';", "CREATE USER 'a'@'%' IDENTIFIED BY '#';"),
         ("IDENTIFIED WITH sha256_password BY 'x'", "IDENTIFIED WITH sha256_password BY '#'"),
         (r#"IDENTIFIED BY "x" PASSWORD('y')"#, r##"IDENTIFIED BY "#" PASSWORD('#')"##),
+        ("Host=db;Pwd=a;b;User Id=ann;", "Host=db;Pwd=#;User Id=ann;"),
+        ("Pwd={a;b=c};Host=db AccountKey=YQ==;Suffix=x", "Pwd=#;Host=db AccountKey=#;Suffix=x"),
+        ("User(name=ann, password=a)b, token=c) left", "User(name=ann, password=#, token=#) left"),
+        ("[password=p&ss] {User:ann Password:letmein}", "[password=#] {User:ann Password:#}"),
+        ("dsn 'host=db password=it's' failed", "dsn 'host=db password=#' failed"),
+        ("/a?token=abc&raw /b?to=x%3Ftoken%3Dabc%26y", "/a?token=#&raw /b?to=x%3Ftoken%3D#%26y"),
+        ("password_confirmation=a password2=b", "password_confirmation=# password2=#"),
+        ("run --db-password letmein -v --api-key 'a b' x", "run --db-password # -v --api-key '#' x"),
+        (r#"{"argv":["--token","abc","-v"]}"#, r##"{"argv":["--token","#","-v"]}"##),
+        ("['--password', 'abc']", "['--password', '#']"),
+        ("<user>ann</user><dbPassword>a b</dbPassword>", "<user>ann</user><dbPassword>#</dbPassword>"),
+        (
+            "<w:Password Type='t'><![CDATA[a<b]]></w:Password>",
+            "<w:Password Type='t'><![CDATA[#]]></w:Password>",
+        ),
+        (r#"<property name="password" value="a b"/>"#, r##"<property name="password" value="#"/>"##),
+        (r#"{"name":"DB_PASSWORD","value":"a"}"#, r##"{"name":"DB_PASSWORD","value":"#"}"##),
+        ("COMMAND=/usr/bin/mysql -P3306 -pletmein shop", "COMMAND=/usr/bin/mysql -P3306 -p# shop"),
+        ("curl -H 'X-Token: k3y' -u ann:letmein x", "curl -H 'X-Token: #' -u ann:# x"),
+        ("sshpass -p letmein ssh -p 22 db", "sshpass -p # ssh -p 22 db"),
+        ("https://3f9a1c0e7b5d4a2f8e6c@sentry.test/1", "https://#@sentry.test/1"),
         ("Cookie: a=1; b=2", "Cookie: #"),
         ("password: letmein", "password: #"),
         ("dial postgres://ann:p@ss@db:5432/x", "dial postgres://ann:#@db:5432/x"),
@@ -53,6 +74,15 @@ fn keeps_innocent_text() {
         "sudo: ann : PWD=/home/ann ; USER=root",
         "https://example.com:8443/@ann?mail=a@b ssh://git@host Asia/Tokyo bearer of news",
         r#"{"msg":"missing password=","event":"token","secret":{"name":"db"}}"#,
+        "pam_unix(passwd:chauthtok): done; pam_sss(chpasswd:account)",
+        "rpc://CoarseGrainedScheduler@192.0.2.1:7077 smtp://deployment-account-2@mail",
+        "/etc/passwd:12: bad line; Token::parse failed in auth/token:45",
+        "arn:aws:secretsmanager:eu-west-1:1:secret:shop-db-4fA9",
+        "appToken=Token{78af589 x} token=android.os.BinderProxy@2bd79ce",
+        "password=*** secret=${SECRET} token=<nil> (password=?)",
+        "--password is required; pg_dump --no-password shop --token --verbose",
+        "usage: login <user> <password> [<token>] <secret><name>db</name></secret>",
+        "mysql -p shop; mysql shop | mkdir -pv x; sshpass -e ssh -p 22 db; curl -u ann x",
         "-----BEGIN CERTIFICATE-----",
     ] {
         assert_eq!(redact(&[], text), text);
@@ -78,12 +108,13 @@ fn user_patterns_replace_groups_or_the_match() {
 fn json_stays_valid() {
     let parts = [
         "password", "token", "=", ":", "\"", "'", "\\", " ", "[", "é", "\u{1}", "://", "@", "12", "\n",
-        "cookie",
+        "cookie", "--token ", "<secret>", "</", "curl -u ", "mysql -p", "{", ",", "value",
     ];
     let mut redactor = Redactor::new(true, vec![Regex::new("2.{3}").unwrap()]);
     let mut rng = SeededRng::new(1);
     for _ in 0..3000 {
-        let mut text = || (0..rng.below(8)).map(|_| parts[rng.below(16) as usize]).collect::<String>();
+        let mut text =
+            || (0..rng.below(8)).map(|_| parts[rng.below(parts.len() as u64) as usize]).collect::<String>();
         let line = serde_json::json!({ text(): text(), text(): [text(), 125], text(): 12.5 }).to_string();
         let redacted = redactor.redact(&line, &mut false);
         assert!(serde_json::from_str::<serde_json::Value>(redacted).is_ok(), "{line} became {redacted}");

@@ -1,0 +1,36 @@
+//! Finds the passwords that common programs take after a one-letter flag, as sudo, cron and shells log them.
+
+use super::Span;
+use super::text::{is_word, quote, quoted, run, until};
+
+/// How far after the program the flag may be.
+const COMMAND_BYTES: usize = 256;
+
+/// The password in the command line whose program starts at `start`. The text has its original case.
+pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span> {
+    let limit = text.len().min(start + COMMAND_BYTES);
+    let program_end = run(&text[..limit], start, is_word);
+    let flags: &[&[u8]] = match &text[start..program_end] {
+        b"mysql" | b"mysqldump" | b"mysqladmin" | b"mariadb" | b"mariadb-dump" => &[b" -p"],
+        b"sshpass" => &[b" -p ", b" -p"],
+        b"curl" => &[b" -u ", b" --user "],
+        _ => return None,
+    };
+    let program = &text[start..program_end];
+    // The later flags of `sshpass` are those of the program that it runs.
+    let end = if program == b"sshpass" {
+        program_end + 1
+    } else {
+        run(&text[..limit], program_end, |byte| !b"|;&\n".contains(&byte))
+    };
+    text.get(program_end).filter(|byte| **byte == b' ')?;
+    let at = (program_end..end)
+        .find_map(|at| Some(at + flags.iter().find(|flag| text[at..].starts_with(flag))?.len()))?;
+    let span = match quote(&text[at..]) {
+        b"\"" if is_json => return None,
+        [] => at..until(text, at, |byte| byte <= b' '),
+        _ => quoted(text, at, is_json),
+    };
+    let user = if program == b"curl" { memchr::memchr(b':', &text[span.clone()])? + 1 } else { 0 };
+    Some(span.start + user..span.end)
+}
