@@ -60,7 +60,7 @@ impl Logs {
         shutdown: Shutdown,
     ) {
         tokio::select! {
-            true = async { config.wait_for(|config| section(config).has_sources()).await.is_ok() } => {}
+            true = async { config.wait_for(|config| has_sources(&section(config))).await.is_ok() } => {}
             () = shutdown.asked() => return,
         }
         let (publish, current) = watch::channel(section(&config.borrow_and_update()));
@@ -104,7 +104,7 @@ impl Logs {
         let first = settings(&mut config).map_err(io::Error::other)?;
         let mut collector = Collector::new(first, shared.spool.clone(), started);
         let (mut appender, mut report_at) = (self.samples.appender(REPORT_INTERVAL), started.boot);
-        let mut cpu = Duration::ZERO;
+        let (mut cpu, mut listener_cpu) = (Duration::ZERO, Duration::ZERO);
         loop {
             if config.has_changed().unwrap_or(false)
                 && let Ok(settings) = settings(&mut config)
@@ -120,6 +120,8 @@ impl Logs {
                 report_at = now.boot + REPORT_INTERVAL;
             }
             self.count_cpu(&mut cpu);
+            let total = collector.listener_cpu_time();
+            self.samples.add_log_cpu(total.saturating_sub(std::mem::replace(&mut listener_cpu, total)));
             if !sleep(pause) {
                 collector.stop();
                 return Ok(());
@@ -150,6 +152,10 @@ impl Logs {
         let total = worked();
         self.samples.add_log_cpu(total.saturating_sub(std::mem::replace(counted, total)));
     }
+}
+
+fn has_sources(config: &FullConfig) -> bool {
+    config.released.has_sources() || config.added.has_sources()
 }
 
 /// Starts a thread whose failure or panic stops the agent. The receiver completes when the thread has ended.

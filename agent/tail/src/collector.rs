@@ -1,19 +1,20 @@
 //! Gives the sources their turns and commits what they read to the spool.
 
+mod metrics;
+
 use crate::file::FileSource;
 use crate::journal::JournalSource;
-use crate::settings::{JOURNAL, Settings};
+use crate::senders::{Sender, Senders};
+use crate::settings::{OTLP, Settings};
 use crate::sink::Sink;
-use crate::spool::{Record, Spool};
-use quorate_common::appender::{Appender, SeriesList, series};
-use quorate_common::catalog::{
-    AGENT_LOG_BYTES, AGENT_LOG_FAILING, AGENT_LOG_LAG, AGENT_LOG_LINES, AGENT_LOG_SPOOL,
-};
+use crate::spool::Spool;
+use crate::syslog::SyslogSource;
+use quorate_common::appender::SeriesList;
 use quorate_common::clock::worked;
 use quorate_common::error::chain;
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::{BootTime, Now};
-use std::io;
+use quorate_logs::Batch;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -34,8 +35,11 @@ pub struct Collector {
     spool_bytes_max: u64,
     files: Vec<FileSource>,
     journal: JournalSource,
+    syslog: SyslogSource,
+    /// The labels of OTLP logs, if they are accepted.
+    otlp_labels: Option<Labels>,
+    otlp: Senders,
     sink: Sink,
-    pending: Vec<Record>,
     buffer: Vec<u8>,
     checkpoint_at: BootTime,
     is_spool_failing: bool,
@@ -48,13 +52,16 @@ impl Collector {
     /// A collector that resumes at the spool's positions.
     pub fn new(settings: Settings, spool: Arc<Mutex<Spool>>, now: Now) -> Collector {
         let journal = JournalSource::new(lock(&spool).positions());
+        let syslog = SyslogSource::new(lock(&spool).positions());
         let mut collector = Collector {
             spool,
             spool_bytes_max: 0,
             files: Vec::new(),
             journal,
+            syslog,
+            otlp_labels: None,
+            otlp: Senders::default(),
             sink: Sink::new(now),
-            pending: Vec::new(),
             buffer: Vec::new(),
             checkpoint_at: now.boot,
             is_spool_failing: false,
@@ -81,6 +88,8 @@ impl Collector {
         }
         self.files.iter_mut().for_each(|source| source.open_max = open_max);
         self.journal.configure(settings.journal);
+        self.syslog.configure(settings.syslog, &mut self.sink);
+        self.otlp_labels = settings.otlp;
         (self.spool_bytes_max, self.sink.redactor, self.series) =
             (settings.spool_bytes_max, settings.redactor, None);
     }
@@ -100,13 +109,12 @@ impl Collector {
         if !may_read {
             self.journal.pause();
         }
-        let result = self.collect(may_read).and_then(|has_more| {
-            self.pending.extend(self.sink.seal()?);
-            Ok(has_more)
-        });
+        self.sink.is_paused = !may_read;
+        let has_more = self.collect(may_read);
+        self.sink.seal();
         let mut spool = lock(&self.spool);
-        spool.commit(&mut self.pending);
-        let failure = spool.failure().or(result.as_ref().err()).or(trimmed.as_ref().err());
+        spool.commit(&mut self.sink.sealed);
+        let failure = spool.failure().or(self.sink.failure.as_ref()).or(trimmed.as_ref().err());
         match (failure, std::mem::replace(&mut self.is_spool_failing, failure.is_some())) {
             (Some(error), false) => tracing::error!(
                 class = "failure",
@@ -117,7 +125,29 @@ impl Collector {
             (None, true) => tracing::info!(class = "success", "the log spool is writable again"),
             _ => {}
         }
-        if result.unwrap_or(false) { Duration::ZERO } else { POLL }
+        if has_more && self.sink.failure.is_none() { Duration::ZERO } else { POLL }
+    }
+
+    /// Takes OTLP logs, which the next step commits. Returns `false` if they are disabled or the spool is full.
+    ///
+    /// The streams have a `service_name`, and an entry without a time has 0.
+    pub fn receive(&mut self, batch: &Batch, now: Now, skew_ns: i64) -> bool {
+        (self.sink.now, self.sink.skew_ns) = (now, skew_ns);
+        let is_paused = self.is_paused(now.boot);
+        let Some(configured) = self.otlp_labels.as_ref().filter(|_| !is_paused) else { return false };
+        for (stream, entry) in batch.entries() {
+            let own = &batch.streams()[stream];
+            let labels: Vec<_> = own.iter().filter(|(name, _)| *name != "service_name").collect();
+            let sender = Sender { service: own.get("service_name").unwrap_or(OTLP), labels: &labels };
+            self.otlp.push(configured, &sender, entry, &mut self.sink);
+            self.sink.seal_if_full();
+        }
+        true
+    }
+
+    /// The CPU time of the threads that the collector has started.
+    pub fn listener_cpu_time(&self) -> Duration {
+        self.syslog.cpu_time()
     }
 
     fn is_paused(&mut self, now: BootTime) -> bool {
@@ -131,32 +161,32 @@ impl Collector {
     }
 
     /// Scans go on while reading is paused, so that rotated files are opened before they are deleted.
-    fn collect(&mut self, may_read: bool) -> io::Result<bool> {
-        let Collector { files, journal, sink, pending, buffer, .. } = self;
-        let seal_if_full = |sink: &mut Sink, pending: &mut Vec<Record>| {
-            if sink.is_full() { sink.seal().map(|record| pending.extend(record)) } else { Ok(()) }
-        };
+    fn collect(&mut self, may_read: bool) -> bool {
+        let Collector { files, journal, syslog, sink, buffer, .. } = self;
+        syslog.maintain(sink);
         let mut has_more = false;
         for _ in 0..4 * BATCHES_PER_COMMIT {
             has_more = false;
             for source in files.iter_mut().filter(|source| source.is_enabled()) {
-                if sink.now.boot >= source.scan_at && pending.len() < PENDING_MAX {
+                if sink.now.boot >= source.scan_at && sink.sealed.len() < PENDING_MAX {
                     let before = worked();
                     source.scan(sink);
                     let cost = worked().saturating_sub(before);
                     source.scan_at = sink.now.boot + (cost * SCAN_COST_FACTOR).clamp(SCAN_MIN, SCAN_MAX);
-                    seal_if_full(sink, pending)?;
+                    sink.seal_if_full();
                 }
                 has_more |= may_read && source.read(buffer, sink);
-                seal_if_full(sink, pending)?;
+                sink.seal_if_full();
             }
             has_more |= may_read && journal.read(sink);
-            seal_if_full(sink, pending)?;
-            if !has_more || pending.len() >= BATCHES_PER_COMMIT {
+            sink.seal_if_full();
+            has_more |= may_read && syslog.read(sink);
+            sink.seal_if_full();
+            if !has_more || sink.sealed.len() >= BATCHES_PER_COMMIT {
                 break;
             }
         }
-        Ok(has_more)
+        has_more
     }
 
     #[cfg(test)]
@@ -164,35 +194,13 @@ impl Collector {
         self.files.iter().flat_map(|source| source.warned.clone()).collect()
     }
 
-    /// Saves the acknowledgements, so that the next start sends nothing again.
-    pub fn stop(self) {
-        lock(&self.spool).trim(true).ok();
-    }
-
-    /// Appends the collector's metrics.
-    pub fn report(&mut self, appender: &mut dyn Appender) {
-        let files = self.files.iter().filter(|source| source.is_enabled());
-        let files =
-            files.map(|source| (source.name(), source.counts, &source.problems, source.unread_bytes()));
-        let journal =
-            self.journal.is_enabled().then_some((JOURNAL, self.journal.counts, &self.journal.problems, 0));
-        let sources: Vec<_> = files.chain(journal).collect();
-        let list = self.series.get_or_insert_with(|| {
-            let of_source = |name: &str| {
-                let labels = Labels::new([("source", name)]).unwrap_or_default();
-                [AGENT_LOG_LINES, AGENT_LOG_BYTES, AGENT_LOG_FAILING, AGENT_LOG_LAG]
-                    .map(|metric| series(metric.name.into(), labels.clone()))
-            };
-            let spool = series(AGENT_LOG_SPOOL.name.into(), Labels::default());
-            sources.iter().flat_map(|source| of_source(source.0)).chain([spool]).collect()
-        });
-        let values = sources.iter().flat_map(|(_, counts, problems, unread)| {
-            [counts.lines, counts.bytes, u64::from(problems.is_failing() || self.is_spool_failing), *unread]
-        });
-        let values: Vec<f64> =
-            values.chain([lock(&self.spool).backlog_bytes()]).map(|value| value as f64).collect();
-        // The aggregator's series quota has its own message and metric.
-        appender.append(list, &values).ok();
+    /// Spools the syslog messages in memory, and saves the acknowledgements, so that the next start sends nothing again.
+    pub fn stop(mut self) {
+        self.syslog.stop(&mut self.sink);
+        self.sink.seal();
+        let mut spool = lock(&self.spool);
+        spool.commit(&mut self.sink.sealed);
+        spool.trim(true).ok();
     }
 }
 

@@ -1,6 +1,7 @@
 //! The `[logs]` section of the agent's configuration.
 
 use crate::file::{AddedFileConfig, DockerConfig, FileConfig};
+use crate::syslog::SyslogConfig;
 use quorate_common::config::Extended;
 use quorate_common::quantity::{Period, Size};
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,28 @@ impl Config {
 pub struct AddedConfig {
     /// The added keys of each `[[logs.file]]` section.
     pub file: Vec<AddedFileConfig>,
+    /// Syslog over UDP and TCP; see `docs/log-listeners.md`.
+    pub syslog: SyslogConfig,
+    /// OTLP logs on the addresses of `[receiver]`; see `docs/log-listeners.md`.
+    pub otlp: OtlpConfig,
+}
+
+impl AddedConfig {
+    /// Whether there is anything to receive.
+    pub fn has_sources(&self) -> bool {
+        self.syslog.enabled || self.otlp.enabled
+    }
+}
+
+/// OTLP logs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct OtlpConfig {
+    /// Whether the receiver accepts logs, as `job="otlp"`. It needs `receiver.enabled`.
+    pub enabled: bool,
+    /// More stream labels.
+    pub labels: BTreeMap<String, String>,
 }
 
 /// All keys of `[logs]`.
@@ -60,9 +83,9 @@ pub type FullConfig = Extended<Config, AddedConfig>;
 pub struct JournalConfig {
     /// Whether the journal is collected, as `job="journal"`. The agent runs `journalctl` to read it.
     pub enabled: bool,
-    /// Globs of the units to collect, such as `nginx` or `postgresql@*`. If empty, all entries are collected.
+    /// Globs of the units or containers to collect, such as `nginx` or `postgresql@*`. If empty, all entries are collected.
     pub units: Vec<String>,
-    /// Globs of the units to skip.
+    /// Globs of the units or containers to skip.
     pub exclude_units: Vec<String>,
     /// How far back to read when the journal is first collected.
     pub age_max: Period,

@@ -1,9 +1,10 @@
-//! Collects logs from files, the journal and Docker, and spools them until the aggregator has stored them.
+//! Collects logs from files, the journal, Docker, syslog and OTLP, and spools them until the aggregator has stored them.
 //!
 //! ```text
 //!   files ─► frame ─┐
 //!   Docker ─► frame ─┼─► parse time and level ─► redact ─► batch + positions ─► spool ─► the agent's sender
-//!   journalctl ──────┘
+//!   journalctl ──────┤
+//!   syslog, OTLP ────┘
 //! ```
 //!
 //! A batch and the source positions after it are one spool record, so a crash neither loses nor repeats a line. All
@@ -14,21 +15,26 @@ mod collector;
 mod config;
 mod docker;
 mod file;
+#[doc(hidden)]
+pub mod fuzzing;
 mod journal;
 mod multiline;
 mod parse;
 mod problems;
 mod redact;
+mod senders;
 mod settings;
 mod sink;
 mod spool;
+mod syslog;
 #[cfg(test)]
 mod testing;
 mod time;
 
 pub use check::findings;
 pub use collector::Collector;
-pub use config::{AddedConfig, Config, FullConfig, JournalConfig, RedactConfig};
+pub use config::{AddedConfig, Config, FullConfig, JournalConfig, OtlpConfig, RedactConfig};
 pub use file::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
 pub use settings::{ConfigError, Settings};
 pub use spool::{Shipment, Spool};
+pub use syslog::SyslogConfig;

@@ -29,6 +29,21 @@ impl Redactor {
         Redactor { builtin: builtin.then(Finder::new).flatten(), patterns, ..Redactor::default() }
     }
 
+    /// The value of a named field without secrets.
+    pub(crate) fn redact_field<'a>(&'a mut self, name: &str, value: &'a str) -> &'a str {
+        if let Some(finder) = &mut self.builtin {
+            // A password may contain the characters that end a value, so its first letters stand for it.
+            let start = value.chars().take(12).map(|c| if c.is_alphanumeric() || c == '/' { c } else { '.' });
+            let pair: String = name.chars().chain(['=']).chain(start).collect();
+            self.spans.clear();
+            finder.find(pair.as_bytes(), false, &mut false, &mut self.spans);
+            if self.spans.iter().any(|span| span.start == name.len() + 1 && !span.is_empty()) {
+                return REDACTED;
+            }
+        }
+        self.redact(value, &mut false)
+    }
+
     /// The text without secrets. `in_private_key` carries a PEM block over to the stream's next record.
     pub(crate) fn redact<'a>(&'a mut self, text: &'a str, in_private_key: &mut bool) -> &'a str {
         self.spans.clear();

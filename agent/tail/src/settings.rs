@@ -3,6 +3,7 @@
 use crate::config::{AddedConfig, Config, FullConfig, JournalConfig};
 use crate::file::settings::{FileSettings, docker, file};
 use crate::redact::Redactor;
+use crate::syslog::SyslogSettings;
 use glob::Pattern;
 use quorate_common::model::label::Labels;
 use quorate_logs::{GAP_JOB, LEVEL_LABEL};
@@ -12,6 +13,7 @@ use std::collections::BTreeMap;
 
 pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const DOCKER: &str = "docker";
+pub(crate) const OTLP: &str = "otlp";
 const SPOOL_BYTES_MIN: u64 = 1 << 20;
 /// Leaves room for the labels that the agent and the aggregator add.
 const LABELS_MAX: usize = 20;
@@ -26,6 +28,9 @@ pub struct Settings {
     pub(crate) spool_bytes_max: u64,
     pub(crate) files: Vec<FileSettings>,
     pub(crate) journal: Option<JournalSettings>,
+    pub(crate) syslog: Option<SyslogSettings>,
+    /// The labels of OTLP logs, if they are accepted.
+    pub(crate) otlp: Option<Labels>,
     pub(crate) redactor: Redactor,
 }
 
@@ -34,6 +39,22 @@ pub(crate) struct JournalSettings {
     pub units: Vec<Pattern>,
     pub exclude_units: Vec<Pattern>,
     pub labels: Labels,
+}
+
+impl JournalSettings {
+    /// Whether entries with these names, of a unit or a container, are collected.
+    pub(crate) fn collects(&self, names: &[&str]) -> bool {
+        let is_included = self.units.is_empty() || names.iter().any(|name| is_named(&self.units, name));
+        is_included && !names.iter().any(|name| !name.is_empty() && self.excludes(name))
+    }
+
+    pub(crate) fn excludes(&self, name: &str) -> bool {
+        is_named(&self.exclude_units, name)
+    }
+}
+
+fn is_named(patterns: &[Pattern], name: &str) -> bool {
+    patterns.iter().any(|pattern| pattern.matches(name) || pattern.matches(name.trim_end_matches(".service")))
 }
 
 impl Settings {
@@ -52,6 +73,8 @@ impl Settings {
         let mut names = vec![GAP_JOB];
         names.extend(config.journal.enabled.then_some(JOURNAL));
         names.extend(config.docker.enabled.then_some(DOCKER));
+        let AddedConfig { syslog, otlp, .. } = &config.added;
+        names.extend(otlp.enabled.then_some(OTLP));
         let mut files = Vec::new();
         for (index, source) in config.file.iter().enumerate() {
             let name = source.name.as_str();
@@ -66,6 +89,13 @@ impl Settings {
         if config.docker.enabled {
             files.push(docker(&config.docker).map_err(within("[logs.docker]".to_owned()))?);
         }
+        let syslog = syslog.enabled.then(|| match syslog.name.as_str() {
+            name if name.is_empty() || names.contains(&name) => {
+                Err(format!("needs a `name` that no other source has, not {name:?}"))
+            }
+            _ => SyslogSettings::new(syslog),
+        });
+        let otlp = otlp.enabled.then(|| labels(OTLP, &otlp.labels));
         let journal = config.journal.enabled.then(|| journal(&config.journal)).transpose();
         let patterns = config.redact.patterns.iter().map(|text| regex("patterns", text, search));
         let patterns = patterns.collect::<Result<_, _>>().map_err(within("[logs.redact]".to_owned()))?;
@@ -73,6 +103,8 @@ impl Settings {
             spool_bytes_max: config.spool_size_max.bytes(),
             files,
             journal: journal.map_err(within("[logs.journal]".to_owned()))?,
+            syslog: syslog.transpose().map_err(within("[logs.syslog]".to_owned()))?,
+            otlp: otlp.transpose().map_err(within("[logs.otlp]".to_owned()))?,
             redactor: Redactor::new(config.redact.builtin, patterns),
         })
     }
@@ -140,6 +172,8 @@ mod tests {
             (source, "number 2: needs a `name` that no other source has"),
             ("[[file]]\nname = 'b'\npaths = ['b.log']", "is not an absolute path"),
             ("[[file]]\nname = 'b'\npaths = ['/{a,b}.log']", "list each alternative"),
+            ("[syslog]\nenabled = true\nname = 'app'", "[logs.syslog]: needs a `name` that no other"),
+            ("[syslog]\nenabled = true\nlisten = []", "[logs.syslog]: `listen` needs an address"),
             ("[redact]\npatterns = ['[']", "[logs.redact]: `patterns`"),
         ] {
             let error = Settings::compile(&format!("{source}{more}").parse().unwrap()).err().expect(more);

@@ -36,6 +36,12 @@ pub(crate) struct Sink {
     /// Added to the host's times to get the aggregator's.
     pub skew_ns: i64,
     pub redactor: Redactor,
+    /// Only losses and positions should be added.
+    pub is_paused: bool,
+    /// The records that wait for the next commit.
+    pub sealed: Vec<Record>,
+    /// Why the last attempt to seal failed. The batch is then kept for the next.
+    pub failure: Option<io::Error>,
     batch: Batch,
     /// Label bytes count towards the batch's size too.
     label_bytes: usize,
@@ -46,8 +52,19 @@ pub(crate) struct Sink {
 
 impl Sink {
     pub(crate) fn new(now: Now) -> Sink {
-        let (redactor, batch, positions) = Default::default();
-        Sink { now, skew_ns: 0, redactor, batch, label_bytes: 0, positions, read_ns: 0 }
+        let (redactor, sealed, batch, positions) = Default::default();
+        Sink {
+            now,
+            skew_ns: 0,
+            redactor,
+            is_paused: false,
+            sealed,
+            failure: None,
+            batch,
+            label_bytes: 0,
+            positions,
+            read_ns: 0,
+        }
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -101,12 +118,17 @@ impl Sink {
         range_ns: RangeInclusive<i64>,
     ) {
         let stream = labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let (from_ns, to_ns) = range_ns.into_inner();
+        self.declare(Gap { cause: cause.to_owned(), detail, stream, from_ns, to_ns, lines: None });
+    }
+
+    /// Adds a gap whose times are by the host's clock. It ends now at the latest.
+    pub(crate) fn declare(&mut self, gap: Gap) {
         // `self.now` was read at the start of the step, and the loss may have happened since.
         let now_ns = self.now.wall.0.max(SystemClock.now().wall.0);
-        let to_ns = (*range_ns.end()).min(now_ns).saturating_add(self.skew_ns);
-        let from_ns = range_ns.start().saturating_add(self.skew_ns).min(to_ns);
-        Gap { cause: cause.to_owned(), detail, stream, from_ns, to_ns, lines: None }
-            .push_to(&mut self.batch, "");
+        let to_ns = gap.to_ns.min(now_ns).saturating_add(self.skew_ns);
+        let from_ns = gap.from_ns.saturating_add(self.skew_ns).min(to_ns);
+        Gap { from_ns, to_ns, ..gap }.push_to(&mut self.batch, "");
     }
 
     /// Sets a position, which becomes durable together with the batch.
@@ -118,14 +140,24 @@ impl Sink {
         self.positions.insert(key, Value::Null);
     }
 
-    /// Takes what was added since the last call, if anything.
-    pub(crate) fn seal(&mut self) -> io::Result<Option<Record>> {
-        if self.batch.is_empty() && self.positions.is_empty() {
-            return Ok(None);
+    pub(crate) fn seal_if_full(&mut self) {
+        if self.is_full() {
+            self.seal();
         }
-        let batch = (!self.batch.is_empty()).then(|| self.batch.encode()).transpose()?;
-        let times = self.batch.times();
-        (self.batch, self.label_bytes) = (Batch::default(), 0);
-        Ok(Some(Record { batch, times, positions: std::mem::take(&mut self.positions) }))
+    }
+
+    /// Turns what was added since the last call into a record.
+    pub(crate) fn seal(&mut self) {
+        if self.batch.is_empty() && self.positions.is_empty() {
+            return;
+        }
+        let encoded = (!self.batch.is_empty()).then(|| self.batch.encode()).transpose();
+        self.failure = encoded
+            .map(|batch| {
+                let (times, positions) = (self.batch.times(), std::mem::take(&mut self.positions));
+                (self.batch, self.label_bytes) = (Batch::default(), 0);
+                self.sealed.push(Record { batch, times, positions });
+            })
+            .err();
     }
 }

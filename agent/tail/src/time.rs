@@ -119,7 +119,7 @@ impl TimeParser {
     }
 
     /// The time at the very start of text, and the text after it.
-    fn split<'a>(&self, text: &'a str, context: TimeContext) -> Option<(Option<i64>, &'a str)> {
+    pub(crate) fn split<'a>(&self, text: &'a str, context: TimeContext) -> Option<(Option<i64>, &'a str)> {
         let mut scan = Scan(text.as_bytes());
         let written = layout::read(&mut scan)?;
         Some((self.resolve(&written, context), text.get(text.len() - scan.0.len()..)?))

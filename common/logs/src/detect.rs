@@ -41,19 +41,27 @@ const FIELD_WORDS: [(&str, Level); 12] = [
 
 /// The level of a JSON, logfmt or plain-text line.
 pub fn detect_level(line: &str) -> Level {
-    if line.trim_ascii_start().starts_with('{') {
-        return in_fields(json_log_fields(line), true).unwrap_or_default();
+    match split_priority(line) {
+        Some((priority, rest)) => level_with_severity(priority % 8, rest),
+        None => detect_text(line),
     }
-    if let Some((severity, rest)) = split_priority(line) {
-        // Senders that know nothing about a line give it `notice` or `info`.
-        let assigned = level_of_number(severity).unwrap_or_default();
-        let detected = || Some(detect_text(rest)).filter(|level| *level != Level::Unknown);
-        return if assigned == Level::Info { detected().unwrap_or(assigned) } else { assigned };
+}
+
+/// The level of a line with a syslog severity. A sender that knows nothing about a line gives it `notice` or `info`, so
+/// there the text decides.
+pub fn level_with_severity(severity: u8, line: &str) -> Level {
+    match level_of_number(severity.into()).unwrap_or_default() {
+        Level::Info => {
+            Some(detect_text(line)).filter(|level| *level != Level::Unknown).unwrap_or(Level::Info)
+        }
+        assigned => assigned,
     }
-    detect_text(line)
 }
 
 fn detect_text(line: &str) -> Level {
+    if line.trim_ascii_start().starts_with('{') {
+        return in_fields(json_log_fields(line), true).unwrap_or_default();
+    }
     if line.bytes().find(|byte| matches!(byte, b' ' | b'=')) == Some(b'=') {
         return in_fields(logfmt_fields(line), true).unwrap_or_else(|| level_in_text(line));
     }
@@ -81,12 +89,12 @@ fn in_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, accepts_numbe
     numbered.filter(|_| accepts_numbers)
 }
 
-/// The severity in a leading syslog priority such as `<11>`, and the text after it.
-fn split_priority(line: &str) -> Option<(u16, &str)> {
+/// A leading syslog priority such as `<11>`, which is below 192, and the text after it.
+pub fn split_priority(line: &str) -> Option<(u8, &str)> {
     let rest = line.strip_prefix('<')?;
     let (digits, rest) = rest.split_at(rest.bytes().take(3).take_while(u8::is_ascii_digit).count());
-    let priority = digits.parse::<u16>().ok().filter(|priority| *priority < 192)?;
-    Some((priority % 8, rest.strip_prefix('>')?))
+    let priority = digits.parse::<u8>().ok().filter(|priority| *priority < 192)?;
+    Some((priority, rest.strip_prefix('>')?))
 }
 
 /// The top-level fields of a JSON line, with the time and level of MongoDB and ECS as ordinary fields. The value of

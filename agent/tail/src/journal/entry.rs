@@ -1,16 +1,17 @@
 //! An entry in the JSON output of `journalctl`, and its labels.
 
 use crate::settings::{JOURNAL, JournalSettings, stream_labels};
-use glob::Pattern;
 use quorate_common::model::label::Labels;
-use quorate_logs::{Level, Metadata, detect_level, level_of_field};
+use quorate_logs::{LINE_BYTES_MAX, Level, Metadata, detect_level, level_of_field};
 use serde::Deserialize;
 use serde_json::Value;
 use std::borrow::Cow;
 
 /// The fields that are requested. The cursor and the time always come.
-pub(super) const FIELDS: &str =
-    "MESSAGE,PRIORITY,_SYSTEMD_UNIT,UNIT,SYSLOG_IDENTIFIER,_PID,_UID,CONTAINER_NAME";
+pub(super) const FIELDS: &str = "MESSAGE,PRIORITY,_SYSTEMD_UNIT,UNIT,SYSLOG_IDENTIFIER,_PID,_UID,_NAMESPACE,\
+                                 CONTAINER_NAME,CONTAINER_PARTIAL_MESSAGE,IMAGE_NAME,COM_DOCKER_COMPOSE_SERVICE";
+/// The rest of a longer message is declared as lost.
+pub(super) const MESSAGE_BYTES_MAX: usize = 2 * LINE_BYTES_MAX;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "SCREAMING_SNAKE_CASE")]
@@ -29,7 +30,15 @@ pub(super) struct Entry {
     pid: Value,
     #[serde(rename = "_UID")]
     uid: Value,
+    #[serde(rename = "_NAMESPACE")]
+    namespace: Value,
     container_name: Value,
+    container_partial_message: Value,
+    image_name: Value,
+    com_docker_compose_service: Value,
+    /// The message with its later parts.
+    #[serde(skip)]
+    joined: Option<Vec<u8>>,
 }
 
 impl Entry {
@@ -38,41 +47,71 @@ impl Entry {
     }
 
     pub(crate) fn message(&self) -> Cow<'_, str> {
-        text(&self.message)
+        self.joined.as_deref().map_or_else(|| text(&self.message), String::from_utf8_lossy)
     }
 
     pub(crate) fn is_own(&self) -> bool {
         text(&self.pid).parse() == Ok(std::process::id()) && self.syslog_identifier == "quorate-agent"
     }
 
+    pub(crate) fn is_from_journald(&self) -> bool {
+        self.syslog_identifier == "systemd-journald"
+    }
+
+    /// Whether the line continues in a later entry.
+    pub(crate) fn is_partial(&self) -> bool {
+        self.container_partial_message == "true" && self.is_from_container()
+    }
+
+    /// Whether both are from the standard output, or both from the standard error, of one container.
+    pub(crate) fn is_same_output(&self, other: &Entry) -> bool {
+        (&self.container_name, &self.priority) == (&other.container_name, &other.priority)
+    }
+
+    /// Appends the next part of the line, and returns its length so far. A part may end within a character.
+    pub(crate) fn append(&mut self, part: &Entry) -> usize {
+        let joined = self.joined.get_or_insert_with(|| bytes(&self.message).into_owned());
+        joined.extend_from_slice(&bytes(&part.message));
+        joined.len()
+    }
+
+    fn is_from_container(&self) -> bool {
+        !self.container_name.is_null()
+    }
+
     /// As in `journalctl --unit`, what systemd says about a unit belongs to that unit.
-    fn unit(&self) -> Cow<'_, str> {
+    pub(crate) fn unit(&self) -> Cow<'_, str> {
         let is_about_unit = self.pid == "1" && !self.unit.is_null();
         text(if is_about_unit { &self.unit } else { &self.own_unit })
     }
 
-    /// Everything on a service's standard output has the priority `info`, so there the text decides.
+    /// Everything on a service's standard output has the priority `info`, and everything on a container's standard
+    /// error has `err`, so there the text decides.
     pub(crate) fn level(&self, message: &str) -> Level {
         let priority = text(&self.priority);
         let detected = Some(detect_level(message)).filter(|level| *level != Level::Unknown);
-        let assigned = level_of_field(&priority);
+        let assigned = level_of_field(&priority).filter(|_| priority != "3" || !self.is_from_container());
         if priority == "6" { detected.or(assigned) } else { assigned.or(detected) }.unwrap_or_default()
     }
 
     /// The stream, unless the unit is not collected.
     pub(crate) fn labels(&self, settings: &JournalSettings) -> Option<Labels> {
-        let (unit, identifier) = (self.unit(), text(&self.syslog_identifier));
-        let name = if unit.is_empty() { &identifier } else { &unit };
-        let is_named =
-            |pattern: &Pattern| pattern.matches(name) || pattern.matches(name.trim_end_matches(".service"));
-        let is_included = settings.units.is_empty() || settings.units.iter().any(is_named);
-        if !is_included || settings.exclude_units.iter().any(is_named) {
+        let (unit, identifier, container) =
+            (self.unit(), text(&self.syslog_identifier), text(&self.container_name));
+        if !settings.collects(&[if unit.is_empty() { &identifier } else { &unit }, &container]) {
             return None;
         }
-        let label = unit_label(&unit);
-        let service =
-            [label.trim_end_matches(".service"), &identifier].into_iter().find(|name| !name.is_empty());
-        Some(stream_labels(&settings.labels, service.unwrap_or(JOURNAL), &[("unit", &label)]))
+        let (label, compose) = (unit_label(&unit), text(&self.com_docker_compose_service));
+        let names = [&compose, &container, label.trim_end_matches(".service"), &identifier];
+        let service = names.into_iter().find(|name| !name.is_empty()).unwrap_or(JOURNAL);
+        let (image, stream) =
+            (text(&self.image_name), if self.priority == "3" { "stderr" } else { "stdout" });
+        let labels = [("unit", &*label), ("container", &container), ("image", &image), ("stream", stream)];
+        Some(stream_labels(
+            &settings.labels,
+            service,
+            if container.is_empty() { &labels[..1] } else { &labels },
+        ))
     }
 
     pub(crate) fn metadata(&self) -> String {
@@ -82,7 +121,7 @@ impl Entry {
             ("syslog_identifier", text(&self.syslog_identifier)),
             ("pid", text(&self.pid)),
             ("uid", text(&self.uid)),
-            ("container", text(&self.container_name)),
+            ("journal_namespace", text(&self.namespace)),
             ("unit_instance", unit),
         ] {
             if !value.is_empty() {
@@ -97,18 +136,29 @@ impl Entry {
 fn text(field: &Value) -> Cow<'_, str> {
     match field {
         Value::String(text) => text.into(),
-        Value::Array(items) if items.iter().all(Value::is_number) => {
-            let bytes: Vec<u8> = items.iter().filter_map(|item| item.as_u64()?.try_into().ok()).collect();
-            String::from_utf8_lossy(&bytes).into_owned().into()
-        }
-        Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join("\n").into(),
-        _ => "".into(),
+        _ => String::from_utf8_lossy(&bytes(field)).into_owned().into(),
     }
+}
+
+fn bytes(field: &Value) -> Cow<'_, [u8]> {
+    match field {
+        Value::String(text) => text.as_bytes().into(),
+        Value::Array(items) if items.iter().all(Value::is_number) => {
+            items.iter().filter_map(|item| u8::try_from(item.as_u64()?).ok()).collect()
+        }
+        Value::Array(items) => items.iter().map(bytes).collect::<Vec<_>>().join(&b'\n').into(),
+        _ => Cow::default(),
+    }
+}
+
+/// The part of a cursor before the boot ID names the journal file, which can differ for the same entry.
+pub(super) fn identity(cursor: &str) -> Option<&str> {
+    Some(cursor.split_once(";b=")?.1)
 }
 
 /// Removes the ID from the name of a unit that exists for one session, connection or run, so that each does not
 /// become a new stream.
-fn unit_label(unit: &str) -> Cow<'_, str> {
+pub(super) fn unit_label(unit: &str) -> Cow<'_, str> {
     let Some((name, kind)) = unit.rsplit_once('.') else { return unit.into() };
     let is_connection = |instance: &str| {
         instance.split('-').take(2).filter(|part| part.starts_with(|c: char| c.is_ascii_digit())).count() == 2

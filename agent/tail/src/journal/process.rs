@@ -1,13 +1,11 @@
 //! The `journalctl` child. It blocks when its output is not read, so the journal itself is the buffer.
 
 use super::entry::FIELDS;
-use crate::file::Glob;
 use crate::problems::Problem;
-use std::fs::File;
+use std::ffi::OsString;
 use std::io::{self, ErrorKind, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -32,7 +30,7 @@ pub(super) struct Journalctl {
 
 impl Journalctl {
     /// Starts the child. `from` is the option that selects the first entry.
-    pub(crate) fn start(directory: &Path, from: &str) -> Result<Journalctl, Problem> {
+    pub(crate) fn start(selection: &[OsString], from: &str) -> Result<Journalctl, Problem> {
         let start = || {
             let ((output, stdout), (errors, stderr)) = (UnixStream::pair()?, UnixStream::pair()?);
             output.set_read_timeout(Some(BACKLOG_WAIT))?;
@@ -43,15 +41,8 @@ impl Journalctl {
                 .arg(format!("--output-fields={FIELDS}"))
                 .env("SYSTEMD_COLORS", "0")
                 .env_remove("NOTIFY_SOCKET");
-            // Without `--merge`, `--follow` skips earlier boots. With it, other hosts' journals have to be left out.
-            command.arg("--merge");
-            if directory.as_os_str().is_empty() {
-                let id = std::fs::read_to_string("/etc/machine-id").unwrap_or_default();
-                command
-                    .args(Some(id.trim()).filter(|id| id.len() == 32).map(|id| format!("_MACHINE_ID={id}")));
-            } else {
-                command.arg("--directory").arg(directory);
-            }
+            // Without `--merge`, `--follow` skips earlier boots.
+            command.arg("--merge").args(selection);
             command.stdin(Stdio::null()).stdout(OwnedFd::from(stdout)).stderr(OwnedFd::from(stderr));
             let (buffer, last_error, child) = (Vec::new(), String::new(), command.spawn()?);
             Ok(Journalctl {
@@ -109,19 +100,4 @@ impl Drop for Journalctl {
     fn drop(&mut self) {
         self.child.kill().and_then(|()| self.child.wait()).ok();
     }
-}
-
-/// Why the journal's files cannot be read. `journalctl` would silently show only those that it can open.
-pub(crate) fn access_problems(directory: &Path) -> Vec<Problem> {
-    let roots = match directory.to_string_lossy().as_ref() {
-        "" => vec!["/var/log/journal".to_owned(), "/run/log/journal".to_owned()],
-        own => vec![glob::Pattern::escape(own)],
-    };
-    let mut problems = Vec::new();
-    let globs = roots.iter().filter_map(|root| Glob::new(&format!("{root}/**/system.journal")).ok());
-    for path in globs.flat_map(|glob| glob.expand(&mut problems)).collect::<Vec<_>>() {
-        problems.extend(File::open(&path).err().map(|error| Problem::unreadable(&path, &error)));
-    }
-    problems.truncate(1);
-    problems
 }

@@ -3,13 +3,14 @@
 use crate::testing::Fixture;
 use quorate_logs::Level;
 use std::os::unix::net::UnixDatagram;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 const CONFIG: &str = "[journal]\nenabled = true\ndirectory = 'DIR/run/log/journal'\nunits = ['*']";
 const SCRIPT: &str = "mount --bind \"$0/run\" /run && mount -t tmpfs none /var/log && mount --bind \"$0/etc\" /etc && \
                       mount --bind \"$0/boot_id\" /proc/sys/kernel/random/boot_id && \
-                      exec /usr/lib/systemd/systemd-journald";
+                      exec /usr/lib/systemd/systemd-journald $1";
 
 struct Journald(Child);
 
@@ -18,10 +19,18 @@ impl Journald {
     fn start(agent: &Fixture) -> Journald {
         std::fs::write(agent.path("boot_id"), std::fs::read("/proc/sys/kernel/random/uuid").unwrap())
             .unwrap();
-        let socket = agent.path("run/systemd/journal/socket");
+        Journald::start_in(agent, "")
+    }
+
+    fn start_in(agent: &Fixture, namespace: &str) -> Journald {
+        let socket = socket(agent, namespace);
         std::fs::remove_file(&socket).ok();
         let mut command = Command::new("unshare");
-        command.args(["--mount", "--net", "sh", "-c", SCRIPT]).arg(agent.path("")).stderr(Stdio::null());
+        command
+            .args(["--mount", "--net", "sh", "-c", SCRIPT])
+            .arg(agent.path(""))
+            .arg(namespace)
+            .stderr(Stdio::null());
         let journald = Journald(command.spawn().unwrap());
         wait(|| socket.try_exists().unwrap());
         journald
@@ -44,10 +53,33 @@ fn wait(mut is_done: impl FnMut() -> bool) {
     panic!("timed out");
 }
 
+fn socket(agent: &Fixture, namespace: &str) -> PathBuf {
+    agent.path(format!("run/systemd/journal.{namespace}").trim_end_matches('.')).join("socket")
+}
+
 fn send(agent: &Fixture, priority: u8, message: &[u8]) {
-    let head = format!("SYSLOG_IDENTIFIER=app\nPRIORITY={priority}\nMESSAGE\n");
-    let datagram = [head.as_bytes(), &(message.len() as u64).to_le_bytes(), message, b"\n"].concat();
-    UnixDatagram::unbound().unwrap().send_to(&datagram, agent.path("run/systemd/journal/socket")).unwrap();
+    send_to(agent, "", &format!("SYSLOG_IDENTIFIER=app\nPRIORITY={priority}"), message);
+}
+
+fn send_to(agent: &Fixture, namespace: &str, fields: &str, message: &[u8]) {
+    let datagram =
+        [fields.as_bytes(), b"\nMESSAGE\n", &(message.len() as u64).to_le_bytes(), message, b"\n"].concat();
+    UnixDatagram::unbound().unwrap().send_to(&datagram, socket(agent, namespace)).unwrap();
+}
+
+/// `None` without the right to create namespaces.
+fn fixture() -> Option<Fixture> {
+    if !Command::new("unshare").args(["--mount", "--net", "true"]).status().unwrap().success() {
+        println!("SKIPPED journal: namespaces need root");
+        return None;
+    }
+    let agent = Fixture::new(CONFIG);
+    agent.append("etc/machine-id", "0123456789abcdef0123456789abcdef\n");
+    for name in ["etc/systemd/journald.conf", "etc/systemd/journald@shop.conf"] {
+        agent.append(name, "[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\nForwardToWall=no\n");
+    }
+    agent.append("run/log/journal/.keep", "");
+    Some(agent)
 }
 
 /// Waits for a line, and returns all of the test's.
@@ -63,16 +95,7 @@ fn until(agent: &mut Fixture, last: &str) -> Vec<(String, Level)> {
 
 #[test]
 fn resumes_after_a_reboot_and_declares_a_vacuum() {
-    if !Command::new("unshare").args(["--mount", "--net", "true"]).status().unwrap().success() {
-        return println!("SKIPPED journal: namespaces need root");
-    }
-    let mut agent = Fixture::new(CONFIG);
-    agent.append("etc/machine-id", "0123456789abcdef0123456789abcdef\n");
-    agent.append(
-        "etc/systemd/journald.conf",
-        "[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\nForwardToWall=no\n",
-    );
-    agent.append("run/log/journal/.keep", "");
+    let Some(mut agent) = fixture() else { return };
     let journald = Journald::start(&agent);
     send(&agent, 3, b"two\nlines \xff");
     send(&agent, 6, b"level=warn token=abc");
@@ -102,4 +125,63 @@ fn resumes_after_a_reboot_and_declares_a_vacuum() {
     send(&agent, 6, b"after vacuum");
     assert_eq!(until(&mut agent, "after vacuum").len(), 5);
     assert_eq!(agent.causes(), ["journal_vacuumed"]);
+}
+
+#[test]
+fn joins_the_lines_of_containers_across_a_restart() {
+    let Some(mut agent) = fixture() else { return };
+    let _journald = Journald::start(&agent);
+    let part = |agent: &Fixture, priority: u8, is_last: bool, message: &[u8]| {
+        let partial = if is_last { "" } else { "\nCONTAINER_PARTIAL_MESSAGE=true" };
+        send_to(
+            agent,
+            "",
+            &format!("CONTAINER_NAME=web\nIMAGE_NAME=shop:2\nPRIORITY={priority}{partial}"),
+            message,
+        );
+    };
+    part(&agent, 3, false, b"{\"level\":\"info\",");
+    part(&agent, 6, false, b"a");
+    part(&agent, 3, false, b"\"name\":\"\xc3");
+    part(&agent, 6, true, b"b");
+    until(&mut agent, "ab");
+    agent.kill();
+    part(&agent, 3, true, b"\xa9\"}");
+    part(&agent, 6, false, b"never ends");
+    part(&agent, 3, true, b"progress");
+    until(&mut agent, "progress");
+    agent.step(Duration::from_secs(30));
+    let stored = agent.stored.iter().filter(|stored| stored.labels.get("service_name") == Some("web"));
+    let stored: Vec<_> =
+        stored.map(|it| (it.labels.get("stream").unwrap(), it.level, it.line.as_str())).collect();
+    let expected = [
+        ("stdout", Level::Info, "ab"),
+        ("stderr", Level::Info, r#"{"level":"info","name":"é"}"#),
+        ("stderr", Level::Unknown, "progress"),
+        ("stdout", Level::Info, "never ends"),
+    ];
+    assert_eq!((stored, agent.causes()), (expected.into(), vec![]));
+}
+
+#[test]
+fn finds_a_new_namespace_and_declares_its_rate_limit() {
+    let Some(mut agent) = fixture() else { return };
+    agent.step(Duration::ZERO);
+    agent.reload(&CONFIG.replace("units = ['*']", "exclude_units = ['other', 'systemd-journald*']"));
+    let _journalds = [Journald::start(&agent), Journald::start_in(&agent, "shop")];
+    for unit in ["other", "app"] {
+        let notice = format!("Suppressed 41 messages from {unit}.service");
+        send_to(&agent, "shop", "SYSLOG_IDENTIFIER=systemd-journald", notice.as_bytes());
+    }
+    for line in ["first", "second"] {
+        send_to(&agent, "shop", "SYSLOG_IDENTIFIER=app", line.as_bytes());
+        until(&mut agent, line);
+        agent.kill();
+    }
+    let own: Vec<_> =
+        agent.stored.iter().filter(|stored| stored.metadata.starts_with("syslog_identifier=app")).collect();
+    assert!(own.len() == 2 && own[0].metadata.contains("journal_namespace=shop"), "{own:?}");
+    let gaps: Vec<_> =
+        agent.gaps.iter().map(|gap| (gap.cause.as_str(), gap.stream["unit"].as_str(), gap.lines)).collect();
+    assert_eq!(gaps, [("journal_rate_limit", "app.service", Some(41))]);
 }

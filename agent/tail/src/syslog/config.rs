@@ -1,0 +1,65 @@
+//! The `[logs.syslog]` section of the agent's configuration.
+
+use crate::settings::labels;
+use crate::time::TimeParser;
+use quorate_common::model::label::Labels;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+
+/// A listener for syslog messages.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SyslogConfig {
+    /// Whether the agent listens. Syslog has no authentication: every host that reaches the port can send lines.
+    pub enabled: bool,
+    /// Addresses, each for both UDP and TCP. `0.0.0.0:1514` accepts other hosts.
+    pub listen: Vec<SocketAddr>,
+    /// The `job` label.
+    pub name: String,
+    /// The zone of times that have no offset. If empty, the host's.
+    pub time_zone: String,
+    /// Whether a line has the time in its message. If not, it has the time of arrival.
+    pub use_sender_time: bool,
+    /// More stream labels.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl Default for SyslogConfig {
+    fn default() -> SyslogConfig {
+        SyslogConfig {
+            enabled: false,
+            listen: vec![(Ipv4Addr::LOCALHOST, 1514).into()],
+            name: "syslog".to_owned(),
+            time_zone: String::new(),
+            use_sender_time: true,
+            labels: BTreeMap::new(),
+        }
+    }
+}
+
+pub(crate) struct SyslogSettings {
+    pub name: String,
+    pub listen: Vec<SocketAddr>,
+    pub time: TimeParser,
+    pub uses_sender_time: bool,
+    pub labels: Labels,
+}
+
+impl SyslogSettings {
+    pub(crate) fn new(config: &SyslogConfig) -> Result<SyslogSettings, String> {
+        if config.listen.is_empty() || config.listen.iter().any(|address| address.port() == 0) {
+            return Err(
+                "`listen` needs an address with a port other than 0, such as \"0.0.0.0:1514\"".to_owned()
+            );
+        }
+        Ok(SyslogSettings {
+            name: config.name.clone(),
+            listen: config.listen.clone(),
+            time: TimeParser::new("auto", &config.time_zone)?,
+            uses_sender_time: config.use_sender_time,
+            labels: labels(&config.name, &config.labels)?,
+        })
+    }
+}

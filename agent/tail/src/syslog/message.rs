@@ -1,0 +1,121 @@
+//! Parses the header of a syslog message, by RFC 5424 or RFC 3164. What is not understood stays in the text.
+
+use crate::time::{TimeContext, TimeParser, rfc3339};
+use quorate_logs::{Level, Metadata, level_with_severity, split_priority};
+
+const FACILITIES: [&str; 24] = [
+    "kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv", "ftp",
+    "ntp", "security", "console", "clock", "local0", "local1", "local2", "local3", "local4", "local5",
+    "local6", "local7",
+];
+
+#[derive(Debug, Default)]
+pub(super) struct Message<'a> {
+    pub at_ns: Option<i64>,
+    pub level: Level,
+    pub host: &'a str,
+    pub program: &'a str,
+    pub text: &'a str,
+    pub metadata: String,
+}
+
+impl<'a> Message<'a> {
+    pub(super) fn parse(text: &'a str, time: &TimeParser, context: TimeContext) -> Message<'a> {
+        let text = text.trim_end_matches(['\r', '\n', '\0']);
+        let Some((priority, rest)) = split_priority(text) else {
+            return Message { text, ..Message::default() };
+        };
+        let mut message = Message::rfc5424(rest).unwrap_or_else(|| Message::rfc3164(rest, time, context));
+        message.level = level_with_severity(priority % 8, message.text);
+        Metadata::append(&mut message.metadata, "facility", FACILITIES[usize::from(priority / 8)]);
+        message
+    }
+
+    /// `1 TIME HOST PROGRAM PID ID [STRUCTURED DATA] TEXT`, where `-` is no value.
+    fn rfc5424(text: &'a str) -> Option<Message<'a>> {
+        let mut parts = text.strip_prefix("1 ")?.splitn(6, ' ');
+        let mut field = || parts.next().map(|field| if field == "-" { "" } else { field });
+        let (time, host, program, pid, id) = (field()?, field()?, field()?, field()?, field()?);
+        let at_ns = if time.is_empty() { None } else { Some(rfc3339(time)?) };
+        let mut metadata = String::new();
+        Metadata::append(&mut metadata, "pid", pid);
+        Metadata::append(&mut metadata, "msgid", id);
+        let rest = parts.next().unwrap_or_default();
+        let mut text = rest.strip_prefix("- ").unwrap_or(if rest == "-" { "" } else { rest });
+        if rest.starts_with('[') {
+            while let Some((pairs, after)) = element(text) {
+                metadata.push_str(&pairs);
+                text = after;
+            }
+            // A message that consists of its structured data would show as an empty line.
+            text = if text.trim_ascii().is_empty() { rest } else { text.strip_prefix(' ').unwrap_or(text) };
+        }
+        // rsyslog keeps the space after the colon of a local message.
+        let text = text.strip_prefix(' ').unwrap_or(text).trim_start_matches('\u{feff}');
+        Some(Message { at_ns, level: Level::Unknown, host, program, text, metadata })
+    }
+
+    /// `TIME HOST PROGRAM[PID]: TEXT`. Senders leave out any of the parts.
+    fn rfc3164(text: &'a str, time: &TimeParser, context: TimeContext) -> Message<'a> {
+        let timed = time.split(text.trim_ascii_start(), context);
+        let timed =
+            timed.and_then(|(at_ns, rest)| Some((at_ns, rest.trim_start_matches(':').strip_prefix(' ')?)));
+        let mut message = Message { text, ..Message::default() };
+        if let Some((at_ns, rest)) = timed {
+            (message.at_ns, message.text) = (at_ns, rest);
+            let is_host = |word: &str| {
+                !word.ends_with(':')
+                    && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte))
+            };
+            if let Some((host, rest)) = rest.split_once(' ').filter(|(host, _)| is_host(host)) {
+                (message.host, message.text) = (host, rest);
+            }
+        }
+        // Without a time, `ERROR: x` is a message and only `app[7]: x` has a tag.
+        if let Some((program, pid, text)) =
+            tag(message.text).filter(|(_, pid, _)| timed.is_some() || !pid.is_empty())
+        {
+            (message.program, message.text) = (program, text);
+            Metadata::append(&mut message.metadata, "pid", pid);
+        }
+        message
+    }
+}
+
+/// The program, process ID and text in `postfix/smtpd[7]: text`.
+fn tag(text: &str) -> Option<(&str, &str, &str)> {
+    let is_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._/@".contains(byte);
+    let (program, rest) = text.split_at(text.bytes().take(64).take_while(is_name).count());
+    let (pid, rest) = rest.strip_prefix('[').and_then(|rest| rest.split_once(']')).unwrap_or(("", rest));
+    let text = rest.strip_prefix(':')?;
+    let text = text.strip_prefix(' ').or((!pid.is_empty() || text.is_empty()).then_some(text))?;
+    let is_valid = program.bytes().any(|byte| byte.is_ascii_alphabetic())
+        && pid.bytes().all(|byte| byte.is_ascii_digit());
+    is_valid.then_some((program, pid, text))
+}
+
+/// The parameters of `[id name="value"]` as metadata named `id_name`, and the text after it.
+fn element(text: &str) -> Option<(String, &str)> {
+    let text = text.strip_prefix('[')?;
+    let (id, mut rest) = text.split_at(text.find([' ', ']'])?);
+    // The enterprise number only makes the name harder to type.
+    let id = id.split('@').next().filter(|id| id.len() <= 32)?;
+    let mut pairs = String::new();
+    while let Some((name, quoted)) = rest.strip_prefix(' ').and_then(|rest| rest.split_once("=\"")) {
+        let (mut value, mut characters) = (String::new(), quoted.chars());
+        loop {
+            match characters.next()? {
+                '"' => break,
+                '\\' if characters.as_str().starts_with(['"', '\\', ']']) => value.extend(characters.next()),
+                other => value.push(other),
+            }
+        }
+        if name.contains([' ', ']']) {
+            return None;
+        }
+        Metadata::append(&mut pairs, &format!("{id}_{name}"), &value);
+        rest = characters.as_str();
+    }
+    // `[main]` is more likely the start of the text.
+    Some((pairs, rest.strip_prefix(']')?)).filter(|(pairs, _)| !pairs.is_empty())
+}
