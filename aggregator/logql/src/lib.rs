@@ -1,4 +1,5 @@
-//! LogQL with Loki 3 semantics. The engine reads logs only through [`quorate_logs::LogSource`] and reads no clock.
+//! LogQL with Loki 3 semantics. The engine reads logs only through [`quorate_logs::LogSource`]. Only the
+//! template function `now` reads the clock.
 //!
 //! ```text
 //!                    ┌─► LogQuery ──── scan ─► pipeline ─► bounded heap ─► Lines

@@ -1,6 +1,7 @@
 //! Metric queries. Range aggregations are computed here, and everything around them by the PromQL evaluator.
 
 mod aggregation;
+mod counter;
 mod fold;
 mod quantile;
 mod windows;
@@ -42,6 +43,12 @@ impl MetricQuery {
         // Annotations refer to positions in the PromQL text, which the user has not seen.
         let answer = Answer { notes: Notes::default(), ..answer };
         Ok((answer, source.stats.into_inner()))
+    }
+
+    /// Treats a label with an empty value as absent, as the labels of an alert must.
+    pub fn without_empty_labels(mut self) -> MetricQuery {
+        self.aggregations.iter_mut().for_each(|aggregation| aggregation.keeps_empty_labels = false);
+        self
     }
 
     /// The query in PromQL, with a placeholder selector for each range aggregation.

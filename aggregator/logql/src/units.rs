@@ -16,12 +16,27 @@ impl Unit {
     /// The error becomes `__error_details__`.
     pub(crate) fn parse(self, text: &str) -> Result<f64, String> {
         let (value, expected) = match self {
-            Unit::Number => (text.parse().ok(), "a number"),
+            Unit::Number => (number(text), "a number"),
             Unit::Duration => (duration_ns(text, go_unit_ns).map(seconds), "a duration such as 250ms"),
             Unit::Bytes => (bytes(text), "a size such as 10KB"),
         };
         value.ok_or_else(|| format!("{:?} is not {expected}", excerpt(text)))
     }
+}
+
+/// Parses a number as Go does, which also accepts hexadecimal ones such as `0x1.8p3`.
+pub(crate) fn number(text: &str) -> Option<f64> {
+    text.parse().ok().or_else(|| {
+        let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+        let digits = unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X"))?;
+        let (mantissa, exponent) = digits.split_once(['p', 'P'])?;
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let mut digits = whole.chars().chain(fraction.chars()).map(|digit| digit.to_digit(16).map(f64::from));
+        let first = digits.next()??;
+        let value = digits.try_fold(first, |value, digit| Some(value * 16.0 + digit?))?;
+        let value = value * (f64::from(exponent.parse::<i32>().ok()?) - 4.0 * fraction.len() as f64).exp2();
+        value.is_finite().then_some(if text.starts_with('-') { -value } else { value })
+    })
 }
 
 /// The start of a text, for a message.
@@ -118,6 +133,16 @@ mod tests {
             assert_eq!(parse_duration_ns(text), None, "{text}");
         }
         assert!(Unit::Duration.parse("1d").is_err(), "label values are Go durations");
+    }
+
+    #[test]
+    fn parses_hexadecimal_numbers() {
+        for (text, value) in [("0x1p3", 8.0), ("-0X1.8P-1", -0.75), ("0x.fp+4", 15.0)] {
+            assert_eq!(number(text), Some(value), "{text}");
+        }
+        for text in ["0x10", "0xp1", "0x1p", "0xgp1", "0x1p9999"] {
+            assert_eq!(number(text), None, "{text}");
+        }
     }
 
     #[test]

@@ -207,7 +207,7 @@ fn group(matrix: &Matrix, modifier: Option<&LabelModifier>) -> Vec<Group> {
         if place == groups.len() {
             places.insert(own.clone(), place);
             groups.push(Group {
-                labels: LabelSet::new(own.iter().copied()),
+                labels: LabelSet::of_sorted(own.iter().copied()),
                 drops_name: false,
                 members: Vec::new(),
             });

@@ -49,6 +49,7 @@ impl Evaluator<'_, '_> {
         let Some(operator) = Operator::of(binary.op.id(), binary.return_bool()) else {
             return Err(Error::Unsupported(format!("operator {}", binary.op)));
         };
+        let operator = if self.query.has_logql_division { operator.in_logql() } else { operator };
         match (left, right) {
             (Value::Scalar(left), Value::Scalar(right)) => {
                 let pairs = left.iter().zip(&right);

@@ -16,8 +16,8 @@ pub const NAME: &str = "__name__";
 /// The continuation bit. Lengths are encoded six bits per byte, lowest first, so that the string stays valid UTF-8.
 const MORE: u8 = 0x40;
 
-/// Labels sorted by name, without duplicates or empty values. Cloning shares the allocation, because most label sets
-/// pass through a query unchanged.
+/// Labels sorted by name, without duplicates and, outside LogQL, without empty values. Cloning shares the allocation,
+/// because most label sets pass through a query unchanged.
 #[derive(Clone, Default, PartialEq, Eq, Hash, serde::Deserialize)]
 #[serde(from = "Vec<(String, String)>")]
 pub struct LabelSet(Arc<str>);
@@ -83,7 +83,9 @@ impl LabelSet {
         self.0.len()
     }
 
-    fn of_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> LabelSet {
+    /// Builds a set from pairs that are sorted by name and have no duplicates. It keeps empty values, which in LogQL
+    /// distinguish series.
+    pub fn of_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> LabelSet {
         let mut packed = String::with_capacity(256);
         for (name, value) in pairs {
             put(&mut packed, name);

@@ -23,6 +23,7 @@ pub struct Query {
     /// Each selector's selection, by node address, so that regexes are compiled once and keep their caches.
     asked: Vec<(usize, Selection)>,
     pattern_bytes: usize,
+    pub(crate) has_logql_division: bool,
 }
 
 impl Query {
@@ -50,7 +51,12 @@ impl Query {
         let spans = span::locate(text, &expr);
         let asked = selectors(&expr).into_iter().map(|(one, _)| (place_of(one), Selection::of(one)));
         let asked = asked.collect();
-        Ok(Query { expr, spans, asked, pattern_bytes: budget.bytes() })
+        Ok(Query { expr, spans, asked, pattern_bytes: budget.bytes(), has_logql_division: false })
+    }
+
+    /// Makes every division by zero `NaN`, as in LogQL.
+    pub fn with_logql_division(self) -> Query {
+        Query { has_logql_division: true, ..self }
     }
 
     /// The syntax tree.

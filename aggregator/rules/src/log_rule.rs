@@ -67,7 +67,9 @@ impl LogExpr {
     /// The text is not LogQL, or it is a log query.
     pub fn parse(text: &str) -> Result<LogExpr, String> {
         match quorate_logql::Query::parse(text).map_err(|error| error.to_string())? {
-            quorate_logql::Query::Metric(query) => Ok(LogExpr { text: text.into(), query }),
+            quorate_logql::Query::Metric(query) => {
+                Ok(LogExpr { text: text.into(), query: query.without_empty_labels() })
+            }
             lines @ quorate_logql::Query::Logs(_) => Err(format!(
                 "a log query returns lines, but a rule needs numbers: count them, as in \
                  `sum by (node) (count_over_time({lines} [5m])) > 0`"

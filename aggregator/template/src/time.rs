@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use jiff::fmt::strtime::{self, BrokenDownTime};
-use jiff::tz::Offset;
+use jiff::tz::TimeZone;
 
 /// Each element of a layout and its `strftime` form. An element precedes those that are its prefixes.
 const ELEMENTS: &[(&str, &str)] = &[
@@ -52,9 +52,20 @@ pub fn format(layout: &str, at_ns: i64) -> Result<String, String> {
 
 /// Reads a time in a layout, as nanoseconds since the Unix epoch.
 pub fn parse(layout: &str, text: &str) -> Result<i64, String> {
+    parse_in_zone(layout, "UTC", text)
+}
+
+/// Like [`parse`], with the name of the zone of a time that has no offset. `Local` is UTC.
+pub fn parse_in_zone(layout: &str, zone: &str, text: &str) -> Result<i64, String> {
+    let zone = match zone {
+        "" | "UTC" | "Local" => TimeZone::UTC,
+        name => TimeZone::get(name)
+            .map_err(|_| format!("unknown time zone {name:?}; use a name such as Europe/Berlin"))?,
+    };
     let parsed = BrokenDownTime::parse(translate(layout, Some(text), 0), text).ok();
-    let at = parsed
-        .and_then(|time| time.offset().unwrap_or(Offset::UTC).to_timestamp(time.to_datetime().ok()?).ok());
+    let at = parsed.and_then(|time| {
+        time.offset().map_or(zone, TimeZone::fixed).to_timestamp(time.to_datetime().ok()?).ok()
+    });
     let at_ns = at.and_then(|at| i64::try_from(at.as_nanosecond()).ok());
     at_ns.ok_or_else(|| format!("{text:?} does not have the layout {layout:?}"))
 }

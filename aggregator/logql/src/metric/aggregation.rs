@@ -57,6 +57,8 @@ pub(crate) struct RangeAggregation {
     pub range_ns: i64,
     pub offset_ns: i64,
     pub grouping: Option<Grouping>,
+    /// Whether a label with an empty value differs from a missing one, as in Loki.
+    pub keeps_empty_labels: bool,
 }
 
 /// A series' labels and its value at each step.
@@ -164,13 +166,15 @@ impl RangeAggregation {
     fn write_key(&self, labels: &EntryLabels<'_>, key: &mut String) {
         key.clear();
         let mut add = |name: &str, value: &str| {
-            if !value.is_empty() {
+            if self.keeps_empty_labels || !value.is_empty() {
                 Metadata::append(key, name, value);
             }
         };
         let omitted = match &self.grouping {
             Some(Grouping::By(names)) => {
-                return names.iter().for_each(|name| add(name, labels.get(name).unwrap_or_default()));
+                return names
+                    .iter()
+                    .for_each(|name| labels.get(name).into_iter().for_each(|value| add(name, value)));
             }
             Some(Grouping::Without(names)) => names.as_slice(),
             None => &[],
@@ -194,7 +198,11 @@ impl RangeAggregation {
             }
             operation => {
                 let singles = in_slices.map(|(slice, at, value)| (slice, Partial::of(operation, at, value)));
-                fold::slide(&slices.into_iter().chain(singles).collect::<Vec<_>>(), windows.count)
+                let slices: Vec<_> = slices.into_iter().chain(singles).collect();
+                fold::slide(&slices, windows.count)
+                    .enumerate()
+                    .map(|(window, partial)| Some(partial?.value(windows.bounds(window))))
+                    .collect()
             }
         };
         let convert = |value: Option<f64>| match self.operation {
@@ -241,7 +249,8 @@ impl Table {
             )),
             other => other.into(),
         })?;
-        self.series.push(Series { labels: LabelSet::new(Metadata(&self.key).iter()), ..Series::default() });
+        self.series
+            .push(Series { labels: LabelSet::of_sorted(Metadata(&self.key).iter()), ..Series::default() });
         self.by_key.insert(self.key.clone(), index);
         Ok(index)
     }

@@ -1,7 +1,9 @@
 //! Partial results of range functions, which can be merged, and the sliding window that merges them.
 
 use super::aggregation::Operation;
+use super::counter::Counter;
 use super::windows::Slice;
+use std::ops::Range;
 
 /// An entry's time and order.
 pub(crate) type Position = (i64, u64);
@@ -24,12 +26,7 @@ pub(crate) enum Partial {
         mean: f64,
         squares: f64,
     },
-    /// Must be merged in time order.
-    Counter {
-        first: f64,
-        last: f64,
-        increase: f64,
-    },
+    Counter(Counter),
 }
 
 impl Partial {
@@ -45,7 +42,7 @@ impl Partial {
                 mean: value,
                 squares: if value.is_finite() { 0.0 } else { f64::NAN },
             },
-            Operation::RateCounter => Partial::Counter { first: value, last: value, increase: 0.0 },
+            Operation::RateCounter => Partial::Counter(Counter::of(position.0, value)),
             _ => Partial::Sum(value),
         }
     }
@@ -66,30 +63,26 @@ impl Partial {
                 let squares = squares + added + distance * distance * count * more / total;
                 Variance { count: total, mean: mean + distance * more / total, squares }
             }
-            (Counter { first, last: before, increase }, Counter { first: next, last, increase: added }) => {
-                // A decrease is a reset to zero.
-                let between = if next < before { next } else { next - before };
-                Counter { first, last, increase: increase + between + added }
-            }
+            (Counter(earlier), Counter(later)) => Counter(earlier.merge(later)),
             _ => self,
         }
     }
 
-    pub(crate) fn value(self) -> f64 {
+    pub(crate) fn value(self, window_ns: Range<i128>) -> f64 {
         match self {
             Partial::Sum(value) | Partial::Min(value) | Partial::Max(value) => value,
             Partial::First(_, value) | Partial::Last(_, value) => value,
             Partial::Mean { count, sum } => sum / count,
             Partial::Variance { count, squares, .. } => squares / count,
-            Partial::Counter { increase, .. } => increase,
+            Partial::Counter(counter) => counter.increase_in(window_ns),
         }
     }
 }
 
-/// The value of each window, from slices in time order.
+/// The summary of each window, from slices in time order.
 ///
 /// The window is a queue of two stacks, so each slice is merged a constant number of times and nothing is subtracted.
-pub(crate) fn slide(slices: &[(Slice, Partial)], windows: usize) -> Vec<Option<f64>> {
+pub(crate) fn slide(slices: &[(Slice, Partial)], windows: usize) -> impl Iterator<Item = Option<Partial>> {
     let merge = |earlier: Option<Partial>, later: Option<Partial>| match (earlier, later) {
         (Some(earlier), Some(later)) => Some(earlier.merge(later)),
         _ => earlier.or(later),
@@ -97,7 +90,7 @@ pub(crate) fn slide(slices: &[(Slice, Partial)], windows: usize) -> Vec<Option<f
     // The older slices, oldest on top, each merged with those below it; and the newer slices, merged.
     let (mut older, mut newer): (Vec<Partial>, Option<Partial>) = (Vec::new(), None);
     let (mut start, mut end) = (0, 0);
-    let value_of = |window: usize| {
+    let summary_of = move |window: usize| {
         while let Some((_, partial)) = slices.get(end).filter(|(slice, _)| slice.first <= window) {
             newer = merge(newer, Some(*partial));
             end += 1;
@@ -112,7 +105,7 @@ pub(crate) fn slide(slices: &[(Slice, Partial)], windows: usize) -> Vec<Option<f
             older.pop();
             start += 1;
         }
-        merge(older.last().copied(), newer).map(Partial::value)
+        merge(older.last().copied(), newer)
     };
-    (0..windows).map(value_of).collect()
+    (0..windows).map(summary_of)
 }

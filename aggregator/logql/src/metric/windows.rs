@@ -41,6 +41,12 @@ impl Windows {
         narrow(self.first_end_ns - self.range_ns + 1)..narrow(last_end_ns + 1)
     }
 
+    /// The start and the end of a window.
+    pub(crate) fn bounds(&self, window: usize) -> Range<i128> {
+        let end_ns = self.first_end_ns + window as i128 * self.step_ns;
+        end_ns - self.range_ns..end_ns
+    }
+
     /// The windows that overlap an inclusive range of time; `None` if there are none.
     pub(crate) fn overlapping(&self, min_ns: i64, max_ns: i64) -> Option<Slice> {
         let first = self.ends_before(min_ns.into());

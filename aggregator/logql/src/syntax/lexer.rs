@@ -1,7 +1,7 @@
 //! Splits a query into tokens.
 
 use super::SyntaxError;
-use crate::units::{Unit, bytes, excerpt, parse_duration_ns, seconds};
+use crate::units::{self, Unit, bytes, excerpt, parse_duration_ns, seconds};
 use quorate_promql::unescape;
 
 /// A symbol precedes those that are its prefixes.
@@ -84,12 +84,12 @@ fn token(text: &str) -> Result<(Kind, usize), String> {
 
 fn number(text: &str) -> Result<(Kind, usize), String> {
     let is_part = |(at, c): &(usize, char)| {
-        c.is_alphanumeric() || *c == '.' || (matches!(c, '+' | '-') && text[..*at].ends_with(['e', 'E']))
+        c.is_alphanumeric()
+            || *c == '.'
+            || (matches!(c, '+' | '-') && text[..*at].ends_with(['e', 'E', 'p', 'P']))
     };
     let word = &text[..text.char_indices().find(|next| !is_part(next)).map_or(text.len(), |(at, _)| at)];
-    let plain = word
-        .parse()
-        .ok()
+    let plain = units::number(word)
         .filter(|value: &f64| value.is_finite())
         .map(|value| Kind::Number(Unit::Number, value));
     let kind = plain

@@ -27,7 +27,8 @@ const RANGE_FUNCTIONS: &[(&str, Operation)] = &[
     ("stddev_over_time", Operation::Stddev),
     ("quantile_over_time", Operation::Quantile(0.0)),
 ];
-const AGGREGATORS: &[&str] = &["sum", "avg", "min", "max", "count", "stddev", "stdvar", "topk", "bottomk"];
+const AGGREGATORS: &[&str] =
+    &["sum", "avg", "min", "max", "count", "stddev", "stdvar", "topk", "bottomk", "approx_topk"];
 const FUNCTIONS: &[&str] = &["sort", "sort_desc", "vector", "label_replace"];
 /// Binary operators by rising precedence, which is the same in PromQL.
 const OPERATORS: &[&[&str]] = &[
@@ -73,7 +74,12 @@ impl Parser<'_> {
             SyntaxError { at: 0, message }
         })?;
         let aggregations = std::mem::take(&mut self.aggregations);
-        Ok(MetricQuery { text: self.formatted(), promql_text, promql: Arc::new(promql), aggregations })
+        Ok(MetricQuery {
+            text: self.formatted(),
+            promql_text,
+            promql: Arc::new(promql.with_logql_division()),
+            aggregations,
+        })
     }
 
     /// An expression whose operators have at least this precedence.
@@ -223,7 +229,7 @@ impl Parser<'_> {
         }
         self.expect("(")?;
         let mut parameter = String::new();
-        if matches!(aggregator, "topk" | "bottomk") {
+        if matches!(aggregator, "topk" | "bottomk" | "approx_topk") {
             let error =
                 self.error(format!("the first argument of `{aggregator}` must be a positive integer"));
             let count =
@@ -233,8 +239,14 @@ impl Parser<'_> {
         }
         let inner = self.series(aggregator)?;
         self.expect(")")?;
-        let grouping =
-            if before.is_some() { before } else { self.grouping()? }.unwrap_or(Grouping::By(Vec::new()));
+        let error = self.error("`approx_topk` does not allow grouping; use `topk`");
+        let (aggregator, grouping) =
+            match (aggregator, if before.is_some() { before } else { self.grouping()? }) {
+                ("approx_topk", Some(_)) => return Err(error),
+                // The exact result is the best approximation.
+                ("approx_topk", None) => ("topk", Grouping::By(Vec::new())),
+                (_, grouping) => (aggregator, grouping.unwrap_or(Grouping::By(Vec::new()))),
+            };
         let clause = match &grouping {
             Grouping::By(names) => format!("by {}", name_list(names)),
             Grouping::Without(names) => format!("without {}", name_list(names)),
@@ -269,7 +281,15 @@ impl Parser<'_> {
         if let Some(problem) = problem {
             return Err(SyntaxError { at, message: format!("`{name}` {problem}") });
         }
-        let mut aggregation = RangeAggregation { operation, pipeline, unwrap, range_ns, offset_ns, grouping };
+        let mut aggregation = RangeAggregation {
+            operation,
+            pipeline,
+            unwrap,
+            range_ns,
+            offset_ns,
+            grouping,
+            keeps_empty_labels: true,
+        };
         if operation == Absent {
             aggregation.group(Grouping::By(Vec::new()));
         }

@@ -4,6 +4,7 @@ use crate::units::Unit;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use quorate_common::clock::{Clock, SystemClock};
 use quorate_template::call::{Function, MANY, one, plain, second, text, title};
 use quorate_template::{Budget, STEP_COST, Value, check_length, pattern, time};
 use std::sync::Arc;
@@ -126,10 +127,10 @@ pub(crate) const FUNCTIONS: &[Function] = &[
         time::format(&text(values, 0)?, at_ns).map(Value::text)
     }),
     plain("toDate", (2, 2), |_, values| time::parse(&text(values, 0)?, &text(values, 1)?).map(Value::Time)),
-    plain("toDateInZone", (3, 3), |_, values| match &*text(values, 1)? {
-        "UTC" | "Local" => time::parse(&text(values, 0)?, &text(values, 2)?).map(Value::Time),
-        zone => Err(format!("the time zone {zone:?} is not supported; use UTC")),
+    plain("toDateInZone", (3, 3), |_, values| {
+        time::parse_in_zone(&text(values, 0)?, &text(values, 1)?, &text(values, 2)?).map(Value::Time)
     }),
+    plain("now", (0, 0), |_, _| Ok(Value::Time(SystemClock.now().wall.0))),
     plain("unixToTime", (1, 1), |_, values| time::from_unix(&text(values, 0)?).map(Value::Time)),
     plain("unixEpoch", (1, 1), |_, values| epoch(values, 1_000_000_000)),
     plain("unixEpochMillis", (1, 1), |_, values| epoch(values, 1_000_000)),

@@ -34,7 +34,7 @@ fn range_functions() {
             (r#"sum(count_over_time(({}[1m] offset -57s != "GET")))"#, "{} 2"),
             ("sum_over_time({} | logfmt | keep m, v | unwrap v [5s])", r#"{m="GET"} 7; {m="PUT"} 9"#),
             ("sum(rate({} | logfmt | unwrap v [8s]))", "{} 2"),
-            ("rate_counter({} | logfmt | keep v | unwrap v [8s])", "{} 1"),
+            ("rate_counter({} | logfmt | keep v | unwrap v [8s])", "{} 1.5"),
             ("avg_over_time({} | logfmt | unwrap duration(t) [5s]) by (job)", r#"{job="a"} 0.75"#),
             ("max_over_time({} | logfmt | unwrap bytes(s) [5s]) by ()", "{} 1024"),
             (
@@ -68,10 +68,34 @@ fn vector_operations() {
         ("count(count_over_time({} | logfmt [5s]))", "{} 5"),
         ("1 + 2 * 3 ^ 2 ^ 0.5 % 1 * 0 - -2 ^ 2", "scalar -3"),
         ("2 > 1", "scalar 1"),
+        ("approx_topk(1, $)", r#"{m="GET"} 3"#),
+        ("$ / ($ - 2)", r#"{m="GET"} 3; {m="PUT"} NaN"#),
+        ("-1 / 0", "scalar NaN"),
+        ("vector(0x1p1023) * 2 / 0x1p+1", "{} inf"),
     ] {
         let text = text.replace("$1", "\0").replace('$', by_method).replace('\0', "$1");
         check(&requests(), &[(&text, expected)]);
     }
+}
+
+#[test]
+fn rate_counter_extrapolates_to_a_near_end_of_the_window() {
+    let source = stream(&["v=10", "v=12", "v=14"]);
+    let rate = |window: &str, at| {
+        range(&format!("rate_counter({{}} | logfmt | keep v | unwrap v [{window}])"), &source, at, at, 1)
+    };
+    assert_eq!([rate("4s", 4), rate("10s", 8), rate("1s", 3)], ["{} 2", "{} 0.6", "{} 0"]);
+}
+
+#[test]
+fn an_empty_label_differs_from_a_missing_one_except_in_rules() {
+    let (source, text) =
+        (stream(&["b=", "b=", "a=1"]), "sum by (b) (count_over_time({} | logfmt --keep-empty [5s]))");
+    check(&source, &[(text, r#"{} 1; {b=""} 2"#), (&format!("max by (b) ({text})"), r#"{} 1; {b=""} 2"#)]);
+    let Ok(Query::Metric(query)) = Query::parse(text) else { panic!() };
+    let options = Options::range(Grid::instant(5000));
+    let data = query.without_empty_labels().evaluate(&source, options, &mut budget()).unwrap().0.data;
+    assert!(matches!(&data, Data::Vector(all) if all.len() == 1 && all[0].values == [3.0]), "{data:?}");
 }
 
 #[test]

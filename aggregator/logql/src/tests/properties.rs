@@ -199,10 +199,6 @@ fn reference(function: &str, values: &[f64], range: f64) -> f64 {
     let (rank, last) = (0.9 * (count - 1.0), values.len() - 1);
     match function {
         "rate(" => sum / range,
-        "rate_counter(" => {
-            values.windows(2).map(|two| if two[1] < two[0] { two[1] } else { two[1] - two[0] }).sum::<f64>()
-                / range
-        }
         "sum_over_time(" => sum,
         "avg_over_time(" => sum / count,
         "min_over_time(" => sorted[0],
@@ -212,6 +208,20 @@ fn reference(function: &str, values: &[f64], range: f64) -> f64 {
         "stdvar_over_time(" => variance,
         "stddev_over_time(" => variance.sqrt(),
         _ => sorted[rank as usize] * (1.0 - rank.fract()) + sorted[rank.ceil() as usize] * rank.fract(),
+    }
+}
+
+/// `ages` are the seconds from each value to the end of the window.
+fn counter_rate(ages: &[f64], values: &[f64], range: f64) -> f64 {
+    let [oldest, .., newest] = *ages else { return 0.0 };
+    let increase: f64 =
+        values.windows(2).map(|two| if two[1] < two[0] { two[1] } else { two[1] - two[0] }).sum();
+    let (slope, step) = (increase / (oldest - newest), (oldest - newest) / (ages.len() - 1) as f64);
+    let [before, after] = [range - oldest, newest].map(|gap| if gap < 1.1 * step { gap } else { step / 2.0 });
+    if slope.is_finite() {
+        (values[0].min(slope * before) + increase + slope * after) / range
+    } else {
+        f64::NAN
     }
 }
 
@@ -236,11 +246,17 @@ fn range_functions_match_a_plain_computation() {
             let end_ns = at_ms * 1_000_000 - offset * SECOND;
             let window =
                 lines.iter().filter(|line| line.at_ns > end_ns - range * SECOND && line.at_ns <= end_ns);
-            let values: Vec<f64> = window.map(|line| line.line[2..].parse().unwrap()).collect();
-            let expected = (!values.is_empty()).then(|| reference(function, &values, range as f64));
+            let (ages, values): (Vec<f64>, Vec<f64>) = window
+                .map(|line| ((end_ns - line.at_ns) as f64 / 1e9, line.line[2..].parse::<f64>().unwrap()))
+                .unzip();
+            let expected = (!values.is_empty()).then(|| match function {
+                "rate_counter(" => counter_rate(&ages, &values, range as f64),
+                _ => reference(function, &values, range as f64),
+            });
             let actual = found.first().and_then(|(_, values)| values[step]);
-            let is_close =
-                actual.zip(expected).map_or(actual == expected, |(one, other)| (one - other).abs() < 1e-9);
+            let is_close = actual.zip(expected).map_or(actual == expected, |(one, other)| {
+                (one - other).abs() < 1e-9 || one.is_nan() && other.is_nan()
+            });
             assert!(is_close, "{text} at {at_ms}: {actual:?}, expected {expected:?}");
         }
     }

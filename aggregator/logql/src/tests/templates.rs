@@ -93,6 +93,13 @@ fn times() {
             r#"toDateInZone "2006-01-02T15:04:05.999999999Z" "UTC" "1970-01-01T00:00:01.25Z" | unixEpochNanos"#,
             "1250000000",
         ),
+        (r#"toDateInZone "2006-01-02 15:04" "Asia/Tokyo" "1970-01-01 09:01" | unixEpoch"#, "60"),
+        (r#"toDateInZone "2006-01-02 15:04" "Europe/Berlin" "2026-07-01 12:00" | date "15:04""#, "10:00"),
+        (
+            r#"toDateInZone "2006" "Mars/Olympus" "2026""#,
+            r#"toDateInZone: unknown time zone "Mars/Olympus"; use a name such as Europe/Berlin"#,
+        ),
+        ("now.After __timestamp__ }} {{ lt (now.Sub now).Abs.Hours 1.0", "true true"),
         (r#"unixToTime "1700000000123" | date "02/01/06""#, "14/11/23"),
         (r#"toDate "2006" "x""#, r#"toDate: "x" does not have the layout "2006""#),
     ]);

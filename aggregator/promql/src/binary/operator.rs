@@ -113,6 +113,16 @@ impl Operator {
         Some(Operator::Arithmetic(arithmetic, token))
     }
 
+    /// The operator with LogQL's result for a division by zero.
+    pub(crate) fn in_logql(self) -> Operator {
+        match self {
+            Operator::Arithmetic(_, T_DIV) => {
+                Operator::Arithmetic(|left, right| if right == 0.0 { f64::NAN } else { left / right }, T_DIV)
+            }
+            other => other,
+        }
+    }
+
     /// Whether the result loses the metric name.
     pub(crate) fn drops_name(self) -> bool {
         !matches!(self, Operator::Filter(_))
