@@ -1,6 +1,8 @@
 //! Service checks, scraping, components and the quorum of real services, on real processes.
 
 mod applications;
+mod check_ciphers;
+mod check_icmp;
 mod check_programs;
 mod check_protocols;
 mod dashboards;

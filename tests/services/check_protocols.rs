@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use tonic_health::ServingStatus;
 
 /// `UP`, or the reason and message.
-async fn outcome(url: &str, options: &str) -> String {
+pub async fn outcome(url: &str, options: &str) -> String {
     let text = format!("name = 'x'\nurl = '{url}'\ndegraded_after = '1m'\ndown_after = '1m'\n{options}");
     let report = run_once(&toml::from_str::<Check>(&text).unwrap()).await.unwrap().remove(0);
     if report.reason.is_empty() { "UP".to_owned() } else { format!("{}: {}", report.reason, report.message) }

@@ -1,9 +1,11 @@
-//! The outcome of a job in the body of its heartbeat.
+//! Push checks: the outcome of a job in the body of its heartbeat, and cron schedules.
 
 use super::service_state::{cli, until_status};
 use quorate_proto::v1::ServiceStatus;
 use quorate_tests::cluster::Cluster;
+use quorate_tests::deployment::Deployment;
 use quorate_tests::{http, programs};
+use rustix::process::Signal;
 use serde_json::Value;
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -40,4 +42,43 @@ async fn a_failure_counts_in_a_body_of_any_size_and_form() {
         cluster.ports.http
     );
     assert_eq!(http::ask(&cluster.ports.http, &head, "").await.status, 401);
+}
+
+#[tokio::test]
+async fn a_schedule_from_the_configuration_or_the_api_survives_a_reload_and_a_restart() {
+    let config = |day: u8| {
+        let keys = "time_zone = 'Asia/Tokyo'\nrun_time = '2h'\ngrace = '5m'";
+        format!("[[check]]\nname = 'report'\nurl = 'push:'\nschedule = '30 9 {day} feb *'\n{keys}\n")
+    };
+    let cluster = Cluster::configured(programs!(), &[], Some(&config(29))).await;
+    until_status(&cluster, "report", ServiceStatus::Unknown, "-02-29T02:35:00").await;
+    let added =
+        cli(&cluster, "services add audit push: --schedule @yearly --time-zone America/Lima --run-time 1h")
+            .await;
+    assert!(added.contains("@yearly") && !added.contains("interval"), "{added}");
+    let refused = cluster.run_client(&["services", "add", "bad", "push:", "--schedule", "0 25 * * *"]).await;
+    assert!(refused.stderr.contains("`25` is not a valid hour"), "{}", refused.stderr);
+
+    cluster.configure(&config(28));
+    cluster.aggregator.signal(Signal::HUP);
+    until_status(&cluster, "report", ServiceStatus::Unknown, "-02-28T02:35:00").await;
+    cli(&cluster, "services heartbeat report").await;
+    let cluster = cluster.restart_aggregator().await;
+    until_status(&cluster, "report", ServiceStatus::Up, "").await;
+    until_status(&cluster, "audit", ServiceStatus::Unknown, "-01-01T07:00:00").await;
+}
+
+#[tokio::test]
+async fn long_a_scheduled_job_that_stops_is_down_after_a_failover() {
+    let mut deployment = Deployment::start(programs!(), "").await;
+    let add = ["services", "add", "sync", "push:", "--schedule", "* * * * *", "--set", "grace=2s"];
+    assert_eq!(deployment.cluster.run_client(&add).await.code, Some(0));
+    cli(&deployment.cluster, "services heartbeat sync").await;
+    deployment.cluster.aggregator.kill();
+    deployment.follow_standby().await;
+    // The next start is up to a minute away.
+    tokio::time::sleep(std::time::Duration::from_secs(60)).await;
+    until_status(&deployment.cluster, "sync", ServiceStatus::Down, "no heartbeat since").await;
+    cli(&deployment.cluster, "services heartbeat sync").await;
+    until_status(&deployment.cluster, "sync", ServiceStatus::Up, "").await;
 }

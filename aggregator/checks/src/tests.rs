@@ -343,3 +343,31 @@ fn invalid_api_checks_name_the_fix() {
         assert!(error.contains(expect), "{json}: {error}");
     }
 }
+
+#[test]
+fn an_agent_that_lacks_a_protocol_is_named_as_too_old() {
+    let mut world = World::new(&[check("router", "icmp://10.9.9.9", "locations = 'node=\"n1\"'")]);
+    let (id, settings) = world.central[0].endpoints[0].clone();
+    let message = Check::new("router", "newer://10.9.9.9").validate().unwrap_err().message;
+    let refusal = CheckReport { reason: reason::UNSUPPORTED.to_owned(), message, ..settings };
+    world
+        .sent
+        .entry(1)
+        .or_default()
+        .insert(id, CheckReport { assignment: Some("service/".to_owned()), ..refusal });
+    assert_eq!((world.pass(62), world.open(Kind::NotChecked)), (Status::Unknown, vec!["router".to_owned()]));
+    assert!(world.reason().ends_with("too old for this kind of check: upgrade it"), "{}", world.reason());
+}
+
+#[test]
+fn a_schedule_is_refused_where_it_would_be_ignored() {
+    for (keys, expect) in [
+        ("url = 'tcp://db:1'\nschedule = '@daily'", "`schedule` applies only to these URL schemes: push"),
+        ("url = 'push:'\nschedule = '@daily'\ninterval = '1h'", "set only one of `interval` and `schedule`"),
+        ("url = 'push:'\nrun_time = '1h'", "need `schedule`"),
+        ("url = 'push:'\nschedule = 'daily'", "needs five fields"),
+    ] {
+        let error = parse(&toml::from_str(&format!("name = 'job'\n{keys}")).unwrap()).unwrap_err();
+        assert!(error.contains(expect), "{error}");
+    }
+}

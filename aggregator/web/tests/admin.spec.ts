@@ -118,6 +118,12 @@ test("a heartbeat check comes with a command that works", async ({ cluster, open
   await run("sh", ["-c", `no_proxy='*' ${command}`]);
   await expect(page.getByRole("dialog").getByRole("status")).toContainText("up nightly backup");
   await closeSecret(page, /Bearer (\w+)/.exec(command)?.[1] ?? "");
+  await button(row(page, "nightly backup"), "Edit").click();
+  await submit(page, { "Cron schedule": "30 2 * * mon-fri", "Time zone": "Europe/Berlin", "Run time": "45m" });
+  await button(page, "Done").click();
+  await expect(row(page, "nightly backup")).toContainText("30 2 * * mon-fri");
+  await page.getByRole("link", { name: "nightly backup" }).click();
+  await expect(page.getByText("30 2 * * mon-fri (Europe/Berlin)")).toBeVisible();
   await cluster.http("DELETE", "api/v1/checks/nightly%20backup");
 });
 

@@ -17,6 +17,7 @@ use tokio::net::UdpSocket;
 
 /// One lost packet makes a run slow, not failed.
 const RESEND_AFTER: Duration = Duration::from_secs(1);
+const ADDRESSES_MAX: usize = 4;
 const HEADER_BYTES: usize = 8;
 /// The random payload tells this run's replies from others, which a raw socket also receives.
 pub(crate) type Token = [u8; 24];
@@ -44,23 +45,43 @@ impl IcmpProbe {
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
-        let addresses = run.dialer.resolve(&self.host, 0, &mut run.trace).await?;
-        let addresses = addresses.into_iter().map(|address| SocketAddr::new(address.ip().to_canonical(), 0));
-        let mut addresses =
-            addresses.filter(|it| self.is_ipv4.is_none_or(|v4| v4 == it.is_ipv4())).peekable();
-        while let Some(address) = addresses.next() {
+        set_duration(run, "rtt", Duration::ZERO);
+        let mut sockets = self.sockets(run).await?.into_iter().peekable();
+        run.trace.enter(Phase::Processing);
+        let mut outcome = Err(run.trace.timed_out(RESEND_AFTER));
+        while outcome.is_err()
+            && let Some((address, socket)) = sockets.next()
+        {
+            run.trace.address = Some(address);
             // The last address gets the rest of the check's timeout.
-            let patience = if addresses.peek().is_some() { RESEND_AFTER } else { Duration::MAX };
-            match tokio::time::timeout(patience, ping(address, run)).await {
-                Ok(outcome) if outcome.is_ok() || addresses.peek().is_none() => return outcome,
-                _ => {}
+            let patience = if sockets.peek().is_some() { RESEND_AFTER } else { Duration::MAX };
+            if let Ok(ended) = tokio::time::timeout(patience, ping(&socket, address.is_ipv4())).await {
+                outcome = ended.map_err(|error| failed(address, &error));
             }
         }
+        outcome.map(|round_trip| set_duration(run, "rtt", round_trip))
+    }
+
+    /// A socket for each address that has a route, at least one. The others must not take a share of the timeout.
+    async fn sockets(&self, run: &mut Run<'_>) -> Result<Vec<(SocketAddr, UdpSocket)>, Failure> {
+        let addresses = run.dialer.resolve(&self.host, 0, &mut run.trace).await?;
+        let addresses = addresses.into_iter().map(|address| SocketAddr::new(address.ip().to_canonical(), 0));
+        run.trace.enter(Phase::Connect);
+        let (mut sockets, mut failure) = (Vec::new(), None);
+        for address in
+            addresses.filter(|it| self.is_ipv4.is_none_or(|v4| v4 == it.is_ipv4())).take(ADDRESSES_MAX)
+        {
+            match connect(address).await {
+                Ok(socket) => sockets.push((address, socket)),
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        if !sockets.is_empty() {
+            return Ok(sockets);
+        }
         let version = if self.is_ipv4 == Some(true) { 4 } else { 6 };
-        Err(Failure::new(
-            reason::DNS,
-            format!("`{}` has no IPv{version} address that may be contacted", self.host),
-        ))
+        let message = format!("`{}` has no IPv{version} address that may be contacted", self.host);
+        Err(failure.unwrap_or_else(|| Failure::new(reason::DNS, message)))
     }
 }
 
@@ -79,33 +100,36 @@ pub(crate) fn sequence(packet: &[u8], is_ipv4: bool, token: &Token) -> Option<us
     (is_reply && payload == token).then(|| u16::from_be_bytes([header[6], header[7]]).into())
 }
 
-async fn ping(address: SocketAddr, run: &mut Run<'_>) -> Result<(), Failure> {
-    run.trace.address = Some(address);
-    run.trace.enter(Phase::Connect);
-    set_duration(run, "rtt", Duration::ZERO);
-    let failed = |error: io::Error| Failure::io(&format!("ping {}", address.ip()), &error);
-    let socket = open(address)?;
-    socket.connect(address).await.map_err(failed)?;
-    run.trace.enter(Phase::Processing);
+/// The round-trip time of the first reply.
+async fn ping(socket: &UdpSocket, is_ipv4: bool) -> io::Result<Duration> {
     let (mut token, mut sent, mut packet) = (Token::default(), Vec::new(), [0; 128]);
     SystemRng.fill(&mut token);
     let mut resend = tokio::time::interval(RESEND_AFTER);
     loop {
         tokio::select! {
             _ = resend.tick() => {
-                let request = request(address.is_ipv4(), sent.len() as u16, &token);
+                let request = request(is_ipv4, sent.len() as u16, &token);
                 sent.push(SystemClock.now().boot);
-                socket.send(&request).await.map_err(failed)?;
+                socket.send(&request).await?;
             }
             length = socket.recv(&mut packet) => {
-                let answered = sequence(&packet[..length.map_err(failed)?], address.is_ipv4(), &token);
+                let answered = sequence(&packet[..length?], is_ipv4, &token);
                 if let Some(start) = answered.and_then(|index| sent.get(index)) {
-                    set_duration(run, "rtt", SystemClock.now().boot.since(*start));
-                    return Ok(());
+                    return Ok(SystemClock.now().boot.since(*start));
                 }
             }
         }
     }
+}
+
+async fn connect(address: SocketAddr) -> Result<UdpSocket, Failure> {
+    let socket = open(address)?;
+    socket.connect(address).await.map_err(|error| failed(address, &error))?;
+    Ok(socket)
+}
+
+fn failed(address: SocketAddr, error: &io::Error) -> Failure {
+    Failure::io(&format!("ping {}", address.ip()), error)
 }
 
 fn open(address: SocketAddr) -> Result<UdpSocket, Failure> {

@@ -8,6 +8,11 @@ fn invalid_checks_name_the_problem_and_no_secret() {
     for (url, options, expect) in [
         ("db:5432", "", "`url` must start with a scheme: http, https, tcp"),
         ("tcp://db", "", "`url`: the port is missing"),
+        ("icmp://db:7", "", "ICMP has no port"),
+        ("icmp://db?ip=5", "", "the only parameter is `ip=4` or `ip=6`"),
+        ("imap://u:hunter2@db", "", "does not log in"),
+        ("smtps://db?starttls=false", "", "the only parameter is `starttls=false`"),
+        ("smtp://db?starttls=false", "cert_validity_min = '7d'", "do not apply with `starttls=false`"),
         ("http:///health", "", "`url`: the host is missing"),
         ("postgres://u:hunter/2@db", "", "percent-encode"),
         ("redis://u:12/hunter@db", "", "percent-encode"),

@@ -2,8 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "tests report failure by panicking")]
 
+mod browser;
+mod chain;
 mod definition;
 mod http;
+mod mail;
 mod runner;
 mod tls;
 

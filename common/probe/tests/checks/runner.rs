@@ -9,7 +9,7 @@ use quorate_probe::{AllowList, AssignedCheck, Check, CheckReport, Dialer, HostPa
 use std::sync::Arc;
 use std::time::Duration;
 
-fn start() -> (Runner, RecordView<CheckReport>, LatestSamples) {
+pub(crate) fn start() -> (Runner, RecordView<CheckReport>, LatestSamples) {
     let (samples, reports) = (LatestSamples::default(), Records::default());
     let view = reports.view();
     (
@@ -19,7 +19,7 @@ fn start() -> (Runner, RecordView<CheckReport>, LatestSamples) {
     )
 }
 
-async fn report(view: &mut RecordView<CheckReport>, id: &str, runs: u64) -> CheckReport {
+pub(crate) async fn report(view: &mut RecordView<CheckReport>, id: &str, runs: u64) -> CheckReport {
     loop {
         if let Some(report) = view.get(id).filter(|report| report.runs >= runs) {
             return report.clone();
@@ -75,13 +75,18 @@ async fn a_refused_assignment_has_no_verdict_and_no_series() {
     ];
     let schemes = ["http", "tcp", "dns", "grpc", "postgres", "redis"];
     jobs.extend(schemes.map(|scheme| job(scheme, format!("{scheme}://{other}/a"), "", true)));
+    jobs.push(job("smtp", format!("smtp://{other}"), "", true));
+    jobs.push(job("icmp", format!("icmp://{}", allowed.ip()), "", true));
     let (mut runner, mut view, samples) = start();
     runner.set(jobs);
     assert_eq!(report(&mut view, &AssignedCheck::report_id("allowed", 0), 1).await.state, Some(State::Up));
     let refused =
         [("file", "unsupported", "`*_file` options"), ("newer", "unsupported", "the option `icmp`")];
-    for (id, reason, message) in
-        schemes.map(|id| (id, "not_allowed", "`remote_checks.allow`")).into_iter().chain(refused)
+    for (id, reason, message) in schemes
+        .into_iter()
+        .chain(["smtp", "icmp"])
+        .map(|id| (id, "not_allowed", "`remote_checks.allow`"))
+        .chain(refused)
     {
         let report = report(&mut view, &AssignedCheck::report_id(id, 0), 1).await;
         assert_eq!((report.result, report.state, &*report.reason), (None, None, reason), "{report:?}");

@@ -2,6 +2,7 @@
 
 use crate::{outcome, read_request, run, serve};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
+use rustls::pki_types::CertificateDer;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use std::net::SocketAddr;
@@ -9,19 +10,29 @@ use std::sync::Arc;
 use tokio::io::AsyncWriteExt;
 use tokio_rustls::TlsAcceptor;
 
-type Ca = CertifiedIssuer<'static, KeyPair>;
+pub(crate) type Ca = CertifiedIssuer<'static, KeyPair>;
 
-fn params(year: i32) -> CertificateParams {
+pub(crate) fn params(year: i32) -> CertificateParams {
     let mut params = CertificateParams::new(["127.0.0.1".to_owned(), "shop".to_owned()]).unwrap();
     params.not_after = date_time_ymd(year, 1, 1);
     params
 }
 
-fn ca() -> Ca {
+pub(crate) fn ca() -> Ca {
     let mut params = params(2200);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(rcgen::DnType::CommonName, "CA");
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+}
+
+/// Sends a certificate that expires in `year`, and the others after it.
+pub(crate) fn acceptor(issuer: &Ca, year: i32, others: &[&CertificateDer<'static>]) -> TlsAcceptor {
+    let key = KeyPair::generate().unwrap();
+    let leaf = params(year).signed_by(&key, issuer).unwrap();
+    let chain = [leaf.der()].iter().chain(others).map(|certificate| (*certificate).clone()).collect();
+    let builder = ServerConfig::builder_with_provider(quorate_common::tls::provider());
+    let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+    Arc::new(builder.with_single_cert(chain, key.serialize_der().try_into().unwrap()).unwrap()).into()
 }
 
 /// Serves a certificate that expires in `year`, or else the CA's own. It closes without `close_notify`.

@@ -12,13 +12,27 @@ export interface Definition {
   url?: string;
   urls?: string[];
   interval?: string;
+  schedule?: string;
+  time_zone?: string;
+  run_time?: string;
   locations?: string;
   severity?: string;
   labels?: Labels;
   [key: string]: unknown;
 }
 
-const OWN_FIELDS = ["name", "url", "urls", "interval", "locations", "severity", "labels"];
+const OWN_FIELDS = [
+  "name",
+  "url",
+  "urls",
+  "interval",
+  "schedule",
+  "time_zone",
+  "run_time",
+  "locations",
+  "severity",
+  "labels",
+];
 // The API lists these even if they were never set.
 const DEFAULTS: Record<string, unknown> = { degraded_after: "1s", down_after: "5s" };
 const REDACTED = "<secret>";
@@ -72,6 +86,9 @@ export function parseDefinition(fields: Fields, previous?: Definition): Definiti
     ...(urls.length === 1 ? splitCredentials(urls[0] ?? "", further) : { urls }),
     name: previous?.name ?? fields.text("name"),
     interval: fields.text("interval") || undefined,
+    schedule: fields.text("schedule") || undefined,
+    time_zone: fields.text("time_zone") || undefined,
+    run_time: fields.text("run_time") || undefined,
     locations: fields.text("locations") || undefined,
     severity: fields.text("severity"),
     labels: parseLabels(fields.text("labels"), previous?.labels),

@@ -21,13 +21,15 @@ const PROTOCOLS = [
   ["HTTP", "https://host/health", "By default, passes on a 2xx status."],
   ["TCP", "tcp://host:22", "Passes if the connection succeeds."],
   ["TLS", "tls://host:443", "Passes if the TLS handshake succeeds."],
+  ["Ping", "icmp://host", "Passes if the host answers an ICMP echo request."],
   ["DNS", "dns://server/name?type=A", "Passes if the answer has a record of the type."],
   ["gRPC", "grpc://host:50051/service", "Passes if the health service reports SERVING."],
   ["PostgreSQL", "postgres://user:password@host/database", "Passes if SELECT 1 succeeds. Credentials are optional."],
   ["Redis", "redis://host:6379", "Passes if PING returns PONG."],
+  ["SMTP", "smtp://host:25", "Passes if the server greets and TLS succeeds. imap:// and pop3:// work the same way."],
   ["Process", "process:nginx", "Passes if the process runs. Set Locations to its nodes."],
   ["systemd", "systemd:nginx.service", "Passes if the unit is active. Set Locations to its nodes."],
-  ["Heartbeat", "push:", "For cron jobs: passes while the job reports once per interval. You get its command next."],
+  ["Heartbeat", "push:", "For cron jobs: passes while the job reports on time. You get its command next."],
 ] as const;
 
 const SEVERITIES = { critical: "Critical", high: "High", warning: "Warning", info: "Info" };
@@ -78,9 +80,11 @@ async function save(fields: Fields, previous?: Definition): Promise<JSX.Element>
 
 function CheckFields({ check }: { check?: Definition }): JSX.Element {
   const [urls, setUrls] = useState(check ? urlsOf(check).join("\n") : "");
+  const [schedule, setSchedule] = useState(check?.schedule ?? "");
   const input = useRef<HTMLTextAreaElement>(null);
   const passes = PROTOCOLS.find(([, example]) => urls.startsWith(example.split(/s?:/)[0] ?? ""))?.[2];
   const isPush = isHeartbeat({ name: "", url: urls.trim() });
+  const isScheduled = isPush && schedule.trim() !== "";
   const pick = (example: string): void => {
     setUrls(example);
     input.current?.focus();
@@ -114,14 +118,38 @@ function CheckFields({ check }: { check?: Definition }): JSX.Element {
       )}
       {check && <Secrets check={check} />}
       <div class="grid admin-fields">
-        <TextField
-          label="Interval"
-          name="interval"
-          value={check?.interval}
-          placeholder={isPush ? "24h" : "30s"}
-          required={isPush}
-          hint={isPush ? "How often the job runs." : undefined}
-        />
+        {isPush && (
+          <Field label="Cron schedule" hint="Optional: when the job starts, as in a crontab.">
+            <input
+              {...VERBATIM}
+              name="schedule"
+              placeholder="30 2 * * mon-fri"
+              value={schedule}
+              onInput={(event) => setSchedule(event.currentTarget.value)}
+            />
+          </Field>
+        )}
+        {isScheduled ? (
+          <>
+            <TextField label="Time zone" name="time_zone" value={check?.time_zone} placeholder="UTC" />
+            <TextField
+              label="Run time"
+              name="run_time"
+              value={check?.run_time}
+              placeholder="0s"
+              hint="How long the job may run."
+            />
+          </>
+        ) : (
+          <TextField
+            label="Interval"
+            name="interval"
+            value={check?.interval}
+            placeholder={isPush ? "24h" : "30s"}
+            required={isPush}
+            hint={isPush ? "How often the job runs." : undefined}
+          />
+        )}
         <SelectField label="Alert severity" name="severity" value={check?.severity} options={SEVERITIES} />
       </div>
       {!isPush && (

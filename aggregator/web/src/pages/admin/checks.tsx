@@ -40,7 +40,7 @@ const COLUMNS: Column<Row>[] = [
   },
   { title: "Status", sortBy: ({ status }) => rankOf(status), cell: ({ status }) => <Status value={status} /> },
   { title: "Reason", class: "wide-only", cell: ({ service }) => <TextCell>{service?.reason}</TextCell> },
-  { title: "Interval", class: "wide-only", cell: ({ check }) => check?.interval ?? "–" },
+  { title: "Interval", class: "wide-only", cell: ({ check }) => check?.schedule ?? check?.interval ?? "–" },
   {
     title: "Runs on",
     class: "wide-only",

@@ -98,6 +98,8 @@ function Definition({ service }: { service: ServiceDetail }): JSX.Element {
         items={[
           ["Defined", ORIGINS[origin] ?? origin],
           [isPush(service) ? "Heartbeat" : "Runs", setting("interval") && `Every ${setting("interval")}`],
+          ["Schedule", setting("schedule") && `${setting("schedule")} (${setting("time_zone") || "UTC"})`],
+          ["Run time", setting("run_time")],
           ["Locations", setting("locations") && <code>{setting("locations")}</code>],
           ["Alerts after", setting("for")],
           ["Node", labels.node && <a href={href(["nodes", labels.node])}>{labels.node}</a>],

@@ -1,0 +1,41 @@
+"""Both programs send pings from inside their units, once the kernel permits ping sockets."""
+
+import json
+
+from containers import ADDRESSES, wait_for
+
+CHECK = """
+[[check]]
+name = "{name}"
+urls = ["icmp://{target}", "icmp://[fd00::3]"]
+interval = "1s"
+degraded_after = "5s"
+"""
+
+
+def services(aggregator):
+    return json.loads(aggregator.output("quorate services -o json"))["services"]
+
+
+def test_pings_need_only_the_sysctl(network, aggregator):
+    node, target = network.host("db-3").boot(), network.host("web-1").boot()
+    for number, host in enumerate((aggregator, node, target), 1):
+        host.run(f"ip address add fd00::{number}/64 dev eth0 nodad")
+    token = json.loads(aggregator.output("quorate token create --join -o json 2> /dev/null"))["token"]
+    node.run(f"apt-get install -y ./quorate-agent_*.deb && quorate-agent enroll --token {token}")
+    programs = ((aggregator, "aggregator"), (node, "agent"))
+    for host, name in programs:
+        host.run("sysctl -w net.ipv4.ping_group_range='1 0'")
+        with host.path(f"/etc/quorate/{name}.toml").open("a") as config:
+            config.write(CHECK.format(name=name, target=ADDRESSES["web-1"]))
+        host.run(f"systemctl reload quorate-{name}")
+
+    def reasons():
+        found = {it["name"]: it["reason"] for it in services(aggregator) if "ping_group_range" in it["reason"]}
+        return len(found) == 2 and found
+
+    refused = wait_for("the refusals", reasons)
+    for host, name in programs:
+        # The fix is the last command that the reason quotes.
+        host.run(refused[name].split("`")[-2])
+    wait_for("both to be up", lambda: [it["status"].upper() for it in services(aggregator)] == ["UP", "UP"])
