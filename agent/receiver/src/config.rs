@@ -42,7 +42,10 @@ impl Default for Config {
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
-pub struct AddedConfig {}
+pub struct AddedConfig {
+    /// OTLP resource attributes that become labels of every series, such as `container.name`. Others become labels only where series would collide.
+    pub promote_resource_attributes: Vec<String>,
+}
 
 /// Why the section is invalid.
 #[derive(Debug, thiserror::Error)]

@@ -3,13 +3,18 @@
 
 pub(crate) mod message;
 mod name;
+mod origin;
 mod point;
+mod streams;
 mod wire;
 
+pub(crate) use streams::Streams;
+
 use crate::store::{MemorySink, Mode, SeriesStore};
-use message::{Aggregation, Metric, PartialSuccess};
+use message::{Aggregation, KeyValue, Metric, PartialSuccess, Scope, ScopeHeader};
 use message::{DATA_POINTS, EXPONENTIAL_HISTOGRAM, GAUGE, HISTOGRAM, METRICS, SUM, SUMMARY};
 use name::{Suffix, metric_name};
+use origin::{AttributeSet, Pairs};
 use point::{Family, Point, PointError, Target};
 use quorate_common::model::time::BootTime;
 use std::sync::Arc;
@@ -38,7 +43,8 @@ pub enum Encoding {
 pub fn translate_alone(body: &[u8], encoding: Encoding) -> Result<(Vec<String>, String), String> {
     let sink = Arc::new(MemorySink::default());
     let mut store = SeriesStore::new(sink.clone(), 10_000);
-    let partial = Export::new(&mut store, "host", BootTime(0)).run(body, encoding);
+    let partial =
+        Export::new(&mut store, &mut Streams::default(), "host", &[], BootTime(0)).run(body, encoding);
     let message = partial.map_err(|error| error.to_string())?.map(|partial| partial.error_message);
     store.flush();
     Ok((sink.take(), message.unwrap_or_default()))
@@ -47,7 +53,10 @@ pub fn translate_alone(body: &[u8], encoding: Encoding) -> Result<(Vec<String>, 
 /// The translation of one request.
 pub(crate) struct Export<'a> {
     store: &'a mut SeriesStore,
+    streams: &'a mut Streams,
     hostname: &'a str,
+    /// The resource attributes that become labels.
+    promoted: &'a [String],
     now: BootTime,
     accepted: u64,
     rejected: i64,
@@ -55,9 +64,23 @@ pub(crate) struct Export<'a> {
     causes: Vec<(String, String)>,
 }
 
+/// What the metrics of one scope share.
+struct Sender<'a> {
+    target: &'a Target,
+    resource: &'a AttributeSet,
+    scope: AttributeSet,
+}
+
 impl<'a> Export<'a> {
-    pub(crate) fn new(store: &'a mut SeriesStore, hostname: &'a str, now: BootTime) -> Export<'a> {
-        Export { store, hostname, now, accepted: 0, rejected: 0, causes: Vec::new() }
+    pub(crate) fn new(
+        store: &'a mut SeriesStore,
+        streams: &'a mut Streams,
+        hostname: &'a str,
+        promoted: &'a [String],
+        now: BootTime,
+    ) -> Export<'a> {
+        streams.begin_request();
+        Export { store, streams, hostname, promoted, now, accepted: 0, rejected: 0, causes: Vec::new() }
     }
 
     /// Adds the request's samples to the store, and returns what was rejected.
@@ -90,29 +113,42 @@ impl<'a> Export<'a> {
         let mut resource = None;
         all.each(&[message::RESOURCE], &mut |_, found| resource = Some(found))?;
         let resource = resource.map(Encoded::leaf).transpose().map_err(PointError::from);
-        let target = resource.and_then(|resource| Target::new(resource.unwrap_or_default(), self.hostname));
+        let target = resource.and_then(|resource| {
+            let target = Target::new(resource.unwrap_or_default(), self.hostname, self.promoted)?;
+            Ok((self.streams.intern(target.origin(), self.now)?, target))
+        });
         let accepted = self.accepted;
         all.each(&[message::SCOPE_METRICS], &mut |_, scope| {
-            let walked = scope.each(&[METRICS], &mut |_, metric| match &target {
-                Ok(target) => self.metric(metric, target),
-                Err(error) => self.reject("resource", count_points(metric), error),
-            });
+            let walked = match &target {
+                Ok((resource, target)) => self.scope(scope, target, resource),
+                Err(error) => scope
+                    .each(&[METRICS], &mut |_, metric| self.reject("resource", count_points(metric), error)),
+            };
             if let Err(error) = walked {
                 self.reject("scope", 1, &error.into());
             }
         })?;
-        if let Some(target) = target.ok().filter(|_| self.accepted > accepted)
-            && let Err(error) = target.into_info().and_then(|info| info.map_or(Ok(()), |it| self.add(it)))
+        if let Some((_, target)) = target.ok().filter(|_| self.accepted > accepted)
+            && let Err(error) = self.add_info(target)
         {
             self.reject("target_info", 0, &error);
         }
         Ok(())
     }
 
-    fn metric(&mut self, metric: Encoded<'_>, target: &Target) {
+    fn scope(&mut self, all: Encoded<'_>, target: &Target, resource: &AttributeSet) -> Result<(), WireError> {
+        let scope = self.streams.intern(scope_origin(all), self.now);
+        let sender = scope.map(|scope| Sender { target, resource, scope });
+        all.each(&[METRICS], &mut |_, metric| match &sender {
+            Ok(sender) => self.metric(metric, sender),
+            Err(error) => self.reject("scope", count_points(metric), error),
+        })
+    }
+
+    fn metric(&mut self, metric: Encoded<'_>, sender: &Sender<'_>) {
         match metric.header::<Metric>() {
             Ok(header) => {
-                if let Err(error) = self.points(metric, &header, target) {
+                if let Err(error) = self.points(metric, &header, sender) {
                     self.reject(&header.name, count_points(metric), &error);
                 }
             }
@@ -120,7 +156,12 @@ impl<'a> Export<'a> {
         }
     }
 
-    fn points(&mut self, metric: Encoded<'_>, header: &Metric, target: &Target) -> Result<(), PointError> {
+    fn points(
+        &mut self,
+        metric: Encoded<'_>,
+        header: &Metric,
+        sender: &Sender<'_>,
+    ) -> Result<(), PointError> {
         let mut data = None;
         metric.each(&TYPES, &mut |number, found| data = Some((number, found)))?;
         let (number, data) = data.ok_or(PointError::Type)?;
@@ -129,23 +170,37 @@ impl<'a> Export<'a> {
         let name = (header.name.len() + unit.len() <= NAME_BYTES_MAX)
             .then(|| metric_name(&header.name, unit, suffix));
         let name = name.filter(|name| !name.is_empty()).ok_or(PointError::Name)?.into();
-        let family = Family { target, name, mode };
+        let family = Family { target: sender.target, name, mode };
+        let metric = self.streams.intern(metric_origin(header, number, mode), self.now)?;
         let translate = |point: Encoded<'_>| match number {
             _ if number == HISTOGRAM.0 => family.histogram(point.leaf()?),
+            _ if number == EXPONENTIAL_HISTOGRAM.0 => family.exponential(point.leaf()?),
             _ if number == SUMMARY.0 => family.summary(point.leaf()?),
             _ => family.number(point.leaf()?),
         };
         Ok(data.each(&[DATA_POINTS], &mut |_, point| {
-            if let Err(error) = translate(point).and_then(|point| self.add(point)) {
+            if let Err(error) = translate(point).and_then(|point| self.add(point, sender, &metric)) {
                 self.reject(&header.name, 1, &error);
             }
         })?)
     }
 
-    fn add(&mut self, Point { samples, mode, span }: Point) -> Result<(), PointError> {
-        self.store.add(samples, (mode, span), self.now)?;
+    fn add(
+        &mut self,
+        mut point: Point,
+        sender: &Sender<'_>,
+        metric: &AttributeSet,
+    ) -> Result<(), PointError> {
+        let keys = vec![("otel_attributes".to_owned(), std::mem::take(&mut point.keys))];
+        let keys = self.streams.intern(keys, self.now)?;
+        let origin = [sender.resource.clone(), sender.scope.clone(), metric.clone(), keys];
+        self.streams.add(self.store, point, origin, self.now)?;
         self.accepted += 1;
         Ok(())
+    }
+
+    fn add_info(&mut self, target: Target) -> Result<(), PointError> {
+        Ok(self.store.add(target.into_info()?.into_iter().collect(), Default::default(), self.now)?)
     }
 
     fn reject(&mut self, name: &str, points: i64, error: &PointError) {
@@ -159,12 +214,35 @@ impl<'a> Export<'a> {
     }
 }
 
+/// The identity of a scope, with Prometheus' label names. A scope that cannot be decoded has none.
+fn scope_origin(all: Encoded<'_>) -> Pairs {
+    let mut scope = Scope::default();
+    all.each(&[message::SCOPE], &mut |_, found| scope = found.leaf().unwrap_or_default()).ok();
+    let schema_url = all.header::<ScopeHeader>().unwrap_or_default().schema_url;
+    let own = [("name", scope.name), ("version", scope.version), ("schema_url", schema_url)];
+    let own = own.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
+    let pairs = own.chain(scope.attributes.into_iter().map(KeyValue::into_text));
+    let pairs = pairs.map(|(key, value)| (format!("otel_scope_{key}"), value));
+    point::translate(pairs.collect(), "").into_iter().collect()
+}
+
+/// The identity of a metric before translation.
+fn metric_origin(header: &Metric, number: u32, mode: Mode) -> Pairs {
+    let kind = TYPES.iter().find(|field| field.0 == number).map_or("", |field| field.1);
+    let pairs = [
+        ("name", header.name.as_str()),
+        ("unit", header.unit.as_deref().unwrap_or_default()),
+        ("type", kind),
+        ("temporality", if mode == Mode::Delta { "delta" } else { "cumulative" }),
+    ];
+    pairs.map(|(key, value)| (format!("otel_metric_{key}"), value.to_owned())).into()
+}
+
 /// How the points of a metric type accumulate, and how its name ends.
 fn semantics(number: u32, data: Encoded<'_>) -> Result<(Mode, Suffix), PointError> {
     match number {
         _ if number == GAUGE.0 => return Ok((Mode::Absolute, Suffix::Gauge)),
         _ if number == SUMMARY.0 => return Ok((Mode::Absolute, Suffix::None)),
-        _ if number == EXPONENTIAL_HISTOGRAM.0 => return Err(PointError::Exponential),
         _ => {}
     }
     let aggregation: Aggregation = data.header()?;

@@ -1,9 +1,9 @@
 //! The receiver's state, and what each request and the passing of time do to it. No network or disk I/O.
 
 use crate::components::{ApplyError, Components, Sample, sample};
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use crate::otlp::message::PartialSuccess;
-use crate::otlp::{Encoding, Export};
+use crate::otlp::{Encoding, Export, Streams};
 use crate::response::Refusal;
 use crate::store::SeriesStore;
 use http::StatusCode;
@@ -32,7 +32,9 @@ const REFUSED_NAMES: [&str; 4] = ["connection", "request", "data_point", "report
 /// Everything that requests read and change.
 pub(crate) struct State {
     pub config: Config,
+    pub added: AddedConfig,
     pub store: SeriesStore,
+    streams: Streams,
     pub components: Components,
     /// The default `instance` of OTLP resources.
     hostname: String,
@@ -43,7 +45,8 @@ pub(crate) struct State {
 impl State {
     /// The state of a disabled receiver.
     pub(crate) fn new(store: SeriesStore, components: Components, hostname: String) -> State {
-        State { config: Config::default(), store, components, hostname, refused: Default::default() }
+        let (config, added, streams, refused) = Default::default();
+        State { config, added, store, streams, components, hostname, refused }
     }
 
     /// Stores an OTLP export request.
@@ -53,7 +56,9 @@ impl State {
         encoding: Encoding,
         now: Now,
     ) -> Result<Option<PartialSuccess>, Refusal> {
-        let partial = Export::new(&mut self.store, &self.hostname, now.boot).run(body, encoding);
+        let promoted = &self.added.promote_resource_attributes;
+        let export = Export::new(&mut self.store, &mut self.streams, &self.hostname, promoted, now.boot);
+        let partial = export.run(body, encoding);
         self.store.flush();
         let partial = partial.map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
         if let Some(PartialSuccess { rejected_data_points, error_message }) = &partial {
@@ -129,7 +134,9 @@ impl State {
             self.components.publish();
         }
         self.components.expire_operations(age, now.boot);
-        self.store.expire(age, now.boot);
+        if self.store.expire(age, now.boot) {
+            self.streams.expire(&self.store, age, now.boot);
+        }
         self.store.flush();
     }
 

@@ -1,17 +1,21 @@
 //! The pushed series: their limits, the totals of deltas, and when each becomes stale.
 //!
-//! Only the series in a request get a sample. The others keep their last one until they are marked stale.
+//! Only the series in a request get a sample. The others keep their last one until they are marked stale. A delta that
+//! starts a total or ends a pause is preceded by a baseline, the total before it, because `increase` needs two samples.
 
 use quorate_common::appender::{AppendError, STALE_BITS};
-use quorate_common::model::series::SeriesSpec;
+use quorate_common::model::series::{MetricKind, SeriesSpec};
 use quorate_common::model::time::BootTime;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const STALE: f64 = f64::from_bits(STALE_BITS);
 /// The allowance for names and labels per series of the limit, so that huge labels cannot exhaust memory.
 const TEXT_BYTES_PER_SERIES: usize = 512;
+/// A series has paused if nothing was pushed for the first duration and the next delta starts after the previous one
+/// ended, or for the second, which is longer than the default interval of exporters.
+const PAUSES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(90)];
 
 /// The newest value of each of some series.
 pub type Samples = HashMap<SeriesSpec, f64>;
@@ -26,6 +30,9 @@ pub trait SampleSink: Send + Sync {
 
     /// Stores samples at the current time. A stale marker ends its series.
     fn push(&self, samples: Samples);
+
+    /// Stores samples that the next [`SampleSink::push`] of their series must follow instead of replace.
+    fn push_baselines(&self, _samples: Samples) {}
 
     /// Reports the receiver's total CPU time, which does not count against the budget for host metrics.
     fn set_cpu(&self, cpu: Duration);
@@ -65,6 +72,8 @@ pub(crate) enum StoreError {
     OutOfOrder,
     #[error("a delta must be finite")]
     NotFinite,
+    #[error("another metric already has the series `{0:.200}`: rename one of them")]
+    Taken(Arc<str>),
 }
 
 /// The series that were pushed recently.
@@ -72,6 +81,7 @@ pub(crate) struct SeriesStore {
     sink: Arc<dyn SampleSink>,
     series: HashMap<SeriesSpec, Entry>,
     unsent: Samples,
+    baselines: Samples,
     series_max: usize,
     bytes: usize,
     /// The share of the node's quota.
@@ -85,12 +95,23 @@ struct Entry {
     value: f64,
     span: Span,
     pushed: BootTime,
+    /// The OTLP stream that writes it, or zero.
+    owner: u64,
+    /// Whether its latest sample is a value.
+    is_current: bool,
+}
+
+impl Entry {
+    fn needs_baseline(&self, next: Span, now: BootTime) -> bool {
+        let has_gap = self.span.end_ns != 0 && next.start_ns > self.span.end_ns;
+        !self.is_current || now.since(self.pushed) >= PAUSES[usize::from(!has_gap)]
+    }
 }
 
 impl SeriesStore {
     pub(crate) fn new(sink: Arc<dyn SampleSink>, series_max: usize) -> SeriesStore {
-        let (series, unsent) = Default::default();
-        SeriesStore { sink, series, unsent, series_max, bytes: 0, held: 0, oldest: BootTime(0) }
+        let (series, unsent, baselines) = Default::default();
+        SeriesStore { sink, series, unsent, baselines, series_max, bytes: 0, held: 0, oldest: BootTime(0) }
     }
 
     /// Changes the limit. It applies to new series.
@@ -98,31 +119,41 @@ impl SeriesStore {
         self.series_max = series_max;
     }
 
-    /// Adds all samples of one point, or none, so that a histogram is never incomplete.
+    /// The latest value of a series that has not expired.
+    pub(crate) fn value(&self, spec: &SeriesSpec) -> Option<f64> {
+        self.series.get(spec).map(|entry| entry.value)
+    }
+
+    /// Adds samples that belong to no OTLP stream.
     pub(crate) fn add(
         &mut self,
+        samples: Vec<(SeriesSpec, f64)>,
+        semantics: (Mode, Span),
+        now: BootTime,
+    ) -> Result<(), StoreError> {
+        self.add_owned(0, samples, semantics, now)
+    }
+
+    /// Adds all samples of one point, or none, so that a histogram is never incomplete.
+    pub(crate) fn add_owned(
+        &mut self,
+        owner: u64,
         samples: Vec<(SeriesSpec, f64)>,
         (mode, span): (Mode, Span),
         now: BootTime,
     ) -> Result<(), StoreError> {
-        if mode == Mode::Stale {
-            samples.iter().for_each(|(spec, _)| self.end(spec));
-            return Ok(());
-        }
         let previous = samples.first().and_then(|(spec, _)| self.series.get(spec));
         match (mode, previous.map(|entry| entry.span).filter(|_| span.end_ns != 0)) {
             (Mode::Delta, _) if samples.iter().any(|(_, it)| !it.is_finite()) => {
                 return Err(StoreError::NotFinite);
             }
-            // A retry of a request that was already counted.
-            (Mode::Delta, Some(previous)) if previous == span => return Ok(()),
             // It would look like a counter reset.
             (Mode::Absolute, Some(previous)) if span.end_ns < previous.end_ns => {
                 return Err(StoreError::OutOfOrder);
             }
             _ => {}
         }
-        self.admit(&samples)?;
+        self.admit(owner, &samples)?;
         for (spec, value) in samples {
             let entry = self.series.entry(spec);
             // The stored key, so that all copies of a series share its labels.
@@ -131,19 +162,47 @@ impl SeriesStore {
                 self.bytes += text_bytes(&spec);
                 Entry::default()
             });
+            if mode == Mode::Delta
+                && spec.metric.kind == MetricKind::Counter
+                && entry.needs_baseline(span, now)
+            {
+                self.baselines.entry(spec.clone()).or_insert(entry.value);
+            }
             let value = if mode == Mode::Delta { entry.value + value } else { value };
             // Some NaN patterns are markers in storage and queries.
             let value = if value.is_nan() { f64::NAN } else { value };
-            *entry = Entry { value, span, pushed: now };
+            *entry = Entry { value, span, pushed: now, owner, is_current: true };
             self.unsent.insert(spec, value);
         }
         Ok(())
     }
 
-    /// Marks the series that were not pushed within `age` as stale.
-    pub(crate) fn expire(&mut self, age: Duration, now: BootTime) {
+    /// Continues each series of `from` as the one in `to`, with its current value.
+    pub(crate) fn rename(&mut self, from: &[SeriesSpec], to: &[SeriesSpec]) -> Result<(), StoreError> {
+        if let Some(taken) = to.iter().find(|spec| self.series.contains_key(spec)) {
+            return Err(StoreError::Taken(taken.metric.name.clone()));
+        }
+        let [before, after] = [from, to].map(|list| list.iter().map(text_bytes).sum::<usize>());
+        if self.bytes + after > self.bytes_max() + before {
+            return Err(StoreError::Bytes(self.bytes_max()));
+        }
+        for (from, to) in from.iter().zip(to) {
+            let Some(entry) = self.series.remove(from) else { continue };
+            self.bytes = self.bytes + text_bytes(to) - text_bytes(from);
+            if let Some(baseline) = self.baselines.remove(from) {
+                self.baselines.insert(to.clone(), baseline);
+            }
+            self.unsent.insert(from.clone(), STALE);
+            self.unsent.insert(to.clone(), if entry.is_current { entry.value } else { STALE });
+            self.series.insert(to.clone(), entry);
+        }
+        Ok(())
+    }
+
+    /// Marks the series that were not pushed within `age` as stale. Returns false if none can be that old yet.
+    pub(crate) fn expire(&mut self, age: Duration, now: BootTime) -> bool {
         if now.since(self.oldest) < age {
-            return;
+            return false;
         }
         for (spec, _) in self.series.extract_if(|_, entry| now.since(entry.pushed) >= age) {
             self.bytes -= text_bytes(&spec);
@@ -151,6 +210,7 @@ impl SeriesStore {
         }
         self.series.shrink_to(self.series.len() * 2);
         self.oldest = self.series.values().map(|entry| entry.pushed).min().unwrap_or(now);
+        true
     }
 
     /// Passes the samples since the last call to the sink.
@@ -158,17 +218,30 @@ impl SeriesStore {
         if self.series.len() < self.held && self.sink.reserve(self.held, self.series.len()).is_ok() {
             self.held = self.series.len();
         }
+        if !self.baselines.is_empty() {
+            self.sink.push_baselines(std::mem::take(&mut self.baselines));
+        }
         if !self.unsent.is_empty() {
             self.sink.push(std::mem::take(&mut self.unsent));
         }
     }
 
-    fn admit(&mut self, samples: &[(SeriesSpec, f64)]) -> Result<(), StoreError> {
-        let new = samples.iter().filter(|(spec, _)| !self.series.contains_key(spec));
-        let (count, bytes) =
-            new.fold((0, 0), |(count, bytes), (spec, _)| (count + 1, bytes + text_bytes(spec)));
-        let (series, bytes_max) =
-            (self.series.len() + count, self.series_max.saturating_mul(TEXT_BYTES_PER_SERIES));
+    fn bytes_max(&self) -> usize {
+        self.series_max.saturating_mul(TEXT_BYTES_PER_SERIES)
+    }
+
+    fn admit(&mut self, owner: u64, samples: &[(SeriesSpec, f64)]) -> Result<(), StoreError> {
+        let (mut count, mut bytes) = (0, 0);
+        for (spec, _) in samples {
+            match self.series.get(spec) {
+                Some(entry) if entry.owner != owner => {
+                    return Err(StoreError::Taken(spec.metric.name.clone()));
+                }
+                Some(_) => {}
+                None => (count, bytes) = (count + 1, bytes + text_bytes(spec)),
+            }
+        }
+        let (series, bytes_max) = (self.series.len() + count, self.bytes_max());
         if count == 0 {
             return Ok(());
         }
@@ -185,10 +258,11 @@ impl SeriesStore {
         Ok(())
     }
 
-    fn end(&mut self, spec: &SeriesSpec) {
+    /// Marks a series as stale.
+    pub(crate) fn end(&mut self, spec: &SeriesSpec) {
         // The series keeps its place until it expires, so that ending series cannot be used to exceed the limits.
         if let Some(entry) = self.series.get_mut(spec) {
-            entry.value = 0.0;
+            (entry.value, entry.is_current) = (0.0, false);
             self.unsent.insert(spec.clone(), STALE);
         }
     }
@@ -200,12 +274,25 @@ fn text_bytes(spec: &SeriesSpec) -> usize {
 
 /// A sink that holds the samples until they are taken, for one-off translations and tests.
 #[derive(Default)]
-pub(crate) struct MemorySink(std::sync::Mutex<Samples>);
+pub(crate) struct MemorySink {
+    samples: Mutex<Samples>,
+    #[cfg(test)]
+    baselines: Mutex<Samples>,
+}
 
 impl MemorySink {
     /// The samples since the last call, as sorted lines of `name{labels} value`.
     pub(crate) fn take(&self) -> Vec<String> {
-        let samples = self.0.lock().map(|mut all| std::mem::take(&mut *all)).unwrap_or_default();
+        MemorySink::lines(&self.samples)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn take_baselines(&self) -> Vec<String> {
+        MemorySink::lines(&self.baselines)
+    }
+
+    fn lines(samples: &Mutex<Samples>) -> Vec<String> {
+        let samples = samples.lock().map(|mut all| std::mem::take(&mut *all)).unwrap_or_default();
         let line = |(spec, value): (SeriesSpec, f64)| match value.to_bits() {
             STALE_BITS => format!("{}{} stale", spec.metric.name, spec.labels),
             _ => format!("{}{} {value}", spec.metric.name, spec.labels),
@@ -222,9 +309,14 @@ impl SampleSink for MemorySink {
     }
 
     fn push(&self, samples: Samples) {
-        if let Ok(mut all) = self.0.lock() {
+        if let Ok(mut all) = self.samples.lock() {
             all.extend(samples);
         }
+    }
+
+    #[cfg(test)]
+    fn push_baselines(&self, samples: Samples) {
+        self.baselines.lock().unwrap().extend(samples);
     }
 
     fn set_cpu(&self, _cpu: Duration) {}
@@ -275,13 +367,23 @@ mod tests {
     }
 
     #[test]
-    fn deltas_add_up_and_a_retry_counts_once() {
+    fn a_delta_that_starts_a_total_or_ends_a_pause_has_a_baseline() {
         let mut rig = Rig::new(10);
-        for second in [1, 3, 3, 2] {
-            rig.add(&["a"], 5.0, Mode::Delta, second).unwrap();
-        }
-        assert_eq!(rig.add(&["a"], f64::NAN, Mode::Delta, 4), Err(StoreError::NotFinite));
-        assert_eq!(rig.sent(4), ["a 15"]);
+        let mut check = |second, baselines: &[&str], total: &str| {
+            rig.sent(second);
+            rig.add(&["a_total"], 5.0, Mode::Delta, second).unwrap();
+            assert_eq!(rig.sent(second), [total]);
+            assert_eq!(rig.1.take_baselines(), baselines);
+        };
+        check(1, &["a_total 0"], "a_total 5");
+        check(61, &[], "a_total 10");
+        check(300, &["a_total 10"], "a_total 15");
+        check(900, &["a_total 0"], "a_total 5");
+        assert_eq!(rig.add(&["a_total"], f64::NAN, Mode::Delta, 901), Err(StoreError::NotFinite));
+        let entry = rig.0.series.values().next().unwrap();
+        let after =
+            |start_ns| entry.needs_baseline(Span { start_ns, end_ns: 910 }, BootTime(910_000_000_000));
+        assert_eq!([after(900), after(905)], [false, true]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The receiver's thread: follows the configuration, accepts connections, and does the periodic work.
 
 use crate::components::Components;
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use crate::request::Handler;
 use crate::server::Server;
 use crate::state::State;
@@ -51,11 +51,19 @@ impl Receiver {
     /// # Errors
     /// The thread could not start, or it panicked.
     pub async fn run(self, shutdown: Shutdown) -> io::Result<()> {
+        self.run_with(watch::channel(AddedConfig::default()).1, shutdown).await
+    }
+
+    /// Like [`Receiver::run`], with the added keys. They are read whenever [`Receiver::config`] is updated.
+    ///
+    /// # Errors
+    /// The thread could not start, or it panicked.
+    pub async fn run_with(self, added: watch::Receiver<AddedConfig>, shutdown: Shutdown) -> io::Result<()> {
         let (finish, finished) = oneshot::channel();
         std::thread::Builder::new().name("receiver".to_owned()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let result = runtime.map(|runtime| {
-                runtime.block_on(Task::new(self).run(shutdown));
+                runtime.block_on(Task::new(self, added).run(shutdown));
                 runtime.shutdown_background();
             });
             finish.send(result).ok();
@@ -66,6 +74,7 @@ impl Receiver {
 
 struct Task {
     inputs: Receiver,
+    added: watch::Receiver<AddedConfig>,
     handler: Arc<Handler>,
     server: Server,
     file: StateFile,
@@ -83,12 +92,12 @@ struct HealthSeries {
 }
 
 impl Task {
-    fn new(inputs: Receiver) -> Task {
+    fn new(inputs: Receiver, added: watch::Receiver<AddedConfig>) -> Task {
         let store = SeriesStore::new(inputs.pushed.clone(), 0);
         let state = State::new(store, Components::new(inputs.reported.clone()), inputs.hostname.clone());
         let handler = Arc::new(Handler::new(state, inputs.clock.clone()));
         let (server, file) = (Server::new(handler.clone()), StateFile::new(inputs.state_file.clone()));
-        Task { inputs, handler, server, file, series: None }
+        Task { inputs, added, handler, server, file, series: None }
     }
 
     async fn run(mut self, shutdown: Shutdown) {
@@ -127,7 +136,7 @@ impl Task {
         state.store.set_limit(config.series_max as usize);
         state.components.table.expect(&config.expected_components, config.component_ttl.duration(), now);
         state.components.publish();
-        state.config = config;
+        (state.config, state.added) = (config, self.added.borrow().clone());
     }
 
     async fn tick(&mut self) {

@@ -24,6 +24,7 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
         () = shutdown.asked() => return,
     }
     let (publish, current) = watch::channel(config.borrow_and_update().receiver.clone());
+    let (publish_added, added) = watch::channel(config.borrow().added.receiver.clone());
     let receiver = Receiver {
         config: current,
         state_file: state_dir.join("components.json"),
@@ -33,11 +34,15 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
         reported,
         clock,
     };
-    let mut running = std::pin::pin!(receiver.run(shutdown.clone()));
+    let mut running = std::pin::pin!(receiver.run_with(added, shutdown.clone()));
     let result = loop {
         tokio::select! {
             result = &mut running => break result,
-            Ok(()) = config.changed() => drop(publish.send_replace(config.borrow_and_update().receiver.clone())),
+            Ok(()) = config.changed() => {
+                let config = config.borrow_and_update();
+                publish_added.send_replace(config.added.receiver.clone());
+                publish.send_replace(config.receiver.clone());
+            }
         }
     };
     if let Err(error) = result {

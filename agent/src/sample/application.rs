@@ -7,6 +7,7 @@
 //!
 //! A sample has the time of the round that carries it. The flight recorder does not see these series.
 
+mod push_queue;
 mod pushed;
 
 use super::round::{GroupInfo, SeriesTable};
@@ -46,8 +47,7 @@ struct Queues {
     by_source: BTreeMap<u64, Queue>,
     open: usize,
     next_id: u64,
-    /// The newest pushed sample of each series since the last round.
-    pushed: quorate_receiver::Samples,
+    pushed: push_queue::PushQueue,
     receiver_cpu: Duration,
     log_cpu: Duration,
 }
@@ -244,7 +244,7 @@ impl Sources {
         let pushed = {
             let mut queues = self.inbox.queues();
             (self.load.receiver_cpu, self.load.log_cpu) = (queues.receiver_cpu, queues.log_cpu);
-            std::mem::take(&mut queues.pushed)
+            queues.pushed.take(|spec| self.pushed.is_waiting(spec))
         };
         self.load.samples += pushed.len() as u64;
         let mut new_group = || group(&mut self.free, groups, &mut added, PUSHED_INTERVAL_MS);

@@ -10,6 +10,7 @@ mod config;
 mod discovery;
 mod error;
 mod exposition;
+pub mod histogram;
 mod json;
 mod pool;
 mod problems;

@@ -13,6 +13,7 @@ use std::str::FromStr;
 pub(crate) const RESOURCE_METRICS: Field = (1, "resource_metrics");
 pub(crate) const RESOURCE: Field = (1, "resource");
 pub(crate) const SCOPE_METRICS: Field = (2, "scope_metrics");
+pub(crate) const SCOPE: Field = (1, "scope");
 pub(crate) const METRICS: Field = (2, "metrics");
 pub(crate) const GAUGE: Field = (5, "gauge");
 pub(crate) const SUM: Field = (7, "sum");
@@ -31,6 +32,27 @@ pub(crate) const NO_RECORDED_VALUE: u32 = 1;
 pub(crate) struct Resource {
     #[prost(message, repeated, tag = "1")]
     pub attributes: Vec<KeyValue>,
+}
+
+/// `InstrumentationScope`.
+#[derive(prost::Message, Deserialize)]
+#[serde(default)]
+pub(crate) struct Scope {
+    #[prost(string, optional, tag = "1")]
+    pub name: Option<String>,
+    #[prost(string, optional, tag = "2")]
+    pub version: Option<String>,
+    #[prost(message, repeated, tag = "3")]
+    pub attributes: Vec<KeyValue>,
+}
+
+/// The scalar field of `ScopeMetrics`.
+#[derive(prost::Message, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ScopeHeader {
+    #[prost(string, optional, tag = "3")]
+    #[serde(alias = "schema_url")]
+    pub schema_url: Option<String>,
 }
 
 #[derive(prost::Message, Deserialize)]
@@ -100,6 +122,48 @@ pub(crate) struct HistogramPoint {
     pub explicit_bounds: Vec<f64>,
     #[prost(uint32, tag = "10")]
     pub flags: u32,
+}
+
+#[derive(prost::Message, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ExponentialPoint {
+    #[prost(message, repeated, tag = "1")]
+    pub attributes: Vec<KeyValue>,
+    #[prost(fixed64, tag = "2")]
+    #[serde(alias = "start_time_unix_nano", deserialize_with = "number")]
+    pub start_time_unix_nano: u64,
+    #[prost(fixed64, tag = "3")]
+    #[serde(alias = "time_unix_nano", deserialize_with = "number")]
+    pub time_unix_nano: u64,
+    #[prost(fixed64, tag = "4")]
+    #[serde(deserialize_with = "number")]
+    pub count: u64,
+    #[prost(double, optional, tag = "5")]
+    #[serde(deserialize_with = "optional")]
+    pub sum: Option<f64>,
+    #[prost(sint32, tag = "6")]
+    #[serde(deserialize_with = "number")]
+    pub scale: i32,
+    #[prost(fixed64, tag = "7")]
+    #[serde(alias = "zero_count", deserialize_with = "number")]
+    pub zero_count: u64,
+    #[prost(message, optional, tag = "8")]
+    pub positive: Option<ExponentialBuckets>,
+    #[prost(message, optional, tag = "9")]
+    pub negative: Option<ExponentialBuckets>,
+    #[prost(uint32, tag = "10")]
+    pub flags: u32,
+}
+
+#[derive(prost::Message, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct ExponentialBuckets {
+    #[prost(sint32, tag = "1")]
+    #[serde(deserialize_with = "number")]
+    pub offset: i32,
+    #[prost(uint64, repeated, tag = "2")]
+    #[serde(alias = "bucket_counts", deserialize_with = "numbers")]
+    pub bucket_counts: Vec<u64>,
 }
 
 #[derive(prost::Message, Deserialize)]
@@ -208,6 +272,17 @@ pub(crate) struct Status {
 }
 
 impl KeyValue {
+    /// The key, and the type of a value whose text could also be a string's.
+    pub(crate) fn typed_key(&self) -> String {
+        let suffix = match self.value.as_deref() {
+            Some(AnyValue { bool_value: Some(_), .. }) => ":bool",
+            Some(AnyValue { int_value: Some(_), .. }) => ":int",
+            Some(AnyValue { double_value: Some(_), .. }) => ":double",
+            _ => "",
+        };
+        format!("{}{suffix}", self.key)
+    }
+
     /// The key, and the value as a label value. Arrays and maps become JSON.
     pub(crate) fn into_text(self) -> (String, String) {
         let text = match self.value.map(|value| value.into_json()) {

@@ -1,12 +1,15 @@
 //! Turns one resource or data point into labels and samples.
 
+use super::message::{ExponentialBuckets, ExponentialPoint};
 use super::message::{HistogramPoint, KeyValue, NO_RECORDED_VALUE, NumberPoint, Resource, SummaryPoint};
 use super::name::label_name;
+use super::origin;
 use super::wire::WireError;
 use crate::store::{Mode, Span, StoreError};
 use quorate_common::appender::series;
 use quorate_common::model::label::{LABEL_BYTES_MAX, LabelError, Labels};
 use quorate_common::model::series::SeriesSpec;
+use quorate_scrape::histogram::{Buckets, ExponentialHistogram, HistogramError, bound_text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -26,8 +29,13 @@ pub(crate) enum PointError {
     Label(#[from] LabelError),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("exponential histograms are not supported: use the explicit bucket histogram aggregation")]
-    Exponential,
+    #[error(transparent)]
+    Exponential(#[from] HistogramError),
+    #[error(
+        "resources, scopes and metric names use up their limit of {} bytes: send fewer different ones",
+        origin::BYTES_MAX
+    )]
+    Attributes,
     #[error("its type is missing or not supported")]
     Type,
     #[error("its aggregation temporality is neither delta (1) nor cumulative (2)")]
@@ -49,6 +57,10 @@ pub(crate) struct Point {
     pub samples: Vec<(SeriesSpec, f64)>,
     pub mode: Mode,
     pub span: Span,
+    /// The keys of its attributes before translation.
+    pub keys: String,
+    /// Whether its buckets are estimated from wider ones.
+    pub is_interpolated: bool,
 }
 
 /// The identity of a resource, and its other attributes.
@@ -56,6 +68,8 @@ pub(crate) struct Target {
     job: Arc<str>,
     instance: Arc<str>,
     attributes: Vec<(String, String)>,
+    /// The attributes that become labels of every series.
+    promoted: Vec<(String, String)>,
 }
 
 /// What the points of one metric share.
@@ -69,9 +83,10 @@ type Pairs = Vec<(Arc<str>, Arc<str>)>;
 
 impl Target {
     /// Derives `job` and `instance`. A resource without an instance ID is identified by host and process.
-    pub(crate) fn new(resource: Resource, hostname: &str) -> Result<Target, PointError> {
+    pub(crate) fn new(resource: Resource, hostname: &str, promoted: &[String]) -> Result<Target, PointError> {
         let all = resource.attributes.into_iter().map(KeyValue::into_text);
         let mut all: BTreeMap<String, String> = all.filter(|(_, value)| !value.is_empty()).collect();
+        let promoted = promoted.iter().filter_map(|key| Some((key.clone(), all.get(key)?.clone()))).collect();
         let name = all.remove("service.name").unwrap_or_else(|| "unknown_service".to_owned());
         let job = all.remove("service.namespace").map_or_else(|| name.clone(), |it| format!("{it}/{name}"));
         let instance = all.remove("service.instance.id").unwrap_or_else(|| {
@@ -82,33 +97,50 @@ impl Target {
             return Err(PointError::OwnJob);
         }
         all.retain(|key, value| !SECRET.contains(&key.as_str()) && value.len() <= LABEL_BYTES_MAX);
-        Ok(Target { job: job.into(), instance: instance.into(), attributes: all.into_iter().collect() })
+        Ok(Target {
+            job: job.into(),
+            instance: instance.into(),
+            attributes: all.into_iter().collect(),
+            promoted,
+        })
+    }
+
+    /// The attributes that are not part of `job` or `instance`, by label name.
+    pub(crate) fn origin(&self) -> origin::Pairs {
+        translate(self.attributes.clone(), "").into_iter().collect()
     }
 
     /// The `target_info` sample; `None` if the resource has only identifying attributes.
-    pub(crate) fn into_info(mut self) -> Result<Option<Point>, PointError> {
+    pub(crate) fn into_info(mut self) -> Result<Option<(SeriesSpec, f64)>, PointError> {
         let attributes = std::mem::take(&mut self.attributes);
         if attributes.is_empty() {
             return Ok(None);
         }
         let spec = series("target_info".into(), Labels::new(self.labels(attributes, ""))?);
-        Ok(Some(Point { samples: vec![(spec, 1.0)], mode: Mode::Absolute, span: Span::default() }))
+        Ok(Some((spec, 1.0)))
     }
 
-    /// Values whose keys translate to the same name are joined. `own` is a label that the caller adds.
-    fn labels(&self, mut attributes: Vec<(String, String)>, own: &str) -> Pairs {
-        attributes.sort();
-        let mut merged: BTreeMap<String, String> = BTreeMap::new();
-        for (key, value) in attributes {
-            let mut name = label_name(&key);
-            if !name.is_empty() && ["job", "instance", own].contains(&name.as_str()) {
-                name.insert_str(0, "exported_");
-            }
-            merged.entry(name).and_modify(|all| all.extend([";", &value])).or_insert(value);
-        }
+    /// `own` is a label that the caller adds.
+    fn labels(&self, attributes: Vec<(String, String)>, own: &str) -> Pairs {
+        let mut merged = translate(self.promoted.clone(), own);
+        merged.extend(translate(attributes, own));
         let identity = [("job".into(), self.job.clone()), ("instance".into(), self.instance.clone())];
         merged.into_iter().map(|(name, value)| (name.into(), value.into())).chain(identity).collect()
     }
+}
+
+/// Label names for keys. Values whose keys translate to the same name are joined.
+pub(crate) fn translate(mut attributes: Vec<(String, String)>, own: &str) -> BTreeMap<String, String> {
+    attributes.sort();
+    let mut merged: BTreeMap<String, String> = BTreeMap::new();
+    for (key, value) in attributes {
+        let mut name = label_name(&key);
+        if !name.is_empty() && ["job", "instance", own].contains(&name.as_str()) {
+            name.insert_str(0, "exported_");
+        }
+        merged.entry(name).and_modify(|all| all.extend([";", &value])).or_insert(value);
+    }
+    merged
 }
 
 /// The buckets or quantiles of a distribution, and how their series are named.
@@ -116,6 +148,7 @@ struct Parts {
     suffix: &'static str,
     label: &'static str,
     parts: Vec<(f64, f64)>,
+    spell: fn(f64) -> String,
 }
 
 impl Family<'_> {
@@ -123,9 +156,16 @@ impl Family<'_> {
         let mode = self.mode(point.flags);
         let value = point.as_double.or(point.as_int.map(|value| value as f64));
         let value = value.or((mode == Mode::Stale).then_some(0.0)).ok_or(PointError::Value)?;
+        let keys = keys(&point.attributes);
         let labels = Labels::new(self.labels(point.attributes, ""))?;
         let span = Span { start_ns: point.start_time_unix_nano, end_ns: point.time_unix_nano };
-        Ok(Point { samples: vec![(series(self.name.clone(), labels), value)], mode, span })
+        Ok(Point {
+            samples: vec![(series(self.name.clone(), labels), value)],
+            mode,
+            span,
+            keys,
+            is_interpolated: false,
+        })
     }
 
     pub(crate) fn histogram(&self, point: HistogramPoint) -> Result<Point, PointError> {
@@ -145,21 +185,40 @@ impl Family<'_> {
         let finite = bounds.into_iter().zip(cumulative).filter(|(bound, _)| *bound < f64::INFINITY);
         let buckets = finite.chain([(f64::INFINITY, count as f64)]).collect();
         let sum = point.sum.or((mode == Mode::Stale).then_some(0.0));
-        let parts = Parts { suffix: "_bucket", label: "le", parts: buckets };
+        let parts = Parts { suffix: "_bucket", label: "le", parts: buckets, spell: decimal };
+        let keys = keys(&point.attributes);
         let samples = self.distribution(point.attributes, count, sum, parts)?;
         let span = Span { start_ns: point.start_time_unix_nano, end_ns: point.time_unix_nano };
-        Ok(Point { samples, mode, span })
+        Ok(Point { samples, mode, span, keys, is_interpolated: false })
+    }
+
+    pub(crate) fn exponential(&self, point: ExponentialPoint) -> Result<Point, PointError> {
+        let (negative, positive, count) =
+            (indexed(point.negative), indexed(point.positive), point.count as f64);
+        let histogram =
+            ExponentialHistogram::new(point.scale, count, point.zero_count as f64, negative, positive)?;
+        let mut buckets = histogram.classic_buckets(&self.name);
+        buckets.push((f64::INFINITY, count));
+        let parts = Parts { suffix: "_bucket", label: "le", parts: buckets, spell: bound_text };
+        let keys = keys(&point.attributes);
+        let samples = self.distribution(point.attributes, point.count, point.sum, parts)?;
+        let span = Span { start_ns: point.start_time_unix_nano, end_ns: point.time_unix_nano };
+        Ok(Point {
+            samples,
+            mode: self.mode(point.flags),
+            span,
+            keys,
+            is_interpolated: histogram.is_coarse(),
+        })
     }
 
     pub(crate) fn summary(&self, point: SummaryPoint) -> Result<Point, PointError> {
         let quantiles = point.quantile_values.iter().map(|it| (it.quantile, it.value)).collect();
-        let parts = Parts { suffix: "", label: "quantile", parts: quantiles };
+        let parts = Parts { suffix: "", label: "quantile", parts: quantiles, spell: decimal };
+        let keys = keys(&point.attributes);
         let samples = self.distribution(point.attributes, point.count, Some(point.sum), parts)?;
-        Ok(Point {
-            samples,
-            mode: self.mode(point.flags),
-            span: Span { start_ns: 0, end_ns: point.time_unix_nano },
-        })
+        let span = Span { start_ns: 0, end_ns: point.time_unix_nano };
+        Ok(Point { samples, mode: self.mode(point.flags), span, keys, is_interpolated: false })
     }
 
     /// `_count`, `_sum`, and one series for each bucket or quantile.
@@ -168,7 +227,7 @@ impl Family<'_> {
         attributes: Vec<KeyValue>,
         count: u64,
         sum: Option<f64>,
-        Parts { suffix, label, parts }: Parts,
+        Parts { suffix, label, parts, spell }: Parts,
     ) -> Result<Vec<(SeriesSpec, f64)>, PointError> {
         if parts.len() > BUCKETS_MAX {
             return Err(PointError::Buckets);
@@ -180,11 +239,7 @@ impl Family<'_> {
         samples.extend(sum.map(|sum| (series(name("_sum"), labels), sum)));
         let (name, label) = (name(suffix), Arc::<str>::from(label));
         for (bound, value) in parts {
-            let text = match bound {
-                f64::INFINITY => "+Inf".into(),
-                f64::NEG_INFINITY => "-Inf".into(),
-                finite => finite.to_string().into(),
-            };
+            let text = spell(bound).into();
             let labels = Labels::new(pairs.iter().cloned().chain([(label.clone(), text)]))?;
             samples.push((series(name.clone(), labels), value));
         }
@@ -198,4 +253,20 @@ impl Family<'_> {
     fn mode(&self, flags: u32) -> Mode {
         if flags & NO_RECORDED_VALUE == 0 { self.mode } else { Mode::Stale }
     }
+}
+
+fn keys(attributes: &[KeyValue]) -> String {
+    let mut keys: Vec<String> = attributes.iter().map(KeyValue::typed_key).collect();
+    keys.sort();
+    keys.join(",")
+}
+
+fn decimal(bound: f64) -> String {
+    if bound.is_infinite() { bound_text(bound) } else { bound.to_string() }
+}
+
+/// OTLP numbers a bucket by its lower bound, Prometheus by its upper one.
+fn indexed(buckets: Option<ExponentialBuckets>) -> Buckets {
+    let ExponentialBuckets { offset, bucket_counts } = buckets.unwrap_or_default();
+    (i64::from(offset) + 1..).zip(bucket_counts.into_iter().map(|count| count as f64)).collect()
 }

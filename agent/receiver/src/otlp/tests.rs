@@ -95,9 +95,10 @@ fn a_rejected_point_is_counted_and_costs_only_itself() {
         |point| json!({"name": "h", "histogram": {"aggregationTemporality": 2, "dataPoints": [point]}});
     for (metric, points, cause) in [
         (
-            json!({"name": "e", "exponentialHistogram": {"dataPoints": [{}, {}]}}),
+            json!({"name": "e", "exponentialHistogram": {"aggregationTemporality": 1,
+                "dataPoints": [{"scale": 99}, {"zeroCount": 1}]}}),
             2,
-            "e: exponential histograms",
+            "e: its scale or schema 99",
         ),
         (json!({"name": "s", "sum": {"dataPoints": [{"asInt": 1}]}}), 1, "s: its aggregation temporality"),
         (json!({"name": "n"}), 0, "n: its type is missing"),
@@ -112,7 +113,8 @@ fn a_rejected_point_is_counted_and_costs_only_itself() {
         let body = request(&[], &json!([metric, gauge("good", json!([{"asInt": 1}]))])).to_string();
         let sink = Arc::new(MemorySink::default());
         let mut store = SeriesStore::new(sink.clone(), 100);
-        let export = Export::new(&mut store, "host", BootTime(0));
+        let mut streams = Streams::default();
+        let export = Export::new(&mut store, &mut streams, "host", &[], BootTime(0));
         let partial = export.run(body.as_bytes(), Encoding::Json).unwrap().unwrap();
         store.flush();
         assert!(partial.error_message.contains(cause), "{partial:?}");

@@ -24,8 +24,11 @@ impl SampleSink for Inbox {
     }
 
     fn push(&self, samples: Samples) {
-        let queued = &mut self.queues().pushed;
-        if queued.is_empty() { *queued = samples } else { queued.extend(samples) }
+        self.queues().pushed.push(samples);
+    }
+
+    fn push_baselines(&self, samples: Samples) {
+        self.queues().pushed.push_baselines(samples);
     }
 
     fn set_cpu(&self, cpu: Duration) {
@@ -47,6 +50,11 @@ pub(super) struct PushedSeries {
 impl PushedSeries {
     pub(crate) fn len(&self) -> usize {
         self.places.len() + self.waiting.len()
+    }
+
+    /// Whether a sample of this series waits for its registration.
+    pub(crate) fn is_waiting(&self, spec: &SeriesSpec) -> bool {
+        self.waiting.contains_key(&(spec.metric.name.clone(), spec.labels.clone()))
     }
 
     /// Puts samples into the round that is about to close, and returns the groups that are empty after it.
@@ -162,8 +170,7 @@ mod tests {
         }
 
         fn push(&self, pushed: &[(u64, f64)]) {
-            let spec = |number: u64| series(format!("m{number}").into(), Labels::default());
-            self.sources.inbox.push(pushed.iter().map(|(number, value)| (spec(*number), *value)).collect());
+            self.sources.inbox.push(samples(pushed));
         }
 
         fn expect(&mut self, mut pushed: Vec<(u64, f64)>) {
@@ -184,6 +191,11 @@ mod tests {
                 pushed.iter().map(|(n, value)| (*n, value.to_bits().cast_signed())).collect::<Vec<_>>()
             );
         }
+    }
+
+    fn samples(pushed: &[(u64, f64)]) -> Samples {
+        let spec = |number: u64| series(format!("m{number}").into(), Labels::default());
+        pushed.iter().map(|(number, value)| (spec(*number), *value)).collect()
     }
 
     fn all(numbers: std::ops::Range<u64>, value: f64) -> Vec<(u64, f64)> {
@@ -215,6 +227,22 @@ mod tests {
         rig.expect([all(12_000..14_000, 1.0), vec![(10_000, 2.0)]].concat());
         rig.expect([all(14_000..14_998, 1.0), vec![(14_998, 2.0)]].concat());
         rig.check(all(10_000..14_999, 3.0));
+    }
+
+    #[test]
+    fn a_baseline_gets_its_own_round_even_if_rounds_are_rare_or_full() {
+        let (mut rig, stale) = (Rig::default(), f64::from_bits(STALE_BITS));
+        for values in [[4.0, 5.0, stale], [1.0, 2.0, stale]] {
+            rig.sources.inbox.push_baselines(samples(&[(1, 0.0)]));
+            values.iter().for_each(|value| rig.push(&[(1, *value)]));
+        }
+        [0.0, 5.0, 0.0, 2.0, stale].into_iter().for_each(|value| rig.expect(vec![(1, value)]));
+
+        rig.sources.inbox.push_baselines(samples(&all(10_000..13_000, 0.0)));
+        rig.push(&all(10_000..13_000, 7.0));
+        rig.expect(all(10_000..12_000, 0.0));
+        rig.expect([all(10_000..12_000, 7.0), all(12_000..13_000, 0.0)].concat());
+        rig.expect(all(12_000..13_000, 7.0));
     }
 
     #[test]
