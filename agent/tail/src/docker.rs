@@ -1,10 +1,9 @@
 //! The files of Docker's `json-file` logging driver.
 
-use crate::multiline::Piece;
+use crate::multiline::{Output, Part};
 use crate::time::rfc3339;
 use quorate_common::disk::{Disk, SystemDisk};
 use serde_json::Value;
-use std::borrow::Cow;
 use std::path::Path;
 
 const CONFIG_BYTES_MAX: u64 = 4 << 20;
@@ -18,37 +17,13 @@ struct Message<'a> {
     time: &'a str,
 }
 
-/// Decodes messages until no line is incomplete, and returns their length. Docker splits a line every 16 KiB, and
-/// the other output stream can come between the parts.
-pub(crate) fn lines<'a>(chunk: &'a [u8], is_forced: bool, lines: &mut Vec<Piece<'a>>) -> Option<usize> {
-    let (mut at, mut incomplete) = (0, [None::<usize>; 2]);
-    for end in memchr::memchr_iter(b'\n', chunk) {
-        let raw = &chunk[at..end];
-        at = end + 1;
-        if let Ok(Message { log, stream, time }) = serde_json::from_slice(raw) {
-            let is_stderr = stream == "stderr";
-            let slot = &mut incomplete[usize::from(is_stderr)];
-            let index = slot.unwrap_or(lines.len());
-            match lines.get_mut(index) {
-                Some(line) => line.text.to_mut().extend_from_slice(log.as_bytes()),
-                None => {
-                    lines.push(Piece { text: Cow::Owned(log.into_bytes()), is_stderr, at_ns: rfc3339(time) })
-                }
-            }
-            let text = lines[index].text.to_mut();
-            *slot = text.pop_if(|byte| *byte == b'\n').is_none().then_some(index);
-            text.pop_if(|byte| slot.is_none() && *byte == b'\r');
-        } else {
-            lines.push(Piece { text: raw.into(), ..Piece::default() });
-        }
-        if incomplete == [None; 2] {
-            return Some(at);
-        }
-    }
-    if !is_forced {
-        lines.clear();
-    }
-    (!lines.is_empty()).then_some(at)
+/// Decodes a message. Docker splits a line every 16 KiB, and only the last part has the line break.
+pub(crate) fn part(line: &[u8]) -> Option<Part<'static>> {
+    let Message { log, stream, time } = serde_json::from_slice(line).ok()?;
+    let mut bytes = log.into_bytes();
+    let is_partial = bytes.pop_if(|byte| *byte == b'\n').is_none();
+    let output = if stream == "stderr" { Output::Stderr } else { Output::Stdout };
+    Some(Part { bytes: bytes.into(), output, at_ns: rfc3339(time), is_partial })
 }
 
 /// What `config.v2.json` says about a container.

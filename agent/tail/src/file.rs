@@ -8,12 +8,21 @@
 //!      └──────── truncated ────────────────────────────►  └─ a copy appears ─► rotated
 //! ```
 
+mod adopt;
+mod blocks;
+mod claim;
 mod config;
 mod content;
+pub(crate) mod cri;
 mod cursor;
 mod discover;
+mod encoding;
+#[allow(unreachable_pub, dead_code, reason = "until the crate exports it")]
+pub mod fuzzing;
 mod glob;
 mod inherit;
+mod names;
+mod position;
 mod rewrite;
 mod scan;
 pub(crate) mod settings;
@@ -22,17 +31,22 @@ mod streams;
 mod tests;
 mod warnings;
 
+pub(crate) use blocks::is_whole_blocks;
 pub use config::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
+pub(crate) use encoding::Charset;
 pub(crate) use glob::{Glob, is_excluded};
 
 use crate::problems::Problems;
 use crate::sink::{Counts, Sink};
 use crate::spool::Positions;
-use cursor::{CHUNK_BYTES, Cursor, INCOMPLETE_WAIT, Position, Turn};
+use content::FileId;
+use cursor::{CHUNK_BYTES, Cursor, INCOMPLETE_WAIT, Turn};
+use names::Shape;
+use position::Position;
 use quorate_common::model::time::BootTime;
 use serde::Deserialize;
 use settings::FileSettings;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -47,6 +61,12 @@ pub(crate) struct FileSource {
     next_id: u64,
     /// When each glob was first scanned.
     since_ns: BTreeMap<String, i64>,
+    /// How the rotated files of a log are named, if not in one of the usual ways.
+    shapes: BTreeMap<String, Shape>,
+    /// The logs that were rotated, and since when their generations may have been missed.
+    rotated_ns: BTreeMap<String, i64>,
+    /// New files that may be copies of a log that is about to be truncated: when they last grew, and to what size.
+    suspects: HashMap<FileId, (BootTime, u64)>,
     /// The index of the log that had the last turn.
     last_log: usize,
     /// The warnings that were logged for these settings.
@@ -64,18 +84,29 @@ impl FileSource {
         let prefix = key(&settings, "");
         let restore = |(key, value): (&String, &serde_json::Value)| {
             let id = key.strip_prefix(&prefix)?.parse().ok()?;
-            let position = Position::deserialize(value).ok()?;
+            let mut position = Position::deserialize(value).ok()?;
+            if value.get("written_ns").is_none() {
+                position.written_ns = match position.rewrite.modified_ns() {
+                    0 => position.caught_up_ns,
+                    modified_ns => modified_ns.min(position.caught_up_ns),
+                };
+            }
             Some(Cursor { id, saved: Some(position.clone()), position, ..Cursor::default() })
         };
         let cursors: Vec<Cursor> = positions.iter().filter_map(restore).collect();
         let since =
             positions.get(&key(&settings, "since")).and_then(|value| Deserialize::deserialize(value).ok());
+        let shapes =
+            positions.get(&key(&settings, "shapes")).and_then(|value| Deserialize::deserialize(value).ok());
         let mut source = FileSource {
             settings,
             next_id: cursors.iter().map(|cursor| cursor.id + 1).max().unwrap_or(0),
             cursors,
             dormant: Vec::new(),
             since_ns: since.unwrap_or_default(),
+            shapes: shapes.unwrap_or_default(),
+            rotated_ns: BTreeMap::new(),
+            suspects: HashMap::new(),
             last_log: 0,
             warned: Vec::new(),
             scan_at: BootTime(0),
@@ -137,6 +168,10 @@ impl FileSource {
         for _ in 0..logs.len() {
             self.last_log = (self.last_log + 1) % logs.len();
             for index in logs[self.last_log].clone() {
+                if index > logs[self.last_log].start && self.cursors[index].unread_bytes() > 0 {
+                    let before = self.cursors[index - 1].position.last_time;
+                    self.cursors[index].position.last_time.follow(before);
+                }
                 match self.turn(index, buffer, sink) {
                     Turn::Idle => continue,
                     Turn::Read(read) => {
@@ -271,7 +306,7 @@ fn declare(
     Loss { cause, detail, range_ns }: Loss,
     sink: &mut Sink,
 ) {
-    let streams = cursor.streams.get_or_insert_with(|| Streams::new(settings, &cursor.position.log));
+    let streams = cursor.streams.get_or_insert_with(|| Streams::new(settings, &cursor.position));
     if !streams.is_excluded() {
         tracing::warn!(class = "failure", source = settings.name, cause, detail, "log lines may be lost");
         sink.gap(

@@ -3,7 +3,7 @@
 use crate::{Collector, Settings, Spool};
 use quorate_common::appender::{Appendable, LatestSamples};
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::disk::MemoryDisk;
+use quorate_common::disk::{Disk, MemoryDisk};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::{Now, WallTime};
 use quorate_logs::{Batch, Gap, Level};
@@ -73,6 +73,12 @@ impl Fixture {
         config.clone_into(&mut self.config);
         let settings = self.settings();
         self.running.as_mut().unwrap().0.configure(settings);
+    }
+
+    /// Writes a checkpoint with these positions, before the first step.
+    pub(crate) fn restore(&self, positions: &serde_json::Value) {
+        let state = serde_json::json!({"id": 1, "sequence": 0, "acknowledged": 0, "drained_ns": 0, "positions": positions});
+        self.disk.write_atomic(Path::new("/spool/checkpoint.json"), state.to_string().as_bytes()).unwrap();
     }
 
     pub(crate) fn kill(&mut self) {

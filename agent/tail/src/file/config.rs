@@ -58,12 +58,22 @@ impl Default for FileConfig {
 }
 
 /// The keys that were added to [`FileConfig`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AddedFileConfig {
-    /// The character encoding, such as `windows-1252`, `gbk` or `utf-16le`. If empty, UTF-8.
+    /// The character encoding, such as `windows-1252`, `gbk` or `utf-16le`. If empty, UTF-8. A byte order mark overrides it.
     pub encoding: String,
+    /// How long a last line waits for its line break. If zero, 5 s, or a day where a write buffer seems to end.
+    pub partial_line_timeout: Period,
+    /// Whether the files of containerd and CRI-O are recognised, and stored without the runtime's prefix.
+    pub detect_cri: bool,
+}
+
+impl Default for AddedFileConfig {
+    fn default() -> AddedFileConfig {
+        AddedFileConfig { encoding: String::new(), partial_line_timeout: Period::default(), detect_cri: true }
+    }
 }
 
 /// Where to start in a file that existed before it was configured.
@@ -83,6 +93,8 @@ pub enum Start {
 pub enum LineFormat {
     /// JSON, logfmt or plain text, detected for each line; or `regex`, if one is set.
     #[default]
+    // CRI files are recognised whatever the format, which applies to the text inside them.
+    #[serde(alias = "cri")]
     Auto,
     /// A JSON object.
     Json,

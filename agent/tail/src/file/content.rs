@@ -31,6 +31,19 @@ impl Compression {
             _ => Compression::None,
         }
     }
+
+    /// By the first bytes of a file. The kubelet, for one, compresses into a file that ends in `.tmp`.
+    pub(crate) fn of_content(bytes: &[u8]) -> Compression {
+        match bytes {
+            [0x1f, 0x8b, ..] => Compression::Gzip,
+            [0x28, 0xb5, 0x2f, 0xfd, ..] => Compression::Zstd,
+            [0xfd, b'7', b'z', b'X', b'Z', 0, ..]
+            | [b'B', b'Z', b'h', _, b'1', b'A', b'Y', b'&', ..]
+            | [0x04, 0x22, 0x4d, 0x18, ..]
+            | [b'P', b'K', 3, 4, ..] => Compression::Unsupported,
+            _ => Compression::None,
+        }
+    }
 }
 
 /// Identifies a file. Filesystems reuse inode numbers at once, so the time of birth counts where there is one.
@@ -52,6 +65,16 @@ pub(super) struct Stat {
 }
 
 impl Stat {
+    /// When the file was created, or a later time if the filesystem does not record that.
+    pub(crate) fn created_ns(&self) -> i64 {
+        if self.id.born_ns > 0 { self.id.born_ns } else { self.changed_ns }
+    }
+
+    /// When the file was last written. `touch` can put the modification time in the future.
+    pub(crate) fn written_ns(&self) -> i64 {
+        self.modified_ns.min(self.changed_ns)
+    }
+
     pub(crate) fn of(metadata: &Metadata) -> Stat {
         let nanoseconds = |time: io::Result<SystemTime>| {
             let since_epoch = time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
@@ -153,8 +176,20 @@ impl Content {
     pub(crate) fn open(path: &Path, id: FileId) -> io::Result<Content> {
         let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
         let file = Arc::new(File::from(rustix::fs::open(path, flags, Mode::empty())?));
-        let content = Content { file, compression: Compression::of(path), decoder: None };
-        if content.stat()?.id == id { Ok(content) } else { Err(io::ErrorKind::NotFound.into()) }
+        if Stat::of(&file.metadata()?).id != id {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        let mut magic = [0; 8];
+        let length = file.read_at(&mut magic, 0)?;
+        let compression = match Compression::of_content(&magic[..length]) {
+            Compression::None => Compression::of(path),
+            compression => compression,
+        };
+        Ok(Content { file, compression, decoder: None })
+    }
+
+    pub(crate) fn is_supported(&self) -> bool {
+        self.compression != Compression::Unsupported
     }
 
     pub(crate) fn is_compressed(&self) -> bool {
@@ -166,6 +201,10 @@ impl Content {
     }
 
     pub(crate) fn head(&self) -> io::Result<Head> {
+        self.head_of(HEAD_BYTES)
+    }
+
+    pub(crate) fn head_of(&self, bytes_max: usize) -> io::Result<Head> {
         let mut start = match self.is_compressed() {
             true => 0,
             false => match rustix::fs::seek(&*self.file, rustix::fs::SeekFrom::Data(0)) {
@@ -182,10 +221,10 @@ impl Content {
             reader.consume(nuls);
             start += nuls as u64;
         }
-        let mut bytes = Vec::with_capacity(HEAD_BYTES);
-        reader.take(HEAD_BYTES as u64).read_to_end(&mut bytes)?;
+        let mut bytes = Vec::with_capacity(bytes_max);
+        reader.take(bytes_max as u64).read_to_end(&mut bytes)?;
         // A truncation during the read must not become part of the fingerprint.
-        bytes.truncate(if bytes.first() == Some(&0) { 0 } else { HEAD_BYTES });
+        bytes.truncate(if bytes.first() == Some(&0) { 0 } else { bytes_max });
         Ok(Head { start, bytes })
     }
 

@@ -1,12 +1,14 @@
 //! The read position in one generation of a log. It follows the content through renames, copies and compression.
 
-use super::content::{Checksum, Content, FileId, Fingerprint, Head, Stat};
+use super::content::{Checksum, Compression, Content, FileId, Head, Stat};
 use super::discover::Found;
-use super::inherit::{LastTime, Reading};
+use super::encoding::resembles_utf16;
+use super::inherit::Reading;
+use super::position::{Position, remember};
 use super::rewrite::RewriteDetector;
 use super::settings::FileSettings;
 use super::streams::Streams;
-use crate::multiline::Framing;
+use crate::multiline::{Framing, Waits};
 use crate::sink::{Counts, Sink};
 use quorate_common::model::time::{BootTime, Now};
 use quorate_logs::LINE_BYTES_MAX;
@@ -19,37 +21,13 @@ pub(super) const CHUNK_BYTES: usize = 2 * LINE_BYTES_MAX;
 const TAIL_BYTES: usize = 256;
 /// How long a last line waits for its line break, and a compressed file for its end.
 pub(super) const INCOMPLETE_WAIT: Duration = Duration::from_secs(5);
+/// How long a last line waits if a block-buffered writer seems to hold the rest. A writer that was killed leaves the
+/// same trace, so the wait has to end.
+const BLOCK_WAIT: Duration = Duration::from_secs(24 * 3600);
+/// A rotated or deleted file is done once its writer has been quiet for this long.
+pub(super) const ROTATED_IDLE: Duration = Duration::from_secs(30);
 /// A record that keeps growing is flushed after this many multi-line timeouts.
 const TIMEOUTS_MAX: u32 = 10;
-
-/// The durable part of a cursor.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
-#[serde(default)]
-pub(super) struct Position {
-    /// The path of the log, whatever this generation is called now.
-    pub log: String,
-    /// `None` once that file holds other content.
-    pub file: Option<FileId>,
-    pub fingerprint: Fingerprint,
-    pub offset: u64,
-    /// Of the bytes before `offset`. It distinguishes generations that start alike.
-    pub tail: Checksum,
-    /// Every line written before this time has been read.
-    pub caught_up_ns: i64,
-    /// Rotated and read to its end, so nothing is lost if it disappears.
-    pub is_drained: bool,
-    /// Compressed and read to its end.
-    pub is_finished: bool,
-    /// Truncated, and its copy has not been found yet.
-    pub was_truncated: bool,
-    /// It began with a truncation, so the log is rotated by copying.
-    pub follows_truncation: bool,
-    pub is_declared_lost: bool,
-    pub is_mid_line: bool,
-    pub in_private_key: bool,
-    pub last_time: LastTime,
-    pub rewrite: RewriteDetector,
-}
 
 /// The result of a turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,14 +62,27 @@ pub(super) struct Cursor {
     pub streams: Option<Streams>,
     /// Since when an incomplete record has been waiting.
     pub held: Option<BootTime>,
+    /// Which waits had ended when the last read emitted nothing. Until that or the file changes, nor would the next.
+    pub stalled: Option<[bool; 4]>,
+    /// Its file was empty, and has turned out to be an archive.
+    pub is_obsolete: bool,
 }
 
 impl Cursor {
     /// Notes where a scan found the file.
     pub(crate) fn locate(&mut self, found: &Found, now: Now) {
         (self.path, self.lost) = (Some(found.path.clone()), None);
-        (self.is_current, self.is_compressed) = (found.is_current, found.is_compressed);
-        (self.position.file, self.position.is_declared_lost) = (Some(found.stat.id), false);
+        let position = &mut self.position;
+        self.is_compressed = found.is_compressed || position.is_compressed;
+        self.is_current = found.is_current && !self.is_compressed;
+        (position.file, position.is_declared_lost) = (Some(found.stat.id), false);
+        if position.born_ns == 0 {
+            position.born_ns = found.stat.id.born_ns;
+        }
+        if found.log == position.log && (self.is_current || position.target.is_none()) {
+            position.target.clone_from(&found.target);
+        }
+        found.aliases.iter().for_each(|alias| remember(&mut position.aliases, alias));
         if self.content.is_none() {
             self.observe(found.stat, now);
         }
@@ -100,7 +91,13 @@ impl Cursor {
     fn observe(&mut self, stat: Stat, now: Now) {
         if stat != self.stat {
             (self.stat, self.changed, self.is_verified) = (stat, now.boot, false);
+            self.stalled = None;
         }
+    }
+
+    /// Whether the log's path leads to this generation. A renamed file can be current under another matched path.
+    pub(crate) fn is_at_log_path(&self) -> bool {
+        self.is_current && self.path.as_ref().is_some_and(|path| path.to_string_lossy() == self.position.log)
     }
 
     pub(crate) fn unread_bytes(&self) -> u64 {
@@ -123,36 +120,50 @@ impl Cursor {
         }
         let content = open(&mut self.content, &self.path, self.stat.id)?;
         let (head, position) = (content.head()?, &mut self.position);
+        let is_archive =
+            || content.is_compressed() || Compression::of_content(&head.bytes) != Compression::None;
+        if position.fingerprint.is_empty() && is_archive() {
+            self.is_obsolete = true;
+            return Err(io::ErrorKind::NotFound.into());
+        }
         if !position.fingerprint.is_kept_in(&head) || !self.is_compressed && !position.has_tail_in(content)? {
             return Ok(false);
         }
         if !head.bytes.is_empty() {
-            (position.fingerprint, position.offset) =
-                (Fingerprint::of(&head), position.offset.max(head.start));
+            position.set_head(&head);
+            position.offset = position.offset.max(head.start);
+        }
+        if !self.is_compressed {
+            position.blocks.observe(self.stat.size);
         }
         position.is_drained &= self.is_compressed || position.offset >= self.stat.size;
         self.is_verified = true;
         Ok(true)
     }
 
-    /// Whether another file holds this generation, or an earlier state of it.
-    pub(crate) fn is_copied_in(&self, content: &mut Content, head: &Head) -> io::Result<bool> {
-        // The tail of a compressed file is compared when it is reached.
-        Ok(self.position.fingerprint.is_copied_in(head)
-            && (content.is_compressed()
-                || content.stat()?.size < self.position.offset
-                || self.position.has_tail_in(content)?))
+    /// The first bytes of its file. If that no longer holds this generation, it counts as missing.
+    pub(crate) fn head_of(&self, bytes_max: usize) -> io::Result<Head> {
+        let head = match &self.content {
+            Some(content) => content.head_of(bytes_max)?,
+            None => open(&mut None, &self.path, self.stat.id)?.head_of(bytes_max)?,
+        };
+        if self.position.fingerprint.is_kept_in(&head) {
+            Ok(head)
+        } else {
+            Err(io::ErrorKind::NotFound.into())
+        }
     }
 
     /// Continues in another file.
     pub(crate) fn move_to(&mut self, found: &Found, content: Content, head: &Head, now: Now) {
+        self.position.is_compressed = found.is_compressed;
         self.locate(found, now);
         let position = &mut self.position;
-        (position.fingerprint, position.was_truncated) = (Fingerprint::of(head), false);
-        position.rewrite = RewriteDetector::default();
+        position.set_head(head);
+        (position.rewrite, position.was_truncated) = (RewriteDetector::default(), false);
         if !found.is_compressed && found.stat.size < position.offset {
             // Lines were read between the copy and the truncation.
-            (position.offset, position.tail) = (found.stat.size, Checksum::default());
+            position.jump_to(found.stat.size);
         }
         (self.content, self.failed) = (Some(content), None);
     }
@@ -165,69 +176,115 @@ impl Cursor {
         sink: &mut Sink,
         counts: &mut Counts,
     ) -> io::Result<Turn> {
-        let content = open(&mut self.content, &self.path, self.stat.id)?;
-        let (position, now, is_compressed) = (&mut self.position, sink.now, self.is_compressed);
-        let from = position.offset.saturating_sub(position.tail.0 as u64);
-        if !content.read(from, position.tail.0 + CHUNK_BYTES, buffer)? {
-            return Ok(Turn::Read(CHUNK_BYTES));
+        let (mut framing, now) = (self.framing(settings, sink.now), sink.now);
+        let (Waits { record, line, block }, quiet) = (framing.waits, framing.quiet);
+        let ended = [quiet >= record, quiet >= line, quiet >= block, framing.is_overdue];
+        if self.stalled == Some(ended) {
+            return Ok(Turn::Idle);
         }
-        // Checked after the read, so that the bytes are known to be of this generation.
-        let is_same = position.tail.is_prefix_of(buffer);
-        if !(is_compressed || is_same && position.fingerprint.is_kept_in(&content.head()?)) {
-            return Ok(Turn::Truncated);
+        // The first byte of UTF-16 can be a NUL, which is taken for the end of a hole.
+        if framing.charset.is_utf16() && self.position.tail.0 == 0 {
+            self.position.offset &= !1;
         }
-        if !is_same && buffer.len() >= position.tail.0 {
-            // The compressed file only starts like this generation.
-            (position.offset, position.tail) = (position.fingerprint.start, Checksum::default());
-            position.is_drained = false;
-            return Ok(Turn::Read(CHUNK_BYTES));
+        if let Some(turn) = self.fill(buffer, framing.charset.is_utf16())? {
+            return Ok(turn);
         }
+        let position = &mut self.position;
         let chunk = buffer.get(position.tail.0..).unwrap_or_default();
-        let is_full = chunk.len() >= CHUNK_BYTES;
-        let is_at_end = !is_full && (is_compressed || from + buffer.len() as u64 == self.stat.size);
-        let is_quiet = |span| is_at_end && (is_compressed || now.boot.since(self.changed) >= span);
-        let timeout = settings.multiline_timeout;
-        let is_overdue =
-            self.held.is_some_and(|held| now.boot.since(held) >= timeout.saturating_mul(TIMEOUTS_MAX));
-        let flush_line = is_quiet(INCOMPLETE_WAIT.max(timeout));
-        let framing = Framing {
-            is_docker: settings.excluded_containers.is_some(),
-            multiline_start: settings.multiline_start.as_ref(),
-            is_full,
-            flush_line,
-            flush_record: flush_line || is_overdue || is_quiet(timeout) && chunk.ends_with(b"\n"),
-        };
-        // The line break of a line that was already flushed does not make an empty line.
-        let late =
-            [&b"\n"[..], b"\r\n"].into_iter().find(|end| position.is_mid_line && chunk.starts_with(end));
-        let skipped = late.map_or(0, <[u8]>::len);
-        let streams = self.streams.get_or_insert_with(|| Streams::new(settings, &position.log));
+        let end = position.offset + chunk.len() as u64;
+        framing.is_full = chunk.len() >= CHUNK_BYTES;
+        let is_at_end = !framing.is_full && (self.is_compressed || end == self.stat.size);
+        framing.quiet = if is_at_end { quiet } else { Duration::ZERO };
         // The file may have grown since its size was taken.
-        let file_size = if is_compressed { u64::MAX } else { self.stat.size.max(from + buffer.len() as u64) };
+        let file_size = if self.is_compressed { u64::MAX } else { self.stat.size.max(end) };
         let reading = Reading { now: now.boot, offset: position.offset, file_size };
+        // The line before was cut inside a code unit.
+        let skipped = usize::from(framing.charset.is_utf16() && position.offset % 2 == 1).min(chunk.len());
+        let (before, mut ahead) = (position.ahead, position.ahead);
+        let streams = self.streams.get_or_insert_with(|| Streams::new(settings, position));
         let emit = streams.emitter(settings, sink, position, reading, counts);
-        let used = skipped + framing.frame(&chunk[skipped..], emit);
+        let used = skipped + framing.frame(&chunk[skipped..], &mut ahead, emit);
 
         if used > 0 {
             let read = &buffer[..position.tail.0 + used];
             position.offset += used as u64;
-            position.is_mid_line = !read.ends_with(b"\n");
+            position.is_mid_line = !read.ends_with(framing.charset.newline());
             position.tail = Checksum::of(&read[read.len().saturating_sub(TAIL_BYTES)..]);
         }
-        self.held = (used == 0 && !chunk.is_empty()).then(|| self.held.unwrap_or(now.boot));
-        position.is_finished = is_compressed && !is_full && used == chunk.len();
+        position.ahead = ahead;
+        let advances =
+            ahead.into_iter().zip(before).map(|(ahead, before)| (used + ahead).saturating_sub(before));
+        let advance = advances.fold(used, usize::max);
+        let has_whole_line = || framing.charset.find_newline(chunk).is_some();
+        self.held = (used == 0 && has_whole_line()).then(|| self.held.unwrap_or(now.boot));
+        self.stalled = (advance == 0 && is_at_end && !chunk.is_empty()).then_some(ended);
+        position.is_finished = self.is_compressed && is_at_end && used == chunk.len();
         if is_at_end && used == chunk.len() {
             (position.caught_up_ns, position.is_drained) = (now.wall.0, !self.is_current);
         }
-        Ok(if used == 0 { Turn::Idle } else { Turn::Read(used) })
+        Ok(if advance == 0 { Turn::Idle } else { Turn::Read(advance) })
     }
-}
 
-impl Position {
-    fn has_tail_in(&self, content: &mut Content) -> io::Result<bool> {
-        let mut tail = Vec::with_capacity(self.tail.0 + 1);
-        content.read(self.offset.saturating_sub(self.tail.0 as u64), self.tail.0, &mut tail)?;
-        Ok(self.tail.is_prefix_of(&tail) && content.stat()?.size >= self.offset)
+    /// Reads the tail and the chunk after it, unless the turn ends with the returned result.
+    fn fill(&mut self, buffer: &mut Vec<u8>, is_utf16: bool) -> io::Result<Option<Turn>> {
+        let content = open(&mut self.content, &self.path, self.stat.id)?;
+        let position = &mut self.position;
+        let from = position.offset.saturating_sub(position.tail.0 as u64);
+        if !content.read(from, position.tail.0 + CHUNK_BYTES, buffer)? {
+            return Ok(Some(Turn::Read(CHUNK_BYTES)));
+        }
+        // Checked after the read, so that the bytes are known to be of this generation.
+        let is_same = position.tail.is_prefix_of(buffer);
+        if !(self.is_compressed || is_same && position.fingerprint.is_kept_in(&content.head()?)) {
+            return Ok(Some(Turn::Truncated));
+        }
+        if std::mem::take(&mut position.is_unconfirmed) && !is_same {
+            remember(&mut position.rejected, &self.stat.id);
+            return Ok(Some(Turn::Truncated));
+        }
+        if !is_same && buffer.len() >= position.tail.0 {
+            // The compressed file only starts like this generation.
+            position.jump_to(position.fingerprint.start);
+            position.is_drained = false;
+            return Ok(Some(Turn::Read(CHUNK_BYTES)));
+        }
+        if let Some(streams) = &mut self.streams {
+            streams.is_garbled |= !is_utf16 && resembles_utf16(buffer);
+        }
+        Ok(None)
+    }
+
+    /// How to frame a chunk that ends the file.
+    fn framing<'a>(&mut self, settings: &'a FileSettings, now: Now) -> Framing<'a> {
+        let (position, record) = (&self.position, settings.multiline_timeout);
+        let envelope = position.envelope(settings);
+        // An empty file does not show who writes it.
+        if self.streams.as_ref().is_none_or(|streams| streams.envelope != envelope) {
+            (self.streams, self.stalled) = (Some(Streams::new(settings, position)), None);
+        }
+        let limit = if self.is_at_log_path() { Duration::MAX } else { ROTATED_IDLE };
+        let wait = |default| settings.partial_line_timeout.unwrap_or(default).min(limit).max(record);
+        let (line, quiet) = (wait(INCOMPLETE_WAIT), now.boot.since(self.changed));
+        // A restart does not begin the long wait again.
+        let age =
+            Duration::from_nanos(now.wall.0.saturating_sub(self.stat.modified_ns).max(0).cast_unsigned());
+        Framing {
+            envelope,
+            charset: position.charset(settings),
+            record_start: settings.multiline_start.as_ref(),
+            waits: Waits { record, line, block: wait(BLOCK_WAIT) },
+            quiet: match self.is_compressed {
+                true => Duration::MAX,
+                false if quiet >= line => quiet.max(age),
+                false => quiet,
+            },
+            is_mid_line: position.is_mid_line,
+            is_at_block_end: position.blocks.is_at_block_end(),
+            is_full: false,
+            is_overdue: self
+                .held
+                .is_some_and(|held| now.boot.since(held) >= record.saturating_mul(TIMEOUTS_MAX)),
+        }
     }
 }
 

@@ -21,7 +21,11 @@ pub(super) struct Reading {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default)]
 pub(super) struct LastTime {
+    /// Its time, while later lines may inherit it.
     at_ns: Option<i64>,
+    /// Its time once they may not, or the last time of the generation before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    earlier_ns: Option<i64>,
     /// The lines before this offset were already written when it was read.
     file_size: u64,
     lines_since: u32,
@@ -32,7 +36,14 @@ pub(super) struct LastTime {
 impl LastTime {
     /// What the parser needs to complete the time of the next line.
     pub(crate) fn context(&self, now_ns: i64) -> TimeContext {
-        TimeContext { now_ns, previous_ns: self.at_ns }
+        TimeContext { now_ns, previous_ns: self.at_ns.or(self.earlier_ns) }
+    }
+
+    /// Continues after the generation before, unless this one has had a time of its own.
+    pub(crate) fn follow(&mut self, before: LastTime) {
+        if self.at_ns.or(self.earlier_ns).is_none() {
+            self.earlier_ns = before.at_ns.or(before.earlier_ns);
+        }
     }
 
     /// A line's own time, or the one that it inherits. `None` stands for the time of reading.
@@ -40,6 +51,7 @@ impl LastTime {
         if own_ns.is_some() {
             *self = LastTime {
                 at_ns: own_ns,
+                earlier_ns: None,
                 file_size: reading.file_size,
                 lines_since: 0,
                 read: Some(reading.now),
@@ -57,7 +69,7 @@ impl LastTime {
             is_backlog && self.lines_since <= LINES_MAX
         };
         // Later lines must not sort before this one.
-        self.at_ns = inherits.then_some(at_ns);
+        (self.at_ns, self.earlier_ns) = (inherits.then_some(at_ns), Some(at_ns));
         self.at_ns
     }
 }

@@ -22,6 +22,11 @@ pub(super) struct RewriteDetector {
 }
 
 impl RewriteDetector {
+    /// The last modification time that was observed.
+    pub(crate) fn modified_ns(&self) -> i64 {
+        self.modified_ns
+    }
+
     /// Takes the state of a file that still holds what was read. Returns the start of a gap, if there is one.
     pub(crate) fn observe(&mut self, stat: Stat, caught_up_ns: i64, now: BootTime) -> Option<i64> {
         let from_ns = self.suspected.map_or(caught_up_ns.min(stat.changed_ns), |(_, from_ns)| from_ns);

@@ -1,7 +1,8 @@
 //! Validates the configuration of files, and compiles its globs and regular expressions.
 
-use super::Glob;
 use super::config::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
+use super::{Charset, Glob};
+use crate::multiline::RecordStart;
 use crate::parse::Parser;
 use crate::settings::{DOCKER, labels, patterns, regex, search};
 use crate::time::TimeParser;
@@ -20,13 +21,18 @@ pub(crate) struct FileSettings {
     pub labels: Labels,
     pub start: Start,
     pub parser: Parser,
-    pub multiline_start: Option<regex::bytes::Regex>,
+    /// The configuration says where the time is, so that time overrides a container runtime's.
+    pub prefers_own_time: bool,
+    pub charset: Charset,
+    pub detect_cri: bool,
+    pub multiline_start: Option<RecordStart>,
     pub multiline_timeout: Duration,
+    pub partial_line_timeout: Option<Duration>,
     /// Set for Docker's files.
     pub excluded_containers: Option<Vec<Pattern>>,
 }
 
-pub(crate) fn file(config: &FileConfig, _added: &AddedFileConfig) -> Result<FileSettings, String> {
+pub(crate) fn file(config: &FileConfig, added: &AddedFileConfig) -> Result<FileSettings, String> {
     if config.paths.is_empty() {
         return Err("needs `paths`, such as [\"/var/log/app/*.log\"]".to_owned());
     }
@@ -38,9 +44,16 @@ pub(crate) fn file(config: &FileConfig, _added: &AddedFileConfig) -> Result<File
         labels: labels(&config.name, &config.labels)?,
         start: config.start,
         parser: parser(config)?,
+        prefers_own_time: !config.regex.is_empty()
+            || !config.time_field.is_empty()
+            || !matches!(config.time_format.as_str(), "" | "auto"),
+        charset: Charset::named(&added.encoding)?,
+        detect_cri: added.detect_cri,
+        partial_line_timeout: Some(added.partial_line_timeout.duration()).filter(|wait| !wait.is_zero()),
         multiline_start: start
             .map(|text| regex("multiline_start", text, |text| compile_bytes(text, REGEX_BYTES_MAX)))
-            .transpose()?,
+            .transpose()?
+            .map(RecordStart::new),
         multiline_timeout: config.multiline_timeout.duration(),
         excluded_containers: None,
     })

@@ -1,6 +1,8 @@
 //! Reading real files through the collector.
 
+mod identity;
 mod rotation;
+mod text;
 
 use crate::testing::Fixture;
 use quorate_logs::{LINE_BYTES_MAX, Level};
@@ -168,7 +170,11 @@ fn warns_once_about_likely_mistakes() {
         (r"regex = '^(?P<time>\d+)'", b"a\nb\nc\n", Some("`regex`")),
         ("time_format = '%s'", b"a\nb\nc\n", Some("`time_format`")),
         ("time_zone = 'UTC'", b"2026-01-02 03:04:05 IST [1] LOG:\n", Some("ambiguous zone")),
-        ("", b"\xff\xfea\0\n\0", Some("UTF-16")),
+        ("", b"a\0b\0c\0\n\0", Some("`encoding`")),
+        ("", b"caf\xe9\n", Some("`encoding`")),
+        ("encoding = 'shift_jis'", b"\x83\n", Some("`encoding`")),
+        (r"multiline_start = '^\d'", b"a\nb\nc\n", Some("`multiline_start`")),
+        (r"multiline_start = '^\d'", b"\x1b[2m1\nb\nc\nd\n", None),
     ] {
         let mut agent = Fixture::new(&format!("{APP}{options}"));
         agent.append("app.log", content);

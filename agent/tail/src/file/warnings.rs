@@ -1,6 +1,8 @@
 //! Warns once about each likely mistake in a source's configuration.
 
 use super::FileSource;
+use super::streams::Streams;
+use crate::multiline::RecordStart;
 
 impl FileSource {
     /// Logs the warnings that are new since the source was configured.
@@ -35,12 +37,20 @@ impl FileSource {
                 )
             });
         }
-        let mut cursors = self.cursors.iter();
+        if settings.multiline_start.as_ref().is_some_and(RecordStart::never_matches) {
+            warn("`multiline_start` of a log source matches none of its first lines", &|| {
+                "correct `multiline_start`; until then, unrelated lines are joined".to_owned()
+            });
+        }
+        let is_garbled = |streams: &Streams| streams.is_garbled;
         if let Some(cursor) =
-            cursors.find(|cursor| cursor.streams.as_ref().is_some_and(|streams| streams.is_utf16))
+            self.cursors.iter().find(|cursor| cursor.streams.as_ref().is_some_and(is_garbled))
         {
-            warn("a log file is in UTF-16, so its lines are garbled", &|| {
-                format!("write `{}` in UTF-8, or add it to `exclude`", cursor.position.log)
+            warn("a log file is not in its source's `encoding`, so its text is garbled", &|| {
+                format!(
+                    "set `encoding` to that of `{}`, such as `windows-1252`, `gbk` or `utf-16le`; the default is UTF-8",
+                    cursor.position.log
+                )
             });
         }
     }
