@@ -9,6 +9,7 @@ mod client;
 mod collection;
 mod flood;
 mod limits;
+mod listeners;
 mod push;
 mod rotation;
 mod storage;

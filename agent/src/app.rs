@@ -301,8 +301,7 @@ fn build(
         (recorder, config.evidence),
         shutdown.clone(),
     );
-    let (reported, assigned) = answerer.records.clone();
-    let sources = sources::Sources { config: current, samples, reported, assigned, clock: clock.clone() };
+    let sources = sources::Sources::new(current, samples, &answerer, clock.clone());
     sources.start(shutdown);
     logs::start(&sources, shown.clone(), renewer.identity.shown(), shutdown);
     let sender = Sender {

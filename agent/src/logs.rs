@@ -16,6 +16,7 @@ use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, worked};
 use quorate_common::disk::SystemDisk;
 use quorate_common::shutdown::Shutdown;
+use quorate_receiver::{LogExport, LogQueue};
 use quorate_tail::{Collector, FullConfig, Settings, Spool};
 use rustls::ClientConfig;
 use std::path::PathBuf;
@@ -41,6 +42,8 @@ pub(crate) struct Logs {
     pub tls: watch::Receiver<Arc<ClientConfig>>,
     pub samples: Inbox,
     pub clock: Arc<dyn Clock>,
+    /// The logs that the receiver has decoded.
+    pub otlp: LogQueue,
 }
 
 /// What the two threads share.
@@ -65,16 +68,16 @@ impl Logs {
         }
         let (publish, current) = watch::channel(section(&config.borrow_and_update()));
         let (wake, woken) = mpsc::sync_channel(1);
-        let stop = shutdown.clone();
+        let (stop, otlp) = (shutdown.clone(), self.otlp.clone());
         let collecting = spawn("logs", &shutdown, move || self.collect(current, &woken, &stop));
         loop {
+            otlp.set_enabled(publish.borrow().added.otlp.enabled);
             tokio::select! {
-                Ok(()) = config.changed() => {
-                    publish.send_replace(section(&config.borrow_and_update()));
-                    wake.try_send(()).ok();
-                }
+                Ok(()) = config.changed() => drop(publish.send_replace(section(&config.borrow_and_update()))),
+                () = otlp.arrived() => {}
                 () = shutdown.asked() => break,
             }
+            wake.try_send(()).ok();
         }
         drop(wake);
         tokio::time::timeout(STOP_WAIT, collecting).await.ok();
@@ -113,7 +116,10 @@ impl Logs {
             }
             let now = self.clock.now();
             let skew_ns = shared.skew.at(now).or((now.boot.since(started.boot) >= CLOCK_WAIT).then_some(0));
+            let mut exports = if skew_ns.is_some() { self.otlp.take() } else { Vec::new() };
+            exports.retain(|export| collector.receive(export.batch(), now, skew_ns.unwrap_or(0)));
             let pause = collector.step(now, skew_ns);
+            exports.into_iter().for_each(LogExport::confirm);
             shared.committed.notify_one();
             if now.boot >= report_at {
                 collector.report(&mut *appender);

@@ -8,6 +8,7 @@ mod dbus;
 mod disk;
 mod kernel;
 mod local;
+mod log_collection;
 mod logs;
 mod probe;
 mod rejoin;
@@ -33,7 +34,7 @@ pub fn all() -> Vec<Target> {
     [wire::targets(), probe::targets(), dbus::targets(), scrape::targets(), application::targets()]
         .into_iter()
         .chain(near)
-        .chain([logs::targets()])
+        .chain([logs::targets(), log_collection::targets()])
         .flatten()
         .collect()
 }

@@ -24,7 +24,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("agent/tail", &["common", "logs", "regexp"]),
     ("agent/timex", &[]),
-    ("agent/receiver", &["common", "component"]),
+    ("agent/receiver", &["common", "component", "logs", "scrape"]),
     ("aggregator", &["*"]),
     ("aggregator/columns", &["common"]),
     ("aggregator/tsdb", &["common", "columns"]),

@@ -1,7 +1,8 @@
-//! The agent's receiver: a loopback listener for OTLP metrics and component reports.
+//! The agent's receiver: a loopback listener for OTLP metrics and logs, and component reports.
 //!
 //! ```text
 //!   server ─► request ─┬─► otlp ───────► series store ─► sample sink ─► the agent's next round
+//!                      ├─► otlp::logs ─│─► log queue ─► the agent's log collector
 //!                      └─► components ─┬─┘
 //!                                      └─► health series, records for the aggregator, state file
 //! ```
@@ -10,6 +11,7 @@
 
 mod components;
 mod config;
+mod log_queue;
 mod otlp;
 mod request;
 mod response;
@@ -20,6 +22,8 @@ mod store;
 mod task;
 
 pub use config::{AddedConfig, Config, ConfigError};
+pub use log_queue::{LogExport, LogQueue};
+pub use otlp::logs::translate_logs_alone;
 pub use otlp::{Encoding, translate_alone};
 pub use store::{SampleSink, Samples};
 pub use task::Receiver;

@@ -1,6 +1,7 @@
 //! OTLP metrics: translates an export request into samples. A data point that cannot be stored is rejected alone, and
 //! reported as a partial success.
 
+pub(crate) mod logs;
 pub(crate) mod message;
 mod name;
 mod origin;
@@ -89,12 +90,7 @@ impl<'a> Export<'a> {
         body: &[u8],
         encoding: Encoding,
     ) -> Result<Option<PartialSuccess>, WireError> {
-        let request = match encoding {
-            Encoding::Protobuf => Encoded::Protobuf(body),
-            Encoding::Json => {
-                Encoded::Json(serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body))?)
-            }
-        };
+        let request = Encoded::request(body, encoding)?;
         // A sender does not retry a request that failed, so check first that it can be stored at all.
         request.each(&[message::RESOURCE_METRICS], &mut |_, _| {})?;
         request.each(&[message::RESOURCE_METRICS], &mut |_, resource| {

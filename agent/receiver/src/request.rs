@@ -1,6 +1,7 @@
 //! Handles one request: refuses browsers, routes it, and reads its body within the limits.
 
-use crate::otlp::Encoding;
+use crate::log_queue::LogQueue;
+use crate::otlp::{Encoding, logs};
 use crate::response::{self, GRPC, JSON, PROTOBUF, Protocol, Refusal, Response};
 use crate::state::{Refused, State};
 use bytes::Bytes;
@@ -24,12 +25,15 @@ const REPORTS_BYTES_MAX: usize = 1 << 20;
 /// A body up to this size is never refused for lack of memory, so large exports cannot block health reports.
 const SMALL_BODY_BYTES: usize = 16 * 1024;
 const GRPC_EXPORT: &str = "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export";
+const GRPC_LOGS: &str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+const LOGS: &str = "/v1/logs";
 const METRICS: &str = "/v1/metrics";
 const COMPONENTS: &str = "/v1/components";
 
 /// Serves requests. All connections share it.
 pub(crate) struct Handler {
     state: Mutex<State>,
+    logs: LogQueue,
     clock: Arc<dyn Clock>,
     /// The bytes of all bodies that are being read.
     buffered: AtomicUsize,
@@ -45,8 +49,8 @@ impl Drop for Reservation<'_> {
 }
 
 impl Handler {
-    pub(crate) fn new(state: State, clock: Arc<dyn Clock>) -> Handler {
-        Handler { state: Mutex::new(state), clock, buffered: AtomicUsize::new(0) }
+    pub(crate) fn new(state: State, logs: LogQueue, clock: Arc<dyn Clock>) -> Handler {
+        Handler { state: Mutex::new(state), logs, clock, buffered: AtomicUsize::new(0) }
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -87,14 +91,21 @@ impl Handler {
         let limit = self.state().config.body_size_max.bytes() as usize;
         match (&head.method, path, name) {
             (&Method::POST, METRICS | GRPC_EXPORT, _) => {
-                let encoding = match (protocol, path) {
-                    (Protocol::Grpc, GRPC_EXPORT) | (Protocol::Protobuf, METRICS) => Encoding::Protobuf,
-                    (Protocol::Json, METRICS) if media_type(head) == JSON => Encoding::Json,
-                    _ => return Err(unsupported(format!("set Content-Type to {PROTOBUF} or {JSON}"))),
-                };
-                let limit = (limit, "raise `receiver.body_size_max`, or send smaller batches");
-                let body = unpack(head, self.read(body, limit).await?, protocol, limit)?;
-                Ok(response::exported(protocol, self.state().export(&body, encoding, self.now())?))
+                let (body, encoding) = self.read_export(head, body, protocol, path == GRPC_EXPORT).await?;
+                let partial = self.state().export(&body, encoding, self.now())?;
+                Ok(response::exported(protocol, "rejectedDataPoints", partial))
+            }
+            (&Method::POST, LOGS | GRPC_LOGS, _) => {
+                self.logs.check_enabled()?;
+                let (body, encoding) = self.read_export(head, body, protocol, path == GRPC_LOGS).await?;
+                let invalid = |error| Refusal::new(StatusCode::BAD_REQUEST, error);
+                let partial =
+                    self.logs.submit(body, |body| logs::translate(body, encoding).map_err(invalid)).await?;
+                if let Some(partial) = &partial {
+                    let count = partial.rejected_data_points.cast_unsigned();
+                    self.state().refuse(Refused::LogRecord, count, &partial.error_message, self.now());
+                }
+                Ok(response::exported(protocol, "rejectedLogRecords", partial))
             }
             (&Method::POST, COMPONENTS, _) => {
                 // `curl -d` declares a form, which is accepted: unlike plain text, a real form cannot contain JSON.
@@ -112,15 +123,32 @@ impl Handler {
                 Ok(response::json(StatusCode::OK, &self.state().remove(&name)?))
             }
             _ => {
-                let is_known = name.is_some() || [METRICS, COMPONENTS].contains(&path);
+                let is_known = name.is_some() || [METRICS, LOGS, COMPONENTS].contains(&path);
                 let status = if is_known { StatusCode::METHOD_NOT_ALLOWED } else { StatusCode::NOT_FOUND };
                 let message = format!(
-                    "the agent serves OTLP metrics (POST {METRICS} or gRPC), GET and POST {COMPONENTS}, and DELETE \
-                     {COMPONENTS}/NAME; it accepts no traces or logs"
+                    "the agent serves OTLP (POST {METRICS} and {LOGS}, or gRPC), GET and POST {COMPONENTS}, and DELETE \
+                     {COMPONENTS}/NAME; it accepts no traces"
                 );
                 Err(Refusal::new(status, message))
             }
         }
+    }
+
+    async fn read_export(
+        &self,
+        head: &Parts,
+        body: &mut (impl Body<Data = Bytes> + Unpin),
+        protocol: Protocol,
+        is_grpc_path: bool,
+    ) -> Result<(Vec<u8>, Encoding), Refusal> {
+        let encoding = match (protocol, is_grpc_path) {
+            (Protocol::Grpc, true) | (Protocol::Protobuf, false) => Encoding::Protobuf,
+            (Protocol::Json, false) if media_type(head) == JSON => Encoding::Json,
+            _ => return Err(unsupported(format!("set Content-Type to {PROTOBUF} or {JSON}"))),
+        };
+        let bytes_max = self.state().config.body_size_max.bytes() as usize;
+        let limit = (bytes_max, "raise `receiver.body_size_max`, or send smaller batches");
+        Ok((unpack(head, self.read(body, limit).await?, protocol, limit)?, encoding))
     }
 
     async fn read(

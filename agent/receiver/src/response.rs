@@ -69,13 +69,18 @@ impl Refusal {
     }
 }
 
-/// The response to an OTLP export request that was stored completely or in part.
-pub(crate) fn exported(protocol: Protocol, partial_success: Option<PartialSuccess>) -> Response {
+/// The response to an OTLP export request that was stored completely or in part. `rejected_key` names the count in
+/// JSON.
+pub(crate) fn exported(
+    protocol: Protocol,
+    rejected_key: &str,
+    partial_success: Option<PartialSuccess>,
+) -> Response {
     if protocol == Protocol::Json {
         let body =
             partial_success.map_or(json!({}), |PartialSuccess { rejected_data_points, error_message }| {
                 let rejected = rejected_data_points.to_string();
-                json!({"partialSuccess": {"rejectedDataPoints": rejected, "errorMessage": error_message}})
+                json!({"partialSuccess": {rejected_key: rejected, "errorMessage": error_message}})
             });
         return json(StatusCode::OK, &body);
     }

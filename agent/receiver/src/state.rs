@@ -25,9 +25,10 @@ pub(crate) enum Refused {
     Request,
     DataPoint,
     Report,
+    LogRecord,
 }
 
-const REFUSED_NAMES: [&str; 4] = ["connection", "request", "data_point", "report"];
+const REFUSED_NAMES: [&str; 5] = ["connection", "request", "data_point", "report", "log_record"];
 
 /// Everything that requests read and change.
 pub(crate) struct State {
@@ -39,7 +40,7 @@ pub(crate) struct State {
     /// The default `instance` of OTLP resources.
     hostname: String,
     /// For each kind of refusal, its count and when it was last logged.
-    refused: [(u64, Option<BootTime>); 4],
+    refused: [(u64, Option<BootTime>); REFUSED_NAMES.len()],
 }
 
 impl State {

@@ -2,6 +2,7 @@
 
 use crate::components::Components;
 use crate::config::{AddedConfig, Config};
+use crate::log_queue::LogQueue;
 use crate::request::Handler;
 use crate::server::Server;
 use crate::state::State;
@@ -51,19 +52,25 @@ impl Receiver {
     /// # Errors
     /// The thread could not start, or it panicked.
     pub async fn run(self, shutdown: Shutdown) -> io::Result<()> {
-        self.run_with(watch::channel(AddedConfig::default()).1, shutdown).await
+        self.run_with(watch::channel(AddedConfig::default()).1, LogQueue::default(), shutdown).await
     }
 
-    /// Like [`Receiver::run`], with the added keys. They are read whenever [`Receiver::config`] is updated.
+    /// Like [`Receiver::run`], with a queue for logs and the added keys, which are read whenever
+    /// [`Receiver::config`] is updated.
     ///
     /// # Errors
     /// The thread could not start, or it panicked.
-    pub async fn run_with(self, added: watch::Receiver<AddedConfig>, shutdown: Shutdown) -> io::Result<()> {
+    pub async fn run_with(
+        self,
+        added: watch::Receiver<AddedConfig>,
+        logs: LogQueue,
+        shutdown: Shutdown,
+    ) -> io::Result<()> {
         let (finish, finished) = oneshot::channel();
         std::thread::Builder::new().name("receiver".to_owned()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let result = runtime.map(|runtime| {
-                runtime.block_on(Task::new(self, added).run(shutdown));
+                runtime.block_on(Task::new(self, added, logs).run(shutdown));
                 runtime.shutdown_background();
             });
             finish.send(result).ok();
@@ -92,10 +99,10 @@ struct HealthSeries {
 }
 
 impl Task {
-    fn new(inputs: Receiver, added: watch::Receiver<AddedConfig>) -> Task {
+    fn new(inputs: Receiver, added: watch::Receiver<AddedConfig>, logs: LogQueue) -> Task {
         let store = SeriesStore::new(inputs.pushed.clone(), 0);
         let state = State::new(store, Components::new(inputs.reported.clone()), inputs.hostname.clone());
-        let handler = Arc::new(Handler::new(state, inputs.clock.clone()));
+        let handler = Arc::new(Handler::new(state, logs, inputs.clock.clone()));
         let (server, file) = (Server::new(handler.clone()), StateFile::new(inputs.state_file.clone()));
         Task { inputs, added, handler, server, file, series: None }
     }

@@ -14,6 +14,10 @@ use tokio::sync::watch;
 
 /// Validates `[logs]`.
 pub(super) fn validate(config: &FullConfig) -> Result<(), Failure> {
+    if config.added.logs.otlp.enabled && !config.receiver.enabled {
+        let message = "`logs.otlp` is enabled, but nothing listens: set `receiver.enabled = true`";
+        return Err(Failure::Configuration(message.to_owned()));
+    }
     quorate_tail::Settings::compile(&config::logs(config))
         .map(drop)
         .map_err(|error| Failure::configuration(&error))
@@ -25,8 +29,15 @@ pub(super) fn start(
     tls: watch::Receiver<Arc<ClientConfig>>,
     shutdown: &Shutdown,
 ) {
-    let Sources { config, samples, clock, .. } = sources.clone();
-    let logs = Logs { directory: config.borrow().state_dir.join("logs"), status, tls, samples, clock };
+    let Sources { config, samples, clock, otlp_logs, .. } = sources.clone();
+    let logs = Logs {
+        directory: config.borrow().state_dir.join("logs"),
+        status,
+        tls,
+        samples,
+        clock,
+        otlp: otlp_logs,
+    };
     shutdown.spawn("logs", logs.run(config, |it| config::logs(it), shutdown.clone()));
 }
 

@@ -16,7 +16,7 @@ pub(super) fn validate(config: &FullConfig) -> Result<(), Failure> {
 
 /// Runs until shutdown.
 pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
-    let Sources { mut config, samples, reported, clock, .. } = sources;
+    let Sources { mut config, samples, reported, clock, otlp_logs, .. } = sources;
     // These two need a restart, so a reload must not change them.
     let (state_dir, paths) = (config.borrow().state_dir.clone(), config.borrow().path.clone());
     tokio::select! {
@@ -34,7 +34,7 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
         reported,
         clock,
     };
-    let mut running = std::pin::pin!(receiver.run_with(added, shutdown.clone()));
+    let mut running = std::pin::pin!(receiver.run_with(added, otlp_logs, shutdown.clone()));
     let result = loop {
         tokio::select! {
             result = &mut running => break result,

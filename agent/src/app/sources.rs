@@ -1,10 +1,12 @@
 //! Starts the application sources: everything that the agent collects besides host metrics.
 
 use crate::config::FullConfig;
+use crate::requests::RequestHandler;
 use crate::sample::Inbox;
 use quorate_common::clock::Clock;
 use quorate_common::records::{AssignedLimits, Records};
 use quorate_common::shutdown::Shutdown;
+use quorate_receiver::LogQueue;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -20,10 +22,22 @@ pub(super) struct Sources {
     pub reported: Records,
     /// The aggregator's assignments.
     pub assigned: Records,
+    /// Passes logs from the receiver to the log collector.
+    pub otlp_logs: LogQueue,
     pub clock: Arc<dyn Clock>,
 }
 
 impl Sources {
+    pub(super) fn new(
+        config: watch::Receiver<Arc<FullConfig>>,
+        samples: Inbox,
+        requests: &RequestHandler,
+        clock: Arc<dyn Clock>,
+    ) -> Sources {
+        let (reported, assigned) = requests.records.clone();
+        Sources { config, samples, reported, assigned, otlp_logs: LogQueue::default(), clock }
+    }
+
     /// Spawns a task for each kind of source.
     pub(super) fn start(&self, shutdown: &Shutdown) {
         shutdown.spawn("receiver", super::receiver::run(self.clone(), shutdown.clone()));

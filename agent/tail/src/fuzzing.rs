@@ -1,5 +1,7 @@
 //! Entry points for fuzzing the private parsers.
 
+pub use crate::file::fuzzing::{container_file, encoded_file};
+
 use crate::parse::Parser;
 use crate::redact::Redactor;
 use crate::time::{TimeContext, TimeParser};

@@ -1,4 +1,7 @@
-//! A host with a real agent, which reads a made-up `/proc/stat` and one log file.
+//! A host with a real agent, which reads a made-up `/proc/stat` and one log.
+//!
+//! The log has 12-hour times in a distant zone and is rotated under an unrelated name, so its rule fires only if the agent
+//! reads both correctly.
 
 use super::disk::Disk;
 use crate::configuration::{ERROR_LINE, LOG_JOB};
@@ -12,6 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
+
+/// About a minute and a half.
+const ROTATE_BYTES: u64 = 5000;
 
 pub struct Node {
     pub logs_errors: bool,
@@ -72,8 +78,16 @@ impl Node {
     pub fn tick(&mut self) {
         self.disk.refill();
         if self.agent.is_some() {
-            writeln!(self.log, "{}", if self.logs_errors { ERROR_LINE } else { "INFO took an order" })
+            let time = jiff::Timestamp::now()
+                .to_zoned(jiff::tz::offset(-7).to_time_zone())
+                .strftime("%b %-d, %Y %-I:%M:%S%.3f %p MST");
+            writeln!(self.log, "{time} {}", if self.logs_errors { ERROR_LINE } else { "INFO took an order" })
                 .unwrap();
+        }
+        if self.log.metadata().unwrap().len() > ROTATE_BYTES {
+            let log = self.dir.join("app.log");
+            std::fs::rename(&log, self.dir.join(format!("archive-{}", now().0))).unwrap();
+            self.log = File::options().append(true).create(true).open(log).unwrap();
         }
     }
 

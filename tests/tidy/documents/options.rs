@@ -1,6 +1,7 @@
 //! Collects a program's options: defaults from the values, descriptions from the doc comments.
 
 use crate::tree::Tree;
+use quorate_common::config::Extended;
 use toml::{Table, Value};
 
 /// A program and where its configuration is declared.
@@ -37,7 +38,16 @@ pub enum Content {
 pub const PROGRAMS: &[Program] = &[
     Program {
         name: "agent",
-        defaults: || table(&quorate_agent::config::Config::default()),
+        defaults: || {
+            let mut defaults = table(&quorate_agent::config::Config::default());
+            let (logs, receiver) = (quorate_tail::FullConfig::default(), quorate_receiver::Config::default());
+            let receiver = Extended::new(receiver, quorate_receiver::AddedConfig::default());
+            defaults.extend([
+                ("logs".to_owned(), table(&logs).into()),
+                ("receiver".to_owned(), table(&receiver).into()),
+            ]);
+            defaults
+        },
         structs: &[
             ("Config", "agent/src/config.rs"),
             ("sample::Config", "agent/src/sample/config.rs"),
@@ -56,6 +66,8 @@ pub const PROGRAMS: &[Program] = &[
             ("quorate_tail::Config", "agent/tail/src/config.rs"),
             ("JournalConfig", "agent/tail/src/config.rs"),
             ("DockerConfig", "agent/tail/src/file/config.rs"),
+            ("SyslogConfig", "agent/tail/src/syslog/config.rs"),
+            ("OtlpConfig", "agent/tail/src/config.rs"),
             ("RedactConfig", "agent/tail/src/config.rs"),
             ("sample::BudgetConfig", "agent/src/sample/budget.rs"),
             ("quorate_scrape::Config", "common/scrape/src/config.rs"),

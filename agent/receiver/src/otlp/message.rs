@@ -247,7 +247,7 @@ pub(crate) struct KeyValueList {
     pub values: Vec<KeyValue>,
 }
 
-/// `ExportMetricsServiceResponse`.
+/// `ExportMetricsServiceResponse`, and `ExportLogsServiceResponse`, which is the same on the wire.
 #[derive(prost::Message)]
 pub(crate) struct ExportResponse {
     #[prost(message, optional, tag = "1")]
@@ -327,7 +327,9 @@ fn optional<'de, D: Deserializer<'de>, T: FromStr>(deserializer: D) -> Result<Op
     Ok(Option::<Number<T>>::deserialize(deserializer)?.map(|number| number.0))
 }
 
-fn number<'de, D: Deserializer<'de>, T: FromStr + Default>(deserializer: D) -> Result<T, D::Error> {
+pub(super) fn number<'de, D: Deserializer<'de>, T: FromStr + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
     optional(deserializer).map(Option::unwrap_or_default)
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Decoded messages can be sixty times their encoded size, so only one data point or resource is decoded at a time.
 
+use super::Encoding;
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use serde::de::{DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -37,6 +38,15 @@ pub(crate) enum Encoded<'a> {
 type Visit<'v, 'a> = &'v mut dyn FnMut(u32, Encoded<'a>);
 
 impl<'a> Encoded<'a> {
+    pub(crate) fn request(body: &'a [u8], encoding: Encoding) -> Result<Encoded<'a>, WireError> {
+        Ok(match encoding {
+            Encoding::Protobuf => Encoded::Protobuf(body),
+            Encoding::Json => {
+                Encoded::Json(serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body))?)
+            }
+        })
+    }
+
     /// Visits each message in the given fields, with the field's number.
     pub(crate) fn each(self, fields: &[Field], visit: Visit<'_, 'a>) -> Result<(), WireError> {
         let mut rest = match self {

@@ -20,7 +20,7 @@ impl Rig {
         let (sink, records) = (Arc::new(MemorySink::default()), Records::default());
         let state =
             State::new(SeriesStore::new(sink.clone(), 100), Components::new(records.clone()), "h".into());
-        Rig { handler: Handler::new(state, Arc::new(SystemClock)), sink, records }
+        Rig { handler: Handler::new(state, LogQueue::default(), Arc::new(SystemClock)), sink, records }
     }
 
     async fn send(&self, line: &str, headers: &[(&'static str, &str)], body: &[u8]) -> Response {
@@ -79,7 +79,7 @@ async fn refusals_name_the_cause() {
     check("POST /v1/metrics", &[json, ("content-encoding", "zstd")], b"", "415", "gzip").await;
     check("POST /v1/metrics", &[], b"{}", "415", "set Content-Type").await;
     check("POST /v1/metrics", &[("content-type", PROTOBUF)], b"\x0a\x05", "400", "truncated").await;
-    check("POST /v1/traces", &[json], b"{}", "404", "no traces or logs").await;
+    check("POST /v1/traces", &[json], b"{}", "404", "no traces").await;
     check("GET /v1/metrics", &[], b"", "405", "POST /v1/metrics").await;
     check("DELETE /v1/components/db", &[], b"", "404", "no component is named `db`").await;
 }
@@ -128,4 +128,22 @@ async fn reports_become_series_and_records_until_they_expire() {
     rig.handler.state().expire(Duration::ZERO, rig.handler.now());
     assert!(operations.refresh() && operations.iter().count() == 0);
     assert!(rig.text("DELETE /v1/components/event%20store", &[], b"").await.starts_with("200"));
+}
+
+#[tokio::test]
+async fn logs_succeed_only_once_the_collector_confirms_them() {
+    let rig = Rig::new();
+    let queue = &rig.handler.logs;
+    queue.set_enabled(true);
+    let body = br#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{},7]}]}]}"#;
+    for (is_confirmed, expected) in [(false, "503 "), (true, r#""rejectedLogRecords":"1""#)] {
+        let collect = async {
+            queue.arrived().await;
+            let export = queue.take().pop().unwrap();
+            assert_eq!(export.batch().len(), 1);
+            is_confirmed.then(|| export.confirm());
+        };
+        let (answer, ()) = tokio::join!(rig.text("POST /v1/logs", &[("content-type", JSON)], body), collect);
+        assert!(answer.contains(expected), "{answer}");
+    }
 }

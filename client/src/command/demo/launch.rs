@@ -1,6 +1,6 @@
 //! Starts a demo through the public API only, and reads its final state.
 
-use super::log_files::LogFiles;
+use super::log_files::{LogFiles, syslog_address};
 use super::process::{Program, Programs};
 use super::report::{AgentProcess, Done, Enrol, GrpcEndpoint, Http, NodeStatus, Process, Ready};
 use super::service::Service;
@@ -206,8 +206,14 @@ async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -
     Program::once(&format!("{name} enroll"), &plan.agent, &enroll, &plan.log(&format!("{name}-enroll")))
         .await?;
     let config = plan.dir.join(format!("{name}.toml"));
-    std::fs::write(&config, plan.service.agent_config(name == "n1") + &plan.logs.agent_config(index))
-        .with_context(|| format!("failed to write `{}`", config.display()))?;
+    let mut text = plan.service.agent_config(index == 0) + &plan.logs.agent_config(index);
+    if index == 0 {
+        text += &format!(
+            "\n[logs.syslog]\nenabled = true\nlisten = [\"{}\"]\n",
+            syslog_address(plan.service.address)
+        );
+    }
+    std::fs::write(&config, text).with_context(|| format!("failed to write `{}`", config.display()))?;
     let mut run = words(&["run", "--dir"], &dir, &["--stop-on-stdin-eof", "--config"]);
     run.push(config.as_os_str());
     Program::start(name, &plan.agent, &run, &plan.log(name))

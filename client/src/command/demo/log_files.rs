@@ -7,6 +7,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::rng::{Rng, SystemRng};
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -64,6 +65,11 @@ impl LogFiles {
         };
         Source::ALL.map(source).concat()
     }
+}
+
+/// Where the first agent receives syslog. The sample service holds that port on another address, so no other demo has it.
+pub(crate) fn syslog_address(service: SocketAddr) -> SocketAddr {
+    ([127, 0, 0, 2], service.port()).into()
 }
 
 fn path(dir: &Path, node: usize, source: Source) -> PathBuf {

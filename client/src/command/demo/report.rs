@@ -173,8 +173,12 @@ impl Ready {
 
     /// Renders the tour. Each command has its own line, so it can be copied.
     pub(crate) fn tour(&self) -> String {
-        let steps =
-            self.commands().into_iter().chain(self.migration_commands()).chain(self.history_commands());
+        let steps = self
+            .commands()
+            .into_iter()
+            .chain(self.migration_commands())
+            .chain(self.history_commands())
+            .chain([self.syslog_command()]);
         steps.map(|(what, command)| format!("{what}:\n{command}\n")).collect::<Vec<_>>().join("\n")
     }
 
@@ -267,6 +271,19 @@ impl Ready {
             ),
             ("Time the refusal of a query that is too large", timed("max_over_time(node_load1[2y:1s])", "")),
         ]
+    }
+
+    fn syslog_command(&self) -> (&'static str, String) {
+        let address = super::log_files::syslog_address(self.service);
+        let send = format!(
+            "logger -n {} -P {} -p mail.err -t demo 'login failed, password=abc'",
+            address.ip(),
+            address.port()
+        );
+        (
+            "Send a syslog message to n1, and find it without its secret",
+            format!(r#"{send}; sleep 1; {} logs '{{job="syslog"}}'"#, self.program()),
+        )
     }
 
     /// The CLI with the demo's configuration.
@@ -384,5 +401,6 @@ mod tests {
         assert!(lines[55].ends_with(" targets"), "{text}");
         assert_eq!(lines[61], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
         assert!(lines[64].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
+        assert!(lines[70].starts_with("logger -n 127.0.0.2 -P 4 "), "{text}");
     }
 }
