@@ -128,3 +128,38 @@ async fn check(cluster: &Cluster, dir: &Path, times: &[RangeInclusive<i64>]) -> 
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_linked_container_log_is_found_under_other_names_after_a_stop() {
+    let cluster = Cluster::start(programs!()).await;
+    cluster.enrol("n1", MemberRole::Voter, "").await;
+    let dir = cluster.dir().join("var");
+    let log = dir.join("pods/shop_web_1/app/0.log");
+    fs::create_dir_all(log.parent().unwrap()).unwrap();
+    std::os::unix::fs::symlink(&log, dir.join("web.log")).unwrap();
+    let lines = ["0 start", "1 start", "2 start", "3 start", "4 start"];
+    let append = |number: usize| {
+        let time = std::process::Command::new("date").args(["-u", "+%FT%T.%NZ"]).output().unwrap().stdout;
+        let time = str::from_utf8(&time).unwrap().trim_end();
+        let mut file = File::options().create(true).append(true).open(&log).unwrap();
+        write!(file, "{time} stderr P {number} \n{time} stderr F start\n").unwrap();
+    };
+    append(0);
+    let (config, selector) =
+        ("[[logs.file]]\nname = 'pods'\npaths = ['DIR/*.log']\n", r#"{namespace="shop", stream="stderr"}"#);
+    let agent = start_agent(&cluster, &dir, config);
+    until_lines(&cluster, selector, &lines[..1]).await;
+    agent.stop().await;
+
+    for number in 1..4 {
+        append(number);
+        let options = format!("rotate 9\ncreate\ncompress\ndateext\ndateformat _old{number}-%d%m%Y");
+        fs::write(dir.join("rotate.conf"), format!("{} {{\n{options}\n}}\n", log.display())).unwrap();
+        fs::set_permissions(dir.join("rotate.conf"), fs::Permissions::from_mode(0o644)).unwrap();
+        rotate(&dir).await;
+    }
+    append(4);
+    let _agent = start_agent(&cluster, &dir, config);
+    until_lines(&cluster, selector, &lines).await;
+    assert_eq!(query(&cluster, r#"{job="quorate-log-gaps"}"#).await.0, [""; 0]);
+}

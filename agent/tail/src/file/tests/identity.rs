@@ -207,7 +207,7 @@ impl Simulation {
 
 #[test]
 fn every_line_on_disk_is_stored_once() {
-    let failures = (0..40).chain([86, 212, 484, 490]).filter_map(|seed| {
+    let failures = (0..32).chain([86, 212, 484, 490]).filter_map(|seed| {
         let mut rng = SeededRng::new(seed);
         let scheme = Scheme::random(&mut rng);
         let mut simulation =

@@ -205,3 +205,34 @@ fn the_repeated_hour_continues_after_a_rotation() {
     agent.settle();
     assert_eq!(agent.stored[3].at_ns - agent.stored[0].at_ns, 56 * 60_000_000_000);
 }
+
+#[test]
+fn records_do_not_depend_on_how_a_file_was_written() {
+    use quorate_common::rng::{Rng, SeededRng};
+    let prefixes =
+        ["stdout F", "stdout P", "stderr F", "stderr P"].map(|rest| cri(0, rest).replace('\n', " "));
+    let mut words: Vec<&[u8]> = prefixes.iter().map(String::as_bytes).collect();
+    words.extend([
+        &b"\n"[..],
+        b"\n",
+        b"\n\0",
+        b"\r",
+        b"\0",
+        b" ",
+        b"a",
+        b"\xff\xfe",
+        b"\xd8",
+        b"\x1b[",
+        b"\x1b$B",
+    ]);
+    words.extend([&br#"{"log":"a","stream":"stderr"}"#[..], br#"{"log":" b\n"}"#]);
+    let mut rng = SeededRng::new(1);
+    for _ in 0..100 {
+        let bytes: Vec<u8> =
+            (0..40).flat_map(|_| words[rng.below(words.len() as u64) as usize]).copied().collect();
+        assert!(!container_file(&bytes).is_empty());
+        for encoding in ["", "utf-16be", "shift_jis", "iso-2022-jp"] {
+            assert!(!encoded_file(encoding, &bytes).unwrap().is_empty());
+        }
+    }
+}
