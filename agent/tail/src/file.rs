@@ -17,8 +17,7 @@ pub(crate) mod cri;
 mod cursor;
 mod discover;
 mod encoding;
-#[allow(unreachable_pub, dead_code, reason = "until the crate exports it")]
-pub mod fuzzing;
+pub(crate) mod fuzzing;
 mod glob;
 mod inherit;
 mod names;

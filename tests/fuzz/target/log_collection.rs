@@ -68,7 +68,7 @@ fn encoded_seeds() -> Vec<Vec<u8>> {
 
 fn encoded(bytes: &[u8]) -> u64 {
     let lines = |encoding| ended(&fuzzing::encoded_file(encoding, bytes), |lines| lines.len() + 1);
-    ["", "utf-16be", "gbk", "shift_jis", "latin1"].map(lines).into_iter().fold(0, then)
+    ["", "utf-16be", "gbk", "shift_jis", "iso-2022-jp", "latin1"].map(lines).into_iter().fold(0, then)
 }
 
 /// JSON stays valid.
