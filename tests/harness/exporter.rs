@@ -11,6 +11,8 @@ use tokio::task::JoinSet;
 pub enum Reply {
     /// Status 200 with this body.
     Body(String),
+    /// Status 200 with this content type and body.
+    Typed(&'static str, Vec<u8>),
     /// This status, without a body.
     Status(u16),
     /// This status and body.
@@ -68,10 +70,11 @@ async fn serve(stream: TcpStream, reply: &Handler) -> std::io::Result<()> {
         let length = |line: &str| line.to_ascii_lowercase().strip_prefix("content-length: ")?.parse().ok();
         let mut body = vec![0; head.lines().find_map(length).unwrap_or(0)];
         stream.read_exact(&mut body).await?;
-        let (status, body) = match reply(&head, &body) {
-            Reply::Text(status, text) => (status, text.to_owned()),
-            Reply::Body(body) => (200, body),
-            Reply::Status(status) => (status, String::new()),
+        let (status, kind, body) = match reply(&head, &body) {
+            Reply::Text(status, text) => (status, "text/plain", text.into()),
+            Reply::Body(body) => (200, "text/plain", body.into_bytes()),
+            Reply::Typed(kind, body) => (200, kind, body),
+            Reply::Status(status) => (status, "text/plain", Vec::new()),
             Reply::Hang => return stream.read_line(&mut head).await.map(drop),
             Reply::Endless(text) => {
                 stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
@@ -80,10 +83,8 @@ async fn serve(stream: TcpStream, reply: &Handler) -> std::io::Result<()> {
                 }
             }
         };
-        let head = format!(
-            "HTTP/1.1 {status} X\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\r\n",
-            body.len()
-        );
-        stream.write_all((head + &body).as_bytes()).await?;
+        let head =
+            format!("HTTP/1.1 {status} X\r\nContent-Type: {kind}\r\nContent-Length: {}\r\n\r\n", body.len());
+        stream.write_all(&[head.into_bytes(), body].concat()).await?;
     }
 }

@@ -21,9 +21,16 @@ orders = meter.create_counter("shop.orders", unit="{order}")
 duration = meter.create_histogram("http.server.request.duration", unit="s", explicit_bucket_boundaries_advisory=[0.1, 1])
 meter.create_up_down_counter("queue.size", unit="By").add(-7)
 meter.create_gauge("cache.fill", unit="1").set(0.25)
-meter.create_histogram("sizes").record(1)
+sizes = meter.create_histogram("sizes", unit="By")
+calls = {name: provider.get_meter(name).create_counter("calls") for name in ("db", "web")}
+meter.create_counter("errors").add(1)
 for seconds in (0.0625, 0.5):
     orders.add(2, {"payment.method": "card", "express": True})
     duration.record(seconds, {"http.response.status_code": 200})
+    calls["db"].add(150)
+    calls["web"].add(2)
+    # The second round has a wider range, so a cumulative histogram lowers its scale.
+    for size in range(1, 501):
+        sizes.record(size if seconds < 0.1 else size + 500)
     provider.force_flush()
 provider.shutdown()

@@ -265,7 +265,7 @@ async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
         return;
     };
     let cluster = Cluster::start(programs!()).await;
-    let receiver = Receiver::enrol(&cluster, "enabled = true").await;
+    let receiver = Receiver::enrol(&cluster, "enabled = true\npromote_resource_attributes = ['team']").await;
     let _agent = receiver.start(&cluster);
     receiver.until_listening(true).await;
     let (script, endpoint) = (
@@ -278,6 +278,7 @@ async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
             ("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint),
             ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
             ("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", temporality),
+            ("OTEL_RESOURCE_ATTRIBUTES", "team=shop"),
             ("no_proxy", "127.0.0.1"),
         ];
         let args = [script.as_os_str(), protocol.as_ref()];
@@ -289,10 +290,18 @@ async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
         ("http_server_request_duration_seconds_bucket{le='0.1',http_response_status_code='200'}", 1.0),
         ("http_server_request_duration_seconds_bucket{le='+Inf'}", 2.0),
         ("http_server_request_duration_seconds_sum", 0.5625),
-        ("queue_size_bytes", -7.0),
+        ("queue_size_bytes{team='shop'}", -7.0),
+        ("calls_total{otel_scope_name='db'}", 300.0),
+        ("calls_total{otel_scope_name='web'}", 4.0),
+        ("sizes_bytes_sum / sizes_bytes_count", 500.5),
+        ("sizes_bytes_bucket{le='512.0'}", 512.0),
+        ("round(histogram_quantile(0.5, sizes_bytes_bucket))", 500.0),
         ("cache_fill_ratio * on (job, instance) target_info{telemetry_sdk_language='python'}", 0.25),
     ] {
         until_equal([value; 2], async || values(&cluster, query).await).await;
     }
-    assert_eq!(values(&cluster, "{__name__=~'sizes.*'}").await, [0.0; 0]);
+    let both = "round(histogram_quantile(0.25, sum by (le) (sizes_bytes_bucket)))";
+    assert_eq!(values(&cluster, both).await, [250.0]);
+    let single_event = "increase(errors_total{job='http'}[5m]) >= bool 1";
+    until_equal([1.0], async || values(&cluster, single_event).await).await;
 }

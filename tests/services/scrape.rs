@@ -1,5 +1,7 @@
 //! Scraping on agents and the aggregator, against mock targets.
 
+mod reference;
+
 use quorate_proto::v1::{Liveness, MemberRole};
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::exporter::{Exporter, Reply};

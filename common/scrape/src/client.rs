@@ -48,3 +48,10 @@ pub(crate) fn format(response: &Response) -> Result<Format, ScrapeError> {
         content_type.is_some_and(|text| text.to_lowercase().starts_with("application/openmetrics-text"));
     Ok(if is_openmetrics { Format::OpenMetrics } else { Format::Prometheus })
 }
+
+pub(crate) fn is_protobuf(response: &Response) -> bool {
+    response
+        .headers
+        .get(CONTENT_TYPE)
+        .is_some_and(|it| it.as_bytes().starts_with(b"application/vnd.google.protobuf"))
+}

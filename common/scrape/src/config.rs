@@ -53,6 +53,8 @@ pub struct Jobs {
     /// The name and problem of each invalid job.
     pub(crate) invalid: Vec<(String, Problem)>,
     notes: Vec<Problem>,
+    /// Warnings about the files that the configuration names, other than target files.
+    pub(crate) missing_files: Vec<String>,
 }
 
 impl Default for Config {
@@ -84,6 +86,7 @@ impl Config {
                 }
             }
         }
+        jobs.missing_files.extend(jobs.valid.iter().flat_map(|job| missing_files(job)));
         Ok(Config { jobs: Arc::new(jobs), ..self.clone() })
     }
 
@@ -122,6 +125,7 @@ impl Jobs {
         }
         self.notes().for_each(|note| print(&format!("note: {note}")));
         let of_files = self.valid.iter().flat_map(|job| crate::discovery::file_warnings(&job.files));
+        let of_files = of_files.chain(self.missing_files.iter().cloned());
         for warning in
             self.warnings().chain(self.valid.iter().flat_map(crate::pool::static_errors)).chain(of_files)
         {
@@ -137,8 +141,9 @@ impl Jobs {
             let files = matching_files(dir, &pattern);
             let files = files.map_err(|message| problem(path, node::in_file(message)))?;
             if files.is_empty() {
-                let message = format!("no file matches `{pattern}` of `scrape_config_files`");
-                self.notes.push(problem(path, node::in_file(message)));
+                let (path, pattern) = (path.display(), pattern.escape_debug());
+                self.missing_files
+                    .push(format!("{path}: no file matches `{pattern}` of `scrape_config_files`"));
             }
             for file in files {
                 self.read_job_file(&file, &defaults).map_err(|error| problem(&file, error))?;
@@ -199,6 +204,14 @@ impl Jobs {
             }
         }
     }
+}
+
+/// The job stays valid, because its files are read for each scrape and may appear later.
+fn missing_files(job: &Job) -> impl Iterator<Item = String> {
+    job.client.files.iter().filter_map(|path| {
+        let (error, name) = (path.metadata().err()?, job.name.escape_debug());
+        Some(format!("{}: job `{name}` needs this file: {error}", path.display()))
+    })
 }
 
 /// The line of a job's name. Merging TOML files loses positions, except that of the list: `file:line:column`.

@@ -24,6 +24,8 @@ pub(crate) enum ScrapeError {
     Series { text: String, cause: String },
     #[error("invalid JSON: {0}")]
     Json(String),
+    #[error("invalid protobuf: {0}")]
+    Protobuf(String),
     #[error(transparent)]
     Append(#[from] AppendError),
 }

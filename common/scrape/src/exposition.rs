@@ -18,8 +18,10 @@ pub use line::Format;
 
 use crate::error::ScrapeError;
 use crate::report::MetricMetadata;
+use crate::timestamps::LineSample;
 use cache::{DROPPED, Lines, NEW};
 use line::Comment;
+use quorate_common::model::label::LABELS_MAX;
 use std::collections::{BTreeMap, HashMap};
 
 const LINE_BYTES_MAX: usize = 1 << 20;
@@ -47,6 +49,8 @@ pub(crate) struct Parser<'a> {
     index: Option<HashMap<&'a str, usize>>,
     /// The end of the previous chunk, after its last newline.
     partial: Vec<u8>,
+    /// How many label values of the line in `partial` have a raw line break.
+    open_values: usize,
     line_number: usize,
     has_ended: bool,
     body: Body,
@@ -59,6 +63,8 @@ pub(crate) struct Body {
     lines: Option<Lines>,
     /// One value per sample line.
     values: Vec<f64>,
+    /// The sample lines that have a timestamp, each with its position.
+    times: Vec<(usize, i64)>,
     /// The samples that relabelling keeps.
     pub kept: usize,
     /// `None` unless it was asked for.
@@ -83,6 +89,20 @@ impl Body {
     /// The number of sample lines.
     pub(crate) fn scraped(&self) -> usize {
         self.values.len()
+    }
+
+    pub(crate) fn has_timestamps(&self) -> bool {
+        !self.times.is_empty()
+    }
+
+    /// The samples that are kept, in the order of their lines. Call [`Body::apply`] first.
+    pub(crate) fn samples(&self, cache: &SeriesCache, honor_timestamps: bool) -> Vec<LineSample> {
+        let mut times = self.times.iter().peekable();
+        let sample = |(line, (slot, value)): (usize, (Option<usize>, &f64))| {
+            let at_ms = times.next_if(|(at, _)| *at == line).map(|(_, ms)| *ms).filter(|_| honor_timestamps);
+            Some(LineSample { slot: slot?, value: *value, at_ms })
+        };
+        cache.slots().zip(&self.values).enumerate().filter_map(sample).collect()
     }
 
     /// Whether its series differ from those of the previous scrape.
@@ -116,6 +136,7 @@ impl<'a> Parser<'a> {
             cursor: 0,
             index: None,
             partial: Vec::new(),
+            open_values: 0,
             line_number: 0,
             has_ended: false,
             body: Body { values: Vec::with_capacity(cache.lines.len()), ..Body::default() },
@@ -132,12 +153,10 @@ impl<'a> Parser<'a> {
     pub(crate) fn feed(&mut self, chunk: &[u8]) -> Result<(), ScrapeError> {
         let mut start = 0;
         for end in memchr::memchr_iter(b'\n', chunk) {
-            if self.partial.is_empty() {
-                self.line(&chunk[start..end])?;
-            } else {
-                let mut whole = std::mem::take(&mut self.partial);
-                whole.extend_from_slice(&chunk[start..end]);
-                self.line(&whole)?;
+            if !self.partial.is_empty() {
+                self.complete(&chunk[start..end])?;
+            } else if let Err(error) = self.line(&chunk[start..end]) {
+                self.reopen(chunk[start..end].to_vec(), error)?;
             }
             start = end + 1;
         }
@@ -164,6 +183,36 @@ impl<'a> Parser<'a> {
         Ok(self.body)
     }
 
+    /// Adds the text before a line break to `partial`, and parses it unless a label value continues.
+    fn complete(&mut self, end: &[u8]) -> Result<(), ScrapeError> {
+        let start = memchr::memrchr(b'\n', &self.partial).map(|at| at + 1);
+        self.partial.extend_from_slice(end);
+        if start.is_some_and(|start| line::closing_quote(&self.partial[start..]).is_none()) {
+            self.partial.push(b'\n');
+            return Ok(());
+        }
+        let whole = std::mem::take(&mut self.partial);
+        if let Err(error) = self.line(&whole) {
+            return self.reopen(whole, error);
+        }
+        self.line_number += memchr::memchr_iter(b'\n', &whole).count();
+        self.open_values = 0;
+        Ok(())
+    }
+
+    /// Continues a line that ended inside a label value, as Prometheus does. Returns any other error.
+    #[cold]
+    fn reopen(&mut self, mut text: Vec<u8>, error: ScrapeError) -> Result<(), ScrapeError> {
+        let is_open = matches!(error, ScrapeError::Syntax { cause, .. } if cause == line::UNCLOSED);
+        if !is_open || self.format != Format::Prometheus || self.open_values >= LABELS_MAX {
+            return Err(error);
+        }
+        text.push(b'\n');
+        (self.partial, self.open_values, self.line_number) =
+            (text, self.open_values + 1, self.line_number - 1);
+        Ok(())
+    }
+
     fn line(&mut self, raw: &[u8]) -> Result<(), ScrapeError> {
         self.line_number += 1;
         let number = self.line_number;
@@ -172,6 +221,11 @@ impl<'a> Parser<'a> {
         let syntax = |cause| ScrapeError::syntax(number, cause, line);
         let (text, slot) = match line {
             [] => return Ok(()),
+            // Prometheus stops at a NUL, as after a C string in a larger buffer.
+            _ if self.format == Format::Prometheus && (self.has_ended || line[0] == 0) => {
+                self.has_ended = true;
+                return Ok(());
+            }
             _ if self.has_ended => return Err(syntax("unexpected data after # EOF")),
             [b'#', comment @ ..] => return self.comment(comment).map_err(syntax),
             _ => match self.expected(line) {
@@ -182,7 +236,11 @@ impl<'a> Parser<'a> {
                 }
             },
         };
-        self.body.values.push(line::value(&line[text.len()..], self.format).map_err(syntax)?);
+        let (value, at_ms) = line::value(&line[text.len()..], self.format).map_err(syntax)?;
+        if let Some(at_ms) = at_ms {
+            self.body.times.push((self.body.values.len(), at_ms));
+        }
+        self.body.values.push(value);
         if let Some(lines) = &mut self.body.lines {
             lines.push(text, slot);
         }

@@ -14,17 +14,20 @@ pub mod histogram;
 mod json;
 mod pool;
 mod problems;
+mod protobuf;
 mod relabel;
 pub mod report;
 mod scrape_loop;
 mod scraper;
 mod target;
 pub mod textfile;
+mod timestamps;
 
 #[doc(hidden)]
 pub use config::JobTable as Node;
 pub use config::{Config, JobTable, Jobs};
 pub use scraper::{Destination, Scraper};
+pub use timestamps::TimestampedSink;
 
 /// The parsers on their own, for fuzzing.
 #[doc(hidden)]
@@ -32,4 +35,5 @@ pub mod parsers {
     pub use crate::discovery::parse_target_file;
     pub use crate::exposition::{Format, parse};
     pub use crate::json::map_json;
+    pub use crate::protobuf::protobuf_to_text;
 }

@@ -4,10 +4,12 @@ use crate::client;
 use crate::error::ScrapeError;
 use crate::exposition::{Body, Labeller, Parser, SampleLimit, SeriesCache};
 use crate::pool::PoolMetadata;
+use crate::protobuf::Converter;
 use crate::report::TargetReport;
 use crate::scraper::{Destination, SourceAppender};
 use crate::target::Target;
-use quorate_common::appender::{SeriesList, series};
+use crate::timestamps::{LineSample, TimestampedSeries, TimestampedSink};
+use quorate_common::appender::{AppendError, SeriesList, series};
 use quorate_common::model::label::Labels;
 use quorate_fetch::{HttpClient, Trace};
 use std::sync::Arc;
@@ -36,6 +38,7 @@ pub(crate) struct ScrapeLoop {
     destination: Destination,
     metadata: Arc<PoolMetadata>,
     appender: SourceAppender,
+    timestamped: TimestampedSeries,
     client: HttpClient,
     report_series: SeriesList,
     cache: SeriesCache,
@@ -48,6 +51,8 @@ pub(crate) struct ScrapeLoop {
 struct Scraped {
     /// One per series of the cache.
     values: Vec<f64>,
+    /// One per line, if the target has timestamped series.
+    lines: Option<Vec<LineSample>>,
     /// Samples before and after relabelling, and new series.
     counts: [usize; 3],
     warning: Option<String>,
@@ -58,6 +63,7 @@ impl ScrapeLoop {
         id: String,
         target: Arc<Target>,
         destination: Destination,
+        sink: Option<Arc<dyn TimestampedSink>>,
         metadata: Arc<PoolMetadata>,
     ) -> ScrapeLoop {
         let labels = Labels::new(target.labels.iter().cloned()).unwrap_or_default();
@@ -65,12 +71,14 @@ impl ScrapeLoop {
         let (report, appender) = (target.report(), destination.appender(target.interval));
         destination.reported.set(&id, &report);
         let (cache, client) = (SeriesCache::new(report_series.clone()), client::client(&target));
+        let timestamped = TimestampedSeries::new(&destination, sink, target.interval);
         ScrapeLoop {
             id,
             target,
             destination,
             metadata,
             appender,
+            timestamped,
             client,
             report_series,
             cache,
@@ -92,6 +100,7 @@ impl ScrapeLoop {
             (self.cache, self.client) =
                 (SeriesCache::new(self.report_series.clone()), client::client(&self.target));
         }
+        self.miss_timestamped();
         self.destination.reported.remove::<TargetReport>(&self.id);
     }
 
@@ -108,6 +117,7 @@ impl ScrapeLoop {
             if outcome.is_err() {
                 // The missing series become stale.
                 self.appender.append(&self.report_series, &[0.0, duration_s, 0.0, 0.0, 0.0]).ok();
+                self.miss_timestamped();
             }
             (self.report.scraped_at_ns, self.report.duration_s) = (Some(start.wall.0), duration_s);
             self.publish(outcome);
@@ -123,22 +133,33 @@ impl ScrapeLoop {
         let labeller = Labeller {
             target: &target.labels,
             honor_labels: job.honor_labels,
+            needs_identity: self.timestamped.is_on_agent(),
             rules: &job.metric_relabel,
             limits: job.settings.limits,
         };
         let mut trace = Trace::default();
         let read = tokio::time::timeout(target.timeout, self.read(labeller, &mut trace)).await;
         let (mut body, warning) = read.map_err(|_| trace.timed_out(target.timeout))??;
-        let (values, added) = match body.is_changed() && body.kept > INLINE_SERIES_MAX {
+        let is_changed = body.is_changed();
+        let (values, added) = match is_changed && body.kept > INLINE_SERIES_MAX {
             true => tokio::task::block_in_place(|| body.apply(&mut self.cache, &labeller))?,
             false => body.apply(&mut self.cache, &labeller)?,
         };
         self.wants_metadata = added > 0 && body.families.is_none();
         self.metadata.add(body.families.take().unwrap_or_default());
-        Ok(Scraped { values, counts: [body.scraped(), body.kept, added], warning })
+        if is_changed && let Some(name) = self.cache.histogram_without_buckets() {
+            let warning = format!(
+                "the histogram {name:.200} has only the bucket +Inf: if it is native, set `scrape_native_histograms: true`"
+            );
+            self.cache.warning.get_or_insert(warning);
+        }
+        let honors = job.settings.honor_timestamps;
+        let is_timestamped = honors && body.has_timestamps() || !self.timestamped.is_empty();
+        let lines = is_timestamped.then(|| body.samples(&self.cache, honors));
+        Ok(Scraped { values, lines, counts: [body.scraped(), body.kept, added], warning })
     }
 
-    /// Returns the body, and a warning if JSON values were left out.
+    /// Returns the body, and a warning if JSON values or buckets were left out.
     async fn read(
         &mut self,
         labeller: Labeller<'_>,
@@ -153,9 +174,12 @@ impl ScrapeLoop {
                 crate::json::render(json, &response.bytes().await?, |line| parser.feed(line.as_bytes()))?;
             return Ok((parser.finish()?, warning));
         }
-        let mut unyielded = 0;
+        let (mut unyielded, mut protobuf) = (0, client::is_protobuf(&response).then(Converter::default));
         while let Some(chunk) = response.chunk().await? {
-            parser.feed(&chunk)?;
+            match &mut protobuf {
+                Some(converter) => converter.feed(&chunk, &mut |line| parser.feed(line.as_bytes()))?,
+                None => parser.feed(&chunk)?,
+            }
             unyielded += chunk.len();
             // A fast stream is always ready, and would starve the timeout and the other targets.
             if unyielded >= YIELD_BYTES {
@@ -163,7 +187,8 @@ impl ScrapeLoop {
                 tokio::task::yield_now().await;
             }
         }
-        Ok((parser.finish()?, None))
+        let warning = protobuf.map_or(Ok(None), Converter::finish)?;
+        Ok((parser.finish()?, warning))
     }
 
     fn sample_limit(&self) -> SampleLimit {
@@ -176,12 +201,28 @@ impl ScrapeLoop {
     fn store(&mut self, mut scraped: Scraped, duration_s: f64) -> Result<Option<String>, ScrapeError> {
         let [samples, kept, added] = scraped.counts.map(|count| count as f64);
         scraped.values[..REPORT_SERIES.len()].copy_from_slice(&[1.0, duration_s, samples, kept, added]);
-        if let Err(error) = self.appender.append(&self.cache.series, &scraped.values) {
+        let stored = self.append(&scraped);
+        if stored.is_err() {
             // The quota must also bound memory.
             self.cache = SeriesCache::new(self.report_series.clone());
-            return Err(error.into());
         }
-        Ok(scraped.warning.or_else(|| self.cache.warning.clone()))
+        Ok(stored?.or(scraped.warning).or_else(|| self.cache.warning.clone()))
+    }
+
+    fn append(&mut self, scraped: &Scraped) -> Result<Option<String>, AppendError> {
+        let Some(lines) = &scraped.lines else {
+            return self.appender.append(&self.cache.series, &scraped.values).map(|()| None);
+        };
+        let (tracks, now) =
+            (self.target.job.settings.track_timestamps_staleness, self.destination.clock.now());
+        let warning = self.timestamped.store(&self.cache.series, lines, tracks, now.wall)?;
+        let (series, values) = self.timestamped.others(&self.cache.series, &scraped.values);
+        self.appender.append(&series, &values).map(|()| warning)
+    }
+
+    /// Notes that the timestamped series were not scraped.
+    fn miss_timestamped(&mut self) {
+        self.timestamped.store(&self.report_series, &[], false, self.destination.clock.now().wall).ok();
     }
 
     fn publish(&mut self, outcome: Result<Option<String>, ScrapeError>) {

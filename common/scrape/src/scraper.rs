@@ -8,6 +8,7 @@ use crate::config::job::Job;
 use crate::pool::Pool;
 use crate::problems::{self, Errors};
 use crate::report::TargetReport;
+use crate::timestamps::TimestampedSink;
 use quorate_common::appender::{AppendError, Appendable, Appender, SeriesList};
 use quorate_common::clock::Clock;
 use quorate_common::records::Records;
@@ -37,6 +38,7 @@ pub struct Destination {
 /// Scrapes all jobs.
 pub struct Scraper {
     destination: Destination,
+    timestamped: Option<Arc<dyn TimestampedSink>>,
     pools: BTreeMap<String, watch::Sender<Arc<Job>>>,
     tasks: JoinSet<()>,
     errors: watch::Sender<Errors>,
@@ -53,6 +55,7 @@ impl Scraper {
     pub fn new(destination: Destination, threads: usize) -> Scraper {
         Scraper {
             destination,
+            timestamped: None,
             pools: BTreeMap::new(),
             tasks: JoinSet::new(),
             errors: watch::Sender::default(),
@@ -60,6 +63,12 @@ impl Scraper {
             threads,
             runtime: None,
         }
+    }
+
+    /// Stores samples that have a timestamp in `sink`. Without one, they get the time of their scrape.
+    pub fn with_timestamps(mut self, sink: Arc<dyn TimestampedSink>) -> Scraper {
+        self.timestamped = Some(sink);
+        self
     }
 
     /// Follows the jobs that `jobs_of` finds in each configuration, until shutdown.
@@ -79,6 +88,9 @@ impl Scraper {
 
     fn apply(&mut self, jobs: &Jobs) {
         jobs.notes().for_each(|note| tracing::info!(note, "scrape configuration"));
+        for warning in &jobs.missing_files {
+            tracing::warn!(warning, "a file of the scrape configuration is missing");
+        }
         let mut invalid = Vec::new();
         for ((name, _), error) in jobs.invalid.iter().zip(jobs.warnings()) {
             tracing::error!(class = "failure", error, "invalid scrape job");
@@ -119,7 +131,8 @@ impl Scraper {
         };
         self.started += 1;
         let (sender, updates) = watch::channel(job.clone());
-        let pool = Pool::new(self.started, self.destination.clone(), self.errors.clone());
+        let pool =
+            Pool::new(self.started, self.destination.clone(), self.timestamped.clone(), self.errors.clone());
         self.tasks.spawn_on(pool.run(updates), runtime.handle());
         self.pools.insert(job.name.clone(), sender);
         Ok(())

@@ -54,13 +54,16 @@ fn protobuf_seeds() -> Vec<Vec<u8>> {
     let buckets = [fixed(6, 1), fixed(6, 2), fixed(7, 0.5_f64.to_bits())].concat();
     let histogram = [attribute(9, b"le"), fixed(4, 3), buckets].concat();
     let summary = [fixed(4, 3), field(6, &fixed(1, 0.9_f64.to_bits()))].concat();
+    let exponential =
+        [attribute(1, b"le"), fixed(4, 3), b"\x30\x06".to_vec(), field(8, b"\x08\x03\x12\x02\x01\x02")]
+            .concat();
     let request = |(kind, point): (u8, &Vec<u8>)| {
         let data = [field(1, point), b"\x10\x02\x18\x01".to_vec()].concat();
         let metric = [field(1, b"a.b"), field(3, b"By/s"), field(kind, &data)].concat();
         let resource = [attribute(1, b"service.name"), attribute(1, b"os.type")].concat();
         field(1, &[field(1, &resource), field(2, &field(2, &metric))].concat())
     };
-    [(5, &number), (7, &number), (9, &histogram), (11, &summary)].map(request).into()
+    [(5, &number), (7, &number), (9, &histogram), (10, &exponential), (11, &summary)].map(request).into()
 }
 
 fn json_seeds() -> Vec<Vec<u8>> {
@@ -74,6 +77,8 @@ fn json_seeds() -> Vec<Vec<u8>> {
         r#""gauge":{"dataPoints":[{"asDouble":1.5,"attributes":[{"key":"a","value":{"doubleValue":2}}]}]}"#,
         r#""sum":{"aggregationTemporality":1,"isMonotonic":true,"dataPoints":[{"asInt":"3","timeUnixNano":"9"}]}"#,
         r#""histogram":{"aggregationTemporality":2,"dataPoints":[{"count":"3","sum":1,"bucketCounts":["1","2"],"explicitBounds":[5]}]}"#,
+        r#""exponentialHistogram":{"aggregationTemporality":1,"dataPoints":[{"count":"4","scale":-1,"zeroCount":"1","negative":{"offset":-2,"bucketCounts":["1","2"]}}]}"#,
+        r#""gauge":{"dataPoints":[{"asInt":1}]}},{"name":"a_b","unit":"ms","gauge":{"dataPoints":[{"asInt":2}]}"#,
         r#""summary":{"dataPoints":[{"count":"3","sum":1,"quantileValues":[{"quantile":0.5,"value":2}]}]}"#,
     ];
     all.map(request).into()

@@ -9,11 +9,15 @@
 //! the error names the first rejected sample. After a 503 the sender retries; samples that were already stored are
 //! recognized and remain stored.
 
+mod histogram;
 pub(crate) mod message;
 mod protocol;
 mod series;
 #[cfg(test)]
 mod tests;
+
+#[doc(hidden)]
+pub use histogram::convert_alone;
 
 use crate::http::envelope::{Failure, FailureKind};
 use axum::Extension;
@@ -23,7 +27,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use message::ReadError;
+use message::{ReadError, Written};
 use protocol::Protocol;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
@@ -48,6 +52,7 @@ const TURNS: usize = 2;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The `Retry-After` value, in seconds.
 const AGAIN_S: &str = "5";
+const NOTHING: Written = Written { samples: 0, histograms: 0 };
 
 /// The remote-write receiver.
 #[derive(Clone)]
@@ -86,25 +91,29 @@ impl Writes {
         let (head, body) = request.into_parts();
         let length = http_body::Body::size_hint(&body).upper();
         let Some(room) = writes.room(length).await else {
-            return answer(StatusCode::SERVICE_UNAVAILABLE, "remote-write buffer is full".to_owned(), 0);
+            return answer(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "remote-write buffer is full".to_owned(),
+                NOTHING,
+            );
         };
         // The HTTP server enforces the body limits and reports violations itself.
         let Ok(body) = to_bytes(body, usize::MAX).await else {
-            return answer(StatusCode::BAD_REQUEST, "the body is incomplete".to_owned(), 0);
+            return answer(StatusCode::BAD_REQUEST, "the body is incomplete".to_owned(), NOTHING);
         };
         let protocol = match Protocol::of(&head.headers, &body) {
             Ok(protocol) => protocol,
-            Err(foreign) => return answer(StatusCode::UNSUPPORTED_MEDIA_TYPE, foreign.to_string(), 0),
+            Err(foreign) => return answer(StatusCode::UNSUPPORTED_MEDIA_TYPE, foreign.to_string(), NOTHING),
         };
         // Read this before appending: any commit that fails from here on may contain this request's samples.
         let failed = writes.commits.borrow().failed;
         let read = writes.read(Writer::caller(&principal.name), protocol, body, room);
-        let (outcome, error) = match read.await {
+        let (outcome, written, error) = match read.await {
             Ok(done) => done,
-            Err(text) => return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0),
+            Err(text) => return answer(StatusCode::SERVICE_UNAVAILABLE, text, NOTHING),
         };
         let is_durable = outcome.kept == 0 || writes.is_durable(writes.intake.commit(), failed).await;
-        let answer = writes.log_outcome(&outcome, error.as_ref(), is_durable);
+        let answer = writes.log_outcome(&outcome, written, error.as_ref(), is_durable);
         if answer.status().is_server_error() {
             let again = move || writes.intake.expect_again(&Writer::caller(&principal.name));
             tokio::task::spawn_blocking(again).await.ok();
@@ -127,14 +136,14 @@ impl Writes {
         protocol: Protocol,
         body: Bytes,
         room: OwnedSemaphorePermit,
-    ) -> Result<(Outcome, Option<ReadError>), String> {
+    ) -> Result<(Outcome, Written, Option<ReadError>), String> {
         let turn = timeout(PATIENCE, self.turns.clone().acquire_owned()).await.ok().and_then(Result::ok);
         let turn = turn.ok_or_else(|| "too many concurrent remote-write requests".to_owned())?;
         let series_max = self.limits.borrow().http.series_per_token_max as usize;
         let (intake, terms) = (self.intake.clone(), WriteSettings { series_max, now: self.clock.now().wall });
         let work = move || {
             let _held = (turn, room);
-            let (outcome, error) = message::read(
+            let (outcome, written, error) = message::read(
                 protocol,
                 &body,
                 &mut |batch, decode| intake.take_batch(&writer, batch, terms, decode),
@@ -143,7 +152,7 @@ impl Writes {
                 },
             );
             intake.log_refused(&writer, &outcome, terms.now);
-            (outcome, error)
+            (outcome, written, error)
         };
         tokio::task::spawn_blocking(work).await.map_err(|error| format!("a request failed: {error}"))
     }
@@ -155,14 +164,20 @@ impl Writes {
         decided.is_ok_and(|decided| decided.is_ok_and(|commits| commits.failed == failed))
     }
 
-    fn log_outcome(&self, outcome: &Outcome, error: Option<&ReadError>, is_durable: bool) -> Response {
+    fn log_outcome(
+        &self,
+        outcome: &Outcome,
+        written: Written,
+        error: Option<&ReadError>,
+        is_durable: bool,
+    ) -> Response {
         if !is_durable || outcome.refused.contains_key(&Refusal::Room) {
             let text = "failed to write samples to disk, retry the request".to_owned();
-            return answer(StatusCode::SERVICE_UNAVAILABLE, text, 0);
+            return answer(StatusCode::SERVICE_UNAVAILABLE, text, NOTHING);
         }
         if let Some(error) = error {
             self.refusals.count(Reason::Decode, 1);
-            return answer(error.status(), chain(error), outcome.kept);
+            return answer(error.status(), chain(error), written);
         }
         let refused: u64 = outcome.refused.values().sum();
         if refused > 0 {
@@ -176,14 +191,14 @@ impl Writes {
             };
             let all = refused + outcome.kept;
             let text = format!("{refused} of {all} samples rejected, first error: {first}{advice}");
-            return answer(StatusCode::BAD_REQUEST, text, outcome.kept);
+            return answer(StatusCode::BAD_REQUEST, text, written);
         }
-        answer(StatusCode::NO_CONTENT, String::new(), outcome.kept)
+        answer(StatusCode::NO_CONTENT, String::new(), written)
     }
 }
 
 /// Builds a response with the written-samples headers.
-fn answer(status: StatusCode, text: String, samples: u64) -> Response {
+fn answer(status: StatusCode, text: String, written: Written) -> Response {
     let mut response = match status {
         StatusCode::NO_CONTENT => status.into_response(),
         StatusCode::SERVICE_UNAVAILABLE => {
@@ -193,9 +208,9 @@ fn answer(status: StatusCode, text: String, samples: u64) -> Response {
         _ => (status, axum::Json(Failure::bad(text))).into_response(),
     };
     let headers = response.headers_mut();
-    headers.insert("x-prometheus-remote-write-samples-written", samples.into());
-    // Histograms and exemplars are not stored.
-    headers.insert("x-prometheus-remote-write-histograms-written", HeaderValue::from_static("0"));
+    headers.insert("x-prometheus-remote-write-samples-written", written.samples.into());
+    headers.insert("x-prometheus-remote-write-histograms-written", written.histograms.into());
+    // Exemplars are not stored.
     headers.insert("x-prometheus-remote-write-exemplars-written", HeaderValue::from_static("0"));
     response
 }

@@ -46,7 +46,7 @@ words! {
         Series = "series_limit",
         /// Its metric name or labels are invalid.
         Labels = "labels",
-        /// Native histograms are not stored.
+        /// It is an invalid native histogram.
         Histogram = "histogram",
         /// A buffer is full, because the disk is failing or a queue is not draining.
         Room = "no_room",

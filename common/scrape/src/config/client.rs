@@ -22,6 +22,8 @@ pub(crate) struct ClientConfig {
     pub follow_redirects: bool,
     /// `None` compresses except on loopback, where it only costs CPU time.
     pub compression: Option<bool>,
+    /// The files with credentials and certificates.
+    pub files: Vec<PathBuf>,
 }
 
 impl ClientConfig {
@@ -47,11 +49,23 @@ impl ClientConfig {
             http.settings().map_err(|(key, problem)| fields.node.invalid(format!("`{key}` {problem}")))?;
         Ok(ClientConfig {
             settings: Arc::new(settings),
+            files: files(&http),
             tls: http.tls_config,
             follow_redirects: fields.flag("follow_redirects")?.unwrap_or(true),
             compression: fields.flag("enable_compression")?,
         })
     }
+}
+
+fn files(http: &HttpConfig) -> Vec<PathBuf> {
+    let tls = &http.tls_config;
+    let all = [&http.bearer_token_file, &http.proxy_password_file]
+        .into_iter()
+        .chain(http.basic_auth.iter().flat_map(|basic| [&basic.username_file, &basic.password_file]))
+        .chain(http.authorization.iter().map(|header| &header.credentials_file))
+        .chain(http.http_headers.values().flat_map(|header| &header.files))
+        .chain([&tls.ca_file, &tls.cert_file, &tls.key_file].into_iter().flatten());
+    all.filter(|path| !path.as_os_str().is_empty()).cloned().collect()
 }
 
 fn credentials(http: &mut HttpConfig, fields: &mut Fields, dir: &Path) -> Result<(), Invalid> {

@@ -6,6 +6,7 @@ use super::job_table::JobTable;
 use super::node::{Invalid, Node};
 use crate::discovery::{FileDiscovery, TargetGroup};
 use crate::json::JsonMetric;
+use crate::protobuf;
 use crate::relabel::Rule;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,15 +16,12 @@ use std::time::Duration;
 pub(crate) const RESERVED_JOB: &str = "quorate";
 /// An agent samples once a second, and could not carry more.
 pub(crate) const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Settings of native histograms and explicit timestamps. Neither is stored, so they change nothing.
-const WITHOUT_EFFECT: [&str; 8] = [
+/// Classic buckets are always stored, and native ones are converted to fixed bounds, so these change nothing.
+const WITHOUT_EFFECT: [&str; 5] = [
     "always_scrape_classic_histograms",
     "scrape_classic_histograms",
-    "scrape_native_histograms",
     "native_histogram_bucket_limit",
     "native_histogram_min_bucket_factor",
-    "honor_timestamps",
-    "track_timestamps_staleness",
     "scrape_failure_log_file",
 ];
 const PROTOCOLS: [(&str, &str); 5] = [
@@ -31,7 +29,7 @@ const PROTOCOLS: [(&str, &str); 5] = [
     ("OpenMetricsText0.0.1", "application/openmetrics-text;version=0.0.1"),
     ("PrometheusText1.0.0", "text/plain;version=1.0.0"),
     ("PrometheusText0.0.4", "text/plain;version=0.0.4"),
-    ("PrometheusProto", ""),
+    ("PrometheusProto", protobuf::MEDIA_TYPE),
 ];
 const ESCAPING_SCHEMES: [&str; 4] = ["allow-utf-8", "underscores", "dots", "values"];
 
@@ -40,8 +38,11 @@ const ESCAPING_SCHEMES: [&str; 4] = ["allow-utf-8", "underscores", "dots", "valu
 pub(crate) struct Defaults {
     pub interval: Duration,
     pub timeout: Duration,
-    /// The accepted media types, best first.
-    media_types: Vec<&'static str>,
+    /// The media types of `scrape_protocols`, best first.
+    media_types: Option<Vec<&'static str>>,
+    native_histograms: bool,
+    pub honor_timestamps: bool,
+    pub track_timestamps_staleness: bool,
     /// How targets are asked to write UTF-8 names; by default as the validation scheme needs them.
     escaping: Option<&'static str>,
     pub limits: Limits,
@@ -85,7 +86,10 @@ impl Default for Defaults {
         Defaults {
             interval: Duration::from_secs(60),
             timeout: Duration::from_secs(10),
-            media_types: PROTOCOLS[..4].iter().map(|(_, media_type)| *media_type).collect(),
+            media_types: None,
+            native_histograms: false,
+            honor_timestamps: true,
+            track_timestamps_staleness: false,
             escaping: None,
             limits: Limits::default(),
             target_limit: None,
@@ -121,7 +125,12 @@ impl Defaults {
         Ok(Defaults {
             interval,
             timeout,
-            media_types: protocols(fields)?.unwrap_or_else(|| self.media_types.clone()),
+            media_types: protocols(fields)?.or_else(|| self.media_types.clone()),
+            native_histograms: fields.flag("scrape_native_histograms")?.unwrap_or(self.native_histograms),
+            honor_timestamps: fields.flag("honor_timestamps")?.unwrap_or(self.honor_timestamps),
+            track_timestamps_staleness: fields
+                .flag("track_timestamps_staleness")?
+                .unwrap_or(self.track_timestamps_staleness),
             escaping: escaping.or(self.escaping),
             limits,
             target_limit: fields.count("target_limit")?.or(self.target_limit),
@@ -136,7 +145,11 @@ impl Defaults {
         } else {
             "allow-utf-8"
         });
-        let all = self.media_types.iter().chain(&["*/*"]).zip((1..=self.media_types.len() + 1).rev());
+        let types = self.media_types.clone().unwrap_or_else(|| {
+            let text = PROTOCOLS[..4].iter().map(|(_, media_type)| *media_type);
+            self.native_histograms.then_some(protobuf::MEDIA_TYPE).into_iter().chain(text).collect()
+        });
+        let all = types.iter().chain(&["*/*"]).zip((1..=types.len() + 1).rev());
         let range = |(media_type, weight): (&&str, usize)| match media_type.ends_with("version=1.0.0") {
             true => format!("{media_type};escaping={escaping};q=0.{weight}"),
             false => format!("{media_type};q=0.{weight}"),
@@ -213,21 +226,16 @@ fn param((name, node): &(String, Node)) -> Result<(String, Vec<String>), Invalid
     Ok((name.clone(), values.collect::<Result<_, _>>()?))
 }
 
-/// The media types of `scrape_protocols`, without protobuf.
+/// The media types of `scrape_protocols`.
 fn protocols(fields: &mut Fields) -> Result<Option<Vec<&'static str>>, Invalid> {
     let (names, mut types) = (fields.list("scrape_protocols")?, Vec::new());
     for node in names {
         let name = text(node, "scrape_protocols")?;
         let known = PROTOCOLS.iter().find(|(known, _)| *known == name);
         let (_, media_type) = known.ok_or_else(|| node.invalid(format!("unknown protocol {name:?}")))?;
-        if !media_type.is_empty() && !types.contains(media_type) {
+        if !types.contains(media_type) {
             types.push(*media_type);
         }
     }
-    match names.first() {
-        Some(node) if types.is_empty() => {
-            Err(node.invalid("protobuf is not supported: add a text protocol to `scrape_protocols`"))
-        }
-        first => Ok(first.map(|_| types)),
-    }
+    Ok((!types.is_empty()).then_some(types))
 }

@@ -72,7 +72,7 @@ fn an_invalid_job_is_named_and_costs_only_itself() {
         ("job_name: j, metric_path: /m", "did you mean `metrics_path`?"),
         ("job_name: j, proxy_url: 'socks5://u:hunter2@proxy'", "`proxy_url` must use http or https"),
         ("job_name: j, oauth2: {client_secret: hunter2}", "`oauth2` is not supported"),
-        ("job_name: j, scrape_protocols: [PrometheusProto]", "protobuf is not supported"),
+        ("job_name: j, scrape_protocols: [Thrift]", "unknown protocol"),
         ("job_name: j, bearer_token: hunter2, basic_auth: {username: u}", "only one of"),
         ("job_name: j, basic_auth: {password: hunter2, password_file: f}", "only one of"),
         ("job_name: j, http_headers: {Authorization: {values: [hunter2]}}", "cannot be set"),
@@ -84,6 +84,19 @@ fn an_invalid_job_is_named_and_costs_only_itself() {
         assert!(warning.starts_with("prometheus.yml:3: ") && warning.contains(expect), "{job}: {warning}");
         assert!(jobs.valid.len() == 1 && !warning.contains("hunter2"), "{job}");
     }
+}
+
+#[test]
+fn a_missing_file_is_a_warning_that_names_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let text = "scrape_config_files: [more.yml]\nscrape_configs:\n\
+        - {job_name: a, basic_auth: {username_file: prometheus.yml, password_file: password}}\n\
+        - {job_name: b, bearer_token_file: token, tls_config: {ca_file: ca.pem}, http_headers: {X-A: {files: [key]}}}";
+    std::fs::write(dir.path().join("prometheus.yml"), text).unwrap();
+    let jobs = resolve(dir.path()).unwrap();
+    let expect = ["`more.yml`", "/password: job `a`", "/token: job `b`", "/key: job `b`", "/ca.pem: job `b`"];
+    assert_eq!((jobs.valid.len(), jobs.missing_files.len()), (2, expect.len()), "{jobs:?}");
+    assert!(jobs.missing_files.iter().zip(expect).all(|(line, part)| line.contains(part)), "{jobs:?}");
 }
 
 #[test]

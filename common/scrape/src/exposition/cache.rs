@@ -4,7 +4,7 @@ use super::labeller::{Interner, Labeller};
 use crate::error::ScrapeError;
 use quorate_common::appender::SeriesList;
 use quorate_common::model::series::SeriesSpec;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The slot of a line that relabelling drops.
 pub(super) const DROPPED: u32 = u32::MAX;
@@ -68,6 +68,26 @@ impl SeriesCache {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.lines.len() == 0
+    }
+
+    /// For each line, the position of its series in the list; `None` if its sample is not stored.
+    pub(super) fn slots(&self) -> impl Iterator<Item = Option<usize>> {
+        let scraped = self.reserved..self.series.len();
+        self.lines
+            .entries
+            .iter()
+            .map(move |(_, slot)| Some(*slot as usize).filter(|slot| scraped.contains(slot)))
+    }
+
+    /// A histogram whose only bucket is `+Inf`, which is how the text formats show a native one.
+    pub(crate) fn histogram_without_buckets(&self) -> Option<&str> {
+        let mut has_bounds: BTreeMap<&str, bool> = BTreeMap::new();
+        for (text, slot) in self.lines.iter() {
+            if let Some((name, labels)) = text.split_once("_bucket{") {
+                *has_bounds.entry(name).or_default() |= slot == DROPPED || !labels.contains("le=\"+Inf\"");
+            }
+        }
+        has_bounds.into_iter().find(|(_, has_bounds)| !has_bounds).map(|(name, _)| name)
     }
 
     /// Replaces the lines, whose slots refer to the current list, and returns the number of new series.

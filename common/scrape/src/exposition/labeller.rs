@@ -18,6 +18,8 @@ pub(crate) struct Labeller<'a> {
     /// The target's labels. An empty value only moves a scraped label of that name aside.
     pub target: &'a [(String, String)],
     pub honor_labels: bool,
+    /// On an agent, a series without `job` or `instance` would get the host's, so it gets the target's.
+    pub needs_identity: bool,
     pub rules: &'a [Rule],
     pub limits: Limits,
 }
@@ -40,8 +42,12 @@ impl Labeller<'_> {
         if let Some(name) = duplicate {
             return Err(ScrapeError::series(text, format!("label name {name:?} is not unique")));
         }
-        labels.retain(|_, value| !value.is_empty());
+        // With `honor_labels`, the `instance=""` of /federate and the Pushgateway keeps the target's label off.
+        let may_be_empty =
+            |name: &str| self.honor_labels && !(self.needs_identity && ["job", "instance"].contains(&name));
+        labels.retain(|name, value| !value.is_empty() || may_be_empty(name));
         self.add_target_labels(&mut labels);
+        labels.retain(|_, value| !value.is_empty());
         if !relabel::apply(self.rules, &mut labels) || labels.is_empty() {
             return Ok(None);
         }
@@ -105,12 +111,11 @@ impl Interner {
         })
     }
 
-    /// The series with these labels, without the internal ones.
+    /// The series with these labels.
     pub(crate) fn series(&mut self, mut labels: LabelMap) -> Result<SeriesSpec, LabelError> {
         let name = labels.remove(NAME).unwrap_or_default();
         check_metric_name(&name)?;
-        let public = labels.into_iter().filter(|(name, _)| !name.starts_with("__"));
-        let pairs = public.map(|(name, value)| (self.get(&name), self.get(&value)));
+        let pairs = labels.into_iter().map(|(name, value)| (self.get(&name), self.get(&value)));
         let labels = Labels::new(pairs)?;
         Ok(series(self.get(&name), labels))
     }

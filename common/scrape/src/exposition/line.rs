@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 /// The label that holds the metric name.
 pub(crate) const NAME: &str = "__name__";
+/// The error for a line that ends inside quotes.
+pub(super) const UNCLOSED: &str = "missing closing quote";
 const TYPES: [&str; 9] =
     ["counter", "gauge", "histogram", "summary", "untyped", "unknown", "gaugehistogram", "info", "stateset"];
 
@@ -43,7 +45,9 @@ pub(super) fn comment(line: &[u8]) -> Parsed<Comment<'_>> {
             });
             let (metric, text) = quoted.unwrap_or_else(|| word(rest));
             if keyword == b"TYPE" && !TYPES.iter().any(|known| known.as_bytes() == text) {
-                return Err("invalid metric type");
+                // To Prometheus, `#TYPE` and a bare `# TYPE` are plain comments.
+                let is_metadata = line.first().is_some_and(|byte| is_blank(*byte)) && !rest.is_empty();
+                return if is_metadata { Err("invalid metric type") } else { Ok(Comment::Other) };
             }
             Ok(Comment::Metadata(keyword, metric, text))
         }
@@ -61,7 +65,10 @@ pub(super) fn series<'a>(line: &'a str, mut label: impl FnMut(&'a str, &'a str))
     let Some(mut rest) = skip(after_name).strip_prefix('{') else {
         return match after_name.bytes().next() {
             _ if !has_name => Err("expected a metric name"),
-            Some(byte) if !is_blank(byte) => Err("invalid character in the metric name"),
+            // Prometheus needs no space before a sign.
+            Some(byte) if !is_blank(byte) && number::<f64>(word(after_name.as_bytes()).0).is_none() => {
+                Err("invalid character in the metric name")
+            }
             _ => Ok(name.len()),
         };
     };
@@ -86,35 +93,37 @@ pub(super) fn series<'a>(line: &'a str, mut label: impl FnMut(&'a str, &'a str))
             }
             None => return Err("expected `=` after the label name"),
         };
-        if !rest.starts_with('}') {
-            rest = rest.strip_prefix(',').ok_or("expected `,` or `}` after the label value")?;
-        }
+        rest = rest.strip_prefix(',').unwrap_or(rest);
     }
 }
 
-/// Parses what follows the series: the value, and the timestamp and exemplar, which are dropped.
+/// Parses what follows the series: the value, the timestamp in milliseconds, and the exemplar, which is dropped.
 #[inline]
-pub(super) fn value(rest: &[u8], format: Format) -> Parsed<f64> {
+pub(super) fn value(rest: &[u8], format: Format) -> Parsed<(f64, Option<i64>)> {
     // Most values are small integers, for which this is exact and much faster than the general parser.
     if let [b' ', digits @ ..] = rest
         && (1..=15).contains(&digits.len())
         && digits.iter().all(u8::is_ascii_digit)
     {
-        return Ok(digits.iter().fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')) as f64);
+        return Ok((digits.iter().fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')) as f64, None));
     }
     let (text, mut rest) = word(rest);
     let value = number::<f64>(text).ok_or("expected a number as the value")?;
+    let mut at_ms = None;
     if !rest.is_empty() && rest[0] != b'#' {
         let timestamp;
         (timestamp, rest) = word(rest);
-        match format {
-            Format::Prometheus => number::<i64>(timestamp).map(drop).ok_or("invalid timestamp")?,
-            Format::OpenMetrics => number::<f64>(timestamp).map(drop).ok_or("invalid timestamp")?,
+        let parsed = match format {
+            Format::Prometheus => number::<i64>(timestamp),
+            Format::OpenMetrics => {
+                number::<f64>(timestamp).filter(|it| it.is_finite()).map(|seconds| (seconds * 1e3) as i64)
+            }
             Format::Textfile => return Err("timestamps are not supported"),
-        }
+        };
+        at_ms = Some(parsed.ok_or("invalid timestamp")?);
     }
     match rest.is_empty() || format == Format::OpenMetrics && rest.starts_with(b"# {") {
-        true => Ok(value),
+        true => Ok((value, at_ms)),
         false => Err("unexpected text after the value"),
     }
 }
@@ -160,12 +169,12 @@ fn identifier(text: &str, is_metric: bool) -> (&str, &str) {
 /// The text between quotes, and the rest.
 fn quoted(text: &str) -> Parsed<(&str, &str)> {
     let inside = text.strip_prefix('"').ok_or("expected a quoted label value")?;
-    let end = closing_quote(inside.as_bytes()).ok_or("missing closing quote")?;
+    let end = closing_quote(inside.as_bytes()).ok_or(UNCLOSED)?;
     Ok((&inside[..end], &inside[end + 1..]))
 }
 
 /// The offset of the first quote that is not escaped.
-fn closing_quote(bytes: &[u8]) -> Option<usize> {
+pub(super) fn closing_quote(bytes: &[u8]) -> Option<usize> {
     let mut at = 0;
     loop {
         at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;

@@ -30,6 +30,7 @@ fn labeller<'a>(job: &'a Job, target: &'a [(String, String)]) -> Labeller<'a> {
     Labeller {
         target,
         honor_labels: job.honor_labels,
+        needs_identity: false,
         rules: &job.metric_relabel,
         limits: job.settings.limits,
     }
@@ -47,7 +48,12 @@ fn parses_the_text_format() {
         ("a{le=\"1\"}3\na{le=\"1.0\"} 4", "a{le=\"1\"} 3|a{le=\"1.0\"} 4"),
         ("a{x=\"1\",y=\"2\"} 1\na{y=\"2\",x=\"1\"} 2", "a{x=\"1\",y=\"2\"} 1"),
         ("{\"http.requests\", \"k.8\"=\"v\"} 1", "{\"http.requests\",\"k.8\"=\"v\"} 1"),
-        ("a{b_c=\"1\",\"b.c\"=\"2\",__tmp=\"3\"} 1", "a{\"b.c\"=\"2\",b_c=\"1\"} 1"),
+        ("a{b_c=\"1\",\"b.c\"=\"2\",__tmp=\"3\"} 1", "a{__tmp=\"3\",\"b.c\"=\"2\",b_c=\"1\"} 1"),
+        ("a{__id=\"1\"} 1\na{__id=\"2\"} 2", "a{__id=\"1\"} 1|a{__id=\"2\"} 2"),
+        ("#TYPE a Gauge\n# TYPE\na{x=\"1\" y=\"2\"z=\"3\"} 1\nb-2", "a{x=\"1\",y=\"2\",z=\"3\"} 1|b -2"),
+        ("a 1\n\0\0left over\nb 2\n", "a 1"),
+        ("a{x=\"1 \n\n# \\\"\n\",y=\"\n\"} 1\nb 2", r#"a{x="1 \n\n# \"\n",y="\n"} 1|b 2"#),
+        ("a{x=\"\n\"} 1\nb{y=\"2} 2\nc 3\n", "line 3: missing closing quote: \"b{y=\\\"2} 2\\nc 3\""),
         ("\u{feff}a 1\r\nb 12345678901234567890\r\n", "a 1|b 12345678901234567000"),
         ("a 1\n<html>", "line 2: expected a metric name: \"<html>\""),
         ("a-b 1", "line 1: invalid character in the metric name: \"a-b 1\""),
@@ -106,6 +112,23 @@ fn parses_openmetrics() {
 }
 
 #[test]
+fn timestamps_are_in_milliseconds_in_both_formats() {
+    for (format, body) in [
+        (Format::Prometheus, "a 1 1500\nb 2\na 3 2000\n"),
+        (Format::OpenMetrics, "a 1 1.5\nb 2\na 3 2\n# EOF\n"),
+    ] {
+        let mut cache = SeriesCache::default();
+        let mut parser = Parser::new(&cache, Labeller::default(), format, SampleLimit(8, ""));
+        parser.feed(body.as_bytes()).unwrap();
+        let mut body = parser.finish().unwrap();
+        body.apply(&mut cache, &Labeller::default()).unwrap();
+        let found: Vec<_> =
+            body.samples(&cache, true).iter().map(|it| (it.slot, it.value, it.at_ms)).collect();
+        assert_eq!(found, [(0, 1.0, Some(1500)), (1, 2.0, None), (0, 3.0, Some(2000))]);
+    }
+}
+
+#[test]
 fn applies_target_labels_relabelling_and_limits() {
     let target = [("job".to_owned(), "j".to_owned())];
     let drop_b = "metric_relabel_configs: [{source_labels: [__name__], regex: b, action: drop}]";
@@ -117,6 +140,7 @@ fn applies_target_labels_relabelling_and_limits() {
             r#"a{exported_exported_job="x",exported_job="y",job="j"} 1"#,
         ),
         ("honor_labels: true", "a{job=\"x\"} 1\nb 2", r#"a{job="x"} 1|b{job="j"} 2"#),
+        ("honor_labels: true", "a{job=\"\"} 1", "a 1"),
         (drop_b, &("b 1\n".repeat(20) + "a 2"), r#"a{job="j"} 2"#),
         (
             "",
@@ -153,10 +177,10 @@ proptest! {
 
     #[test]
     fn the_cache_never_changes_the_result(
-        bodies in prop::collection::vec(prop::collection::vec((0..9usize, 0..9u8), 0..8), 1..6),
+        bodies in prop::collection::vec(prop::collection::vec((0..10usize, 0..9u8), 0..8), 1..6),
         chunk in 1..40usize,
     ) {
-        let series = ["a", "ab", "a {x=\"1\"}", "a{x=\"1\"}", "a{x=\"2\"}", "a{y=\"1\"}", "b", "b{x=\"1\"}", "# c"];
+        let series = ["a", "ab", "a {x=\"1\"}", "a{x=\"1\"}", "a{x=\"2\"}", "a{y=\"1\"}", "b", "b{x=\"1\"}", "# c", "a{x=\"\n\\\"\n\"}"];
         let job = job("metric_relabel_configs: [{regex: y, action: labeldrop}, {source_labels: [__name__], regex: b, action: drop}]");
         let (labeller, mut cache) = (labeller(&job, &[]), SeriesCache::default());
         for lines in bodies {

@@ -5,8 +5,9 @@
 //!   2.0   Request        symbols = 4 │ timeseries = 5 (symbol references, samples …)
 //! ```
 
+use super::histogram::ClassicHistogram;
 use super::protocol::{Protocol, UnsupportedProtocol};
-use super::series::{Format, SeriesError};
+use super::series::{Format, SeriesError, shown};
 use axum::http::StatusCode;
 use prost::DecodeError;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
@@ -21,11 +22,20 @@ const GROWTH_MAX: usize = 32;
 const SYMBOLS_MAX: usize = 1 << 20;
 /// Maximum number of series in a request. Senders batch a few thousand, and empty ones would fit by the million.
 const SERIES_MAX: usize = 1 << 20;
+/// Maximum number of native histograms in a request. Each becomes about a hundred samples.
+const HISTOGRAMS_MAX: u64 = 50_000;
 /// Samples per batch passed to ingest.
 const TOGETHER: usize = 10_000;
 
 /// Stores a batch, given a function that decodes the series at a position.
 pub(crate) type Take<'a> = dyn FnMut(&Batch, &dyn Fn(usize) -> Result<SeriesSpec, String>) -> Outcome + 'a;
+
+/// How much of a request was stored, as its sender counts it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Written {
+    pub samples: u64,
+    pub histograms: u64,
+}
 
 /// Why a request could not be fully decoded.
 #[derive(Debug, thiserror::Error)]
@@ -71,23 +81,33 @@ pub(crate) fn read(
     body: &[u8],
     take: &mut Take<'_>,
     refuse: impl FnOnce(&Outcome),
-) -> (Outcome, Option<ReadError>) {
+) -> (Outcome, Written, Option<ReadError>) {
     let bytes = match unpacked(body) {
         Ok(bytes) => bytes,
-        Err(error) => return (Outcome::default(), Some(error)),
+        Err(error) => return (Outcome::default(), Written::default(), Some(error)),
     };
-    let (batch, waiting, label_bytes, taken, refused) = Default::default();
-    let mut decoder =
-        RequestDecoder { take, format: Format::One, batch, waiting, label_bytes, series: 0, taken, refused };
+    let (batch, waiting, label_bytes, (series, histograms), taken, refused, written) = Default::default();
+    let mut decoder = RequestDecoder {
+        take,
+        format: Format::One,
+        batch,
+        waiting,
+        label_bytes,
+        series,
+        histograms,
+        taken,
+        refused,
+        written,
+    };
     let done = match protocol {
         Protocol::One => decoder.one(&bytes),
         Protocol::Two => decoder.two(&bytes),
     };
     decoder.flush();
-    let RequestDecoder { mut taken, refused, .. } = decoder;
+    let RequestDecoder { mut taken, refused, written, .. } = decoder;
     refuse(&refused);
     taken.join(refused);
-    (taken, done.err())
+    (taken, written, done.err())
 }
 
 /// Validates the declared length before allocating memory for it.
@@ -112,8 +132,10 @@ struct RequestDecoder<'a, 'b> {
     /// Size of all labels so far. With symbols, it can far exceed the size of the request.
     label_bytes: usize,
     series: usize,
+    histograms: u64,
     taken: Outcome,
     refused: Outcome,
+    written: Written,
 }
 
 impl<'a> RequestDecoder<'a, '_> {
@@ -167,14 +189,39 @@ impl<'a> RequestDecoder<'a, '_> {
                 return Ok(());
             }
         };
-        if histograms > 0 {
-            let (reason, why) = self.format.reject_histograms(message);
-            self.refused.refuse(reason, histograms, || why);
-        }
         self.batch.finish_series(key);
         self.waiting.push(message);
         if self.batch.sample_count() >= TOGETHER || self.waiting.len() >= TOGETHER {
             self.flush();
+        }
+        if histograms > 0 { self.histograms(message, histograms) } else { Ok(()) }
+    }
+
+    /// Stores the native histograms of one series as classic ones.
+    fn histograms(&mut self, message: &'a [u8], count: u64) -> Result<(), ReadError> {
+        self.histograms += count;
+        if self.histograms > HISTOGRAMS_MAX {
+            return Err(ReadError::Much("native histograms"));
+        }
+        let native = match self.format.spec(message) {
+            Ok(spec) => spec,
+            Err(why) => {
+                self.refused.refuse(Refusal::Labels, count, || why);
+                return Ok(());
+            }
+        };
+        for bytes in self.format.histograms(message) {
+            match ClassicHistogram::decode(&native, bytes) {
+                Ok(classic) => {
+                    let outcome = (self.take)(&classic.batch(), &|at| classic.spec(at));
+                    self.written.histograms += u64::from(outcome.refused.is_empty());
+                    self.taken.join(outcome);
+                }
+                Err(error) => {
+                    let why = || format!("{}: invalid native histogram: {error}", shown(&native.metric.name));
+                    self.refused.refuse(Refusal::Histogram, 1, why);
+                }
+            }
         }
         Ok(())
     }
@@ -182,7 +229,9 @@ impl<'a> RequestDecoder<'a, '_> {
     fn flush(&mut self) {
         if !self.waiting.is_empty() {
             let decode = |at: usize| self.format.spec(self.waiting.get(at).copied().unwrap_or_default());
-            self.taken.join((self.take)(&self.batch, &decode));
+            let outcome = (self.take)(&self.batch, &decode);
+            self.written.samples += outcome.kept;
+            self.taken.join(outcome);
             self.waiting.clear();
             self.batch.clear();
         }

@@ -12,7 +12,7 @@ use prost::encoding::{DecodeContext, decode_key, decode_varint, skip_field};
 use quorate_common::model::label::{LABEL_BYTES_MAX, LABELS_MAX, LabelError, Labels, check_metric_name};
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
-use quorate_ingest::samples::{Batch, Refusal, SeriesKey};
+use quorate_ingest::samples::{Batch, SeriesKey};
 use quorate_tsdb::{Sample, owner};
 
 /// Maximum encoded size of one series: the largest labels, and 1 MiB of samples.
@@ -75,15 +75,13 @@ impl<'a> Format<'a> {
         self.validate(message, &mut name).map_err(|error| format!("{}: {error}", shown(name)))
     }
 
-    /// Why a series' native histograms are rejected.
-    pub(crate) fn reject_histograms(&self, message: &'a [u8]) -> (Refusal, String) {
-        match self.spec(message) {
-            Ok(spec) => (
-                Refusal::Histogram,
-                format!("{}: native histograms are not supported", shown(&spec.metric.name)),
-            ),
-            Err(why) => (Refusal::Labels, why),
-        }
+    /// The native histograms of a series that [`Format::scan`] has accepted.
+    pub(crate) fn histograms(&self, mut rest: &'a [u8]) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let wanted = if matches!(self, Format::One) { 4 } else { 3 };
+        std::iter::from_fn(move || field(&mut rest)).filter_map(move |field| match field {
+            (tag, Value::Bytes(message)) if tag == wanted => Some(message),
+            _ => None,
+        })
     }
 
     fn validate(&self, message: &'a [u8], metric: &mut &'a str) -> Result<SeriesSpec, SeriesError> {
@@ -154,7 +152,7 @@ impl<'a> Format<'a> {
     }
 }
 
-fn shown(name: &str) -> String {
+pub(super) fn shown(name: &str) -> String {
     name.escape_debug().take(NAME_CHARS_MAX).collect()
 }
 

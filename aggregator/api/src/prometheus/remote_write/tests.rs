@@ -1,5 +1,6 @@
 //! Valid and malformed remote-write requests.
 
+use super::histogram::Histogram;
 use super::*;
 use axum::body::Body;
 use axum::extract::DefaultBodyLimit;
@@ -44,9 +45,6 @@ struct Point {
     timestamp: i64,
 }
 
-#[derive(Clone, Copy, PartialEq, Message)]
-struct SkippedMessage {}
-
 /// A 1.0 series.
 #[derive(Clone, PartialEq, Message)]
 struct Series {
@@ -55,7 +53,7 @@ struct Series {
     #[prost(message, repeated, tag = "2")]
     samples: Vec<Point>,
     #[prost(message, repeated, tag = "4")]
-    histograms: Vec<SkippedMessage>,
+    histograms: Vec<Histogram>,
 }
 
 /// A 2.0 series, whose labels are symbol references.
@@ -66,7 +64,7 @@ struct SeriesV2 {
     #[prost(message, repeated, tag = "2")]
     samples: Vec<Point>,
     #[prost(message, repeated, tag = "3")]
-    histograms: Vec<SkippedMessage>,
+    histograms: Vec<Histogram>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -179,10 +177,52 @@ async fn label_order_and_empty_values_do_not_use_up_the_quota() {
 }
 
 #[tokio::test]
-async fn native_histograms_are_rejected_and_floats_beside_them_stored() {
-    let mixed = Series { histograms: vec![SkippedMessage {}; 2], ..series(&[("__name__", "h")], &[1.0]) };
-    let text = "2 of 3 samples rejected, first error: h: native histograms";
-    World::new().check(ONE, packed(&First { series: vec![mixed] }), (400, 1, text)).await;
+async fn native_histograms_are_stored_as_classic_ones() {
+    let world = World::new();
+    let mut span = quorate_scrape::histogram::BucketSpan::default();
+    (span.offset, span.length) = (1, 2);
+    let (positive_spans, positive_deltas) = (vec![span], vec![2, -1]);
+    let native = Histogram {
+        count: 3,
+        sum: 6.0,
+        positive_spans,
+        positive_deltas,
+        timestamp: NOW_MS,
+        ..Histogram::default()
+    };
+    let request = |name, histograms| {
+        packed(&First { series: vec![Series { histograms, ..series(&[("__name__", name)], &[1.0]) }] })
+    };
+    let custom = Histogram { schema: -53, custom_bounds: vec![0.5, 5.0], ..native.clone() };
+    let text = "1 of 7 samples rejected, first error: c: invalid native histogram: its scale or schema 99";
+    world
+        .check(ONE, request("c", vec![Histogram { schema: 99, ..native.clone() }, custom]), (400, 1, text))
+        .await;
+    let buckets = [r#"c_bucket{le="0.5"}"#, r#"c_bucket{le="5.0"}"#, r#"c_bucket{le="+Inf"}"#];
+    assert_eq!(world.labels(), [&["c_count", "c_sum"][..], &buckets, &["c"]].concat());
+
+    let stale = f64::from_bits(quorate_common::appender::STALE_BITS);
+    let histograms = vec![native, Histogram { sum: stale, timestamp: NOW_MS + 1, ..Histogram::default() }];
+    let symbols = ["", "__name__", "e"].map(str::to_owned).into();
+    let two =
+        Second { symbols, series: vec![SeriesV2 { labels: vec![1, 2], samples: Vec::new(), histograms }] };
+    let request = Request::post("/api/v1/write").header("content-type", TWO).body(Body::from(packed(&two)));
+    let response = world.router.clone().oneshot(request.unwrap()).await.unwrap();
+    assert_eq!(response.headers()["x-prometheus-remote-write-histograms-written"], "2");
+    // A different value conflicts, so these are the stored ones.
+    let floats = [
+        series(&[("__name__", "e_bucket"), ("le", "2.0")], &[2.0, stale]),
+        series(&[("__name__", "e_sum")], &[6.0, stale]),
+        series(&[("__name__", "c_bucket"), ("le", "5.0")], &[2.0]),
+        series(&[("__name__", "e_count")], &[4.0, 4.0]),
+    ];
+    world
+        .check(
+            ONE,
+            packed(&First { series: floats.into() }),
+            (400, 5, "2 of 7 samples rejected, first error: e_count"),
+        )
+        .await;
 }
 
 /// Bodies are not read until memory is reserved for them.

@@ -1,0 +1,219 @@
+//! The latest sample of each timestamped series of a target, which decides what is new in a scrape.
+
+use quorate_common::appender::{STALE_BITS, SeriesList};
+use quorate_common::model::series::SeriesSpec;
+use quorate_common::model::time::WallTime;
+use std::collections::HashMap;
+
+/// How long queries return a sample.
+pub(super) const LOOKBACK_MS: i64 = 300_000;
+/// How far a target's clock may be ahead, as in Prometheus.
+const AHEAD_MS_MAX: i64 = 600_000;
+/// The state of a series whose samples were all dropped.
+const NO_SAMPLE: Latest = Latest { at_ms: i64::MIN, value: 0.0, is_tracked: false };
+
+/// One line of a response.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct LineSample {
+    /// The position of its series in the scrape's list.
+    pub slot: usize,
+    pub value: f64,
+    pub at_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Settings {
+    pub now_ms: i64,
+    pub age_ms_max: i64,
+    /// `track_timestamps_staleness`.
+    pub tracks_staleness: bool,
+}
+
+/// What one scrape adds.
+#[derive(Default)]
+pub(super) struct Update {
+    /// New samples and stale markers.
+    pub samples: Vec<(SeriesSpec, WallTime, f64)>,
+    pub warning: Option<String>,
+}
+
+#[derive(Default)]
+pub(super) struct Timeline {
+    /// All series of the last scrape, and the state of those that have had a timestamp.
+    series: SeriesList,
+    states: Vec<Option<Latest>>,
+    /// Series that have left the response, while queries still return them.
+    missing: HashMap<SeriesSpec, Latest>,
+}
+
+#[derive(Clone, Copy)]
+struct Latest {
+    at_ms: i64,
+    value: f64,
+    /// Whether the series gets a stale marker when it leaves the response.
+    is_tracked: bool,
+}
+
+impl Timeline {
+    pub(super) fn len(&self) -> usize {
+        self.states.iter().flatten().count() + self.missing.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.states.is_empty() && self.missing.is_empty()
+    }
+
+    /// Whether this series of the last scrape is timestamped.
+    pub(super) fn has(&self, slot: usize) -> bool {
+        self.states.get(slot).is_some_and(Option::is_some)
+    }
+
+    /// The series that a query returns now, with their values.
+    pub(super) fn current(&self, now_ms: i64) -> impl Iterator<Item = (&SeriesSpec, f64)> {
+        let present =
+            self.series.iter().zip(&self.states).filter_map(|(spec, it)| Some((spec, it.as_ref()?)));
+        let recent = present.chain(&self.missing).filter(move |(_, it)| it.at_ms > now_ms - LOOKBACK_MS);
+        recent.map(|(spec, latest)| (spec, latest.value))
+    }
+
+    /// Applies a scrape. A failed one has no samples.
+    pub(super) fn update(
+        &mut self,
+        series: &SeriesList,
+        samples: &[LineSample],
+        settings: Settings,
+    ) -> Update {
+        let mut update = Update::default();
+        self.follow(series);
+        self.missing.retain(|spec, latest| {
+            if latest.is_tracked {
+                update.samples.push((spec.clone(), wall(settings.now_ms), f64::from_bits(STALE_BITS)));
+            }
+            !latest.is_tracked && latest.at_ms > settings.now_ms - LOOKBACK_MS
+        });
+        for sample in samples.iter().filter(|sample| sample.at_ms.is_some()) {
+            self.states[sample.slot].get_or_insert(NO_SAMPLE);
+        }
+        // A target may repeat its history, so only a series without its latest sample has lost any.
+        let mut has_latest = vec![false; series.len()];
+        for &LineSample { slot, value, at_ms: own } in samples {
+            let (Some(latest), at_ms) = (&mut self.states[slot], own.unwrap_or(settings.now_ms)) else {
+                continue;
+            };
+            if problem(at_ms, latest, settings).is_none() {
+                *latest = Latest { at_ms, value, is_tracked: settings.tracks_staleness || own.is_none() };
+                update.samples.push((series[slot].clone(), wall(at_ms), value));
+            }
+            has_latest[slot] |= (at_ms, value.to_bits()) == (latest.at_ms, latest.value.to_bits());
+        }
+        update.warning = samples.iter().filter(|sample| !has_latest[sample.slot]).find_map(|sample| {
+            let problem = problem(sample.at_ms?, self.states[sample.slot].as_ref()?, settings)?;
+            Some(format!(
+                "dropped a sample of {:.200}: its timestamp {} {problem}; correct the target, or set \
+                 `honor_timestamps: false`",
+                series[sample.slot].to_string(),
+                sample.at_ms?
+            ))
+        });
+        if self.states.iter().all(Option::is_none) {
+            (self.series, self.states) = Default::default();
+        }
+        update
+    }
+
+    fn follow(&mut self, series: &SeriesList) {
+        if !SeriesList::ptr_eq(&self.series, series) {
+            let old = self.series.iter().zip(&self.states);
+            self.missing.extend(old.filter_map(|(spec, state)| Some((spec.clone(), (*state)?))));
+            self.states = series.iter().map(|spec| self.missing.remove(spec)).collect();
+            self.missing.shrink_to_fit();
+            self.series = series.clone();
+        }
+    }
+}
+
+/// Why a sample is not stored.
+fn problem(
+    at_ms: i64,
+    latest: &Latest,
+    Settings { now_ms, age_ms_max, .. }: Settings,
+) -> Option<&'static str> {
+    match () {
+        () if at_ms > now_ms + AHEAD_MS_MAX => Some("is over 10m in the future"),
+        () if at_ms <= now_ms - age_ms_max && age_ms_max == LOOKBACK_MS => Some("is over 5m old"),
+        () if at_ms <= now_ms - age_ms_max => Some("is over 1h old"),
+        () if at_ms <= latest.at_ms => Some("is not after that of the previous sample"),
+        () => None,
+    }
+}
+
+fn wall(ms: i64) -> WallTime {
+    WallTime(ms.saturating_mul(1_000_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::appender::series;
+    use quorate_common::model::label::Labels;
+
+    /// Scrapes lines of name, value and second. Returns what is new, what is current, and the warning.
+    fn scrape(
+        timeline: &mut Timeline,
+        now: i64,
+        lines: &[(&str, f64, Option<i64>)],
+        tracks: bool,
+    ) -> [String; 3] {
+        let mut names: Vec<&str> = lines.iter().map(|line| line.0).collect();
+        names.dedup();
+        let list = names.iter().map(|name| series((*name).into(), Labels::default())).collect();
+        let sample = |&(name, value, second): &(&str, f64, Option<i64>)| {
+            let slot = names.iter().position(|known| *known == name).unwrap();
+            LineSample { slot, value, at_ms: second.map(|second| second * 1_000) }
+        };
+        let settings = Settings { now_ms: now * 1_000, age_ms_max: LOOKBACK_MS, tracks_staleness: tracks };
+        let update = timeline.update(&list, &lines.iter().map(sample).collect::<Vec<_>>(), settings);
+        let new = update
+            .samples
+            .iter()
+            .map(|(spec, at, value)| format!("{spec}={value}@{} ", at.as_millis() / 1_000));
+        let current = timeline.current(settings.now_ms).map(|(spec, value)| format!("{spec}={value} "));
+        [new.collect(), current.collect(), update.warning.unwrap_or_default()]
+            .map(|it: String| it.trim().to_owned())
+    }
+
+    #[test]
+    fn a_sample_is_stored_once_and_is_current_for_five_minutes() {
+        let mut timeline = Timeline::default();
+        let body = [("a", 1.0, Some(10)), ("a", 3.0, Some(30)), ("a", 2.0, Some(20)), ("plain", 9.0, None)];
+        assert_eq!(scrape(&mut timeline, 40, &body, false), ["a=1@10 a=3@30", "a=3", ""]);
+        assert_eq!(scrape(&mut timeline, 50, &body, false), ["", "a=3", ""]);
+        assert_eq!(scrape(&mut timeline, 60, &[], false), ["", "a=3", ""]);
+        assert_eq!(scrape(&mut timeline, 329, &body, false), ["", "a=3", ""]);
+        assert_eq!(scrape(&mut timeline, 330, &body, false), ["", "", ""]);
+        scrape(&mut timeline, 340, &[], false);
+        assert!(timeline.is_empty());
+    }
+
+    #[test]
+    fn a_series_ends_with_a_marker_if_it_is_tracked_or_has_lost_its_timestamp() {
+        let mut timeline = Timeline::default();
+        scrape(&mut timeline, 10, &[("a", 1.0, Some(5))], true);
+        assert_eq!(scrape(&mut timeline, 20, &[("b", 1.0, Some(15))], false), ["a=NaN@20 b=1@15", "b=1", ""]);
+        assert_eq!(scrape(&mut timeline, 30, &[("b", 2.0, None)], false), ["b=2@30", "b=2", ""]);
+        assert_eq!(scrape(&mut timeline, 40, &[], false), ["b=NaN@40", "", ""]);
+    }
+
+    #[test]
+    fn a_dropped_sample_is_named() {
+        let mut timeline = Timeline::default();
+        scrape(&mut timeline, 1_000, &[("a", 1.0, Some(990))], false);
+        for (second, cause) in
+            [(1_700, "in the future"), (600, "5m old"), (980, "not after"), (990, "not after")]
+        {
+            let [new, current, warning] = scrape(&mut timeline, 1_010, &[("a", 2.0, Some(second))], false);
+            assert_eq!([new, current], ["", "a=1"]);
+            assert!(warning.starts_with("dropped a sample of a: ") && warning.contains(cause), "{warning}");
+        }
+    }
+}
