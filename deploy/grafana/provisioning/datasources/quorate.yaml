@@ -12,9 +12,10 @@ datasources:
     jsonData:
       httpMethod: POST
       prometheusType: Prometheus
-      # The agents' sampling interval (`sample.interval_ms`). Quorate's dashboards work at any interval, but
-      # imported ones show no rates if this is too short.
-      timeInterval: 1s
+      # The longest interval of the series that you query: that of cgroups, or a longer `scrape_interval` or
+      # `sample.interval_ms`. If it is too short, imported dashboards and Explore show no rates over short ranges.
+      # Quorate's dashboards set their own.
+      timeInterval: 15s
       httpHeaderName1: Authorization
     secureJsonData:
       httpHeaderValue1: Bearer $QUORATE_TOKEN
