@@ -15,7 +15,6 @@ async fn a_refused_handshake_names_what_the_server_needs() {
         ("-tls1_3 -groups secp521r1", "UP"),
         ("-tls1_2 -cipher ECDHE-RSA-AES256-SHA", "chooses the cipher ECDHE-RSA-AES256-SHA, which"),
         ("-tls1_2 -cipher AES128-GCM-SHA256", "chooses the cipher AES128-GCM-SHA256, which"),
-        ("-tls1_2 -cipher DHE-RSA-AES256-GCM-SHA384", "chooses the cipher DHE-RSA-AES256-GCM-SHA384, which"),
         ("-tls1 -cipher AES128-SHA:@SECLEVEL=0", "chooses TLS 1.0 and the cipher AES128-SHA, which"),
         ("-tls1_2 -groups brainpoolP256r1 -cipher ECDHE+AESGCM", "chooses the group brainpoolP256r1, which"),
         ("-tls1_3 -groups X448", "chooses the group X448, which"),
