@@ -172,6 +172,10 @@ impl Framing<'_> {
             self.record_start.inspect(|start| start.count(&record));
             emit(&record)
         };
+        // Without an envelope there is one output, and offsets from before a reload would skip its lines.
+        if self.envelope == Envelope::None {
+            *ahead = Ahead::default();
+        }
         let mut outputs: [Pending<'_>; 3] = Default::default();
         let (mut at, mut latest_ns, mut has_room, mut is_cut) = (0, None, true, false);
         while has_room && let Some((line, length)) = self.line(&chunk[at..], at == 0) {
@@ -209,7 +213,9 @@ impl Framing<'_> {
         }
         let starts = outputs.map(|pending| pending.start().unwrap_or(at));
         let used = starts.into_iter().min().unwrap_or(at);
-        *ahead = std::array::from_fn(|index| ahead[index].max(starts[index]) - used);
+        if self.envelope != Envelope::None {
+            *ahead = std::array::from_fn(|index| ahead[index].max(starts[index]) - used);
+        }
         used
     }
 

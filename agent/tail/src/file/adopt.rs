@@ -5,7 +5,7 @@ use super::config::Start;
 use super::content::Content;
 use super::cursor::Cursor;
 use super::discover::{Found, Listing, exists};
-use super::glob::is_missing;
+use super::glob::{is_excluded, is_missing};
 use super::names::{Shape, is_dated};
 use super::position::{Position, remember};
 use super::scan::{COPY_WAIT, loss};
@@ -18,7 +18,8 @@ use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 
-/// The entry of `since_ns` for inferred logs. An older agent kept no cursors for the archives of logs that it read.
+/// The entry of `since_ns` for inferred logs. Older archives may have been read without a cursor to show it: by an
+/// older agent, or before their glob was removed for a while.
 pub(super) const INFERRED: &str = "inferred";
 
 /// The state of one scan.
@@ -99,6 +100,7 @@ impl FileSource {
             found.stat.created_ns().min(found.stat.modified_ns) >= since_ns
                 && names().any(|name| name.parent() == found.path.parent())
                 && is_alike(&found.path)
+                && !is_excluded(&self.settings.exclude, &found.path)
                 && !cursors.iter().all(|cursor| cursor.is_named_after_another(&found.path))
         });
         let mut missed: Vec<Found> = missed
@@ -242,7 +244,7 @@ impl FileSource {
     }
 
     fn assign(&mut self, index: usize, candidate: Candidate, claim: Claim, sink: &mut Sink) {
-        let Candidate { found, content, head } = candidate;
+        let Candidate { found, content, head, .. } = candidate;
         if claim != Claim::Unconfirmed {
             self.note_name(index, &found);
         }

@@ -3,11 +3,11 @@
 //! Equal content is not enough: different logs, and a log's next generation, may well have the same lines. So a file
 //! whose name is not that of the log's rotated files must also look like the result of a rotation.
 
-use super::content::{Content, Head, Stat};
+use super::content::{Content, Fingerprint, Head, Stat};
 use super::cursor::Cursor;
 use super::discover::{Found, exists};
 use super::glob::is_missing;
-use super::names::original_names;
+use super::names::{may_be_rotated, original_names};
 use std::io;
 use std::path::Path;
 
@@ -40,6 +40,7 @@ pub(super) struct Candidate {
     pub found: Found,
     pub content: Content,
     pub head: Head,
+    fingerprint: Fingerprint,
 }
 
 impl Candidate {
@@ -51,7 +52,7 @@ impl Candidate {
         }
         let (head, is_compressed) = (content.head()?, content.is_compressed());
         let found = Found { is_compressed, is_current: found.is_current && !is_compressed, ..found.clone() };
-        Ok(Some(Candidate { found, content, head }))
+        Ok(Some(Candidate { found, content, fingerprint: Fingerprint::of(&head), head }))
     }
 }
 
@@ -92,11 +93,20 @@ impl Cursor {
 
     pub(crate) fn claim(&self, candidate: &mut Candidate) -> io::Result<Option<Claim>> {
         let (position, found) = (&self.position, &candidate.found);
-        if !position.fingerprint.is_copied_in(&candidate.head) || !self.may_claim(found) {
+        // Each new file is compared with every cursor, so the cheapest test comes first.
+        if position.fingerprint.differs_from(&candidate.fingerprint)
+            || !self.may_claim(found)
+            || !position.fingerprint.is_copied_in(&candidate.head)
+        {
             return Ok(None);
         }
         let (is_named, is_known) = (self.is_of_log(found), position.copies.contains(&found.stat.id));
         if !is_named && !is_known && self.is_named_after_another(&found.path) {
+            return Ok(None);
+        }
+        // No glob asks for this file, and it may hold anything, so a common beginning is not enough.
+        let is_weak = position.fingerprint.is_common() || !position.fingerprint.is_kept_in(&candidate.head);
+        if found.log.is_empty() && is_weak && !position.names().any(|log| may_be_rotated(&found.path, log)) {
             return Ok(None);
         }
         if self.lost.is_none() {
@@ -134,7 +144,7 @@ impl Cursor {
     }
 
     /// The claim that the bytes before the position give to a file under any name.
-    fn compare_tail(&self, Candidate { found, content, head }: &mut Candidate) -> io::Result<Option<Claim>> {
+    fn compare_tail(&self, Candidate { found, content, head, .. }: &mut Candidate) -> io::Result<Option<Claim>> {
         let (position, mut tail) = (&self.position, Vec::new());
         let from = position.offset.saturating_sub(position.tail.0 as u64);
         match content.read(from, position.tail.0, &mut tail) {

@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const HEAD_BYTES: usize = 1024;
+/// A shorter beginning does not identify a file.
+const COMMON_BYTES: usize = 32;
 /// How much one call decompresses to reach its offset, so that other files get their turn.
 const SEEK_BYTES_MAX: u64 = 4 << 20;
 
@@ -134,6 +136,16 @@ impl Fingerprint {
 
     pub(crate) fn is_complete(&self) -> bool {
         self.head.0 == HEAD_BYTES
+    }
+
+    /// Whether unrelated files may well start like this, as with a header, a brace or an empty line.
+    pub(crate) fn is_common(&self) -> bool {
+        !self.is_complete() && (self.head == self.first_line || self.head.0 < COMMON_BYTES)
+    }
+
+    /// Whether two files certainly have different first lines. Unlike the comparisons below, it needs no checksum.
+    pub(crate) fn differs_from(&self, other: &Fingerprint) -> bool {
+        self.first_line.0 < self.head.0 && self.first_line != other.first_line
     }
 
     /// Whether a file still starts as it did.

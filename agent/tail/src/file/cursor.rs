@@ -8,10 +8,10 @@ use super::position::{Position, remember};
 use super::rewrite::RewriteDetector;
 use super::settings::FileSettings;
 use super::streams::Streams;
-use crate::multiline::{Framing, Waits};
+use crate::multiline::{Envelope, Framing, Waits};
 use crate::sink::{Counts, Sink};
 use quorate_common::model::time::{BootTime, Now};
-use quorate_logs::LINE_BYTES_MAX;
+use quorate_logs::{LINE_BYTES_MAX, Level};
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,6 +24,8 @@ pub(super) const INCOMPLETE_WAIT: Duration = Duration::from_secs(5);
 /// How long a last line waits if a block-buffered writer seems to hold the rest. A writer that was killed leaves the
 /// same trace, so the wait has to end.
 const BLOCK_WAIT: Duration = Duration::from_secs(24 * 3600);
+/// How long such a line waits if it is an error. It may be complete, and an alert may depend on it.
+const ERROR_WAIT: Duration = Duration::from_secs(60);
 /// A rotated or deleted file is done once its writer has been quiet for this long.
 pub(super) const ROTATED_IDLE: Duration = Duration::from_secs(30);
 /// A record that keeps growing is flushed after this many multi-line timeouts.
@@ -63,7 +65,7 @@ pub(super) struct Cursor {
     /// Since when an incomplete record has been waiting.
     pub held: Option<BootTime>,
     /// Which waits had ended when the last read emitted nothing. Until that or the file changes, nor would the next.
-    pub stalled: Option<[bool; 4]>,
+    pub stalled: Option<[bool; 5]>,
     /// Its file was empty, and has turned out to be an archive.
     pub is_obsolete: bool,
 }
@@ -178,7 +180,8 @@ impl Cursor {
     ) -> io::Result<Turn> {
         let (mut framing, now) = (self.framing(settings, sink.now), sink.now);
         let (Waits { record, line, block }, quiet) = (framing.waits, framing.quiet);
-        let ended = [quiet >= record, quiet >= line, quiet >= block, framing.is_overdue];
+        let is_error_due = quiet >= ERROR_WAIT && settings.partial_line_timeout.is_none();
+        let ended = [quiet >= record, quiet >= line, quiet >= block, is_error_due, framing.is_overdue];
         if self.stalled == Some(ended) {
             return Ok(Turn::Idle);
         }
@@ -191,10 +194,25 @@ impl Cursor {
         }
         let position = &mut self.position;
         let chunk = buffer.get(position.tail.0..).unwrap_or_default();
+        let (charset, context) = (framing.charset, position.last_time.context(now.wall.0));
+        let ends_with_error = |bytes: &[u8]| {
+            let (text, _) = charset.decode(bytes.into());
+            text.lines().next_back().is_some_and(|last| settings.parser.parse(last, context).1 >= Level::Error)
+        };
+        let may_cut = framing.envelope == Envelope::None && !charset.is_utf16();
+        let cut = may_cut.then(|| position.blocks.cut(position.offset, chunk, ends_with_error)).flatten();
+        let chunk = &chunk[..cut.unwrap_or(chunk.len())];
         let end = position.offset + chunk.len() as u64;
         framing.is_full = chunk.len() >= CHUNK_BYTES;
-        let is_at_end = !framing.is_full && (self.is_compressed || end == self.stat.size);
-        framing.quiet = if is_at_end { quiet } else { Duration::ZERO };
+        let is_at_end = !framing.is_full && cut.is_none() && (self.is_compressed || end == self.stat.size);
+        framing.quiet = match cut {
+            Some(_) => Duration::MAX,
+            None if is_at_end => quiet,
+            None => Duration::ZERO,
+        };
+        if framing.is_at_block_end && is_at_end && is_error_due {
+            framing.is_at_block_end = !ends_with_error(chunk);
+        }
         // The file may have grown since its size was taken.
         let file_size = if self.is_compressed { u64::MAX } else { self.stat.size.max(end) };
         let reading = Reading { now: now.boot, offset: position.offset, file_size };

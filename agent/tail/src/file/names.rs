@@ -40,11 +40,24 @@ impl Shape {
     }
 }
 
-/// Whether a file has the name of a log, with a date in any order.
+/// Whether a file has a number in its name, or the first word of a log's name.
+pub(super) fn may_be_rotated(file: &Path, log: &Path) -> bool {
+    let (name, own) = (plain_name(file), plain_name(log));
+    name.contains(|c: char| c.is_ascii_digit()) || words(&own).next().is_some_and(|own| name.contains(own))
+}
+
+/// Whether a file has the name of a log, with a date in any order. The year tells it from an address or a process ID.
 pub(super) fn is_dated(file: &Path, log: &str) -> bool {
     let (name, own) = (plain_name(file), plain_name(Path::new(log)));
     let digits = |name: &str| name.bytes().filter(u8::is_ascii_digit).count();
-    digits(&name) >= digits(&own) + 6 && words(&Shape::of(file, log).0).eq(words(&own))
+    let has_year = |word: &str| match word.bytes().take_while(u8::is_ascii_digit).count() {
+        4 => word.len() == 4 && word.starts_with("20"),
+        8.. => word.starts_with("20") || word[4..].starts_with("20"),
+        _ => false,
+    };
+    digits(&name) >= digits(&own) + 6
+        && words(&name).any(has_year)
+        && words(&Shape::of(file, log).0).eq(words(&own))
 }
 
 fn words(name: &str) -> impl Iterator<Item = &str> {

@@ -378,3 +378,54 @@ fn resumes_at_a_released_position_without_reading_a_links_rotated_files_again() 
     finish(&mut agent);
     assert_eq!((agent.lines(), agent.causes()), (vec!["n=2"], vec![]));
 }
+
+#[test]
+fn a_common_first_line_makes_no_other_file_a_copy() {
+    for own in ["{\n".to_owned(), format!("{{\n{}", numbered(0..300))] {
+        let mut agent = source(&["app.log"]);
+        agent.append("app.log", &own);
+        agent.step(SECOND);
+        agent.append("credentials.json", "{\n  \"key\": 1\n}\n");
+        tick();
+        agent.settle();
+        File::create(agent.path("app.log")).unwrap();
+        agent.settle();
+        agent.append("credentials.json", "added\n");
+        finish(&mut agent);
+        assert_eq!((agent.lines(), agent.causes()), (own.lines().collect(), vec!["truncated"]));
+    }
+}
+
+#[test]
+fn a_neighbouring_log_is_no_missed_generation() {
+    let mut agent = Fixture::new("[[file]]\nname = 'app'\npaths = ['DIR/app.log']\nexclude = ['*-2026.log']");
+    agent.append("app.log", "n=0\n");
+    agent.settle();
+    tick();
+    fs::rename(agent.path("app.log"), agent.path("app.log.1")).unwrap();
+    for name in ["app-192.168.1.10.log", "app-3141592.log", "app-7c1e49a05b32.log", "app-31-12-2026.log"] {
+        agent.append(name, format!("{name}\n"));
+    }
+    agent.append("app.log", "n=1\n");
+    finish(&mut agent);
+    assert_eq!((agent.lines(), agent.causes()), (vec!["n=0", "n=1"], vec![]));
+}
+
+#[test]
+fn archives_are_not_read_again_when_their_glob_returns() {
+    let config = |glob| format!("[[file]]\nname = 'app'\npaths = ['DIR/{glob}']");
+    let mut agent = Fixture::new(&config("day-*.log"));
+    agent.append("day-1.log", "");
+    agent.append("day-2.log", "");
+    agent.settle();
+    agent.append("day-1.log", "n=0\n");
+    agent.settle();
+    tick();
+    archive(&agent, "day-1.log", "day-1.log.gz");
+    finish(&mut agent);
+    agent.reload(&config("other.log"));
+    agent.settle();
+    agent.reload(&config("day-*.log"));
+    finish(&mut agent);
+    assert_eq!((agent.lines(), agent.causes()), (vec!["n=0"], vec![]));
+}

@@ -236,3 +236,58 @@ fn records_do_not_depend_on_how_a_file_was_written() {
         }
     }
 }
+
+#[test]
+fn a_short_write_is_no_block_whatever_the_size_of_the_file() {
+    for earlier in [&[4090][..], &[500, 1018]] {
+        let mut agent = Fixture::new(APP);
+        for bytes in earlier {
+            agent.append("app.log", "x".repeat(bytes - 1) + "\n");
+            agent.settle();
+        }
+        agent.append("app.log", "halted");
+        agent.settle();
+        assert_eq!(agent.lines().last(), Some(&"halted"), "{earlier:?}");
+    }
+}
+
+#[test]
+fn an_error_at_the_end_of_a_block_waits_only_a_minute() {
+    let error = "2026-01-02T03:04:05Z ERROR disk failed";
+    for (options, expected) in [("", 2), ("partial_line_timeout = '1h'", 1)] {
+        let mut agent = Fixture::new(&format!("{APP}{options}"));
+        agent.append("app.log", format!("{}\n{error}", "x".repeat(4095 - error.len())));
+        agent.settle();
+        assert_eq!(agent.stored.len(), 1);
+        agent.step(60 * SECOND);
+        assert_eq!(agent.lines()[1..], [error][..expected - 1], "{options}");
+    }
+}
+
+#[test]
+fn an_error_of_another_writer_does_not_hide_in_a_partial_line() {
+    let (partial, error) = ("2026-01-02T03:04:05Z INFO copi", "2026-01-02T03:04:06Z FATAL out of memory");
+    let whole = format!("{partial}ed");
+    for (rest, expected) in [(error, vec![partial, error]), ("ed", vec![&whole])] {
+        let mut agent = Fixture::new(APP);
+        agent.append("app.log", format!("{}\n{partial}", "x".repeat(4095 - partial.len())));
+        agent.settle();
+        agent.kill();
+        agent.append("app.log", format!("{rest}\n"));
+        agent.settle();
+        assert_eq!(agent.lines()[1..], expected);
+    }
+}
+
+#[test]
+fn switching_detect_cri_keeps_a_waiting_record() {
+    let config = |detect: bool| format!("{APP}multiline_start = '^.'\ndetect_cri = {detect}");
+    for detect in [true, false] {
+        let mut agent = Fixture::new(&config(detect));
+        agent.append("app.log", cri(0, "stdout F waiting"));
+        agent.step(SECOND);
+        agent.reload(&config(!detect));
+        agent.settle();
+        assert!(matches!(agent.lines()[..], [line] if line.ends_with("waiting")), "{detect}");
+    }
+}
