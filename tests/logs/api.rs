@@ -185,7 +185,7 @@ async fn detects_fields(fixture: &Fixture) {
     assert_eq!(labels["detectedLabels"][1], json!({"label": "node", "cardinality": 2}));
     let fields = fixture.json("detected_fields", &[all]).await;
     for expect in [
-        json!({"label": "value", "type": "float", "cardinality": 3, "parsers": ["json"]}),
+        json!({"label": "value", "type": "float", "cardinality": 3, "parsers": ["json"], "jsonPath": ["value"]}),
         json!({"label": "took", "type": "duration", "cardinality": 1, "parsers": ["logfmt"]}),
         json!({"label": "pid", "type": "int", "cardinality": 1, "parsers": null}),
     ] {

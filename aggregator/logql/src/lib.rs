@@ -10,6 +10,7 @@
 //! ```
 
 mod gaps;
+mod json_paths;
 mod log_query;
 mod metric;
 mod pipeline;
@@ -19,6 +20,7 @@ mod template;
 mod units;
 
 pub use gaps::{gap_warnings, takeover_gaps};
+pub use json_paths::json_paths;
 pub use log_query::{Line, Lines, LogQuery, Page};
 pub use metric::MetricQuery;
 pub use selector::Selector;

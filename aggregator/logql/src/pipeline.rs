@@ -9,7 +9,7 @@ pub(crate) mod logfmt;
 pub(crate) mod pattern;
 mod record;
 
-pub(crate) use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch};
+pub(crate) use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch, append_sanitized};
 
 use crate::selector::{Matcher, Selector};
 use crate::template;

@@ -7,10 +7,11 @@ use super::response::JsonBody;
 use crate::logs::{self, HOUR_NS, LIMIT_DEFAULT, Logs};
 use crate::scheduler::Weight;
 use axum::extract::{Path, State};
-use quorate_logql::{LogQuery, Page, Query, parse_duration_ns};
+use quorate_logql::{LogQuery, Page, Query, json_paths, parse_duration_ns};
 use quorate_logs::Direction;
 use quorate_promql::Error;
 use serde_json::{Value, json};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 const FIELDS_DEFAULT: usize = 1000;
@@ -21,14 +22,20 @@ struct Field {
     values: BTreeSet<String>,
     /// Empty for structured metadata.
     parsers: BTreeSet<&'static str>,
+    /// Logs Drilldown needs it to filter in its JSON view.
+    json_path: Option<Vec<String>>,
 }
 
 pub(super) async fn fields(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
     let limit = params.limit("limit", params.limit("field_limit", FIELDS_DEFAULT)?)?;
     respond(&logs, &params, move |fields| {
-        let describe = |(name, Field { values, parsers })| {
+        let describe = |(name, Field { values, parsers, json_path })| {
             let parsers = Some(parsers).filter(|parsers| !parsers.is_empty());
-            json!({"label": name, "type": type_of(&values), "cardinality": values.len(), "parsers": parsers})
+            let mut field = json!({"label": name, "type": type_of(&values), "cardinality": values.len(), "parsers": parsers});
+            if let Some(path) = json_path {
+                field["jsonPath"] = path.into();
+            }
+            field
         };
         json!({"fields": fields.into_iter().take(limit).map(describe).collect::<Value>(), "limit": limit})
     })
@@ -65,11 +72,16 @@ async fn respond(
         for (json, logfmt) in json_lines.into_iter().zip(as_logfmt.select(source, &page, budget)?.lines) {
             let is_json = json.parsed.iter().all(|(name, _)| name != "__error__");
             let (parser, line) = if is_json { ("json", json) } else { ("logfmt", logfmt) };
+            let paths = LazyCell::new(|| json_paths(&line.line));
             let metadata = line.metadata.into_iter().map(|pair| (pair, None));
             let parsed = line.parsed.into_iter().map(|pair| (pair, Some(parser)));
             for ((name, value), parser) in metadata.chain(parsed) {
                 if !name.starts_with("__") && !value.is_empty() {
-                    let field = fields.entry(name).or_default();
+                    let field = fields.entry(name.clone()).or_default();
+                    if parser == Some("json") && !field.parsers.contains("json") {
+                        field.json_path =
+                            paths.get(&name).or_else(|| paths.get(name.strip_suffix("_extracted")?)).cloned();
+                    }
                     field.values.insert(value);
                     field.parsers.extend(parser);
                 }
