@@ -3,14 +3,15 @@
 use crate::file::{FileConfig, LineFormat};
 use crate::time::{TimeContext, TimeParser};
 use quorate_logs::{
-    Level, detect_level, is_level_field, json_log_fields, level_in_text, level_of_field, logfmt_fields,
+    Level, detect_level, is_level_field, json_log_fields, level_in_fields, level_in_text, level_of_field,
+    logfmt_fields,
 };
 use quorate_regexp::group_name;
 use regex::Regex;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
 /// The names of time fields in common logging libraries.
-const TIME_FIELDS: [&str; 14] = [
+const TIME_FIELDS: [&str; 13] = [
     "time",
     "ts",
     "timestamp",
@@ -21,7 +22,6 @@ const TIME_FIELDS: [&str; 14] = [
     "time_local",
     "time_iso8601",
     "datetime",
-    "date",
     "timemillis",
     "timeunixnano",
     "_time",
@@ -90,76 +90,48 @@ impl Parser {
 
     /// The record's own time, if it has one, and its level.
     pub(crate) fn parse(&self, text: &str, context: TimeContext) -> (Option<i64>, Level) {
+        let first_line = || &text[..memchr::memchr(b'\n', text.as_bytes()).unwrap_or(text.len())];
         let is_json = text.trim_ascii_start().starts_with('{');
-        let first_line = &text[..memchr::memchr(b'\n', text.as_bytes()).unwrap_or(text.len())];
+        let is_logfmt = || text.bytes().find(|byte| matches!(byte, b' ' | b'=')) == Some(b'=');
+        let leading = || self.time_field.is_empty().then(|| self.time.in_text(first_line(), context))?;
         let (at_ns, level) = match (&self.regex, self.format) {
             (Some(regex), _) => {
-                let groups = regex.captures(first_line);
+                let groups = regex.captures(first_line());
                 self.regex_misses.record(groups.is_some());
                 let field = |name| Some((group_name(name), groups.as_ref()?.name(name)?.as_str()));
-                let fields = || regex.capture_names().flatten().filter_map(field);
-                (self.time_in(fields(), context), self.level_in(fields()))
+                self.in_fields(regex.capture_names().flatten().filter_map(field), context)
             }
-            (None, LineFormat::Logfmt) => (
-                self.time_in(logfmt_fields(first_line), context),
-                self.chosen_level(logfmt_fields(first_line)),
-            ),
+            (None, LineFormat::Logfmt) => self.in_fields(logfmt_fields(first_line()), context),
+            (None, LineFormat::Auto) if !is_json && (is_logfmt() || !self.level_field.is_empty()) => {
+                let (at_ns, level) = self.in_fields(logfmt_fields(first_line()), context);
+                (if is_logfmt() { at_ns.or_else(leading) } else { leading().or(at_ns) }, level)
+            }
+            // A leading time belongs to the line; a field after it may be about something else.
             (None, LineFormat::Auto) if !is_json => {
-                (self.time_in_text(first_line, context), self.chosen_level(logfmt_fields(first_line)))
+                let field = || TimeSearch::new(self, context).finish(logfmt_fields(first_line()));
+                (leading().or_else(field), Some(detect_level(first_line())))
             }
-            (None, _) => {
-                (self.time_in(json_log_fields(text), context), self.chosen_level(json_log_fields(text)))
-            }
+            (None, _) => self.in_fields(json_log_fields(text), context),
         };
         if self.time.has_custom_format() {
             self.time_format_misses.record(at_ns.is_some());
         }
-        let detect = || match (self.level_field.is_empty(), is_json) {
-            (true, _) => detect_level(if is_json { text } else { first_line }),
-            (false, true) => Level::Unknown,
-            (false, false) => level_in_text(first_line),
-        };
-        (at_ns, level.unwrap_or_else(detect))
+        (at_ns, level.unwrap_or_else(|| if is_json { Level::Unknown } else { level_in_text(first_line()) }))
     }
 
-    /// A leading time belongs to the line; a field after it may be about something else.
-    fn time_in_text(&self, line: &str, context: TimeContext) -> Option<i64> {
-        let leading = || self.time_field.is_empty().then(|| self.time.in_text(line, context))?;
-        let field = || self.time_in(logfmt_fields(line), context);
-        let is_logfmt = line.bytes().find(|byte| matches!(byte, b' ' | b'=')) == Some(b'=');
-        if is_logfmt { field().or_else(leading) } else { leading().or_else(field) }
-    }
-
-    /// A number in `time` may be a duration, and `date` may be about something else. Unless such a time is near, any
-    /// other time field wins.
-    fn time_in<'a>(
+    /// Passes over the fields once, and only as far as necessary.
+    fn in_fields<'a>(
         &self,
-        fields: impl Iterator<Item = (&'a str, &'a str)>,
+        mut fields: impl Iterator<Item = (&'a str, &'a str)>,
         context: TimeContext,
-    ) -> Option<i64> {
-        let is_chosen = !self.time_field.is_empty() || self.regex.is_some();
-        let mut doubtful = None;
-        for (name, value) in fields.filter(|(name, _)| self.is_time(name)) {
-            let Some(at_ns) = self.time.of_field(value, context) else { continue };
-            let is_named = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
-            let is_duration = || is_named(&["time", "t"]) && value.parse::<f64>().is_ok();
-            if is_chosen || context.is_near(at_ns) || !is_duration() && !is_named(&["date", "datetime"]) {
-                return Some(at_ns);
-            }
-            // From 1 to 10 s in nanoseconds has as many digits as a Unix time.
-            let is_unlikely = (value.len() == 10 || is_named(&["date"])) && !context.is_plausible(at_ns);
-            doubtful = doubtful.or((!is_unlikely).then_some(at_ns));
-        }
-        doubtful
-    }
-
-    /// The level in `level_field`, if that is set.
-    fn chosen_level<'a>(&self, fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Level> {
-        if self.level_field.is_empty() { None } else { self.level_in(fields) }
-    }
-
-    fn level_in<'a>(&self, mut fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Level> {
-        fields.find_map(|(name, value)| self.is_level(name).then(|| level_of_field(value))?)
+    ) -> (Option<i64>, Option<Level>) {
+        let mut time = TimeSearch::new(self, context);
+        let mut seen = fields.by_ref().inspect(|(name, value)| time.read(name, value));
+        let level = match self.level_field.as_str() {
+            "" => level_in_fields(seen),
+            field => seen.find_map(|(name, value)| (name == field).then(|| level_of_field(value))?),
+        };
+        (time.finish(fields), level)
     }
 
     fn is_time(&self, name: &str) -> bool {
@@ -171,6 +143,49 @@ impl Parser {
 
     fn is_level(&self, name: &str) -> bool {
         if self.level_field.is_empty() { is_level_field(name) } else { name == self.level_field }
+    }
+}
+
+/// The time in the fields of a record.
+struct TimeSearch<'a> {
+    parser: &'a Parser,
+    context: TimeContext,
+    certain_ns: Option<i64>,
+    /// Any other time field wins over it.
+    doubtful_ns: Option<i64>,
+}
+
+impl TimeSearch<'_> {
+    fn new(parser: &Parser, context: TimeContext) -> TimeSearch<'_> {
+        TimeSearch { parser, context, certain_ns: None, doubtful_ns: None }
+    }
+
+    fn read(&mut self, name: &str, value: &str) {
+        let TimeSearch { parser, context, .. } = *self;
+        let is_wanted = self.certain_ns.is_none() && parser.is_time(name);
+        let Some(at_ns) = is_wanted.then(|| parser.time.of_field(value, context)).flatten() else { return };
+        let is_named = |known: &str| known.eq_ignore_ascii_case(name);
+        // A number in `time` may be a duration, and `datetime` may be about something else.
+        let may_be_duration =
+            !context.is_near(at_ns) && (is_named("time") || is_named("t")) && value.parse::<f64>().is_ok();
+        if !parser.time_field.is_empty()
+            || parser.regex.is_some()
+            || !may_be_duration && !is_named("datetime")
+        {
+            self.certain_ns = Some(at_ns);
+        } else if context.is_plausible(at_ns) || may_be_duration && value.len() != 10 {
+            // From 1 to 10 s in nanoseconds has ten digits.
+            self.doubtful_ns.get_or_insert(at_ns);
+        }
+    }
+
+    fn finish<'a>(mut self, mut fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<i64> {
+        while self.certain_ns.is_none()
+            && let Some((name, value)) = fields.next()
+        {
+            self.read(name, value);
+        }
+        self.certain_ns.or(self.doubtful_ns)
     }
 }
 
@@ -192,12 +207,13 @@ mod tests {
             ("", r#"{"time":1760000000,"ts":1767323045}"#, (AT, Level::Unknown)),
             ("", r#"{"time":1400000000,"msg":"took"}"#, (None, Level::Unknown)),
             ("", r#"{"time":1767323045}"#, (AT, Level::Unknown)),
-            ("", r#"{"date":"2026-01-01T00:00:00Z","timestamp":1767323045}"#, (AT, Level::Unknown)),
+            ("", r#"{"datetime":"2026-02-02T00:00:00Z","timestamp":1767323045}"#, (AT, Level::Unknown)),
             ("", r#"{"timeMillis":1767323045000,"level":"WARN"}"#, (AT, Level::Warn)),
             ("", r#"{"instant":{"epochSecond":1767323045,"nanoOfSecond":0}}"#, (AT, Level::Unknown)),
             ("", r#"{"level":300,"datetime":"2026-01-02T03:04:05+00:00"}"#, (AT, Level::Warn)),
             ("", r#"{"timeUnixNano":"1767323045000000000","severityNumber":9}"#, (AT, Level::Info)),
             (r"regex = '^(?P<level>\w) (?P<time>\d+)'", "W 1767323045 x", (AT, Level::Warn)),
+            ("", r#"{"datetime":"2019-01-01T00:00:00Z"}"#, (None, Level::Unknown)),
             ("", "no time\nlevel=error", (None, Level::Unknown)),
             ("time_format = 'none'", "ts=1767323045 level=error", (None, Level::Error)),
             (

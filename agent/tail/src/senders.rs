@@ -5,7 +5,7 @@ use crate::sink::{Counts, Line, Sink};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::BootTime;
 use quorate_logs::{Entry, Level, Metadata};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 /// A fifth of what the aggregator accepts from a node, so that senders cannot crowd out the other sources.
@@ -23,6 +23,8 @@ const METADATA_BYTES_MAX: usize = 128 << 10;
 pub(crate) struct Senders {
     /// When each stream last had a line.
     active: HashMap<Labels, BootTime>,
+    /// The streams whose last line was part of a private key.
+    in_private_key: HashSet<Labels>,
     prune_at: BootTime,
     metadata: String,
     pub counts: Counts,
@@ -68,7 +70,9 @@ impl Senders {
             metadata: Metadata(&self.metadata),
         };
         let stream = sink.stream(&labels);
-        sink.push(stream, &line, &mut false, &mut self.counts);
+        let mut in_private_key = !self.in_private_key.is_empty() && self.in_private_key.remove(&labels);
+        sink.push(stream, &line, &mut in_private_key, &mut self.counts);
+        self.in_private_key.extend(in_private_key.then_some(labels));
     }
 
     fn admit(&mut self, labels: &Labels, now: BootTime) -> bool {
@@ -79,6 +83,7 @@ impl Senders {
         if self.active.len() >= STREAMS_MAX && now >= self.prune_at {
             self.prune_at = now + PRUNE_INTERVAL;
             self.active.retain(|_, last| now.since(*last) < ACTIVE);
+            self.in_private_key.retain(|labels| self.active.contains_key(labels));
             if self.active.len() >= STREAMS_MAX {
                 let (source, advice) =
                     (labels.get("job"), "send fewer names, or spread the senders over more agents");

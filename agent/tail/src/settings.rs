@@ -174,6 +174,7 @@ mod tests {
             ("[[file]]\nname = 'b'\npaths = ['/{a,b}.log']", "list each alternative"),
             ("[syslog]\nenabled = true\nname = 'app'", "[logs.syslog]: needs a `name` that no other"),
             ("[syslog]\nenabled = true\nlisten = []", "[logs.syslog]: `listen` needs an address"),
+            ("[syslog]\nenabled = true\nlisten = ['0.0.0.0:514', '[::]:514']", "[::]:514 includes the other"),
             ("[redact]\npatterns = ['[']", "[logs.redact]: `patterns`"),
         ] {
             let error = Settings::compile(&format!("{source}{more}").parse().unwrap()).err().expect(more);

@@ -110,11 +110,11 @@ impl TimeParser {
 
     /// The time in the header of plain text.
     pub(crate) fn in_text(&self, line: &str, context: TimeContext) -> Option<i64> {
-        let written = || header::find(line, |text| self.at_start(text, context));
+        let written = || header::find(line, context, |text| self.at_start(text, context));
         match self.format {
             Format::Ignored => None,
             Format::Auto => written().or_else(|| unix_in_text(line, context)),
-            Format::Strftime(_) => self.at_start(line, context).or_else(written),
+            Format::Strftime(_) => written(),
         }
     }
 

@@ -72,21 +72,33 @@ fn detect_text(line: &str) -> Level {
     }
 }
 
-/// A word in any level field wins over a number, which may be the level of something else.
-fn in_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, accepts_numbers: bool) -> Option<Level> {
-    let mut numbered = None;
-    for (name, value) in fields {
+/// The level in the fields of a record. It takes no more of them than it needs.
+pub fn level_in_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> Option<Level> {
+    in_fields(fields, true)
+}
+
+/// A usual word in any level field wins over a number or another word, which may be the level of something else.
+fn in_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, accepts_others: bool) -> Option<Level> {
+    let mut other = None;
+    for (index, (name, value)) in fields.enumerate() {
         if is_level_field(name) {
-            match value.parse() {
-                Ok(number) => numbered = numbered.or(level_of_number(number)),
-                Err(_) if let Some(level) = level_of_field(value) => return Some(level),
-                Err(_) => {}
+            match (Level::from_word(value), value.parse::<u16>()) {
+                (Some(level), _) => return Some(level),
+                // pino, whose lines would otherwise all be read to their end.
+                (None, Ok(number @ (10 | 20 | 30 | 40 | 50 | 60))) if index == 0 && accepts_others => {
+                    return level_of_number(number);
+                }
+                // Only Monolog's hundreds are known.
+                (None, Ok(100..)) if name != "level" => {}
+                _ => other = other.or_else(|| level_of_field(value)),
             }
-        } else if ["severitynumber", "severity_number"].iter().any(|known| known.eq_ignore_ascii_case(name)) {
-            numbered = value.parse().ok().and_then(level_of_severity_number).or(numbered);
+        } else if name.len() > 13
+            && ["severitynumber", "severity_number"].iter().any(|known| known.eq_ignore_ascii_case(name))
+        {
+            other = value.parse().ok().and_then(level_of_severity_number).or(other);
         }
     }
-    numbered.filter(|_| accepts_numbers)
+    other.filter(|_| accepts_others)
 }
 
 /// A leading syslog priority such as `<11>`, which is below 192, and the text after it.

@@ -39,7 +39,7 @@ pub fn logfmt_fields(line: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 /// Splits a value from the text after it. An object or array is skipped, and its value is empty.
-fn json_value(text: &str) -> Option<(&str, &str)> {
+pub(crate) fn json_value(text: &str) -> Option<(&str, &str)> {
     match text.as_bytes().first()? {
         b'"' => quoted(text),
         b'{' | b'[' => {

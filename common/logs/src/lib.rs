@@ -21,8 +21,8 @@ mod source;
 pub use batch::Batch;
 pub use codec::{BATCH_BYTES_MAX, CodecError};
 pub use detect::{
-    detect_level, is_level_field, json_log_fields, level_in_text, level_of_field, level_of_severity_number,
-    level_with_severity, split_priority,
+    detect_level, is_level_field, json_log_fields, level_in_fields, level_in_text, level_of_field,
+    level_of_severity_number, level_with_severity, split_priority,
 };
 pub use entry::{Entry, LINE_BYTES_MAX, Metadata};
 pub use fields::{json_fields, logfmt_fields};

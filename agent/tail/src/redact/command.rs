@@ -8,6 +8,15 @@ const COMMAND_BYTES: usize = 256;
 
 /// The password in the command line whose program starts at `start`. The text has its original case.
 pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span> {
+    // The name may also be that of a directory, or the value of a flag.
+    let before = &text[start.saturating_sub(32)..start];
+    let is_value = before
+        .strip_suffix(b" ")
+        .and_then(|rest| rest.rsplit(|byte| *byte == b' ').next())
+        .is_some_and(|word| word.len() > 2 && word.starts_with(b"--"));
+    if is_value || before.ends_with(b"/") && !before.ends_with(b"bin/") {
+        return None;
+    }
     let limit = text.len().min(start + COMMAND_BYTES);
     let program_end = run(&text[..limit], start, is_word);
     let flags: &[&[u8]] = match &text[start..program_end] {

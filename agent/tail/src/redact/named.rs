@@ -3,16 +3,20 @@
 use super::Span;
 use super::secrets::TOKEN_BYTES_MIN;
 use super::text::{is_word, quote, quoted, run, until};
+use memchr::memmem;
 
 const SCHEMES: [&[u8]; 5] = [b"bearer ", b"basic ", b"token ", b"negotiate ", b"apikey "];
 /// Names that continue with one of these are secret too. `secret_key` is found as `secret`.
-const SUFFIXES: [&[u8]; 7] = [b"_key_base", b"_key", b"-key", b"key", b"_confirmation", b"1", b"2"];
+const SUFFIXES: [&[u8]; 5] = [b"_key_base", b"_key", b"-key", b"key", b"_confirmation"];
 /// Values that say that there is no secret, or that it was left out.
 const CONSTANTS: [&[u8]; 10] =
     [b"true", b"false", b"null", b"none", b"nil", b"<nil>", b"undefined", b"yes", b"no", b"?"];
 /// After a flag, these continue a sentence about it.
-const PROSE: &str =
-    "and argument cannot flag for if in is must not on option or parameter requires to was when with";
+const PROSE: &str = "and argument cannot flag for given if in instead is missing must not on option or parameter required \
+                     requires specified to was when with";
+/// The first words of the keys in connection strings that contain a space.
+const SPACED_KEYS: &str =
+    "application command connect connection data initial integrated max min persist ssl trust user";
 /// How far the text around a name is examined, which keeps the time linear.
 const CONTEXT_BYTES: usize = 256;
 
@@ -33,12 +37,14 @@ pub(super) fn value(text: &[u8], found: Span, is_json: bool) -> Option<Span> {
     let name =
         Name { known: &text[found.clone()], whole: &text[start..found.end], before: &text[context..start] };
     let suffix = SUFFIXES.iter().find(|suffix| text[found.end..].starts_with(suffix));
-    let end = found.end + suffix.map_or(0, |suffix| suffix.len());
+    let is_numbered = name.known == b"password" && matches!(text[found.end..], [b'1' | b'2', ..]);
+    let end = found.end + suffix.map_or(usize::from(is_numbered), |suffix| suffix.len());
     let span = assigned(text, &name, end, is_json)
         .or_else(|| argument(text, &name, end, is_json))
-        .or_else(|| element(text, &name, end))
+        .or_else(|| element(text, &name, end, is_json))
         .or_else(|| value_field(text, &name, end, is_json))?;
-    is_secret(&name, &text[span.clone()]).then_some(span)
+    // The search continues after a secret, but inside any other value, so that must be short.
+    (span.len() > CONTEXT_BYTES || is_secret(&name, &text[span.clone()])).then_some(span)
 }
 
 fn is_secret(name: &Name<'_>, value: &[u8]) -> bool {
@@ -51,7 +57,12 @@ fn is_secret(name: &Name<'_>, value: &[u8]) -> bool {
             [b'@', hash @ ..] => {
                 value.contains(&b'.') && hash.len() <= 8 && hash.iter().all(u8::is_ascii_hexdigit)
             }
-            rest => rest.starts_with(b"{") && rest.len() < value.len(),
+            rest => {
+                rest.starts_with(b"{")
+                    && [&b"token"[..], b"record"]
+                        .iter()
+                        .any(|class| value[..value.len() - rest.len()].ends_with(class))
+            }
         };
     !(is_directory || is_placeholder || is_object || CONSTANTS.contains(&value))
 }
@@ -99,20 +110,26 @@ fn after_scheme(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
 /// A value without quotes after a colon, which also separates the parts of paths and of sentences.
 fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
     let is_joined = text[..at].ends_with(b":");
-    let is_pam_service = name.whole.ends_with(b"passwd") && name.before.ends_with(b"(");
-    let is_path = is_joined && (text[at..].starts_with(b":") || matches!(name.before, [.., b'/' | b':']));
-    if is_pam_service || is_path || name.before.ends_with(b"/etc/") {
+    let last_word = name.before.rsplit(|byte| *byte == b' ').next().unwrap_or_default();
+    let is_pam_service = last_word.starts_with(b"pam_") && last_word.ends_with(b"(");
+    let is_path = text[at..].starts_with(b":") || memmem::find(last_word, b"arn:").is_some();
+    if is_pam_service || is_joined && is_path || last_word.ends_with(b"/etc/") {
         return None;
     }
     let span = word(text, name, at);
     let value = &text[span.clone()];
+    let is_line_number =
+        last_word.ends_with(b"/") && value.len() < 8 && value.iter().all(|byte| matches!(byte, b'0'..=b':'));
+    if is_line_number {
+        return None;
+    }
     if name.known == b"cookie" && value.contains(&b'=') || value == b"digest" || value.starts_with(b"aws4-") {
         return Some(at..until(text, at, |byte| byte == b'\n'));
     }
     // A plain word is usually prose, as in `invalid token: expired`.
     let is_prose = value.len() < TOKEN_BYTES_MIN
         && value.iter().all(|byte| byte.is_ascii_alphabetic() || b".:".contains(byte));
-    let is_last = text.get(span.end) != Some(&b' ');
+    let is_last = !matches!(text[span.end..], [b' ', ..] | [b',', b' ', ..]);
     (!is_prose || (is_last || is_joined) && name.known.starts_with(b"pass")).then_some(span)
 }
 
@@ -136,21 +153,25 @@ fn argument(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Opt
         _ => quoted(text, at, is_json),
     };
     let value = &text[span.clone()];
-    (!value.starts_with(b"-") && !PROSE.split(' ').any(|word| word.as_bytes() == value)).then_some(span)
+    let is_key = is_item && text[span.end..].iter().take(3).any(|byte| *byte == b':');
+    (!is_key && !value.starts_with(b"-") && !PROSE.split(' ').any(|word| word.as_bytes() == value))
+        .then_some(span)
 }
 
 /// The text in `<password>secret</password>`, also with a namespace, attributes or CDATA.
-fn element(text: &[u8], name: &Name<'_>, name_end: usize) -> Option<Span> {
+fn element(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Option<Span> {
     name.before.iter().rfind(|byte| !is_word(**byte) && **byte != b':').filter(|byte| **byte == b'<')?;
     text.get(name_end).filter(|byte| matches!(byte, b'>' | b' '))?;
     let at = run(text, name_end, |byte| byte != b'>' && byte != b'<');
     let content = text[at..].strip_prefix(b">").filter(|_| !text[..at].ends_with(b"/"))?;
-    let (start, closing) = match content.starts_with(b"<![cdata[") {
-        true => (at + "><![cdata[".len(), &b"]]>"[..]),
-        false => (at + 1, &b"</"[..]),
+    let is_cdata = content.starts_with(b"<![cdata[");
+    let (start, closing) = if is_cdata { (at + "><![cdata[".len(), b']') } else { (at + 1, b'<') };
+    let end = if is_json {
+        until(text, start, |byte| byte == closing)
+    } else {
+        run(text, start, |byte| byte != closing)
     };
-    let end = run(text, start, |byte| byte != closing[0]);
-    text[end..].starts_with(closing).then_some(start..end)
+    (is_cdata || text[end..].starts_with(b"</")).then_some(start..end)
 }
 
 /// The value in `name="password" value="secret"` and in `{"name":"PASSWORD","value":"secret"}`.
@@ -174,10 +195,14 @@ fn word(text: &[u8], name: &Name<'_>, at: usize) -> Span {
     loop {
         end = until(text, end, |byte| byte <= b' ' || b"&;,)]}'%".contains(&byte));
         let [byte, rest @ ..] = &text[end..] else { return at..end };
-        let is_last = rest.first().is_none_or(|next| *next <= b' ' || b"\"\\,;:.)]}".contains(next));
+        let (marks, after) =
+            rest.split_at(rest.iter().take(8).take_while(|next| b",;:.)]}'".contains(next)).count());
+        let is_separated = matches!(marks.last().unwrap_or(byte), b',' | b';') && starts_pair(after);
+        let is_last =
+            is_separated || after.first().is_none_or(|next| *next <= b' ' || b"\"\\".contains(next));
         let ends = match byte {
             b'&' => is_query || is_last || starts_pair(rest),
-            b';' | b',' => is_last || starts_pair(rest),
+            b';' | b',' => is_last && name.known != b"cookie",
             b')' => is_last && name.before.contains(&b'('),
             b']' => is_last && name.before.contains(&b'['),
             b'}' => is_last && name.before.contains(&b'{'),
@@ -192,9 +217,12 @@ fn word(text: &[u8], name: &Name<'_>, at: usize) -> Span {
     }
 }
 
-/// Whether the text starts like `Server=` or `User Id=`.
+/// Whether the text starts like `Server=`, `User Id=` or `user:`.
 fn starts_pair(text: &[u8]) -> bool {
-    let length =
-        text.iter().take(40).take_while(|byte| is_word(**byte) || matches!(byte, b'.' | b' ')).count();
-    length > 0 && text.get(length) == Some(&b'=')
+    let text = &text[..text.len().min(40)];
+    let mut end = run(text, 0, |byte| is_word(byte) || byte == b'.');
+    if SPACED_KEYS.split(' ').any(|word| word.as_bytes() == &text[..end]) {
+        end = run(text, end, |byte| byte.is_ascii_alphabetic() || byte == b' ');
+    }
+    end > 1 && matches!(text.get(end), Some(b'=' | b':'))
 }

@@ -113,13 +113,17 @@ fn url_credentials(text: &[u8], at: usize) -> Option<Span> {
     let end = memchr::memrchr(b'@', authority)?;
     match memchr::memchr(b':', &authority[..end]) {
         Some(colon) => Some(at + colon + 1..at + end),
-        None => {
-            let user = &authority[..end];
-            let digit_runs = user.split(|byte| !byte.is_ascii_digit()).filter(|run| !run.is_empty()).count();
-            (end >= TOKEN_BYTES_MIN && digit_runs >= 2 && user.iter().all(|byte| is_word(*byte)))
-                .then_some(at..at + end)
-        }
+        None => (end >= TOKEN_BYTES_MIN && !is_user_name(&authority[..end])).then_some(at..at + end),
     }
+}
+
+/// Whether the text consists of words and short numbers, like a name or an e-mail address.
+fn is_user_name(text: &[u8]) -> bool {
+    text.split(|byte| b"-_.%@".contains(byte)).all(|part| {
+        let part = part.strip_prefix(b"40").unwrap_or(part);
+        let (letters, digits) = part.split_at(run(part, 0, |byte| byte.is_ascii_alphabetic()));
+        letters.len() <= 28 && digits.len() <= 4 && digits.iter().all(u8::is_ascii_digit)
+    })
 }
 
 fn jwt(text: &[u8], start: usize) -> Option<Span> {

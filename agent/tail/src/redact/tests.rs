@@ -47,6 +47,11 @@ fn redacts_well_known_secrets() {
         ("curl -H 'X-Token: k3y' -u ann:letmein x", "curl -H 'X-Token: #' -u ann:# x"),
         ("sshpass -p letmein ssh -p 22 db", "sshpass -p # ssh -p 22 db"),
         ("https://3f9a1c0e7b5d4a2f8e6c@sentry.test/1", "https://#@sentry.test/1"),
+        ("INFO:root:password:letmein /auth/token:abc123def", "INFO:root:password:# /auth/token:#"),
+        ("login(passwd: l3tmein) token=a{B9x", "login(passwd: #) token=#"),
+        ("password=a,Pass user=ann [x] pwd=a,,b]]c9", "password=# user=ann [x] pwd=#"),
+        ("{a:{Password:x},id:1} cookie=a=1;b=2", "{a:{Password:#},id:1} cookie=#"),
+        ("https://deadbeefcafe1234567890@sentry.test/1", "https://#@sentry.test/1"),
         ("Cookie: a=1; b=2", "Cookie: #"),
         ("password: letmein", "password: #"),
         ("dial postgres://ann:p@ss@db:5432/x", "dial postgres://ann:#@db:5432/x"),
@@ -83,6 +88,9 @@ fn keeps_innocent_text() {
         "--password is required; pg_dump --no-password shop --token --verbose",
         "usage: login <user> <password> [<token>] <secret><name>db</name></secret>",
         "mysql -p shop; mysql shop | mkdir -pv x; sshpass -e ssh -p 22 db; curl -u ann x",
+        "find /var/lib/mysql -print; docker run --name mysql -p3306:3306",
+        r#"{"flag":"--password","user":"ann","a":"<password>","b":"</password>"}"#,
+        "Invalid password: expired, please reset; token1=ETH; use --password instead",
         "-----BEGIN CERTIFICATE-----",
     ] {
         assert_eq!(redact(&[], text), text);

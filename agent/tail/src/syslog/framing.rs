@@ -10,6 +10,8 @@ pub(super) struct Framer {
     used: usize,
     /// What is left of a message whose length was given.
     remaining: usize,
+    /// The sender has ended a message, so a pause is no end.
+    has_ended_one: bool,
 }
 
 impl Framer {
@@ -19,9 +21,11 @@ impl Framer {
         &mut self.buffer
     }
 
-    /// Whether it holds the start of a message that only a line break would end.
+    /// Whether it holds a message from a sender that may never send a line break.
     pub(super) fn awaits_line_break(&self) -> bool {
-        self.remaining == 0 && self.buffer.get(self.used).is_some_and(|first| !first.is_ascii_digit())
+        !self.has_ended_one
+            && self.remaining == 0
+            && self.buffer.get(self.used).is_some_and(|first| !first.is_ascii_digit())
     }
 
     /// The next message. `is_forced` also takes an incomplete one.
@@ -38,6 +42,7 @@ impl Framer {
             0 => memchr::memchr2(b'\n', 0, rest),
             remaining => Some(remaining).filter(|remaining| *remaining <= rest.len()),
         };
+        self.has_ended_one |= end.is_some();
         let length = match end {
             Some(end) => end,
             // A part ends before a character, not in it.
@@ -55,7 +60,10 @@ impl Framer {
 /// The number in `57 <13>...`, and the bytes before the message. A line that merely starts with a number has none.
 fn declared_length(text: &[u8]) -> Option<(usize, usize)> {
     let (digits, rest) = text.split_at(text.iter().take(9).take_while(|byte| byte.is_ascii_digit()).count());
-    let length =
-        str::from_utf8(digits).ok()?.parse().ok().filter(|length| *length > 0 && rest.starts_with(b" <"))?;
+    let length = str::from_utf8(digits)
+        .ok()?
+        .parse()
+        .ok()
+        .filter(|length| *length > 0 && matches!(rest, [b' ', b'<', b'0'..=b'9', ..]))?;
     Some((length, digits.len() + 1))
 }

@@ -23,6 +23,8 @@ const CONNECTIONS_MAX: usize = 1024;
 /// The kernel lowers this to `net.core.rmem_max`.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 const READ_BYTES: usize = 8 << 10;
+/// How large the queue may grow while connections are closed.
+const CLOSING_BYTES_MAX: usize = 32 << 20;
 const FULL_WAIT: Duration = Duration::from_millis(10);
 /// How long a message waits for its line break.
 const INCOMPLETE_WAIT: Duration = Duration::from_secs(5);
@@ -91,7 +93,7 @@ async fn run(mut datagrams: Datagrams, accepting: impl Future<Output = ()>, stop
         () = accepting => {}
         _ = stopped => {}
     }
-    datagrams.count_drops();
+    datagrams.close();
 }
 
 struct Datagrams {
@@ -125,6 +127,18 @@ impl Datagrams {
         }
     }
 
+    /// Takes what the kernel still holds, unless a flood keeps refilling it.
+    fn close(mut self) {
+        self.count_drops();
+        let (Ok(socket), mut buffer) = (self.socket.into_std(), vec![0; MESSAGE_BYTES_MAX]) else { return };
+        let limit = self.queue.bytes() + 2 * SOCKET_BUFFER_BYTES;
+        while self.queue.bytes() < limit
+            && let Ok((length @ 1.., peer)) = socket.recv_from(&mut buffer)
+        {
+            push(&self.queue, Transport::Udp, peer.ip(), buffer[..length].to_vec());
+        }
+    }
+
     /// The last column of the kernel's table of sockets counts their drops.
     fn count_drops(&mut self) {
         let read = || {
@@ -147,8 +161,8 @@ async fn accept(listener: TcpListener, queue: Arc<Queue>, is_full: Arc<AtomicBoo
         tokio::select! {
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
                 Ok((stream, peer)) => {
-                    let connection = Connection { peer: peer.ip(), framer: Framer::default(), queue: queue.clone() };
-                    connections.spawn(connection.read(stream));
+                    let (peer, framer, queue) = (peer.ip(), Framer::default(), queue.clone());
+                    connections.spawn(Connection { stream, is_refused: false, peer, framer, queue }.read());
                 }
                 // It would fail again at once while file descriptors are exhausted.
                 Err(_) => sleep(10 * FULL_WAIT).await,
@@ -159,19 +173,23 @@ async fn accept(listener: TcpListener, queue: Arc<Queue>, is_full: Arc<AtomicBoo
 }
 
 struct Connection {
+    stream: TcpStream,
+    is_refused: bool,
     peer: IpAddr,
     framer: Framer,
     queue: Arc<Queue>,
 }
 
 impl Connection {
-    async fn read(mut self, mut stream: TcpStream) {
-        sockopt::set_socket_keepalive(&stream, true)
-            .and_then(|()| sockopt::set_tcp_keepidle(&stream, KEEPALIVE))
+    async fn read(mut self) {
+        let stream = &self.stream;
+        sockopt::set_socket_keepalive(stream, true)
+            .and_then(|()| sockopt::set_tcp_keepidle(stream, KEEPALIVE))
             .ok();
         let mut first = [0];
         // A TLS handshake would be stored as lines of garbage.
         if stream.peek(&mut first).await.is_ok() && first == [0x16] {
+            self.is_refused = true;
             static WARNING: Once = Once::new();
             let advice = "send plain TCP, or let rsyslog end the TLS connection";
             return WARNING.call_once(|| tracing::warn!(class = "action", peer = %self.peer, advice, "a syslog sender uses TLS, which is not supported"));
@@ -183,7 +201,7 @@ impl Connection {
             let wait = if self.framer.awaits_line_break() { INCOMPLETE_WAIT } else { KEEPALIVE };
             let buffer = self.framer.buffer();
             buffer.reserve(READ_BYTES);
-            match timeout(wait, stream.read_buf(buffer)).await {
+            match timeout(wait, self.stream.read_buf(buffer)).await {
                 Ok(Ok(1..)) => self.flush(false),
                 Ok(_) => return,
                 Err(_) => self.flush(wait == INCOMPLETE_WAIT),
@@ -199,7 +217,16 @@ impl Connection {
 }
 
 impl Drop for Connection {
+    /// Takes what the kernel has acknowledged, which the sender will not send again.
     fn drop(&mut self) {
+        let mut bytes = vec![0; READ_BYTES];
+        while !self.is_refused
+            && self.queue.bytes() < CLOSING_BYTES_MAX
+            && let Ok(length @ 1..) = rustix::io::read(&self.stream, &mut bytes[..])
+        {
+            self.framer.buffer().extend(&bytes[..length]);
+            self.flush(false);
+        }
         self.flush(true);
     }
 }

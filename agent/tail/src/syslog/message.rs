@@ -9,6 +9,19 @@ const FACILITIES: [&str; 24] = [
     "local6", "local7",
 ];
 
+const SECRET_NAMES: [&str; 10] = [
+    "password",
+    "passwd",
+    "passphrase",
+    "pwd",
+    "secret",
+    "token",
+    "credentials",
+    "authorization",
+    "cookie",
+    "key",
+];
+
 #[derive(Debug, Default)]
 pub(super) struct Message<'a> {
     pub at_ns: Option<i64>,
@@ -67,7 +80,14 @@ impl<'a> Message<'a> {
                 !word.ends_with(':')
                     && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte))
             };
-            if let Some((host, rest)) = rest.split_once(' ').filter(|(host, _)| is_host(host)) {
+            // A plain word before anything but a tag may open the text.
+            let is_plain = |word: &str, rest: &str| {
+                word.bytes().all(|byte| byte.is_ascii_alphabetic())
+                    && !rest.split(' ').next().is_some_and(|next| next.ends_with(':'))
+            };
+            if let Some((host, rest)) =
+                rest.split_once(' ').filter(|(host, rest)| is_host(host) && !is_plain(host, rest))
+            {
                 (message.host, message.text) = (host, rest);
             }
         }
@@ -91,13 +111,19 @@ fn tag(text: &str) -> Option<(&str, &str, &str)> {
     let text = text.strip_prefix(' ').or((!pid.is_empty() || text.is_empty()).then_some(text))?;
     let is_valid = program.bytes().any(|byte| byte.is_ascii_alphabetic())
         && pid.bytes().all(|byte| byte.is_ascii_digit());
-    is_valid.then_some((program, pid, text))
+    // A level or the name of a secret belongs to the text, where it is detected or redacted.
+    let is_text = || {
+        Level::from_word(program).is_some()
+            || SECRET_NAMES.iter().any(|name| program.to_ascii_lowercase().ends_with(name))
+    };
+    (is_valid && !(pid.is_empty() && is_text())).then_some((program, pid, text))
 }
 
 /// The parameters of `[id name="value"]` as metadata named `id_name`, and the text after it.
 fn element(text: &str) -> Option<(String, &str)> {
     let text = text.strip_prefix('[')?;
     let (id, mut rest) = text.split_at(text.find([' ', ']'])?);
+    let has_number = id.contains('@');
     // The enterprise number only makes the name harder to type.
     let id = id.split('@').next().filter(|id| id.len() <= 32)?;
     let mut pairs = String::new();
@@ -117,5 +143,5 @@ fn element(text: &str) -> Option<(String, &str)> {
         rest = characters.as_str();
     }
     // `[main]` is more likely the start of the text.
-    Some((pairs, rest.strip_prefix(']')?)).filter(|(pairs, _)| !pairs.is_empty())
+    Some((pairs, rest.strip_prefix(']')?)).filter(|(pairs, _)| has_number || !pairs.is_empty())
 }

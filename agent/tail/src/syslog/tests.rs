@@ -46,6 +46,10 @@ fn parses_the_headers_of_common_senders() {
             "info|||12: *Mar  1 18:46:11: %SYS-5-X: y|facility=local7",
         ),
         ("<11>failed: no space\0", false, "error|||failed: no space|facility=user"),
+        ("<14>Jan  2 04:04:05 db token: a1", true, "info|db||token: a1|facility=user"),
+        ("<14>Jan  2 04:04:05 db ERROR: x", true, "error|db||ERROR: x|facility=user"),
+        ("<14>Jan  2 04:04:05 Connection closed", true, "info|||Connection closed|facility=user"),
+        (r#"<14>1 - - - - - [a@1][b k="v"] x"#, false, "info|||x|b_k=v facility=user"),
         ("<192>no priority", false, "unknown|||<192>no priority|"),
     ] {
         let Message { at_ns, level, host, program, text, metadata } = Message::parse(text, &time, CONTEXT);
@@ -59,11 +63,11 @@ fn parses_the_headers_of_common_senders() {
 #[test]
 fn frames_a_stream_however_it_is_cut() {
     let time = TimeParser::new("auto", "UTC").unwrap();
-    let stream = b"7 <14>a\nb<14>c\r\n12 apples\n<14>d\x005 <14>e\n<14>f";
+    let stream = b"7 <14>a\nb<14>c\r\n404 <html>\n<14>d\x005 <14>e\n<14>f";
     for size in 1..=stream.len() {
         assert_eq!(
             parse_stream(stream.chunks(size), &time, CONTEXT),
-            ["a\nb", "c", "12 apples", "d", "e", "f"]
+            ["a\nb", "c", "404 <html>", "d", "e", "f"]
         );
     }
     let long = "€".repeat(MESSAGE_BYTES_MAX);
@@ -108,8 +112,9 @@ fn waits_for_its_port_and_keeps_connections_through_a_reload() {
         "sender_time=2001-01-01T00:00:00Z auth_token=[REDACTED] facility=user sender_address=127.0.0.1 ";
     assert!(agent.stored[0].metadata == expected && agent.stored[0].at_ns > AT_NS, "{:?}", agent.stored);
     agent.reload(&format!("{config}labels = {{ site = 'b' }}"));
-    stream.write_all(b"<14>second\n").unwrap();
-    until(&mut agent, |agent| agent.stored.len() == 2);
+    stream.write_all(concat!("<14>-----BEGIN PRIVATE", " KEY-----\n<14>MIIEvQ\n").as_bytes()).unwrap();
+    until(&mut agent, |agent| agent.stored.len() == 3);
+    assert_eq!(agent.stored[2].line, "[REDACTED]");
     assert_eq!(
         agent.stored[1].labels.to_string(),
         r#"{host="127.0.0.1",job="syslog",service_name="syslog",site="b"}"#

@@ -55,7 +55,9 @@ pub(super) fn read(scan: &mut Scan<'_>) -> Option<Written> {
     let time = half_of_day(scan, time, has_weekday || !matches!(day, Day::NoYear { .. }));
     let zone = Zone::read(scan)?;
     if let Day::NoYear { month, day: number } = day {
-        if let Some(year) = scan.attempt(|scan| scan.one_of(b" ").and_then(|_| year(scan))) {
+        if let Some(year) =
+            scan.attempt(|scan| scan.one_of(b" ").and_then(|_| year(scan)).filter(|_| scan.is_at_word_end()))
+        {
             day = Day::Known(date(year, month, number)?);
         } else if has_weekday && scan.attempt(unknown_zone_and_year).is_some() {
             return None;
@@ -65,14 +67,16 @@ pub(super) fn read(scan: &mut Scan<'_>) -> Option<Written> {
 }
 
 /// Applies `AM` or `PM`, if one follows. Java and Node.js put a narrow no-break space before it.
-pub(super) fn half_of_day(scan: &mut Scan<'_>, time: Time, allows_lowercase: bool) -> Time {
+/// `is_unambiguous` is false where a host name may follow the time.
+pub(super) fn half_of_day(scan: &mut Scan<'_>, time: Time, is_unambiguous: bool) -> Time {
     let is_pm = scan.attempt(|scan| {
         [" ", "\u{202f}", "\u{a0}"].iter().find_map(|space| scan.literal(space.as_bytes()));
-        let half = scan.one_of(if allows_lowercase { b"APap" } else { b"AP" })?;
-        scan.one_of(b"Mm").map(drop).or_else(|| scan.literal(b".m.")).or_else(|| scan.literal(b".M."))?;
-        let continues = matches!(scan.0, [next, ..] | [b'-' | b'.', next, ..] if next.is_ascii_alphabetic())
-            || scan.0.first().is_some_and(|next| is_word(*next) || *next == b'=');
-        (!continues).then_some(half.eq_ignore_ascii_case(&b'p'))
+        let half = scan.one_of(if is_unambiguous { b"APap" } else { b"AP" })?;
+        scan.one_of(b"Mm")
+            .map(drop)
+            .or_else(|| [&b".m."[..], b".M.", b". m."].iter().find_map(|rest| scan.literal(rest)))?;
+        let has_offset = is_unambiguous && matches!(scan.0, [b'-', _, _, b':', ..]);
+        (scan.is_at_word_end() || has_offset).then_some(half.eq_ignore_ascii_case(&b'p'))
     });
     match (is_pm, time.hour()) {
         (Some(true), hour @ 1..=11) => time.with().hour(hour + 12).build().unwrap_or(time),
@@ -110,7 +114,9 @@ fn number_first(scan: &mut Scan<'_>) -> Option<Day> {
 fn all_numbers(scan: &mut Scan<'_>, separator: u8, first: i32) -> Option<Day> {
     let second = scan.digits(1..=2)?;
     if scan.one_of(&[separator]).is_none() {
-        return (separator == b'-').then_some(Day::NoYear { month: first, day: second });
+        // Only Android, which always has a fraction, is known to put the month first.
+        let is_android = separator == b'-' && scan.0.get(" 03:04:05".len()) == Some(&b'.');
+        return is_android.then_some(Day::NoYear { month: first, day: second });
     }
     let (third, has_century) = match scan.number()? {
         (year, 4) if separator == b'.' => return date(year, second, first).map(Day::Known),

@@ -31,6 +31,11 @@ impl<'a> Scan<'a> {
         taken
     }
 
+    /// Whether the word ends here, unlike in `PM2`, `PM-01`, `2020.example.com` or `2001:db8::1`.
+    pub(super) fn is_at_word_end(&self) -> bool {
+        !matches!(self.0, [b'-' | b'.' | b':', next, ..] | [next, ..] if is_word(*next) || *next == b'=')
+    }
+
     pub(super) fn has_digit(&self) -> bool {
         self.0.first().is_some_and(u8::is_ascii_digit)
     }
@@ -63,7 +68,8 @@ impl<'a> Scan<'a> {
     /// The number, from 1, of the name that follows in full or by its first three letters, in any case.
     pub(super) fn name(&mut self, names: &[&str]) -> Option<i32> {
         self.attempt(|scan| {
-            let word = scan.take_while(|byte| byte.is_ascii_alphabetic());
+            let word =
+                Some(scan.take_while(|byte| byte.is_ascii_alphabetic())).filter(|word| word.len() >= 3)?;
             let is_same = |name: &str| {
                 name.as_bytes().get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
             };

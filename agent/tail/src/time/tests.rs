@@ -129,11 +129,23 @@ fn reads_the_default_formats_of_common_programs() {
             "<27>Oct 13 15:04:05 db backup: x",
             "# Time: 2026-10-13T15:04:05.000000Z",
             "shop:443 2001:db8::1 - ann [13/Oct/2026:15:04:05 +0000] x",
+            "192.0.2.1 - ann lee [13/Oct/2026:15:04:05 +0000] x",
+            "web  | \x1b[32m2026-10-13 15:04:05\x1b[0m x",
+            "2026-10-14T00:04:05[Asia/Tokyo] x",
+            "[13-Oct-2026 11:04:05 Canada/Eastern] x",
+            "2026-10-14 00:04:05  +0900 x",
+            "2026-10-13 3:04:05 p. m. x",
+            "ERROR: 2026/10/13 15:04:05 x",
+            "*Oct 13 15:04:05.000: x",
             "type=SYSCALL msg=audit(1791903845.000:9): x",
             "1791903845.000    12 192.0.2.1 TCP_MISS/200",
             "[1791903845] SERVICE ALERT: x",
         ],
     );
+}
+
+#[test]
+fn tells_the_half_of_the_day_and_the_zone_from_other_words() {
     check(
         Some("2026-10-13T03:04:05Z"),
         &[
@@ -143,6 +155,10 @@ fn reads_the_default_formats_of_common_programs() {
             "2026-10-13 03:04:05 pm-worker started",
             "2026-10-13 03:04:05 Zookeeper started",
             "2026-10-13 03:04:05 App/Kernel started",
+            "Oct 13 03:04:05 PM-01 sshd[1]: x",
+            "Oct 13 03:04:05 2001:db8::1 sshd[1]: x",
+            "Oct 13 03:04:05 2020.example.com sshd[1]: x",
+            "2026-10-13 03:04:05 [CAT] x",
             "Oct 13 03:04:05 pm sshd[1]: x",
             "Oct 13 03:04:05 2026-10-13T09:00:00Z x",
         ],
@@ -157,6 +173,10 @@ fn does_not_guess() {
         None,
         &[
             "03/04/2026 15:04:05 x",
+            "11-10 15:04:05 x",
+            "Error: 2026-10-13T15:04:05Z is in the past",
+            "WARNING: 2019-05-01 10:00:00 was its last use",
+            "1 | 2020-01-01 00:00:00 | ann",
             "120304 15:04:05 x",
             "Tue Oct 13 15:04:05 XYZT 2026",
             "2026-10-13 15:04:05 Europe/Atlantis x",

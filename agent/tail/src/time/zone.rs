@@ -14,19 +14,7 @@ pub(super) enum Zone {
 }
 
 /// The first parts of zone names. Only these count, so a path is not a zone.
-const AREAS: [&str; 11] = [
-    "Africa",
-    "America",
-    "Antarctica",
-    "Asia",
-    "Atlantic",
-    "Australia",
-    "Etc",
-    "Europe",
-    "Indian",
-    "Pacific",
-    "US",
-];
+const AREAS: &str = "Africa America Antarctica Arctic Asia Atlantic Australia Brazil Canada Chile Etc Europe Indian Mexico Pacific US";
 
 /// Abbreviations with their offsets in minutes. Only these count, so `INFO` and `POST` are not zones.
 const ABBREVIATIONS: [(&str, Option<i32>); 63] = [
@@ -99,8 +87,19 @@ impl Zone {
     /// Reads the zone, if one follows. `None` if it is a zone that this host does not know.
     pub(super) fn read(scan: &mut Scan<'_>) -> Option<Zone> {
         let stated = scan.attempt(|scan| {
+            let is_spaced = scan.one_of(b" ").is_some();
             scan.one_of(b" ");
-            scan.attempt(offset).map(|offset| Some(Zone::Offset(offset))).or_else(|| word(scan))
+            // In brackets, an abbreviation or a number is more likely a thread or a category.
+            if scan.one_of(b"[(").is_some() {
+                let is_utc = matches!(scan.0, [b'U', b'T', b'C', b']' | b')', ..]);
+                return if is_utc {
+                    Some(Some(Zone::Offset(Offset::UTC)))
+                } else {
+                    word(scan).filter(|zone| !matches!(zone, Some(Zone::Abbreviated(..))))
+                };
+            }
+            let offset = scan.attempt(|scan| offset(scan).filter(|_| !is_spaced || scan.is_at_word_end()));
+            offset.map(|offset| Some(Zone::Offset(offset))).or_else(|| word(scan))
         });
         stated.unwrap_or(Some(Zone::Unstated))
     }
@@ -108,7 +107,7 @@ impl Zone {
 
 /// `Z`, `UTC`, `+01`, `-0530`, `+01:00` or `GMT+1`.
 fn offset(scan: &mut Scan<'_>) -> Option<Offset> {
-    let is_named = scan.literal(b"UTC").or_else(|| scan.literal(b"GMT")).is_some();
+    let is_named = [b"UTC", b"GMT", b"utc"].iter().any(|name| scan.literal(*name).is_some());
     let number = |scan: &mut Scan<'_>| {
         let sign = if scan.one_of(b"+-")? == b'+' { 1 } else { -1 };
         let (hours, minutes) = match scan.number()? {
@@ -133,7 +132,10 @@ fn word(scan: &mut Scan<'_>) -> Option<Option<Zone>> {
     scan.0.first().filter(|first| first.is_ascii_uppercase())?;
     let word = str::from_utf8(scan.take_while(|byte| is_word(byte) || b"/+-".contains(&byte))).ok()?;
     if let Some((area, _)) = word.split_once('/') {
-        return AREAS.contains(&area).then(|| TimeZone::get(word).ok().map(Zone::Named));
+        return AREAS
+            .split(' ')
+            .any(|known| known == area)
+            .then(|| TimeZone::get(word).ok().map(Zone::Named));
     }
     // The last letter rules out the common levels without a search.
     if !word.ends_with(['T', 'K', 'B', 'A', 'Z']) || matches!(scan.0, [b'=' | b'.', ..]) {

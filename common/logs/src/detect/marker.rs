@@ -1,12 +1,15 @@
 //! Finds the word or letter that marks the level of plain text.
 
-use super::{in_fields, json_log_fields, level_of_field};
+use super::{in_fields, json_log_fields, level_of_field, level_of_number};
+use crate::fields::json_value;
 use crate::level::Level;
 
 /// A marker starts within this many bytes. Later words belong to the message.
 const PREFIX_BYTES: usize = 128;
-/// These mark a level in any case when they open the message. `Alert sent` and `Trace ID` do not.
-const OPENING_WORDS: [&str; 8] = ["error", "warn", "warning", "info", "debug", "fatal", "critical", "notice"];
+/// These mark a level in any case when they follow the time. `Alert sent` and `Critical section` do not.
+const OPENING_WORDS: [&str; 6] = ["error", "warn", "warning", "info", "debug", "notice"];
+/// After such a word, these show that it is the subject of the message.
+const SUBJECTS: [&[u8]; 5] = [b"count", b"rate", b"report", b"handl", b"logg"];
 
 pub(super) struct Marker {
     pub level: Level,
@@ -21,49 +24,76 @@ struct Word<'a> {
     after: &'a [u8],
 }
 
-/// The first marker. JSON after a prefix has only the level in its fields.
+/// The first marker, or else the level that the message opens with.
 pub(super) fn find(line: &str) -> Option<Marker> {
     let bytes = line.as_bytes();
     if let Some(level) = level_by_layout(bytes) {
         return Some(Marker { level, is_certain: true });
     }
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'/' | 0x80..);
-    let (mut start, mut is_certain, mut is_opening) = (0, true, !line.starts_with([' ', '\t']));
+    let (mut start, mut is_certain, mut fallback) = (0, true, None);
+    // The words since the start, the time or a syslog tag.
+    let (mut words, mut has_header) = (usize::from(line.starts_with([' ', '\t'])), false);
     while start < bytes.len().min(PREFIX_BYTES) {
         match &bytes[start..] {
-            // A colour sequence ends in a letter, which is not part of the next word.
-            rest @ [0x1b, ..] => {
-                start += rest.iter().take(16).position(u8::is_ascii_alphabetic).unwrap_or(0) + 1
-            }
-            [b'{', b'"', ..] => {
-                let level = in_fields(json_log_fields(line.get(start..)?), true)?;
-                return Some(Marker { level, is_certain });
-            }
-            [b']', b':', b' ', ..] => (start, is_opening) = (start + 3, true),
-            [b'=', ..] => (start, is_certain, is_opening) = (start + 1, false, false),
             rest @ [first, ..] if is_word(first) => {
                 let end = start + rest.iter().take_while(|byte| is_word(byte)).count();
                 let word =
                     Word { before: &bytes[..start], text: line.get(start..end)?, after: &bytes[end..] };
                 start = end;
                 if first.is_ascii_digit() || word.is_part_of_time() {
-                    is_opening |= word.ends_clock();
-                } else if let Some(level) = word.marked() {
-                    return Some(Marker { level, is_certain });
-                } else if let Some(level) = std::mem::take(&mut is_opening).then(|| word.opening()).flatten()
-                {
-                    return Some(Marker { level, is_certain: false });
+                    (words, has_header) = if word.ends_clock() { (0, true) } else { (words, has_header) };
+                    continue;
                 }
+                words += 1;
+                if let Some(level) = word.marked().or_else(|| (words == 1).then(|| word.column())?) {
+                    // `LOG-01` may be a host.
+                    return Some(Marker {
+                        level,
+                        is_certain: is_certain && !matches!(word.after, [b'-' | b'.', ..]),
+                    });
+                }
+                fallback = fallback.or_else(|| (words == 1 && has_header).then(|| word.opening())?);
             }
+            // A colour sequence ends in a letter, which is not part of the next word.
+            rest @ [0x1b, ..] => {
+                start += rest.iter().take(16).position(u8::is_ascii_alphabetic).unwrap_or(0) + 1
+            }
+            // JSON is the message only directly after a header, and then only its fields count.
+            [b'{', b'"', ..] => {
+                let is_message =
+                    words == 0 || words <= 2 && matches!(bytes[..start], [.., b':' | b'|', b' ']);
+                if is_message && let Some(level) = in_fields(json_log_fields(line.get(start..)?), true) {
+                    return Some(Marker { level, is_certain });
+                }
+                start = line.len() - json_value(line.get(start..)?).map_or(0, |(_, after)| after.len());
+            }
+            [b']', b':', b' ', ..] => (start, words, has_header) = (start + 3, 0, true),
+            [b'=', ..] => (start, is_certain, words) = (start + 1, false, words + 1),
+            [b'%', rest @ ..] if let Some(level) = cisco(rest) => return Some(Marker { level, is_certain }),
             _ => start += 1,
         }
     }
-    None
+    fallback.map(|level| Marker { level, is_certain: false })
+}
+
+/// The severity in `LINK-3-UPDOWN`.
+fn cisco(text: &[u8]) -> Option<Level> {
+    let length = text.iter().take(24).take_while(|byte| byte.is_ascii_uppercase() || **byte == b'_').count();
+    let [b'-', severity @ b'0'..=b'7', b'-', ..] = text[length..] else { return None };
+    level_of_number((severity - b'0').into()).filter(|_| length > 1)
 }
 
 impl Word<'_> {
     /// The level, if capitals or punctuation set the word apart from a sentence.
     fn marked(&self) -> Option<Level> {
+        // Celery's `ERROR/MainProcess`.
+        if self.before.ends_with(b": ")
+            && let Some((name @ ("ERROR" | "WARNING" | "INFO" | "DEBUG" | "CRITICAL"), _)) =
+                self.text.split_once('/')
+        {
+            return Level::from_word(name);
+        }
         if !(3..=13).contains(&self.text.len()) {
             return None;
         }
@@ -75,26 +105,37 @@ impl Word<'_> {
             (Some(b'[' | b':'), Some(b']')) | (Some(b'<'), Some(b'>')) | (Some(b'['), Some(b' ')) => word(),
             (None | Some(b' '), Some(b':')) | (Some(b'\t'), Some(b'\t')) | (Some(b'm'), Some(0x1b)) => word(),
             (Some(b'|'), Some(b'|')) => word(),
+            (Some(b' '), Some(b']')) if self.before.ends_with(b"[ ") => word(),
             _ if self.text.bytes().all(|byte| byte.is_ascii_uppercase()) => word(),
             _ => None,
         }
     }
 
-    /// The level, if the word is the first of the message.
-    fn opening(&self) -> Option<Level> {
-        match self.after {
+    /// The level, if the first word after the header is set apart as a column or a letter.
+    fn column(&self) -> Option<Level> {
+        match (self.before, self.after) {
             // .NET's console.
-            [b':', b' ', ..] if self.text == "fail" => Some(Level::Error),
-            [b'!' | b' ', ..] if self.text.len() == 1 => {
-                let has_time = matches!(self.before, [.., b'0'..=b'9' | b'Z', b' '] | [b'[']);
-                initial(self.text).filter(|_| has_time)
+            (_, [b':', b' ', ..]) if self.text == "fail" => Some(Level::Error),
+            ([.., b'0'..=b'9' | b'Z' | b',', b' '], [b' ', b' ', ..] | [b'\t', ..])
+                if self.text.len() > 1 =>
+            {
+                Level::from_word(self.text)
             }
-            [] | [b' ' | b'\t' | b',', ..] if !self.before.ends_with(b"\"") => {
-                let is_known = OPENING_WORDS.iter().any(|known| known.eq_ignore_ascii_case(self.text));
-                is_known.then(|| Level::from_word(self.text))?
-            }
+            (_, [b' ', b'a'..=b'z', ..]) if self.text == "I" => None,
+            ([.., b'0'..=b'9' | b'Z', b' '] | [b'['], [b'!' | b' ', ..]) => initial(self.text),
+            // Android's `E/Tag(`.
+            (_, [b'(', ..]) => initial(self.text.split_once('/')?.0),
             _ => None,
         }
+    }
+
+    /// The level, if the word opens a sentence about a failure or the like.
+    fn opening(&self) -> Option<Level> {
+        let [b' ' | b',', next @ ..] = self.after else { return None };
+        let is_known = OPENING_WORDS.iter().any(|known| known.eq_ignore_ascii_case(self.text));
+        let is_subject =
+            || self.before.ends_with(b"\"") || SUBJECTS.iter().any(|subject| next.starts_with(subject));
+        (is_known && !is_subject()).then(|| Level::from_word(self.text))?
     }
 
     /// Whether these are the seconds of a time of day.
@@ -133,7 +174,7 @@ pub(super) fn initial(letter: &str) -> Option<Level> {
     }
 }
 
-/// Formats without a level word: glog, Redis and Python's tracebacks.
+/// Formats without a level word: glog, Redis, and the crashes of Python, Java, Erlang and Rust.
 fn level_by_layout(line: &[u8]) -> Option<Level> {
     let digits = |text: &[u8]| text.iter().take_while(|byte| byte.is_ascii_digit()).count();
     if let [letter @ (b'I' | b'W' | b'E' | b'F'), rest @ ..] = line
@@ -150,7 +191,12 @@ fn level_by_layout(line: &[u8]) -> Option<Level> {
             _ => None,
         };
     }
-    let is_crash =
-        line.starts_with(b"Traceback (most recent call last)") || line.starts_with(b"Exception in thread \"");
-    is_crash.then_some(Level::Error)
+    let crashes = [
+        &b"Traceback (most recent call last)"[..],
+        b"Exception in thread \"",
+        b"=ERROR REPORT",
+        b"=CRASH REPORT",
+    ];
+    let is_panic = || line.starts_with(b"thread '") && memchr::memmem::find(line, b" panicked at ").is_some();
+    (crashes.iter().any(|start| line.starts_with(start)) || is_panic()).then_some(Level::Error)
 }
