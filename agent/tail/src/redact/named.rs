@@ -55,7 +55,9 @@ fn is_secret(name: &Name<'_>, value: &[u8]) -> bool {
     let is_object = name.known == b"token"
         && match &value[run(value, 0, |byte| byte.is_ascii_alphabetic() || byte == b'.')..] {
             [b'@', hash @ ..] => {
-                value.contains(&b'.') && hash.len() <= 8 && hash.iter().all(u8::is_ascii_hexdigit)
+                value.split(|byte| *byte == b'.').count() > 2
+                    && hash.len() <= 8
+                    && hash.iter().all(u8::is_ascii_hexdigit)
             }
             rest => {
                 rest.starts_with(b"{")
@@ -165,13 +167,20 @@ fn element(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Opti
     let at = run(text, name_end, |byte| byte != b'>' && byte != b'<');
     let content = text[at..].strip_prefix(b">").filter(|_| !text[..at].ends_with(b"/"))?;
     let is_cdata = content.starts_with(b"<![cdata[");
-    let (start, closing) = if is_cdata { (at + "><![cdata[".len(), b']') } else { (at + 1, b'<') };
-    let end = if is_json {
-        until(text, start, |byte| byte == closing)
-    } else {
-        run(text, start, |byte| byte != closing)
+    let start = at + if is_cdata { "><![cdata[".len() } else { 1 };
+    let find = |from, mark| {
+        if is_json { until(text, from, |byte| byte == mark) } else { run(text, from, |byte| byte != mark) }
     };
-    (is_cdata || text[end..].starts_with(b"</")).then_some(start..end)
+    if is_cdata {
+        let mut end = find(start, b']');
+        while text[end..].starts_with(b"]") && !text[end..].starts_with(b"]]>") {
+            end = find(end + 1, b']');
+        }
+        return Some(start..end);
+    }
+    let end = find(start, b'<');
+    let closing = text[end..].strip_prefix(b"</")?;
+    memmem::find(&closing[..closing.len().min(CONTEXT_BYTES)], name.whole).map(|_| start..end)
 }
 
 /// The value in `name="password" value="secret"` and in `{"name":"PASSWORD","value":"secret"}`.
@@ -224,5 +233,5 @@ fn starts_pair(text: &[u8]) -> bool {
     if SPACED_KEYS.split(' ').any(|word| word.as_bytes() == &text[..end]) {
         end = run(text, end, |byte| byte.is_ascii_alphabetic() || byte == b' ');
     }
-    end > 1 && matches!(text.get(end), Some(b'=' | b':'))
+    end > 0 && matches!(text[end..], [b'=' | b':', ..]) && !text[end..].starts_with(b"==")
 }

@@ -52,6 +52,7 @@ fn redacts_well_known_secrets() {
         ("password=a,Pass user=ann [x] pwd=a,,b]]c9", "password=# user=ann [x] pwd=#"),
         ("{a:{Password:x},id:1} cookie=a=1;b=2", "{a:{Password:#},id:1} cookie=#"),
         ("https://deadbeefcafe1234567890@sentry.test/1", "https://#@sentry.test/1"),
+        ("<token><![CDATA[a]b]]></token> secret=a;cd==&x=1", "<token><![CDATA[#]]></token> secret=#&x=1"),
         ("Cookie: a=1; b=2", "Cookie: #"),
         ("password: letmein", "password: #"),
         ("dial postgres://ann:p@ss@db:5432/x", "dial postgres://ann:#@db:5432/x"),

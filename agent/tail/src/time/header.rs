@@ -30,7 +30,7 @@ fn after_header_words(
     context: TimeContext,
     parse: impl Fn(usize) -> Option<i64>,
 ) -> Option<i64> {
-    // After a level or a column, a time may also open the message.
+    // Except in the layouts of syslog, MySQL and Redis, a later time may be part of the message.
     let (mut at, mut is_doubtful) = (0, false);
     while at < header.len() && !header.starts_with([' ', '\t']) {
         let rest = &header.as_bytes()[at..];
@@ -45,7 +45,7 @@ fn after_header_words(
             let letters = word.bytes().filter(|byte| byte.is_ascii_alphabetic() || !byte.is_ascii()).count();
             // A number, an address, Redis' `7:M`, or the start of MySQL's slow log.
             let is_plain = letters <= 1 || word == "Time:";
-            is_doubtful |= !is_plain;
+            is_doubtful |= letters != 1 && !header.starts_with(['<', '#']);
             at += match is_plain || is_level(word) {
                 true => word.len(),
                 false => rest

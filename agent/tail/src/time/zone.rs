@@ -110,6 +110,7 @@ fn offset(scan: &mut Scan<'_>) -> Option<Offset> {
     let is_named = [b"UTC", b"GMT", b"utc"].iter().any(|name| scan.literal(*name).is_some());
     let number = |scan: &mut Scan<'_>| {
         let sign = if scan.one_of(b"+-")? == b'+' { 1 } else { -1 };
+        let has_colon = scan.0.get(2) == Some(&b':');
         let (hours, minutes) = match scan.number()? {
             (both, 4) => (both / 100, both % 100),
             (hours, 1 | 2)
@@ -121,7 +122,8 @@ fn offset(scan: &mut Scan<'_>) -> Option<Offset> {
             _ => return None,
         };
         // No zone has other offsets, so such a number belongs to the message.
-        (hours <= 14 && matches!(minutes, 0 | 30 | 45)).then_some(sign * (hours * 3600 + minutes * 60))
+        (hours <= 14 && (matches!(minutes, 0 | 30 | 45) || has_colon && minutes < 60))
+            .then_some(sign * (hours * 3600 + minutes * 60))
     };
     let seconds = scan.attempt(number).or_else(|| (is_named || scan.one_of(b"Z").is_some()).then_some(0))?;
     Offset::from_seconds(seconds).ok().filter(|_| !scan.0.first().is_some_and(u8::is_ascii_alphanumeric))
