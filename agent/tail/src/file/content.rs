@@ -143,9 +143,10 @@ impl Fingerprint {
         !self.is_complete() && (self.head == self.first_line || self.head.0 < COMMON_BYTES)
     }
 
-    /// Whether two files certainly have different first lines. Unlike the comparisons below, it needs no checksum.
+    /// Whether two files certainly start differently. Unlike the comparisons below, it computes no checksum.
     pub(crate) fn differs_from(&self, other: &Fingerprint) -> bool {
         self.first_line.0 < self.head.0 && self.first_line != other.first_line
+            || self.is_complete() && other.is_complete() && self.head != other.head
     }
 
     /// Whether a file still starts as it did.
