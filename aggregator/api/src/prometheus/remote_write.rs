@@ -27,7 +27,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use message::{ReadError, Written};
+use message::{Content, ReadError, Written};
 use protocol::Protocol;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
@@ -146,7 +146,10 @@ impl Writes {
             let (outcome, written, error) = message::read(
                 protocol,
                 &body,
-                &mut |batch, decode| intake.take_batch(&writer, batch, terms, decode),
+                &mut |content, batch, decode| match content {
+                    Content::Floats => intake.take_batch(&writer, batch, terms, decode),
+                    Content::Histogram => intake.take_histogram(&writer, batch, terms, decode),
+                },
                 |outcome| {
                     intake.refuse(&writer, outcome);
                 },

@@ -7,6 +7,11 @@
 //!
 //! The time is an argument, and nothing here waits for the disk.
 
+mod histogram;
+mod outcome;
+
+pub use outcome::Outcome;
+
 use super::active_series::{ActiveSeries, NEVER};
 use super::batch::{Batch, SeriesKey};
 use quorate_common::model::series::SeriesSpec;
@@ -15,9 +20,9 @@ use quorate_common::words;
 use quorate_promql::cell::is_stale;
 use quorate_query::selector::text_of;
 use quorate_tsdb::owner::Writer;
-use quorate_tsdb::{Append, AppendOutcome, CommitId, Sample, UnframedSample};
+use quorate_tsdb::{Append, CommitId, Sample, UnframedSample};
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const SECOND: i64 = 1_000_000_000;
@@ -71,60 +76,6 @@ pub struct WriteSettings {
     pub now: WallTime,
 }
 
-/// The result of a write.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
-    /// Samples stored, including exact duplicates.
-    pub kept: u64,
-    /// Samples rejected, by reason.
-    pub refused: BTreeMap<Refusal, u64>,
-    /// A description of the first rejection.
-    pub first: Option<String>,
-}
-
-impl Outcome {
-    /// Counts rejected samples of one series. `why` is called only for the first rejection.
-    pub fn refuse(&mut self, reason: Refusal, samples: u64, why: impl FnOnce() -> String) {
-        if samples > 0 {
-            *self.refused.entry(reason).or_default() += samples;
-            self.first.get_or_insert_with(why);
-        }
-    }
-
-    /// Counts the store's results for the samples of one series, and returns the time of the newest stored one.
-    fn note(
-        &mut self,
-        samples: &[UnframedSample],
-        results: &[AppendOutcome],
-        series: impl Fn() -> String,
-    ) -> WallTime {
-        let (mut newest, mut kept) = (NEVER, 0);
-        for (UnframedSample { sample, .. }, result) in samples.iter().zip(results) {
-            let reason = match result {
-                AppendOutcome::Kept | AppendOutcome::Known => {
-                    (newest, kept) = (newest.max(sample.at), kept + 1);
-                    continue;
-                }
-                AppendOutcome::Conflict => Refusal::Conflict,
-                AppendOutcome::Full => Refusal::Room,
-            };
-            self.refuse(reason, 1, || rejection_message(&series(), sample.at, reason));
-        }
-        self.kept += kept;
-        newest
-    }
-
-    /// Merges another outcome into this one.
-    pub fn join(&mut self, other: Outcome) {
-        self.kept += other.kept;
-        other
-            .refused
-            .into_iter()
-            .for_each(|(reason, count)| *self.refused.entry(reason).or_default() += count);
-        self.first = self.first.take().or(other.first);
-    }
-}
-
 /// A writer's statistics since startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriterStats {
@@ -146,9 +97,17 @@ pub struct Intake {
 #[derive(Default)]
 struct WriterState {
     series: ActiveSeries,
+    /// The series that its native histograms were converted to.
+    histograms: ActiveSeries,
     /// When rejections were last logged.
     logged: Option<WallTime>,
     total: Outcome,
+}
+
+/// Where the series of one write are counted.
+struct Account<'a> {
+    writer: &'a Writer,
+    is_histogram: bool,
 }
 
 /// What admitting the series of one request changes.
@@ -168,7 +127,7 @@ impl Intake {
     /// Checks and stores a writer's samples. They are durable once the batch from [`Intake::commit`] is.
     pub fn take(&self, writer: &Writer, incoming: &[Incoming], settings: WriteSettings) -> Outcome {
         let series = incoming.iter().map(|one| (SeriesKey::of(&one.spec), one.samples.as_slice()));
-        self.take_all(writer, series, settings, &|at| {
+        self.take_all(Account { writer, is_histogram: false }, series, settings, &|at| {
             incoming.get(at).map(|one| one.spec.clone()).ok_or_else(String::new)
         })
     }
@@ -182,36 +141,32 @@ impl Intake {
         settings: WriteSettings,
         decode: &dyn Fn(usize) -> Result<SeriesSpec, String>,
     ) -> Outcome {
-        self.take_all(writer, batch.series(), settings, decode)
+        self.take_all(Account { writer, is_histogram: false }, batch.series(), settings, decode)
     }
 
     fn take_all<'a>(
         &self,
-        writer: &Writer,
+        Account { writer, is_histogram }: Account<'_>,
         series: impl ExactSizeIterator<Item = (SeriesKey, &'a [Sample])>,
         settings: WriteSettings,
         decode: &dyn Fn(usize) -> Result<SeriesSpec, String>,
     ) -> Outcome {
         let state = self.state_of(writer);
         let mut state = lock(&state);
-        state.series.evict_idle(settings.now);
+        state.evict_idle(settings.now);
+        let active = if is_histogram { &mut state.histograms } else { &mut state.series };
         let (mut outcome, mut runs) = (Outcome::default(), Vec::with_capacity(series.len()));
         let mut admitted = Vec::with_capacity(series.len());
         for (at, (key, samples)) in series.enumerate() {
             let first = admitted.len();
-            let admission = Admission {
-                writer,
-                active: &mut state.series,
-                admitted: &mut admitted,
-                outcome: &mut outcome,
-            };
+            let admission = Admission { writer, active, admitted: &mut admitted, outcome: &mut outcome };
             self.admit(admission, key, samples, || decode(at), settings);
             runs.push((key, first..admitted.len()));
         }
         let results = self.store.put(writer.id(), writer.class(), &admitted);
         for (at, (key, run)) in runs.into_iter().enumerate() {
             let Some((samples, results)) = admitted.get(run.clone()).zip(results.get(run)) else { continue };
-            state.series.advance(key, outcome.note(samples, results, || shortened(&decode(at))));
+            active.advance(key, outcome.note(samples, results, || shortened(&decode(at))));
         }
         state.count(&outcome);
         outcome
@@ -314,7 +269,10 @@ impl Intake {
 
     /// Prepares for a retried request, so that its oldest samples are not rejected as late relative to its own newest.
     pub fn expect_again(&self, writer: &Writer) {
-        lock(&self.state_of(writer)).series.forget_times();
+        let state = self.state_of(writer);
+        let mut state = lock(&state);
+        state.series.forget_times();
+        state.histograms.forget_times();
     }
 
     /// Statistics for every writer since startup, sorted by name.
@@ -325,7 +283,7 @@ impl Intake {
             .collect();
         let report = |(name, state): (Arc<str>, Arc<Mutex<WriterState>>)| {
             let state = lock(&state);
-            WriterStats { name, series: state.series.count(), total: state.total.clone() }
+            WriterStats { name, series: state.active_count(), total: state.total.clone() }
         };
         let mut stats: Vec<WriterStats> = writers.into_iter().map(report).collect();
         stats.sort_by(|a, b| a.name.cmp(&b.name));
@@ -343,6 +301,15 @@ impl Intake {
 }
 
 impl WriterState {
+    fn active_count(&self) -> usize {
+        self.series.count() + self.histograms.count()
+    }
+
+    fn evict_idle(&mut self, now: WallTime) {
+        self.series.evict_idle(now);
+        self.histograms.evict_idle(now);
+    }
+
     /// Adds to the totals, which do not keep the first rejection's description.
     fn count(&mut self, outcome: &Outcome) {
         self.total.join(Outcome { first: None, ..outcome.clone() });

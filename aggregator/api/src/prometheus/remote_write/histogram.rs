@@ -63,8 +63,7 @@ pub(super) struct Histogram {
 pub(super) struct ClassicHistogram<'a> {
     native: &'a SeriesSpec,
     at: WallTime,
-    /// The name's suffix, `le` and the value of each. `+Inf` is last: if the quota admits only a part of the buckets,
-    /// `histogram_quantile` then has no result instead of a wrong one.
+    /// The name's suffix, `le` and the value of each.
     samples: Vec<(&'static str, String, f64)>,
 }
 

@@ -28,7 +28,16 @@ const HISTOGRAMS_MAX: u64 = 50_000;
 const TOGETHER: usize = 10_000;
 
 /// Stores a batch, given a function that decodes the series at a position.
-pub(crate) type Take<'a> = dyn FnMut(&Batch, &dyn Fn(usize) -> Result<SeriesSpec, String>) -> Outcome + 'a;
+pub(crate) type Take<'a> =
+    dyn FnMut(Content, &Batch, &dyn Fn(usize) -> Result<SeriesSpec, String>) -> Outcome + 'a;
+
+/// What a batch holds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Content {
+    Floats,
+    /// The classic series of one native histogram.
+    Histogram,
+}
 
 /// How much of a request was stored, as its sender counts it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -213,7 +222,7 @@ impl<'a> RequestDecoder<'a, '_> {
         for bytes in self.format.histograms(message) {
             match ClassicHistogram::decode(&native, bytes) {
                 Ok(classic) => {
-                    let outcome = (self.take)(&classic.batch(), &|at| classic.spec(at));
+                    let outcome = (self.take)(Content::Histogram, &classic.batch(), &|at| classic.spec(at));
                     self.written.histograms += u64::from(outcome.refused.is_empty());
                     self.taken.join(outcome);
                 }
@@ -229,7 +238,7 @@ impl<'a> RequestDecoder<'a, '_> {
     fn flush(&mut self) {
         if !self.waiting.is_empty() {
             let decode = |at: usize| self.format.spec(self.waiting.get(at).copied().unwrap_or_default());
-            let outcome = (self.take)(&self.batch, &decode);
+            let outcome = (self.take)(Content::Floats, &self.batch, &decode);
             self.written.samples += outcome.kept;
             self.taken.join(outcome);
             self.waiting.clear();

@@ -225,6 +225,25 @@ async fn native_histograms_are_stored_as_classic_ones() {
         .await;
 }
 
+#[tokio::test]
+async fn native_histograms_are_admitted_whole_and_leave_the_quota_to_other_series() {
+    let world = World::new();
+    let histograms = |timestamp| {
+        let one = |n: u32| Series {
+            histograms: vec![Histogram { timestamp, ..Histogram::default() }],
+            ..series(&[("__name__", "h_seconds"), ("n", &n.to_string())], &[])
+        };
+        packed(&First { series: (0..17).map(one).collect() })
+    };
+    let text = "61 of 1037 samples rejected, first error: h_seconds_count";
+    world.check(ONE, histograms(NOW_MS), (400, 0, text)).await;
+    assert_eq!(world.labels().len(), 16 * 61);
+    let floats = (0..900).map(|n| series(&[("__name__", "m"), ("n", &n.to_string())], &[1.0]));
+    world.check(ONE, packed(&First { series: floats.collect() }), (204, 900, "")).await;
+    // One histogram still fits.
+    world.check(ONE, histograms(NOW_MS + 1), (400, 0, "976 of 1037 samples rejected")).await;
+}
+
 /// Bodies are not read until memory is reserved for them.
 #[tokio::test]
 async fn defers_reading_body_until_memory_is_free() {
