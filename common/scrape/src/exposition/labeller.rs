@@ -48,9 +48,13 @@ impl Labeller<'_> {
         labels.retain(|name, value| !value.is_empty() || may_be_empty(name));
         self.add_target_labels(&mut labels);
         labels.retain(|_, value| !value.is_empty());
+        // A scraped label that starts with `__` tells series apart. One that a rule adds is temporary.
+        let is_internal = |name: &str| name.starts_with("__") && name != NAME;
+        let scraped: Vec<String> = labels.keys().filter(|name| is_internal(name)).cloned().collect();
         if !relabel::apply(self.rules, &mut labels) || labels.is_empty() {
             return Ok(None);
         }
+        labels.retain(|name, _| !is_internal(name) || scraped.contains(name));
         self.check(&labels).map_err(|cause| ScrapeError::series(text, cause))?;
         Ok(Some(labels))
     }

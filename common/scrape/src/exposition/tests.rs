@@ -141,6 +141,11 @@ fn applies_target_labels_relabelling_and_limits() {
         ),
         ("honor_labels: true", "a{job=\"x\"} 1\nb 2", r#"a{job="x"} 1|b{job="j"} 2"#),
         ("honor_labels: true", "a{job=\"\"} 1", "a 1"),
+        (
+            "metric_relabel_configs: [{target_label: __tmp_step, replacement: x}]",
+            "a{__id=\"1\"} 1",
+            r#"a{__id="1",job="j"} 1"#,
+        ),
         (drop_b, &("b 1\n".repeat(20) + "a 2"), r#"a{job="j"} 2"#),
         (
             "",

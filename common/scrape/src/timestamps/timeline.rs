@@ -9,6 +9,8 @@ use std::collections::HashMap;
 pub(super) const LOOKBACK_MS: i64 = 300_000;
 /// How far a target's clock may be ahead, as in Prometheus.
 const AHEAD_MS_MAX: i64 = 600_000;
+/// A target whose timestamps are all this far ahead has a wrong clock.
+const SKEW_MS_MAX: i64 = 60_000;
 /// The state of a series whose samples were all dropped.
 const NO_SAMPLE: Latest = Latest { at_ms: i64::MIN, value: 0.0, is_tracked: false };
 
@@ -100,7 +102,8 @@ impl Timeline {
             let (Some(latest), at_ms) = (&mut self.states[slot], own.unwrap_or(settings.now_ms)) else {
                 continue;
             };
-            if problem(at_ms, latest, settings).is_none() {
+            // A timestamp from a clock that was ahead must not hold back the samples that no longer have one.
+            if own.map_or(at_ms != latest.at_ms, |_| problem(at_ms, latest, settings).is_none()) {
                 *latest = Latest { at_ms, value, is_tracked: settings.tracks_staleness || own.is_none() };
                 update.samples.push((series[slot].clone(), wall(at_ms), value));
             }
@@ -115,6 +118,7 @@ impl Timeline {
                 sample.at_ms?
             ))
         });
+        update.warning = update.warning.take().or_else(|| skew_warning(samples, settings.now_ms));
         if self.states.iter().all(Option::is_none) {
             (self.series, self.states) = Default::default();
         }
@@ -145,6 +149,18 @@ fn problem(
         () if at_ms <= latest.at_ms => Some("is not after that of the previous sample"),
         () => None,
     }
+}
+
+/// Samples with a wrong clock's timestamps are stored, but queries miss them or return them late.
+fn skew_warning(samples: &[LineSample], now_ms: i64) -> Option<String> {
+    let times = || samples.iter().filter_map(|sample| sample.at_ms);
+    let (oldest, newest) = (times().min()?, times().max()?);
+    let problem = match () {
+        () if newest <= now_ms - LOOKBACK_MS => "over 5m old, so instant queries miss their samples",
+        () if oldest > now_ms + SKEW_MS_MAX => "over 1m in the future",
+        () => return None,
+    };
+    Some(format!("all timestamps are {problem}; check the target's clock, or set `honor_timestamps: false`"))
 }
 
 fn wall(ms: i64) -> WallTime {
@@ -190,7 +206,7 @@ mod tests {
         assert_eq!(scrape(&mut timeline, 50, &body, false), ["", "a=3", ""]);
         assert_eq!(scrape(&mut timeline, 60, &[], false), ["", "a=3", ""]);
         assert_eq!(scrape(&mut timeline, 329, &body, false), ["", "a=3", ""]);
-        assert_eq!(scrape(&mut timeline, 330, &body, false), ["", "", ""]);
+        assert_eq!(scrape(&mut timeline, 330, &body, false)[..2], ["", ""]);
         scrape(&mut timeline, 340, &[], false);
         assert!(timeline.is_empty());
     }
@@ -202,6 +218,30 @@ mod tests {
         assert_eq!(scrape(&mut timeline, 20, &[("b", 1.0, Some(15))], false), ["a=NaN@20 b=1@15", "b=1", ""]);
         assert_eq!(scrape(&mut timeline, 30, &[("b", 2.0, None)], false), ["b=2@30", "b=2", ""]);
         assert_eq!(scrape(&mut timeline, 40, &[], false), ["b=NaN@40", "", ""]);
+    }
+
+    #[test]
+    fn a_wrong_clock_is_reported_although_its_samples_are_stored() {
+        let list: SeriesList = ["a", "b"].map(|name| series(name.into(), Labels::default())).into();
+        let settings = Settings { now_ms: 1_000_000, age_ms_max: 3_600_000, tracks_staleness: false };
+        let check = |seconds: [i64; 2], cause: Option<&str>| {
+            let samples =
+                [0, 1].map(|slot| LineSample { slot, value: 1.0, at_ms: Some(seconds[slot] * 1_000) });
+            let Update { samples, warning } = Timeline::default().update(&list, &samples, settings);
+            assert_eq!((samples.len(), warning.is_some()), (2, cause.is_some()), "{warning:?}");
+            assert!(warning.unwrap_or_default().contains(cause.unwrap_or_default()));
+        };
+        check([600, 700], Some("over 5m old"));
+        check([1_100, 1_200], Some("over 1m in the future"));
+        check([600, 1_000], None);
+    }
+
+    #[test]
+    fn ignoring_timestamps_takes_effect_at_once_after_a_clock_was_ahead() {
+        let mut timeline = Timeline::default();
+        scrape(&mut timeline, 10, &[("a", 1.0, Some(500))], false);
+        let body = [("a", 2.0, None), ("a", 3.0, None)];
+        assert_eq!(scrape(&mut timeline, 20, &body, false), ["a=2@20", "a=2", ""]);
     }
 
     #[test]
