@@ -224,6 +224,20 @@ async fn a_partial_push_neither_ends_nor_repeats_other_series() {
 }
 
 #[tokio::test]
+async fn colliding_series_keep_their_labels_across_an_agent_restart() {
+    let cluster = Cluster::start(programs!()).await;
+    let receiver = Receiver::enrol(&cluster, "enabled = true").await;
+    for (sent, expect) in [(&[("a.b", 1), ("a_b", 2)][..], [1.0, 2.0]), (&[("a.b", 3)], [2.0, 3.0])] {
+        let mut agent = receiver.start(&cluster);
+        receiver.until_listening(true).await;
+        assert_eq!(receiver.export(sent).await, json!({}));
+        until_equal(expect, async || values(&cluster, "a_b").await).await;
+        agent.signal(Signal::TERM);
+        agent.ended().await;
+    }
+}
+
+#[tokio::test]
 async fn the_listener_follows_reloads_and_outlasts_a_taken_port_and_leaked_connections() {
     let cluster = Cluster::start(programs!()).await;
     let receiver = Receiver::enrol(&cluster, "").await;

@@ -35,7 +35,7 @@ pub(crate) struct State {
     pub config: Config,
     pub added: AddedConfig,
     pub store: SeriesStore,
-    streams: Streams,
+    pub streams: Streams,
     pub components: Components,
     /// The default `instance` of OTLP resources.
     hostname: String,

@@ -1,8 +1,9 @@
-//! Saves component state, so that an agent restart neither forgets a failed component nor resolves its alert.
+//! Saves state across agent restarts: components, so that a failed one's alert does not resolve, and the labels of
+//! colliding OTLP series.
 
 use quorate_common::atomic_file;
-use quorate_common::model::time::Now;
-use quorate_component::ComponentTable;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::io;
 use std::path::PathBuf;
 use tokio::task::JoinHandle;
@@ -19,14 +20,14 @@ impl StateFile {
         StateFile { path, writing: None, is_failing: false }
     }
 
-    /// The saved components; none if the file is missing or damaged.
-    pub(crate) fn load(&self, now: Now) -> ComponentTable {
+    /// The saved state; the default if the file is missing or damaged.
+    pub(crate) fn load<T: DeserializeOwned + Default>(&self) -> T {
         let saved = std::fs::read(&self.path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
         if let Some(error) = saved.as_ref().err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
             let file = self.path.display();
-            tracing::error!(class = "failure", %file, %error, "failed to restore components: each returns with its next report");
+            tracing::error!(class = "failure", %file, %error, "failed to restore the receiver's state, starting without it");
         }
-        ComponentTable::restore(saved.unwrap_or_default(), now)
+        saved.unwrap_or_default()
     }
 
     /// Whether no write is in progress.
@@ -40,15 +41,19 @@ impl StateFile {
         let result = writing.await.map_err(io::Error::other).flatten();
         if let Some(error) = result.as_ref().err().filter(|_| !self.is_failing) {
             let file = self.path.display();
-            tracing::error!(class = "failure", %file, %error, "failed to save components, retrying");
+            tracing::error!(class = "failure", %file, %error, "failed to save the receiver's state, retrying");
         }
         self.is_failing = result.is_err();
     }
 
-    /// Starts a write if the table has changed or the last write failed. Call [`StateFile::finish`] first.
-    pub(crate) fn save(&mut self, table: &mut ComponentTable) {
-        if table.take_unsaved() || self.is_failing {
-            let (path, saved) = (self.path.clone(), table.saved());
+    /// Starts a write if the state has changed or the last write failed. Call [`StateFile::finish`] first.
+    pub(crate) fn save<T: Serialize + Send + 'static>(
+        &mut self,
+        has_changed: bool,
+        state: impl FnOnce() -> T,
+    ) {
+        if has_changed || self.is_failing {
+            let (path, saved) = (self.path.clone(), state());
             let write =
                 move || atomic_file::replace(&path, &serde_json::to_vec(&saved)?, atomic_file::PRIVATE);
             self.writing = Some(tokio::task::spawn_blocking(write));
@@ -59,21 +64,19 @@ impl StateFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[tokio::test]
     async fn a_failed_write_is_repeated_and_a_damaged_file_is_ignored() {
         let dir = tempfile::tempdir().unwrap();
-        let (now, path) = (Now::default(), dir.path().join("missing/components.json"));
-        let (mut file, mut table) = (StateFile::new(path.clone()), ComponentTable::default());
-        table.expect(&["db".into()], Duration::from_secs(60), now);
-        for count in [0, 1] {
-            file.save(&mut table);
+        let path = dir.path().join("missing/components.json");
+        let mut file = StateFile::new(path.clone());
+        for (has_changed, expect) in [(true, 0), (false, 7)] {
+            file.save(has_changed, || 7);
             file.finish().await;
-            assert_eq!(file.load(now).iter().count(), count);
+            assert_eq!(file.load::<u8>(), expect);
             std::fs::create_dir_all(dir.path().join("missing")).unwrap();
         }
         std::fs::write(path, "{").unwrap();
-        assert_eq!(file.load(now).iter().count(), 0);
+        assert_eq!(file.load::<u8>(), 0);
     }
 }

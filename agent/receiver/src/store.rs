@@ -99,6 +99,8 @@ struct Entry {
     owner: u64,
     /// Whether its latest sample is a value.
     is_current: bool,
+    /// The value that the sink has, while a newer one is unsent.
+    sent: Option<f64>,
 }
 
 impl Entry {
@@ -122,6 +124,11 @@ impl SeriesStore {
     /// The latest value of a series that has not expired.
     pub(crate) fn value(&self, spec: &SeriesSpec) -> Option<f64> {
         self.series.get(spec).map(|entry| entry.value)
+    }
+
+    /// Whether this many new series would leave a quarter of the limit free.
+    pub(crate) fn has_spare_room(&self, count: usize) -> bool {
+        self.series.len() + count <= self.series_max - self.series_max / 4
     }
 
     /// Adds samples that belong to no OTLP stream.
@@ -171,8 +178,9 @@ impl SeriesStore {
             let value = if mode == Mode::Delta { entry.value + value } else { value };
             // Some NaN patterns are markers in storage and queries.
             let value = if value.is_nan() { f64::NAN } else { value };
-            *entry = Entry { value, span, pushed: now, owner, is_current: true };
-            self.unsent.insert(spec, value);
+            let is_first = self.unsent.insert(spec, value).is_none();
+            let sent = if is_first { entry.is_current.then_some(entry.value) } else { entry.sent };
+            *entry = Entry { value, span, pushed: now, owner, is_current: true, sent };
         }
         Ok(())
     }
@@ -189,12 +197,15 @@ impl SeriesStore {
         for (from, to) in from.iter().zip(to) {
             let Some(entry) = self.series.remove(from) else { continue };
             self.bytes = self.bytes + text_bytes(to) - text_bytes(from);
-            if let Some(baseline) = self.baselines.remove(from) {
+            // A counter continues from its last sample, or what this request adds would show in neither series.
+            let sent = if self.unsent.contains_key(from) { entry.sent } else { Some(entry.value) };
+            let sent = sent.filter(|_| entry.is_current && to.metric.kind == MetricKind::Counter);
+            if let Some(baseline) = self.baselines.remove(from).or(sent) {
                 self.baselines.insert(to.clone(), baseline);
             }
             self.unsent.insert(from.clone(), STALE);
             self.unsent.insert(to.clone(), if entry.is_current { entry.value } else { STALE });
-            self.series.insert(to.clone(), entry);
+            self.series.insert(to.clone(), Entry { sent, ..entry });
         }
         Ok(())
     }

@@ -27,6 +27,10 @@ const TICK: Duration = Duration::from_secs(1);
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for the state file.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The labels of colliding OTLP series, beside [`Receiver::state_file`].
+const SPLITS_FILE: &str = "collisions.json";
+/// That file can have megabytes.
+const SAVE_SPLITS_EVERY: Duration = Duration::from_secs(15);
 
 /// What the receiver needs from the agent.
 pub struct Receiver {
@@ -85,6 +89,8 @@ struct Task {
     handler: Arc<Handler>,
     server: Server,
     file: StateFile,
+    splits_file: StateFile,
+    splits_saved: BootTime,
     /// `None` while the receiver is disabled.
     series: Option<HealthSeries>,
 }
@@ -104,7 +110,8 @@ impl Task {
         let state = State::new(store, Components::new(inputs.reported.clone()), inputs.hostname.clone());
         let handler = Arc::new(Handler::new(state, logs, inputs.clock.clone()));
         let (server, file) = (Server::new(handler.clone()), StateFile::new(inputs.state_file.clone()));
-        Task { inputs, added, handler, server, file, series: None }
+        let splits_file = StateFile::new(inputs.state_file.with_file_name(SPLITS_FILE));
+        Task { inputs, added, handler, server, file, splits_file, splits_saved: BootTime(0), series: None }
     }
 
     async fn run(mut self, shutdown: Shutdown) {
@@ -137,7 +144,8 @@ impl Task {
             state.components.table = ComponentTable::default();
             state.expire(Duration::ZERO, self.handler.now());
         } else if self.series.is_none() {
-            state.components.table = self.file.load(now);
+            state.components.table = ComponentTable::restore(self.file.load(), now);
+            state.streams.splits.restore(self.splits_file.load(), now.boot);
             self.series = Some(HealthSeries::new(self.inputs.samples.appender(SAMPLE_EVERY)));
         }
         state.store.set_limit(config.series_max as usize);
@@ -156,8 +164,11 @@ impl Task {
             series.append(samples.into_iter().chain(self.server.samples()).unzip(), now.boot);
         }
         if self.file.is_idle() {
-            self.file.finish().await;
-            self.file.save(&mut self.handler.state().components.table);
+            self.save_components().await;
+        }
+        if self.splits_file.is_idle() && now.boot.since(self.splits_saved) >= SAVE_SPLITS_EVERY {
+            self.splits_saved = now.boot;
+            self.save_splits().await;
         }
         self.inputs.pushed.set_cpu(clock::worked());
     }
@@ -168,11 +179,24 @@ impl Task {
             return;
         }
         let saved = async {
+            self.save_components().await;
+            self.save_splits().await;
             self.file.finish().await;
-            self.file.save(&mut self.handler.state().components.table);
-            self.file.finish().await;
+            self.splits_file.finish().await;
         };
         tokio::time::timeout(SAVE_TIMEOUT, saved).await.ok();
+    }
+
+    async fn save_components(&mut self) {
+        self.file.finish().await;
+        let table = &mut self.handler.state().components.table;
+        self.file.save(table.take_unsaved(), || table.saved());
+    }
+
+    async fn save_splits(&mut self) {
+        self.splits_file.finish().await;
+        let splits = &mut self.handler.state().streams.splits;
+        self.splits_file.save(splits.take_unsaved(), || splits.saved());
     }
 }
 

@@ -10,7 +10,7 @@ pub(crate) const BYTES_MAX: usize = 16 << 20;
 /// What an attribute takes besides its text.
 const PAIR_BYTES: usize = 96;
 /// The label value of an attribute that a stream lacks. An empty one would give it the series of its predecessor.
-const UNSET: &str = "unset";
+pub(crate) const UNSET: &str = "unset";
 /// Words that mark an attribute as one that a restart or an upgrade changes.
 const VOLATILE_WORDS: [&str; 14] = [
     "pid",

@@ -36,6 +36,12 @@ pub(crate) enum PointError {
         origin::BYTES_MAX
     )]
     Attributes,
+    #[error("the request has another value with the same attributes and time: give each its own attributes")]
+    Duplicate,
+    #[error(
+        "only its count and sum are stored, because three quarters of `receiver.series_max` are used: raise it"
+    )]
+    NoRoomForBuckets,
     #[error("its type is missing or not supported")]
     Type,
     #[error("its aggregation temporality is neither delta (1) nor cumulative (2)")]
@@ -59,8 +65,16 @@ pub(crate) struct Point {
     pub span: Span,
     /// The keys of its attributes before translation.
     pub keys: String,
-    /// Whether its buckets are estimated from wider ones.
-    pub is_interpolated: bool,
+    pub conversion: Conversion,
+}
+
+/// How a point's buckets were made from exponential ones.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Conversion {
+    None,
+    Exact,
+    /// They are estimated from wider ones.
+    Interpolated,
 }
 
 /// The identity of a resource, and its other attributes.
@@ -164,7 +178,7 @@ impl Family<'_> {
             mode,
             span,
             keys,
-            is_interpolated: false,
+            conversion: Conversion::None,
         })
     }
 
@@ -189,7 +203,7 @@ impl Family<'_> {
         let keys = keys(&point.attributes);
         let samples = self.distribution(point.attributes, count, sum, parts)?;
         let span = Span { start_ns: point.start_time_unix_nano, end_ns: point.time_unix_nano };
-        Ok(Point { samples, mode, span, keys, is_interpolated: false })
+        Ok(Point { samples, mode, span, keys, conversion: Conversion::None })
     }
 
     pub(crate) fn exponential(&self, point: ExponentialPoint) -> Result<Point, PointError> {
@@ -208,7 +222,7 @@ impl Family<'_> {
             mode: self.mode(point.flags),
             span,
             keys,
-            is_interpolated: histogram.is_coarse(),
+            conversion: if histogram.is_coarse() { Conversion::Interpolated } else { Conversion::Exact },
         })
     }
 
@@ -218,7 +232,7 @@ impl Family<'_> {
         let keys = keys(&point.attributes);
         let samples = self.distribution(point.attributes, point.count, Some(point.sum), parts)?;
         let span = Span { start_ns: 0, end_ns: point.time_unix_nano };
-        Ok(Point { samples, mode: self.mode(point.flags), span, keys, is_interpolated: false })
+        Ok(Point { samples, mode: self.mode(point.flags), span, keys, conversion: Conversion::None })
     }
 
     /// `_count`, `_sum`, and one series for each bucket or quantile.

@@ -9,30 +9,26 @@
 //! Streams that do not collide get no extra label. Both sides of a collision get it, so that the result does not depend
 //! on which came first.
 
+mod split;
+
 use super::origin::{AttributeSet, AttributeSets, Origin, Pairs, is_volatile};
-use super::point::{Point, PointError};
+use super::point::{Conversion, Point, PointError};
 use crate::store::{Mode, SeriesStore, Span};
-use quorate_common::model::label::{LabelError, Labels};
 use quorate_common::model::series::{MetricKind, SeriesSpec};
 use quorate_common::model::time::BootTime;
+use split::{Source, Split, Splits};
 use std::collections::HashMap;
 use std::hash::BuildHasher;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How many of a stream's deltas are recognised when they are sent again.
 const RECENT_DELTAS: usize = 8;
-/// The most labels that one split adds.
-const SPLIT_LABELS_MAX: usize = 8;
-/// How long a split outlasts its streams, so that rare senders keep their labels.
-const SPLIT_AGE: Duration = Duration::from_secs(3_600);
-const IDLE_SPLITS_MAX: usize = 20_000;
 
 /// The streams that were pushed recently. Both maps are keyed by the first series of a point.
 #[derive(Default)]
 pub(crate) struct Streams {
     streams: HashMap<SeriesSpec, Stream>,
-    splits: HashMap<SeriesSpec, Split>,
+    pub splits: Splits,
     sets: AttributeSets,
     /// The number of the current request.
     request: u64,
@@ -49,19 +45,6 @@ struct Stream {
     request: u64,
     /// Hashes of its latest deltas.
     recent: [u64; RECENT_DELTAS],
-}
-
-/// The labels that tell the streams of one series apart.
-struct Split {
-    labels: Vec<(Arc<str>, Source)>,
-    used: BootTime,
-}
-
-/// Where the value of a label comes from.
-enum Source {
-    /// A position in the [`Origin`], and a name in it.
-    Attribute(usize, String),
-    StartTime,
 }
 
 impl Streams {
@@ -83,8 +66,7 @@ impl Streams {
     ) -> Result<(), PointError> {
         let hash = self.delta_hash(&point, &origin);
         while let Some((first, _)) = point.samples.first() {
-            if let Some(split) = self.splits.get_mut(first) {
-                split.used = now;
+            if let Some(split) = self.splits.find(first, now) {
                 for (spec, _) in &mut point.samples {
                     *spec = split.extend(spec, &origin, point.span)?;
                 }
@@ -101,7 +83,8 @@ impl Streams {
             }
             let sources = stream.map(|stream| stream.differences(&point, &origin, store)).unwrap_or_default();
             if sources.is_empty() {
-                return self.store(store, point, origin, hash, now);
+                let buckets = limit_buckets(&mut point, store);
+                return self.store(store, point, origin, hash, now).and(buckets);
             }
             self.split(store, first, sources, now)?;
         }
@@ -112,8 +95,7 @@ impl Streams {
     pub(crate) fn expire(&mut self, store: &SeriesStore, age: Duration, now: BootTime) {
         self.streams.retain(|first, _| store.value(first).is_some());
         self.streams.shrink_to(self.streams.len() * 2);
-        let split_age = if self.splits.len() > IDLE_SPLITS_MAX { age } else { SPLIT_AGE };
-        self.splits.retain(|_, split| now.since(split.used) < split_age);
+        self.splits.expire(age, now);
         self.sets.expire(age, now);
     }
 
@@ -141,6 +123,14 @@ impl Streams {
         let series: Vec<SeriesSpec> = point.samples.iter().map(|(spec, _)| spec.clone()).collect();
         let Some(first) = series.first().cloned() else { return Ok(()) };
         let (span, request, known) = (point.span, self.request, self.streams.get(&first));
+        let is_repeated = |stream: &Stream| (stream.request, stream.span) == (request, span);
+        let has_other_value = |stored: f64| !stored.is_nan() && stored.total_cmp(&point.samples[0].1).is_ne();
+        if point.mode == Mode::Absolute
+            && known.is_some_and(is_repeated)
+            && store.value(&first).is_some_and(has_other_value)
+        {
+            return Err(PointError::Duplicate);
+        }
         if known.is_some_and(|stream| span.start_ns != 0 && stream.span.start_ns == span.start_ns) {
             keep_buckets_monotonic(&mut point, store);
         }
@@ -213,44 +203,27 @@ impl Stream {
     }
 }
 
-impl Split {
-    fn new(taken: &Labels, sources: Vec<Source>, used: BootTime) -> Split {
-        let mut labels: Vec<(Arc<str>, Source)> = Vec::new();
-        for source in sources.into_iter().take(SPLIT_LABELS_MAX) {
-            let mut name = match &source {
-                Source::Attribute(_, name) => name.clone(),
-                Source::StartTime => "otel_start_time".to_owned(),
-            };
-            while ["", "le", "quantile"].contains(&name.as_str())
-                || taken.get(&name).is_some()
-                || labels.iter().any(|(known, _)| **known == *name)
-            {
-                name.insert_str(0, "otel_");
-            }
-            labels.push((name.into(), source));
-        }
-        Split { labels, used }
-    }
-
-    /// The series with a stream's values of the labels.
-    fn extend(&self, spec: &SeriesSpec, origin: &Origin, span: Span) -> Result<SeriesSpec, LabelError> {
-        let added = self.labels.iter().map(|(label, source)| match source {
-            Source::Attribute(at, name) => (label.clone(), Arc::<str>::from(origin[*at].value(name))),
-            Source::StartTime => (label.clone(), span.start_ns.to_string().into()),
-        });
-        let own = spec.labels.iter().map(|(name, value)| (Arc::from(name), Arc::from(value)));
-        Ok(SeriesSpec { metric: spec.metric.clone(), labels: Labels::new(added.chain(own))? })
-    }
-}
-
 fn addresses(origin: &Origin) -> [usize; 4] {
     origin.each_ref().map(AttributeSet::address)
+}
+
+/// Drops the buckets of a new exponential histogram if they would crowd out other series. They are up to a hundred.
+fn limit_buckets(point: &mut Point, store: &SeriesStore) -> Result<(), PointError> {
+    let is_new = || point.samples.last().is_some_and(|(bucket, _)| store.value(bucket).is_none());
+    if point.conversion == Conversion::None || store.has_spare_room(point.samples.len()) || !is_new() {
+        return Ok(());
+    }
+    point.samples.retain(|(spec, _)| !spec.metric.name.ends_with("_bucket"));
+    Err(PointError::NoRoomForBuckets)
 }
 
 /// When a sender lowers its scale, an interpolated bucket can fall, which `rate` would take for a reset.
 fn keep_buckets_monotonic(point: &mut Point, store: &SeriesStore) {
     let has_grown = |(count, value): &(SeriesSpec, f64)| store.value(count).is_some_and(|old| old <= *value);
-    if point.is_interpolated && point.mode == Mode::Absolute && point.samples.first().is_some_and(has_grown) {
+    if point.conversion == Conversion::Interpolated
+        && point.mode == Mode::Absolute
+        && point.samples.first().is_some_and(has_grown)
+    {
         for (spec, value) in
             point.samples.iter_mut().filter(|(spec, _)| spec.metric.name.ends_with("_bucket"))
         {

@@ -4,6 +4,7 @@ use crate::store::{MemorySink, SeriesStore};
 use quorate_common::model::time::BootTime;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 
 struct Rig {
     sink: Arc<MemorySink>,
@@ -158,6 +159,40 @@ fn only_the_same_delta_of_the_same_stream_is_a_retry() {
 }
 
 #[test]
+fn a_counter_that_gets_labels_continues_from_its_last_sample() {
+    let delta = |scope, value, end| scoped(&[], json!({"name": scope}), sum(1, value, end - 1, end));
+    let (first, second) = (delta("a", 2, 3), delta("b", 1, 3));
+    for order in [[first.clone(), second.clone()], [second, first]] {
+        let mut rig = Rig::new();
+        rig.send(&[delta("a", 5, 2)]);
+        rig.sink.take_baselines();
+        assert_eq!(rig.send(&order)[..2], ["c_total{otel_scope_name=a} 7", "c_total{otel_scope_name=b} 1"]);
+        let baselines = rig.sink.take_baselines();
+        assert_eq!(
+            baselines.iter().filter_map(|line| line.split(' ').nth(1)).collect::<Vec<_>>(),
+            ["5", "0"]
+        );
+    }
+}
+
+#[test]
+fn labels_last_as_long_as_their_series() {
+    let (mut rig, day) = (Rig::new(), Duration::from_secs(86_400));
+    let both = ["a", "b"].map(|worker| resource(&[("worker", worker)], gauge("g", 1, json!([]))));
+    rig.send(&both);
+    rig.streams.expire(&rig.store, day, BootTime(7_200_000_000_000));
+    assert_eq!(rig.send(&both), ["g{worker=a} 1", "g{worker=b} 1"]);
+}
+
+#[test]
+fn a_second_value_for_the_same_stream_and_time_is_rejected() {
+    let points = [1, 1, 2].map(|value| resource(&[], sum(2, value, 1, 2)));
+    let found = Rig::new().send(&points);
+    assert!(found[0].starts_with("c: the request has another value"), "{found:?}");
+    assert_eq!(found[1..], ["c_total{} 1"]);
+}
+
+#[test]
 fn a_point_that_would_overwrite_part_of_a_histogram_is_rejected() {
     let mut rig = Rig::new();
     let point = json!({"count": 1, "sum": 2});
@@ -176,6 +211,21 @@ fn promoted_attributes_are_labels_without_a_collision() {
     let metric = gauge("g", 1, attributes(&[("role", "own")]));
     let found = rig.send(&[resource(&[("queue.name", "mail"), ("role", "r"), ("other", "x")], metric)]);
     assert_eq!(found, ["g{queue_name=mail,role=own} 1"]);
+}
+
+#[test]
+fn exponential_buckets_leave_room_for_other_series() {
+    let mut rig = Rig::new();
+    let data = json!({"aggregationTemporality": 2, "dataPoints": [{"count": 1, "zeroCount": 1, "sum": 0}]});
+    let histogram = |n| resource(&[], json!({"name": format!("e{n}"), "exponentialHistogram": data}));
+    let gauges = (0..200).map(|n| resource(&[], gauge(&format!("g{n}"), 1, json!([]))));
+    let request: Vec<Value> = (0..12).map(histogram).chain(gauges).collect();
+    for _ in 0..2 {
+        let found = rig.send(&request);
+        assert!(found[0].starts_with("e8: only its count and sum are stored"), "{}", found[0]);
+        let count = |part: &str| found[1..].iter().filter(|line| line.contains(part)).count();
+        assert_eq!([count("_bucket{"), count("_count{"), count("{} 1")], [8 * 89, 12, 212]);
+    }
 }
 
 #[test]
