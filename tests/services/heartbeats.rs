@@ -1,6 +1,7 @@
 //! Push checks: the outcome of a job in the body of its heartbeat, and cron schedules.
 
 use super::service_state::{cli, until_status};
+use quorate_common::clock::{Clock, SystemClock};
 use quorate_proto::v1::ServiceStatus;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::deployment::Deployment;
@@ -81,4 +82,18 @@ async fn long_a_scheduled_job_that_stops_is_down_after_a_failover() {
     until_status(&deployment.cluster, "sync", ServiceStatus::Down, "no heartbeat since").await;
     cli(&deployment.cluster, "services heartbeat sync").await;
     until_status(&deployment.cluster, "sync", ServiceStatus::Up, "").await;
+}
+
+#[tokio::test]
+async fn long_a_restart_during_the_run_of_a_daily_job_does_not_hide_that_it_is_missed() {
+    let (cluster, now_s) = (Cluster::start(programs!()).await, || SystemClock.now().wall.as_millis() / 1000);
+    let minute = (now_s() + 20) / 60 + 1;
+    let schedule = format!("{} {} * * *", minute % 60, minute / 60 % 24);
+    let add = ["services", "add", "dump", "push:", "--schedule", &schedule, "--set", "grace=60s"];
+    assert_eq!(cluster.run_client(&add).await.code, Some(0));
+    let seconds = std::time::Duration::from_secs;
+    tokio::time::sleep(seconds((minute * 60 + 1 - now_s()).max(0).unsigned_abs())).await;
+    let cluster = cluster.restart_aggregator().await;
+    tokio::time::sleep(seconds(60)).await;
+    until_status(&cluster, "dump", ServiceStatus::Down, "the aggregator was briefly not running").await;
 }

@@ -15,6 +15,10 @@ const GRACE_MIN: Duration = Duration::from_secs(60);
 const GRACE_MAX: Duration = Duration::from_secs(3_600);
 /// A job's clock may be ahead. A heartbeat counts for a start that follows within a tenth of the interval, at most this.
 const EARLY_MAX: Duration = Duration::from_secs(30);
+/// How long the documented `curl` command retries, so that a downtime of this length loses no heartbeat.
+const RETRIED_FOR: Duration = Duration::from_secs(60);
+/// After a downtime, only a start this soon is awaited without any alert.
+const NEXT_START_WITHIN: Duration = Duration::from_secs(3_600);
 
 /// When the heartbeats of a push check are due.
 #[derive(Debug)]
@@ -47,6 +51,12 @@ pub(crate) struct Heartbeat {
     /// The schedule that the period belongs to.
     #[serde(skip_serializing_if = "Option::is_none")]
     schedule: Option<String>,
+    /// The end of the last downtime that was too short to excuse a scheduled run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resumed: Option<WallTime>,
+    /// When the heartbeat of a scheduled run was due that a longer downtime may have lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unconfirmed: Option<WallTime>,
 }
 
 impl Timing {
@@ -83,7 +93,7 @@ impl Heartbeat {
 
     /// Records a heartbeat.
     pub(crate) fn receive(&mut self, run: &JobRun, now: WallTime) {
-        (self.last, self.failure) = (Some(now), run.failure.clone());
+        (self.last, self.failure, self.unconfirmed) = (Some(now), run.failure.clone(), None);
         (self.period_start, self.is_extended) = (now, false);
     }
 
@@ -97,40 +107,58 @@ impl Heartbeat {
     }
 
     /// Restarts the period if the aggregator may have missed a heartbeat while it was not running, and returns whether
-    /// it did. A second restart needs the deadline itself to fall in the downtime, or frequent restarts of the
-    /// aggregator would hide a job that never runs.
+    /// the state changed. A second restart needs the deadline itself to fall in the downtime, or frequent restarts of
+    /// the aggregator would hide a job that never runs.
+    ///
+    /// A scheduled job's next start can be a month away. Then a short downtime excuses nothing, and a long one leaves
+    /// the run unconfirmed.
     pub(crate) fn excuse(&mut self, timing: &Timing, downtime: &Range<WallTime>) -> bool {
         let Range { start, end: deadline } = self.window(timing);
         let expected_from = if self.is_extended { deadline } else { start };
-        let is_excused = downtime.start <= deadline && downtime.end >= expected_from;
-        if is_excused {
-            (self.period_start, self.is_extended) = (downtime.end, true);
+        if downtime.start > deadline || downtime.end < expected_from {
+            return false;
         }
-        is_excused
+        let next = timing.schedule.as_ref().and_then(|schedule| schedule.next_after(downtime.end));
+        if next.is_some_and(|next| next > after(downtime.end, NEXT_START_WITHIN)) {
+            if downtime.end <= after(downtime.start, RETRIED_FOR) {
+                self.resumed = Some(downtime.end);
+                return true;
+            }
+            self.unconfirmed.get_or_insert(deadline.max(after(downtime.end, RETRIED_FOR)));
+        }
+        (self.period_start, self.is_extended) = (downtime.end, true);
+        true
     }
 
     /// The result of the check. It has no state while the first heartbeat is awaited.
     pub(crate) fn report(&self, timing: &Timing, now: WallTime) -> CheckReport {
         let Range { start, end: deadline } = self.window(timing);
         let Timing { schedule, interval, run_time, grace } = timing;
-        let expected = match schedule {
+        let mut expected = match schedule {
             None => format!("expected every {interval}, with a grace of {grace}"),
             Some(schedule) => format!(
                 "expected from the run at {start} ({schedule}), with a run time of {run_time} and a grace of {grace}"
             ),
         };
-        let (result, message) = match (self.last, &self.failure) {
-            (Some(last), _) if now > deadline => {
-                (Some(RunResult::Timeout), format!("no heartbeat since {last}, {expected}"))
-            }
-            (None, _) if now > deadline => {
-                (Some(RunResult::Timeout), format!("no heartbeat yet, {expected}"))
-            }
-            (None, _) => (None, format!("waiting for the first heartbeat, which is due by {deadline}")),
-            (Some(_), Some(failure)) => (Some(RunResult::Fail), failure.clone()),
-            (Some(_), None) => (Some(RunResult::Pass), String::new()),
+        if let Some(resumed) = self.resumed.filter(|resumed| *resumed >= start) {
+            expected += &format!("; the aggregator was briefly not running before {resumed}");
+        }
+        let (late, passed) = (Some((RunResult::Timeout, State::Down)), Some((RunResult::Pass, State::Up)));
+        let (verdict, message) = match (self.last, &self.failure, self.unconfirmed) {
+            (Some(last), ..) if now > deadline => (late, format!("no heartbeat since {last}, {expected}")),
+            (None, ..) if now > deadline => (late, format!("no heartbeat yet, {expected}")),
+            (_, Some(failure), _) => (Some((RunResult::Fail, State::Down)), failure.clone()),
+            (.., Some(due)) if now > due => (
+                Some((RunResult::Timeout, State::Degraded)),
+                format!(
+                    "no heartbeat by {due}, but one may have been lost while the aggregator was not running: \
+                     check the job's last run, then send a heartbeat"
+                ),
+            ),
+            (None, ..) => (None, format!("waiting for the first heartbeat, which is due by {deadline}")),
+            (Some(_), ..) => (passed, String::new()),
         };
-        let state = result.map(|result| if result == RunResult::Pass { State::Up } else { State::Down });
+        let (result, state) = verdict.unzip();
         CheckReport { result, state, message, ..CheckReport::default() }
     }
 
@@ -143,7 +171,10 @@ impl Heartbeat {
         let covered = self.last.map(|last| after(last, EARLY_MAX.min(interval / 10)));
         let start = schedule.next_after(covered.map_or(self.period_start, |it| it.max(self.period_start)));
         let start = start.unwrap_or(WallTime(i64::MAX));
-        start..after(start, timing.run_time.duration() + grace)
+        let deadline = after(start, timing.run_time.duration() + grace);
+        // The job gets time to retry, but a crash loop must not postpone the deadline for ever.
+        let retried = self.resumed.filter(|at| *at >= start).map_or(deadline, |at| after(at, RETRIED_FOR));
+        start..retried.clamp(deadline, after(deadline, 2 * RETRIED_FOR))
     }
 }
 
@@ -166,13 +197,19 @@ mod tests {
         state
     }
 
-    /// The first minute in which a job is down after these downtimes, each with a restart.
-    fn first_late(mut state: Heartbeat, timing: &Timing, downtimes: &[(i64, i64)]) -> i64 {
+    /// The state after these downtimes, each with a restart.
+    fn restarted(mut state: Heartbeat, timing: &Timing, downtimes: &[(i64, i64)]) -> Heartbeat {
         for (from, to) in downtimes {
             state = serde_json::from_str(&serde_json::to_string(&state).unwrap()).unwrap();
             state.follow(timing, || false, minute(*to));
             state.excuse(timing, &(minute(*from)..minute(*to)));
         }
+        state
+    }
+
+    /// The first minute in which a job is down after these downtimes.
+    fn first_late(state: Heartbeat, timing: &Timing, downtimes: &[(i64, i64)]) -> i64 {
+        let state = restarted(state, timing, downtimes);
         (0..).find(|now| state.report(timing, minute(*now)).state == Some(State::Down)).unwrap()
     }
 
@@ -202,6 +239,37 @@ mod tests {
             message.contains("run at 1970-01-02T00:00:00") && message.contains("in Asia/Tokyo"),
             "{message}"
         );
+    }
+
+    #[test]
+    fn a_short_restart_does_not_hide_a_missed_run_of_a_rare_job() {
+        let daily = timing("schedule = '0 2 * * *'\nrun_time = '2h'\ngrace = '5m'");
+        let late = |downtimes: &[(i64, i64)]| first_late(passed(&daily, minute(0)), &daily, downtimes);
+        assert_eq!(late(&[]), 246);
+        assert_eq!(late(&[(119, 120), (180, 181)]), 246);
+        assert_eq!(late(&[(244, 245)]), 247, "the job may be about to retry");
+        assert_eq!(late(&[(244, 245), (245, 246), (246, 247), (247, 248)]), 248, "a crash loop");
+        let state = restarted(passed(&daily, minute(0)), &daily, &[(180, 181)]);
+        let message = state.report(&daily, minute(246)).message;
+        assert!(message.contains("was briefly not running before 1970-01-01T03:01:00"), "{message}");
+
+        let hourly = timing("schedule = '@hourly'");
+        let state = restarted(passed(&hourly, minute(1)), &hourly, &[(60, 61)]);
+        assert_eq!(state.report(&hourly, minute(126)).state, Some(State::Up), "the next run decides");
+        assert_eq!(first_late(state, &hourly, &[]), 127);
+    }
+
+    #[test]
+    fn a_run_of_a_rare_job_is_unconfirmed_after_a_long_downtime() {
+        let daily = timing("schedule = '0 2 * * *'\nrun_time = '2h'\ngrace = '5m'");
+        for (downtime, due) in [((130, 140), 245), ((100, 300), 301)] {
+            let mut state = restarted(passed(&daily, minute(0)), &daily, &[downtime, (400, 410)]);
+            let states = [due, due + 1, 24 * 60 + 245, 24 * 60 + 246];
+            let states = states.map(|now| state.report(&daily, minute(now)).state.unwrap());
+            assert_eq!(states, [State::Up, State::Degraded, State::Degraded, State::Down]);
+            state.receive(&JobRun::default(), minute(500));
+            assert_eq!(state.report(&daily, minute(501)).state, Some(State::Up));
+        }
     }
 
     #[test]

@@ -152,11 +152,12 @@ impl Field {
     /// The bits of one item of a list, such as `*/5`, `9-17` or `mon`.
     fn parse(&self, item: &str) -> Option<u64> {
         let (range, step) = item.split_once('/').map_or((item, None), |(range, step)| (range, Some(step)));
+        let end = self.max - u8::from(self.words.starts_with("sun"));
         let (first, last) = match range.split_once('-') {
             _ if range == "*" => (self.min, self.max),
             Some((first, last)) => self.value(first, 0).and_then(|it| Some((it, self.value(last, it)?)))?,
-            // `5/15` continues to the end, as in Kubernetes.
-            None => self.value(range, 0).map(|it| (it, if step.is_some() { self.max } else { it }))?,
+            // `5/15` continues to the end, as in Kubernetes, whose week ends on Saturday.
+            None => self.value(range, 0).map(|it| (it, if step.is_some() { end.max(it) } else { it }))?,
         };
         let step = step.map_or(Some(1), |step| step.parse().ok().filter(|step: &usize| *step > 0))?;
         Some((first..=last).step_by(step).fold(0, |bits, value| bits | 1 << value))
@@ -219,6 +220,7 @@ mod tests {
         check("5/30 18 ? * *", "UTC", now, &["01-08 18:05", "01-08 18:35", "01-09 18:05"]);
         check("0 0 * * sat-sun", "UTC", now, &["01-09 00:00", "01-10 00:00", "01-16 00:00"]);
         check("0 0 * * 7", "UTC", now, &["01-10 00:00"]);
+        check("0 0 * * 1/2", "UTC", now, &["01-11 00:00", "01-13 00:00"]);
         check("0 0 13 * 1", "UTC", now, &["01-11 00:00", "01-13 00:00", "01-18 00:00"]);
         check("0 0 */2 * 1", "UTC", now, &["01-11 00:00", "01-25 00:00"]);
         check("0 0 31 jan,apr,may *", "UTC", now, &["01-31 00:00", "05-31 00:00"]);

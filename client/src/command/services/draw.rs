@@ -182,7 +182,10 @@ pub(crate) fn checks(list: &CheckList, marks: Marks) -> Vec<Text> {
 pub(crate) fn token(HeartbeatToken { token, url }: &HeartbeatToken, _: Marks) -> Vec<Text> {
     vec![
         Text::new().with(Style::Dim, "Run this after the job. The token is shown only once."),
-        Text::plain(format!("curl -fsS -X POST -H 'Authorization: Bearer {token}' \"{url}?exit_code=$?\"")),
+        Text::plain(format!(
+            "curl -fsS --retry 6 --retry-connrefused -X POST \
+             -H 'Authorization: Bearer {token}' \"{url}?exit_code=$?\""
+        )),
     ]
 }
 

@@ -48,7 +48,10 @@ export async function createHeartbeatCommand(name: string): Promise<JSX.Element>
   return (
     <>
       <p>Run this directly after the job. It reports the job’s exit code, and any but 0 is a failure.</p>
-      <CopyField label="Command" text={`curl -fsS -X POST -H 'Authorization: Bearer ${token}' "${url}?exit_code=$?"`} />
+      <CopyField
+        label="Command"
+        text={`curl -fsS --retry 6 --retry-connrefused -X POST -H 'Authorization: Bearer ${token}' "${url}?exit_code=$?"`}
+      />
       <small class="muted">
         Copy it now: its token is not shown again. The token does not expire, and can only send this check’s heartbeats.
         {url.includes("%") && " In a crontab, write each % as \\%."}
