@@ -117,8 +117,8 @@ impl HttpProbe {
         let (codings, content_type) = (codings?, response.headers.remove(CONTENT_TYPE));
         let mut body = response.bytes().await?;
         drop(response);
-        for coding in codings.into_iter().rev() {
-            body = coding.decode(&body, self.body_bytes_max).await?;
+        if !codings.is_empty() {
+            body = coding::decode(&codings, &body, self.body_bytes_max).await?;
             trace.body_bytes = body.len() as u64;
         }
         if !self.conditions.needs_body() {

@@ -7,11 +7,11 @@ use crate::endpoint::Endpoint;
 use crate::report::reason;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::rng::{Rng, SystemRng};
-use quorate_fetch::Phase;
+use quorate_fetch::{Dialer, Phase, Trace};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::net::UdpSocket;
 
@@ -41,7 +41,11 @@ impl IcmpProbe {
             Some("ip=6") => Some(false),
             Some(_) => return Err("the only parameter is `ip=4` or `ip=6`".to_owned()),
         };
-        Ok(IcmpProbe { host, is_ipv4 })
+        let probe = IcmpProbe { host, is_ipv4 };
+        if probe.host.parse().is_ok_and(|ip| !probe.uses(ip)) {
+            return Err(format!("the host is not an IPv{} address: remove `ip`", probe.version()));
+        }
+        Ok(probe)
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
@@ -68,9 +72,7 @@ impl IcmpProbe {
         let addresses = addresses.into_iter().map(|address| SocketAddr::new(address.ip().to_canonical(), 0));
         run.trace.enter(Phase::Connect);
         let (mut sockets, mut failure) = (Vec::new(), None);
-        for address in
-            addresses.filter(|it| self.is_ipv4.is_none_or(|v4| v4 == it.is_ipv4())).take(ADDRESSES_MAX)
-        {
+        for address in addresses.filter(|it| self.uses(it.ip())).take(ADDRESSES_MAX) {
             match connect(address).await {
                 Ok(socket) => sockets.push((address, socket)),
                 Err(error) => failure = failure.or(Some(error)),
@@ -79,9 +81,23 @@ impl IcmpProbe {
         if !sockets.is_empty() {
             return Ok(sockets);
         }
-        let version = if self.is_ipv4 == Some(true) { 4 } else { 6 };
-        let message = format!("`{}` has no IPv{version} address that may be contacted", self.host);
-        Err(failure.unwrap_or_else(|| Failure::new(reason::DNS, message)))
+        if let Some(failure) = failure {
+            return Err(failure);
+        }
+        // If the allow list has removed the family, its refusal says nothing about the host.
+        let all = Dialer::default().resolve(&self.host, 0, &mut Trace::default()).await?;
+        if let Some(address) = all.iter().find(|it| self.uses(it.ip())) {
+            run.dialer.resolve(&address.ip().to_string(), 0, &mut run.trace).await?;
+        }
+        Err(Failure::new(reason::DNS, format!("`{}` has no IPv{} address", self.host, self.version())))
+    }
+
+    fn uses(&self, ip: IpAddr) -> bool {
+        self.is_ipv4.is_none_or(|is_ipv4| is_ipv4 == ip.to_canonical().is_ipv4())
+    }
+
+    fn version(&self) -> u8 {
+        if self.is_ipv4 == Some(true) { 4 } else { 6 }
     }
 }
 

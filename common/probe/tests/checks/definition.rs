@@ -9,6 +9,7 @@ fn invalid_checks_name_the_problem_and_no_secret() {
         ("db:5432", "", "`url` must start with a scheme: http, https, tcp"),
         ("tcp://db", "", "`url`: the port is missing"),
         ("icmp://db:7", "", "ICMP has no port"),
+        ("icmp://127.0.0.1?ip=6", "", "is not an IPv6 address"),
         ("icmp://db?ip=5", "", "the only parameter is `ip=4` or `ip=6`"),
         ("imap://u:hunter2@db", "", "does not log in"),
         ("smtps://db?starttls=false", "", "the only parameter is `starttls=false`"),

@@ -77,6 +77,8 @@ async fn a_refused_assignment_has_no_verdict_and_no_series() {
     jobs.extend(schemes.map(|scheme| job(scheme, format!("{scheme}://{other}/a"), "", true)));
     jobs.push(job("smtp", format!("smtp://{other}"), "", true));
     jobs.push(job("icmp", format!("icmp://{}", allowed.ip()), "", true));
+    let family = AssignedCheck { check: check("icmp://localhost?ip=4", ""), store_series: true };
+    jobs.push(Job::assigned("family", &family, &Dialer::restricted(AllowList::parse(["::1"]).unwrap())));
     let (mut runner, mut view, samples) = start();
     runner.set(jobs);
     assert_eq!(report(&mut view, &AssignedCheck::report_id("allowed", 0), 1).await.state, Some(State::Up));
@@ -84,7 +86,7 @@ async fn a_refused_assignment_has_no_verdict_and_no_series() {
         [("file", "unsupported", "`*_file` options"), ("newer", "unsupported", "the option `icmp`")];
     for (id, reason, message) in schemes
         .into_iter()
-        .chain(["smtp", "icmp"])
+        .chain(["smtp", "icmp", "family"])
         .map(|id| (id, "not_allowed", "`remote_checks.allow`"))
         .chain(refused)
     {

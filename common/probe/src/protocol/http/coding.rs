@@ -8,11 +8,16 @@ use http::HeaderMap;
 use http::header::CONTENT_ENCODING;
 use quorate_common::quantity::Size;
 use std::io::{self, Read};
+use tokio::sync::Semaphore;
 
 const CODINGS_MAX: usize = 4;
-const CHUNK_BYTES: u64 = 64 << 10;
+/// How much is decoded before other checks get a turn.
+const CHUNK_BYTES: u64 = 1 << 20;
 /// 8 MiB, the limit for HTTP (RFC 9659).
 const ZSTD_WINDOW_LOG_MAX: u32 = 23;
+
+/// A few bytes can decode to the whole body limit, with a window of 16 MiB. Hundreds of checks must not do so at once.
+static LARGE_BODIES: Semaphore = Semaphore::const_new(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Coding {
@@ -20,6 +25,24 @@ pub(crate) enum Coding {
     Deflate,
     Brotli,
     Zstd,
+}
+
+/// Undoes all codings. A body of less than a chunk neither waits nor yields, so it holds memory only while it runs.
+pub(super) async fn decode(codings: &[Coding], body: &[u8], bytes_max: u64) -> Result<Vec<u8>, Failure> {
+    let undo = async |bytes_max| {
+        let mut plain = None;
+        for coding in codings.iter().rev() {
+            plain = Some(coding.decode(plain.as_deref().unwrap_or(body), bytes_max).await?);
+        }
+        Ok::<_, Failure>(plain.unwrap_or_default())
+    };
+    match undo(bytes_max.min(CHUNK_BYTES - 1)).await {
+        Err(failure) if failure.reason == reason::BODY_TOO_LARGE && bytes_max >= CHUNK_BYTES => {
+            let _permit = LARGE_BODIES.acquire().await;
+            undo(bytes_max).await
+        }
+        outcome => outcome,
+    }
 }
 
 impl Coding {
@@ -60,15 +83,16 @@ impl Coding {
         Ok(codings)
     }
 
-    /// Decodes a body. It yields after each chunk, so that other checks run and the timeout applies.
-    pub(super) async fn decode(self, body: &[u8], bytes_max: u64) -> Result<Vec<u8>, Failure> {
+    /// Decodes a body. It yields after each full chunk, so that other checks run and the timeout applies.
+    async fn decode(self, body: &[u8], bytes_max: u64) -> Result<Vec<u8>, Failure> {
         let corrupt = |error: io::Error| {
             let name =
                 Coding::ALL.into_iter().find(|(coding, _)| *coding == self).map_or("", |(_, name)| name);
             Failure::new(reason::PROTOCOL, format!("invalid {name} body: {error}"))
         };
         let (mut reader, mut plain) = (self.reader(body).map_err(corrupt)?, Vec::new());
-        while (&mut reader).take(CHUNK_BYTES).read_to_end(&mut plain).map_err(corrupt)? > 0 {
+        loop {
+            let length = (&mut reader).take(CHUNK_BYTES).read_to_end(&mut plain).map_err(corrupt)?;
             if plain.len() as u64 > bytes_max {
                 let (limit, fix) =
                     (Size::from_bytes(bytes_max), "raise `http.body_size_max` if that is expected");
@@ -77,9 +101,11 @@ impl Coding {
                     format!("the response is larger than {limit}: {fix}"),
                 ));
             }
+            if (length as u64) < CHUNK_BYTES {
+                return Ok(plain);
+            }
             tokio::task::yield_now().await;
         }
-        Ok(plain)
     }
 
     pub(crate) fn reader(self, body: &[u8]) -> io::Result<Box<dyn Read + Send + '_>> {
@@ -109,4 +135,24 @@ impl Coding {
 
 fn is_zlib(method: u8, flags: u8) -> bool {
     method & 0x0f == 8 && u16::from_be_bytes([method, flags]).is_multiple_of(31)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::task::{Context, Waker};
+
+    #[tokio::test]
+    async fn only_large_bodies_wait_for_their_turn() {
+        let [small, large] = [1000, 3 << 20].map(|bytes| zstd::encode_all(&vec![0; bytes][..], 1).unwrap());
+        let (codings, mut context) = ([Coding::Zstd], Context::from_waker(Waker::noop()));
+        let others = LARGE_BODIES.acquire_many(2).await.unwrap();
+        assert!(Box::pin(decode(&codings, &small, 10 << 20)).as_mut().poll(&mut context).is_ready());
+        let mut waiting = Box::pin(decode(&codings, &large, 10 << 20));
+        assert!((0..100).all(|_| waiting.as_mut().poll(&mut context).is_pending()));
+        drop(others);
+        assert_eq!(waiting.await.unwrap().len(), 3 << 20);
+        let refused = decode(&codings, &large, 2 << 20).await.unwrap_err();
+        assert!(refused.message.contains("larger than 2MiB"), "{refused}");
+    }
 }
