@@ -5,6 +5,7 @@
 
 use super::disk::Disk;
 use crate::configuration::{ERROR_LINE, LOG_JOB};
+use quorate_common::clock::{Clock, SystemClock};
 use quorate_tests::cluster::{UNBOUND, now};
 use quorate_tests::process::Process;
 use std::ffi::OsStr;
@@ -78,8 +79,9 @@ impl Node {
     pub fn tick(&mut self) {
         self.disk.refill();
         if self.agent.is_some() {
-            let time = jiff::Timestamp::now()
-                .to_zoned(jiff::tz::offset(-7).to_time_zone())
+            let time = jiff::Timestamp::from_nanosecond(SystemClock.now().wall.0.into())
+                .unwrap()
+                .to_zoned_datetime(jiff::tz::offset(-7).to_time_zone())
                 .strftime("%b %-d, %Y %-I:%M:%S%.3f %p MST");
             writeln!(self.log, "{time} {}", if self.logs_errors { ERROR_LINE } else { "INFO took an order" })
                 .unwrap();
