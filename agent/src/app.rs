@@ -171,10 +171,17 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let read = || {
         let loaded = FullConfig::load("agent", common.config.as_deref(), &environment);
         let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
+        let added_error = loaded.as_ref().ok().and_then(|loaded| logs::validate(&loaded.value).err());
         let config = loaded.and_then(|loaded| {
             crate::check::validate_definitions(&own_checks(&loaded.value)).map(|()| loaded.value.released)
         });
-        (doctor::CheckedConfig::new(config, |config| apply(common, config)), files)
+        let mut checked = doctor::CheckedConfig::new(config, |config| apply(common, config));
+        if let Some(Failure::Configuration(error)) = added_error
+            && !checked.errors.contains(&error)
+        {
+            checked.errors.push(error);
+        }
+        (checked, files)
     };
     if let Some(owner) = Service::AGENT.account(&read().0.config.state_dir) {
         owner.enter()?;

@@ -71,6 +71,23 @@ async fn stores_what_rsyslog_forwards_and_declares_a_restart() {
 }
 
 #[tokio::test]
+async fn check_config_and_doctor_name_mistakes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dir, file) = (dir.path(), dir.path().join("agent.toml"));
+    for (command, config, expected) in [
+        ("check-config", "[logs.syslog]\nname = 'net'", "[logs.syslog] has options, but is not enabled"),
+        ("check-config", "[logs.otlp]\nenabled = true", "set `receiver.enabled = true`"),
+        ("doctor", "[logs.syslog]\nenabled = true\ntime_zone = 'Mars'", "[logs.syslog]: `time_zone`"),
+    ] {
+        std::fs::write(&file, config).unwrap();
+        let args =
+            [command.as_ref(), "--config".as_ref(), file.as_os_str(), "--dir".as_ref(), dir.as_os_str()];
+        let ended = Process::run(dir, command, &programs!().agent, &args).await;
+        assert!(format!("{}{}", ended.stdout, ended.stderr).contains(expected), "{ended:?}");
+    }
+}
+
+#[tokio::test]
 async fn exclusive_a_syslog_flood_costs_no_heartbeat_and_its_drops_are_counted() {
     let (cluster, address) = (Cluster::start(programs!()).await, free_address());
     cluster.enrol("n1", MemberRole::Voter, "").await;

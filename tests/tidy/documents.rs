@@ -73,17 +73,24 @@ fn shipped_configs_equal_defaults() {
     struct Added {
         remote_read_logs: quorate_aggregator::config::RemoteReadLogs,
     }
-    fn check<T>(name: &str)
+    #[derive(Default, Deserialize, Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    struct AddedToAgent {
+        receiver: quorate_receiver::AddedConfig,
+        logs: quorate_tail::AddedConfig,
+    }
+    fn check<T, A>(name: &str)
     where
+        A: serde::de::DeserializeOwned + Serialize + Default,
         T: serde::de::DeserializeOwned + Serialize + Default,
     {
         let path = root().join("deploy/config").join(format!("{name}.toml"));
-        let loaded = Extended::<T, Added>::load(name, Some(&path), &Environment::default());
+        let loaded = Extended::<T, A>::load(name, Some(&path), &Environment::default());
         let loaded = loaded.unwrap_or_else(|error| panic!("{error}")).value;
         let text =
-            |value: &T, added: &Added| [toml::to_string(value), toml::to_string(added)].map(Result::unwrap);
-        assert_eq!(text(&loaded, &loaded.added), text(&T::default(), &Added::default()), "{name}");
+            |value: &T, added: &A| [toml::to_string(value), toml::to_string(added)].map(Result::unwrap);
+        assert_eq!(text(&loaded, &loaded.added), text(&T::default(), &A::default()), "{name}");
     }
-    check::<quorate_agent::config::Config>("agent");
-    check::<Config>("aggregator");
+    check::<quorate_agent::config::Config, AddedToAgent>("agent");
+    check::<Config, Added>("aggregator");
 }

@@ -43,7 +43,8 @@ pub(super) fn start(
 
 /// Prints what the agent's user can read. A missing or unreadable file is only a warning: it must not block a reload.
 pub(super) fn print_check(config: &FullConfig, user: Option<&Account>) -> Result<(), Failure> {
-    for finding in account::run_as(user, || Ok(quorate_tail::findings(&config.logs)))? {
+    let findings = account::run_as(user, || Ok(quorate_tail::findings(&config.logs)))?;
+    for finding in findings.into_iter().chain(quorate_tail::listener_findings(&config.added.logs)) {
         let prefix = if finding.level == Level::Ok { "" } else { "warning: " };
         let advice = finding.advice.map(|advice| format!("; {advice}")).unwrap_or_default();
         print(&format!("{prefix}log source {}{advice}", finding.text));

@@ -1,11 +1,11 @@
 //! Checks that the current user can read the sources, for `check-config` and `doctor`.
 
-use crate::config::{Config, JournalConfig};
+use crate::config::{AddedConfig, Config};
+use crate::file::is_excluded;
 use crate::file::settings::FileSettings;
-use crate::file::{DockerConfig, is_excluded};
 use crate::journal::access_problems;
 use crate::problems::Problem;
-use crate::settings::{JOURNAL, Settings};
+use crate::settings::{JOURNAL, OTLP, Settings};
 use quorate_common::terminal::finding::Finding;
 use std::fs::File;
 use std::path::Path;
@@ -26,14 +26,28 @@ pub fn findings(config: &Config) -> Vec<Finding> {
         problems.extend(run.err().map(|error| Problem::no_journalctl(&error)));
         findings.extend(summarise(JOURNAL, problems, "readable"));
     }
-    for (section, is_forgotten) in [
-        ("logs.journal", !config.journal.enabled && config.journal != JournalConfig::default()),
-        ("logs.docker", !config.docker.enabled && config.docker != DockerConfig::default()),
-    ] {
-        let finding = Finding::warning(CHECK, format!("[{section}] has options, but is not enabled"));
-        findings.extend(is_forgotten.then(|| finding.advise("add `enabled = true`")));
-    }
+    findings.extend(forgotten("logs.journal", &config.journal, config.journal.enabled));
+    findings.extend(forgotten("logs.docker", &config.docker, config.docker.enabled));
     findings
+}
+
+/// What the agent listens for. No port is opened, because a running agent would have it.
+pub fn listener_findings(AddedConfig { syslog, otlp, .. }: &AddedConfig) -> Vec<Finding> {
+    let addresses: Vec<String> = syslog.listen.iter().map(ToString::to_string).collect();
+    let findings = [
+        syslog
+            .enabled
+            .then(|| Finding::ok(CHECK, format!("{}: UDP and TCP on {}", syslog.name, addresses.join(", ")))),
+        otlp.enabled.then(|| Finding::ok(CHECK, format!("{OTLP}: on the addresses of [receiver]"))),
+        forgotten("logs.syslog", syslog, syslog.enabled),
+        forgotten("logs.otlp", otlp, otlp.enabled),
+    ];
+    findings.into_iter().flatten().collect()
+}
+
+fn forgotten<T: Default + PartialEq>(name: &str, section: &T, is_enabled: bool) -> Option<Finding> {
+    let finding = Finding::warning(CHECK, format!("[{name}] has options, but is not enabled"));
+    (!is_enabled && *section != T::default()).then(|| finding.advise("add `enabled = true`"))
 }
 
 fn files(settings: &FileSettings) -> Vec<Finding> {

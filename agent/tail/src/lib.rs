@@ -31,7 +31,7 @@ mod syslog;
 mod testing;
 mod time;
 
-pub use check::findings;
+pub use check::{findings, listener_findings};
 pub use collector::Collector;
 pub use config::{AddedConfig, Config, FullConfig, JournalConfig, OtlpConfig, RedactConfig};
 pub use file::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};

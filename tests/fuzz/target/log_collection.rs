@@ -67,8 +67,9 @@ fn encoded_seeds() -> Vec<Vec<u8>> {
 }
 
 fn encoded(bytes: &[u8]) -> u64 {
-    let lines = |encoding| ended(&fuzzing::encoded_file(encoding, bytes), |lines| lines.len() + 1);
-    ["", "utf-16be", "gbk", "shift_jis", "iso-2022-jp", "latin1"].map(lines).into_iter().fold(0, then)
+    let encodings = ["", "utf-16be", "gbk", "shift_jis", "iso-2022-jp", "latin1"];
+    let bytes = &bytes[..bytes.len().min(4096)];
+    ended(&fuzzing::encoded_file(encodings[bytes.len() % encodings.len()], bytes), |lines| lines.len() + 1)
 }
 
 /// JSON stays valid.

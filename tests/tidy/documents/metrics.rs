@@ -31,7 +31,9 @@ pub fn document(tree: &Tree) -> String {
             SeriesClass::Process => "process",
             SeriesClass::Other => "other",
         };
-        let collector = collectors.iter().find(|collector| collector.reads(tree, def));
+        let mut catalog = tree.sources("common/src/catalog");
+        let id = catalog.find_map(|(_, text)| constant(text, def.name)).unwrap_or(def.name);
+        let collector = collectors.iter().find(|collector| collector.reads(id, def));
         let collector = collector.map(|collector| collector.name.as_str()).unwrap_or_default();
         let MetricDef { name, unit, help, .. } = def;
         writeln!(text, "| `{name}` | {kind} | {unit} | {class} | {collector} | {help} |")
@@ -73,14 +75,12 @@ fn collectors(tree: &Tree) -> Vec<Collector> {
 
 impl Collector {
     /// Whether it names the metric, or looks its own metrics up by name and this is one of them.
-    fn reads(&self, tree: &Tree, def: &MetricDef) -> bool {
-        let mut catalog = tree.sources("common/src/catalog");
-        let id = catalog.find_map(|(_, text)| constant(text, def.name)).unwrap_or(def.name);
+    fn reads(&self, id: &str, def: &MetricDef) -> bool {
         let inside = |c: char| c.is_ascii_alphanumeric() || c == '_';
         let body = self.code.lines().filter(|line| !line.starts_with("use "));
-        let names = body.flat_map(|line| line.split(|c| !inside(c))).any(|word| word == id);
-        let looks_up = self.code.contains("catalog::find(");
-        names || looks_up && def.name.starts_with(&format!("node_{}_", self.name))
+        let names =
+            self.code.contains(id) && body.flat_map(|line| line.split(|c| !inside(c))).any(|word| word == id);
+        names || def.name.starts_with(&format!("node_{}_", self.name)) && self.code.contains("catalog::find(")
     }
 }
 
