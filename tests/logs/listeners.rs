@@ -68,6 +68,7 @@ async fn stores_what_rsyslog_forwards_and_declares_a_restart() {
     })
     .await;
     assert_eq!(lines.len(), 5);
+    assert_eq!(query(&cluster, r#"{filename="/a.log"}"#).await.1, [""; 0]);
 }
 
 #[tokio::test]

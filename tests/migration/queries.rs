@@ -43,7 +43,11 @@ async fn post(api: &PrometheusApi, path: &str, name: &str, value: &str) -> Value
 async fn check_queries(api: &PrometheusApi) {
     let cart = r#"{"shop.cart.items", "service.name"="cart"}"#;
     for (query, labels, value) in [
-        (format!(r#"sum by ("service.name", __tmp) ({cart})"#), json!({"service.name": "cart"}), 3.0),
+        (
+            format!(r#"sum by ("service.name", __tmp) ({cart})"#),
+            json!({"service.name": "cart", "__tmp": "x"}),
+            3.0,
+        ),
         (r#"sum without ("host.name") ({"host.load"})"#.to_owned(), json!({"__replica__": "a"}), 2100.0),
         (r#"sum({"shop.cart.items", "service.name"=~`[\w-.]+\.\w{1,64}`})"#.to_owned(), json!({}), 4.0),
         (format!(r#"count_values("cart.size", {cart})"#), json!({"cart.size": "3"}), 1.0),

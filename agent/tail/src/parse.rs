@@ -109,7 +109,7 @@ impl Parser {
             // A leading time belongs to the line; a field after it may be about something else.
             (None, LineFormat::Auto) if !is_json => {
                 let field = || TimeSearch::new(self, context).finish(logfmt_fields(first_line()));
-                (leading().or_else(field), Some(detect_level(first_line())))
+                (leading().or_else(field), Some(level_in_record(text, first_line())))
             }
             (None, _) => self.in_fields(json_log_fields(text), context),
         };
@@ -144,6 +144,19 @@ impl Parser {
     fn is_level(&self, name: &str) -> bool {
         if self.level_field.is_empty() { is_level_field(name) } else { name == self.level_field }
     }
+}
+
+/// `java.util.logging` opens the second line of a record with its level.
+fn level_in_record(text: &str, first_line: &str) -> Level {
+    let second = || {
+        let rest = text.get(first_line.len() + 1..)?;
+        let (word, after) = rest.split_at(rest.bytes().take_while(u8::is_ascii_uppercase).count());
+        after.starts_with(": ").then(|| level_of_field(word))?
+    };
+    Some(detect_level(first_line))
+        .filter(|level| *level != Level::Unknown)
+        .or_else(second)
+        .unwrap_or_default()
 }
 
 /// The time in the fields of a record.
@@ -214,6 +227,7 @@ mod tests {
             ("", r#"{"timeUnixNano":"1767323045000000000","severityNumber":9}"#, (AT, Level::Info)),
             (r"regex = '^(?P<level>\w) (?P<time>\d+)'", "W 1767323045 x", (AT, Level::Warn)),
             ("", r#"{"datetime":"2019-01-01T00:00:00Z"}"#, (None, Level::Unknown)),
+            ("", "Jan 02, 2026 3:04:05 AM UTC a.B run\nSEVERE: x", (AT, Level::Error)),
             ("", "no time\nlevel=error", (None, Level::Unknown)),
             ("time_format = 'none'", "ts=1767323045 level=error", (None, Level::Error)),
             (

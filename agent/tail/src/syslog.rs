@@ -120,7 +120,7 @@ impl SyslogSource {
             && let Some(from_ns) = self.stopped_ns.take()
         {
             let detail = "the agent was not listening for syslog: use TCP and a sender with a queue, which sends again";
-            sink.gap("not_listening", detail.to_owned(), &settings.labels, from_ns..=i64::MAX);
+            sink.declare(Gap { from_ns, ..settings.gap("not_listening", detail) });
         }
         if self.is_listening() && sink.now.boot >= self.save_at {
             self.save(sink);
@@ -170,19 +170,9 @@ impl SyslogSource {
             let detail =
                 "syslog messages arrived over UDP faster than they could be stored: use TCP, or send less";
             tracing::warn!(class = "failure", lines, "{detail}");
-            sink.declare(Gap {
-                cause: "syslog_overflow".to_owned(),
-                detail: detail.to_owned(),
-                stream: settings
-                    .labels
-                    .iter()
-                    .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                    .collect(),
-                // The kernel's count is read once a second, and a message's time may lack its fraction.
-                from_ns: from_ns.saturating_sub(2_000_000_000),
-                to_ns: i64::MAX,
-                lines: Some(lines),
-            });
+            // The kernel's count is read once a second, and a message's time may lack its fraction.
+            let from_ns = from_ns.saturating_sub(2_000_000_000);
+            sink.declare(Gap { from_ns, lines: Some(lines), ..settings.gap("syslog_overflow", detail) });
         }
     }
 

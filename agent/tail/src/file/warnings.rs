@@ -33,7 +33,7 @@ impl FileSource {
         if let Some(name) = parser.time.ambiguous_zone.get() {
             warn("a log source has times in an ambiguous zone", &|| {
                 format!(
-                    "set `time_zone` to the zone that `{name}` stands for; until then, lines get the time of reading"
+                    "set `time_zone` to the zone that `{name}` stands for; until then, those times are not used"
                 )
             });
         }

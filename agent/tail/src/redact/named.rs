@@ -9,8 +9,8 @@ const SCHEMES: [&[u8]; 5] = [b"bearer ", b"basic ", b"token ", b"negotiate ", b"
 /// Names that continue with one of these are secret too. `secret_key` is found as `secret`.
 const SUFFIXES: [&[u8]; 5] = [b"_key_base", b"_key", b"-key", b"key", b"_confirmation"];
 /// Values that say that there is no secret, or that it was left out.
-const CONSTANTS: [&[u8]; 10] =
-    [b"true", b"false", b"null", b"none", b"nil", b"<nil>", b"undefined", b"yes", b"no", b"?"];
+const CONSTANTS: [&[u8]; 9] =
+    [b"true", b"false", b"null", b"none", b"nil", b"<nil>", b"undefined", b"yes", b"no"];
 /// After a flag, these continue a sentence about it.
 const PROSE: &str = "and argument cannot flag for given if in instead is missing must not on option or parameter required \
                      requires specified to was when with";
@@ -49,8 +49,9 @@ pub(super) fn value(text: &[u8], found: Span, is_json: bool) -> Option<Span> {
 
 fn is_secret(name: &Name<'_>, value: &[u8]) -> bool {
     let is_directory = name.known == b"pwd" && value.starts_with(b"/");
-    let is_placeholder =
-        value.iter().all(|byte| *byte == b'*') || value.starts_with(b"${") && value.ends_with(b"}");
+    let is_placeholder = value.iter().all(|byte| *byte == b'*')
+        || matches!(value, [mark] if mark.is_ascii_punctuation())
+        || value.starts_with(b"${") && value.ends_with(b"}");
     // Java prints an object as `Token{...}` or `com.example.Token@1b6d3586`.
     let is_object = name.known == b"token"
         && match &value[run(value, 0, |byte| byte.is_ascii_alphabetic() || byte == b'.')..] {
@@ -71,7 +72,7 @@ fn is_secret(name: &Name<'_>, value: &[u8]) -> bool {
 
 /// The value after the `=` or `:` that follows `name_end`.
 fn assigned(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Option<Span> {
-    let spaces = |at| run(text, at, |byte| byte == b' ');
+    let spaces = |at| run(text, at, |byte| matches!(byte, b' ' | b'\t'));
     let name_quote = quote(&text[name_end..]);
     let mut at = spaces(name_end + name_quote.len());
     let separator = [&b"=>"[..], b"=", b":", b"%3d"].into_iter().find(|sign| text[at..].starts_with(sign))?;
@@ -131,7 +132,10 @@ fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
     // A plain word is usually prose, as in `invalid token: expired`.
     let is_prose = value.len() < TOKEN_BYTES_MIN
         && value.iter().all(|byte| byte.is_ascii_alphabetic() || b".:".contains(byte));
-    let is_last = !matches!(text[span.end..], [b' ', ..] | [b',', b' ', ..]);
+    let is_last = match &text[span.end..] {
+        [b' ', rest @ ..] | [b',', b' ', rest @ ..] => starts_pair(rest),
+        _ => true,
+    };
     (!is_prose || (is_last || is_joined) && name.known.starts_with(b"pass")).then_some(span)
 }
 

@@ -6,7 +6,7 @@ use memchr::memmem;
 use regex::bytes::Regex;
 
 /// A name that ends in one of these has a secret value. `token_count` does not.
-const NAMES: &str = "password|passwd|passphrase|pwd|secret|token|credentials?|authorization|cookie|\
+const NAMES: &str = "password|passwd|passphrase|pwd|secret|token|credentials?|authorization|cookie|_pass=|\
                      (?:api|access|secret|private|account)[_-]?key";
 /// The starts of secrets that need no name.
 const SHAPES: &str = r"://|bearer |identified |q1\.|eyj|akia|asia|-----begin |gh[opsu]_|glpat-|xox[bp]-|sk_live_|mysql|mariadb|curl |sshpass ";
@@ -40,6 +40,12 @@ impl Finder {
         }
         self.lowercase.clear();
         self.lowercase.extend(original.iter().map(u8::to_ascii_lowercase));
+        // rsyslog writes a line break as `#012`, and a tab as `#011`.
+        for at in memchr::memchr_iter(b'#', original) {
+            if let [_, b'0', b'1', code @ (b'1' | b'2' | b'5'), ..] = original[at..] {
+                self.lowercase[at..at + 4].fill(if code == b'1' { b'\t' } else { b'\n' });
+            }
+        }
         let (text, mut at) = (self.lowercase.as_slice(), 0);
         while let Some(found) = self.candidates.find_at(text, at) {
             let (start, end) = (found.start(), found.end());
@@ -68,6 +74,11 @@ impl Finder {
                     spans.extend(starts_word.then(|| command::password(original, start, is_json)).flatten());
                     None
                 }
+                // Only a variable of the environment, unlike `first_pass=3`.
+                b"_pass=" => original[start..]
+                    .starts_with(b"_PASS")
+                    .then(|| named::value(text, start..end - 1, is_json))
+                    .flatten(),
                 b"password" => {
                     named::value(text, start..end, is_json).or_else(|| sql_string(text, end, is_json))
                 }

@@ -53,6 +53,9 @@ fn redacts_well_known_secrets() {
         ("{a:{Password:x},id:1} cookie=a=1;b=2", "{a:{Password:#},id:1} cookie=#"),
         ("https://deadbeefcafe1234567890@sentry.test/1", "https://#@sentry.test/1"),
         ("<token><![CDATA[a]b]]></token> secret=a;cd==&x=1", "<token><![CDATA[#]]></token> secret=#&x=1"),
+        ("password:\tl3tmein DB_PASS=x first_pass=3", "password:\t# DB_PASS=# first_pass=3"),
+        ("password: letmein user: ann", "password: # user: ann"),
+        (concat!("token=abc#012Caused by#011ghp_", "0123456789abcdefgh"), "token=##012Caused by#011#"),
         ("Cookie: a=1; b=2", "Cookie: #"),
         ("password: letmein", "password: #"),
         ("dial postgres://ann:p@ss@db:5432/x", "dial postgres://ann:#@db:5432/x"),
@@ -92,6 +95,7 @@ fn keeps_innocent_text() {
         "find /var/lib/mysql -print; docker run --name mysql -p3306:3306",
         r#"{"flag":"--password","user":"ann","a":"<password>","b":"</password>"}"#,
         "Invalid password: expired, please reset; token1=ETH; use --password instead",
+        "Unexpected token: '}'",
         "-----BEGIN CERTIFICATE-----",
     ] {
         assert_eq!(redact(&[], text), text);

@@ -3,6 +3,7 @@
 use crate::settings::labels;
 use crate::time::TimeParser;
 use quorate_common::model::label::Labels;
+use quorate_logs::Gap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -48,6 +49,14 @@ pub(crate) struct SyslogSettings {
 }
 
 impl SyslogSettings {
+    /// A gap that ends now. Its empty labels keep queries for files, units and containers from warning about it.
+    pub(crate) fn gap(&self, cause: &str, detail: &str) -> Gap {
+        let labels =
+            ["filename", "unit", "container"].map(|name| (name, "")).into_iter().chain(self.labels.iter());
+        let stream = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        Gap { cause: cause.to_owned(), detail: detail.to_owned(), stream, to_ns: i64::MAX, ..Gap::default() }
+    }
+
     pub(crate) fn new(config: &SyslogConfig) -> Result<SyslogSettings, String> {
         if config.listen.is_empty() || config.listen.iter().any(|address| address.port() == 0) {
             return Err(

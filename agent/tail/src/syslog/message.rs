@@ -75,6 +75,9 @@ impl<'a> Message<'a> {
             timed.and_then(|(at_ns, rest)| Some((at_ns, rest.trim_start_matches(':').strip_prefix(' ')?)));
         let mut message = Message { text, ..Message::default() };
         if let Some((at_ns, rest)) = timed {
+            let has_no_zone = text.trim_ascii_start().starts_with(|c: char| c.is_ascii_alphabetic());
+            let at_ns =
+                at_ns.filter(|at_ns| !(has_no_zone && is_now_in_another_zone(*at_ns, context.now_ns)));
             (message.at_ns, message.text) = (at_ns, rest);
             let is_host = |word: &str| {
                 !word.ends_with(':')
@@ -100,6 +103,14 @@ impl<'a> Message<'a> {
         }
         message
     }
+}
+
+/// Whether a time is a whole number of half hours from the present. It would otherwise hide its line from log rules.
+fn is_now_in_another_zone(at_ns: i64, now_ns: i64) -> bool {
+    const HALF_HOUR_S: i64 = 1800;
+    // The time has no fraction, and the message took a moment to arrive.
+    let age_s = now_ns.saturating_sub(at_ns).div_euclid(1_000_000_000) + 1;
+    (1..=48).contains(&age_s.div_euclid(HALF_HOUR_S).abs()) && age_s.rem_euclid(HALF_HOUR_S) <= 3
 }
 
 /// The program, process ID and text in `postfix/smtpd[7]: text`.

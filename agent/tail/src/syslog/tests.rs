@@ -50,6 +50,7 @@ fn parses_the_headers_of_common_senders() {
         ("<14>Jan  2 04:04:05 db ERROR: x", true, "error|db||ERROR: x|facility=user"),
         ("<14>Jan  2 04:04:05 Connection closed", true, "info|||Connection closed|facility=user"),
         (r#"<14>1 - - - - - [a@1][b k="v"] x"#, false, "info|||x|b_k=v facility=user"),
+        ("<14>Jan  1 22:04:04 db app: other zone", false, "info|db|app|other zone|facility=user"),
         ("<192>no priority", false, "unknown|||<192>no priority|"),
     ] {
         let Message { at_ns, level, host, program, text, metadata } = Message::parse(text, &time, CONTEXT);
