@@ -39,7 +39,9 @@ impl Finder {
             *in_private_key = is_body || line.starts_with(b"Proc-Type:") || line.starts_with(b"DEK-Info:");
         }
         self.lowercase.clear();
-        self.lowercase.extend(original.iter().map(u8::to_ascii_lowercase));
+        // In place, the compiler uses vector instructions.
+        self.lowercase.extend_from_slice(original);
+        self.lowercase.make_ascii_lowercase();
         // rsyslog writes a line break as `#012`, and a tab as `#011`.
         for at in memchr::memchr_iter(b'#', original) {
             if let [_, b'0', b'1', code @ (b'1' | b'2' | b'5'), ..] = original[at..] {
