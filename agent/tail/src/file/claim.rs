@@ -144,7 +144,10 @@ impl Cursor {
     }
 
     /// The claim that the bytes before the position give to a file under any name.
-    fn compare_tail(&self, Candidate { found, content, head, .. }: &mut Candidate) -> io::Result<Option<Claim>> {
+    fn compare_tail(
+        &self,
+        Candidate { found, content, head, .. }: &mut Candidate,
+    ) -> io::Result<Option<Claim>> {
         let (position, mut tail) = (&self.position, Vec::new());
         let from = position.offset.saturating_sub(position.tail.0 as u64);
         match content.read(from, position.tail.0, &mut tail) {

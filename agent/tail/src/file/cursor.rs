@@ -197,7 +197,9 @@ impl Cursor {
         let (charset, context) = (framing.charset, position.last_time.context(now.wall.0));
         let ends_with_error = |bytes: &[u8]| {
             let (text, _) = charset.decode(bytes.into());
-            text.lines().next_back().is_some_and(|last| settings.parser.parse(last, context).1 >= Level::Error)
+            text.lines()
+                .next_back()
+                .is_some_and(|last| settings.parser.parse(last, context).1 >= Level::Error)
         };
         let may_cut = framing.envelope == Envelope::None && !charset.is_utf16();
         let cut = may_cut.then(|| position.blocks.cut(position.offset, chunk, ends_with_error)).flatten();

@@ -224,7 +224,8 @@ impl FileSource {
             // A directory that cannot be read may still hold the file.
             cursor.lost.is_some_and(|lost| now.boot.since(lost.boot) > kept) && log_exists(cursor).is_some()
         };
-        let removed: Vec<_> = self.dormant.extract_if(.., |cursor| log_exists(cursor) == Some(false)).collect();
+        let removed: Vec<_> =
+            self.dormant.extract_if(.., |cursor| log_exists(cursor) == Some(false)).collect();
         if !removed.is_empty() {
             self.since_ns.insert(INFERRED.to_owned(), now.wall.0);
             sink.save(key(&self.settings, "since"), &self.since_ns);
