@@ -27,8 +27,9 @@ async fn fleet_rejoins_after_certificates_expire() {
     let agents: Vec<Process> = fleet.iter().map(|name| start(&cluster, name)).collect();
     cluster.until_all("up", &borrowed(&fleet), Liveness::Up, WAIT_MAX).await;
     figure("rotation.fleet_rejoined_ms", now().since(since).as_millis());
-    for (name, agent) in fleet.iter().zip(&agents) {
-        assert!(identity(&cluster, name).await.generation >= 2, "{name}");
+    // The registry records a new generation in the background, so that a slow disk delays no session.
+    until_generation(&cluster, &fleet, 2).await;
+    for agent in &agents {
         let log = agent.log();
         let renewed = log.lines().find(|line| line.contains("certificate renewed"));
         assert!(renewed.is_some_and(|line| line.contains(r#""rejoining":true"#)), "{log}");
