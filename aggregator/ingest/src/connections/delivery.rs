@@ -178,18 +178,23 @@ impl Delivery {
             if is_greeting {
                 offset.greet(measured, boot_ns, now.boot);
             }
-            let ns = offset.follow(measured, boot_ns, now.boot);
+            let (own, ns) = (offset.follow(measured, boot_ns, now.boot), offset.ns());
             if is_new || noted.abs_diff(ns) >= NOTED_NS.unsigned_abs() {
                 *noted = ns;
                 self.store.boot(self.node, Boot { id: boot_id, offset_ns: ns, at: now.wall });
             }
-            ns
+            own
         })
     }
 
     /// The offset of a boot that was seen in a live session; `None` for others.
     pub fn known_offset(&self, boot_id: [u8; 16]) -> Option<i64> {
         self.with(|inner| Some(inner.offsets.get(&boot_id)?.0.ns()))
+    }
+
+    /// Like `known_offset`, for a frame that was sampled at the host's `boot_ns`.
+    pub(crate) fn offset_at(&self, boot_id: [u8; 16], boot_ns: u64) -> Option<i64> {
+        self.with(|inner| Some(inner.offsets.get(&boot_id)?.0.at(boot_ns)))
     }
 
     /// Counts a frame and passes it to the store. A frame without content is a heartbeat. Duplicates are not counted

@@ -80,7 +80,7 @@ impl Backfill {
         let place = FrameDestination { node: self.node, lane: Lane::Late, delivery, store };
         let mut stretch = PieceReader {
             epoch: piece.epoch,
-            offset_ns: self.delivery.known_offset(piece.boot_id),
+            boot_id: piece.boot_id,
             now,
             delivery: self.delivery.clone(),
             intake: Intake::begin(place, self.limits),
@@ -92,8 +92,7 @@ impl Backfill {
 /// The state while one piece is read.
 struct PieceReader {
     epoch: Epoch,
-    /// Aggregator time minus the host's boot clock; `None` if the boot was never seen in a live session.
-    offset_ns: Option<i64>,
+    boot_id: [u8; 16],
     now: WallTime,
     delivery: Arc<Delivery>,
     intake: Intake,
@@ -119,8 +118,8 @@ impl PieceReader {
 
     /// The frame's time on the aggregator's clock. Falls back to the host's wall clock if the offset is unknown.
     fn aligned(&self, frame: &Frame) -> WallTime {
-        let ours = self.offset_ns.map(|offset| offset.saturating_add_unsigned(frame.boot_ns));
-        WallTime(ours.unwrap_or(frame.wall_ns))
+        let offset = self.delivery.offset_at(self.boot_id, frame.boot_ns);
+        WallTime(offset.map_or(frame.wall_ns, |offset| offset.saturating_add_unsigned(frame.boot_ns)))
     }
 }
 
@@ -273,6 +272,19 @@ mod tests {
         rig.delivery.offset(BOOT, 0, now);
         rig.receive(piece(messages(1..=2)));
         assert_eq!(rig.stored(), [(2, 1.0), (3, 2.0)]);
+    }
+
+    #[test]
+    fn a_later_correction_of_the_offset_moves_no_frame() {
+        let mut rig = Rig::new(Limits::default());
+        // The first messages are two seconds late.
+        for (sent, received) in [(0, 2), (1, 3), (2, 4), (10, 10)] {
+            let wall = WallTime(WALL + (received * SECOND).cast_signed());
+            rig.delivery.offset(BOOT, sent * SECOND, Now { boot: BootTime(received * SECOND), wall });
+        }
+        rig.receive(piece(messages(1..=2)));
+        rig.receive(piece(messages(10..=10)));
+        assert_eq!(rig.stored(), [(3, 1.0), (4, 2.0), (10, 10.0)]);
     }
 
     #[test]

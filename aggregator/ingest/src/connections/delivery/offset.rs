@@ -4,8 +4,13 @@
 //! it at once. Both clocks drift and the aggregator's is slewed, so the minimum over a few minutes can also raise it.
 //! Timestamps must keep advancing: a downward correction takes at most half of the host's elapsed time, and an upward
 //! one at most a hundredth.
+//!
+//! A correction does not apply to earlier frames. A frame that is resent after a failed commit may still be in the
+//! head and in the export, which recognise the duplicate only by its timestamp. The former offsets are not stored, and
+//! a step of either clock voids them.
 
 use quorate_common::model::time::{BootTime, Now};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Differences up to this are jitter, and cause no correction.
@@ -19,9 +24,11 @@ const PACE_NS: i64 = 250_000_000;
 const APART_NS: u64 = 60_000_000_000;
 /// If the aggregator's clock gains more than this beyond its slew, it was stepped.
 const STEP_NS: i64 = 5_000_000_000;
+/// How many corrections are remembered: a slew makes one for each frame. Frames before the oldest get the offset that it replaced.
+const REPLACED_MAX: usize = 1024;
 
 /// The offset estimate for one boot.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Offset {
     ns: i64,
     /// The value that `ns` slews towards.
@@ -34,12 +41,15 @@ pub(crate) struct Offset {
     newest: Option<(u64, BootTime)>,
     /// The local clocks at the previous message.
     clocks: Option<Now>,
+    /// Each former offset, after the time since boot of the last message that had it. Oldest first.
+    replaced: VecDeque<(u64, i64)>,
 }
 
 impl Offset {
     /// Restores a stored offset.
     pub(crate) fn known(ns: i64) -> Offset {
-        Offset { ns, target: ns, least: i64::MAX, paced: 0, since: BootTime(0), newest: None, clocks: None }
+        let (paced, since, newest, clocks, replaced) = Default::default();
+        Offset { ns, target: ns, least: i64::MAX, paced, since, newest, clocks, replaced }
     }
 
     /// Starts from a first measurement, of a message sent at the host's `boot_ns`.
@@ -52,6 +62,12 @@ impl Offset {
         self.ns
     }
 
+    /// The offset for a frame that was sampled at the host's `boot_ns`.
+    pub(crate) fn at(&self, boot_ns: u64) -> i64 {
+        let place = self.replaced.partition_point(|(until, _)| *until < boot_ns);
+        self.replaced.get(place).map_or(self.ns, |(_, ns)| *ns)
+    }
+
     /// Follows a forward step of the local clock at once. Otherwise the samples of open sessions would stay in the
     /// past.
     pub(crate) fn follow_step(&mut self, now: Now) {
@@ -62,6 +78,7 @@ impl Offset {
             for ns in [&mut self.ns, &mut self.target, &mut self.least] {
                 *ns = ns.saturating_add(gained);
             }
+            self.replaced.clear();
         }
     }
 
@@ -72,7 +89,7 @@ impl Offset {
         }
     }
 
-    /// Applies a measurement and returns the new offset.
+    /// Applies a measurement and returns the offset for its message.
     pub(crate) fn follow(&mut self, measured: i64, boot_ns: u64, now: BootTime) -> i64 {
         // Older messages may be resent.
         let (before, came) = self.newest.unwrap_or((boot_ns, now));
@@ -82,13 +99,20 @@ impl Offset {
         if passed > 0 && passed.abs_diff(ours) < PACE_NS.unsigned_abs() {
             self.look(measured, now);
         }
+        let former = self.ns;
         if measured < self.ns.saturating_sub(DELAY_NS) {
             self.ns = self.ns.saturating_sub(self.ns.saturating_sub(measured).min(passed / 2));
             self.target = self.ns;
         } else if self.target > self.ns {
             self.ns = self.ns.saturating_add(self.target.saturating_sub(self.ns).min(passed / 100));
         }
-        self.ns
+        if self.ns != former {
+            if self.replaced.len() >= REPLACED_MAX {
+                self.replaced.pop_front();
+            }
+            self.replaced.push_back((before, former));
+        }
+        self.at(boot_ns)
     }
 
     /// Tracks the window's minimum, and updates the target if the window had enough messages.
@@ -131,6 +155,20 @@ mod tests {
         let (stamps, offset) = stamps(20, |second| if second < 5 { 3 * SECOND } else { 0 });
         run_forward(&stamps);
         assert_eq!((stamps[3], offset.ns()), (7 * SECOND, 0));
+    }
+
+    #[test]
+    fn resent_frames_keep_their_timestamps() {
+        let late_start = |second| if second < 5 { 3 * SECOND } else { 0 };
+        let slower_path = |second| if second < 10 { 0 } else { SECOND / 5 };
+        for (stamps, mut offset) in [stamps(700, late_start), stamps(700, slower_path)] {
+            assert_ne!(offset.at(0), offset.ns());
+            let resend = |second: i64| {
+                let (boot_ns, now) = (second * SECOND, 701 * SECOND);
+                boot_ns + offset.follow(now - boot_ns, boot_ns.cast_unsigned(), BootTime(now.cast_unsigned()))
+            };
+            assert_eq!((1..=700).map(resend).collect::<Vec<_>>(), stamps);
+        }
     }
 
     #[test]
