@@ -102,6 +102,7 @@ impl Heartbeat {
         let schedule = timing.schedule.as_ref().map(Schedule::to_string);
         if schedule.is_some() && schedule != self.schedule && !is_down() {
             (self.period_start, self.is_extended) = (now, false);
+            self.unconfirmed.take_if(|deadline| *deadline > now);
         }
         self.schedule = schedule;
     }
@@ -269,6 +270,17 @@ mod tests {
             assert_eq!(states, [State::Up, State::Degraded, State::Degraded, State::Down]);
             state.receive(&JobRun::default(), minute(500));
             assert_eq!(state.report(&daily, minute(501)).state, Some(State::Up));
+        }
+    }
+
+    #[test]
+    fn a_new_schedule_cancels_a_run_that_is_not_due_yet() {
+        let old = timing("schedule = '0 2 * * *'\nrun_time = '2h'\ngrace = '5m'");
+        let new = timing("schedule = '0 9 * * *'");
+        for (edited, expected) in [(180, State::Up), (299, State::Degraded)] {
+            let mut state = restarted(passed(&old, minute(0)), &old, &[(130, 140)]);
+            state.follow(&new, || false, minute(edited));
+            assert_eq!(state.report(&new, minute(300)).state, Some(expected));
         }
     }
 
