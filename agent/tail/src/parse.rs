@@ -116,7 +116,15 @@ impl Parser {
         if self.time.has_custom_format() {
             self.time_format_misses.record(at_ns.is_some());
         }
-        (at_ns, level.unwrap_or_else(|| if is_json { Level::Unknown } else { level_in_text(first_line()) }))
+        let has_searched_fields = !self.level_field.is_empty()
+            || self.regex.is_none()
+                && self.format != if is_json { LineFormat::Logfmt } else { LineFormat::Json };
+        let fallback = || match (has_searched_fields, is_json) {
+            (true, true) => Level::Unknown,
+            (true, false) => level_in_text(first_line()),
+            (false, _) => detect_level(if is_json { text } else { first_line() }),
+        };
+        (at_ns, level.unwrap_or_else(fallback))
     }
 
     /// Passes over the fields once, and only as far as necessary.
@@ -228,6 +236,10 @@ mod tests {
             (r"regex = '^(?P<level>\w) (?P<time>\d+)'", "W 1767323045 x", (AT, Level::Warn)),
             ("", r#"{"datetime":"2019-01-01T00:00:00Z"}"#, (None, Level::Unknown)),
             ("", "Jan 02, 2026 3:04:05 AM UTC a.B run\nSEVERE: x", (AT, Level::Error)),
+            (r"regex = '^(?P<time>\d+)'", "1767323045 level=error msg=x", (AT, Level::Error)),
+            (r"regex = '(?P<time>\d+)'", r#"{"a":1767323045,"level":"error"}"#, (AT, Level::Error)),
+            ("format = 'logfmt'", r#"{"level":"error"}"#, (None, Level::Error)),
+            ("format = 'json'", "level=error", (None, Level::Error)),
             ("", "no time\nlevel=error", (None, Level::Unknown)),
             ("time_format = 'none'", "ts=1767323045 level=error", (None, Level::Error)),
             (

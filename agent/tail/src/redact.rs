@@ -7,6 +7,8 @@ mod secrets;
 mod tests;
 mod text;
 
+pub(crate) use secrets::is_secret_name;
+
 use regex::Regex;
 use secrets::Finder;
 use std::ops::Range;

@@ -6,6 +6,7 @@
 //!
 //! A full queue makes TCP senders wait. It drops UDP messages, which are counted and declared as a gap.
 
+mod backlog;
 mod config;
 mod framing;
 mod listener;
@@ -22,6 +23,7 @@ use crate::senders::{Sender, Senders};
 use crate::sink::Sink;
 use crate::spool::Positions;
 use crate::time::{TimeContext, TimeParser};
+use backlog::Backlogs;
 use listener::Listener;
 use message::Message;
 use queue::{Queue, Received};
@@ -38,6 +40,8 @@ const KEY: &str = "syslog";
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the position is saved while no message arrives.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// A sender that uses TLS retries every few seconds.
+const TLS_REPORT_INTERVAL: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub(crate) struct SyslogSource {
@@ -50,6 +54,8 @@ pub(crate) struct SyslogSource {
     /// Drops before this time have been declared.
     checked_ns: Option<i64>,
     save_at: BootTime,
+    report_tls_at: BootTime,
+    backlogs: Backlogs,
     pub senders: Senders,
     pub problems: Problems,
 }
@@ -166,13 +172,21 @@ impl SyslogSource {
         let Some(settings) = &self.settings else { return };
         let from_ns = self.checked_ns.replace(sink.now.wall.0).unwrap_or(sink.now.wall.0);
         let lines = self.queue.take_undeclared();
-        if lines > 0 {
-            let detail =
-                "syslog messages arrived over UDP faster than they could be stored: use TCP, or send less";
+        let lines = (!self.queue.take_uncounted_drops()).then_some(lines);
+        if lines != Some(0) {
+            let detail = "syslog messages arrived faster than they could be stored: use TCP, or send less";
             tracing::warn!(class = "failure", lines, "{detail}");
             // The kernel's count is read once a second, and a message's time may lack its fraction.
             let from_ns = from_ns.saturating_sub(2_000_000_000);
-            sink.declare(Gap { from_ns, lines: Some(lines), ..settings.gap("syslog_overflow", detail) });
+            sink.declare(Gap { from_ns, lines, ..settings.gap("syslog_overflow", detail) });
+        }
+        if let Some(peer) = self.queue.take_tls_peer().filter(|_| sink.now.boot >= self.report_tls_at) {
+            self.report_tls_at = sink.now.boot + TLS_REPORT_INTERVAL;
+            let detail = format!(
+                "{peer} sends syslog over TLS, which is not supported: send plain TCP, or let rsyslog end the connection"
+            );
+            tracing::warn!(class = "action", "{detail}");
+            sink.declare(Gap { from_ns, ..settings.gap("syslog_tls", &detail) });
         }
     }
 
@@ -184,7 +198,11 @@ impl SyslogSource {
         Metadata::append(&mut message.metadata, "sender_address", &peer);
         let host = if message.host.is_empty() { &peer } else { message.host };
         let service = if message.program.is_empty() { &settings.name } else { message.program };
-        let at_ns = message.at_ns.filter(|_| settings.uses_sender_time).unwrap_or(received.at_ns);
+        let at_ns = self
+            .backlogs
+            .time_of(&message, received)
+            .filter(|_| settings.uses_sender_time)
+            .unwrap_or(received.at_ns);
         let entry =
             Entry { at_ns, level: message.level, line: message.text, metadata: Metadata(&message.metadata) };
         self.senders.push(&settings.labels, &Sender { service, labels: &[("host", host)] }, entry, sink);

@@ -2,6 +2,8 @@
 //!
 //! Such a writer stops where its buffer is full, so the file has grown by a multiple of the buffer's size.
 
+use quorate_logs::Level;
+
 /// The smallest buffer.
 const BLOCK_BYTES: u64 = 1024;
 
@@ -36,12 +38,25 @@ impl Blocks {
     /// Where to end the chunk at `offset`, if joining a partial line with the next write would hide an error.
     ///
     /// That write is usually the rest of the line, but can be standard error, or the first line after a crash.
-    pub(crate) fn cut(self, offset: u64, chunk: &[u8], is_error: impl Fn(&[u8]) -> bool) -> Option<usize> {
+    /// `parse` gives the time and level of a line.
+    pub(crate) fn cut(
+        self,
+        offset: u64,
+        chunk: &[u8],
+        parse: impl Fn(&[u8]) -> (Option<i64>, Level),
+    ) -> Option<usize> {
         let at = usize::try_from(self.interrupted.checked_sub(offset)?).ok()?;
         let (before, after) = chunk.split_at_checked(at)?;
         let start = memchr::memrchr(b'\n', before).map_or(0, |end| end + 1);
         let end = at + memchr::memchr(b'\n', after).unwrap_or(after.len());
-        (start < at && is_error(&chunk[at..end]) && !is_error(&chunk[start..end])).then_some(at)
+        let (rest, is_error) = (&chunk[at..end], |bytes: &[u8]| parse(bytes).1 >= Level::Error);
+        // The rest of an ordinary line may mention an error too, but starts with no time, program name or marker.
+        let opens_record = || {
+            let (first, others) =
+                rest.split_at(memchr::memchr(b' ', rest).map_or(rest.len(), |space| space + 1));
+            parse(rest).0.is_some() || first.ends_with(b": ") || is_error(first) || !is_error(others)
+        };
+        (start < at && is_error(rest) && !is_error(&chunk[start..end]) && opens_record()).then_some(at)
     }
 }
 

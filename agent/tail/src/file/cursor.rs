@@ -195,14 +195,12 @@ impl Cursor {
         let position = &mut self.position;
         let chunk = buffer.get(position.tail.0..).unwrap_or_default();
         let (charset, context) = (framing.charset, position.last_time.context(now.wall.0));
-        let ends_with_error = |bytes: &[u8]| {
+        let parse_last_line = |bytes: &[u8]| {
             let (text, _) = charset.decode(bytes.into());
-            text.lines()
-                .next_back()
-                .is_some_and(|last| settings.parser.parse(last, context).1 >= Level::Error)
+            settings.parser.parse(text.lines().next_back().unwrap_or_default(), context)
         };
         let may_cut = framing.envelope == Envelope::None && !charset.is_utf16();
-        let cut = may_cut.then(|| position.blocks.cut(position.offset, chunk, ends_with_error)).flatten();
+        let cut = may_cut.then(|| position.blocks.cut(position.offset, chunk, parse_last_line)).flatten();
         let chunk = &chunk[..cut.unwrap_or(chunk.len())];
         let end = position.offset + chunk.len() as u64;
         framing.is_full = chunk.len() >= CHUNK_BYTES;
@@ -213,7 +211,7 @@ impl Cursor {
             None => Duration::ZERO,
         };
         if framing.is_at_block_end && is_at_end && is_error_due {
-            framing.is_at_block_end = !ends_with_error(chunk);
+            framing.is_at_block_end = parse_last_line(chunk).1 < Level::Error;
         }
         // The file may have grown since its size was taken.
         let file_size = if self.is_compressed { u64::MAX } else { self.stat.size.max(end) };

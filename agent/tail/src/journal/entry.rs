@@ -86,7 +86,7 @@ impl Entry {
     }
 
     /// Everything on a service's standard output has the priority `info`, and everything on a container's standard
-    /// error has `err`, so there the text decides.
+    /// error has `err`, so there the text decides. It does not for `notice`, at which sudo logs command lines.
     pub(crate) fn level(&self, message: &str) -> Level {
         let priority = text(&self.priority);
         let detected = Some(detect_level(message)).filter(|level| *level != Level::Unknown);

@@ -8,13 +8,9 @@ const COMMAND_BYTES: usize = 256;
 
 /// The password in the command line whose program starts at `start`. The text has its original case.
 pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span> {
-    // The name may also be that of a directory, or the value of a flag.
+    // The name may also be that of a directory.
     let before = &text[start.saturating_sub(32)..start];
-    let is_value = before
-        .strip_suffix(b" ")
-        .and_then(|rest| rest.rsplit(|byte| *byte == b' ').next())
-        .is_some_and(|word| word.len() > 2 && word.starts_with(b"--"));
-    if is_value || before.ends_with(b"/") && !before.ends_with(b"bin/") {
+    if before.ends_with(b"/") && !before.ends_with(b"bin/") {
         return None;
     }
     let limit = text.len().min(start + COMMAND_BYTES);
@@ -40,6 +36,18 @@ pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span>
         [] => at..until(text, at, |byte| byte <= b' '),
         _ => quoted(text, at, is_json),
     };
+    // In `docker run --name mysql -p3306:3306`, the flag belongs to another program.
+    let may_be_value = before
+        .strip_suffix(b" ")
+        .and_then(|rest| rest.rsplit(|byte| *byte == b' ').next())
+        .is_some_and(|word| word.len() > 2 && word.starts_with(b"--"));
+    let address = text[span.clone()].split(|byte| *byte == b'/').next().unwrap_or_default();
+    if may_be_value
+        && address.contains(&b':')
+        && address.iter().all(|byte| matches!(byte, b'0'..=b':' | b'.'))
+    {
+        return None;
+    }
     let user = if program == b"curl" { memchr::memchr(b':', &text[span.clone()])? + 1 } else { 0 };
     Some(span.start + user..span.end)
 }

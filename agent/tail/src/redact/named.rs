@@ -7,7 +7,7 @@ use memchr::memmem;
 
 const SCHEMES: [&[u8]; 5] = [b"bearer ", b"basic ", b"token ", b"negotiate ", b"apikey "];
 /// Names that continue with one of these are secret too. `secret_key` is found as `secret`.
-const SUFFIXES: [&[u8]; 5] = [b"_key_base", b"_key", b"-key", b"key", b"_confirmation"];
+pub(super) const SUFFIXES: [&[u8]; 5] = [b"_key_base", b"_key", b"-key", b"key", b"_confirmation"];
 /// Values that say that there is no secret, or that it was left out.
 const CONSTANTS: [&[u8]; 9] =
     [b"true", b"false", b"null", b"none", b"nil", b"<nil>", b"undefined", b"yes", b"no"];
@@ -136,7 +136,8 @@ fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
         [b' ', rest @ ..] | [b',', b' ', rest @ ..] => starts_pair(rest),
         _ => true,
     };
-    (!is_prose || (is_last || is_joined) && name.known.starts_with(b"pass")).then_some(span)
+    (!is_prose || (is_last || is_joined) && (name.known.starts_with(b"pass") || name.known == b"_pass"))
+        .then_some(span)
 }
 
 /// The argument in `--password secret`, also as the next item of a list.

@@ -4,14 +4,24 @@ use super::text::{is_base64, is_word, quoted, run, until};
 use super::{Span, command, named};
 use memchr::memmem;
 use regex::bytes::Regex;
+use std::sync::LazyLock;
 
 /// A name that ends in one of these has a secret value. `token_count` does not.
-const NAMES: &str = "password|passwd|passphrase|pwd|secret|token|credentials?|authorization|cookie|_pass=|\
+const NAMES: &str = "password|passwd|passphrase|pwd|secret|token|credentials?|authorization|cookie|\
                      (?:api|access|secret|private|account)[_-]?key";
 /// The starts of secrets that need no name.
 const SHAPES: &str = r"://|bearer |identified |q1\.|eyj|akia|asia|-----begin |gh[opsu]_|glpat-|xox[bp]-|sk_live_|mysql|mariadb|curl |sshpass ";
 /// A shorter word after `Bearer` or a vendor's prefix is not a token.
 pub(super) const TOKEN_BYTES_MIN: usize = 16;
+
+/// Whether a value with this name may be a secret.
+pub(crate) fn is_secret_name(name: &str) -> bool {
+    static ENDINGS: LazyLock<Option<Regex>> =
+        LazyLock::new(|| Regex::new(&format!("(?:{NAMES}|_pass)$")).ok());
+    let name = name.as_bytes().to_ascii_lowercase();
+    let mut stems = named::SUFFIXES.iter().filter_map(|suffix| name.strip_suffix(*suffix)).chain([&name[..]]);
+    ENDINGS.as_ref().is_some_and(|endings| stems.any(|stem| endings.is_match(stem)))
+}
 
 pub(super) struct Finder {
     candidates: Regex,
@@ -20,7 +30,8 @@ pub(super) struct Finder {
 
 impl Finder {
     pub(crate) fn new() -> Option<Finder> {
-        Some(Finder { candidates: Regex::new(&format!("{NAMES}|{SHAPES}")).ok()?, lowercase: Vec::new() })
+        let candidates = Regex::new(&format!(r#"{NAMES}|_pass[=:"'\\ ]|{SHAPES}"#)).ok()?;
+        Some(Finder { candidates, lowercase: Vec::new() })
     }
 
     pub(crate) fn find(
@@ -77,7 +88,7 @@ impl Finder {
                     None
                 }
                 // Only a variable of the environment, unlike `first_pass=3`.
-                b"_pass=" => original[start..]
+                [b'_', b'p', b'a', b's', b's', _] => original[start..]
                     .starts_with(b"_PASS")
                     .then(|| named::value(text, start..end - 1, is_json))
                     .flatten(),

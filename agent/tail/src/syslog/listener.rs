@@ -8,8 +8,8 @@ use quorate_common::clock::{Clock, SystemClock, worked};
 use rustix::net::sockopt;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Once};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
@@ -107,7 +107,7 @@ impl Datagrams {
     /// While the queue is full, the kernel drops messages, which costs the agent nothing.
     async fn receive(&mut self) {
         let (mut buffer, mut ticks) = (vec![0; MESSAGE_BYTES_MAX], tokio::time::interval(COUNT_INTERVAL));
-        let (mut cpu_time, mut is_active) = (Duration::ZERO, false);
+        let (mut cpu_time, mut is_active, mut was_full) = (Duration::ZERO, false, false);
         loop {
             let has_room = self.queue.has_room(Transport::Udp);
             tokio::select! {
@@ -115,10 +115,11 @@ impl Datagrams {
                     is_active = true;
                     push(&self.queue, Transport::Udp, peer.ip(), buffer[..length].to_vec());
                 }
-                () = sleep(FULL_WAIT), if !has_room => is_active = true,
+                () = sleep(FULL_WAIT), if !has_room => (is_active, was_full) = (true, true),
                 _ = ticks.tick() => {
-                    if std::mem::take(&mut is_active) {
-                        self.count_drops();
+                    let is_counted = !std::mem::take(&mut is_active) || self.count_drops();
+                    if std::mem::take(&mut was_full) && !is_counted {
+                        self.queue.note_uncounted_drops();
                     }
                     let total = worked();
                     self.queue.count_cpu_time(total.saturating_sub(std::mem::replace(&mut cpu_time, total)));
@@ -137,10 +138,13 @@ impl Datagrams {
         {
             push(&self.queue, Transport::Udp, peer.ip(), buffer[..length].to_vec());
         }
+        if socket.peek_from(&mut buffer).is_ok() {
+            self.queue.note_uncounted_drops();
+        }
     }
 
-    /// The last column of the kernel's table of sockets counts their drops.
-    fn count_drops(&mut self) {
+    /// The last column of the kernel's table of sockets counts their drops. Returns whether it could be read.
+    fn count_drops(&mut self) -> bool {
         let read = || {
             let inode = rustix::fs::fstat(&self.socket).ok()?.st_ino.to_string();
             let table = if self.socket.local_addr().ok()?.is_ipv4() { "udp" } else { "udp6" };
@@ -148,9 +152,9 @@ impl Datagrams {
             let row = table.lines().find(|row| row.split_ascii_whitespace().nth(9) == Some(&inode))?;
             row.split_ascii_whitespace().nth(12)?.parse::<u32>().ok()
         };
-        if let Some(total) = read() {
-            self.queue.count_drops(total.wrapping_sub(std::mem::replace(&mut self.counted, total)).into());
-        }
+        let Some(total) = read() else { return false };
+        self.queue.count_drops(total.wrapping_sub(std::mem::replace(&mut self.counted, total)).into());
+        true
     }
 }
 
@@ -190,9 +194,7 @@ impl Connection {
         // A TLS handshake would be stored as lines of garbage.
         if stream.peek(&mut first).await.is_ok() && first == [0x16] {
             self.is_refused = true;
-            static WARNING: Once = Once::new();
-            let advice = "send plain TCP, or let rsyslog end the TLS connection";
-            return WARNING.call_once(|| tracing::warn!(class = "action", peer = %self.peer, advice, "a syslog sender uses TLS, which is not supported"));
+            return self.queue.note_tls_peer(self.peer.to_canonical());
         }
         loop {
             while !self.queue.has_room(Transport::Tcp) {
@@ -221,9 +223,12 @@ impl Drop for Connection {
     fn drop(&mut self) {
         let mut bytes = vec![0; READ_BYTES];
         while !self.is_refused
-            && self.queue.bytes() < CLOSING_BYTES_MAX
             && let Ok(length @ 1..) = rustix::io::read(&self.stream, &mut bytes[..])
         {
+            if self.queue.bytes() >= CLOSING_BYTES_MAX {
+                self.queue.note_uncounted_drops();
+                break;
+            }
             self.framer.buffer().extend(&bytes[..length]);
             self.flush(false);
         }

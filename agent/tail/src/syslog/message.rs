@@ -1,5 +1,6 @@
 //! Parses the header of a syslog message, by RFC 5424 or RFC 3164. What is not understood stays in the text.
 
+use crate::redact::is_secret_name;
 use crate::time::{TimeContext, TimeParser, rfc3339};
 use quorate_logs::{Level, Metadata, level_with_severity, split_priority};
 
@@ -9,22 +10,11 @@ const FACILITIES: [&str; 24] = [
     "local6", "local7",
 ];
 
-const SECRET_NAMES: [&str; 10] = [
-    "password",
-    "passwd",
-    "passphrase",
-    "pwd",
-    "secret",
-    "token",
-    "credentials",
-    "authorization",
-    "cookie",
-    "key",
-];
-
 #[derive(Debug, Default)]
 pub(super) struct Message<'a> {
     pub at_ns: Option<i64>,
+    /// The time looks like the present in another zone.
+    pub has_doubtful_zone: bool,
     pub level: Level,
     pub host: &'a str,
     pub program: &'a str,
@@ -65,7 +55,7 @@ impl<'a> Message<'a> {
         }
         // rsyslog keeps the space after the colon of a local message.
         let text = text.strip_prefix(' ').unwrap_or(text).trim_start_matches('\u{feff}');
-        Some(Message { at_ns, level: Level::Unknown, host, program, text, metadata })
+        Some(Message { at_ns, host, program, text, metadata, ..Message::default() })
     }
 
     /// `TIME HOST PROGRAM[PID]: TEXT`. Senders leave out any of the parts.
@@ -76,8 +66,8 @@ impl<'a> Message<'a> {
         let mut message = Message { text, ..Message::default() };
         if let Some((at_ns, rest)) = timed {
             let has_no_zone = text.trim_ascii_start().starts_with(|c: char| c.is_ascii_alphabetic());
-            let at_ns =
-                at_ns.filter(|at_ns| !(has_no_zone && is_now_in_another_zone(*at_ns, context.now_ns)));
+            message.has_doubtful_zone =
+                has_no_zone && at_ns.is_some_and(|at_ns| is_now_in_another_zone(at_ns, context.now_ns));
             (message.at_ns, message.text) = (at_ns, rest);
             let is_host = |word: &str| {
                 !word.ends_with(':')
@@ -123,10 +113,7 @@ fn tag(text: &str) -> Option<(&str, &str, &str)> {
     let is_valid = program.bytes().any(|byte| byte.is_ascii_alphabetic())
         && pid.bytes().all(|byte| byte.is_ascii_digit());
     // A level or the name of a secret belongs to the text, where it is detected or redacted.
-    let is_text = || {
-        Level::from_word(program).is_some()
-            || SECRET_NAMES.iter().any(|name| program.to_ascii_lowercase().ends_with(name))
-    };
+    let is_text = || Level::from_word(program).is_some() || is_secret_name(program);
     (is_valid && !(pid.is_empty() && is_text())).then_some((program, pid, text))
 }
 

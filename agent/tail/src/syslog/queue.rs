@@ -33,6 +33,8 @@ struct State {
     bytes: [usize; 2],
     dropped: u64,
     declared: u64,
+    has_uncounted_drops: bool,
+    tls_peer: Option<IpAddr>,
     cpu_time: Duration,
 }
 
@@ -75,6 +77,24 @@ impl Queue {
     pub(super) fn take_undeclared(&self) -> u64 {
         let state = &mut *self.state();
         state.dropped - std::mem::replace(&mut state.declared, state.dropped)
+    }
+
+    /// Records that an unknown number of messages may be lost.
+    pub(super) fn note_uncounted_drops(&self) {
+        self.state().has_uncounted_drops = true;
+    }
+
+    pub(super) fn take_uncounted_drops(&self) -> bool {
+        std::mem::take(&mut self.state().has_uncounted_drops)
+    }
+
+    /// Records a connection that was refused because it began a TLS handshake.
+    pub(super) fn note_tls_peer(&self, peer: IpAddr) {
+        self.state().tls_peer = Some(peer);
+    }
+
+    pub(super) fn take_tls_peer(&self) -> Option<IpAddr> {
+        self.state().tls_peer.take()
     }
 
     pub(super) fn count_cpu_time(&self, time: Duration) {

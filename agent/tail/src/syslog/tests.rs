@@ -47,17 +47,36 @@ fn parses_the_headers_of_common_senders() {
         ),
         ("<11>failed: no space\0", false, "error|||failed: no space|facility=user"),
         ("<14>Jan  2 04:04:05 db token: a1", true, "info|db||token: a1|facility=user"),
+        ("<14>Jan  2 04:04:05 db monkey: up", true, "info|db|monkey|up|facility=user"),
         ("<14>Jan  2 04:04:05 db ERROR: x", true, "error|db||ERROR: x|facility=user"),
         ("<14>Jan  2 04:04:05 Connection closed", true, "info|||Connection closed|facility=user"),
         (r#"<14>1 - - - - - [a@1][b k="v"] x"#, false, "info|||x|b_k=v facility=user"),
-        ("<14>Jan  1 22:04:04 db app: other zone", false, "info|db|app|other zone|facility=user"),
+        ("<14>Jan  2 04:04:05 db token_key: a1", true, "info|db||token_key: a1|facility=user"),
         ("<192>no priority", false, "unknown|||<192>no priority|"),
     ] {
-        let Message { at_ns, level, host, program, text, metadata } = Message::parse(text, &time, CONTEXT);
+        let Message { at_ns, level, host, program, text, metadata, .. } =
+            Message::parse(text, &time, CONTEXT);
         let pairs = Metadata(&metadata).iter().filter(|(_, value)| !value.is_empty());
         let metadata = pairs.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ");
         assert_eq!([level.name(), host, program, text, &metadata].join("|"), expected);
         assert_eq!(at_ns, is_timed.then_some(AT_NS), "{expected}");
+    }
+}
+
+#[test]
+fn a_time_in_another_zone_is_not_used_but_a_replayed_one_is() {
+    let (time, mut backlogs) = (TimeParser::new("auto", "UTC").unwrap(), Backlogs::default());
+    for (sender, sent, expected_age_s) in [
+        (1, "02:04:04", None),
+        (2, "02:03:55", Some(3610)),
+        (2, "02:04:04", Some(3601)),
+        (1, "02:04:04", None),
+    ] {
+        let text = format!("<14>Jan  2 {sent} db app: x");
+        let (transport, peer) = (queue::Transport::Tcp, [192, 0, 2, sender].into());
+        let received = Received { transport, peer, at_ns: AT_NS, bytes: Vec::new() };
+        let at_ns = backlogs.time_of(&Message::parse(&text, &time, CONTEXT), &received);
+        assert_eq!(at_ns.map(|at_ns| (AT_NS - at_ns) / 1_000_000_000), expected_age_s, "{sender} {sent}");
     }
 }
 
@@ -151,4 +170,28 @@ fn senders_beyond_the_limit_share_a_stream() {
     let services = agent.stored[999..].iter().map(|stored| stored.labels.get("service_name").unwrap());
     assert_eq!(services.collect::<Vec<_>>(), ["app999", "other", "other"]);
     assert!(agent.stored[1001].metadata.starts_with("host=db service=app1001 "));
+}
+
+#[test]
+fn a_sender_that_uses_tls_is_named_in_a_gap() {
+    let (mut agent, address, _) = start(204);
+    agent.step(Duration::ZERO);
+    TcpStream::connect(address).unwrap().write_all(b"\x16\x03\x01\n").unwrap();
+    until(&mut agent, |agent| agent.causes() == ["syslog_tls"]);
+    assert!(agent.gaps[0].detail.starts_with("127.0.0.1 sends syslog over TLS"), "{:?}", agent.gaps);
+    assert!(agent.stored.is_empty());
+}
+
+#[test]
+fn messages_that_a_closing_listener_cannot_take_leave_a_gap() {
+    let (mut agent, address, config) = start(205);
+    agent.step(Duration::ZERO);
+    // Each message costs the queue far more than its two bytes, so the kernel holds more than the queue may take.
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.write_all(b"x\n").unwrap();
+    until(&mut agent, |agent| agent.stored.len() == 1);
+    stream.write_all(&b"x\n".repeat(400_000)).unwrap();
+    agent.reload(&config.replace(":1514", ":1515"));
+    until(&mut agent, |agent| agent.causes() == ["syslog_overflow"]);
+    assert_eq!(agent.gaps[0].lines, None);
 }

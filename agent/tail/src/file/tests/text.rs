@@ -267,8 +267,16 @@ fn an_error_at_the_end_of_a_block_waits_only_a_minute() {
 #[test]
 fn an_error_of_another_writer_does_not_hide_in_a_partial_line() {
     let (partial, error) = ("2026-01-02T03:04:05Z INFO copi", "2026-01-02T03:04:06Z FATAL out of memory");
-    let whole = format!("{partial}ed");
-    for (rest, expected) in [(error, vec![partial, error]), ("ed", vec![&whole])] {
+    let rests = [
+        (error, true),
+        ("panic: no memory", true),
+        ("app: error: x", true),
+        ("ed", false),
+        ("ed after error: x", false),
+    ];
+    for (rest, is_cut) in rests {
+        let whole = format!("{partial}{rest}");
+        let expected = if is_cut { vec![partial, rest] } else { vec![&*whole] };
         let mut agent = Fixture::new(APP);
         agent.append("app.log", format!("{}\n{partial}", "x".repeat(4095 - partial.len())));
         agent.settle();
