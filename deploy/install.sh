@@ -75,7 +75,7 @@ stage_service() {
   put "$here/tmpfiles/$name.conf" "lib/tmpfiles.d/$name.conf"
   put_unit "$here/systemd/notify-reload.conf" "share/$name/systemd/notify-reload.conf"
   if [ "$name" = quorate-agent ]; then
-    examples="config/agent.toml systemd/lxc.conf systemd/ptrace.conf systemd/read-logs.conf"
+    examples="config/agent.toml systemd/lxc.conf systemd/ptrace.conf systemd/read-logs.conf systemd/restart-units.rules"
   else
     examples=$(cd "$here" && find config rules grafana -type f ! -name agent.toml)
   fi

@@ -2,7 +2,8 @@
 
 use quorate_common::config::{ConfigError, Environment, Problem};
 use quorate_common::records::RecordView;
-use quorate_probe::{AllowList, Assignment, Check, CheckDefinition, CheckError, Dialer, Job};
+use quorate_probe::{AllowList, Assignment, Check, CheckDefinition, CheckError, Dialer, Job, RestartOptions};
+use std::collections::BTreeMap;
 
 /// Limits on the checks that the aggregator assigns to this agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -31,6 +32,25 @@ pub(crate) fn complete(checks: &mut Vec<Check>, environment: &Environment) -> Re
 /// Validates the checks with their added keys.
 pub(crate) fn validate_definitions(checks: &[CheckDefinition]) -> Result<(), ConfigError> {
     check_each(checks, CheckDefinition::validate)
+}
+
+/// Validates the restart options of checks.
+pub(crate) fn validate_restarts(restarts: &[(CheckDefinition, RestartOptions)]) -> Result<(), ConfigError> {
+    let mut units = BTreeMap::new();
+    let problem_of = |(check, options): &(CheckDefinition, RestartOptions)| {
+        let message = match options.validate() {
+            Err(message) => message,
+            // Two checks would restart it twice for one failure.
+            Ok(unit) => units.insert(unit.clone(), check.name.clone()).map(|other| {
+                format!(
+                    "the check `{other}` restarts {unit} too: list both endpoints in the `urls` of one check"
+                )
+            })?,
+        };
+        Some(problem(&check.error(&message)))
+    };
+    let problems: Vec<Problem> = restarts.iter().filter_map(problem_of).collect();
+    if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
 }
 
 /// Reads the files that the checks name. At run time a missing file fails only its check, and does not stop the agent.

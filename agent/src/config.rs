@@ -52,9 +52,19 @@ pub(crate) struct AddedConfig {
 /// All keys of `agent.toml`.
 pub(crate) type FullConfig = quorate_common::config::Extended<Config, AddedConfig>;
 
-/// The agent's own checks, with their added keys.
+/// The agent's own checks, with their added keys except `restart`.
 pub(crate) fn own_checks(config: &FullConfig) -> Vec<quorate_probe::CheckDefinition> {
-    quorate_probe::CheckDefinition::zip(&config.check, &config.added.check)
+    let mut checks = quorate_probe::CheckDefinition::zip(&config.check, &config.added.check);
+    checks.iter_mut().for_each(|check| drop(check.take_restart()));
+    checks
+}
+
+/// The agent's own checks that restart a unit.
+pub(crate) fn own_restarts(
+    config: &FullConfig,
+) -> Vec<(quorate_probe::CheckDefinition, quorate_probe::RestartOptions)> {
+    let checks = quorate_probe::CheckDefinition::zip(&config.check, &config.added.check).into_iter();
+    checks.filter_map(|mut check| check.take_restart().map(|options| (check, options))).collect()
 }
 
 /// All keys of `[logs]`.

@@ -26,6 +26,7 @@ pub mod once;
 pub mod recorder;
 pub mod renew;
 pub mod requests;
+mod restart;
 pub mod sample;
 pub mod send;
 pub mod session;

@@ -225,3 +225,49 @@ async fn series_follow_units_a_reload_and_a_hung_bus() {
     kill_process(host.pid("dbus"), Signal::CONT).unwrap();
     expect("node_scrape_collector_success{collector='systemd'} == 1").await;
 }
+
+const RESTARTS: &str = "
+check = [
+  { name = 'web', url = 'systemd:web', interval = '1s', restart = { unit = 'web', delay = '1s' } },
+  { name = 'job', url = 'systemd:job', interval = '1s', restart = { unit = 'job', delay = '1s', attempts = 2 } },
+]
+";
+
+#[tokio::test]
+async fn a_failing_check_restarts_its_unit_except_in_maintenance() {
+    let Some(host) = Host::boot("restart").await else {
+        println!("SKIPPED private-systemd: cgroups and namespaces need root");
+        return;
+    };
+    let cluster = Cluster::start(programs!()).await;
+    cluster.enrol("n1", v1::MemberRole::Observer, "").await;
+    let maintenance = async |state| {
+        assert_eq!(cluster.run_client(&["nodes", "maintenance", "n1", state]).await.code, Some(0));
+    };
+    maintenance("on").await;
+    let killed = host.pid("web");
+    kill_process(killed, Signal::KILL).unwrap();
+    let agent =
+        quorate_tests::scraping::start_agent(&cluster, &programs!().agent, "n1", &host.config(RESTARTS));
+    agent.until_logged("the node is in maintenance").await;
+    assert!(!agent.log().contains("restarted the unit"), "{}", agent.log());
+    maintenance("off").await;
+
+    let until_described = async |name: &str, service: &str, text: &str| {
+        eventually(&format!("{name} with `{text}`"), async || {
+            let listed = cluster.run_client(&["alerts", "-o", "json"]).await.stdout;
+            let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
+            require(listed["alerts"].as_array().unwrap().clone(), |alerts| {
+                alerts.iter().any(|it| {
+                    (&it["labels"]["alertname"], &it["labels"]["service"]) == (&name.into(), &service.into())
+                        && it["annotations"]["description"].as_str().is_some_and(|own| own.contains(text))
+                })
+            })
+        })
+        .await;
+    };
+    until_described("ServiceDown", "job", "Restart 2 of 2 of job.service on n1").await;
+    until_described("ServiceRestarted", "web", "Restart 1 of 3 of web.service on n1").await;
+    assert_ne!(host.pid("web"), killed);
+    assert_eq!(agent.log().matches("restarted the unit").count(), 3, "{}", agent.log());
+}

@@ -44,7 +44,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "aggregator/alerting",
         &["common", "tsdb", "promql", "query", "rules", "identity", "logs", "logql", "db"],
     ),
-    ("aggregator/notify", &["common", "fetch", "promql", "regexp", "rules", "alerting", "db"]),
+    ("aggregator/notify", &["common", "fetch", "promql", "regexp", "template", "rules", "alerting", "db"]),
     ("aggregator/import", &["common", "rules", "notify"]),
     ("aggregator/checks", &["common", "probe", "tsdb", "promql", "query", "identity", "ingest"]),
     (
@@ -70,6 +70,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "notify",
             "analysis",
             "checks",
+            "health",
             "probe",
             "scrape",
             "component",

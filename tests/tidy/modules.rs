@@ -22,6 +22,7 @@ const AGENT: &[Layer] = &[
     ("epoch", &[]),
     ("sample", &[]),
     ("check", &[]),
+    ("restart", &[]),
     ("scrape", &[]),
     ("encode", &["sample", "check", "scrape"]),
     ("spool", &["encode"]),

@@ -43,6 +43,7 @@ impl Sources {
         shutdown.spawn("receiver", super::receiver::run(self.clone(), shutdown.clone()));
         shutdown.spawn("limits", self.clone().follow_limits(shutdown.clone()));
         shutdown.spawn("checks", super::checks::run(self.clone(), shutdown.clone()));
+        shutdown.spawn("restarts", super::restarts::run(self.clone(), shutdown.clone()));
         super::scrape::start(self, shutdown);
     }
 

@@ -5,6 +5,7 @@ use crate::finding::{Finding, Instance, InstanceKey, Kind, add_instances};
 use crate::hosts::Hosts;
 use crate::problem::{ProblemContext, Problems};
 use crate::reading::{Group, Location, Sources, collect};
+use crate::requirement::Requirement;
 use crate::service::{Origin, Service, Status};
 use crate::status::{Tally, reason};
 use quorate_common::model::time::WallTime;
@@ -28,15 +29,14 @@ pub(crate) struct Evaluator {
 
 impl Evaluator {
     pub(crate) fn evaluate(&mut self, sources: Sources<'_>) {
-        let groups = collect(sources);
+        let (groups, hosts) = (collect(sources), Hosts::new(sources));
         let (mut services, mut instances) = (Vec::new(), BTreeMap::new());
         for (name, groups) in &groups {
             let tallies: Vec<(&Group<'_>, Tally)> =
                 groups.iter().map(|group| (group, group.tally())).collect();
             tallies.iter().for_each(|tallied| add_instances(&mut instances, name, *tallied));
-            services.extend(self.service(name, &tallies, sources.now));
+            services.extend(self.service(name, &tallies, &hosts, sources.now));
         }
-        let hosts = Hosts::new(sources);
         let context = ProblemContext {
             instances: &instances,
             hosts: &hosts,
@@ -49,7 +49,13 @@ impl Evaluator {
     }
 
     /// A service has the worst known status of its groups.
-    fn service(&self, name: &str, tallies: &[(&Group<'_>, Tally)], now: WallTime) -> Option<Service> {
+    fn service<'a>(
+        &self,
+        name: &str,
+        tallies: &[(&Group<'a>, Tally)],
+        hosts: &Hosts<'a>,
+        now: WallTime,
+    ) -> Option<Service> {
         let (first, _) = tallies.first()?;
         let (worst, Tally { status, .. }) = *tallies.iter().max_by_key(|(_, tally)| tally.status)?;
         // Between two failures it would otherwise be UP beside its alert.
@@ -80,6 +86,7 @@ impl Evaluator {
             node: member.map(|member| member.name.to_string()),
             cluster: first.settings.cluster.as_deref().or(member.map(|member| &*member.cluster)).map(text),
             results,
+            requirements: tallies.iter().flat_map(|(group, _)| Requirement::of(group, hosts)).collect(),
         })
     }
 }

@@ -7,7 +7,7 @@ use crate::hosts::Hosts;
 use crate::reading::{GapKind, Group, Location, Run};
 use crate::service::{Origin, Status};
 use crate::status::{ENDPOINT_BYTES_MAX, Tally, is_push, reason};
-use crate::{after, bounded};
+use crate::{after, bounded, restart};
 use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::time::WallTime;
 use quorate_common::words;
@@ -32,6 +32,7 @@ words! {
         Degraded = "degraded",
         NotChecked = "not_checked",
         Certificate = "certificate",
+        Restarted = "restarted",
     }
 }
 
@@ -105,6 +106,12 @@ impl<'a> Instance<'a> {
         };
         match (kind, worst) {
             (Kind::Certificate, _) => self.certificate(now),
+            // While the service is down, its own alert lists the restarts.
+            (Kind::Restarted, Some(State::Up | State::Degraded)) => match self.restarts() {
+                text if text.is_empty() => Finding::Clear,
+                _ => Finding::Holds(String::new()),
+            },
+            (Kind::Restarted, _) => Finding::Unknown,
             (Kind::NotChecked, None) if is_misconfigured() => holds(Status::Unknown),
             (_, None) => Finding::Unknown,
             (Kind::NotChecked, Some(_)) => Finding::Clear,
@@ -128,8 +135,21 @@ impl<'a> Instance<'a> {
             }
             Kind::Degraded => own.unwrap_or_default().max(WARNING_FOR),
             Kind::NotChecked => WARNING_FOR,
-            Kind::Certificate => Duration::ZERO,
+            Kind::Certificate | Kind::Restarted => Duration::ZERO,
         }
+    }
+
+    /// As [`Instance::delay`], but a failure also waits while every failing location tries restarts.
+    pub(crate) fn wait(&self, kind: Kind) -> Duration {
+        let failing =
+            self.locations.iter().filter(|it| kind == Kind::Down && it.state() == Some(State::Down));
+        let waits = failing.map(|location| location.restarts.map(restart::wait).unwrap_or_default());
+        self.delay(kind).max(waits.min().unwrap_or_default())
+    }
+
+    /// The restarts that its locations have attempted, as text.
+    pub(crate) fn restarts(&self) -> String {
+        restart::describe(self.locations.iter().filter_map(|it| Some((it.name(), it.restarts?))))
     }
 
     pub(crate) fn severity(&self, kind: Kind) -> Severity {

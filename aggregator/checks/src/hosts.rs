@@ -6,7 +6,7 @@ use quorate_probe::CheckReport;
 use std::cell::OnceCell;
 use std::collections::HashMap;
 
-/// The nodes by name, hostname and address. It is built on first use, since only failures need it.
+/// The nodes by name, hostname and address. It is built on first use, since only failures and required services need it.
 pub(crate) struct Hosts<'a> {
     sources: Sources<'a>,
     /// `None` for a name or address that several nodes share, as behind NAT.

@@ -55,6 +55,8 @@ pub(crate) struct Problem {
     pub edits: u32,
     /// If the service fails intermittently, how long it must pass to have recovered; otherwise 0.
     pub quiet_seconds: u64,
+    /// The restarts that agents have attempted, as text.
+    pub restarts: String,
     reason_since: WallTime,
     /// The agents whose own checks found it, and how long they may stay without a report.
     reporters: Vec<String>,
@@ -105,7 +107,7 @@ impl Problems {
                 }
                 let since = was_pending.get(&key).copied().unwrap_or(context.now);
                 self.pending.insert(key.clone(), since);
-                if after(since, instance.delay(*kind)) <= context.now {
+                if after(since, instance.wait(*kind)) <= context.now {
                     due.push((key, instance, since, reason));
                 } else if matches!(kind, Kind::Down | Kind::Degraded) {
                     if !was_pending.contains_key(&key) {
@@ -326,6 +328,10 @@ impl Problem {
         let is_due = self.quiet_seconds == 0 && after(self.reason_since, REASON_EVERY) <= context.now;
         if is_due && words(&reason) != words(&self.reason) {
             (self.reason, self.reason_since) = (reason, context.now);
+        }
+        // A restarted agent has forgotten its attempts, which still belong to the failure.
+        if let Some(restarts) = Some(instance.restarts()).filter(|text| !text.is_empty()) {
+            self.restarts = restarts;
         }
         let settings = instance.settings;
         // Only an address can show that the service has left its node. That of a node that is down is not known after a

@@ -1,12 +1,13 @@
 //! Pairs each endpoint and location of each check with its current result, or with the reason why there is none. Pure.
 
 use crate::central::Central;
+use crate::restart::Restarts;
 use crate::service::Origin;
 use crate::{after, bounded};
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::node::{Liveness, NodeId};
 use quorate_common::model::time::WallTime;
-use quorate_probe::{CheckReport, State, reason};
+use quorate_probe::{CheckReport, RestartReport, State, reason};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ pub(crate) struct Sources<'a> {
     pub reports: &'a Reports,
     /// The results of push checks with the time of their last heartbeat, by name.
     pub heartbeats: &'a BTreeMap<String, (CheckReport, Option<WallTime>)>,
+    pub restarts: &'a Restarts,
     pub snapshot: &'a Snapshot,
     pub fleet: &'a dyn Fleet,
     pub now: WallTime,
@@ -58,6 +60,8 @@ pub(crate) struct Location<'a> {
     pub settings: &'a CheckReport,
     /// One per endpoint.
     pub readings: Vec<Reading<'a>>,
+    /// The restarts of an agent's own check.
+    pub restarts: Option<&'a RestartReport>,
 }
 
 /// One endpoint at one location.
@@ -162,7 +166,9 @@ pub(crate) fn collect(sources: Sources<'_>) -> BTreeMap<String, Vec<Group<'_>>> 
             }
             let Some(Group { locations, .. }) = groups.last_mut() else { continue };
             if locations.last().is_none_or(|location| location.name() != node.member.name.as_str()) {
-                locations.push(Location { node: Some(node), settings, readings: Vec::new() });
+                let restarts =
+                    sources.restarts.get(&node.member.id).and_then(|all| all.get(&settings.service));
+                locations.push(Location { node: Some(node), settings, readings: Vec::new(), restarts });
             }
             let run = sources.run(Some(node), settings, (Some(settings), *arrived));
             locations
@@ -200,7 +206,12 @@ impl<'a> Sources<'a> {
                 let latest = found.or_else(refusal).map_or((None, central.since), |(it, at)| (Some(it), *at));
                 Reading { settings, run: self.run(node, settings, latest) }
             };
-            Location { node, settings, readings: central.endpoints.iter().map(reading).collect() }
+            Location {
+                node,
+                settings,
+                readings: central.endpoints.iter().map(reading).collect(),
+                restarts: None,
+            }
         };
         let locations = match &central.nodes {
             None => vec![location(None)],

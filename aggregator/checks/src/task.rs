@@ -1,5 +1,6 @@
 //! The task that runs and assigns central checks, evaluates all services every second, and publishes the results.
 
+mod restarts;
 mod stepper;
 
 use crate::after;
@@ -72,6 +73,7 @@ pub struct ServiceTask {
     /// The revision of the definitions in `central`.
     revision: u64,
     reports: Reports,
+    restarts: restarts::RestartRecords,
     evaluator: Evaluator,
     /// The open problems that were last queued for the registry.
     stored: BTreeMap<(InstanceKey, Kind), Problem>,
@@ -138,6 +140,7 @@ impl ServiceTask {
             auth_cache: shared.registry.auth_cache(),
             snapshots,
             views: (own.view(), records.view()),
+            restarts: restarts::RestartRecords::new(&records),
             records,
             runner: Runner::new(
                 Arc::new(destination(Writer::CHECKS, 3)),
@@ -273,6 +276,7 @@ impl ServiceTask {
             self.excuse(&(before..now));
         }
         self.read_reports(now);
+        self.answer_restart_requests(now);
         let states = lock(&self.shared.heartbeats);
         let report = |(name, timing): (&String, &Timing)| {
             let state = states.get(name)?;
@@ -285,6 +289,7 @@ impl ServiceTask {
             central,
             reports,
             heartbeats: &heartbeats,
+            restarts: &self.restarts.reports,
             snapshot: &snapshot,
             fleet,
             now,

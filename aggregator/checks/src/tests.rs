@@ -14,6 +14,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 mod intermittent;
+mod requirement;
+mod restarts;
 
 const SECOND: i64 = 1_000_000_000;
 const PASS: &str = "";
@@ -37,6 +39,7 @@ struct World {
     /// By node number, where 0 is the aggregator.
     sent: BTreeMap<i64, BTreeMap<String, CheckReport>>,
     reports: Reports,
+    restarts: crate::restart::Restarts,
     snapshot: Snapshot,
     sessions: Sessions,
     evaluator: Evaluator,
@@ -76,8 +79,8 @@ impl World {
             .iter()
             .map(|it| Central::new(&it.clone().into(), Origin::Config, &members, WallTime(0)))
             .collect();
-        let (sent, reports, evaluator) = Default::default();
-        World { central, sent, reports, snapshot, sessions: Sessions(false), evaluator, second: 0 }
+        let (sent, reports, restarts, evaluator) = Default::default();
+        World { central, sent, reports, restarts, snapshot, sessions: Sessions(false), evaluator, second: 0 }
     }
 
     /// Reports a run of one endpoint of a central check.
@@ -122,11 +125,12 @@ impl World {
                 let reports = reports.iter().map(|(id, report)| (&**id, report));
                 self.reports.set((*node > 0).then_some(NodeId(*node)), reports, now);
             }
-            let World { central, reports, snapshot, sessions: fleet, evaluator, .. } = &mut *self;
+            let World { central, reports, restarts, snapshot, sessions: fleet, evaluator, .. } = &mut *self;
             evaluator.evaluate(Sources {
                 central,
                 reports,
                 heartbeats: &BTreeMap::new(),
+                restarts,
                 snapshot,
                 fleet,
                 now,

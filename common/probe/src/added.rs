@@ -1,13 +1,15 @@
 //! The keys of a `[[check]]` that [`Check`](crate::Check) does not have.
 
 use crate::options::is_default;
+use crate::restart::RestartOptions;
 use quorate_common::quantity::Period;
 use quorate_fetch::{Authorization, BasicAuth, Header, HttpConfig, SecretText};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// The options of a check's HTTP client, and the schedule of a push check. Defaults are not serialised.
+/// The options of a check's HTTP client, the schedule of a push check, and the unit to restart.
+/// Defaults are not serialised.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -21,6 +23,9 @@ pub struct AddedCheck {
     /// How long that job may run before its heartbeat is due.
     #[serde(skip_serializing_if = "is_default")]
     pub run_time: Option<Period>,
+    /// The systemd unit to restart while the check fails. Only in an agent's own configuration.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restart: Option<RestartOptions>,
     #[serde(deserialize_with = "quorate_fetch::shape::basic_auth", skip_serializing_if = "is_default")]
     basic_auth: Option<BasicAuth>,
     #[serde(deserialize_with = "quorate_fetch::shape::authorization", skip_serializing_if = "is_default")]
@@ -41,10 +46,11 @@ pub struct AddedCheck {
 }
 
 impl AddedCheck {
-    pub(crate) const KEYS: [&str; 11] = [
+    pub(crate) const KEYS: [&str; 12] = [
         "schedule",
         "time_zone",
         "run_time",
+        "restart",
         "basic_auth",
         "authorization",
         "http_headers",
@@ -63,6 +69,6 @@ impl AddedCheck {
         (client.proxy_url, client.proxy_password_file) = (self.proxy_url, self.proxy_password_file);
         (client.no_proxy, client.proxy_from_environment) = (self.no_proxy, self.proxy_from_environment);
         let (schedule, time_zone, run_time) = (self.schedule, self.time_zone, self.run_time);
-        (client, AddedCheck { schedule, time_zone, run_time, ..AddedCheck::default() })
+        (client, AddedCheck { schedule, time_zone, run_time, restart: self.restart, ..AddedCheck::default() })
     }
 }

@@ -1,7 +1,7 @@
-//! A D-Bus client that only reads systemd's units, for the `systemd` check and collector. A general client would cost
-//! the agent more memory than all its checks.
+//! A D-Bus client that only reads and restarts systemd's units, for checks and the collector. A general client would
+//! cost the agent more memory than all its checks.
 //!
-//! It needs no privileges. No call has a timeout of its own, so callers must set one.
+//! Reading needs no privileges. No call has a timeout of its own, so callers must set one.
 
 mod wire;
 
@@ -18,6 +18,7 @@ pub const SYSTEM_BUS: &str = "run/dbus/system_bus_socket";
 /// The object of systemd itself.
 pub const MANAGER_PATH: &str = "/org/freedesktop/systemd1";
 const SYSTEMD: &str = "org.freedesktop.systemd1";
+const MANAGER: &str = "org.freedesktop.systemd1.Manager";
 const BUS: &str = "org.freedesktop.DBus";
 /// Calls sent before their replies are read. The system bus allows 128 by default.
 const PENDING_MAX: usize = 64;
@@ -136,9 +137,19 @@ impl Bus {
     /// # Errors
     /// systemd is not on the bus, or the connection failed.
     pub async fn list_units(&mut self) -> Result<Vec<Unit>, BusError> {
-        let (path, interface) = (MANAGER_PATH, "org.freedesktop.systemd1.Manager");
+        let (path, interface) = (MANAGER_PATH, MANAGER);
         let call = Call { destination: SYSTEMD, path, interface, member: "ListUnits", arguments: &[] };
         self.call(&call, |reply| reply.units()).await
+    }
+
+    /// Queues a restart. It replaces no queued job, such as the stop of a host that is shutting down.
+    ///
+    /// # Errors
+    /// systemd refuses it, or the connection failed.
+    pub async fn restart_unit(&mut self, unit: &str) -> Result<(), BusError> {
+        let (path, interface, arguments) = (MANAGER_PATH, MANAGER, &[unit, "fail"]);
+        let call = Call { destination: SYSTEMD, path, interface, member: "RestartUnit", arguments };
+        self.call(&call, |reply| reply.body("o").map(drop)).await
     }
 
     /// Reads properties, each given by object, interface (such as `Service`) and name. A value is `None` if the object

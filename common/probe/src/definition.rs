@@ -6,6 +6,7 @@ use crate::added::AddedCheck;
 use crate::check::Check;
 use crate::endpoint::Scheme;
 use crate::job::AssignedCheck;
+use crate::restart::RestartOptions;
 use crate::validate::{CheckError, INTERVAL_MAX};
 use quorate_common::quantity::Period;
 use quorate_common::records::Record;
@@ -76,6 +77,11 @@ impl CheckDefinition {
         self.added.run_time.unwrap_or_default()
     }
 
+    /// Removes the restart options. Only the agent that defines the check does so; validation refuses them elsewhere.
+    pub fn take_restart(&mut self) -> Option<RestartOptions> {
+        self.added.restart.take()
+    }
+
     /// As [`Check::validate`].
     ///
     /// # Errors
@@ -83,6 +89,11 @@ impl CheckDefinition {
     pub fn validate(&self) -> Result<(), CheckError> {
         self.check.validate()?;
         self.validate_schedule()?;
+        if self.added.restart.is_some() {
+            return Err(
+                self.error("`restart` is only allowed in the `agent.toml` of the host that runs the unit")
+            );
+        }
         let settings = self
             .client
             .strict_settings()

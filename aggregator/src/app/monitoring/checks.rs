@@ -1,15 +1,18 @@
 //! Wiring for service checks: their configuration, their task, and their effect on cluster health.
 
+use crate::app::command::test_routes::alert as firing_alert;
 use crate::app::listeners::{Listeners, Services};
 use crate::app::services::{HealthTask, Parts};
 use crate::config::{AddedConfig, Config};
+use quorate_alerting::node_labels;
 use quorate_api::grpc::check::CheckHandler;
-use quorate_checks::{Inputs, ServiceTask, Settings};
+use quorate_checks::{Inputs, OpenWindow, ServiceTask, Settings};
 use quorate_common::config::{Environment, Loaded, Problem};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
+use quorate_notify::matcher::all_match;
 use quorate_probe::CheckDefinition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,6 +56,17 @@ pub(crate) fn settings(config: &Config) -> Settings {
     Settings { checks: config.check.clone(), api: config.api_checks.clone() }
 }
 
+/// Finds the open maintenance window that would mute an alert.
+fn open_window(parts: &Parts) -> OpenWindow {
+    let (settings, snapshots) = (parts.notify.settings(), parts.verdicts.subscribe());
+    Box::new(move |labels, now| {
+        let alert = firing_alert(node_labels::completed(&labels, &snapshots.borrow()), now);
+        let routing = settings.borrow().terms.clone();
+        let mut open = routing.windows.iter().filter(|window| window.schedule.is_open(now));
+        open.find(|window| all_match(&window.matchers, &alert)).map(|window| window.name.to_string())
+    })
+}
+
 /// Starts the checks, and builds the services around them. `stopped` is the last recorded time of the previous run.
 pub(crate) async fn wire(
     parts: Parts,
@@ -73,6 +87,7 @@ pub(crate) async fn wire(
     let (checks, task) = ServiceTask::open_with(inputs, &reloadable.added.check)
         .await
         .map_err(|error| Failure::failed(&error))?;
+    let task = task.with_maintenance_windows(open_window(&parts));
     shutdown.spawn("services", task.run(shutdown.clone()));
     let (required_down, url) = (checks.required_down(), listeners.page.clone());
     let handler = CheckHandler::new(checks, parts.store.clone(), parts.own.clone(), url);

@@ -38,17 +38,10 @@ pub(crate) struct SystemdProbe {
 }
 
 impl SystemdProbe {
-    /// `name` is the URL after `systemd:` or `systemd://`. As for `systemctl`, `.service` is the default suffix.
+    /// `name` is the URL after `systemd:` or `systemd://`.
     pub(crate) fn new(name: &str, options: &SystemdOptions) -> Result<SystemdProbe, String> {
-        let typed = TYPES.into_iter().find(|kind| name.ends_with(&format!(".{}", kind.to_lowercase())));
-        let unit = if typed.is_some() { name.to_owned() } else { format!("{name}.service") };
-        let stem = unit.rsplit_once('.').map_or("", |(stem, _)| stem);
-        let is_plain = stem.bytes().all(|b| b.is_ascii_alphanumeric() || b":-_.\\@".contains(&b));
-        if stem.is_empty() || stem.ends_with('@') || !is_plain || unit.len() > NAME_BYTES_MAX {
-            return Err(
-                "expected the name of one unit, such as systemd:nginx or systemd:getty@tty1.service".into()
-            );
-        }
+        let (unit, interface) = unit_name(name)
+            .ok_or("expected the name of one unit, such as systemd:nginx or systemd:getty@tty1.service")?;
         if let Some(state) = options.states.iter().find(|state| !STATES.contains(&state.as_str())) {
             return Err(format!(
                 "`systemd.states`: `{}` is not one of {}",
@@ -57,7 +50,7 @@ impl SystemdProbe {
             ));
         }
         let states = if options.states.is_empty() { vec!["active".into()] } else { options.states.clone() };
-        Ok(SystemdProbe { unit, interface: typed.unwrap_or("Service"), states })
+        Ok(SystemdProbe { unit, interface, states })
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
@@ -88,6 +81,16 @@ impl SystemdProbe {
         let load = if load == "loaded" { String::new() } else { format!(", unit file {load}") };
         Err(Failure::new(reason::UNIT_STATE, format!("{unit} is {state} ({sub_state}){result}{load}")))
     }
+}
+
+/// The full name and the interface of a unit. As for `systemctl`, `.service` is the default suffix.
+pub(crate) fn unit_name(name: &str) -> Option<(String, &'static str)> {
+    let typed = TYPES.into_iter().find(|kind| name.ends_with(&format!(".{}", kind.to_lowercase())));
+    let unit = if typed.is_some() { name.to_owned() } else { format!("{name}.service") };
+    let stem = unit.rsplit_once('.').map_or("", |(stem, _)| stem);
+    let is_plain = stem.bytes().all(|b| b.is_ascii_alphanumeric() || b":-_.\\@".contains(&b));
+    let is_valid = !stem.is_empty() && !stem.ends_with('@') && is_plain && unit.len() <= NAME_BYTES_MAX;
+    is_valid.then(|| (unit, typed.unwrap_or("Service")))
 }
 
 /// An error of the bus says nothing about the unit.

@@ -1,0 +1,204 @@
+//! Decides whether required services survive if some nodes stop. Pure.
+//!
+//! A service survives if a location would still pass, and fewer than `min_failing` would not. An instance that a node
+//! checks on itself disappears with the node and so does not fail, as in a real outage.
+
+use crate::bounded;
+use crate::hosts::Hosts;
+use crate::reading::{Group, Location, Reading};
+use crate::service::{Origin, Service};
+use crate::status::is_push;
+use quorate_common::model::node::Member;
+use quorate_common::model::time::WallTime;
+use quorate_probe::{Require, State};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+const ENDPOINT_BYTES_MAX: usize = 200;
+
+/// The time after which results describe a node's present state; `None` if the node is not available.
+type ValidAfter<'a> = &'a dyn Fn(&str) -> Option<WallTime>;
+
+/// The part of a required check that some clusters depend on. Instances in other clusters cannot replace it.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Requirement {
+    /// Empty for all clusters.
+    clusters: BTreeSet<Arc<str>>,
+    min_failing: Option<usize>,
+    is_agent_defined: bool,
+    vantages: Vec<Vantage>,
+}
+
+/// One location of the check.
+#[derive(Clone, Debug, PartialEq)]
+struct Vantage {
+    /// Its node, if all endpoints are on that node.
+    own_node: Option<Member>,
+    require: Require,
+    /// Whether every endpoint has been reported.
+    is_complete: bool,
+    endpoints: Vec<Endpoint>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct Endpoint {
+    url: String,
+    /// The node that it is on, if that is known.
+    host: Option<Member>,
+    /// Whether its current result is a pass, and when that arrived.
+    result: Option<(bool, WallTime)>,
+}
+
+impl Requirement {
+    /// The requirements of one group.
+    pub(crate) fn of<'a>(group: &Group<'a>, hosts: &Hosts<'a>) -> Vec<Requirement> {
+        if !group.settings.required && !group.locations.iter().any(|it| it.settings.required) {
+            return Vec::new();
+        }
+        let is_agent_defined = group.origin == Origin::Agent;
+        let mut parts: BTreeMap<Option<Arc<str>>, Vec<&Location<'a>>> = BTreeMap::new();
+        for location in &group.locations {
+            let node = location.node.filter(|_| is_agent_defined || location.is_host_local());
+            let cluster = location.settings.cluster.as_deref().map(Arc::from);
+            parts.entry(cluster.or(node.map(|node| node.member.cluster.clone()))).or_default().push(location);
+        }
+        if parts.is_empty() {
+            parts.insert(group.settings.cluster.as_deref().map(Arc::from), Vec::new());
+        }
+        parts.retain(|_, locations| locations.is_empty() || locations.iter().any(|it| it.settings.required));
+        let requirement = |(cluster, locations): (Option<Arc<str>>, Vec<&Location<'a>>)| {
+            let vantages: Vec<Vantage> = locations.iter().map(|it| Vantage::new(it, hosts)).collect();
+            let of_hosts = vantages.iter().flat_map(Vantage::hosts).map(|host| host.cluster.clone());
+            let clusters = cluster.map_or_else(|| of_hosts.collect(), |cluster| BTreeSet::from([cluster]));
+            let settings = locations.first().map_or(group.settings, |location| location.settings);
+            let min_failing = settings.min_failing.map(|count| count as usize);
+            Requirement { clusters, min_failing, is_agent_defined, vantages }
+        };
+        parts.into_iter().map(requirement).collect()
+    }
+
+    fn concerns(&self, node: &Member) -> bool {
+        self.clusters.is_empty()
+            || self.clusters.contains(&node.cluster)
+            || self.vantages.iter().flat_map(Vantage::hosts).any(|host| host.id == node.id)
+    }
+
+    fn why_lost(&self, valid_after: ValidAfter<'_>) -> Option<String> {
+        let outcomes: Vec<_> = self.vantages.iter().filter_map(|it| it.outcome(valid_after)).collect();
+        let failures: Vec<&String> = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).collect();
+        let has_instances = self.is_agent_defined || self.vantages.iter().all(|it| it.own_node.is_some());
+        let default = if has_instances { 1 } else { outcomes.len() / 2 + 1 };
+        if failures.len() < self.min_failing.unwrap_or(default).max(1).min(outcomes.len()) {
+            return None;
+        }
+        let has_own = self.vantages.iter().any(|vantage| vantage.own_node.is_some());
+        let otherwise = if has_own {
+            "no other node that is up and not in maintenance runs it"
+        } else {
+            "it has no result"
+        };
+        Some(failures.first().map_or(otherwise, |why| why.as_str()).to_owned())
+    }
+}
+
+impl Vantage {
+    fn new<'a>(location: &Location<'a>, hosts: &Hosts<'a>) -> Vantage {
+        let endpoint = |reading: &Reading<'a>| {
+            let run = reading.run.as_ref().ok();
+            let host = location.node.filter(|_| location.is_host_local());
+            let host = host.or_else(|| hosts.labelled(reading.settings));
+            let host = host.or_else(|| hosts.of(run.map_or(reading.settings, |run| run.report)));
+            Endpoint {
+                url: bounded(&reading.settings.endpoint, ENDPOINT_BYTES_MAX),
+                // A cron job does not need its node between runs.
+                host: host.filter(|_| !is_push(reading.settings)).map(|node| node.member.clone()),
+                result: run.map(|run| (run.state != State::Down, run.arrived)),
+            }
+        };
+        let endpoints: Vec<Endpoint> = location.readings.iter().map(endpoint).collect();
+        let node = location.node.map(|node| &node.member);
+        Vantage {
+            own_node: node.filter(|node| endpoints.iter().all(|it| it.is_on(node))).cloned(),
+            require: location.settings.require,
+            is_complete: endpoints.len() >= location.settings.endpoint_count as usize,
+            endpoints,
+        }
+    }
+
+    fn hosts(&self) -> impl Iterator<Item = &Member> {
+        self.endpoints.iter().filter_map(|endpoint| endpoint.host.as_ref())
+    }
+
+    /// Whether it would pass; `None` if it would have no result.
+    fn outcome(&self, valid_after: ValidAfter<'_>) -> Option<Result<(), String>> {
+        let is_silent = match &self.own_node {
+            Some(node) => valid_after(node.name.as_str()).is_none(),
+            None => self.endpoints.iter().all(|endpoint| endpoint.result.is_none()),
+        };
+        if is_silent {
+            return None;
+        }
+        let failures: Vec<String> =
+            self.endpoints.iter().filter_map(|it| it.why_failing(valid_after)).collect();
+        Some(match self.require {
+            Require::Any if failures.len() < self.endpoints.len() => Ok(()),
+            Require::All if failures.is_empty() && self.is_complete => Ok(()),
+            _ if failures.is_empty() => Err("not all of its endpoints have a result yet".to_owned()),
+            _ => Err(failures.iter().take(3).cloned().collect::<Vec<_>>().join("; ")),
+        })
+    }
+}
+
+impl Endpoint {
+    fn is_on(&self, node: &Member) -> bool {
+        self.host.as_ref().is_some_and(|host| host.id == node.id)
+    }
+
+    fn why_failing(&self, valid_after: ValidAfter<'_>) -> Option<String> {
+        let host = self.host.as_ref().map(|host| host.name.as_str());
+        let why = match (host.map_or(Some(WallTime(i64::MIN)), valid_after), self.result) {
+            (None, _) => "would not be available",
+            (_, Some((false, _))) => "fails",
+            (Some(after), Some((true, arrived))) if arrived > after => return None,
+            _ => "has no recent result",
+        };
+        Some(format!("{}{} {why}", self.url, host.map(|host| format!(" on {host}")).unwrap_or_default()))
+    }
+}
+
+impl Service {
+    /// Why this required service would be down or unknown without the `stopping` nodes. `valid_after` gives the time
+    /// after which results describe a node's present state, and `None` for a node that must not be relied on.
+    pub fn why_lost_without(&self, stopping: &[&Member], valid_after: ValidAfter<'_>) -> Option<String> {
+        let valid_after =
+            |name: &str| valid_after(name).filter(|_| stopping.iter().all(|it| it.name.as_str() != name));
+        let why = self.concerning(stopping).find_map(|requirement| requirement.why_lost(&valid_after))?;
+        Some(format!("required service {}: {why}", self.name))
+    }
+
+    /// A note if the `stopping` nodes may serve this required service through an endpoint that is on no known node.
+    pub fn unplaced_note(&self, stopping: &[&Member]) -> Option<String> {
+        let mut endpoints =
+            self.concerning(stopping).flat_map(|it| &it.vantages).flat_map(|it| &it.endpoints);
+        let url = &endpoints.find(|it| it.host.is_none() && !it.url.starts_with("push:"))?.url;
+        Some(format!(
+            "required service {}: {url} is on no known node, and is assumed to keep working",
+            self.name
+        ))
+    }
+
+    /// Why an endpoint of this required service on `node` has not passed from any location since `valid_after`.
+    pub fn why_not_back_on(&self, node: &Member, valid_after: WallTime) -> Option<String> {
+        let vantages = self.requirements.iter().flat_map(|requirement| &requirement.vantages);
+        let endpoints = vantages.flat_map(|vantage| &vantage.endpoints).filter(|it| it.is_on(node));
+        let why_failing = |endpoint: &Endpoint| endpoint.why_failing(&|_| Some(valid_after));
+        let passing: BTreeSet<&str> =
+            endpoints.clone().filter(|it| why_failing(it).is_none()).map(|it| it.url.as_str()).collect();
+        let why = endpoints.filter(|it| !passing.contains(it.url.as_str())).find_map(why_failing)?;
+        Some(format!("required service {}: {why}", self.name))
+    }
+
+    fn concerning<'a>(&'a self, nodes: &'a [&Member]) -> impl Iterator<Item = &'a Requirement> {
+        self.requirements.iter().filter(|requirement| nodes.iter().any(|node| requirement.concerns(node)))
+    }
+}
