@@ -63,6 +63,7 @@ use quorate_common::systemd::{Notifier, Progress};
 use quorate_common::telemetry::LogLevelHandle;
 use quorate_db::Location;
 use quorate_health::task;
+use quorate_identity::registry::Registry;
 use quorate_ingest::connections::Agents;
 use quorate_limits::Limits;
 use quorate_rules::RuleSet;
@@ -127,6 +128,7 @@ struct Settings {
     limits: watch::Sender<Arc<Limits>>,
     evaluate: watch::Sender<quorate_health::Config>,
     rules: watch::Sender<Arc<RuleSet>>,
+    thresholds: watch::Sender<Vec<quorate_rules::LabelThreshold>>,
     /// Locations of rule files.
     rule_files: watch::Sender<quorate_rules::config::Config>,
     pages: quorate_notify::task::Settings,
@@ -142,7 +144,7 @@ impl Settings {
         now: WallTime,
     ) -> Result<Settings, Failure> {
         let dashboard = url.complete(&mut loaded.value);
-        let compiled = compiled.map_or_else(|| made(&loaded, dashboard.as_ref()), Ok);
+        let compiled = compiled.map_or_else(|| made(&loaded, &added, dashboard.as_ref()), Ok);
         let (rules, pages) = compiled.map_err(|error| Failure::configuration(&error))?;
         let (rules, Loaded { value: config, files, .. }) = (watch::Sender::new(rules), loaded);
         let limits = watch::Sender::new(Arc::new(config.limits));
@@ -150,7 +152,24 @@ impl Settings {
         let rule_files = watch::Sender::new(config.rules.clone());
         let shown = Configuration { revision: 1, since: now, files, ..Configuration::default() };
         let shown = watch::Sender::new(shown);
-        Ok(Settings { config, added, log_level, limits, evaluate, rules, rule_files, pages, shown })
+        let thresholds = watch::Sender::new(added.rules.threshold.clone());
+        Ok(Settings {
+            config,
+            added,
+            log_level,
+            limits,
+            evaluate,
+            rules,
+            thresholds,
+            rule_files,
+            pages,
+            shown,
+        })
+    }
+
+    async fn open_rules(&self, registry: &Registry, wall: &Arc<dyn Clock>) -> Result<RuleManager, Failure> {
+        let rules = RuleManager::open(registry.clone(), self.rules.subscribe(), wall.clone()).await;
+        Ok(rules.map_err(|error| Failure::failed(&error))?.with_thresholds(self.thresholds.subscribe()).await)
     }
 }
 
@@ -180,8 +199,7 @@ async fn build(
     let (intake, writer) = history.writers(verdicts.subscribe())?;
     let outage = last.unwrap_or(started)..clock.now().wall;
     let logs = log_takeover::begin(&settings, &history.logs, leader.as_ref(), &registry, outage).await?;
-    let rules = RuleManager::open(registry.clone(), settings.rules.subscribe(), wall.clone()).await;
-    let rules = rules.map_err(|error| Failure::failed(&error))?.with_logs(logs);
+    let rules = settings.open_rules(&registry, &wall).await?.with_logs(logs);
     let sources = alert::Sources {
         rules: rules.in_force(),
         snapshots: verdicts.subscribe(),
@@ -290,13 +308,14 @@ impl Aggregator {
         let public_url = self.listeners.public_url.reloader(&self.services);
         let served = self.listeners.serve(self.services, &shutdown);
         let (certificate, advertised) = served.map_err(|error| Failure::failed(&error))?;
-        let Settings { config, added, log_level, limits, evaluate, rules, rule_files, pages: _, shown } =
+        let Settings { config, added, log_level, limits, evaluate, rules, rule_files, shown, .. } =
             self.settings;
         let live = ReloadTargets {
             log_level,
             limits,
             evaluate,
             rules,
+            thresholds: self.settings.thresholds,
             rule_files,
             notify,
             advertised,

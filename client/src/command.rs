@@ -32,6 +32,7 @@ pub(crate) mod snapshot;
 pub(crate) mod status;
 mod status_votes;
 pub(crate) mod targets;
+mod thresholds;
 pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod users;
@@ -66,7 +67,7 @@ async fn dispatch(cli: Cli, opened: &OnceLock<Connection>, output: &mut Output) 
     match cli.command {
         Command::Status(args) => status::run(&args, &connect().await?, output).await,
         Command::Top(args) => top::run(args, &cli.global, output).await,
-        Command::Nodes(args) => nodes::run(&args, &connect().await?, output).await,
+        Command::Nodes(args) => nodes::run(&args, &async || connect().await, output).await,
         Command::Node(args) => node::run_or_list(&args, &connect().await?, output).await,
         Command::Services(args) => services::run(args, &connect().await?, output).await,
         Command::Targets(args) => targets::run(args, &connect().await?, output).await,

@@ -189,6 +189,9 @@ impl Driver for Deployment {
             Kind::EditNode(name) => {
                 self.aggregators.cli(&format!("nodes edit {name} --label team={}", TEAMS[1])).await?;
             }
+            Kind::SetThreshold(name) => {
+                self.aggregators.cli(&format!("rules thresholds set CpuUsageHigh 82 node={name}")).await?;
+            }
             Kind::Replace(name) => self.enrol(name, "--replace").await?,
             Kind::Acknowledge(_) => unreachable!("it has its own method"),
         }

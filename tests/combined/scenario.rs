@@ -73,6 +73,8 @@ pub enum Kind {
     Acknowledge(Name),
     EditCheck(Name),
     EditNode(Name),
+    /// A CPU threshold for one node, which its load still exceeds. Its firing alert must not page again.
+    SetThreshold(Name),
     /// The host of a dead node is rebuilt, and enrols with `--replace` and no other flag.
     Replace(Name),
 }
@@ -136,7 +138,14 @@ impl Kind {
 
     /// Whether it happens once, rather than beginning and ending.
     pub fn is_instant(self) -> bool {
-        matches!(self, Kind::Acknowledge(_) | Kind::EditCheck(_) | Kind::EditNode(_) | Kind::Replace(_))
+        matches!(
+            self,
+            Kind::Acknowledge(_)
+                | Kind::EditCheck(_)
+                | Kind::EditNode(_)
+                | Kind::SetThreshold(_)
+                | Kind::Replace(_)
+        )
     }
 }
 
@@ -174,6 +183,7 @@ impl Generator {
         self.flap(flapping);
         self.deaths(first, second);
         self.add(Kind::CpuHigh(busy), 5..20, 740..760);
+        self.push(Kind::SetThreshold(busy), 560..561);
         let logging = self.pick(&[flapping, second, busy, idle, idle]);
         self.logs_and_disks(logging);
         self.services();

@@ -5,17 +5,24 @@
 //!   create, update, delete ─► registry ─┴─► parsed, compiled ─► active ─► evaluated by the alert engine
 //! ```
 //!
-//! Files take precedence: a rule defined in a file can only be changed there.
+//! Files take precedence: a rule defined in a file can only be changed there. Any alerting rule can be paused.
+
+mod adjust;
+mod overrides;
+
+pub use adjust::ListedThreshold;
 
 use crate::log_eval::Logs;
 use crate::rule_definition::Definition;
+use adjust::Paused;
+use overrides::{Changes, Override};
 use quorate_common::clock::Clock;
 use quorate_common::error::{Kind, chain};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::registry::{Registry, RegistryError, RuleRow};
 use quorate_rules::preset::{self, DefaultPresets};
-use quorate_rules::{Group, Origin, Rule, RuleSet, beside, called};
+use quorate_rules::{Group, LabelThreshold, Origin, Rule, RuleSet, beside, called};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -47,7 +54,7 @@ pub enum RuleError {
     #[error("rule `{0}` is defined in `{1}`: change it there")]
     OfFile(String, PathBuf),
     /// The rule is built in.
-    #[error("rule `{0}` is built in: to override it, create a rule with the same name")]
+    #[error("rule `{0}` is built in: change its `thresholds`, pause it, or create a rule with the same name")]
     Shipped(String),
     /// An API-created rule with this name exists.
     #[error("rule `{0}` already exists")]
@@ -80,6 +87,9 @@ impl RuleError {
 /// A rule and its evaluation group.
 pub type Placed = (Group, Arc<Rule>);
 
+/// The stored rows by name: API-created rules, and overrides.
+type Definitions = BTreeMap<String, Definition>;
+
 /// The rule manager. Clones share state.
 #[derive(Clone)]
 pub struct RuleManager {
@@ -88,8 +98,11 @@ pub struct RuleManager {
     default: DefaultPresets,
     clock: Arc<dyn Clock>,
     in_force: watch::Sender<Arc<RuleSet>>,
-    /// Definitions of API-created rules, by name. This lock serialises all rule changes.
-    made: Arc<Mutex<BTreeMap<String, Definition>>>,
+    paused: watch::Sender<Paused>,
+    /// The thresholds of the configuration.
+    configured: Option<watch::Receiver<Vec<LabelThreshold>>>,
+    /// This lock serialises all rule changes.
+    made: Arc<Mutex<Definitions>>,
     /// The nodes whose series selectors are checked against.
     fleet: Option<watch::Receiver<Arc<Snapshot>>>,
     logs: Logs,
@@ -108,18 +121,21 @@ impl RuleManager {
         let made = load(&registry).await?;
         let default =
             if registry.uses_core_presets().await? { DefaultPresets::Core } else { DefaultPresets::All };
-        let in_force = watch::Sender::new(Arc::new(merged(&files.borrow(), &made, default)));
-        log_warnings(&in_force.borrow());
-        Ok(RuleManager {
+        let manager = RuleManager {
             registry,
             files,
             default,
             clock,
-            in_force,
+            in_force: watch::Sender::default(),
+            paused: watch::Sender::default(),
+            configured: None,
             made: Arc::new(Mutex::new(made)),
             fleet: None,
             logs: Logs::default(),
-        })
+        };
+        manager.publish(&*manager.made.lock().await);
+        log_warnings(&manager.in_force.borrow());
+        Ok(manager)
     }
 
     /// Sets the source of node and cluster state for rule listings.
@@ -164,74 +180,79 @@ impl RuleManager {
                 }
                 () = shutdown.asked() => return,
             }
-            let made = self.made.lock().await;
-            let files = self.files.borrow_and_update().clone();
-            self.in_force.send_replace(Arc::new(merged(&files, &made, self.default)));
+            self.publish(&*self.made.lock().await);
             log_warnings(&self.in_force.borrow());
         }
     }
 
     /// The rules that would be active with these rule files, including the API-created ones.
     pub async fn beside(&self, files: &RuleSet) -> RuleSet {
-        merged(files, &*self.made.lock().await, self.default)
+        self.merged(files, &*self.made.lock().await).0
     }
 
     /// Definitions of API-created rules, by name.
     pub async fn made(&self) -> BTreeMap<String, Definition> {
-        self.made.lock().await.clone()
+        let mut rows = self.made.lock().await.clone();
+        rows.retain(|_, row| !Override::is_row(row));
+        rows
     }
 
-    /// Finds a rule by id, or by name if that is unique.
+    /// Finds an active or paused rule by id, or by name if that is unique.
     ///
     /// # Errors
     /// No rule matches, or the name is ambiguous.
     pub fn find(&self, id: &str) -> Result<Placed, RuleError> {
-        let rules = self.in_force.borrow().clone();
-        let all = || rules.groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
-        let placed = |(group, rule): (&Group, &Arc<Rule>)| (group.clone(), rule.clone());
-        if let Some(found) = all().find(|(_, rule)| *rule.id == *id) {
-            return Ok(placed(found));
-        }
-        let named: Vec<_> = all().filter(|(_, rule)| *rule.name == *id).collect();
-        let name = || id.chars().take(80).collect();
-        match named.as_slice() {
-            [] => Err(RuleError::NotFound(name())),
-            [one] => Ok(placed(*one)),
-            many => {
-                let ids = many.iter().map(|(_, rule)| &*rule.id).collect::<Vec<_>>().join(", ");
-                Err(RuleError::Ambiguous { name: name(), ids })
-            }
-        }
+        let active = self.in_force.borrow().clone();
+        search(&[&active.groups[..], &self.paused()].concat(), id)
     }
 
     /// Creates and returns a rule.
     ///
     /// # Errors
     /// The definition is invalid, the name is in use, the limit is reached, or the registry fails.
-    pub async fn create(&self, definition: Definition, by: &str) -> Result<Placed, RuleError> {
+    pub async fn create(&self, mut definition: Definition, by: &str) -> Result<Placed, RuleError> {
         let mut made = self.lock_current().await?;
-        let name = compile(&definition)?;
+        let changes = Changes::take(&mut definition)?;
+        let new = compile(&definition)?;
+        let name = new.1.name.to_string();
         self.check_free(&name, &made)?;
         if made.len() >= RULES_MAX {
             return Err(RuleError::TooMany);
         }
+        // First, so that a rule that is created paused never fires.
+        self.store(&self.changed(&new, changes, &made, by)?, &mut made, by).await?;
         self.write(None, name, definition, &mut made, by).await
     }
 
     /// Updates an API-created rule. Each key of `changes` replaces the existing value; null removes it.
+    /// `enabled` pauses or resumes any alerting rule, and `thresholds` changes those of a built-in rule by label.
     ///
     /// # Errors
     /// The rule is unknown or not API-created, the result is invalid, its new name is in use, or the registry fails.
-    pub async fn update(&self, id: &str, changes: Definition, by: &str) -> Result<Placed, RuleError> {
+    pub async fn update(&self, id: &str, mut changes: Definition, by: &str) -> Result<Placed, RuleError> {
         let mut made = self.lock_current().await?;
+        let (found, mut adjustments) = (self.find(id)?, Changes::take(&mut changes)?);
+        if changes.0.is_empty() && !adjustments.is_empty() {
+            self.store(&self.changed(&found, adjustments, &made, by)?, &mut made, by).await?;
+            self.publish(&made);
+            return self.find(&found.1.id);
+        }
         let old = self.owned(id)?;
         let mut definition = made.get(&old).cloned().ok_or_else(|| RuleError::NotFound(old.clone()))?;
         definition.change(changes);
-        let name = compile(&definition)?;
+        let new = compile(&definition)?;
+        let name = new.1.name.to_string();
         if name != old {
             self.check_free(&name, &made)?;
         }
-        self.write(Some(old), name, definition, &mut made, by).await
+        // A pause follows the rule to a new id.
+        adjustments.is_enabled.get_or_insert(self.pause_note(&found.1.id).is_none());
+        self.store(&self.changed(&new, adjustments, &made, by)?, &mut made, by).await?;
+        let placed = self.write(Some(old), name, definition, &mut made, by).await?;
+        if new.1.id != found.1.id {
+            self.forget_pause(&found.1.id, &mut made, by).await?;
+        }
+        Ok(placed)
     }
 
     /// Deletes an API-created rule.
@@ -243,8 +264,18 @@ impl RuleManager {
         // A rule that is shadowed by a file is not active, but can still be deleted.
         let name = if made.contains_key(id) { id.to_owned() } else { self.owned(id)? };
         self.registry.delete_rule(by, &name, self.clock.now().wall).await?;
-        made.remove(&name);
+        let removed = made.remove(&name).and_then(|definition| compile(&definition).ok());
         self.publish(&made);
+        match removed {
+            Some((_, rule)) => self.forget_pause(&rule.id, &mut made, by).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Keeps a later rule with this id from starting paused.
+    async fn forget_pause(&self, id: &str, made: &mut Definitions, by: &str) -> Result<(), RuleError> {
+        self.store(&Override { paused: None, ..Override::of(made, id) }, made, by).await?;
+        self.publish(made);
         Ok(())
     }
 
@@ -281,7 +312,9 @@ impl RuleManager {
 
     fn publish(&self, made: &BTreeMap<String, Definition>) {
         let files = self.files.borrow().clone();
-        self.in_force.send_replace(Arc::new(merged(&files, made, self.default)));
+        let (active, paused) = self.merged(&files, made);
+        self.paused.send_replace(paused);
+        self.in_force.send_replace(Arc::new(active));
     }
 
     /// The name of an API-created rule. Fails for rules of other origins.
@@ -310,6 +343,24 @@ impl RuleManager {
     }
 }
 
+fn search(groups: &[Group], id: &str) -> Result<Placed, RuleError> {
+    let all = || groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
+    let placed = |(group, rule): (&Group, &Arc<Rule>)| (group.clone(), rule.clone());
+    if let Some(found) = all().find(|(_, rule)| *rule.id == *id) {
+        return Ok(placed(found));
+    }
+    let named: Vec<_> = all().filter(|(_, rule)| *rule.name == *id).collect();
+    let name = || id.chars().take(80).collect();
+    match named.as_slice() {
+        [] => Err(RuleError::NotFound(name())),
+        [one] => Ok(placed(*one)),
+        many => {
+            let ids = many.iter().map(|(_, rule)| &*rule.id).collect::<Vec<_>>().join(", ");
+            Err(RuleError::Ambiguous { name: name(), ids })
+        }
+    }
+}
+
 /// The stored definitions. Logs and skips any that fail to parse.
 async fn load(registry: &Registry) -> Result<BTreeMap<String, Definition>, RegistryError> {
     let mut made = BTreeMap::new();
@@ -322,8 +373,8 @@ async fn load(registry: &Registry) -> Result<BTreeMap<String, Definition>, Regis
     Ok(made)
 }
 
-/// Validates a definition and returns its rule's name.
-fn compile(definition: &Definition) -> Result<String, RuleError> {
+/// Validates a definition and returns its rule.
+fn compile(definition: &Definition) -> Result<Placed, RuleError> {
     let text = definition.to_string();
     if text.len() > DEFINITION_BYTES_MAX {
         return Err(RuleError::Invalid(format!(
@@ -336,8 +387,8 @@ fn compile(definition: &Definition) -> Result<String, RuleError> {
         let problems: Vec<&str> = error.problems.iter().map(|problem| &*problem.message).collect();
         RuleError::Invalid(problems.join("; "))
     })?;
-    let name = groups.iter().flat_map(|group| &group.rules).map(|rule| rule.name.to_string()).next();
-    name.ok_or_else(|| RuleError::Invalid("the definition contains no rule".to_owned()))
+    let placed = groups.into_iter().find_map(|group| group.rules.first().cloned().map(|rule| (group, rule)));
+    placed.ok_or_else(|| RuleError::Invalid("the definition contains no rule".to_owned()))
 }
 
 fn log_warnings(set: &RuleSet) {
@@ -351,9 +402,10 @@ fn log_warning(rule: &Rule) {
 }
 
 /// Merges rules from files with API-created ones and applies the presets. Logs and skips any that fail to compile.
-fn merged(files: &RuleSet, made: &BTreeMap<String, Definition>, default: DefaultPresets) -> RuleSet {
+fn combined(files: &RuleSet, rows: &Definitions, default: DefaultPresets) -> RuleSet {
+    let made = || rows.iter().filter(|(_, row)| !Override::is_row(row));
     let compiled =
-        made.iter().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
+        made().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
             Ok(groups) => Some(groups),
             Err(error) => {
                 tracing::error!(
@@ -371,7 +423,7 @@ fn merged(files: &RuleSet, made: &BTreeMap<String, Definition>, default: Default
         let called = set.groups.iter().filter(|group| group.origin == Origin::Call);
         called.flat_map(|group| &group.rules).any(|rule| *rule.name == *name)
     };
-    for name in made.keys().filter(|name| !in_force(name)) {
+    for (name, _) in made().filter(|(name, _)| !in_force(name)) {
         tracing::warn!(class = "health", rule = name, "API-created rule is not active");
     }
     set

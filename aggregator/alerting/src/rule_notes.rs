@@ -17,7 +17,7 @@ use quorate_common::model::time::WallTime;
 use quorate_logs::LogSource;
 use quorate_promql::{LabelSet, Query, Selection};
 use quorate_query::selector::{Owner, Selector, owners};
-use quorate_rules::{LogExpr, Origin, is_shipped_name};
+use quorate_rules::{LabelThreshold, LogExpr, Origin, Rule, is_shipped_name};
 use quorate_tsdb::{Matching, Select, SeriesId};
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -126,6 +126,17 @@ impl<'a> Checker<'a> {
             }
         }
         Notes { unmatched_selectors, replaces_shipped: !is_shipped && is_shipped_name(&rule.name), warnings }
+    }
+
+    /// Whether a metric of the rule has a recent series with the threshold's labels.
+    pub fn has_series(&mut self, rule: &Rule, threshold: &LabelThreshold) -> bool {
+        let names = rule.expr.selections().into_iter().filter_map(|(selection, _)| selection.name);
+        names.collect::<HashSet<_>>().iter().any(|name| {
+            Query::parse(&format!("{name}{}", threshold.selector())).is_ok_and(|query| {
+                self.unmatched(query.expr(), Context { query: &query, is_shipped: false, is_recent: true })
+                    .is_empty()
+            })
+        })
     }
 
     /// The stream selectors that match no recent stream. None if the query may be about missing lines.

@@ -44,6 +44,15 @@ pub struct Config {
     pub disk_threshold: Percent,
 }
 
+/// The keys that were added to [`Config`].
+#[derive(Clone, Debug, Default, PartialEq, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AddedConfig {
+    /// Thresholds of built-in rules for the nodes or series with certain labels, `[[rules.threshold]]`.
+    pub threshold: Vec<crate::LabelThreshold>,
+}
+
 const DAY_S: u64 = 86_400;
 
 impl Default for Config {

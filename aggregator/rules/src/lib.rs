@@ -8,7 +8,9 @@
 //! `simple` implement the formats, and `overlay` adds API-created rules. [`preset`] selects built-in rules, and [`template`]
 //! expands labels and annotations. Expressions are PromQL or, in a [`LogRule`], LogQL.
 
+mod adjust;
 pub mod config;
+mod export;
 pub mod field_reader;
 mod files;
 mod load;
@@ -28,6 +30,8 @@ mod threshold;
 mod usage_thresholds;
 mod warnings;
 
+pub use adjust::{BuiltInRules, LabelThreshold};
+pub use export::to_toml;
 pub use load::{disabled, is_shipped_name};
 pub use load::{load, load_with_warnings, parse, read, revise, shipped, test_text, text};
 pub use log_rule::{Language, LogExpr, LogRecover, LogRule};

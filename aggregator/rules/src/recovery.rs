@@ -49,7 +49,7 @@ pub(super) fn operator(binary: &BinaryExpr) -> Option<&'static str> {
     all.into_iter().find(|(token, _)| *token == binary.op.id()).map(|(_, text)| text)
 }
 
-fn bare(mut expr: &Expr) -> &Expr {
+pub(crate) fn bare(mut expr: &Expr) -> &Expr {
     while let Expr::Paren(inner) = expr {
         expr = &inner.expr;
     }

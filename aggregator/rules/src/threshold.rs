@@ -1,9 +1,10 @@
 //! Extracts the metric and threshold of a condition, for displaying an alert's value beside its threshold.
 
 use crate::Rule;
+use crate::adjust::expression;
 use promql_parser::parser::token::{T_GTE, T_GTR, T_LAND, T_LSS, T_LTE};
 use promql_parser::parser::{BinaryExpr, Expr};
-use quorate_promql::Query;
+use quorate_promql::{LabelSet, Query};
 
 /// A threshold.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,7 +20,11 @@ pub struct Threshold {
 impl Threshold {
     /// The threshold of a condition such as `x > 85` or `x > 85 and …`. `None` if no metric is compared with a number.
     pub fn of(condition: &Query) -> Option<Threshold> {
-        let (value, is_max) = limit(condition.expr())?;
+        Threshold::for_labels(condition, &LabelSet::default())
+    }
+
+    fn for_labels(condition: &Query, labels: &LabelSet) -> Option<Threshold> {
+        let (value, is_max) = limit(condition.expr(), labels)?;
         // Selectors are listed last to first.
         let metric = condition.selections().into_iter().rev().find_map(|(selection, _)| selection.name)?;
         Some(Threshold { metric: metric.to_string(), value, is_max })
@@ -29,7 +34,12 @@ impl Threshold {
 impl Rule {
     /// The threshold of its condition. The metric of a log rule is the query that is compared.
     pub fn threshold(&self) -> Option<Threshold> {
-        let threshold = Threshold::of(&self.expr)?;
+        self.threshold_for(&LabelSet::default())
+    }
+
+    /// As [`Rule::threshold`], for an alert with these labels.
+    pub fn threshold_for(&self, labels: &LabelSet) -> Option<Threshold> {
+        let threshold = Threshold::for_labels(&self.expr, labels)?;
         match &self.logql {
             Some(logql) => {
                 Some(Threshold { metric: logql.condition.split()?.0.text.to_string(), ..threshold })
@@ -39,8 +49,11 @@ impl Rule {
     }
 }
 
-fn limit(mut expr: &Expr) -> Option<(f64, bool)> {
+fn limit(mut expr: &Expr, labels: &LabelSet) -> Option<(f64, bool)> {
     loop {
+        if let Some((default, own)) = expression::unwrap(expr, labels) {
+            return limit(default, labels).map(|(value, is_max)| (own.unwrap_or(value), is_max));
+        }
         match expr {
             Expr::Paren(inner) => expr = &inner.expr,
             Expr::Binary(binary) if binary.op.id() == T_LAND => expr = &binary.lhs,

@@ -55,8 +55,7 @@ impl fmt::Display for Percent {
     }
 }
 
-/// Writes the configured thresholds into the text of the built-in rules. That file holds the defaults rather than
-/// placeholders, because users copy rules from it.
+/// Writes the configured thresholds into the text of the built-in rules. That file holds the defaults.
 pub(crate) fn apply(shipped: &str, config: &Config) -> String {
     let rules = [
         ("CpuUsageHigh", Percent::CPU, config.cpu_threshold, "recover =", 5),

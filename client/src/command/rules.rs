@@ -1,8 +1,9 @@
-//! `quorate rules`: lists alert rules, and exports, adds and deletes API-created rules.
+//! `quorate rules`: lists, exports and pauses rules, and adds and deletes API-created ones.
 
 use super::alerts::state;
 use super::presets::PresetList;
 use super::status::field;
+use super::thresholds;
 use crate::conn::Connection;
 use crate::mark::Marks;
 use crate::output::Output;
@@ -44,8 +45,28 @@ pub(crate) enum Action {
         /// Rule ID, or name if it is unique
         rule: String,
     },
-    /// Print the API-created rules as a JSON rule file
-    Export,
+    /// Print the API-created rules as a JSON rule file, or one built-in rule as a TOML rule file
+    Export {
+        /// Name of a built-in rule
+        rule: Option<String>,
+    },
+    /// List or change the thresholds of built-in rules by node or label
+    #[command(alias = "threshold")]
+    Thresholds {
+        /// The subcommand [default: list].
+        #[command(subcommand)]
+        action: Option<thresholds::Action>,
+    },
+    /// Stop evaluating an alerting rule, which resolves its alerts
+    Pause {
+        /// Rule ID or name
+        rule: String,
+    },
+    /// Evaluate a paused rule again
+    Resume {
+        /// Rule ID or name
+        rule: String,
+    },
     /// Create rules through the API from JSON: one rule or a list, as written by `export`
     Add {
         /// JSON file; `-` for standard input
@@ -62,8 +83,12 @@ pub(crate) enum Action {
 pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     match &args.action {
         None | Some(Action::List { all: false }) => {
-            let (disabled, rules): (Vec<_>, _) =
-                conn.rules(false).await?.rules.into_iter().partition(|rule| rule.disabled);
+            let (disabled, rules): (Vec<_>, _) = conn
+                .rules(false)
+                .await?
+                .rules
+                .into_iter()
+                .partition(|rule| rule.disabled && !is_paused(rule));
             output
                 .show(&RuleList { rules }, |list, marks| [draw(list, marks), footer(&disabled)].concat())?;
         }
@@ -72,7 +97,17 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
             output.show(&PresetList::new(conn.rules(false).await?.rules), PresetList::draw)?;
         }
         Some(Action::Show { rule }) => output.show(&detail(conn, rule).await?, draw_one)?,
-        Some(Action::Export) => {
+        Some(Action::Thresholds { action }) => thresholds::run(action.as_ref(), conn, output).await?,
+        Some(Action::Pause { rule }) => {
+            let name = conn.update_rule(rule, "enabled", false.into()).await?.name;
+            output.message(&format!("rule {name} is paused on all nodes, until `quorate rules resume`"));
+        }
+        Some(Action::Resume { rule }) => {
+            let name = conn.update_rule(rule, "enabled", true.into()).await?.name;
+            output.message(&format!("rule {name} is active"));
+        }
+        Some(Action::Export { rule: Some(rule) }) => output.raw(conn.export_rule(rule).await?.as_bytes())?,
+        Some(Action::Export { rule: None }) => {
             let made = conn.rules(true).await?.rules;
             let definitions: Vec<_> = made.into_iter().filter_map(|rule| rule.definition).collect();
             output.raw(format!("{}\n", serde_json::to_string_pretty(&definitions)?).as_bytes())?;
@@ -80,7 +115,11 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         Some(Action::Add { file }) => {
             for definition in read(file)? {
                 let rule = conn.create_rule(&definition).await?;
-                output.message(&format!("rule {} is active", rule.name));
+                output.message(&format!(
+                    "rule {} is {}",
+                    rule.name,
+                    if rule.disabled { "paused" } else { "active" }
+                ));
                 for (_, note) in notes(&rule) {
                     output.message(&format!("rule {}: {note}", rule.name));
                 }
@@ -103,6 +142,11 @@ async fn detail(conn: &Connection, wanted: &str) -> anyhow::Result<RuleDetail> {
     let mut rules = conn.rules(false).await.into_iter().flat_map(|list| list.rules);
     let rule = rules.find(|rule| rule.disabled && (rule.id == wanted || rule.name == wanted));
     Ok(RuleDetail { rule: rule.ok_or(error)?, active: Vec::new() })
+}
+
+/// A disabled built-in rule has no warnings, while the first of a paused rule says who paused it.
+fn is_paused(rule: &Rule) -> bool {
+    rule.disabled && !rule.warnings.is_empty()
 }
 
 fn footer(disabled: &[Rule]) -> Vec<Text> {
@@ -197,6 +241,7 @@ fn notes(rule: &Rule) -> Vec<(Style, String)> {
 /// The rule's state with its mark. An evaluation error takes precedence over firing.
 fn word(rule: &Rule, marks: Marks) -> Text {
     let (style, word) = match (rule.health.as_str(), rule.state.as_deref()) {
+        _ if is_paused(rule) => (Style::Warn, "paused"),
         _ if rule.disabled => (Style::Dim, "disabled"),
         ("err", _) => (Style::Unsure, "failing"),
         (_, Some("firing")) => (Style::Bad, "firing"),

@@ -3,6 +3,7 @@
 use super::{CallError, Connection, all};
 use crate::view;
 use quorate_proto::convert::json;
+use quorate_proto::v1::built_in_rule_service_client::BuiltInRuleServiceClient;
 use quorate_proto::v1::{self, rule_service_client::RuleServiceClient};
 use serde_json::{Map, Value};
 use tonic::transport::Channel;
@@ -29,6 +30,34 @@ impl Connection {
         let definition = Some(json::structure(definition));
         let request = self.request(v1::CreateRuleRequest { definition });
         whole(action, self.call(action, self.rule().create_rule(request)).await?.rule)
+    }
+
+    /// Changes one key of a rule.
+    pub(crate) async fn update_rule(
+        &self,
+        id: &str,
+        key: &str,
+        value: Value,
+    ) -> Result<view::Rule, CallError> {
+        let action = "change the rule";
+        let definition = Some(json::structure(&Map::from_iter([(key.to_owned(), value)])));
+        let request = self.request(v1::UpdateRuleRequest { rule_id: id.to_owned(), definition });
+        whole(action, self.call(action, self.rule().update_rule(request)).await?.rule)
+    }
+
+    /// Lists the thresholds of built-in rules that differ by label.
+    pub(crate) async fn thresholds(&self) -> Result<Vec<v1::RuleThreshold>, CallError> {
+        let request = self.request(v1::ListThresholdsRequest::default());
+        let mut client = BuiltInRuleServiceClient::new(self.channel.clone());
+        Ok(self.call("list thresholds", client.list_thresholds(request)).await?.thresholds)
+    }
+
+    /// A built-in rule as a rule file.
+    pub(crate) async fn export_rule(&self, id: &str) -> Result<String, CallError> {
+        let (mut request, mut client) =
+            (v1::ExportRuleRequest::default(), BuiltInRuleServiceClient::new(self.channel.clone()));
+        request.rule_id = id.to_owned();
+        Ok(self.call("export the rule", client.export_rule(self.request(request))).await?.text)
     }
 
     /// Deletes an API-created rule.

@@ -3,7 +3,7 @@
 //! The registry and the alerts are in SQLite, and the stores on disks in memory. A start loads them as the program does.
 
 use super::agent::Agent;
-use crate::scenario::Name;
+use crate::scenario::{Name, TEAMS};
 use futures_util::FutureExt;
 use quorate_aggregator::config::Config;
 use quorate_alerting::database::Database;
@@ -35,8 +35,8 @@ use quorate_probe::CheckReport;
 use quorate_proto::v1::ListServicesRequest;
 use quorate_proto::v1::check_service_server::CheckService;
 use quorate_query::remote::Coverage;
-use quorate_rules::RuleSet;
 use quorate_rules::preset::{self, DefaultPresets};
+use quorate_rules::{BuiltInRules, LabelThreshold, RuleSet};
 use quorate_tsdb::db::Db;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -270,6 +270,10 @@ impl Aggregator {
 fn rules(config: &quorate_rules::config::Config) -> RuleSet {
     let mut rules = quorate_rules::load(config).unwrap();
     preset::select(&mut rules.groups, config, DefaultPresets::Core);
+    // An edit of the label changes a node's threshold while its alert fires.
+    let of_team =
+        LabelThreshold::new("CpuUsageHigh", [("team".to_owned(), TEAMS[0].to_owned())].into(), 82.0);
+    assert!(BuiltInRules::new(config).apply(&mut rules, &[of_team]).is_empty());
     rules
 }
 

@@ -81,6 +81,14 @@ pub const PROGRAMS: &[Program] = &[
             let mut defaults = table(&quorate_aggregator::config::Config::default());
             let added = table(&quorate_aggregator::config::RemoteReadLogs::default());
             defaults.insert("remote_read_logs".to_owned(), added.into());
+            let (rules, added) =
+                <(quorate_rules::config::Config, quorate_rules::config::AddedConfig)>::default();
+            defaults.insert("rules".to_owned(), table(&Extended::new(rules, added)).into());
+            let added = quorate_notify::config::AddedConfig::default();
+            defaults.insert(
+                "notify".to_owned(),
+                table(&Extended::new(quorate_notify::Config::default(), added)).into(),
+            );
             defaults
         },
         structs: &[

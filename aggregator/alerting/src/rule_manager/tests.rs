@@ -120,7 +120,7 @@ fn api_rule_uses_configured_interval() {
     let config = Arc::new(toml::from_str("interval = '1m'").unwrap());
     let made = [("High CPU Usage".to_owned(), definition(HIGH_CPU))].into();
     assert_eq!(
-        merged(&RuleSet { groups: Vec::new(), config }, &made, DefaultPresets::All).groups[0].interval_ms,
+        combined(&RuleSet { groups: Vec::new(), config }, &made, DefaultPresets::All).groups[0].interval_ms,
         60_000
     );
 }
@@ -158,4 +158,70 @@ async fn only_init_narrows_the_default_presets() {
     }
     recover_with(&dir, postgres.as_ref(), now).await.unwrap();
     assert!(has_chat_rule().await, "an empty registry is not a new installation");
+}
+
+#[tokio::test]
+async fn a_pause_survives_restarts_and_renames_but_not_its_rule() {
+    let rig = Rig::new();
+    let rules = rig.open().await;
+    let enabled = |is_enabled: bool| definition(&json!({"enabled": is_enabled}).to_string());
+    rules
+        .create(definition(r#"{"name": "Own", "expr": "up == 0", "enabled": false}"#), "otto")
+        .await
+        .unwrap();
+    let (_, paused) = rules.update("Mine", enabled(false), "otto").await.unwrap();
+    rules.update("Own", definition(r#"{"name": "Renamed"}"#), "otto").await.unwrap();
+    drop(rules);
+    let rules = rig.open().await;
+    assert!(
+        in_force(&rules).is_empty() && rules.pause_note(&paused.id).unwrap().starts_with("paused by otto")
+    );
+    assert_eq!(rules.made().await.into_keys().collect::<Vec<_>>(), ["Renamed"]);
+    rules.delete("Renamed", "otto").await.unwrap();
+    rules.update("Mine", enabled(true), "otto").await.unwrap();
+    assert_eq!(rules.registry.list_rules().await.unwrap(), []);
+    assert_eq!(in_force(&rules), ["Mine"]);
+    let error =
+        rules.update("Mine", definition(r#"{"enabled": false, "for": "1m"}"#), "otto").await.unwrap_err();
+    assert!(matches!(error, RuleError::OfFile(..)) && in_force(&rules) == ["Mine"], "{error}");
+}
+
+#[tokio::test]
+async fn thresholds_of_the_api_replace_configured_ones_and_persist() {
+    let rig = Rig::new();
+    let config = quorate_rules::config::Config { files: Vec::new(), ..Default::default() };
+    rig.files.send_replace(Arc::new(quorate_rules::load(&config).unwrap()));
+    let of = |node: &str| BTreeMap::from([("node".to_owned(), node.to_owned())]);
+    let configured = watch::Sender::new(
+        ["a", "b"].map(|node| LabelThreshold::new("DiskUsageHigh", of(node), 95.0)).to_vec(),
+    );
+    let open = async || rig.open().await.with_thresholds(configured.subscribe()).await;
+    let set = |node: &str, value: Option<f64>| {
+        definition(&json!({"thresholds": [{"match": of(node), "value": value}]}).to_string())
+    };
+    let active = |rules: &RuleManager| {
+        let (_, rule) = rules.find("DiskUsageHigh").unwrap();
+        ["a", "b", "c"]
+            .map(|node| rule.threshold_for(&quorate_promql::LabelSet::new(of(node))).unwrap().value)
+    };
+    open().await.update("DiskUsageHigh", set("b", Some(97.0)), "otto").await.unwrap();
+    let rules = open().await;
+    assert_eq!(active(&rules), [95.0, 97.0, 90.0]);
+    let listed = rules.thresholds().await.into_iter().map(|it| (it.origin, it.recover, it.note.is_empty()));
+    assert!(listed.eq([
+        ("config", Some(93.0), true),
+        ("api", Some(95.0), true),
+        ("config", Some(93.0), false)
+    ]));
+    for (rule, change, expected) in [
+        ("DiskUsageHigh", set("c", Some(0.9)), "not a percentage"),
+        ("DiskUsageHigh", set("a", None), "that was set through the API"),
+        ("DiskUsageHigh", definition(r#"{"thresholds": [{"match": {}}]}"#), "missing field `value`"),
+        ("NodeDown", set("a", Some(1.0)), "no single threshold"),
+    ] {
+        let error = rules.update(rule, change, "otto").await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+    rules.update("DiskUsageHigh", set("b", None), "otto").await.unwrap();
+    assert_eq!(active(&rules), [95.0, 95.0, 90.0]);
 }

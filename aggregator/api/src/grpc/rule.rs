@@ -1,5 +1,6 @@
 //! `RuleService`: lists rules with their status, manages API-created rules and runs plans.
 
+mod built_in;
 pub mod plan_convert;
 
 use super::admin::actor;
@@ -45,10 +46,19 @@ impl RuleHandler {
         all(&self.book.in_force().borrow(), &self.alerts.shown().borrow())
     }
 
-    /// The built-in rules that are not evaluated.
+    /// The paused rules.
+    pub(crate) fn paused(&self) -> Vec<RuleWithStatus> {
+        all(&RuleSet { groups: self.book.paused(), ..RuleSet::default() }, &self.alerts.shown().borrow())
+    }
+
+    /// The built-in rules that are neither active nor paused.
     fn disabled(&self) -> Vec<RuleWithStatus> {
         let active = self.book.in_force().borrow().clone();
-        let set = RuleSet { groups: quorate_rules::disabled(&active), config: active.config.clone() };
+        let known = RuleSet {
+            groups: [active.groups.clone(), self.book.paused()].concat(),
+            config: active.config.clone(),
+        };
+        let set = RuleSet { groups: quorate_rules::disabled(&known), config: known.config };
         all(&set, &self.alerts.shown().borrow())
     }
 
@@ -73,7 +83,14 @@ impl RuleHandler {
 
     async fn messages(&self, rules: Vec<RuleWithStatus>) -> Vec<v1::Rule> {
         let made = self.book.made().await;
-        self.noted(rules).await.into_iter().map(|(evaluated, notes)| rule(&evaluated, notes, &made)).collect()
+        let message = |(evaluated, notes): (RuleWithStatus, Notes)| {
+            let mut message = rule(&evaluated, notes, &made);
+            let pause = self.book.pause_note(&message.id);
+            message.disabled = pause.is_some();
+            message.warnings.splice(..0, pause);
+            message
+        };
+        self.noted(rules).await.into_iter().map(message).collect()
     }
 
     async fn message(&self, evaluated: RuleWithStatus) -> Option<v1::Rule> {
@@ -103,6 +120,7 @@ impl RuleService for RuleHandler {
         };
         let mut rules = self.messages(self.all().into_iter().filter(is_wanted).collect()).await;
         if request.include_disabled {
+            rules.extend(self.messages(self.paused().into_iter().filter(is_wanted).collect()).await);
             let message = |evaluated| rule(&evaluated, Notes::default(), &BTreeMap::new());
             let disabled = self.disabled().into_iter().filter(is_wanted).map(message);
             rules.extend(disabled.map(|rule| v1::Rule { disabled: true, ..rule }));

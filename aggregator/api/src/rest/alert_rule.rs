@@ -8,7 +8,7 @@ use crate::http::envelope::{Failure, Success};
 use axum::Extension;
 use axum::extract::State;
 use quorate_alerting::rule_definition::Definition;
-use quorate_alerting::rule_manager::{Placed, RuleError};
+use quorate_alerting::rule_manager::{ListedThreshold, Placed, RuleError};
 use quorate_alerting::rule_notes::Notes;
 use quorate_alerting::rule_status::RuleWithStatus;
 use quorate_common::error::chain;
@@ -55,6 +55,27 @@ pub(crate) struct AlertRule {
     /// Mistakes that do not stop it from loading; absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warnings: Option<Vec<String>>,
+    /// False while the rule is paused.
+    pub enabled: bool,
+    /// The thresholds of a built-in rule that differ by label, the one that wins first; absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub thresholds: Option<Vec<RuleThreshold>>,
+}
+
+/// The threshold of a built-in rule for the series with certain labels.
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
+pub(crate) struct RuleThreshold {
+    /// The labels that a series must have.
+    #[serde(rename = "match")]
+    pub labels: BTreeMap<String, String>,
+    /// The threshold.
+    pub value: f64,
+    /// Where its alerts resolve.
+    pub recover: f64,
+    /// `config` or `api`.
+    pub origin: &'static str,
+    /// Why it has no effect; empty if it has.
+    pub note: String,
 }
 
 /// A rule definition. Simple rules use the keys below; other rules use the keys of Quorate's rule files.
@@ -73,6 +94,10 @@ pub(crate) struct RuleRequest {
     cooldown_minutes: Option<u32>,
     /// `promql` or `logql`. Without it, `expr` is PromQL unless it parses only as LogQL.
     language: Option<String>,
+    /// False pauses any alerting rule, and true resumes it.
+    enabled: Option<bool>,
+    /// Sets thresholds of a built-in rule, each as `{match, value}`. A null value removes one; the others stay.
+    thresholds: Option<Vec<BTreeMap<String, Value>>>,
 }
 
 /// Lists alert rules.
@@ -82,8 +107,8 @@ pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<AlertRule>>, Failure> {
-    let alerting = rest.rules.all().into_iter().filter(|evaluated| evaluated.condition().is_some());
-    Ok(Success::of(rest.rules.noted(alerting.collect()).await.iter().map(record).collect()))
+    let all = rest.rules.all().into_iter().chain(rest.rules.paused());
+    Ok(Success::of(records(&rest, all.filter(|evaluated| evaluated.condition().is_some()).collect()).await))
 }
 
 /// Gets a rule by id or unique name.
@@ -110,7 +135,8 @@ pub(crate) async fn create(
     answer(&rest, rest.rules.book.create(request, &caller.name).await).await
 }
 
-/// Updates an API-created rule. Each key replaces the existing value; null removes it.
+/// Updates an API-created rule. Each key replaces the existing value; null removes it. `enabled` and `thresholds` also
+/// apply to other rules.
 #[utoipa::path(patch, path = "/api/v1/alert-rules/{rule_id}", tag = "rules", operation_id = "update_alert_rule",
     request_body = RuleRequest,
     params(("rule_id" = String, Path, description = "Rule id or name")),
@@ -140,11 +166,31 @@ pub(crate) async fn delete(
 async fn answer(rest: &Rest, placed: Result<Placed, RuleError>) -> Result<Success<AlertRule>, Failure> {
     let evaluated = rest.rules.with_status(placed.map_err(|error| refused(&error))?);
     let name = evaluated.rule.name.to_string();
-    let found = rest.rules.noted(vec![evaluated]).await.first().map(record);
+    let found = records(rest, vec![evaluated]).await.pop();
     found.map(Success::of).ok_or_else(|| refused(&RuleError::NotFound(name)))
 }
 
-fn record((evaluated, notes): &(RuleWithStatus, Notes)) -> AlertRule {
+async fn records(rest: &Rest, rules: Vec<RuleWithStatus>) -> Vec<AlertRule> {
+    let thresholds = rest.rules.thresholds().await;
+    let adjusted = |(evaluated, notes): &(RuleWithStatus, Notes)| {
+        let own = thresholds.iter().filter(|listed| *listed.threshold.rule == *evaluated.rule.name);
+        let own = own.map(|ListedThreshold { threshold, recover, origin, note, .. }| RuleThreshold {
+            labels: threshold.labels.clone(),
+            value: threshold.value,
+            recover: recover.unwrap_or(threshold.value),
+            origin,
+            note: note.clone(),
+        });
+        AlertRule {
+            enabled: rest.rules.book.pause_note(&evaluated.rule.id).is_none(),
+            thresholds: Some(own.collect::<Vec<_>>()).filter(|own| !own.is_empty()),
+            ..record(evaluated, notes)
+        }
+    };
+    rest.rules.noted(rules).await.iter().map(adjusted).collect()
+}
+
+fn record(evaluated: &RuleWithStatus, notes: &Notes) -> AlertRule {
     let (condition, simple) = (evaluated.condition(), evaluated.rule.simple.as_ref());
     let compared = |simple: &Simple| {
         simple.condition.iter().map(|(key, text)| (key.to_string(), value(key, text))).collect()
@@ -172,6 +218,8 @@ fn record((evaluated, notes): &(RuleWithStatus, Notes)) -> AlertRule {
         unmatched_selectors: Some(notes.unmatched_selectors.clone()).filter(|all| !all.is_empty()),
         replaces_shipped: notes.replaces_shipped.then_some(true),
         warnings: Some(notes.warnings.clone()).filter(|all| !all.is_empty()),
+        enabled: true,
+        thresholds: None,
     }
 }
 

@@ -1,0 +1,197 @@
+//! Pauses rules, and changes and lists the thresholds of built-in rules.
+
+use super::overrides::{Changes, Override};
+use super::{Definitions, Placed, RuleError, RuleManager, combined, search};
+use quorate_identity::registry::RuleRow;
+use quorate_rules::{BuiltInRules, Group, Kind, LabelThreshold, Origin, RuleSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// A threshold by label, and what it does.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ListedThreshold {
+    /// The threshold.
+    pub threshold: LabelThreshold,
+    /// Where its alerts resolve, if the rule has hysteresis.
+    pub recover: Option<f64>,
+    /// `config` or `api`.
+    pub origin: &'static str,
+    /// Why it has no effect; empty if it has.
+    pub note: String,
+}
+
+/// The rules that are paused.
+#[derive(Debug, Default)]
+pub(super) struct Paused {
+    pub groups: Vec<Group>,
+    /// Who paused each and when, by id.
+    pub notes: BTreeMap<String, String>,
+}
+
+impl RuleManager {
+    /// Sets the thresholds of the configuration. They are read again whenever the rule files change.
+    pub async fn with_thresholds(mut self, configured: watch::Receiver<Vec<LabelThreshold>>) -> RuleManager {
+        self.configured = Some(configured);
+        self.publish(&*self.made.lock().await);
+        self
+    }
+
+    /// The paused rules.
+    pub fn paused(&self) -> Vec<Group> {
+        self.paused.borrow().groups.clone()
+    }
+
+    /// Who paused a rule and when; `None` unless it is paused.
+    pub fn pause_note(&self, id: &str) -> Option<String> {
+        self.paused.borrow().notes.get(id).cloned()
+    }
+
+    /// All thresholds by label: by rule, and then the one that wins first.
+    pub async fn thresholds(&self) -> Vec<ListedThreshold> {
+        let of_api: Vec<_> = Override::all(&*self.made.lock().await).flat_map(|it| it.thresholds).collect();
+        let configured = self.configured();
+        if of_api.is_empty() && configured.is_empty() {
+            return Vec::new();
+        }
+        let built_in = BuiltInRules::new(&self.files.borrow().config.clone());
+        let all = of_api.iter().map(|it| (it, "api")).chain(configured.iter().map(|it| (it, "config")));
+        let listed = |(threshold, origin): (&LabelThreshold, &'static str)| {
+            let note = match self.find(&threshold.rule) {
+                _ if origin == "config" && is_set(&of_api, threshold) => {
+                    "one that was set through the API replaces it"
+                }
+                Err(RuleError::NotFound(_)) => "the rule is disabled",
+                Ok((group, rule)) if group.origin == Origin::Shipped => {
+                    self.pause_note(&rule.id).map_or("", |_| "the rule is paused")
+                }
+                _ => "another rule replaces the built-in one",
+            };
+            let recover = built_in.recovery(threshold);
+            ListedThreshold { threshold: threshold.clone(), recover, origin, note: note.to_owned() }
+        };
+        let mut all: Vec<_> = all.map(listed).collect();
+        all.sort_by_cached_key(|listed| listed.threshold.precedence());
+        all
+    }
+
+    /// A built-in rule with its current thresholds, as a rule file. It may be disabled, paused or replaced.
+    ///
+    /// # Errors
+    /// No built-in rule has this name or id.
+    pub async fn export(&self, id: &str) -> Result<String, RuleError> {
+        let config = self.files.borrow().config.clone();
+        let groups = quorate_rules::disabled(&RuleSet { groups: Vec::new(), config: config.clone() });
+        let mut set = RuleSet { groups, config };
+        apply_thresholds(&mut set, self.configured(), &*self.made.lock().await);
+        let (group, rule) = search(&set.groups, id).map_err(|_| {
+            let name: String = id.chars().take(80).collect();
+            RuleError::Invalid(format!("`{name}` is not a built-in rule: `quorate rules presets` lists them"))
+        })?;
+        Ok(quorate_rules::to_toml(&group, &rule))
+    }
+
+    pub(super) fn configured(&self) -> Vec<LabelThreshold> {
+        self.configured.as_ref().map(|configured| configured.borrow().clone()).unwrap_or_default()
+    }
+
+    /// Validates changes to a rule, and returns its override with them.
+    pub(super) fn changed(
+        &self,
+        (group, rule): &Placed,
+        changes: Changes,
+        rows: &Definitions,
+        by: &str,
+    ) -> Result<Override, RuleError> {
+        let (mut own, name) = (Override::of(rows, &rule.id), &rule.name);
+        match changes.is_enabled {
+            Some(false) if matches!(rule.kind, Kind::Record) => {
+                return Err(RuleError::Invalid(format!(
+                    "`{name}` records series that alerts may need, and cannot be paused"
+                )));
+            }
+            Some(false) => {
+                own.paused.get_or_insert(format!("paused by {by} at {}", self.clock.now().wall));
+            }
+            Some(true) => own.paused = None,
+            None => {}
+        }
+        if changes.thresholds.is_empty() {
+            return Ok(own);
+        }
+        if group.origin != Origin::Shipped {
+            return Err(RuleError::Invalid(format!(
+                "`{name}` is not built in: change the threshold in its expression"
+            )));
+        }
+        changes.thresholds.into_iter().try_for_each(|change| own.change_threshold(name, change))?;
+        let configured = self.configured().into_iter().filter(|it| it.rule == **name).collect();
+        let problems = BuiltInRules::new(&self.files.borrow().config.clone())
+            .validate(&merge(configured, own.thresholds.clone()));
+        if problems.is_empty() { Ok(own) } else { Err(RuleError::Invalid(problems.join("; "))) }
+    }
+
+    /// Stores an override. The caller publishes the rules.
+    pub(super) async fn store(
+        &self,
+        own: &Override,
+        rows: &mut Definitions,
+        by: &str,
+    ) -> Result<(), RuleError> {
+        let (name, now) = (Override::row_name(&own.id), self.clock.now().wall);
+        match own.row() {
+            row if row.as_ref() == rows.get(&name) => {}
+            Some(row) => {
+                let old = rows.contains_key(&name).then_some(name.as_str());
+                let new = RuleRow { name: name.clone(), definition: row.to_string() };
+                self.registry.write_rule(by, (old, &new), now).await?;
+                rows.insert(name, row);
+            }
+            None => {
+                self.registry.delete_rule(by, &name, now).await?;
+                rows.remove(&name);
+            }
+        }
+        Ok(())
+    }
+
+    /// The active and the paused rules, with their thresholds.
+    pub(super) fn merged(&self, files: &RuleSet, rows: &Definitions) -> (RuleSet, Paused) {
+        let (mut set, mut paused) = (combined(files, rows, self.default), Paused::default());
+        apply_thresholds(&mut set, self.configured(), rows);
+        let notes: BTreeMap<_, _> = Override::all(rows).filter_map(|it| Some((it.id, it.paused?))).collect();
+        for group in &mut set.groups {
+            let rules: Vec<Arc<_>> =
+                group.rules.extract_if(.., |rule| notes.contains_key(&*rule.id)).collect();
+            if !rules.is_empty() {
+                paused.groups.push(Group { rules, ..group.clone() });
+            }
+        }
+        set.groups.retain(|group| !group.rules.is_empty());
+        (set, Paused { notes, ..paused })
+    }
+}
+
+fn is_set(thresholds: &[LabelThreshold], wanted: &LabelThreshold) -> bool {
+    thresholds.iter().any(|it| (&it.rule, &it.labels) == (&wanted.rule, &wanted.labels))
+}
+
+/// For the same rule and labels, the API's threshold wins.
+fn merge(mut configured: Vec<LabelThreshold>, of_api: Vec<LabelThreshold>) -> Vec<LabelThreshold> {
+    configured.retain(|threshold| !is_set(&of_api, threshold));
+    [configured, of_api].concat()
+}
+
+fn apply_thresholds(set: &mut RuleSet, configured: Vec<LabelThreshold>, rows: &Definitions) {
+    let all = merge(configured, Override::all(rows).flat_map(|it| it.thresholds).collect());
+    if !all.is_empty() {
+        for problem in BuiltInRules::new(&set.config).apply(set, &all) {
+            tracing::error!(
+                class = "failure",
+                problem,
+                "failed to apply thresholds: the rule has its default"
+            );
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! What the API changes about a rule that it does not define: a pause, and the thresholds of a built-in rule.
+//!
+//! Each is one row beside the API-created rules, so backups, shards and failovers treat them alike.
+
+use super::{Definitions, RuleError};
+use crate::rule_definition::Definition;
+use quorate_rules::LabelThreshold;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// No rule definition has this key.
+const MARK: &str = "overrides";
+
+/// The changes to one rule.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Override {
+    /// The rule's id.
+    #[serde(rename = "overrides")]
+    pub id: String,
+    /// Who paused it, and when.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub thresholds: Vec<LabelThreshold>,
+}
+
+/// The keys of a request that are not part of a definition.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    pub is_enabled: Option<bool>,
+    pub thresholds: Vec<ThresholdChange>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ThresholdChange {
+    #[serde(default, rename = "match")]
+    labels: BTreeMap<String, String>,
+    /// Null removes the threshold, but the key must be there.
+    #[serde(deserialize_with = "Option::deserialize")]
+    value: Option<f64>,
+}
+
+impl Override {
+    /// Whether a stored row is one.
+    pub(super) fn is_row(definition: &Definition) -> bool {
+        definition.0.contains_key(MARK)
+    }
+
+    pub(super) fn row_name(id: &str) -> String {
+        format!("{MARK} {id}")
+    }
+
+    pub(super) fn all(rows: &Definitions) -> impl Iterator<Item = Override> {
+        let own = rows.values().filter(|row| Override::is_row(row));
+        own.filter_map(|row| serde_json::from_value(row.0.clone().into()).ok())
+    }
+
+    /// The stored changes to a rule, if any.
+    pub(super) fn of(rows: &Definitions, id: &str) -> Override {
+        Override::all(rows)
+            .find(|it| it.id == id)
+            .unwrap_or(Override { id: id.to_owned(), ..Override::default() })
+    }
+
+    /// Its row; `None` if it changes nothing.
+    pub(super) fn row(&self) -> Option<Definition> {
+        let Ok(Value::Object(keys)) = serde_json::to_value(self) else { return None };
+        (keys.len() > 1).then_some(Definition(keys))
+    }
+
+    pub(super) fn change_threshold(&mut self, rule: &str, change: ThresholdChange) -> Result<(), RuleError> {
+        let new = LabelThreshold::new(rule, change.labels, change.value.unwrap_or_default());
+        let was_set = self.thresholds.extract_if(.., |old| old.labels == new.labels).count() > 0;
+        if change.value.is_some() {
+            self.thresholds.push(new);
+        } else if !was_set {
+            return Err(RuleError::Invalid(format!(
+                "`{rule}` has no threshold for {} that was set through the API: `quorate rules thresholds` lists them",
+                new.selector()
+            )));
+        }
+        Ok(())
+    }
+}
+
+impl Changes {
+    /// Moves the keys `enabled` and `thresholds` out of a request.
+    pub(super) fn take(request: &mut Definition) -> Result<Changes, RuleError> {
+        let is_enabled = match request.0.remove("enabled") {
+            None => None,
+            Some(Value::Bool(is_enabled)) => Some(is_enabled),
+            Some(_) => return Err(RuleError::Invalid("`enabled` must be true or false".to_owned())),
+        };
+        let thresholds =
+            request.0.remove("thresholds").map(serde_json::from_value).transpose().map_err(|error| {
+                let example = r#"[{"match": {"node": "db-2"}, "value": 97}]"#;
+                RuleError::Invalid(format!("`thresholds`: {error}; expected a list such as {example}"))
+            })?;
+        Ok(Changes { is_enabled, thresholds: thresholds.unwrap_or_default() })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.is_enabled.is_none() && self.thresholds.is_empty()
+    }
+}

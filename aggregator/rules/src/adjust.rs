@@ -1,0 +1,189 @@
+//! Gives a built-in rule other thresholds for the series with certain labels.
+//!
+//! The thresholds become part of its expression and of `recover`. The rule therefore keeps its ID and its alerts, and
+//! plans, explanations and exported files need no special case.
+
+pub(crate) mod expression;
+#[cfg(test)]
+mod tests;
+
+use crate::config::{Config, Percent};
+use crate::{Group, Kind, Origin, Rule, RuleSet, parser, shipped};
+use expression::{Comparison, Labels};
+use quorate_common::config::nearest;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// With two labels each, these fit in an expression.
+const THRESHOLDS_MAX: usize = 200;
+/// The rules whose value is a percentage.
+const PERCENT_RULES: [&str; 6] = [
+    "CpuUsageHigh",
+    "HighMemoryUsage",
+    "DiskUsageHigh",
+    "High CPU Usage",
+    "High Python Memory Usage",
+    "LowCacheHitRate",
+];
+
+/// The threshold of a built-in rule for the series with certain labels.
+#[derive(Clone, Debug, PartialEq, serde::Deserialize, serde::Serialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LabelThreshold {
+    /// The name of the built-in rule.
+    pub rule: String,
+    /// The labels that a series must have, such as `{ node = "db-2" }`. Without any, it applies to all series.
+    #[serde(default, rename = "match")]
+    pub labels: BTreeMap<String, String>,
+    /// The threshold, in the unit of the rule's own.
+    pub value: f64,
+}
+
+impl LabelThreshold {
+    /// A threshold that is not validated yet.
+    pub fn new(rule: &str, labels: BTreeMap<String, String>, value: f64) -> LabelThreshold {
+        LabelThreshold { rule: rule.to_owned(), labels, value }
+    }
+
+    /// Sorts thresholds by rule, and then the one that wins first.
+    pub fn precedence(&self) -> impl Ord + use<> {
+        let names: Vec<String> = self.labels.keys().cloned().collect();
+        let names_node = ["node", "instance"].iter().any(|name| self.labels.contains_key(*name));
+        (self.rule.clone(), Reverse(names_node), Reverse(names.len()), names, self.labels.clone())
+    }
+
+    /// Its labels, as in a selector.
+    pub fn selector(&self) -> String {
+        expression::selector(&self.labels)
+    }
+}
+
+/// The built-in rules without such thresholds, from which adjusted ones are made.
+pub struct BuiltInRules(Vec<Group>);
+
+impl BuiltInRules {
+    /// Loads all of them, whether or not they are enabled.
+    pub fn new(config: &Config) -> BuiltInRules {
+        BuiltInRules(shipped(config).unwrap_or_default())
+    }
+
+    /// The value at which the alerts of a threshold resolve, if the rule has hysteresis.
+    pub fn recovery(&self, threshold: &LabelThreshold) -> Option<f64> {
+        recovery(self.rules().find(|rule| *rule.name == threshold.rule)?, threshold.value)
+    }
+
+    /// Applies the thresholds to the built-in rules of a set. Returns the problems; their rules stay as they are.
+    pub fn apply(mut self, set: &mut RuleSet, thresholds: &[LabelThreshold]) -> Vec<String> {
+        let mut problems = Vec::new();
+        for name in thresholds.iter().map(|it| it.rule.as_str()).collect::<BTreeSet<_>>() {
+            match self.take_adjusted(name, thresholds) {
+                Ok(mut rule) => {
+                    let groups = set.groups.iter_mut().filter(|group| group.origin == Origin::Shipped);
+                    if let Some(old) =
+                        groups.flat_map(|group| &mut group.rules).find(|old| *old.name == *name)
+                    {
+                        rule.id = old.id.clone();
+                        *old = Arc::new(rule);
+                    }
+                }
+                Err(problem) => problems.push(problem),
+            }
+        }
+        problems
+    }
+
+    /// The problems of these thresholds.
+    pub fn validate(self, thresholds: &[LabelThreshold]) -> Vec<String> {
+        self.apply(&mut RuleSet::default(), thresholds)
+    }
+
+    fn rules(&self) -> impl Iterator<Item = &Rule> {
+        self.0.iter().flat_map(|group| &group.rules).map(|rule| &**rule)
+    }
+
+    fn take_adjusted(&mut self, name: &str, thresholds: &[LabelThreshold]) -> Result<Rule, String> {
+        let taken =
+            self.0.iter_mut().find_map(|group| group.rules.extract_if(.., |it| *it.name == *name).next());
+        let Some(mut rule) = taken.and_then(Arc::into_inner) else {
+            let known: Vec<&str> = self.rules().map(|rule| &*rule.name).collect();
+            let advice = nearest(name, &known).map(|near| format!(", did you mean `{near}`?"));
+            let advice = advice.unwrap_or(": `quorate rules presets` lists them".to_owned());
+            return Err(format!("`{}` is not a built-in rule{advice}", name.escape_debug()));
+        };
+        let mut own: Vec<&LabelThreshold> = thresholds.iter().filter(|it| it.rule == name).collect();
+        own.sort_by_cached_key(|it| it.precedence());
+        adjust(&mut rule, &own).map_err(|problem| format!("threshold of `{name}`: {problem}"))?;
+        Ok(rule)
+    }
+}
+
+/// `thresholds` are in order of precedence.
+fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String> {
+    let condition = Comparison::find(&rule.expr, false)
+        .ok_or("the rule has no single threshold; copy it with `quorate rules export` and edit the copy")?;
+    if thresholds.len() > THRESHOLDS_MAX {
+        return Err(format!("at most {THRESHOLDS_MAX} are allowed: give nodes a label, and match that"));
+    }
+    if let Some([twice, _]) = thresholds.array_windows().find(|[one, next]| one.labels == next.labels) {
+        return Err(format!("{} is set twice", twice.selector()));
+    }
+    thresholds.iter().try_for_each(|threshold| validate(rule, &condition, threshold))?;
+    let rewrite = |comparison: &Comparison, value: &dyn Fn(f64) -> f64| {
+        let values: Vec<(&Labels, f64)> = thresholds.iter().map(|it| (&it.labels, value(it.value))).collect();
+        let text = comparison.rewrite(&values);
+        parser::query(&text).map(|query| (query, text)).map_err(|error| format!("too many labels: {error}"))
+    };
+    let (expr, text) = rewrite(&condition, &|value| value)?;
+    let recover = rule.recovery().and_then(|query| Comparison::find(query, true));
+    let recover =
+        recover.map(|it| rewrite(&it, &|value| recovery(rule, value).unwrap_or(value))).transpose()?;
+    if let (Kind::Alert(condition), Some((query, _))) = (&mut rule.kind, recover) {
+        condition.recover.iter_mut().zip([query]).for_each(|(recover, query)| recover.expr = Some(query));
+    }
+    (rule.expr, rule.text) = (expr, text.into());
+    let written = rule.simple.iter_mut().flat_map(|simple| &mut simple.condition);
+    for (_, value) in written.filter(|(key, _)| &**key == "threshold") {
+        thresholds
+            .last()
+            .filter(|it| it.labels.is_empty())
+            .inspect(|it| *value = it.value.to_string().into());
+    }
+    Ok(())
+}
+
+fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> Result<(), String> {
+    if PERCENT_RULES.contains(&&*rule.name) {
+        Percent::try_from(threshold.value)?;
+    } else if !threshold.value.is_finite() || threshold.value < 0.0 {
+        return Err(format!("{} is not a number from 0 up", threshold.value));
+    }
+    for (name, value) in &threshold.labels {
+        let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let name = name.escape_debug().to_string();
+        if !is_word || !name.starts_with(|c: char| !c.is_ascii_digit()) || name.starts_with("__") {
+            return Err(format!(
+                "`{name}` is not a label name: only exact matches such as node=db-2 are supported"
+            ));
+        }
+        if value.is_empty() {
+            return Err(format!("the label `{name}` needs a value"));
+        }
+        if !condition.may_have(&name) {
+            return Err(format!("the rule's results have no label `{name}`, because it aggregates them"));
+        }
+    }
+    Ok(())
+}
+
+/// Keeps the rule's distance between firing and resolving, but at most half the way to the end of the range.
+fn recovery(rule: &Rule, threshold: f64) -> Option<f64> {
+    let condition = Comparison::find(&rule.expr, false)?;
+    let margin = Comparison::find(rule.recovery()?, true)?.number - condition.number;
+    let is_percent = PERCENT_RULES.contains(&&*rule.name);
+    let highest = if is_percent { (100.0 - threshold) / 2.0 } else { f64::MAX };
+    let value = threshold + margin.max(-threshold / 2.0).min(highest);
+    // Removes the rounding error of the sum.
+    format!("{value:.9e}").parse().ok()
+}

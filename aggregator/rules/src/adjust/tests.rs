@@ -1,0 +1,121 @@
+//! Which thresholds are accepted, and what becomes of the rules. `tests/services/thresholds.rs` evaluates them.
+
+use super::*;
+use quorate_promql::LabelSet;
+use std::path::Path;
+
+fn threshold(rule: &str, labels: &str, value: f64) -> LabelThreshold {
+    let pairs = labels.split(' ').filter_map(|pair| pair.split_once('='));
+    LabelThreshold::new(rule, pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(), value)
+}
+
+fn built_in() -> BuiltInRules {
+    BuiltInRules::new(&Config::default())
+}
+
+fn adjusted(thresholds: &[LabelThreshold]) -> RuleSet {
+    let mut set = crate::load(&Config { files: Vec::new(), ..Config::default() }).unwrap();
+    assert_eq!(built_in().apply(&mut set, thresholds), [""; 0]);
+    set
+}
+
+fn find<'a>(set: &'a RuleSet, name: &str) -> &'a Rule {
+    set.groups.iter().flat_map(|group| &group.rules).find(|rule| *rule.name == *name).unwrap()
+}
+
+#[test]
+fn the_most_specific_threshold_wins() {
+    let disk = |labels, value| threshold("DiskUsageHigh", labels, value);
+    let set = adjusted(&[
+        disk("env=prod", 80.0),
+        disk("node=db-2", 97.0),
+        disk("env=prod mountpoint=/data", 85.0),
+        disk("node=db-2 mountpoint=/a\"$1\\", 99.0),
+        disk("", 92.0),
+    ]);
+    let rule = find(&set, "DiskUsageHigh");
+    assert_eq!(&*rule.id, "host/DiskUsageHigh");
+    for (labels, expected) in [
+        ("node=db-1", 92.0),
+        ("node=db-1 env=prod", 80.0),
+        ("node=db-1 env=prod mountpoint=/data", 85.0),
+        ("node=db-2 env=prod mountpoint=/data", 97.0),
+        ("node=db-2 mountpoint=/a\"$1\\", 99.0),
+    ] {
+        let found = rule.threshold_for(&LabelSet::new(disk(labels, 0.0).labels)).unwrap();
+        assert_eq!((found.value, &*found.metric), (expected, "node_filesystem_avail_bytes"), "{labels}");
+    }
+}
+
+#[test]
+fn the_hysteresis_follows_the_threshold() {
+    let rules = built_in();
+    for (rule, value, expected) in [
+        ("DiskUsageHigh", 97.0, Some(95.0)),
+        ("CpuUsageHigh", 4.0, Some(2.0)),
+        ("High CPU Usage", 99.0, Some(94.0)),
+        ("LowCacheHitRate", 50.0, Some(55.0)),
+        ("LowCacheHitRate", 98.0, Some(99.0)),
+        ("ErrorRateElevated", 0.3, Some(0.29)),
+        ("ExportLagging", 600.0, None),
+    ] {
+        assert_eq!(rules.recovery(&threshold(rule, "", value)), expected, "{rule}");
+    }
+}
+
+#[test]
+fn refuses_what_could_have_no_effect() {
+    let many =
+        |count: usize| (0..count).map(|at| threshold("DiskUsageHigh", &format!("node=n{at} device=a"), 95.0));
+    for (thresholds, expected) in [
+        (vec![threshold("DiskUsageHi", "", 95.0)], "did you mean `DiskUsageHigh`"),
+        (vec![threshold("NodeDown", "node=a", 1.0)], "no single threshold"),
+        (vec![threshold("DiskUsageHigh", "node=a", 0.97)], "not a percentage"),
+        (vec![threshold("ClockSkew", "node=a", f64::NAN)], "not a number"),
+        (vec![threshold("DiskUsageHigh", "node!=a", 95.0)], "not a label name"),
+        (vec![threshold("DiskUsageHigh", "node=", 95.0)], "needs a value"),
+        (vec![threshold("HighErrorRate", "node=a", 0.5)], "have no label `node`"),
+        (vec![threshold("ClockSkew", "node=a", 5.0); 2], "is set twice"),
+        (many(THRESHOLDS_MAX + 1).collect(), "at most 200"),
+    ] {
+        let problems = built_in().validate(&thresholds);
+        assert!(problems.len() == 1 && problems[0].contains(expected), "{problems:?}");
+    }
+    adjusted(&many(THRESHOLDS_MAX).collect::<Vec<_>>());
+}
+
+#[test]
+fn every_built_in_rule_loads_from_its_export_unchanged() {
+    let has_threshold =
+        |rule: &&Rule| Comparison::find(&rule.expr, false).is_some_and(|it| it.may_have("job"));
+    let thresholds: Vec<_> =
+        built_in().rules().filter(has_threshold).map(|it| threshold(&it.name, "job=a", 50.0)).collect();
+    assert!(thresholds.len() > 20, "{thresholds:?}");
+    for set in [adjusted(&[]), adjusted(&thresholds)] {
+        for (group, rule) in
+            set.groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)))
+        {
+            let text = crate::to_toml(group, rule);
+            let loaded = crate::parse(Path::new("own.toml"), &text, &Config::default());
+            let loaded = loaded.unwrap_or_else(|error| panic!("{error}\n{text}")).remove(0);
+            let content = |group: &Group, rule: &Rule| {
+                let Kind::Alert(condition) = &rule.kind else { panic!("{} records", rule.name) };
+                let recover = condition
+                    .recover
+                    .as_ref()
+                    .map(|it| (it.for_ms, it.expr.as_ref().map(|it| it.expr().clone())));
+                let times = [
+                    condition.for_ms,
+                    condition.keep_firing_for_ms,
+                    condition.cooldown_ms,
+                    group.interval_ms.into(),
+                ];
+                let texts =
+                    (rule.labels.clone(), condition.annotations.clone(), condition.severity_label.clone());
+                (group.name.clone(), rule.expr.expr().clone(), recover, times, texts, condition.on_no_data)
+            };
+            assert_eq!(content(&loaded, &loaded.rules[0]), content(group, rule));
+            assert_eq!(rule.warnings(), [""; 0], "{}", rule.name);
+        }
+    }
+}
