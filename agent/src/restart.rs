@@ -11,7 +11,9 @@
 mod tests;
 
 use quorate_common::model::time::{BootTime, Now};
-use quorate_probe::{CheckDefinition, RestartAttempt, RestartOptions, RestartPermit, RestartReport};
+use quorate_probe::{
+    CheckDefinition, CheckReport, RestartAttempt, RestartOptions, RestartPermit, RestartReport,
+};
 use std::time::Duration;
 
 /// An older request is replaced, because maintenance may have begun since its permit was sent.
@@ -57,7 +59,10 @@ impl Restarter {
         let until_run = Duration::from_millis(delay_ms.next_multiple_of(interval_ms) + interval_ms);
         self.period = until_run + check.effective_timeout().duration() + EXCHANGE;
         self.report.labels.clone_from(&check.labels);
-        self.report.labels.insert("severity".to_owned(), check.severity.as_str().to_owned());
+        let instance = CheckReport::new(check, check.all_urls().next().unwrap_or_default()).endpoint;
+        let own = [("severity", check.severity.as_str().to_owned()), ("instance", instance)];
+        let own = own.into_iter().chain(check.cluster.clone().map(|cluster| ("cluster", cluster)));
+        self.report.labels.extend(own.map(|(name, value)| (name.to_owned(), value)));
         (self.report.unit, self.report.attempts_max, self.options) = (unit, options.attempts, options);
     }
 

@@ -21,8 +21,10 @@ impl Host {
     }
 
     fn configure(&mut self, unit: &str) {
-        let check =
-            serde_json::from_str(r#"{"name": "web", "url": "systemd:web", "interval": "10s"}"#).unwrap();
+        let check = serde_json::from_str(
+            r#"{"name": "web", "url": "systemd:web", "interval": "10s", "cluster": "pg"}"#,
+        )
+        .unwrap();
         self.restarter.configure(&check, unit.to_owned(), RestartOptions::default());
     }
 
@@ -101,6 +103,13 @@ fn restarts_only_with_a_current_permit() {
     assert!(host.pass(300, DOWN).is_empty());
     host.is_cut_off = false;
     assert_eq!(host.pass(2, DOWN), [621]);
+}
+
+#[test]
+fn the_report_has_the_labels_that_the_alert_would_have() {
+    let labels = Host::new().restarter.report().labels.clone().into_iter();
+    let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
+    assert_eq!(labels, ["cluster=pg", "instance=systemd:web", "severity=critical"]);
 }
 
 #[test]

@@ -231,11 +231,12 @@ impl RuleManager {
     /// The rule is unknown or not API-created, the result is invalid, its new name is in use, or the registry fails.
     pub async fn update(&self, id: &str, mut changes: Definition, by: &str) -> Result<Placed, RuleError> {
         let mut made = self.lock_current().await?;
-        let (found, mut adjustments) = (self.find(id)?, Changes::take(&mut changes)?);
+        let mut adjustments = Changes::take(&mut changes)?;
+        let found = self.find_for(id, &adjustments)?;
         if changes.0.is_empty() && !adjustments.is_empty() {
             self.store(&self.changed(&found, adjustments, &made, by)?, &mut made, by).await?;
             self.publish(&made);
-            return self.find(&found.1.id);
+            return Ok(self.find(&found.1.id).unwrap_or(found));
         }
         let old = self.owned(id)?;
         let mut definition = made.get(&old).cloned().ok_or_else(|| RuleError::NotFound(old.clone()))?;

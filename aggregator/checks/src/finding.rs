@@ -107,10 +107,15 @@ impl<'a> Instance<'a> {
         match (kind, worst) {
             (Kind::Certificate, _) => self.certificate(now),
             // While the service is down, its own alert lists the restarts.
-            (Kind::Restarted, Some(State::Up | State::Degraded)) => match self.restarts() {
-                text if text.is_empty() => Finding::Clear,
-                _ => Finding::Holds(String::new()),
-            },
+            (Kind::Restarted, Some(State::Up | State::Degraded)) => {
+                let mut attempts =
+                    self.locations.iter().filter_map(|it| it.restarts).flat_map(|it| &it.attempts);
+                if attempts.any(|it| it.error.is_empty()) {
+                    Finding::Holds(String::new())
+                } else {
+                    Finding::Clear
+                }
+            }
             (Kind::Restarted, _) => Finding::Unknown,
             (Kind::NotChecked, None) if is_misconfigured() => holds(Status::Unknown),
             (_, None) => Finding::Unknown,

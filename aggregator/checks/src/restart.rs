@@ -27,7 +27,14 @@ pub(crate) fn permit(
 ) -> Option<RestartPermit> {
     let mut permit = RestartPermit::default();
     permit.request = report.request?;
-    let own = [("alertname", "ServiceDown"), ("service", service), ("node", member.name.as_str())];
+    let node = member.name.as_str();
+    let own = [
+        ("alertname", "ServiceDown"),
+        ("problem", "down"),
+        ("service", service),
+        ("node", node),
+        ("location", node),
+    ];
     let labels = own.into_iter().chain(report.labels.iter().map(|(name, value)| (&**name, &**value)));
     permit.refusal = match member.maintenance {
         Some(_) => "the node is in maintenance".to_owned(),

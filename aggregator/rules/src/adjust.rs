@@ -1,22 +1,22 @@
 //! Gives a built-in rule other thresholds for the series with certain labels.
 //!
 //! The thresholds become part of its expression and of `recover`. The rule therefore keeps its ID and its alerts, and
-//! plans, explanations and exported files need no special case.
+//! every way of evaluating it needs no special case.
 
 pub(crate) mod expression;
 #[cfg(test)]
 mod tests;
 
 use crate::config::{Config, Percent};
-use crate::{Group, Kind, Origin, Rule, RuleSet, parser, shipped};
+use crate::{Group, Kind, Origin, Rule, RuleSet, Template, parser, shipped};
 use expression::{Comparison, Labels};
 use quorate_common::config::nearest;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// With two labels each, these fit in an expression.
-const THRESHOLDS_MAX: usize = 200;
+/// In all thresholds of one rule. Each takes eight of the strings that an expression may have.
+const LABELS_MAX: usize = 120;
 /// The rules whose value is a percentage.
 const PERCENT_RULES: [&str; 6] = [
     "CpuUsageHigh",
@@ -26,6 +26,11 @@ const PERCENT_RULES: [&str; 6] = [
     "High Python Memory Usage",
     "LowCacheHitRate",
 ];
+
+/// The rules whose value is a ratio.
+const RATIO_RULES: [&str; 3] = ["QueueFull", "ErrorRateElevated", "HighErrorRate"];
+/// The rules whose value is the seconds until an expiry.
+const EXPIRY_RULES: [&str; 3] = ["CertificateExpires", "AuthorityExpires", "TokenExpires"];
 
 /// The threshold of a built-in rule for the series with certain labels.
 #[derive(Clone, Debug, PartialEq, serde::Deserialize, serde::Serialize)]
@@ -123,8 +128,10 @@ impl BuiltInRules {
 fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String> {
     let condition = Comparison::find(&rule.expr, false)
         .ok_or("the rule has no single threshold; copy it with `quorate rules export` and edit the copy")?;
-    if thresholds.len() > THRESHOLDS_MAX {
-        return Err(format!("at most {THRESHOLDS_MAX} are allowed: give nodes a label, and match that"));
+    if thresholds.iter().map(|it| it.labels.len()).sum::<usize>() > LABELS_MAX {
+        return Err(format!(
+            "all of them may have at most {LABELS_MAX} labels: give nodes a label, and match that"
+        ));
     }
     if let Some([twice, _]) = thresholds.array_windows().find(|[one, next]| one.labels == next.labels) {
         return Err(format!("{} is set twice", twice.selector()));
@@ -143,6 +150,14 @@ fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String>
         condition.recover.iter_mut().zip([query]).for_each(|(recover, query)| recover.expr = Some(query));
     }
     (rule.expr, rule.text) = (expr, text.into());
+    if let (Kind::Alert(condition), Some(_)) = (&mut rule.kind, &rule.simple) {
+        // The annotations of a simple rule state its default threshold, as in `… (> 85)`.
+        condition.annotations.retain(|(name, _)| &**name != "threshold");
+        for (_, template) in &mut condition.annotations {
+            let shorter = template.text().rsplit_once(" (").and_then(|(text, _)| Template::parse(text).ok());
+            *template = shorter.unwrap_or_else(|| template.clone());
+        }
+    }
     let written = rule.simple.iter_mut().flat_map(|simple| &mut simple.condition);
     for (_, value) in written.filter(|(key, _)| &**key == "threshold") {
         thresholds
@@ -156,6 +171,13 @@ fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String>
 fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> Result<(), String> {
     if PERCENT_RULES.contains(&&*rule.name) {
         Percent::try_from(threshold.value)?;
+    } else if RATIO_RULES.contains(&&*rule.name) && threshold.value >= 1.0 {
+        return Err(format!("{} is not a ratio below 1, such as {}", threshold.value, condition.number));
+    } else if EXPIRY_RULES.contains(&&*rule.name) && threshold.value < 3_600.0 {
+        return Err(format!(
+            "it is in seconds, and must be at least 3600; the default is {}",
+            condition.number
+        ));
     } else if !threshold.value.is_finite() || threshold.value < 0.0 {
         return Err(format!("{} is not a number from 0 up", threshold.value));
     }

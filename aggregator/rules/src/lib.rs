@@ -30,6 +30,7 @@ mod threshold;
 mod usage_thresholds;
 mod warnings;
 
+pub use adjust::expression::condition_for;
 pub use adjust::{BuiltInRules, LabelThreshold};
 pub use export::to_toml;
 pub use load::{disabled, is_shipped_name};

@@ -1,7 +1,6 @@
 //! Extracts the metric and threshold of a condition, for displaying an alert's value beside its threshold.
 
-use crate::Rule;
-use crate::adjust::expression;
+use crate::{Rule, condition_for};
 use promql_parser::parser::token::{T_GTE, T_GTR, T_LAND, T_LSS, T_LTE};
 use promql_parser::parser::{BinaryExpr, Expr};
 use quorate_promql::{LabelSet, Query};
@@ -24,7 +23,7 @@ impl Threshold {
     }
 
     fn for_labels(condition: &Query, labels: &LabelSet) -> Option<Threshold> {
-        let (value, is_max) = limit(condition.expr(), labels)?;
+        let (value, is_max) = limit(&condition_for(condition.expr(), labels))?;
         // Selectors are listed last to first.
         let metric = condition.selections().into_iter().rev().find_map(|(selection, _)| selection.name)?;
         Some(Threshold { metric: metric.to_string(), value, is_max })
@@ -49,11 +48,8 @@ impl Rule {
     }
 }
 
-fn limit(mut expr: &Expr, labels: &LabelSet) -> Option<(f64, bool)> {
+fn limit(mut expr: &Expr) -> Option<(f64, bool)> {
     loop {
-        if let Some((default, own)) = expression::unwrap(expr, labels) {
-            return limit(default, labels).map(|(value, is_max)| (own.unwrap_or(value), is_max));
-        }
         match expr {
             Expr::Paren(inner) => expr = &inner.expr,
             Expr::Binary(binary) if binary.op.id() == T_LAND => expr = &binary.lhs,

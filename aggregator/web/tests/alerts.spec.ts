@@ -192,6 +192,13 @@ test("charts what a rule measures, for one series and without the comparison", a
   await check("sum by (c) (x) > 1", ["sum by (c) (x)"], "> 1");
   await check("topk(3, x) > 1", ['(topk(3, x)) and on (n) absent(no_such_metric{n="a"})'], "> 1");
   await check('absent(x{n="a"})', ['x{n="a"}'], "");
+  for (const [node, limit] of [
+    ["a", "> 97"],
+    ["b", "> 90"],
+  ] as const) {
+    const own = `(label_replace(vector(97), "n", "${node}", "", "") or label_replace(vector(95), "n", "c", "", ""))`;
+    await check(`((x) > 90 unless on (n) ${own}) or (x) > on (n) group_left () ${own}`, ['x{n="a"}'], limit);
+  }
 
   // The aggregator accepts what is derived from each of its rules.
   const { data: rules } = await cluster.http("GET", "api/v1/alert-rules");

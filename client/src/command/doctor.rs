@@ -126,6 +126,11 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
         findings.push(node(one, detail.as_ref(), &firing));
     }
     findings.extend(sandbox(&nodes));
+    let rules = conn.rules(false).await.into_iter().flat_map(|list| list.rules);
+    findings.extend(rules.filter(super::rules::is_paused).map(|rule| {
+        let note = rule.warnings.into_iter().next().unwrap_or_default();
+        Finding::warning(format!("rule {}", rule.name), note).advise("resume it with `quorate rules resume`")
+    }));
     findings
 }
 

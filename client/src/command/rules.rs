@@ -145,7 +145,7 @@ async fn detail(conn: &Connection, wanted: &str) -> anyhow::Result<RuleDetail> {
 }
 
 /// A disabled built-in rule has no warnings, while the first of a paused rule says who paused it.
-fn is_paused(rule: &Rule) -> bool {
+pub(super) fn is_paused(rule: &Rule) -> bool {
     rule.disabled && !rule.warnings.is_empty()
 }
 

@@ -36,7 +36,7 @@ pub struct RestartOptions {
 pub struct RestartReport {
     /// The full name of the unit.
     pub unit: String,
-    /// The check's labels and severity, for maintenance windows.
+    /// The labels that the check gives its alert, for maintenance windows.
     pub labels: BTreeMap<String, String>,
     /// The configured number of attempts.
     pub attempts_max: u32,

@@ -3,7 +3,7 @@
 use super::overrides::{Changes, Override};
 use super::{Definitions, Placed, RuleError, RuleManager, combined, search};
 use quorate_identity::registry::RuleRow;
-use quorate_rules::{BuiltInRules, Group, Kind, LabelThreshold, Origin, RuleSet};
+use quorate_rules::{BuiltInRules, Group, Kind, LabelThreshold, Origin, Rule, RuleSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -81,15 +81,27 @@ impl RuleManager {
     /// # Errors
     /// No built-in rule has this name or id.
     pub async fn export(&self, id: &str) -> Result<String, RuleError> {
-        let config = self.files.borrow().config.clone();
-        let groups = quorate_rules::disabled(&RuleSet { groups: Vec::new(), config: config.clone() });
-        let mut set = RuleSet { groups, config };
+        let mut set = self.built_in();
         apply_thresholds(&mut set, self.configured(), &*self.made.lock().await);
         let (group, rule) = search(&set.groups, id).map_err(|_| {
             let name: String = id.chars().take(80).collect();
             RuleError::Invalid(format!("`{name}` is not a built-in rule: `quorate rules presets` lists them"))
         })?;
         Ok(quorate_rules::to_toml(&group, &rule))
+    }
+
+    /// All built-in rules, whether or not they are active.
+    fn built_in(&self) -> RuleSet {
+        let none = RuleSet { groups: Vec::new(), config: self.files.borrow().config.clone() };
+        RuleSet { groups: quorate_rules::disabled(&none), ..none }
+    }
+
+    /// The rule that changes are meant for. A threshold can be removed from a rule that is disabled or replaced.
+    pub(super) fn find_for(&self, id: &str, changes: &Changes) -> Result<Placed, RuleError> {
+        if changes.only_removes_thresholds() {
+            return search(&self.built_in().groups, id).or_else(|_| self.find(id));
+        }
+        self.find(id)
     }
 
     pub(super) fn configured(&self) -> Vec<LabelThreshold> {
@@ -111,6 +123,11 @@ impl RuleManager {
                     "`{name}` records series that alerts may need, and cannot be paused"
                 )));
             }
+            Some(false) if !self.is_unique(group, rule) => {
+                return Err(RuleError::Invalid(format!(
+                    "its group has several rules named `{name}`, so a pause could move to another: rename it, or use a silence"
+                )));
+            }
             Some(false) => {
                 own.paused.get_or_insert(format!("paused by {by} at {}", self.clock.now().wall));
             }
@@ -130,6 +147,11 @@ impl RuleManager {
         let problems = BuiltInRules::new(&self.files.borrow().config.clone())
             .validate(&merge(configured, own.thresholds.clone()));
         if problems.is_empty() { Ok(own) } else { Err(RuleError::Invalid(problems.join("; "))) }
+    }
+
+    /// Rules of one group and name are numbered by their position.
+    fn is_unique(&self, group: &Group, rule: &Rule) -> bool {
+        namesakes(&self.files.borrow().groups, group, rule) <= 1
     }
 
     /// Stores an override. The caller publishes the rules.
@@ -160,7 +182,12 @@ impl RuleManager {
     pub(super) fn merged(&self, files: &RuleSet, rows: &Definitions) -> (RuleSet, Paused) {
         let (mut set, mut paused) = (combined(files, rows, self.default), Paused::default());
         apply_thresholds(&mut set, self.configured(), rows);
-        let notes: BTreeMap<_, _> = Override::all(rows).filter_map(|it| Some((it.id, it.paused?))).collect();
+        let mut notes: BTreeMap<_, _> =
+            Override::all(rows).filter_map(|it| Some((it.id, it.paused?))).collect();
+        // A reload may have added a rule of the same name, which could now have the paused id.
+        notes.retain(|id, _| {
+            search(&set.groups, id).is_ok_and(|(group, rule)| namesakes(&files.groups, &group, &rule) <= 1)
+        });
         for group in &mut set.groups {
             let rules: Vec<Arc<_>> =
                 group.rules.extract_if(.., |rule| notes.contains_key(&*rule.id)).collect();
@@ -171,6 +198,11 @@ impl RuleManager {
         set.groups.retain(|group| !group.rules.is_empty());
         (set, Paused { notes, ..paused })
     }
+}
+
+fn namesakes(groups: &[Group], group: &Group, rule: &Rule) -> usize {
+    let same = groups.iter().filter(|other| other.name == group.name && other.origin != Origin::Shipped);
+    same.flat_map(|other| &other.rules).filter(|other| other.name == rule.name).count()
 }
 
 fn is_set(thresholds: &[LabelThreshold], wanted: &LabelThreshold) -> bool {

@@ -102,6 +102,10 @@ impl Changes {
         Ok(Changes { is_enabled, thresholds: thresholds.unwrap_or_default() })
     }
 
+    pub(super) fn only_removes_thresholds(&self) -> bool {
+        self.is_enabled.is_none() && !self.is_empty() && self.thresholds.iter().all(|it| it.value.is_none())
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.is_enabled.is_none() && self.thresholds.is_empty()
     }

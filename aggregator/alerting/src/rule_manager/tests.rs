@@ -222,6 +222,29 @@ async fn thresholds_of_the_api_replace_configured_ones_and_persist() {
         let error = rules.update(rule, change, "otto").await.unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
+    rules.create(definition(r#"{"name": "DiskUsageHigh", "expr": "up == 0"}"#), "otto").await.unwrap();
     rules.update("DiskUsageHigh", set("b", None), "otto").await.unwrap();
+    rules.delete("DiskUsageHigh", "otto").await.unwrap();
     assert_eq!(active(&rules), [95.0, 95.0, 90.0]);
+}
+
+#[tokio::test]
+async fn a_pause_never_applies_to_rules_that_share_a_name() {
+    let rig = Rig::new();
+    let load = |count: usize| {
+        let file = rig.dir.path().join("own.yml");
+        let rules = vec!["{alert: Disk, expr: up}"; count].join(", ");
+        let revised = (file.display().to_string(), format!("groups: [{{name: g, rules: [{rules}]}}]"));
+        let config =
+            quorate_rules::config::Config { files: Vec::new(), presets: Vec::new(), ..Default::default() };
+        rig.files.send_replace(Arc::new(quorate_rules::revise(&config, &[revised]).unwrap()));
+    };
+    let pause = || definition(r#"{"enabled": false}"#);
+    load(1);
+    rig.open().await.update("g/Disk", pause(), "otto").await.unwrap();
+    load(2);
+    let rules = rig.open().await;
+    assert_eq!(in_force(&rules), ["Disk", "Disk"]);
+    let error = rules.update("g/Disk/2", pause(), "otto").await.unwrap_err().to_string();
+    assert!(error.contains("several rules named `Disk`"), "{error}");
 }

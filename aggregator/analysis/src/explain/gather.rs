@@ -74,7 +74,11 @@ pub enum ExplainError {
 }
 
 fn disabled_hint(rule: &str) -> &'static str {
-    if is_shipped_name(rule) { ": this built-in rule is disabled, see `quorate rules presets`" } else { "" }
+    if is_shipped_name(rule) {
+        ": this built-in rule is disabled or paused, see `quorate rules list --all`"
+    } else {
+        ""
+    }
 }
 
 /// The data sources for explanations.

@@ -124,10 +124,11 @@ impl PastEvaluation<'_> {
             // A plain number reads no health series, so a health rule's source refuses it.
             matching(from(source).or_else(|_| from(DataSource::History)).unwrap_or_default())
         };
-        let measured = parts(rule.expr.expr()).into_iter().map(|part| {
-            let (left, right) = (measure(&part.left), measure(&part.right));
-            Measured { part, left, right }
-        });
+        let measured =
+            parts(&quorate_rules::condition_for(rule.expr.expr(), labels)).into_iter().map(|part| {
+                let (left, right) = (measure(&part.left), measure(&part.right));
+                Measured { part, left, right }
+            });
         measured.collect()
     }
 

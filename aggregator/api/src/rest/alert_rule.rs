@@ -247,10 +247,10 @@ mod tests {
         let describe = |name: &str| {
             let mut all = groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
             let (group, rule) = all.find(|(_, rule)| *rule.name == *name).unwrap();
-            record(&(
-                RuleWithStatus::of((group.clone(), rule.clone()), &AlertSnapshot::default()),
-                Notes::default(),
-            ))
+            record(
+                &RuleWithStatus::of((group.clone(), rule.clone()), &AlertSnapshot::default()),
+                &Notes::default(),
+            )
         };
         let cpu = describe("High CPU Usage");
         let condition = json!({"metric_type": "cpu_usage_percent", "operator": ">", "threshold": 85.0, "time_window_minutes": 5});

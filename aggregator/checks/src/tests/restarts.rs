@@ -54,7 +54,7 @@ fn a_successful_restart_is_reported_while_it_counts() {
     world.run_with_restarts(40, "unit_state", &report(&[], 120));
     world.run_with_restarts(1, PASS, &report(&[""], 120));
     assert_eq!((world.open(Kind::Restarted), world.open(Kind::Down).len()), (vec!["web@n1".to_owned()], 0));
-    world.run_with_restarts(1, PASS, &report(&[], 120));
+    world.run_with_restarts(1, PASS, &report(&["access denied"], 120));
     assert!(world.evaluator.problems.open.is_empty());
 }
 

@@ -1,10 +1,10 @@
 //! Writes thresholds by label into a PromQL comparison, and reads them back.
 //!
-//! Each set of label names wraps the less specific ones. `absent` of a metric that never exists yields a series with
-//! the labels of its selector:
+//! Each set of label names wraps the less specific ones. The thresholds read no series, so the rule keeps its data
+//! source, and how it is evaluated after a takeover:
 //!
 //! ```text
-//!   T = absent(threshold_for{node="a"}) * 97 or absent(threshold_for{node="b"}) * 95
+//!   T = label_replace(vector(97), "node", "a", "", "") or label_replace(vector(95), "node", "b", "", "")
 //!   ((x) > 90 unless on (node) (T)) or (x) > on (node) group_left () (T)
 //! ```
 
@@ -15,8 +15,6 @@ use promql_parser::parser::{BinaryExpr, Expr, LabelModifier, VectorSelector};
 use quorate_promql::{LabelSet, Query};
 use std::collections::BTreeMap;
 
-/// Has no series.
-const METRIC: &str = "quorate:threshold_for";
 const PLACEHOLDER: &str = "__comparison__";
 
 pub(crate) type Labels = BTreeMap<String, String>;
@@ -66,11 +64,26 @@ impl Comparison {
     }
 }
 
+/// The expression as it applies to a series with these labels: with that series' threshold in place of those by label.
+pub fn condition_for(expr: &Expr, labels: &LabelSet) -> Expr {
+    let mut whole = expr.clone();
+    let place = leftmost(&mut whole, false);
+    if let Some((default, own)) = unwrap(place, labels) {
+        let mut comparison = bare(default).clone();
+        if let (Expr::Binary(binary), Some(own)) = (&mut comparison, own) {
+            *binary.rhs = Expr::from(own);
+        }
+        *place = comparison;
+    }
+    whole
+}
+
 /// For an expression that [`Comparison::rewrite`] made: the comparison that it wraps, and the threshold for `labels`
 /// if one matches them.
-pub(crate) fn unwrap<'e>(expr: &'e Expr, labels: &LabelSet) -> Option<(&'e Expr, Option<f64>)> {
+fn unwrap<'e>(expr: &'e Expr, labels: &LabelSet) -> Option<(&'e Expr, Option<f64>)> {
     let whole = binary(expr).filter(|it| it.op.id() == T_LOR)?;
     let rest = binary(&whole.lhs).filter(|it| it.op.id() == T_LUNLESS)?;
+    binary(&whole.rhs).filter(|it| bare(&it.rhs) == bare(&rest.rhs))?;
     let own = threshold(&rest.rhs, labels)?;
     let (inner, inherited) = unwrap(&rest.lhs, labels).unwrap_or((&rest.lhs, None));
     Some((inner, own.or(inherited)))
@@ -78,14 +91,17 @@ pub(crate) fn unwrap<'e>(expr: &'e Expr, labels: &LabelSet) -> Option<(&'e Expr,
 
 /// The threshold for `labels` in a union. `None` if the expression is no such union.
 fn threshold(expr: &Expr, labels: &LabelSet) -> Option<Option<f64>> {
-    let BinaryExpr { op, lhs, rhs, .. } = binary(expr)?;
-    if op.id() == T_LOR {
+    if let Some(BinaryExpr { lhs, rhs, .. }) = binary(expr).filter(|it| it.op.id() == T_LOR) {
         return Some(threshold(lhs, labels)?.or(threshold(rhs, labels)?));
     }
-    let Expr::Call(call) = &**lhs else { return None };
-    let Expr::VectorSelector(selector) = &**call.args.args.first()? else { return None };
-    let is_match = selector.matchers.matchers.iter().all(|it| labels.get(&it.name) == it.value);
-    (selector.name.as_deref() == Some(METRIC)).then(|| constant(rhs).filter(|_| is_match))
+    let Expr::Call(call) = bare(expr) else { return None };
+    match (call.func.name, &call.args.args.iter().map(|it| &**it).collect::<Vec<_>>()[..]) {
+        ("vector", [value]) => Some(Some(constant(value)?)),
+        ("label_replace", [inner, Expr::StringLiteral(name), Expr::StringLiteral(value), ..]) => {
+            Some(threshold(inner, labels)?.filter(|_| labels.get(&name.val) == value.val.replace("$$", "$")))
+        }
+        _ => None,
+    }
 }
 
 /// Labels as in a selector.
@@ -97,7 +113,9 @@ pub(crate) fn selector(labels: &Labels) -> String {
 /// Balanced, because the parser limits the depth of an expression.
 fn union(thresholds: &[(&Labels, f64)]) -> String {
     match thresholds {
-        [(labels, value)] => format!("absent({METRIC}{}) * {value}", selector(labels)),
+        [(labels, value)] => labels.iter().fold(format!("vector({value})"), |inner, (name, value)| {
+            format!(r#"label_replace({inner}, "{name}", {}, "", "")"#, quoted(&value.replace('$', "$$")))
+        }),
         _ if thresholds.len() <= 8 => thresholds.chunks(1).map(union).collect::<Vec<_>>().join(" or "),
         _ => {
             let (left, right) = thresholds.split_at(thresholds.len() / 2);

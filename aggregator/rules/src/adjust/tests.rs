@@ -48,6 +48,18 @@ fn the_most_specific_threshold_wins() {
 }
 
 #[test]
+fn an_adjusted_rule_reads_no_other_series_and_states_no_other_threshold() {
+    let set = adjusted(&[threshold("ClockSkew", "node=a", 5.0), threshold("High CPU Usage", "node=a", 97.0)]);
+    let skew = find(&set, "ClockSkew");
+    let mut metrics = skew.expr.selections().into_iter().map(|(selection, _)| selection.name);
+    assert!(metrics.all(|name| name.as_deref() == Some("quorate_node_clock_skew_seconds")));
+    let own = crate::condition_for(skew.expr.expr(), &LabelSet::new([("node", "a")]));
+    assert_eq!(own.to_string(), "((abs(quorate_node_clock_skew_seconds)) > 5)");
+    let Kind::Alert(condition) = &find(&set, "High CPU Usage").kind else { panic!("it records") };
+    assert!(matches!(&condition.annotations[..], [(_, summary)] if !summary.text().contains("85")));
+}
+
+#[test]
 fn the_hysteresis_follows_the_threshold() {
     let rules = built_in();
     for (rule, value, expected) in [
@@ -76,20 +88,25 @@ fn refuses_what_could_have_no_effect() {
         (vec![threshold("DiskUsageHigh", "node=", 95.0)], "needs a value"),
         (vec![threshold("HighErrorRate", "node=a", 0.5)], "have no label `node`"),
         (vec![threshold("ClockSkew", "node=a", 5.0); 2], "is set twice"),
-        (many(THRESHOLDS_MAX + 1).collect(), "at most 200"),
+        (many(LABELS_MAX / 2 + 1).collect(), "at most 120 labels"),
+        (vec![threshold("QueueFull", "", 90.0)], "not a ratio"),
+        (vec![threshold("CertificateExpires", "", 7.0)], "in seconds"),
     ] {
         let problems = built_in().validate(&thresholds);
         assert!(problems.len() == 1 && problems[0].contains(expected), "{problems:?}");
     }
-    adjusted(&many(THRESHOLDS_MAX).collect::<Vec<_>>());
+    adjusted(&many(LABELS_MAX / 2).collect::<Vec<_>>());
 }
 
 #[test]
 fn every_built_in_rule_loads_from_its_export_unchanged() {
     let has_threshold =
         |rule: &&Rule| Comparison::find(&rule.expr, false).is_some_and(|it| it.may_have("job"));
-    let thresholds: Vec<_> =
-        built_in().rules().filter(has_threshold).map(|it| threshold(&it.name, "job=a", 50.0)).collect();
+    let thresholds: Vec<_> = built_in()
+        .rules()
+        .filter(has_threshold)
+        .map(|it| threshold(&it.name, "job=a", Comparison::find(&it.expr, false).unwrap().number))
+        .collect();
     assert!(thresholds.len() > 20, "{thresholds:?}");
     for set in [adjusted(&[]), adjusted(&thresholds)] {
         for (group, rule) in

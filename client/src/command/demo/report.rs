@@ -233,6 +233,14 @@ impl Ready {
                 "Find its errors; search for a trace_id to see that request on every node",
                 format!(r#"{program} logs '{{service="chat-app"}} | json | level="error"'"#),
             ),
+            (
+                "Ask whether the cluster can spare a node, and then two",
+                format!("{program} nodes ok-to-stop n1; {program} nodes ok-to-stop n1 n2"),
+            ),
+            (
+                "Lower a threshold for one node",
+                format!("{program} rules thresholds set DiskUsageHigh 5 node=n1"),
+            ),
             ("Take one node down for a moment", freeze(pids.first().map_or("", String::as_str))),
             ("Lose contact with the whole cluster", freeze(&pids.join(" "))),
             ("See the notifications", format!("cat {}", quoted(&self.config.with_file_name("pages.log")))),

@@ -34,9 +34,45 @@ function split(tree: Tree, labels: Labels): Part[] {
   if (tree.type === "parenExpr") return split(tree.expr, labels);
   if (tree.type === "call" && tree.func.name === "absent" && tree.args[0]) return [line(tree.args[0], {})];
   if (tree.type !== "binaryExpr") return [line(tree, labels)];
+  const adjusted = withOwnThreshold(tree, labels);
+  if (adjusted) return limited(adjusted.operand, labels, adjusted.limit);
   if (tree.op === "and" || tree.op === "unless") return split(tree.lhs, labels);
   if (tree.op === "or") return [...split(tree.lhs, labels), ...split(tree.rhs, labels)];
   return isFilter(tree) ? compare(tree, labels) : [line(tree, labels)];
+}
+
+/** For thresholds by label, written as `(REST unless on (…) T) or x > on (…) group_left T`: the one for `labels`. */
+function withOwnThreshold(tree: Tree, labels: Labels): { operand: Tree; limit: Part["limits"][number] } | undefined {
+  const whole = bare(tree);
+  if (whole.type !== "binaryExpr" || whole.op !== "or") return undefined;
+  const [rest, own] = [bare(whole.lhs), bare(whole.rhs)];
+  if (rest.type !== "binaryExpr" || rest.op !== "unless" || own.type !== "binaryExpr") return undefined;
+  const matching = thresholds(own.rhs, labels);
+  const fallback = bare(rest.lhs);
+  const inherited = (): number | undefined =>
+    withOwnThreshold(fallback, labels)?.limit.value ??
+    (fallback.type === "binaryExpr" ? constant(fallback.rhs) : undefined);
+  const value = matching && isFilter(own) ? (matching[0] ?? inherited()) : undefined;
+  return value === undefined ? undefined : { operand: own.lhs, limit: { op: own.op, value } };
+}
+
+/** The values for `labels` in a union of `label_replace(vector(97), "node", "db-2", "", "")`, if it is one. */
+function thresholds(tree: Tree, labels: Labels): number[] | undefined {
+  const union = bare(tree);
+  if (union.type === "binaryExpr" && union.op === "or") {
+    const [left, right] = [thresholds(union.lhs, labels), thresholds(union.rhs, labels)];
+    return left && right && [...left, ...right];
+  }
+  if (union.type !== "call") return undefined;
+  const [first, name, value] = union.args;
+  const number = first && union.func.name === "vector" ? constant(first) : undefined;
+  if (number !== undefined) return [number];
+  if (!first || name?.type !== "stringLiteral" || value?.type !== "stringLiteral") return undefined;
+  return thresholds(first, labels)?.filter(() => labels[name.val] === value.val.split("$$").join("$"));
+}
+
+function bare(tree: Tree): Tree {
+  return tree.type === "parenExpr" ? bare(tree.expr) : tree;
 }
 
 function compare(tree: Binary, labels: Labels): Part[] {
@@ -50,7 +86,7 @@ function compare(tree: Binary, labels: Labels): Part[] {
 }
 
 function limited(operand: Tree, labels: Labels, limit: Part["limits"][number]): Part[] {
-  while (operand.type === "parenExpr") operand = operand.expr;
+  operand = bare(operand);
   // In `(x or vector(0)) < 3`, the alternatives are one measurement.
   const isWhole = operand.type === "call" || (operand.type === "binaryExpr" && operand.op === "or");
   const parts = isWhole ? [line(operand, labels)] : split(operand, labels);

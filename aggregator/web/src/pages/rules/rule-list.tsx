@@ -1,9 +1,10 @@
 // All rules, those that fail or fire first.
 import type { JSX } from "preact";
-import type { Resource } from "../../api/resource";
+import { api } from "../../api/client";
+import { useResource, type Resource } from "../../api/resource";
 import { can } from "../../api/session";
 import { useActiveAlerts } from "../../api/state";
-import { Empty, Loaded } from "../../components/feedback";
+import { Empty, Loaded, Notices } from "../../components/feedback";
 import { FilterInput } from "../../components/form";
 import { Page } from "../../components/layout";
 import { Status } from "../../components/status";
@@ -39,6 +40,7 @@ export function RuleList({ rules }: { rules: Resource<Rule[]> }): JSX.Element {
   );
   return (
     <Page title="Rules" badge={badge} actions={actions}>
+      <PausedRules />
       <div class="stack panel rule-list">
         <Loaded from={rules}>
           {() =>
@@ -96,5 +98,15 @@ function Summary({ rule }: { rule: Rule }): JSX.Element {
         </p>
       )}
     </>
+  );
+}
+
+/** The list has only the rules that are evaluated. */
+function PausedRules(): JSX.Element {
+  const load = async (signal: AbortSignal): Promise<string[]> =>
+    (await api("get", "/api/v1/alert-rules", { signal })).filter(({ enabled }) => !enabled).map(({ name }) => name);
+  const paused = useResource("paused rules", load, { everyMs: 30_000 }).data ?? [];
+  return (
+    <Notices tone="warn" messages={paused.map((name) => `${name} is paused. Resume it with quorate rules resume.`)} />
   );
 }
