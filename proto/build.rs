@@ -28,6 +28,7 @@ const FILES: &[&str] = &[
     "check",
     "log",
     "target",
+    "maintenance",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

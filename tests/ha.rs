@@ -13,6 +13,7 @@ mod postgres_transfer;
 mod remote_read;
 mod remote_stores;
 mod resend;
+mod rolling_reboot;
 mod shards;
 mod standby;
 mod uptime;

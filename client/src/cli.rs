@@ -91,7 +91,7 @@ pub(crate) enum Command {
     Status(crate::command::status::Args),
     /// Show a live dashboard of nodes, metrics, processes, services and alerts
     Top(crate::command::top::Args),
-    /// List, show, edit, revoke or forget nodes, or set maintenance
+    /// List, show, edit, revoke or forget nodes; check and set maintenance
     Nodes(crate::command::nodes::Args),
     /// Show a node's host facts, components, resources and sample delivery
     #[command(after_help = "`quorate node` also takes the subcommands of `quorate nodes`, such as `list`.")]
@@ -174,14 +174,15 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    /// The exit code on failure. With `--exit-code` it is 3 (unknown), so that a script does not mistake a failed
-    /// request for a degraded state.
+    /// The exit code on failure. It is 3 (unknown) if 1 is an answer, as with `--exit-code`, so that a script does
+    /// not mistake a failed request for a degraded state.
     pub(crate) fn failure_code(&self) -> u8 {
         match self {
             Command::Status(args) if args.exit_code => 3,
             Command::Alerts(args) if args.list().exit_code => 3,
             Command::Explain(args) if args.exit_code => 3,
             Command::Plan(args) if args.exit_code => 3,
+            Command::Nodes(args) if args.is_conditional() => 3,
             _ => 1,
         }
     }

@@ -16,6 +16,7 @@ mod plan;
 mod promql;
 mod range;
 mod rule;
+mod safety;
 mod series;
 mod service;
 mod target;
@@ -44,6 +45,7 @@ pub(crate) use plan::{Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, Reas
 pub(crate) use promql::{PromqlRange, PromqlResult, PromqlSeries};
 pub(crate) use range::{RangeResult, RangeSeries};
 pub(crate) use rule::{Rule, RuleDetail, RuleList};
+pub(crate) use safety::Safety;
 pub(crate) use series::{LatestList, Number, RecentList, RecentSeries, Sample, series_name};
 pub(crate) use service::{
     CheckDefinition, CheckList, HeartbeatToken, Outage, OutageList, ResponseTime, Service, ServiceDetail,

@@ -10,7 +10,7 @@ use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use quorate_proto::v1::{self, Liveness};
 use quorate_tests::pair::until_leading;
 use quorate_tests::scraping::PrometheusApi;
-use quorate_tests::wait::{WAIT_MAX, eventually};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use serde_json::{Value, json};
 use tonic::Code;
 
@@ -40,6 +40,7 @@ async fn any_leader_serves_the_whole_fleet() {
     assert_eq!(column(&targets["targets"], "/node"), ["db1", "web1", "web2"]);
     assert_eq!(column(&targets["targets"], "/shard"), ["east", "default", "default"]);
     checks_run_on_one_shard(&fleet).await;
+    each_shard_decides_whether_its_nodes_may_stop(&fleet).await;
     queries_run_on_the_shard_that_they_select(&fleet).await;
     omissions::every_partial_result_names_the_other_shard(&fleet).await;
 
@@ -82,6 +83,33 @@ async fn agents_are_sent_to_their_shard(fleet: &Fleet) {
     assert_eq!(refusal.code(), Code::FailedPrecondition);
     assert!(refusal.message().contains("cluster db, which belongs to shard east"), "{refusal}");
     assert_eq!(refusal.metadata().get("quorate-aggregators").unwrap(), &fleet.east.1.grpc);
+}
+
+/// `db1` is the only voter of its cluster, on the other shard.
+async fn each_shard_decides_whether_its_nodes_may_stop(fleet: &Fleet) {
+    let until_refused = async |words: &str, expect: &[&str]| {
+        eventually(words, async || {
+            require(fleet.until_cli(words, 1).await, |text| expect.iter().all(|part| text.contains(part)))
+        })
+        .await
+    };
+    until_refused("nodes ok-to-stop web1 db1", &["cluster web: 1 of 2", "cluster db: 0 of 1"]).await;
+    until_refused("nodes maintenance db1 on --wait", &["even with all other voters up"]).await;
+    assert!(fleet.until_cli("nodes ok-to-stop db1 nobody", 3).await.contains("`nobody` is not known"));
+
+    fleet.until_cli("nodes edit db1 --role observer", 0).await;
+    fleet.until_cli("nodes maintenance db1 on --wait --holder a", 0).await;
+    fleet.until_cli("nodes maintenance db1 on --if-safe --holder a", 0).await;
+    until_refused("nodes maintenance db1 on --if-safe", &["[reserved by admin, holder a]"]).await;
+    until_refused("nodes maintenance db1 off --holder b", &["another caller's maintenance"]).await;
+    assert!(fleet.until_cli("nodes maintenance db1 off --holder a", 0).await.starts_with("Released"));
+
+    let add = format!("services add pg tcp://{} --label node=db1 --set required=true", fleet.east.1.http);
+    fleet.until_cli(&format!("{add} --set cluster=db"), 0).await;
+    until_refused("nodes ok-to-stop db1", &["required service pg", "on db1 would not be available"]).await;
+    fleet.until_cli("services remove pg", 0).await;
+    fleet.until_cli("nodes ok-to-stop db1", 0).await;
+    fleet.until_cli("nodes edit db1 --role voter", 0).await;
 }
 
 async fn checks_run_on_one_shard(fleet: &Fleet) {

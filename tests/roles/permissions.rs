@@ -58,6 +58,13 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.AdminService/UpdateNode", ADMIN, "NotFound node `` is not known"),
     row("/quorate.v1.AdminService/ForgetNode", ADMIN, "NotFound node `` is not known"),
     row("/quorate.v1.AdminService/SetMaintenance", OPERATOR, "NotFound node `` is not known"),
+    row(
+        "/quorate.v1.MaintenanceService/CheckStop",
+        VIEWER,
+        "InvalidArgument field `nodes`: expected 1 to 1000 names",
+    ),
+    row("/quorate.v1.MaintenanceService/ReserveNode", OPERATOR, "NotFound node `` is not known"),
+    row("/quorate.v1.MaintenanceService/ReleaseNode", OPERATOR, "NotFound node `` is not known"),
     row("/quorate.v1.AdminService/SetRate", OPERATOR, "NotFound node `` is not known"),
     row("/quorate.v1.AdminService/ListAudit", ADMIN, "Ok"),
     row("/quorate.v1.AdminService/Backup", ADMIN, "Ok"),
@@ -81,6 +88,12 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.RuleService/UpdateRule", OPERATOR, "InvalidArgument field `definition` is missing"),
     row("/quorate.v1.RuleService/DeleteRule", OPERATOR, NO_RULE),
     row("/quorate.v1.RuleService/PlanRules", OPERATOR, "InvalidArgument field `files` is missing"),
+    row("/quorate.v1.BuiltInRuleService/ListThresholds", VIEWER, "Ok"),
+    row(
+        "/quorate.v1.BuiltInRuleService/ExportRule",
+        VIEWER,
+        "InvalidArgument `` is not a built-in rule: `quorate rules presets` lists them",
+    ),
     // Only for the leaders of a sharded fleet.
     row("/quorate.v1.ShardService/PingShard", NOBODY, ""),
     row("/quorate.v1.ShardService/MergeSilences", NOBODY, ""),

@@ -17,6 +17,7 @@ mod log;
 mod log_gap;
 pub mod log_ingest;
 pub mod login_link;
+pub mod maintenance;
 pub mod notify;
 pub mod query;
 pub mod range;

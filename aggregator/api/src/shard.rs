@@ -11,6 +11,7 @@
 //! Silences are not fanned out on reads: each link copies them to its shard.
 
 mod caller;
+mod check_stop;
 mod grpc;
 mod grpc_query;
 mod http;

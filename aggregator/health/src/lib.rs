@@ -24,7 +24,9 @@ mod quorum;
 mod reason;
 mod required_services;
 mod restored_state;
+mod safety;
 mod snapshot_diff;
+mod stability;
 mod stall;
 mod stream;
 mod sweep_timer;
@@ -41,6 +43,8 @@ pub use probes::QuorumCheck;
 pub use quorum::{Vote, quorum};
 pub use required_services::apply_required_services;
 pub use restored_state::{PreviousState, previous_states};
+pub use safety::{Safety, SafetyCheck};
+pub use stability::{Stability, track_stability};
 
 use cluster::{Cluster, View};
 use liveness::{Finding, Grace};

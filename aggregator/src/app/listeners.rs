@@ -23,6 +23,7 @@ use quorate_api::grpc::check::CheckHandler;
 use quorate_api::grpc::cluster::Clusters;
 use quorate_api::grpc::diagnostic::{Configuration, Diagnostics, LeaseSource, ListenerInfo};
 use quorate_api::grpc::enrol::Enrolment;
+use quorate_api::grpc::maintenance::MaintenanceHandler;
 use quorate_api::grpc::notify::NotifyHandler;
 use quorate_api::grpc::query::Queries;
 use quorate_api::grpc::renew::Renewal;
@@ -116,6 +117,8 @@ pub(crate) struct Services {
     pub queries: Queries,
     /// Membership and access control.
     pub admin: Admin,
+    /// Whether nodes are safe to stop.
+    pub maintenance: MaintenanceHandler,
     /// Alerts.
     pub alerts: AlertHandler,
     /// Rules.

@@ -14,6 +14,7 @@ use quorate_api::grpc::backup::Backups;
 use quorate_api::grpc::check::CheckHandler;
 use quorate_api::grpc::cluster::Clusters;
 use quorate_api::grpc::login_link::Links;
+use quorate_api::grpc::maintenance::MaintenanceHandler;
 use quorate_api::grpc::notify::NotifyHandler;
 use quorate_api::grpc::query::Queries;
 use quorate_api::grpc::range::Ranges;
@@ -25,7 +26,7 @@ use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::stream::Observation;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::Pulse;
-use quorate_health::task;
+use quorate_health::{Stability, task};
 use quorate_identity::init::StatePaths;
 use quorate_identity::registry::Registry;
 use quorate_ingest::connections::Agents;
@@ -122,6 +123,7 @@ impl Parts {
             clock: wall.clone(),
         };
         let services = Services {
+            maintenance: maintenance(&clusters, &checks, settings, &wall, shutdown),
             ingest,
             clusters,
             queries,
@@ -161,6 +163,26 @@ fn sessions(
         sessions.clone().maintain(registry.auth_cache(), wall.clone(), shutdown.clone()),
     );
     sessions
+}
+
+/// Starts the task that follows how long nodes have been stable.
+fn maintenance(
+    clusters: &Clusters,
+    checks: &CheckHandler,
+    settings: &Settings,
+    wall: &Arc<dyn Clock>,
+    shutdown: &Shutdown,
+) -> MaintenanceHandler {
+    let Clusters { snapshots, registry, clock, .. } = clusters.clone();
+    let (publish, stability) = watch::channel(Stability::default());
+    shutdown.spawn("stability", quorate_health::track_stability(snapshots, clock, publish, shutdown.clone()));
+    MaintenanceHandler::new(
+        registry,
+        checks.checks().clone(),
+        stability,
+        settings.evaluate.subscribe(),
+        wall.clone(),
+    )
 }
 
 fn queries(clusters: &Clusters, ranges: Ranges) -> Queries {

@@ -1,15 +1,13 @@
-//! `quorate nodes edit|revoke|forget|maintenance NAME`: change a node's membership or labels, or mute its pages.
+//! `quorate nodes edit|revoke|forget NAME`: change a node's membership or labels.
 
 use super::nodes::parse_label;
 use crate::confirm::Consent;
 use crate::conn::{CallError, Connection, NodeSettings};
 use crate::output::Output;
-use crate::quantity::{parse_duration, span};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use quorate_common::error::chain;
 use quorate_common::model::node::MemberRole;
 use quorate_common::program::FAILURE;
-use std::time::Duration;
 
 /// A change to nodes.
 #[derive(Debug, clap::Subcommand)]
@@ -35,19 +33,6 @@ pub(crate) enum Change {
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
-    },
-    /// Mute a node's notifications; health and quorum are unaffected
-    Maintenance {
-        /// Node name
-        name: String,
-        /// Start or end maintenance
-        state: Switch,
-        /// Reason, shown with the node and in the audit log
-        #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
-        reason: String,
-        /// End maintenance automatically after this long [default: until turned off]
-        #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
-        lasts: Option<Duration>,
     },
 }
 
@@ -100,15 +85,6 @@ impl Edit {
     }
 }
 
-/// On or off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Switch {
-    /// Start maintenance.
-    On,
-    /// End maintenance.
-    Off,
-}
-
 impl Change {
     /// Whether `--yes` was given.
     pub(crate) fn is_confirmed(&self) -> bool {
@@ -127,7 +103,7 @@ impl Change {
                 }
                 _ => format!("forget nodes {} (this removes them and drops their samples)", names.join(", ")),
             }),
-            Change::Edit(_) | Change::Maintenance { .. } => None,
+            Change::Edit(_) => None,
         }
     }
 }
@@ -154,15 +130,6 @@ pub(crate) async fn run(
             let forget =
                 async |name: &str| conn.forget_node(name).await.map(|()| format!("node {name} is forgotten"));
             return each(names, forget, output).await;
-        }
-        Change::Maintenance { name, state: Switch::On, reason, lasts } => {
-            conn.begin_maintenance(name, reason, *lasts).await?;
-            let lasts = lasts.map(|lasts| format!(" for {}", span(lasts))).unwrap_or_default();
-            format!("maintenance of node {name} is on{lasts}")
-        }
-        Change::Maintenance { name, state: Switch::Off, reason, .. } => {
-            conn.end_maintenance(name, reason).await?;
-            format!("maintenance of node {name} is off")
         }
     };
     output.message(&done);
@@ -227,15 +194,6 @@ mod tests {
         let revoked = "quorate: node n1 is revoked\n";
         check("quorate nodes revoke n1 --yes --reason stolen", None, &["revoke n1 stolen"], revoked).await;
         check("quorate nodes forget -y n1", None, &["forget n1"], "quorate: node n1 is forgotten\n").await;
-        let call = "maintenance n1 on reason= lasts=None";
-        let on = "quorate: maintenance of node n1 is on\n";
-        check("quorate nodes maintenance n1 on", None, &[call], on).await;
-        let call = "maintenance n1 on reason=disk lasts=Some(7200)";
-        let on = "quorate: maintenance of node n1 is on for 2 h\n";
-        check("quorate nodes maintenance n1 on --reason disk --for 2h", None, &[call], on).await;
-        let call = "maintenance n1 off reason=done lasts=None";
-        let off = "quorate: maintenance of node n1 is off\n";
-        check("quorate nodes maintenance n1 off --reason done", None, &[call], off).await;
     }
 
     #[tokio::test]

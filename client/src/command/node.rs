@@ -35,7 +35,7 @@ const PICTURES_PER_WISH: u64 = 30;
 /// Like [`run`], but `quorate node list` lists the nodes unless one has that name.
 pub(crate) async fn run_or_list(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     if !args.live && is_verb_list(&args.name, conn).await? {
-        return nodes::run(&nodes::Args::default(), conn, output).await;
+        return nodes::list(&nodes::Filter::default(), conn, output).await;
     }
     run(args, conn, output).await
 }

@@ -1,5 +1,8 @@
 //! `quorate nodes`: lists the declared nodes; its subcommands change them.
 
+mod maintenance;
+mod ok_to_stop;
+
 use super::{admin, node};
 use crate::confirm::Consent;
 use crate::conn::Connection;
@@ -35,6 +38,10 @@ pub(crate) enum Action {
     /// Changes nodes instead of listing them.
     #[command(flatten)]
     Change(admin::Change),
+    /// Mute a node's notifications, optionally only if it is safe to stop; health and quorum are unaffected
+    Maintenance(maintenance::Args),
+    /// Check that quorum and required services survive without these nodes. Exits with 1 if not, and with 3 on failure
+    OkToStop(ok_to_stop::Args),
 }
 
 /// Selects the nodes to list.
@@ -48,16 +55,36 @@ pub(crate) struct Filter {
     pub labels: Vec<(String, String)>,
 }
 
-/// Lists or changes nodes.
-pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
-    let filter = match &args.action {
-        Some(Action::Change(change)) => {
-            return admin::run(change, Consent::new(change.is_confirmed()), conn, output).await;
+impl Args {
+    /// Whether the exit code 1 means "no" instead of a failure.
+    pub(crate) fn is_conditional(&self) -> bool {
+        match &self.action {
+            Some(Action::Maintenance(args)) => args.is_conditional(),
+            action => matches!(action, Some(Action::OkToStop(_))),
         }
-        Some(Action::Show(args)) => return node::run(args, conn, output).await,
-        Some(Action::List(filter)) => filter,
-        None => &args.filter,
-    };
+    }
+}
+
+/// Lists, checks or changes nodes.
+pub(crate) async fn run(
+    args: &Args,
+    connect: &impl AsyncFn() -> anyhow::Result<Connection>,
+    output: &mut Output,
+) -> anyhow::Result<u8> {
+    match &args.action {
+        Some(Action::Change(change)) => {
+            admin::run(change, Consent::new(change.is_confirmed()), &connect().await?, output).await
+        }
+        Some(Action::Maintenance(args)) => maintenance::run(args, connect, output).await,
+        Some(Action::OkToStop(args)) => ok_to_stop::run(args, &connect().await?, output).await,
+        Some(Action::Show(args)) => node::run(args, &connect().await?, output).await,
+        Some(Action::List(filter)) => list(filter, &connect().await?, output).await,
+        None => list(&args.filter, &connect().await?, output).await,
+    }
+}
+
+/// Lists nodes.
+pub(crate) async fn list(filter: &Filter, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let cluster = filter.cluster.as_deref().unwrap_or_default();
     // Ages use the aggregator's clock, which produced the timestamps.
     let (health, mut list) = tokio::try_join!(conn.health(cluster), conn.nodes(cluster))?;
@@ -177,7 +204,7 @@ mod tests {
     async fn renders_node_table() {
         let conn = Fake::default().serve().await;
         let (mut output, results, _) = captured(Format::Table);
-        run(&Args::default(), &conn, &mut output).await.unwrap();
+        list(&Filter::default(), &conn, &mut output).await.unwrap();
         assert_eq!(
             results.text(),
             "\
@@ -194,7 +221,7 @@ n4    prod     observer  -       ? unknown  ? unknown             never     -   
     async fn json_reads_all_pages_and_omits_absent_fields() {
         let conn = Fake { page: 2, ..Fake::default() }.serve().await;
         let (mut output, results, _) = captured(Format::Json);
-        run(&Args::default(), &conn, &mut output).await.unwrap();
+        list(&Filter::default(), &conn, &mut output).await.unwrap();
         let json: serde_json::Value = serde_json::from_str(&results.text()).unwrap();
         let nodes = json["nodes"].as_array().unwrap();
         assert_eq!(

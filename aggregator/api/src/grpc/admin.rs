@@ -299,7 +299,10 @@ fn edit(request: v1::UpdateNodeRequest) -> Result<NodeEdit, Status> {
 }
 
 /// The requested maintenance; `None` ends it.
-fn maintenance(request: &v1::SetMaintenanceRequest, now: WallTime) -> Result<Option<Maintenance>, Status> {
+pub(super) fn maintenance(
+    request: &v1::SetMaintenanceRequest,
+    now: WallTime,
+) -> Result<Option<Maintenance>, Status> {
     let refuse = |text: &str| Err(status::field("lasts", format!("field `lasts`: {text}")));
     let lasts = match request.lasts {
         None => None,

@@ -146,6 +146,7 @@ impl Call {
             Method::Alerts => encode(&self.alerts(request).await?),
             Method::Gaps => self.gaps(request).await?,
             Method::Targets => encode(&self.targets(request).await?),
+            Method::CheckStop => encode(&self.check_stop(request).await?),
             Method::Lookup => self.lookup(request).await?,
             Method::AlertLookup | Method::Explain => self.lookup(self.with_full_id(request).await?).await?,
             Method::ListSilences => {
@@ -181,7 +182,7 @@ impl Call {
         raw::only(self.open_local(request).await?).await
     }
 
-    async fn remote<'a>(
+    pub(super) async fn remote<'a>(
         &self,
         link: &'a Link,
         request: Bytes,

@@ -11,6 +11,8 @@ pub(super) enum Method {
     Gaps,
     Targets,
     Status,
+    /// Each shard answers for its own nodes.
+    CheckStop,
     /// Answered by the shard that has the node.
     Lookup,
     /// The same for an alert, whose ID is field 1 of the request.
@@ -51,7 +53,9 @@ impl Method {
             ("Cluster", "GetNode")
             | ("Diagnostic", "GetSnapshot")
             | ("Admin", "SetRate")
+            | ("Maintenance", "ReserveNode" | "ReleaseNode")
             | ("Query", "ListProcesses" | "ReadRecorder") => Method::Lookup,
+            ("Maintenance", "CheckStop") => Method::CheckStop,
             ("Query", "ListGaps") => Method::Gaps,
             ("Target", "ListTargets") => Method::Targets,
             ("Diagnostic", "GetStatus") => Method::Status,
@@ -72,6 +76,7 @@ impl Method {
             ("Silence", "EndSilence") => Method::EndSilence,
             ("Alert", "GetAlertStats" | "CheckAlerts") | ("Rule", "PlanRules") => Method::OwnShard("alerts"),
             ("Rule", "ListRules" | "GetRule") => Method::OwnShard("rule states"),
+            ("BuiltInRule", "ListThresholds" | "ExportRule") => Method::OwnShard("configured thresholds"),
             ("Check", "ListServices" | "GetService") | ("Uptime", "ListUptimes" | "ListOutages") => {
                 Method::OwnShard("services")
             }

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 const ADDRESS: &str = "{address}";
 const PORT: &str = "{port}";
+const INTERVAL_DEFAULT: Period = Period::from_secs(1);
+const TIMEOUT_DEFAULT: Period = Period::from_secs(2);
 
 /// One cluster's quorum check. Its serialised form has no secrets, because reloads write it to the audit log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -102,6 +104,16 @@ impl QuorumCheck {
 
     pub(crate) fn probe_port(&self) -> Option<NonZeroU16> {
         self.probe_port
+    }
+
+    /// The longest time between two results.
+    pub(crate) fn period(&self) -> Duration {
+        let interval = self.interval.unwrap_or(INTERVAL_DEFAULT).duration();
+        interval.saturating_add(self.timeout.unwrap_or(TIMEOUT_DEFAULT).duration())
+    }
+
+    pub(crate) fn agent_check(&self) -> Option<&str> {
+        self.agent_check.as_deref()
     }
 
     /// Validates it and reads the files that it names.
@@ -271,8 +283,8 @@ impl Definition {
             patroni::require_promotable(&mut url, &mut http, lag, is_fallback);
         }
         Some(Check {
-            interval: interval.unwrap_or(Period::from_secs(1)),
-            timeout: Some(timeout.unwrap_or(Period::from_secs(2))),
+            interval: interval.unwrap_or(INTERVAL_DEFAULT),
+            timeout: Some(timeout.unwrap_or(TIMEOUT_DEFAULT)),
             username,
             password,
             password_file,

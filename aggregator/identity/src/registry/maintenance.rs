@@ -8,14 +8,15 @@
 
 use super::audit::AGGREGATOR;
 use super::node::{check_reason, found};
-use super::{Audit, Registry, RegistryError, from_millis};
+use super::{Audit, Registry, RegistryError, Reservation, from_millis};
 use quorate_common::model::node::Maintenance;
 use quorate_common::model::time::WallTime;
-use quorate_db::{self as db, Row};
+use quorate_db::{self as db, Row, Transaction};
 use std::fmt::Write;
 
 impl Registry {
     /// Starts, updates or ends maintenance, which mutes a node's notifications. Health and quorum are unaffected.
+    /// Another user's [`Reservation`] is refused; an update keeps the actor's own.
     pub async fn set_maintenance(
         &self,
         (actor, reason): (&str, &str),
@@ -25,21 +26,20 @@ impl Registry {
     ) -> Result<(), RegistryError> {
         check_reason(reason)?;
         let mut change = self.begin().await?;
-        let sql = "UPDATE nodes SET maintenance = $1, maintenance_until_ms = $2, maintenance_reason = $3 \
-                   WHERE name = $4";
-        let until = maintenance.and_then(|maintenance| maintenance.until);
-        let update = db::query(sql)
-            .bind(i64::from(maintenance.is_some()))
-            .bind(until.map(WallTime::as_millis))
-            .bind(maintenance.map(|maintenance| &*maintenance.reason))
-            .bind(name);
-        found(update.execute(&mut change).await?, "node", name)?;
-        let line = Audit {
-            actor,
-            action: "set_maintenance",
-            subject: name,
-            detail: audit_detail(maintenance, reason),
-        };
+        let row =
+            db::query("SELECT * FROM nodes WHERE name = $1").bind(name).fetch_optional(&mut change).await?;
+        let current = row.as_ref().map(read).transpose()?.flatten();
+        let mut maintenance = maintenance.cloned();
+        if let Some(reservation @ Reservation { user, holder }) = current.as_ref().and_then(Reservation::of) {
+            if user != actor {
+                let problem = format!(
+                    "`{name}` is reserved by {user}: release it with `quorate nodes maintenance {name} off --holder {holder}`"
+                );
+                return Err(RegistryError::Invalid { field: "name", problem });
+            }
+            maintenance.iter_mut().for_each(|it| it.reason = reservation.reason(&it.reason).into());
+        }
+        let line = write(&mut change, (actor, reason), name, maintenance.as_ref()).await?;
         self.commit(change, line, now).await
     }
 
@@ -64,6 +64,28 @@ impl Registry {
         }
         Ok(())
     }
+}
+
+/// Writes the maintenance columns of a node, and returns the audit entry.
+pub(super) async fn write<'a>(
+    change: &mut Transaction,
+    (actor, reason): (&'a str, &str),
+    name: &'a str,
+    maintenance: Option<&Maintenance>,
+) -> Result<Audit<'a>, RegistryError> {
+    let sql = "UPDATE nodes SET maintenance = $1, maintenance_until_ms = $2, maintenance_reason = $3 \
+               WHERE name = $4";
+    let stored = maintenance.map(|maintenance| &*maintenance.reason);
+    let until = maintenance.and_then(|maintenance| maintenance.until);
+    let update = db::query(sql)
+        .bind(i64::from(maintenance.is_some()))
+        .bind(until.map(WallTime::as_millis))
+        .bind(stored)
+        .bind(name);
+    found(update.execute(change).await?, "node", name)?;
+    let is_reserved = maintenance.and_then(Reservation::of).is_some();
+    let detail = audit_detail(maintenance, stored.filter(|_| is_reserved).unwrap_or(reason));
+    Ok(Audit { actor, action: "set_maintenance", subject: name, detail })
 }
 
 /// Reads the maintenance columns of a `nodes` row.

@@ -15,11 +15,13 @@ use quorate_limits::Limits;
 use quorate_proto::DESCRIPTORS;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::alert_service_server::AlertServiceServer;
+use quorate_proto::v1::built_in_rule_service_server::BuiltInRuleServiceServer;
 use quorate_proto::v1::check_service_server::CheckServiceServer;
 use quorate_proto::v1::cluster_service_server::ClusterServiceServer;
 use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
 use quorate_proto::v1::live_service_server::LiveServiceServer;
 use quorate_proto::v1::log_service_server::LogServiceServer;
+use quorate_proto::v1::maintenance_service_server::MaintenanceServiceServer;
 use quorate_proto::v1::notify_service_server::NotifyServiceServer;
 use quorate_proto::v1::query_service_server::QueryServiceServer;
 use quorate_proto::v1::renewal_service_server::RenewalServiceServer;
@@ -58,14 +60,17 @@ pub(super) fn api(
     Ok(move |limits: &Limits| {
         let small = limits.call.request_bytes_max as usize;
         let Services { ingest, clusters, queries, admin, alerts, rules, notify, checks, .. } = &services;
+        let maintenance = services.maintenance.clone();
         let routes = super::ingest_routes::new(ingest, &services.logs, &limits.agent)
             .add_service(RenewalServiceServer::from_arc(renewal.clone()).max_decoding_message_size(small))
             .add_service(ClusterServiceServer::new(clusters.clone()).max_decoding_message_size(small))
             .add_service(QueryServiceServer::new(queries.clone()).max_decoding_message_size(small))
             .add_service(TargetServiceServer::new(queries.clone()).max_decoding_message_size(small))
             .add_service(AdminServiceServer::new(admin.clone()).max_decoding_message_size(small))
+            .add_service(MaintenanceServiceServer::new(maintenance).max_decoding_message_size(small))
             .add_service(AlertServiceServer::new(alerts.clone()).max_decoding_message_size(small))
             .add_service(RuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
+            .add_service(BuiltInRuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
             .add_service(SilenceServiceServer::new(notify.clone()).max_decoding_message_size(small))
             .add_service(NotifyServiceServer::new(notify.clone()).max_decoding_message_size(small))
             .add_service(CheckServiceServer::new(checks.clone()).max_decoding_message_size(small))

@@ -1,0 +1,232 @@
+//! `MaintenanceService`: whether nodes are safe to stop, and maintenance that starts or ends only if that is safe.
+//!
+//! A change is decided twice: on the cached members, so that callers who wait do not take the registry's lock, and
+//! again on the members that its own transaction reads.
+
+use super::admin::{actor, maintenance, refused};
+use quorate_checks::{Checks, Service};
+use quorate_common::clock::Clock;
+use quorate_common::model::node::{Maintenance, Member};
+use quorate_health::{Config, Safety, SafetyCheck, Stability};
+use quorate_identity::auth_cache::AuthCache;
+use quorate_identity::registry::{Registry, RegistryError, Reservation};
+use quorate_proto::v1::maintenance_service_server::MaintenanceService;
+use quorate_proto::{status, v1};
+use std::sync::Arc;
+use tokio::sync::watch;
+use tonic::{Request, Response, Status};
+
+/// Maximum nodes per request.
+const NODES_MAX: usize = 1000;
+/// Maximum services named in the reasons, and in the notes.
+const SERVICES_MAX: usize = 20;
+
+/// Implements `MaintenanceService`.
+#[derive(Clone)]
+pub struct MaintenanceHandler {
+    registry: Registry,
+    checks: Checks,
+    stability: watch::Receiver<Stability>,
+    config: watch::Receiver<Config>,
+    clock: Arc<dyn Clock>,
+}
+
+impl MaintenanceHandler {
+    /// A handler. `clock` is the one by which maintenance expires.
+    pub fn new(
+        registry: Registry,
+        checks: Checks,
+        stability: watch::Receiver<Stability>,
+        config: watch::Receiver<Config>,
+        clock: Arc<dyn Clock>,
+    ) -> MaintenanceHandler {
+        MaintenanceHandler { registry, checks, stability, config, clock }
+    }
+
+    /// This shard's members. Without the database, reservations that were made elsewhere are unknown.
+    async fn current(&self) -> Result<Arc<AuthCache>, Status> {
+        self.registry.poll().await.map_err(|error| refused(&error))?;
+        Ok(self.registry.auth_cache().borrow().clone())
+    }
+
+    fn decide(
+        &self,
+        members: &[Member],
+        decide: impl FnOnce(&SafetyCheck<'_>, &[Service]) -> Safety,
+    ) -> v1::Safety {
+        let (services, config, stability) =
+            (self.checks.services(), self.config.borrow(), self.stability.borrow());
+        let agent_results = |check: &str, node: &str| {
+            let results = &services.iter().find(|service| service.name == check)?.results;
+            results.iter().filter(|result| result.location == node).filter_map(|it| it.checked_at).min()
+        };
+        match SafetyCheck::new(&stability, &config, members, &agent_results, self.clock.now().boot) {
+            Ok(check) => {
+                let Safety { reasons, notes, is_permanent, .. } = decide(&check, &services);
+                let mut safety = with_reasons(reasons);
+                (safety.notes, safety.permanent) = (notes, is_permanent);
+                safety
+            }
+            Err(reason) => with_reasons(vec![reason.to_owned()]),
+        }
+    }
+
+    fn can_stop(&self, members: &[Member], stopping: &[&Member]) -> v1::Safety {
+        self.decide(members, |check, services| {
+            let mut safety = check.without(stopping);
+            let valid_after =
+                |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));
+            let lost = services.iter().filter_map(|service| service.why_lost_without(stopping, &valid_after));
+            safety.reasons.extend(lost.take(SERVICES_MAX));
+            safety
+                .notes
+                .extend(services.iter().filter_map(|it| it.unplaced_note(stopping)).take(SERVICES_MAX));
+            safety
+        })
+    }
+
+    fn is_back(&self, members: &[Member], node: &Member) -> v1::Safety {
+        self.decide(members, |check, services| {
+            let (mut safety, name) = (Safety::default(), node.name.as_str());
+            safety.reasons.extend(check.why_not_back(name));
+            if let Some(after) = check.results_valid_after(name) {
+                let failing = services.iter().filter_map(|service| service.why_not_back_on(node, after));
+                safety.reasons.extend(failing.take(SERVICES_MAX));
+            }
+            safety
+        })
+    }
+
+    fn can_reserve(
+        &self,
+        members: &[Member],
+        name: &str,
+        by: Reservation<'_>,
+    ) -> Result<v1::ReserveNodeResponse, Status> {
+        let (node, mut response) = (find(members, name)?, v1::ReserveNodeResponse::default());
+        response.held = node.maintenance.as_ref().and_then(Reservation::of) == Some(by);
+        response.safety = Some(match node.maintenance.as_ref().filter(|_| !response.held) {
+            Some(other) => with_reasons(vec![format!("{name} is already in {}", describe(other))]),
+            None => self.can_stop(members, &[node]),
+        });
+        Ok(response)
+    }
+
+    /// `released` is set if the maintenance should end.
+    fn can_release(
+        &self,
+        members: &[Member],
+        request: &v1::ReleaseNodeRequest,
+        user: &str,
+    ) -> Result<v1::ReleaseNodeResponse, Status> {
+        let (node, mut response) = (find(members, &request.node)?, v1::ReleaseNodeResponse::default());
+        let is_other = |maintenance: &&Maintenance| match (Reservation::of(maintenance), &*request.holder) {
+            (reservation, "") => reservation.is_some_and(|it| it.user != user),
+            (reservation, holder) => reservation.is_none_or(|it| it.holder != holder),
+        };
+        let other = node.maintenance.as_ref().filter(is_other);
+        let is_checked = request.if_back && other.is_none();
+        let safety = if is_checked { self.is_back(members, node) } else { with_reasons(Vec::new()) };
+        response.released = safety.safe && node.maintenance.is_some() && other.is_none();
+        (response.safety, response.other_maintenance) =
+            (Some(safety), other.map(describe).unwrap_or_default());
+        Ok(response)
+    }
+}
+
+#[tonic::async_trait]
+impl MaintenanceService for MaintenanceHandler {
+    async fn check_stop(
+        &self,
+        request: Request<v1::CheckStopRequest>,
+    ) -> Result<Response<v1::CheckStopResponse>, Status> {
+        let names = request.into_inner().nodes;
+        check_count(&names)?;
+        let current = self.current().await?;
+        let stopping: Vec<&Member> =
+            names.iter().map(|name| find(current.members(), name)).collect::<Result<_, _>>()?;
+        let mut response = v1::CheckStopResponse::default();
+        response.safety = Some(self.can_stop(current.members(), &stopping));
+        Ok(Response::new(response))
+    }
+
+    async fn reserve_node(
+        &self,
+        request: Request<v1::ReserveNodeRequest>,
+    ) -> Result<Response<v1::ReserveNodeResponse>, Status> {
+        let user = actor(&request)?;
+        let v1::ReserveNodeRequest { node, holder, reason, lasts, .. } = request.into_inner();
+        let current = self.current().await?;
+        find(current.members(), &node)?;
+        let (by, now) =
+            (Reservation::new(&user, &holder, &reason).map_err(|e| refused(&e))?, self.clock.now().wall);
+        let wanted = v1::SetMaintenanceRequest {
+            name: node.clone(),
+            maintenance: true,
+            reason: by.reason(&reason),
+            lasts,
+        };
+        let wanted = maintenance(&wanted, now)?;
+        let is_safe = |response: &v1::ReserveNodeResponse| response.safety.as_ref().is_some_and(|it| it.safe);
+        let mut response = self.can_reserve(current.members(), &node, by)?;
+        if is_safe(&response) {
+            let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
+            response = self.can_reserve(lock.members(), &node, by)?;
+            if is_safe(&response) {
+                let stored = lock.set_maintenance((&user, &reason), &node, wanted.as_ref(), now).await;
+                stored.map_err(|error| refused(&error))?;
+                response.held = true;
+            }
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn release_node(
+        &self,
+        request: Request<v1::ReleaseNodeRequest>,
+    ) -> Result<Response<v1::ReleaseNodeResponse>, Status> {
+        let (user, request) = (actor(&request)?, request.into_inner());
+        let mut response = self.can_release(self.current().await?.members(), &request, &user)?;
+        if response.released {
+            let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
+            response = self.can_release(lock.members(), &request, &user)?;
+            if response.released {
+                let stored = lock.set_maintenance(
+                    (&user, &request.reason),
+                    &request.node,
+                    None,
+                    self.clock.now().wall,
+                );
+                stored.await.map_err(|error| refused(&error))?;
+            }
+        }
+        Ok(Response::new(response))
+    }
+}
+
+/// Refuses a request without nodes, which would be safe, or with too many.
+pub(crate) fn check_count(names: &[String]) -> Result<(), Status> {
+    if (1..=NODES_MAX).contains(&names.len()) {
+        return Ok(());
+    }
+    Err(status::field("nodes", format!("field `nodes`: expected 1 to {NODES_MAX} names")))
+}
+
+fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, Status> {
+    let unknown =
+        || refused(&RegistryError::NotFound { what: "node", name: name.chars().take(80).collect() });
+    members.iter().find(|member| member.name.as_str() == name).ok_or_else(unknown)
+}
+
+fn with_reasons(reasons: Vec<String>) -> v1::Safety {
+    let mut safety = v1::Safety::default();
+    (safety.safe, safety.reasons) = (reasons.is_empty(), reasons);
+    safety
+}
+
+/// `maintenance until 2026-11-20T19:06:05Z: new disk`.
+fn describe(maintenance: &Maintenance) -> String {
+    let until = maintenance.until.map(|until| format!(" until {until}")).unwrap_or_default();
+    let separator = if maintenance.reason.is_empty() { "" } else { ": " };
+    format!("maintenance{until}{separator}{}", maintenance.reason)
+}

@@ -1,0 +1,202 @@
+//! Decides whether quorums survive if some nodes stop. Pure.
+//!
+//! This is stricter than the quorum's status, which gives a vote the benefit of the doubt so as not to page. Here a
+//! vote counts only if it is certain, and only while the registry and the snapshot both have its node out of
+//! maintenance. The registry is read under its lock, so a snapshot that lacks the latest reservation does no harm.
+
+#[cfg(test)]
+mod tests;
+
+use crate::stability::Stability;
+use crate::{Config, QuorumCheck};
+use quorate_common::model::cluster::{NodeVerdict, QuorumStatus, Snapshot};
+use quorate_common::model::findings::{LinkState, VoteState};
+use quorate_common::model::node::{Liveness, Member, MemberRole};
+use quorate_common::model::time::{BootTime, WallTime};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a node must have been up, unless a quorum check sets that. Also the time for services to be evaluated after
+/// a start.
+const SETTLE: Duration = Duration::from_secs(3);
+/// Maximum voters named per cluster; the rest are counted.
+const NAMED_MAX: usize = 20;
+
+/// Whether a step is safe. It is if there are no reasons.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Safety {
+    /// Why it is not safe, one line each. They hold no figures that change by the second.
+    pub reasons: Vec<String>,
+    /// What remains after the step.
+    pub notes: Vec<String>,
+    /// Waiting cannot help.
+    pub is_permanent: bool,
+}
+
+/// When the latest result of a check (the first argument) arrived from a node's agent.
+type AgentResults<'a> = &'a dyn Fn(&str, &str) -> Option<WallTime>;
+
+/// The state that decisions are based on.
+pub struct SafetyCheck<'a> {
+    stability: &'a Stability,
+    snapshot: &'a Snapshot,
+    config: &'a Config,
+    members: &'a [Member],
+    agent_results: AgentResults<'a>,
+}
+
+impl<'a> SafetyCheck<'a> {
+    /// `members` are the registry's, sorted by name.
+    ///
+    /// # Errors
+    /// The reason why nothing can be decided at the moment.
+    pub fn new(
+        stability: &'a Stability,
+        config: &'a Config,
+        members: &'a [Member],
+        agent_results: AgentResults<'a>,
+        now: BootTime,
+    ) -> Result<SafetyCheck<'a>, &'static str> {
+        let snapshot = stability.snapshot(now).ok_or("the aggregator has no current health evaluation")?;
+        if stability.uptime() < SETTLE {
+            return Err("the aggregator has only just started or resumed its health evaluation");
+        }
+        Ok(SafetyCheck { stability, snapshot, config, members, agent_results })
+    }
+
+    /// Whether the clusters of these nodes keep their quorums without them.
+    pub fn without(&self, stopping: &[&Member]) -> Safety {
+        let mut safety = Safety::default();
+        for cluster in stopping.iter().map(|member| &*member.cluster).collect::<BTreeSet<_>>() {
+            let has_voter = stopping.iter().any(|it| *it.cluster == *cluster && it.role == MemberRole::Voter);
+            if let Some(reason) = self.why_unknown(cluster) {
+                safety.reasons.push(format!("cluster {cluster}: {reason}"));
+            } else if has_voter {
+                self.count_votes(cluster, stopping, &mut safety);
+            }
+        }
+        safety
+    }
+
+    /// Why a node has not fully returned, as a sentence about it. Its maintenance does not matter.
+    pub fn why_not_back(&self, name: &str) -> Option<String> {
+        let found = self.snapshot.node(name).and_then(|it| Some((it, self.stability.timer(it.member.id)?)));
+        let Some((node, timer)) = found else { return Some(format!("{name} has not been evaluated yet")) };
+        let (check, vote) = (self.config.quorum.get(&*node.member.cluster), node.findings().vote.as_ref());
+        let check = check.filter(|_| node.member.role == MemberRole::Voter);
+        let settle = check.map_or(SETTLE, QuorumCheck::period);
+        let result = check.and_then(|check| (self.agent_results)(check.agent_check()?, name));
+        let why = if node.liveness != Liveness::Up {
+            format!("is {}", node.liveness_detail())
+        } else if let Some(vote) = vote.filter(|vote| vote.state != VoteState::Voting) {
+            format!("is up, but its {} vote is {}", vote.check, vote.state)
+        } else if check.is_some() && vote.is_none() {
+            "has no result of the quorum check yet".to_owned()
+        } else if timer.good_since.is_none_or(|since| self.stability.lasted(since) < settle) {
+            format!("has not yet been stable for {settle:?}")
+        } else if timer.stale_heartbeat.is_some() {
+            "has sent no heartbeat since its maintenance changed".to_owned()
+        } else if result.is_some_and(|arrived| arrived <= timer.disturbed) {
+            "has not run the quorum check since it returned".to_owned()
+        } else {
+            return None;
+        };
+        Some(format!("{name} {why}"))
+    }
+
+    /// The time after which results of checks describe a node's present state; `None` unless it is up.
+    pub fn results_valid_after(&self, name: &str) -> Option<WallTime> {
+        let node = self.snapshot.node(name).filter(|node| node.liveness == Liveness::Up)?;
+        Some(self.stability.timer(node.member.id)?.disturbed)
+    }
+
+    /// Whether the registry or the snapshot has a node in maintenance.
+    pub fn is_in_maintenance(&self, name: &str) -> bool {
+        let stored = self.members.binary_search_by(|member| member.name.as_str().cmp(name)).ok();
+        let stored = stored.and_then(|at| self.members.get(at));
+        let evaluated = self.snapshot.node(name).map(|node| &node.member);
+        stored.into_iter().chain(evaluated).any(|member| member.maintenance.is_some())
+    }
+
+    /// A node that is awaited may also run required checks that the aggregator does not know yet.
+    fn why_unknown(&self, cluster: &str) -> Option<String> {
+        let key = |member: &Member| (member.id, member.role, member.weight);
+        let stored = self.members.iter().filter(|member| *member.cluster == *cluster);
+        let mut evaluated = self.snapshot.nodes.iter().filter(|node| *node.member.cluster == *cluster);
+        if !stored.map(key).eq(evaluated.clone().map(|node| key(&node.member))) {
+            return Some("its members have changed since the last health evaluation".to_owned());
+        }
+        evaluated
+            .find(|node| node.is_awaited())
+            .map(|node| format!("the state of {} is unknown", node.member.name))
+    }
+
+    fn count_votes(&self, cluster: &str, stopping: &[&Member], safety: &mut Safety) {
+        let Some(quorum) = self.snapshot.cluster(cluster).map(|cluster| &cluster.quorum) else {
+            return safety.reasons.push(format!("cluster {cluster}: it has not been evaluated yet"));
+        };
+        let (stopped, others): (Vec<&NodeVerdict>, Vec<_>) =
+            self.snapshot.voters(cluster).partition(|node| stopping.iter().any(|it| it.id == node.member.id));
+        let (left, missing) = self.certain_voters(&others);
+        let (total, need) = (quorum.total, u64::from(quorum.need));
+        let votes = |left| format!("cluster {cluster}: {left} of {total} votes would remain, {need} needed");
+        if weigh(&others) < need {
+            safety.is_permanent = true;
+            safety.reasons.push(format!("{}, even with all other voters up", votes(weigh(&others))));
+        } else if weigh(&left) < need {
+            let more = missing.len().saturating_sub(NAMED_MAX);
+            safety.reasons.push(votes(weigh(&left)));
+            safety.reasons.extend(missing.into_iter().take(NAMED_MAX));
+            safety.reasons.extend((more > 0).then(|| format!("and {more} more voters do not count")));
+        } else if !matches!(quorum.status, QuorumStatus::Available | QuorumStatus::AtRisk) {
+            safety.reasons.push(format!("cluster {cluster}: the quorum is {}", quorum.status));
+        } else {
+            let leaders =
+                stopped.iter().filter(|it| it.findings().vote.as_ref().is_some_and(|it| it.is_leader));
+            let failover = |node: &&NodeVerdict| {
+                format!("{} leads cluster {cluster}, so stopping it causes a failover", node.member.name)
+            };
+            safety.notes.push(votes(weigh(&left)));
+            safety.notes.extend(leaders.map(failover));
+        }
+    }
+
+    /// The voters that count, and why each other one does not.
+    fn certain_voters<'n>(&self, voters: &[&'n NodeVerdict]) -> (Vec<&'n NodeVerdict>, Vec<String>) {
+        let (mut left, mut missing) = (Vec::new(), Vec::new());
+        for node in voters {
+            let name = node.member.name.as_str();
+            let reserved = self.is_in_maintenance(name).then(|| format!("{name} is in maintenance"));
+            match reserved.or_else(|| self.why_not_back(name)) {
+                Some(why) => missing.push(why),
+                None => left.push(*node),
+            }
+        }
+        // A stopped node may be the only one that reaches both ends of a broken link.
+        while let Some(at) = most_cut_off(&left) {
+            missing.push(format!("{} has a broken link to another voter", left.remove(at).member.name));
+        }
+        (left, missing)
+    }
+}
+
+/// The index of the lightest voter among those with the most broken links to the others.
+fn most_cut_off(voters: &[&NodeVerdict]) -> Option<usize> {
+    // Large clusters have no links, and comparing all their pairs would be slow.
+    if voters.iter().all(|node| node.findings().links.is_empty()) {
+        return None;
+    }
+    let is_broken = |from: &NodeVerdict, to: &NodeVerdict| {
+        from.findings().links.get(&to.member.name) == Some(&LinkState::Broken)
+    };
+    let broken =
+        |node: &NodeVerdict| voters.iter().filter(|it| is_broken(node, it) || is_broken(it, node)).count();
+    let ranks = voters.iter().enumerate().map(|(at, node)| (broken(node), Reverse(node.member.weight), at));
+    ranks.max().filter(|(broken, ..)| *broken > 0).map(|(.., at)| at)
+}
+
+fn weigh(voters: &[&NodeVerdict]) -> u64 {
+    voters.iter().map(|node| u64::from(node.member.weight)).sum()
+}
