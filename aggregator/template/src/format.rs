@@ -73,3 +73,25 @@ pub(crate) fn duration(ns: i64) -> String {
         _ => format!("{sign}{}h{}m{seconds}s", minutes / 60, minutes % 60),
     }
 }
+
+/// Seconds as Prometheus' `humanizeDuration` prints them: `1h 2m 5s` or `1.5ms`.
+pub fn human_duration(seconds: f64) -> String {
+    if !seconds.is_finite() {
+        return significant(seconds, 4);
+    }
+    let (sign, whole) = (if seconds < 0.0 { "-" } else { "" }, seconds.abs() as u64);
+    match (whole / 86_400, whole / 3600 % 24, whole / 60 % 60, whole % 60) {
+        (0, 0, 0, _) => {
+            let (mut value, mut prefix) = (seconds, "");
+            for smaller in ["m", "u", "n", "p", "f", "a", "z", "y"] {
+                if value != 0.0 && value.abs() < 1.0 {
+                    (value, prefix) = (value * 1000.0, smaller);
+                }
+            }
+            format!("{}{prefix}s", significant(value + 0.0, 4))
+        }
+        (0, 0, minutes, seconds) => format!("{sign}{minutes}m {seconds}s"),
+        (0, hours, minutes, seconds) => format!("{sign}{hours}h {minutes}m {seconds}s"),
+        (days, hours, minutes, seconds) => format!("{sign}{days}d {hours}h {minutes}m {seconds}s"),
+    }
+}

@@ -1,4 +1,5 @@
-//! Go's template language, with limits on work and output. Rules and LogQL each add a [`Dialect`].
+//! Go's template language, with limits on work and output. Rules, LogQL and notifications each add a
+//! [`Dialect`].
 //!
 //! ```text
 //!   text ─ lex ─► tokens ─ parse ─► tree ─ run ─► text
@@ -11,8 +12,10 @@ pub mod call;
 mod escape;
 mod format;
 mod lex;
+mod library;
 mod literal;
 mod method;
+mod origin;
 mod parse;
 pub mod pattern;
 mod printf;
@@ -20,10 +23,13 @@ mod run;
 pub mod time;
 mod tree;
 mod value;
+pub mod zoned;
 
 pub use budget::{Budget, STEP_COST, check_length};
 pub use escape::url_query;
-pub use format::significant;
+pub use format::{human_duration, significant};
+pub use library::Library;
+pub use origin::{Origin, Part};
 pub use value::Value;
 
 use call::Function;
@@ -61,6 +67,11 @@ pub trait Context {
     /// Runs a query for a function of the dialect.
     fn query(&self, _text: &str) -> Result<Vec<(LabelSet, f64)>, String> {
         Err("queries are not available".to_owned())
+    }
+
+    /// Calls a method of the data's own types. `None` if the value has no such method.
+    fn method(&self, _receiver: &Value, _name: &str, _arguments: &[Value]) -> Option<Result<Value, String>> {
+        None
     }
 }
 
@@ -107,7 +118,17 @@ impl Template {
 
     /// Renders the template.
     pub fn render(&self, context: &dyn Context, budget: &mut Budget) -> Result<String, String> {
-        run::run(&self.tree, self.dialect, context, budget)
+        run::run(self, None, context, budget).map(|(text, _)| text)
+    }
+
+    /// Renders the template in pieces, so that the caller can escape those that came from data.
+    pub fn render_parts(
+        &self,
+        library: &Library,
+        context: &dyn Context,
+        budget: &mut Budget,
+    ) -> Result<Vec<Part>, String> {
+        run::run(self, Some(library), context, budget).map(|(_, parts)| parts)
     }
 }
 

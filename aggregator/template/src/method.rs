@@ -1,14 +1,16 @@
 //! The methods of Go's times and durations. Times are in UTC.
 
-use crate::time;
 use crate::value::Value;
+use crate::{time, zoned};
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use jiff::{Span, Timestamp};
 
 /// The methods that take arguments. The parser reports arguments after any other field.
-pub(crate) const WITH_ARGUMENTS: &[&str] =
-    &["Add", "AddDate", "After", "Before", "Compare", "Equal", "Format", "Round", "Sub", "Truncate"];
+pub(crate) const WITH_ARGUMENTS: &[&str] = &[
+    "Add", "AddDate", "After", "Before", "Compare", "Equal", "Format", "Join", "Remove", "Round", "Sub",
+    "Truncate",
+];
 
 const SECOND_NS: i64 = 1_000_000_000;
 /// From Go's zero time, the year 1, to the Unix epoch. Times are rounded relative to the former.
@@ -31,6 +33,12 @@ const MONTHS: [&str; 12] = [
 
 /// Calls a method.
 pub(crate) fn call(receiver: &Value, name: &str, arguments: &[Value]) -> Result<Value, String> {
+    if let Some(result) = zoned::call(receiver, name, arguments) {
+        return result;
+    }
+    let arguments: Vec<Value> =
+        arguments.iter().map(|it| zoned::to_utc(it).unwrap_or_else(|| it.clone())).collect();
+    let arguments = arguments.as_slice();
     let result = match (receiver, name, arguments) {
         (Value::Time(at_ns), "Format", [Value::Text(layout)]) => {
             Some(Value::text(time::format(layout, *at_ns)?))
@@ -51,20 +59,26 @@ fn civil(at_ns: i64) -> Option<DateTime> {
 }
 
 fn time_part(at_ns: i64, name: &str) -> Option<Value> {
-    let at = civil(at_ns)?;
-    let named = |number: i8, first: i8, names: &[&'static str]| {
-        Some(Value::Named(number.into(), names.get(usize::try_from(number - first).ok()?)?))
-    };
     Some(Value::Int(match name {
         "UTC" | "Local" => return Some(Value::Time(at_ns)),
         "IsZero" | "IsDST" => return Some(Value::Bool(false)),
         "Location" => return Some(Value::text("UTC")),
-        "Month" => return named(at.month(), 1, &MONTHS),
-        "Weekday" => return named(at.weekday().to_sunday_zero_offset(), 0, &WEEKDAYS),
         "Unix" => at_ns.div_euclid(SECOND_NS),
         "UnixMilli" => at_ns.div_euclid(1_000_000),
         "UnixMicro" => at_ns.div_euclid(1_000),
         "UnixNano" => at_ns,
+        _ => return civil_part(civil(at_ns)?, name),
+    }))
+}
+
+/// A part of a date or of a time of day.
+pub(crate) fn civil_part(at: DateTime, name: &str) -> Option<Value> {
+    let named = |number: i8, first: i8, names: &[&'static str]| {
+        Some(Value::Named(number.into(), names.get(usize::try_from(number - first).ok()?)?))
+    };
+    Some(Value::Int(match name {
+        "Month" => return named(at.month(), 1, &MONTHS),
+        "Weekday" => return named(at.weekday().to_sunday_zero_offset(), 0, &WEEKDAYS),
         "Year" => at.year().into(),
         "YearDay" => at.day_of_year().into(),
         "Day" => at.day().into(),
@@ -119,7 +133,7 @@ fn of_duration(ns: i64, name: &str, arguments: &[Value]) -> Option<Value> {
 }
 
 /// A duration argument. A number literal counts nanoseconds.
-fn nanoseconds(value: &Value) -> Option<i64> {
+pub(crate) fn nanoseconds(value: &Value) -> Option<i64> {
     match value {
         Value::Duration(ns) | Value::Int(ns) => Some(*ns),
         Value::Float(ns) if ns.fract() == 0.0 => Some(*ns as i64),

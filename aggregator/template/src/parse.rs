@@ -121,12 +121,9 @@ impl Parser<'_> {
         let (begin, body) = (self.next, self.nodes_to_end("the template")?);
         (self.names, self.is_in_loop) = outer;
         self.depth -= 1;
-        let is_blank = |nodes: &[Node]| {
-            nodes.iter().all(|node| matches!(node, Node::Text(text) if text.trim().is_empty()))
-        };
-        if self.defined.get(&name).is_none_or(|known| is_blank(known)) {
+        if self.defined.get(&name).is_none_or(|known| Node::are_blank(known)) {
             self.defined.insert(name, body);
-        } else if !is_blank(&body) {
+        } else if !Node::are_blank(&body) {
             return Err(self.wrong_at(begin, format!("template {name:?} is defined twice")));
         }
         Ok(())

@@ -2,30 +2,44 @@
 
 use crate::budget::{Budget, STEP_COST, check_length};
 use crate::call::{Function, Logic};
+use crate::origin::{Origin, Origins, Part};
 use crate::tree::{Block, BlockKind, Command, Node, Operand, Pipe, Root, Tree};
 use crate::value::Value;
-use crate::{Context, Dialect, method};
+use crate::{Context, Library, Template, method, zoned};
 
 /// How deep blocks and calls of defined templates may nest, in total. Templates can call themselves.
 const DEPTH_MAX: usize = 100;
 
-/// Renders a syntax tree to text.
+/// Renders a template to text. With a library, also returns the text in parts.
 pub(crate) fn run(
-    tree: &Tree,
-    dialect: &Dialect,
+    Template { tree, dialect, .. }: &Template,
+    library: Option<&Library>,
     context: &dyn Context,
     budget: &mut Budget,
-) -> Result<String, String> {
+) -> Result<(String, Vec<Part>), String> {
     let given = dialect.variables.iter().map(|name| (*name, context.variable(name)));
     let names = [("", Value::Root)].into_iter().chain(given).collect();
     let out_bytes_max = budget.begin();
-    let mut run = Run { tree, context, budget, names, out: String::new(), out_bytes_max, depth: 0 };
+    let mut run = Run {
+        tree,
+        library,
+        context,
+        budget,
+        names,
+        out: String::new(),
+        out_bytes_max,
+        depth: 0,
+        origins: library.map(|_| Origins::default()),
+        parts: Vec::new(),
+        calls: 0,
+    };
     run.nodes(&tree.nodes, &Value::Root)?;
-    Ok(run.out)
+    Ok((run.out, run.parts))
 }
 
 struct Run<'a> {
     tree: &'a Tree,
+    library: Option<&'a Library>,
     context: &'a dyn Context,
     budget: &'a mut Budget,
     /// Innermost last.
@@ -33,6 +47,11 @@ struct Run<'a> {
     out: String,
     out_bytes_max: usize,
     depth: usize,
+    /// Set if the output is wanted in parts.
+    origins: Option<Origins>,
+    parts: Vec<Part>,
+    /// How many `template` calls are running.
+    calls: usize,
 }
 
 /// How a list of nodes ended.
@@ -53,7 +72,7 @@ impl<'a> Run<'a> {
         for node in nodes {
             self.budget.spend(STEP_COST)?;
             match node {
-                Node::Text(text) => self.write(text)?,
+                Node::Text(text) => self.write(text, Origin::Template)?,
                 Node::Put(pipe) => self.put(pipe, dot)?,
                 Node::Invoke(name, data) => self.invoke(name, data.as_ref(), dot)?,
                 Node::Block(block) => flow = self.block(block, dot)?,
@@ -74,23 +93,30 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         check_length(value.size(), self.out_bytes_max)?;
-        self.write(&value.to_string())
+        let Some(origins) = &self.origins else { return self.write(&value.to_string(), Origin::Data) };
+        origins.split(&value).iter().try_for_each(|(text, origin)| self.write(text, *origin))
     }
 
     fn invoke(&mut self, name: &str, data: Option<&'a Pipe>, dot: &Value) -> Result<(), String> {
         self.budget.spend(name.len())?;
-        let body = self.tree.defined.get(name).ok_or_else(|| format!("template {name:?} is not defined"))?;
+        let body = self.tree.defined.get(name).or_else(|| self.library?.get(name));
+        let body = body.ok_or_else(|| format!("template {name:?} is not defined"))?;
         let data = data.map_or(Ok(Value::Nil), |pipe| self.pipe(pipe, dot))?;
         let outer = std::mem::replace(&mut self.names, vec![("", data.clone())]);
+        self.calls += 1;
         self.nodes(body, &data)?;
+        self.calls -= 1;
         self.names = outer;
         Ok(())
     }
 
-    fn write(&mut self, text: &str) -> Result<(), String> {
+    fn write(&mut self, text: &str, origin: Origin) -> Result<(), String> {
         check_length(self.out.len() + text.len(), self.out_bytes_max)?;
         self.budget.spend(text.len())?;
         self.out.push_str(text);
+        if self.origins.is_some() {
+            self.parts.push(Part { text: text.to_owned(), origin, depth: self.calls });
+        }
         Ok(())
     }
 
@@ -158,7 +184,9 @@ impl<'a> Run<'a> {
                     let values = arguments.iter().map(|argument| self.operand(argument, dot));
                     let values = values.chain(fed.map(Ok)).collect::<Result<Vec<_>, _>>()?;
                     self.budget.spend(values.iter().map(|value| value.scan_cost() * STEP_COST).sum())?;
-                    method::call(&receiver, name, &values)?
+                    self.budget.spend(receiver.size())?;
+                    let own = self.context.method(&receiver, name, &values);
+                    own.unwrap_or_else(|| method::call(&receiver, name, &values))?
                 }
                 Command::Invalid(message) => return Err(message.clone()),
             });
@@ -208,6 +236,10 @@ impl<'a> Run<'a> {
             check_length(text.len(), self.budget.text_bytes_max())?;
             self.budget.spend(text.len())?;
         }
+        if let Some(origins) = &mut self.origins {
+            let rerun = |shadows: &[Value]| (function.run)((self.context, self.budget), shadows);
+            origins.trace(function.name, values, &result, rerun);
+        }
         Ok(result)
     }
 
@@ -215,7 +247,10 @@ impl<'a> Run<'a> {
         self.budget.spend(STEP_COST)?;
         let root = match &operand.root {
             Root::Dot => dot.clone(),
-            Root::Literal(value) => value.clone(),
+            Root::Literal(value) => {
+                self.origins.iter_mut().for_each(|origins| origins.set(value, Origin::Template));
+                value.clone()
+            }
             Root::Pipe(pipe) => self.pipe(pipe, dot)?,
             Root::Variable(name) => self.variable(name)?.map_or(Value::Nil, |value| value.clone()),
         };
@@ -231,7 +266,15 @@ impl<'a> Run<'a> {
     }
 
     fn field(&mut self, value: &Value, field: &str) -> Result<Value, String> {
-        self.budget.spend(value.scan_cost())?;
+        // A struct's field is found without reading the others.
+        self.budget.spend(if matches!(value, Value::Struct(_)) { 0 } else { value.scan_cost() })?;
+        if let Some(result) =
+            self.context.method(value, field, &[]).or_else(|| zoned::call(value, field, &[]))
+        {
+            // A method of a list reads all of it.
+            let count = if let Value::List(list) = value { list.len() } else { 0 };
+            return self.budget.spend(count * STEP_COST).and(result);
+        }
         Ok(match (value, field) {
             (Value::Labels(labels), _) => Value::text(labels.get(field)),
             (Value::Sample(labels, _), "Labels") => Value::Labels(labels.clone()),

@@ -1,8 +1,8 @@
-//! Times in templates: Go's layouts, such as `2006-01-02T15:04:05Z07:00`. Times are printed in UTC.
+//! Times in templates: Go's layouts, such as `2006-01-02T15:04:05Z07:00`.
 
-use jiff::Timestamp;
 use jiff::fmt::strtime::{self, BrokenDownTime};
 use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 
 /// Each element of a layout and its `strftime` form. An element precedes those that are its prefixes.
 const ELEMENTS: &[(&str, &str)] = &[
@@ -43,11 +43,25 @@ const ELEMENTS: &[(&str, &str)] = &[
     ("%", "%%"),
 ];
 
-/// Prints a time in a layout.
+/// Prints a time in a layout, in UTC.
 pub fn format(layout: &str, at_ns: i64) -> Result<String, String> {
     let at = Timestamp::from_nanosecond(at_ns.into()).map_err(|error| error.to_string())?;
-    strtime::format(translate(layout, None, at_ns.rem_euclid(1_000_000_000)), at)
-        .map_err(|error| error.to_string())
+    format_zoned(layout, &ZonedDateTime::new(at, TimeZone::UTC))
+}
+
+/// Prints a time in a layout, in its own zone.
+pub(crate) fn format_zoned(layout: &str, at: &ZonedDateTime) -> Result<String, String> {
+    let form = translate(layout, None, at.subsec_nanosecond().into(), at.offset().seconds());
+    strtime::format(form, at).map_err(|error| error.to_string())
+}
+
+/// The zone of this name. `Local` is UTC.
+pub(crate) fn zone(name: &str) -> Result<TimeZone, String> {
+    match name {
+        "" | "UTC" | "Local" => Ok(TimeZone::UTC),
+        name => TimeZone::get(name)
+            .map_err(|_| format!("unknown time zone {name:?}; use a name such as Europe/Berlin")),
+    }
 }
 
 /// Reads a time in a layout, as nanoseconds since the Unix epoch.
@@ -57,12 +71,8 @@ pub fn parse(layout: &str, text: &str) -> Result<i64, String> {
 
 /// Like [`parse`], with the name of the zone of a time that has no offset. `Local` is UTC.
 pub fn parse_in_zone(layout: &str, zone: &str, text: &str) -> Result<i64, String> {
-    let zone = match zone {
-        "" | "UTC" | "Local" => TimeZone::UTC,
-        name => TimeZone::get(name)
-            .map_err(|_| format!("unknown time zone {name:?}; use a name such as Europe/Berlin"))?,
-    };
-    let parsed = BrokenDownTime::parse(translate(layout, Some(text), 0), text).ok();
+    let zone = self::zone(zone)?;
+    let parsed = BrokenDownTime::parse(translate(layout, Some(text), 0, 0), text).ok();
     let at = parsed.and_then(|time| {
         time.offset().map_or(zone, TimeZone::fixed).to_timestamp(time.to_datetime().ok()?).ok()
     });
@@ -84,8 +94,8 @@ pub fn from_unix(text: &str) -> Result<i64, String> {
     at_ns.ok_or_else(|| format!("{text:?} is not a Unix time"))
 }
 
-/// Translates a layout for printing a time with these `nanoseconds`, or for parsing `input`.
-fn translate(layout: &str, input: Option<&str>, nanoseconds: i64) -> String {
+/// Translates a layout for printing a time with these `nanoseconds` and this offset from UTC, or for parsing `input`.
+fn translate(layout: &str, input: Option<&str>, nanoseconds: i64, offset_s: i32) -> String {
     let (mut out, mut rest) = (String::new(), layout);
     while let Some(next) = rest.chars().next() {
         let mut length = next.len_utf8();
@@ -105,11 +115,13 @@ fn translate(layout: &str, input: Option<&str>, nanoseconds: i64) -> String {
         } else if let Some((element, form)) = ELEMENTS.iter().find(|(element, _)| starts_with(rest, element))
         {
             length = element.len();
+            let offset = offset(element, offset_s);
             out.push_str(match (*element, input) {
+                ("MST", None) => "%Z",
                 ("05", Some(_)) => "%S%.f",
                 ("Z07:00", Some(text)) if !text.ends_with('Z') => "%:z",
                 ("Z0700", Some(text)) if !text.ends_with('Z') => "%z",
-                _ => form,
+                _ => offset.as_deref().unwrap_or(form),
             });
         } else {
             out.push(next);
@@ -117,6 +129,14 @@ fn translate(layout: &str, input: Option<&str>, nanoseconds: i64) -> String {
         rest = &rest[length..];
     }
     out
+}
+
+/// An offset other than zero, in the form of an element such as `Z07:00`.
+fn offset(element: &str, offset_s: i32) -> Option<String> {
+    let rest = element.strip_prefix(['-', 'Z'])?.strip_prefix("07").filter(|_| offset_s != 0)?;
+    let (sign, size) = (if offset_s < 0 { '-' } else { '+' }, offset_s.unsigned_abs());
+    let rest = rest.replacen("00", "mm", 1).replace("00", &format!("{:02}", size % 60));
+    Some(format!("{sign}{:02}{}", size / 3600, rest.replace("mm", &format!("{:02}", size / 60 % 60))))
 }
 
 /// Whether a layout starts with an element. `Mon` is none in `Month`.

@@ -30,6 +30,13 @@ pub(crate) enum Node {
     Continue,
 }
 
+impl Node {
+    /// Whether the nodes are only white space.
+    pub(crate) fn are_blank(nodes: &[Node]) -> bool {
+        nodes.iter().all(|node| matches!(node, Node::Text(text) if text.trim().is_empty()))
+    }
+}
+
 /// A control structure.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Block {

@@ -67,6 +67,7 @@ impl Value {
         match self {
             Value::List(list) => list.iter().map(|element| 1 + element.size()).sum(),
             Value::Map(map) => map.iter().map(|(name, value)| 2 + name.len() + value.size()).sum(),
+            Value::Struct(fields) => fields.iter().map(|(_, value)| value.size()).sum(),
             other => other.scan_cost(),
         }
     }
@@ -128,6 +129,9 @@ impl fmt::Display for Value {
                 write!(f, "{{{} {}}}", Value::Labels(labels.clone()), shortest(*value))
             }
             Value::Struct(fields) => {
+                if let Some(time) = crate::zoned::to_string(self) {
+                    return f.write_str(&time);
+                }
                 let all: Vec<String> = fields.iter().map(|(_, value)| value.to_string()).collect();
                 write!(f, "{{{}}}", all.join(" "))
             }
