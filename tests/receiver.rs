@@ -5,6 +5,7 @@ mod export;
 mod group;
 mod local;
 mod mail;
+mod template;
 mod transport;
 mod web;
 

@@ -1,6 +1,6 @@
 //! The aggregator's command line.
 
-use crate::app::command::test_routes::{parse_labels, parse_time};
+use crate::app::command::test_routes::{parse_annotation, parse_labels, parse_time};
 use clap::{Args, Parser, Subcommand};
 use quorate_common::model::time::WallTime;
 use quorate_common::telemetry::{Format, Level};
@@ -221,6 +221,15 @@ pub(crate) struct TestRoutes {
     /// Fails unless the routes have exactly these receivers, separated by commas, or `nobody`.
     #[arg(long, value_name = "RECEIVERS")]
     pub expect: Option<String>,
+    /// Also prints what the templates of each receiver give. Fails if one of them does.
+    #[arg(long)]
+    pub preview: bool,
+    /// An annotation of the previewed alert, such as 'summary=Disk is full'. May be repeated.
+    #[arg(long, value_name = "NAME=TEXT", value_parser = parse_annotation, requires = "preview")]
+    pub annotation: Vec<(String, String)>,
+    /// Previews the notification of the alert's end.
+    #[arg(long, requires = "preview")]
+    pub resolved: bool,
     /// Flags shared by all commands.
     #[command(flatten)]
     pub common: Common,

@@ -100,7 +100,7 @@ impl Sinks {
     fn keyed(&self) -> [(&Sink, [&str; 2]); 3] {
         [
             (&self.hook, [r#""kind":"firing""#, r#""kind":"resolved""#]),
-            (&self.slack, [r"|*Quorate Alert*>\n", "*Resolved:*"]),
+            (&self.slack, [r"*>\n*Severity:*", "*Resolved:*"]),
             (&self.mail, ["Subject: [high]", "Subject: [resolved]"]),
         ]
     }

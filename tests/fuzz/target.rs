@@ -13,6 +13,7 @@ mod logs;
 mod probe;
 mod rejoin;
 mod scrape;
+mod template;
 mod wire;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -34,7 +35,7 @@ pub fn all() -> Vec<Target> {
     [wire::targets(), probe::targets(), dbus::targets(), scrape::targets(), application::targets()]
         .into_iter()
         .chain(near)
-        .chain([logs::targets(), log_collection::targets()])
+        .chain([logs::targets(), log_collection::targets(), template::targets()])
         .flatten()
         .collect()
 }

@@ -16,7 +16,9 @@ fn states(received: &[Received]) -> Vec<String> {
 #[tokio::test]
 async fn standby_reports_the_loss_of_database_and_leader_across_its_own_restart() {
     let (mut database, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
-    let (url, config) = (database.url(), sink.receiver());
+    let template = r#"body = '{"templated": true, "alerts": {{ toJson .Alerts }}}'"#;
+    let (url, config) =
+        (database.url(), format!("{}[notify.receiver.team.template]\n{template}\n", sink.receiver()));
     let variables = [("DATABASE_URL", &*url)];
     let mut cluster = Cluster::configured(programs!(), &variables, Some(&config)).await;
     let peer = Peer::provision(&cluster, "b").await;
@@ -30,6 +32,7 @@ async fn standby_reports_the_loss_of_database_and_leader_across_its_own_restart(
     cluster.aggregator.kill();
     cluster.aggregator.ended().await;
     let received = sink.until(|received| !states(received).is_empty()).await;
+    assert!(received.iter().all(|request| request.json()["templated"] == true));
     let alert = &alerts(&received, "MonitoringStopped")[0];
     assert_eq!(alert["labels"]["aggregator"], format!("b at {}", peer.grpc));
     assert!(alert["annotations"]["description"].as_str().unwrap().contains("PostgreSQL"), "{alert}");

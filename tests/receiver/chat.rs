@@ -191,7 +191,7 @@ async fn each_alert_has_its_labels_description_runbook_and_link() {
         assert!(text.contains("Common labels: team=mail") && text.contains("grafana.example/d/x"), "{text}");
         let over = shown(service, &page(Kind::Resolved)).await;
         assert!(
-            over.starts_with("✅ [resolved] NodeDown on web-1\n") && over.contains("cluster=chat"),
+            over.starts_with("✅ [resolved] Node web-1 is down\n") && over.contains("cluster=chat"),
             "{over}"
         );
         let test = shown(service, &Page::test(&"ops".into(), super::AT)).await;

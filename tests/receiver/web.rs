@@ -120,7 +120,7 @@ async fn posts_to_slack_webhook() {
     let slack = receiver(&format!("[slack]\nurl_file = '{}'", url.display()), Path::new(""));
     assert_eq!(verdict(slack.send(&page(Kind::Firing), PATIENCE).await), "taken");
     assert_eq!(sink.received()[0].head, "POST /services/T/B/s3cret");
-    assert!(sink.received()[0].json()["text"].as_str().unwrap().starts_with("🚨 *Quorate Alert*\n"));
+    assert!(sink.received()[0].json()["text"].as_str().unwrap().starts_with("🚨 *Node web-1 is down*\n"));
     let refused = verdict(slack.send(&page(Kind::Firing), PATIENCE).await);
     assert_eq!(refused, "never: `127.0.0.1` answered 404: no_service");
     let received = sink.received();

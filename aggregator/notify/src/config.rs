@@ -7,6 +7,7 @@ use crate::receiver;
 use quorate_common::model::alert::Severity;
 use quorate_common::quantity::Period;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 /// Notification settings. Without a receiver, no notifications are sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -35,6 +36,18 @@ pub struct Config {
     pub inhibit: Vec<Inhibit>,
     /// Times in which routes are muted or active, `[[notify.time_interval]]`.
     pub time_interval: Vec<TimeInterval>,
+}
+
+/// The keys that were added to [`Config`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AddedConfig {
+    /// Files with named templates, which the `template` section of a receiver can call. Absolute paths or patterns, such
+    /// as `/etc/quorate/templates/*.tmpl`.
+    pub template_files: Vec<PathBuf>,
+    /// The added keys of each receiver.
+    pub receiver: BTreeMap<String, receiver::AddedConfig>,
 }
 
 /// One `[[notify.route]]`.

@@ -326,7 +326,7 @@ impl Dispatcher {
     fn fallback(&self, number: u64) -> Option<Arc<str>> {
         let page = &self.outbox.letters.get(&number)?.page;
         let fallback = self.terms.receivers.get(&page.receiver)?.fallback.clone()?;
-        let is_avoided = page.alerts.iter().any(|alert| self_alerts::about(alert) == Some(&*fallback));
+        let is_avoided = page.alerts.iter().any(|alert| self_alerts::avoided(alert) == Some(&*fallback));
         (!is_avoided && page.kind != Kind::Test).then_some(fallback)
     }
 

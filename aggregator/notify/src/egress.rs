@@ -189,6 +189,13 @@ impl Egress {
         Egress { timeout, tls_options: Arc::new(tls), http: Arc::new(http), ..self.clone() }
     }
 
+    /// The same policy, which also allows loopback and private networks, but no link-local address.
+    pub(super) fn with_private_networks(mut self) -> Egress {
+        let private = ["127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1", "fc00::/7"];
+        self.allow.extend(private.iter().filter_map(|network| network.parse::<Network>().ok()));
+        self
+    }
+
     /// The receiver's headers and proxies.
     pub(super) fn http(&self) -> &HttpSettings {
         &self.http

@@ -166,16 +166,19 @@ impl Notify {
     /// Sends a test page, bypassing the outbox.
     ///
     /// # Errors
-    /// The receiver is not defined, or the delivery failed.
+    /// The receiver is not defined, the delivery failed, or a template did.
     pub async fn test(&self, receiver: &str, now: WallTime) -> Result<Receipt, NotifyError> {
-        let found = self
-            .settings
-            .borrow()
-            .receivers
-            .get_key_value(receiver)
-            .map(|(name, to)| (name.clone(), to.clone()));
+        let settings = self.settings.borrow().clone();
+        let found = settings.receivers.get_key_value(receiver);
         let (name, to) = found.ok_or_else(|| NotifyError::Receiver(receiver.to_owned()))?;
-        Ok(send(&*to, &Page::test(&name, now), SEND_WAIT).await?)
+        let page = Page::test(name, now);
+        let receipt = send(&**to, &page, SEND_WAIT).await?;
+        match settings.terms.templates.test_failure(&page) {
+            Some(cause) => {
+                Err(DeliveryError::permanent(format!("{cause}; the default was sent instead")).into())
+            }
+            None => Ok(receipt),
+        }
     }
 
     /// Stores a silence, which is in effect on return. An empty id creates a new silence; otherwise the unexpired

@@ -25,6 +25,7 @@ pub mod smtp;
 mod summary;
 pub mod teams;
 pub mod telegram;
+pub mod template;
 pub mod webhook;
 
 pub use blocked::blocked;
@@ -41,6 +42,7 @@ use quorate_common::quantity::Period;
 use quorate_fetch::TlsOptions;
 use std::sync::Arc;
 use std::time::Duration;
+use template::{NO_TEXTS, Texts};
 
 /// A destination for notifications.
 pub trait Receiver: Send + Sync {
@@ -62,10 +64,40 @@ pub trait Receiver: Send + Sync {
         only: Option<&'a str>,
         within: Duration,
     ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
+        self.deliver_texts(page, &NO_TEXTS, only, within)
+    }
+
+    /// As [`Receiver::send`], with rendered templates. A receiver that supports none ignores them.
+    ///
+    /// # Errors
+    /// The delivery failed, or its outcome is unknown.
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        _texts: &'a Texts,
+        within: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send(page, within)
+    }
+
+    /// As [`Receiver::deliver`], with rendered templates.
+    ///
+    /// # Errors
+    /// No recipient is known to have got the page.
+    fn deliver_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        only: Option<&'a str>,
+        within: Duration,
+    ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
         Box::pin(async move {
             match only {
                 Some(_) => Err(DeliveryError::permanent(NO_RECIPIENT)),
-                None => Ok(Delivery { receipt: self.send(page, within).await?, rejected: Vec::new() }),
+                None => Ok(Delivery {
+                    receipt: self.send_texts(page, texts, within).await?,
+                    rejected: Vec::new(),
+                }),
             }
         })
     }
@@ -184,6 +216,15 @@ pub struct Config {
     pub log: Option<log::Config>,
     /// Pings a dead man's switch, which alerts when the pings stop.
     pub heartbeat: Option<heartbeat::Config>,
+}
+
+/// The keys that were added to [`Config`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AddedConfig {
+    /// Templates that replace the default title and text, or a webhook's body.
+    pub template: template::Config,
 }
 
 impl Default for Config {

@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::maintenance_window::Window;
 use crate::matcher::{self, Matcher};
 use crate::mute::MuteReason;
+use crate::receiver::template::Templates;
 use crate::self_alerts;
 use crate::time_interval::TimeInterval;
 use quorate_alerting::Alert;
@@ -46,6 +47,7 @@ pub struct RoutingConfig {
     pub inhibits: Vec<Inhibit>,
     /// The receivers that get a test page every minute.
     pub canaries: BTreeSet<Arc<str>>,
+    pub(crate) templates: Templates,
 }
 
 /// A route from alerts to receivers.
@@ -215,6 +217,11 @@ impl RoutingConfig {
     /// The receivers that accept alerts: all except heartbeats.
     pub fn people(&self) -> impl Iterator<Item = &Arc<str>> {
         self.receivers.iter().filter(|(_, one)| !one.is_heartbeat).map(|(name, _)| name)
+    }
+
+    /// The templates that were applied to the receivers.
+    pub fn templates(&self) -> &Templates {
+        &self.templates
     }
 
     /// All routes, in order.

@@ -1,5 +1,5 @@
-//! Self-alerts for a failing receiver and for missing canaries. They are raised here instead of by rules, so that they
-//! work when storage or rule evaluation does not. They never go to the receiver that they are about.
+//! Self-alerts for a failing receiver or template, and for missing canaries. They are raised here instead of by rules, so
+//! that they work when storage or rule evaluation does not. They never go to a receiver whose failure they report.
 
 use crate::canary;
 use crate::incidents::{Incidents, digest};
@@ -19,6 +19,7 @@ pub const RULE: &str = "quorate/receiver";
 /// Their alert names.
 const FAILING: &str = "ReceiverFailing";
 const BROKEN: &str = "AlertPathBroken";
+const TEMPLATE: &str = "TemplateFailing";
 /// The label with the receiver's name.
 const RECEIVER: &str = "receiver";
 /// How long a self-alert stays open when its receiver's health is unknown.
@@ -27,6 +28,16 @@ const SILENT_MAX: Duration = Duration::from_secs(3600);
 /// The receiver that a self-alert is about; `None` for other alerts.
 pub fn about(alert: &Alert) -> Option<&str> {
     (&*alert.rule == RULE).then(|| alert.labels.get(RECEIVER))
+}
+
+/// The receiver that must not get an alert. One with a failing template still works, and may be the only one.
+pub(crate) fn avoided(alert: &Alert) -> Option<&str> {
+    about(alert).filter(|_| !is(alert, TEMPLATE))
+}
+
+/// Whether this is the self-alert for a failing template.
+pub(crate) fn is_template_alert(alert: &Alert) -> bool {
+    &*alert.rule == RULE && is(alert, TEMPLATE)
 }
 
 /// Whether this is a rule's alert that duplicates a self-alert, which fires sooner.
@@ -71,8 +82,25 @@ pub fn due(
         let is_old = later(alert.since, SILENT_MAX) <= now;
         queues.get(receiver).and_then(|queue| queue.is_failing(now)).map_or(is_old, |is_failing| !is_failing)
     };
-    let ended = open.iter().filter(is_over).map(|alert| end(alert, now));
+    let ended = open.iter().filter(|alert| !is(alert, TEMPLATE)).filter(is_over).map(|alert| end(alert, now));
     failing.chain(broken).chain(ended).collect()
+}
+
+/// The transitions of `TemplateFailing` that are due. `failing` has the cause for each receiver.
+pub(crate) fn due_for_templates(
+    incidents: &Incidents,
+    failing: &BTreeMap<Arc<str>, String>,
+    now: WallTime,
+) -> Vec<Transition> {
+    let mut open = all(incidents);
+    open.retain(|alert| is(alert, TEMPLATE));
+    let new = failing.iter().filter(|(receiver, _)| open.iter().all(|alert| about(alert) != Some(receiver)));
+    let new = new.map(|(receiver, cause)| {
+        let summary = format!("receiver {receiver} uses the default message instead of a template: {cause}");
+        begin(TEMPLATE, Severity::Warning, receiver, summary, now)
+    });
+    let ended = open.iter().filter(|alert| !failing.contains_key(alert.labels.get(RECEIVER)));
+    new.chain(ended.map(|alert| end(alert, now))).collect()
 }
 
 fn is(alert: &Alert, name: &str) -> bool {

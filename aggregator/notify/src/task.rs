@@ -291,6 +291,7 @@ impl Owner {
         let is_unread = self.unread.is_some_and(|since| later(since, UNREAD_MAX) <= now);
         self.pager.is_blind = is_unread || !is_on_time(&rules.borrow(), &shown.borrow(), now);
         self.pager.follow_engine(&shown.borrow(), now);
+        self.pager.follow_templates(&self.applied.terms.templates.failing(now), now);
         self.pager.advance(&MuteInputs { silences, nodes }, now);
         self.notify.inhibited.send_replace(Arc::new(dedup::inhibited(self.pager.parts().0)));
         self.write();

@@ -123,6 +123,12 @@ impl Dispatcher {
         let others = open.filter(|(key, ..)| !listed.contains(key));
         let others: Vec<Arc<Alert>> = others.map(|(_, case, _)| case.alert.clone()).collect();
         match self.terms.protocol(&page.receiver) {
+            // As in Alertmanager, a template sees the whole group.
+            Protocol::Message
+                if self.terms.templates.has(&page.receiver) && page.kind != Kind::Acknowledged =>
+            {
+                append(&mut page, others);
+            }
             Protocol::Message => {}
             Protocol::Webhook => {
                 append(&mut page, others);

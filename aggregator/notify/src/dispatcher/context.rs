@@ -2,10 +2,11 @@
 
 use super::Dispatcher;
 use crate::incidents::MovedNodes;
+use crate::self_alerts;
 use quorate_alerting::engine::AlertSnapshot;
 use quorate_alerting::state::Damping;
 use quorate_common::model::time::WallTime;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 impl Dispatcher {
@@ -22,6 +23,13 @@ impl Dispatcher {
     /// Holds back the resolved notifications for nodes that have moved to another shard, until it has seen them.
     pub(crate) fn set_moved_nodes(&mut self, moved: Arc<dyn MovedNodes>) {
         self.context.moved = Some(moved);
+    }
+
+    /// Fires and resolves `TemplateFailing`. `failing` has the cause for each receiver.
+    pub(crate) fn follow_templates(&mut self, failing: &BTreeMap<Arc<str>, String>, now: WallTime) {
+        for transition in self_alerts::due_for_templates(&self.state, failing, now) {
+            self.state.apply(&transition, &self.terms);
+        }
     }
 
     /// Takes the current state of alerts from the engine's snapshot. An alert that holds again before its first

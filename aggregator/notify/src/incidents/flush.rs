@@ -148,7 +148,7 @@ impl Turn<'_> {
         pages
     }
 
-    /// Addresses every alert to every receiver, except a self-alert to the receiver that it is about.
+    /// Addresses every alert to every receiver, except a self-alert to the failing receiver.
     fn address(
         &self,
         incident: &Arc<str>,
@@ -157,7 +157,7 @@ impl Turn<'_> {
     ) -> Grouped {
         let mut pages = Grouped::default();
         for (key, case) in cases {
-            let avoided = self_alerts::about(&case.alert);
+            let avoided = self_alerts::avoided(&case.alert);
             let is_left = |receiver: &&Arc<str>| Some(&***receiver) != avoided;
             let mut left: Vec<&Arc<str>> = receivers.iter().filter(is_left).collect();
             if left.is_empty() && avoided.is_some() {

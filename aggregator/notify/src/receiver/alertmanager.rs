@@ -171,7 +171,7 @@ impl Shared {
         let token = bearer(&self.config.token_file).await?;
         let now = SystemClock.now().wall;
         let body: Vec<Value> = alerts.iter().map(|alert| one(alert, &self.links, now)).collect();
-        post(&self.egress, &self.url, key, token, &body.into()).await.map(drop)
+        post(&self.egress, &self.url, key, token, &Value::from(body)).await.map(drop)
     }
 }
 

@@ -25,7 +25,7 @@ pub fn blocked(config: &Config, egress: &Egress) -> Option<(&'static str, Egress
         ("http_config", proxy.map(|proxy| &proxy.host)),
     ];
     let mut hosts = urls.into_iter().map(|(key, url)| (key, url.map(|url| &url.host))).chain(others);
-    hosts.find_map(|(key, host)| Some((key, egress.blocks(host?)?)))
+    hosts.find_map(|(key, host)| Some((key, own.as_ref().unwrap_or(egress).blocks(host?)?)))
 }
 
 #[cfg(test)]

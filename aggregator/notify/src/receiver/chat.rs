@@ -145,7 +145,7 @@ fn labels_beyond_title(labels: &LabelSet) -> String {
     line(&rest.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", "))
 }
 
-/// What a phone shows on its lock screen, such as `🚨 [critical] NodeDown on web-1`.
+/// What a phone shows on its lock screen, such as `🚨 [critical] shop is down`.
 fn title(page: &Page, summary: &Summary<'_>, total: usize) -> String {
     let (icon, severity) = (emoji(summary.severity), summary.severity.as_str());
     let state = match page.kind {
@@ -156,9 +156,8 @@ fn title(page: &Page, summary: &Summary<'_>, total: usize) -> String {
         Kind::Resolved => "✅ [resolved]".to_owned(),
         Kind::Test => format!("{icon} [test]"),
     };
-    let node = if summary.node.is_empty() { String::new() } else { format!(" on {}", summary.node) };
     let more = if total > 1 { format!(" (and {} more)", total - 1) } else { String::new() };
-    format!("{state} {}{more}", cut(&line(&format!("{}{node}", summary.name)), TITLE_CHARS_MAX))
+    format!("{state} {}{more}", cut(&line(&summary.headline()), TITLE_CHARS_MAX))
 }
 
 /// One alert, with the labels that set it apart. A resolved one needs no instructions.

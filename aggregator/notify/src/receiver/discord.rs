@@ -4,6 +4,7 @@ use super::chat::{Line, Message, fit, utf16_len};
 use super::escape::is_link;
 use super::pacer::Pacer;
 use super::post::{address, try_post, within};
+use super::template::{NO_TEXTS, Texts};
 use super::{DeliveryError, Links, Receipt, Receiver};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
@@ -64,9 +65,18 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
 
 impl Receiver for Discord {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send_texts(page, &NO_TEXTS, limit)
+    }
+
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         let sending = async move {
             let url = endpoint(address(None, &self.config.url_file).await?);
-            let body = body(page, &self.config, &self.links);
+            let body = body(page, texts, &self.config, &self.links);
             let reply = try_post(&self.egress, &url, &page.key, None, &body).await?;
             reply.check(reply.json()["retry_after"].as_f64()).map(|()| Receipt::default())
         };
@@ -87,10 +97,11 @@ fn endpoint(url: Url) -> Url {
     Url { path, ..url }
 }
 
-pub(super) fn body(page: &Page, config: &Config, links: &Links) -> Value {
+pub(super) fn body(page: &Page, texts: &Texts, config: &Config, links: &Links) -> Value {
     // No alert text is outside the embed, so these apply to `content` alone.
     let mentions: &[&str] = if config.content.is_empty() { &[] } else { &["roles", "users", "everyone"] };
-    let mut body = json!({ "embeds": [fit(page, links, embed)], "allowed_mentions": { "parse": mentions } });
+    let embed = fit(page, links, |message| embed(message, texts));
+    let mut body = json!({ "embeds": [embed], "allowed_mentions": { "parse": mentions } });
     let Config { content, username, avatar_url, .. } = config;
     for (name, text) in [("content", content), ("username", username), ("avatar_url", avatar_url)] {
         if !text.is_empty() {
@@ -100,7 +111,7 @@ pub(super) fn body(page: &Page, config: &Config, links: &Links) -> Value {
     body
 }
 
-fn embed(message: &Message) -> (Value, bool) {
+fn embed(message: &Message, texts: &Texts) -> (Value, bool) {
     let sections = message.text(|line| match line {
         Line::Heading(text, None) => format!("**{}**", markdown(text)),
         Line::Heading(text, Some(url)) => format!("**{}** · [View]({})", markdown(text), target(url)),
@@ -109,12 +120,13 @@ fn embed(message: &Message) -> (Value, bool) {
     });
     let links: Vec<String> =
         message.links.iter().map(|(label, url)| format!("[{label}]({})", target(url))).collect();
-    let description = format!("{sections}\n\n{}", links.join(" · "));
+    let description = format!("{}\n\n{}", texts.text.as_ref().unwrap_or(&sections), links.join(" · "));
     // A title supports text styles, but no links, lists or mentions.
     let mut title = escape(&message.title, "\\*_~`|");
     if utf16_len(&title) > TITLE_CHARS_MAX {
         title = escape(&super::escape::cut(&message.title, TITLE_CHARS_MAX / 2), "\\*_~`|");
     }
+    let title = texts.title.as_ref().unwrap_or(&title);
     let color = match message.severity {
         Some(Severity::Critical) => 0xd0_21_21,
         Some(Severity::High) => 0xf0_6a_10,

@@ -2,6 +2,7 @@
 
 use super::chat::{Line, fit};
 use super::post::{bearer, post, secret_text, within};
+use super::template::{NO_TEXTS, Texts};
 use super::{DeliveryError, Links, Receipt, Receiver};
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
@@ -65,6 +66,15 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
 
 impl Receiver for Ntfy {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send_texts(page, &NO_TEXTS, limit)
+    }
+
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         Box::pin(within(limit, async move {
             let Config { url, topic, topic_file, token_file } = &self.config;
             let topic = if topic.is_empty() { secret_text(topic_file).await? } else { topic.clone().into() };
@@ -73,7 +83,7 @@ impl Receiver for Ntfy {
                 return Err(DeliveryError::retry(format!("the topic in `{file}` is invalid, {TOPIC_FORM}")));
             }
             let token = bearer(token_file).await?;
-            post(&self.egress, url, &page.key, token, &body(page, &topic, &self.links)).await?;
+            post(&self.egress, url, &page.key, token, &body(page, texts, &topic, &self.links)).await?;
             Ok(Receipt::default())
         }))
     }
@@ -83,13 +93,15 @@ fn is_topic(text: &str) -> bool {
     (1..=64).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
 }
 
-pub(super) fn body(page: &Page, topic: &str, links: &Links) -> Value {
+pub(super) fn body(page: &Page, texts: &Texts, topic: &str, links: &Links) -> Value {
     fit(page, links, |message| {
         let text = message.text(|line| match line {
             Line::Heading(text, None) => text.clone(),
             Line::Heading(text, Some(url)) => format!("{text}\nView: {url}"),
             Line::Field(name, text) | Line::Url(name, text) => format!("{name}: {text}"),
         });
+        let (title, text) =
+            (texts.title.as_ref().unwrap_or(&message.title), texts.text.as_ref().unwrap_or(&text));
         // Priorities below 3 make no sound.
         let priority = match message.severity {
             _ if page.kind == Kind::Test => 3,
@@ -98,8 +110,7 @@ pub(super) fn body(page: &Page, topic: &str, links: &Links) -> Value {
             Some(Severity::Warning) => 3,
             Some(Severity::Info) | None => 2,
         };
-        let mut body =
-            json!({ "topic": topic, "title": message.title, "message": text, "priority": priority });
+        let mut body = json!({ "topic": topic, "title": title, "message": text, "priority": priority });
         if let Some((_, url)) = message.links.first() {
             let button =
                 |(label, url): &(&str, String)| json!({ "action": "view", "label": label, "url": url });

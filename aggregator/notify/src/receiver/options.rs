@@ -21,7 +21,10 @@ pub(super) fn apply(config: &Config, egress: &Egress) -> Result<Egress, (String,
         None => (config.tls_config.clone().unwrap_or_default(), HttpSettings::default()),
     };
     tls.validate().map_err(|problem| ("tls_config".to_owned(), format!("is invalid: {problem}")))?;
-    Ok(egress.with_options(timeout.unwrap_or(default), tls, http))
+    let egress = egress.with_options(timeout.unwrap_or(default), tls, http);
+    // Like `DATABASE_URL`, `REDIS_URL` comes from the host's administrator and names an internal server.
+    let is_from_url = config.redis.as_ref().and_then(super::redis::RedisUrl::naming).is_some();
+    Ok(if is_from_url { egress.with_private_networks() } else { egress })
 }
 
 fn misplaced(config: &Config) -> Option<(&'static str, &'static str)> {

@@ -10,6 +10,7 @@ pub(crate) use keys::Keys;
 
 use super::post::{post, secret_text, within};
 use super::summary::{Summary, common_labels, is_over, labels_beyond, others, ranked, rest};
+use super::template::{NO_TEXTS, Texts};
 use super::{DeliveryError, Links, Receipt, Receiver, escape};
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
@@ -76,9 +77,22 @@ pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egres
 
 impl Receiver for PagerDuty {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send_texts(page, &NO_TEXTS, limit)
+    }
+
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         Box::pin(within(limit, async move {
             let routing_key = secret_text(&self.config.routing_key_file).await?;
-            let (events, receipt) = events(page, &routing_key, &self.links);
+            let (mut events, receipt) = events(page, &routing_key, &self.links);
+            for payload in events.iter_mut().filter_map(|event| event.get_mut("payload")) {
+                texts.title.iter().for_each(|title| payload["summary"] = title.as_str().into());
+                texts.text.iter().for_each(|text| payload["custom_details"]["text"] = text.as_str().into());
+            }
             for (sent, body) in events.iter().enumerate() {
                 let answer = post(&self.egress, &self.config.url, &page.key, None, body).await;
                 answer.map_err(|refused| DeliveryError {

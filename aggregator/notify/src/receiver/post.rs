@@ -15,6 +15,7 @@ use quorate_common::secret::Secret;
 use quorate_common::text::{is_utf16, strip_bom};
 use quorate_fetch::{Auth, Credential, FetchError, HttpSettings};
 use serde_json::Value;
+use std::fmt::Display;
 use std::future::Future;
 use std::path::Path;
 use std::time::Duration;
@@ -65,7 +66,7 @@ pub(crate) async fn post(
     url: &Url,
     key: &str,
     authorization: Option<HeaderValue>,
-    body: &Value,
+    body: &(impl Display + Sync),
 ) -> Result<EgressResponse, DeliveryError> {
     let reply = try_post(egress, url, key, authorization, body).await?;
     reply.check(None).map(|()| reply.response)
@@ -81,7 +82,7 @@ pub(crate) async fn try_post(
     url: &Url,
     key: &str,
     authorization: Option<HeaderValue>,
-    body: &Value,
+    body: &(impl Display + Sync),
 ) -> Result<Reply, DeliveryError> {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json; charset=utf-8"));

@@ -57,6 +57,9 @@ fn of_alert(page: &Page, alert: &Alert) -> Value {
     if let Some(ack) = &alert.ack {
         record["acknowledged_by"] = (*ack.by).into();
         record["ack_message"] = (*ack.message).into();
+        if let Some(person) = alert.on_behalf_of() {
+            record["on_behalf_of"] = (**person).into();
+        }
     }
     record
 }

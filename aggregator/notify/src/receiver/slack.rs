@@ -13,6 +13,7 @@ use super::summary::{
     Summary, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
     rest,
 };
+use super::template::{NO_TEXTS, Texts};
 use super::{Class, DeliveryError, Links, Receipt, Receiver, escape};
 use crate::egress::http::EgressResponse;
 use crate::egress::{Egress, Url};
@@ -100,11 +101,20 @@ pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egres
 
 impl Receiver for Slack {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send_texts(page, &NO_TEXTS, limit)
+    }
+
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         let sending = async move {
             if self.config.token_file.as_os_str().is_empty() {
-                self.by_webhook(page).await
+                self.by_webhook(page, texts).await
             } else {
-                self.as_bot(page).await
+                self.as_bot(page, texts).await
             }
         };
         Box::pin(within(limit, self.pacer.run(PAUSE, sending)))
@@ -112,23 +122,24 @@ impl Receiver for Slack {
 }
 
 impl Slack {
-    async fn by_webhook(&self, page: &Page) -> Result<Receipt, DeliveryError> {
+    async fn by_webhook(&self, page: &Page, texts: &Texts) -> Result<Receipt, DeliveryError> {
         let url = address(None, &self.config.url_file).await?;
-        post(&self.egress, &url, &page.key, None, &message(page, &self.config.channel, &self.links)).await?;
+        post(&self.egress, &url, &page.key, None, &message(page, texts, &self.config.channel, &self.links))
+            .await?;
         Ok(Receipt::default())
     }
 
-    async fn as_bot(&self, page: &Page) -> Result<Receipt, DeliveryError> {
+    async fn as_bot(&self, page: &Page, texts: &Texts) -> Result<Receipt, DeliveryError> {
         let Some((channel, stamp)) = page.thread.as_deref().and_then(|thread| thread.split_once(' ')) else {
             let answer = self
-                .call(page, "/chat.postMessage", &message(page, &self.config.channel, &self.links))
+                .call(page, "/chat.postMessage", &message(page, texts, &self.config.channel, &self.links))
                 .await?;
             let at = |name: &str| answer.get(name).and_then(Value::as_str);
             let thread =
                 at("channel").zip(at("ts")).map(|(channel, stamp)| format!("{channel} {stamp}").into());
             return Ok(Receipt { thread });
         };
-        let mut reported = message(page, channel, &self.links);
+        let mut reported = message(page, texts, channel, &self.links);
         if is_over(page) {
             let mut over = reported.clone();
             over["ts"] = stamp.into();
@@ -179,11 +190,18 @@ fn verdict(answer: &EgressResponse) -> Result<Value, DeliveryError> {
     Err(if passing.contains(&error) { DeliveryError::retry(text) } else { DeliveryError::permanent(text) })
 }
 
-pub(super) fn message(page: &Page, channel: &str, links: &Links) -> Value {
-    let mut text = if is_over(page) { over(page, links) } else { alert(page, links) };
+pub(super) fn message(page: &Page, texts: &Texts, channel: &str, links: &Links) -> Value {
+    let mut default = if is_over(page) { over(page, links) } else { alert(page, links) };
     for caveat in caveats(page) {
-        write!(text, "\n_{}_", escape::slack(&caveat)).ok();
+        write!(default, "\n_{}_", escape::slack(&caveat)).ok();
     }
+    let (title, rest) = default.split_at(default.find('\n').unwrap_or(default.len()));
+    let mut text = match &texts.title {
+        Some(own) if own.contains('*') => own.clone(),
+        Some(own) => format!("*{own}*"),
+        None => title.to_owned(),
+    };
+    text += &texts.text.as_ref().map_or_else(|| rest.to_owned(), |own| format!("\n{own}"));
     let custom = Some(links.custom.clone()).filter(|link| !link.is_empty());
     let footer =
         [(links.leading(page), "View in Quorate"), (links.list(page), "All alerts"), (custom, "More")];
@@ -225,13 +243,14 @@ fn alert(page: &Page, links: &Links) -> String {
         Kind::Resolved => ("✅", format!(" (resolved, {} left)", page.remaining)),
     };
     // Slack collapses long messages, which hides the links at the end.
-    let mut text = format!("{emoji} {}{state}", linked(links.leading(page), "*Quorate Alert*"));
+    let title = format!("*{}*", short(&summary.headline()));
+    let mut text = format!("{emoji} {}{state}", linked(links.leading(page), &title));
     let (message, at) = (escape::slack_within(&summary.message, LONG_CHARS_MAX), summary.at.to_string());
     for (name, value) in [
         ("Severity", summary.severity.as_str().to_owned()),
         ("Type", short(summary.name)),
         ("Message", message),
-        ("Node", short(summary.node)),
+        ("Node", short(summary.node_name)),
         ("Time", at),
     ] {
         if !value.is_empty() {

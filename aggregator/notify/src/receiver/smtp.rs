@@ -11,6 +11,7 @@ pub(super) mod message;
 mod stream;
 
 use super::post::{secret_text, within};
+use super::template::Texts;
 use super::{
     Class, Code, Delivery, DeliveryError, Links, NO_RECIPIENT, Reason, Receipt, Receiver, checked_timeout,
 };
@@ -166,9 +167,10 @@ impl Receiver for Smtp {
         Box::pin(async move { Ok(self.deliver(page, None, limit).await?.receipt) })
     }
 
-    fn deliver<'a>(
+    fn deliver_texts<'a>(
         &'a self,
         page: &'a Page,
+        texts: &'a Texts,
         only: Option<&'a str>,
         limit: Duration,
     ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
@@ -178,7 +180,7 @@ impl Receiver for Smtp {
             if to.is_empty() {
                 return Err(DeliveryError::permanent(NO_RECIPIENT));
             }
-            let mail = message::write(page, &self.from, &self.to, &self.links)
+            let mail = message::write(page, texts, &self.from, &self.to, &self.links)
                 .map_err(|error| DeliveryError::permanent(format!("failed to build the email: {error}")))?;
             let mut server = self.connect().await?;
             let rejected = self.hand_over(&mut server, &to, &mail.formatted()).await;

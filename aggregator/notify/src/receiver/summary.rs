@@ -26,6 +26,10 @@ pub(crate) struct Summary<'a> {
     pub runbook: &'a str,
     /// The node or instance; may be empty.
     pub node: &'a str,
+    /// The `node` label alone, since the instance of a check is a URL; may be empty.
+    pub node_name: &'a str,
+    /// The service; may be empty.
+    pub service: &'a str,
     /// The cluster; may be empty.
     pub cluster: &'a str,
     /// The affected component; may be empty.
@@ -65,9 +69,42 @@ impl<'a> Summary<'a> {
             description: if description == message || is_past(alert) { "" } else { description },
             runbook: first(["runbook_url", "runbook"].map(|name| annotation(alert, name))),
             node: label(&["node", "instance"]),
+            node_name: label(&["node"]),
+            service: label(&["service"]),
             cluster: label(&["cluster"]),
             component: label(&["component", "service", "job", "node"]),
             at: alert.fired.unwrap_or(alert.since),
+        }
+    }
+
+    /// A title that starts with the service or node: `shop is down`, or `web-1: CpuUsageHigh`.
+    pub(crate) fn headline(&self) -> String {
+        let clause = self.message.split(": ").next().unwrap_or_default();
+        let rest = clause.strip_prefix("Node ").unwrap_or(clause);
+        let is_first = |name: &&str| rest.strip_prefix(*name).is_some_and(|rest| rest.starts_with(' '));
+        match self.subject() {
+            _ if [self.service, self.node].iter().any(|name| !name.is_empty() && is_first(name)) => {
+                clause.to_owned()
+            }
+            subject if subject.is_empty() => self.name.to_owned(),
+            subject => format!("{subject}: {}", self.name),
+        }
+    }
+
+    /// The message, after the service or node unless it names one of them.
+    pub(crate) fn message_with_subject(&self) -> String {
+        let is_named = [self.service, self.node].iter().any(|it| !it.is_empty() && self.message.contains(it));
+        match self.subject() {
+            subject if is_named || subject.is_empty() => self.message.to_string(),
+            subject => format!("{subject}: {}", self.message),
+        }
+    }
+
+    fn subject(&self) -> String {
+        match (self.service, self.node_name) {
+            ("", _) => first([self.node, self.cluster]).to_owned(),
+            (service, "") => service.to_owned(),
+            (service, node) => format!("{service} on {node}"),
         }
     }
 
@@ -79,6 +116,8 @@ impl<'a> Summary<'a> {
             description: "",
             runbook: "",
             node: "",
+            node_name: "",
+            service: "",
             cluster: "",
             component: "quorate",
             at: page.at,
@@ -202,9 +241,9 @@ pub(crate) fn lasted(alert: &Alert) -> Option<String> {
 
 /// Describes the acknowledgement: `acknowledged by USER: MESSAGE`.
 pub(crate) fn acknowledged(page: &Page) -> String {
-    match page.alerts.iter().find_map(|alert| alert.ack.as_ref()) {
-        Some(ack) if ack.message.is_empty() => format!("acknowledged by {}", ack.by),
-        Some(ack) => format!("acknowledged by {}: {}", ack.by, ack.message),
+    match page.alerts.iter().find_map(|alert| alert.acknowledger().zip(alert.ack.as_ref())) {
+        Some((by, ack)) if ack.message.is_empty() => format!("acknowledged by {by}"),
+        Some((by, ack)) => format!("acknowledged by {by}: {}", ack.message),
         None => "acknowledged".to_owned(),
     }
 }
@@ -226,6 +265,26 @@ fn first<'a>(texts: impl IntoIterator<Item = &'a str>) -> &'a str {
 mod tests {
     use super::*;
     use quorate_alerting::test_util::alert;
+
+    #[test]
+    fn titles_name_the_service_or_node_first() {
+        for (labels, summary, expect) in [
+            ("service=shop instance=http://a/", "shop is down: port 80 is closed", "shop is down"),
+            ("service=shop node=web-1", "shop is degraded", "shop is degraded"),
+            ("service=shop node=web-1", "Node web-1 is down", "Node web-1 is down"),
+            ("service=shop node=web-1", "Too many errors", "shop on web-1: A"),
+            ("service=shop instance=http://a/", "shopping is slow", "shop: A"),
+            ("node=web-1", "CPU usage on web-1 is 99%", "web-1: A"),
+            ("cluster=eu", "Cluster eu has no quorum", "eu: A"),
+            ("", " Something", "A"),
+        ] {
+            let labels =
+                labels.split(' ').filter_map(|pair| pair.split_once('=')).chain([("alertname", "A")]);
+            let annotations = vec![("summary".into(), summary.into())];
+            let alert = Alert { labels: LabelSet::new(labels), annotations, ..alert("") };
+            assert_eq!(Summary::of_alert(&alert).headline(), expect);
+        }
+    }
 
     #[test]
     fn resolved_alerts_do_not_state_their_value_as_current() {

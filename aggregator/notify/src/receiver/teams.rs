@@ -1,10 +1,11 @@
 //! The Microsoft Teams receiver, which posts an Adaptive Card to the webhook of a workflow.
 //!
-//! All text is in `TextRun` elements, which do not interpret Markdown. A mention needs an entity, and cards have none.
+//! The default text is in `TextRun` elements, which do not interpret Markdown. A mention needs an entity, and cards have none.
 
 use super::chat::{Line, Message, fit};
 use super::pacer::Pacer;
 use super::post::{address, try_post, within};
+use super::template::{NO_TEXTS, Texts};
 use super::{DeliveryError, Links, Receipt, Receiver};
 use crate::egress::Egress;
 use crate::page::Page;
@@ -47,9 +48,19 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
 
 impl Receiver for Teams {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send_texts(page, &NO_TEXTS, limit)
+    }
+
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         let sending = async move {
             let url = address(None, &self.config.url_file).await?;
-            let mut reply = try_post(&self.egress, &url, &page.key, None, &body(page, &self.links)).await?;
+            let mut reply =
+                try_post(&self.egress, &url, &page.key, None, &body(page, texts, &self.links)).await?;
             if let Some(status) = status_in(&reply.response.body) {
                 reply.response.status = status;
             }
@@ -65,14 +76,14 @@ fn status_in(body: &[u8]) -> Option<StatusCode> {
     rest.get(..3)?.parse().ok()
 }
 
-pub(super) fn body(page: &Page, links: &Links) -> Value {
+pub(super) fn body(page: &Page, texts: &Texts, links: &Links) -> Value {
     fit(page, links, |message| {
         let body = json!({
             "type": "message",
             "attachments": [{
                 "contentType": "application/vnd.microsoft.card.adaptive",
                 "contentUrl": null,
-                "content": card(message),
+                "content": card(message, texts),
             }],
         });
         // The workflow may write the card again with `\uXXXX` escapes.
@@ -82,8 +93,8 @@ pub(super) fn body(page: &Page, links: &Links) -> Value {
     })
 }
 
-fn card(message: &Message) -> Value {
-    let mut title = bold(&message.title);
+fn card(message: &Message, texts: &Texts) -> Value {
+    let mut title = bold(texts.title.as_ref().unwrap_or(&message.title));
     title["size"] = "Medium".into();
     title["color"] = match message.severity {
         Some(Severity::Critical | Severity::High) => "Attention",
@@ -93,7 +104,8 @@ fn card(message: &Message) -> Value {
     }
     .into();
     let mut body = vec![json!({ "type": "RichTextBlock", "inlines": [title] })];
-    for section in &message.sections {
+    body.extend(texts.text.iter().map(|text| json!({ "type": "TextBlock", "text": text, "wrap": true })));
+    for section in message.sections.iter().filter(|_| texts.text.is_none()) {
         for (at, inlines) in section.iter().flat_map(paragraphs).enumerate() {
             let spacing = if at == 0 { "Medium" } else { "None" };
             body.push(json!({ "type": "RichTextBlock", "spacing": spacing, "inlines": inlines }));

@@ -3,6 +3,7 @@
 use super::chat::{Line, Message, fit, utf16_len};
 use super::pacer::Pacer;
 use super::post::{Reply, secret_text, try_post, within};
+use super::template::{NO_TEXTS, Texts};
 use super::{DeliveryError, Links, Receipt, Receiver};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
@@ -80,6 +81,15 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
 
 impl Receiver for Telegram {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send_texts(page, &NO_TEXTS, limit)
+    }
+
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         let sending = async move {
             let file = &self.config.token_file;
             let token = secret_text(file).await?;
@@ -89,7 +99,7 @@ impl Receiver for Telegram {
                 return Err(DeliveryError::retry(format!("`{}` {problem}", file.display())));
             }
             let url = self.config.api_url.join(&format!("/bot{}/sendMessage", *token));
-            let body = body(page, &self.config, &self.links);
+            let body = body(page, texts, &self.config, &self.links);
             outcome(&try_post(&self.egress, &url, &page.key, None, &body).await?)
         };
         Box::pin(within(limit, self.pacer.run(PAUSE, sending)))
@@ -109,9 +119,9 @@ fn outcome(reply: &Reply) -> Result<Receipt, DeliveryError> {
     Err(DeliveryError { may_have_arrived: true, ..error })
 }
 
-pub(super) fn body(page: &Page, config: &Config, links: &Links) -> Value {
+pub(super) fn body(page: &Page, texts: &Texts, config: &Config, links: &Links) -> Value {
     let text = fit(page, links, |message| {
-        let text = html(message);
+        let text = html(message, texts);
         let fits = utf16_len(&text) <= TEXT_CHARS_MAX;
         (text.into(), fits)
     });
@@ -128,7 +138,7 @@ pub(super) fn body(page: &Page, config: &Config, links: &Links) -> Value {
     body
 }
 
-fn html(message: &Message) -> String {
+fn html(message: &Message, texts: &Texts) -> String {
     let sections = message.text(|line| match line {
         Line::Heading(text, None) => bold(text),
         Line::Heading(text, Some(url)) => format!("{} · {}", bold(text), link("View", url)),
@@ -137,7 +147,14 @@ fn html(message: &Message) -> String {
         Line::Url(name, url) => format!("{name}: {}", plain(url)),
     });
     let links: Vec<String> = message.links.iter().map(|(label, url)| link(label, url)).collect();
-    format!("{}\n\n{sections}\n\n{}", bold(&message.title), links.join(" · ")).trim_end().to_owned()
+    // Telegram has no titles, so a text from a template brings its own heading.
+    let title = match (&texts.title, &texts.text) {
+        (Some(title), _) => format!("<b>{title}</b>"),
+        (None, Some(_)) => String::new(),
+        (None, None) => bold(&message.title),
+    };
+    let text = texts.text.as_ref().unwrap_or(&sections);
+    format!("{title}\n\n{text}\n\n{}", links.join(" · ")).trim().to_owned()
 }
 
 fn escape(text: &str) -> String {

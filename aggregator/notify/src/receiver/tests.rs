@@ -2,7 +2,7 @@
 
 mod links;
 
-use super::{DashboardUrl, Links, chat, pagerduty, record, slack, smtp, webhook};
+use super::{DashboardUrl, Links, NO_TEXTS, chat, pagerduty, record, slack, smtp, webhook};
 use crate::page::{Kind, Page};
 use quorate_alerting::{Ack, Alert};
 use quorate_common::model::alert::{AlertState, Ending, Severity};
@@ -66,7 +66,7 @@ fn over() -> Page {
 }
 
 fn slack_text(page: &Page) -> String {
-    slack::message(page, "", &Links::default())["text"].as_str().unwrap().to_owned()
+    slack::message(page, &NO_TEXTS, "", &Links::default())["text"].as_str().unwrap().to_owned()
 }
 
 /// The first event of a page.
@@ -79,11 +79,12 @@ fn slack_message_matches_golden_text() {
     let check = |severity, emoji: &str, word: &str| {
         let body = slack::message(
             &page(Kind::Firing, vec![Alert { severity, ..down() }]),
+            &NO_TEXTS,
             "#chat-alerts",
             &Links::default(),
         );
         let text = format!(
-            "{emoji} *Quorate Alert*\n*Severity:* {word}\n*Type:* node_failure\n*Message:* Node web-1 is down\n\
+            "{emoji} *Node web-1 is down*\n*Severity:* {word}\n*Type:* node_failure\n*Message:* Node web-1 is down\n\
              *Node:* web-1\n*Time:* 2026-12-18T01:30:00.000Z\n*Labels:* cluster=chat, component=store"
         );
         assert_eq!(body, json!({ "channel": "#chat-alerts", "text": text }));
@@ -100,15 +101,15 @@ fn slack_abbreviates_resolutions_and_other_alerts() {
     let ack =
         Ack { by: "ann".into(), message: "on it".into(), is_auto: false, at: WallTime(AT), until: None };
     let acknowledged = page(Kind::Acknowledged, vec![Alert { ack: Some(ack), ..down() }]);
-    assert!(slack_text(&acknowledged).starts_with("👀 *Quorate Alert* (acknowledged by ann: on it)\n"));
+    assert!(slack_text(&acknowledged).starts_with("👀 *Node web-1 is down* (acknowledged by ann: on it)\n"));
     let minor = || alert(Severity::Warning, "disk", "Disk fills");
     let several = Page { folded: 36, ..page(Kind::Reminder, vec![minor(), down(), minor()]) };
     let text = slack_text(&several);
-    assert!(text.starts_with("🚨 *Quorate Alert* (reminder)\n*Severity:* critical\n"), "{text}");
+    assert!(text.starts_with("🚨 *Node web-1 is down* (reminder)\n*Severity:* critical\n"), "{text}");
     let entry = "\n• ⚠️ Disk fills\n    Labels: alertname=disk";
     assert!(text.ends_with(&format!("{entry}{entry}\nand 36 more")), "{text}");
     let unsure = Page { is_possible_duplicate: true, is_durable: false, ..page(Kind::Test, vec![]) };
-    let text = slack::message(&unsure, "", &Links::custom("https://grafana/d/x"))["text"]
+    let text = slack::message(&unsure, &NO_TEXTS, "", &Links::custom("https://grafana/d/x"))["text"]
         .as_str()
         .unwrap()
         .to_owned();
@@ -290,7 +291,7 @@ fn the_largest_alerts_stay_within_the_limits_of_slack_and_pagerduty() {
         let dashboard = DashboardUrl::parse(&format!("https://q/{}", "x".repeat(246))).unwrap();
         let links = Links { dashboard: Some(dashboard), ..Links::default() };
         assert!(
-            slack::message(&page, "", &links)["text"].as_str().unwrap().chars().count() < 40_000,
+            slack::message(&page, &NO_TEXTS, "", &links)["text"].as_str().unwrap().chars().count() < 40_000,
             "{unit}"
         );
         let event = pagerduty::events(&page, "k", &links).0.remove(0);
@@ -337,7 +338,9 @@ fn no_receiver_states_the_failing_value_of_a_resolved_alert_as_current() {
     let (links, expect) = (Links::default(), "CPU usage on web-1 was 99%");
     let chat = chat::fit(&page, &links, |message| (format!("{message:?}").into(), true)).to_string();
     let from: lettre::message::Mailbox = "a@example.org".parse().unwrap();
-    let mail = smtp::message::write(&page, &from, std::slice::from_ref(&from), &links).unwrap().formatted();
+    let mail = smtp::message::write(&page, &NO_TEXTS, &from, std::slice::from_ref(&from), &links)
+        .unwrap()
+        .formatted();
     for text in [chat, slack_text(&page), String::from_utf8(mail).unwrap()] {
         assert!(text.contains(expect) && !text.contains("is 99%"), "{text}");
     }

@@ -2,6 +2,7 @@
 
 use super::post::{address, bearer, post, within};
 use super::summary::{Summary, annotation, common, is_over, test_alert};
+use super::template::{NO_TEXTS, Texts};
 use super::{DeliveryError, Links, Receipt, Receiver};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
@@ -61,10 +62,20 @@ pub(super) fn open_with_links(
 
 impl Receiver for Webhook {
     fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        self.send_texts(page, &NO_TEXTS, limit)
+    }
+
+    fn send_texts<'a>(
+        &'a self,
+        page: &'a Page,
+        texts: &'a Texts,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
         Box::pin(within(limit, async move {
             let token = bearer(&self.config.token_file).await?;
             let url = address(self.config.url.as_ref(), &self.config.url_file).await?;
-            let body = body(&truncated(page, self.max_alerts), &self.links);
+            let default = || body(&truncated(page, self.max_alerts), &self.links).to_string();
+            let body = texts.body.clone().unwrap_or_else(default);
             post(&self.egress, &url, &page.key, token, &body).await?;
             Ok(Receipt::default())
         }))
@@ -73,7 +84,7 @@ impl Receiver for Webhook {
 
 /// The page with at most `max_alerts` alerts listed, and the others counted. Firing alerts are kept first, so that a
 /// consumer does not take the group for resolved.
-fn truncated(page: &Page, max_alerts: usize) -> Page {
+pub(super) fn truncated(page: &Page, max_alerts: usize) -> Page {
     let mut page = page.clone();
     if max_alerts > 0 && page.alerts.len() > max_alerts {
         page.alerts.sort_by_key(|alert| alert.resolved.is_some());

@@ -71,6 +71,7 @@ impl Check<'_> {
             windows: config.window.iter().filter_map(|window| self.window(window)).collect(),
             inhibits: config.inhibit.iter().map(|inhibit| self.inhibit(inhibit)).collect(),
             canaries,
+            templates: Default::default(),
         }
     }
 

@@ -47,7 +47,7 @@ impl RoutingConfig {
 }
 
 impl Protocol {
-    fn of(config: &Config) -> Protocol {
+    pub(crate) fn of(config: &Config) -> Protocol {
         match config {
             Config { webhook: Some(_), .. } => Protocol::Webhook,
             Config { pagerduty: Some(_), .. } => Protocol::PagerDuty,

@@ -3,7 +3,7 @@
 use super::removed_checks::RemovedChecks;
 use crate::app::ha::leader::{Leader, NotifyGate};
 use crate::app::ha::shards::DepartedNodes;
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use quorate_alerting::handle::Alerts;
 use quorate_analysis::evidence::enricher::Enricher;
 use quorate_analysis::evidence::task as evidence;
@@ -17,6 +17,7 @@ use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::Registry;
 use quorate_notify::egress::Egress;
 use quorate_notify::handle::Notify;
+use quorate_notify::receiver::template::Templates;
 use quorate_notify::receiver::{self, DashboardUrl, Receiver};
 use quorate_notify::routing::{RoutingConfig, RoutingError};
 use quorate_notify::task::{self, Inputs, Owner, Settings};
@@ -65,6 +66,25 @@ pub(crate) fn settings(
     } else {
         Err(ConfigError { problems })
     }
+}
+
+/// Loads the notification templates. A broken one is only logged, because its receiver can send the default.
+pub(crate) fn templates(
+    loaded: &Loaded<Config>,
+    added: &AddedConfig,
+    dashboard: Option<&DashboardUrl>,
+) -> Templates {
+    let templates = Templates::load(&loaded.value.notify, &added.notify, dashboard);
+    for (_, problem) in templates.problems() {
+        tracing::warn!(class = "action", %problem, "a notification template is broken");
+    }
+    templates
+}
+
+/// The broken templates, for which `check-config` and a reload fail.
+pub(crate) fn template_problems(loaded: &Loaded<Config>, added: &AddedConfig) -> Vec<Problem> {
+    let templates = Templates::load(&loaded.value.notify, &added.notify, None);
+    templates.problems().iter().map(|(key, text)| loaded.problem("aggregator", key, text)).collect()
 }
 
 /// Receivers that the egress policy blocks. They are not errors, because one such receiver must not keep the aggregator

@@ -1,6 +1,6 @@
 //! The `doctor` command: checks that the aggregator can start, as the user that runs it. It changes nothing.
 
-use crate::app::configuration::{configure, describe, made};
+use crate::app::configuration::{Configured, configure, configure_all, describe, made};
 use crate::app::runtime;
 use crate::app::storage::database;
 use crate::cli::Common;
@@ -43,9 +43,14 @@ pub(crate) fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Fail
 
 fn configuration(common: &Common) -> Vec<Finding> {
     const CHECK: &str = "configuration";
-    let checked = configure(&common.into()).and_then(|loaded| {
-        let (rules, _) = made(&loaded, None).map_err(|error| Failure::configuration(&error))?;
-        Ok(describe(&loaded, &rules))
+    let checked = configure_all(&common.into()).and_then(|Configured { loaded, added }| {
+        let (rules, _) = made(&loaded, &added, None).map_err(|error| Failure::configuration(&error))?;
+        let problems = crate::app::alerting::pages::template_problems(&loaded, &added);
+        if problems.is_empty() {
+            Ok(describe(&loaded, &rules))
+        } else {
+            Err(Failure::configuration(&quorate_common::config::ConfigError { problems }))
+        }
     });
     match checked {
         Ok(files) => files.into_iter().map(|file| Finding::ok(CHECK, file)).collect(),

@@ -1,18 +1,23 @@
-//! The `test-routes` command: shows the routes and receivers of an alert with the given labels.
+//! The `test-routes` command: shows the routes and receivers of an alert with the given labels, and what their
+//! templates give.
 
 use crate::app::alerting::pages;
-use crate::app::configuration::configure;
+use crate::app::configuration::{Configured, configure_all};
 use crate::cli::TestRoutes;
 use quorate_alerting::Alert;
-use quorate_common::model::alert::AlertState;
+use quorate_common::model::alert::{AlertState, Ending};
 use quorate_common::model::time::{WallTime, parse_rfc3339};
 use quorate_common::program::{Failure, print};
 use quorate_common::terminal::text::clean;
 use quorate_notify::matcher::{Dialect, MatchOperator, Matcher, parse_list};
 use quorate_notify::mute::{MuteInputs, MuteReason, Mutes};
+use quorate_notify::page::{Kind, Page};
+use quorate_notify::receiver::DashboardUrl;
+use quorate_notify::receiver::template::Templates;
 use quorate_notify::routing::{Route, RoutingConfig};
 use quorate_promql::LabelSet;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Parses an argument such as `team=db`, or `{team="db", severity="high"}`.
 pub(crate) fn parse_labels(text: &str) -> Result<LabelSet, String> {
@@ -20,6 +25,12 @@ pub(crate) fn parse_labels(text: &str) -> Result<LabelSet, String> {
     let list = list.filter(|list| list.iter().all(|one| one.parts().1 == MatchOperator::Is));
     let list = list.ok_or("expected a label such as severity=critical or 'summary=\"a, b\"'")?;
     Ok(LabelSet::new(list.iter().map(Matcher::parts).map(|(name, _, value)| (name, value))))
+}
+
+/// Parses `--annotation`.
+pub(crate) fn parse_annotation(text: &str) -> Result<(String, String), &'static str> {
+    let (name, text) = text.split_once('=').ok_or("expected an annotation such as 'summary=Disk is full'")?;
+    Ok((name.to_owned(), text.to_owned()))
 }
 
 /// Parses `--at`.
@@ -30,7 +41,7 @@ pub(crate) fn parse_time(text: &str) -> Result<WallTime, &'static str> {
 
 /// Prints the receivers on one line, as amtool does, and then each route.
 pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
-    let loaded = configure(&(&flags.common).into())?;
+    let Configured { loaded, added } = configure_all(&(&flags.common).into())?;
     let terms = pages::settings(&loaded, None).map_err(|error| Failure::configuration(&error))?.terms;
     let now = flags.at.unwrap_or(now);
     let alert = alert(LabelSet::new(flags.labels.iter().flat_map(LabelSet::iter)), now);
@@ -40,8 +51,15 @@ pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
     print(&found);
     let inputs = MuteInputs::default();
     let window = Mutes::new(&terms, &inputs, std::iter::empty(), now).why(&alert);
-    for route in routes {
+    for route in &routes {
         print(&format!("  {}", clean(&describe(&terms, route, &alert, window.clone().or(route.muted(now))))));
+    }
+    if flags.preview {
+        let config = &loaded.value;
+        let url =
+            DashboardUrl::parse(&config.http.url).or_else(|| DashboardUrl::parse(&config.rules.external_url));
+        let url = url.or_else(|| DashboardUrl::parse(&format!("http://{}", config.listen.http)));
+        preview(&Templates::load(&config.notify, &added.notify, url.as_ref()), &routes, alert, flags)?;
     }
     let set = |list: &str| list.split(',').map(|name| name.trim().to_owned()).collect::<BTreeSet<_>>();
     match &flags.expect {
@@ -50,6 +68,49 @@ pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
         }
         _ => Ok(()),
     }
+}
+
+/// Prints the results of the templates as they would be sent. Nothing is sent.
+fn preview(
+    templates: &Templates,
+    routes: &[&Route],
+    mut alert: Alert,
+    flags: &TestRoutes,
+) -> Result<(), Failure> {
+    alert.id = "0123456789abcdef".into();
+    alert.annotations =
+        flags.annotation.iter().map(|(name, text)| (name.as_str().into(), text.as_str().into())).collect();
+    alert.resolved = flags.resolved.then_some((alert.since, Ending::Recovered));
+    let (kind, remaining) = if flags.resolved { (Kind::Resolved, 0) } else { (Kind::Firing, 1) };
+    let mut failures: BTreeSet<String> = templates.problems().iter().map(|(_, text)| text.clone()).collect();
+    for route in routes {
+        for receiver in route.audience(u32::MAX) {
+            let (alerts, group) = (vec![Arc::new(alert.clone())], route.group(&alert));
+            let results = templates.preview(&Page {
+                kind,
+                remaining,
+                alerts,
+                group,
+                ..Page::test(&receiver, alert.since)
+            });
+            if results.is_empty() {
+                print(&format!("\n{}: no template", clean(&receiver)));
+            }
+            for (key, result) in results {
+                match result {
+                    Ok(text) => {
+                        print(&format!("\n{}, {key}:", clean(&receiver)));
+                        text.lines().for_each(|line| print(&format!("  {}", clean(line))));
+                    }
+                    Err(cause) => {
+                        failures.insert(format!("`notify.receiver.{receiver}.template.{key}` {cause}"));
+                    }
+                }
+            }
+        }
+    }
+    let lines: Vec<String> = failures.iter().map(|failure| clean(failure)).collect();
+    if lines.is_empty() { Ok(()) } else { Err(Failure::Failed(lines.join("\n"))) }
 }
 
 fn describe(terms: &RoutingConfig, route: &Route, alert: &Alert, muted: Option<MuteReason>) -> String {
@@ -68,7 +129,7 @@ fn describe(terms: &RoutingConfig, route: &Route, alert: &Alert, muted: Option<M
     format!("route {}: to {receivers}; group {}{muted}", path.join(" > "), route.group(alert))
 }
 
-fn alert(labels: LabelSet, now: WallTime) -> Alert {
+pub(crate) fn alert(labels: LabelSet, now: WallTime) -> Alert {
     Alert {
         id: "".into(),
         rule: "".into(),

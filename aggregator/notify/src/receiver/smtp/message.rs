@@ -7,6 +7,7 @@ use crate::receiver::summary::{
     MESSAGES, Summary, acknowledged, caveats, common_labels, is_over, is_past, labels_beyond, others, ranked,
     rest,
 };
+use crate::receiver::template::Texts;
 use lettre::Message;
 use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
@@ -23,6 +24,7 @@ const NAMED_MAX: usize = 50;
 /// Builds the email for these recipients.
 pub(crate) fn write(
     page: &Page,
+    texts: &Texts,
     from: &Mailbox,
     to: &[Mailbox],
     links: &Links,
@@ -31,7 +33,7 @@ pub(crate) fn write(
     let at = UNIX_EPOCH + Duration::from_nanos(page.at.0.max(0).unsigned_abs());
     let builder = Message::builder()
         .from(from.clone())
-        .subject(subject(page))
+        .subject(texts.title.clone().unwrap_or_else(|| subject(page)))
         .date(at)
         .message_id(Some(id(&page.key)))
         .references(id(&page.incident))
@@ -41,7 +43,8 @@ pub(crate) fn write(
             HeaderName::new_from_ascii_str("Auto-Submitted"),
             "auto-generated".to_owned(),
         ));
-    to.iter().fold(builder, |builder, to| builder.to(to.clone())).body(body(page, links))
+    let body = texts.text.clone().unwrap_or_else(|| body(page, links));
+    to.iter().fold(builder, |builder, to| builder.to(to.clone())).body(body)
 }
 
 /// Replaces characters that are unsafe in a `Message-ID`.
@@ -58,7 +61,7 @@ fn subject(page: &Page) -> String {
     };
     let more = others(page);
     let more = if more == 0 { String::new() } else { format!(" (and {more} more)") };
-    format!("[{state}] {}{more}", cut(&line(&summary.message), SUBJECT_CHARS_MAX))
+    format!("[{state}] {}{more}", cut(&line(&summary.message_with_subject()), SUBJECT_CHARS_MAX))
 }
 
 fn body(page: &Page, links: &Links) -> String {
@@ -74,7 +77,7 @@ fn body(page: &Page, links: &Links) -> String {
     report("All alerts", &links.list(page).unwrap_or_default());
     report("Severity", summary.severity.as_str());
     report("Type", summary.name);
-    report("Node", summary.node);
+    report("Node", summary.node_name);
     report("Time", &summary.at.to_string());
     if page.kind == Kind::Acknowledged {
         report("State", &acknowledged(page));

@@ -33,14 +33,14 @@ fn notification_links_to_the_most_useful_page() {
 
 #[test]
 fn slack_links_each_alert() {
-    let body = slack::message(&two(), "", &links("https://grafana/d/x"));
+    let body = slack::message(&two(), &NO_TEXTS, "", &links("https://grafana/d/x"));
     let text = body["text"].as_str().unwrap();
-    assert!(text.starts_with(&format!("🚨 <{FIRST}|*Quorate Alert*>\n")), "{text}");
+    assert!(text.starts_with(&format!("🚨 <{FIRST}|*Node web-1 is down*>\n")), "{text}");
     assert!(text.contains(&format!("• ⚠️ <{SECOND}|&lt;Disk&gt; fills>\n")), "{text}");
     let footer = format!("\n<{FIRST}|View in Quorate> · <{LIST}|All alerts> · <https://grafana/d/x|More>");
     assert!(text.ends_with(&footer), "{text}");
     assert_eq!(body["unfurl_links"], false);
-    let body = slack::message(&over(), "", &links(""));
+    let body = slack::message(&over(), &NO_TEXTS, "", &links(""));
     let title = format!("✅ *Resolved:* <{FIRST}|Node web-1 is down> (after");
     assert!(body["text"].as_str().unwrap().starts_with(&title), "{body}");
 }

@@ -94,7 +94,7 @@ impl Standby<'_> {
         let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
         let prepared = campaign::prepare(&postgres, &paths, campaign::FIRST_PREPARE_LIMIT).await?;
         let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
-        let mut current = Current::new(self.loaded, &listeners)?;
+        let mut current = Current::new(self.loaded, self.added, &listeners)?;
         self.point_cli(&listeners);
         let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
         let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
@@ -202,7 +202,7 @@ impl Standby<'_> {
         let Configured { mut loaded, added } = configure_all(self.source).map_err(text)?;
         let mut changed = self.loaded.value.needs_restart(&loaded.value);
         loaded.value = self.loaded.value.merged(loaded.value);
-        let current = Current::new(&mut loaded, listeners).map_err(text)?;
+        let current = Current::new(&mut loaded, &added, listeners).map_err(text)?;
         let certificate = &listeners.certificate;
         certificate.follow_hosts(self.now()).map_err(|error| chain(&error))?;
         certificate.show(certificate.read(self.now()).map_err(|error| chain(&error))?);

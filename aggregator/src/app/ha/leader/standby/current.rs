@@ -8,7 +8,7 @@ use crate::app::ha::leader::outage::OutageSettings;
 use crate::app::ha::leader::peers::Peers;
 use crate::app::ha::shards;
 use crate::app::listeners::Listeners;
-use crate::config::Config;
+use crate::config::{AddedConfig, Config};
 use quorate_api::shard::TlsSource;
 use quorate_common::config::Loaded;
 use quorate_common::error::chain;
@@ -28,13 +28,20 @@ pub(super) struct Current {
 }
 
 impl Current {
-    pub(super) fn new(loaded: &mut Loaded<Config>, listeners: &Listeners) -> Result<Current, Failure> {
+    pub(super) fn new(
+        loaded: &mut Loaded<Config>,
+        added: &AddedConfig,
+        listeners: &Listeners,
+    ) -> Result<Current, Failure> {
         let dashboard = listeners.public_url.complete(&mut loaded.value);
-        let compiled = made(loaded, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))?;
+        let compiled =
+            made(loaded, added, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))?;
         let (config, copy, fallback) = (&loaded.value, loaded.clone(), compiled.1.clone());
-        // A file of a receiver may have become unreadable since.
-        let receivers: SettingsSource =
-            Arc::new(move || pages::settings(&copy, dashboard.as_ref()).unwrap_or_else(|_| fallback.clone()));
+        // A file of a receiver may have become unreadable since. The templates are not read again.
+        let receivers: SettingsSource = Arc::new(move || match pages::settings(&copy, dashboard.as_ref()) {
+            Ok(settings) => fallback.terms.templates().apply(settings),
+            Err(_) => fallback.clone(),
+        });
         let mut labels = LabelSet::new(&config.rules.external_labels);
         labels.set("aggregator", &name(listeners));
         if !config.shard.is_empty() {

@@ -1,0 +1,181 @@
+//! Sends a page with its receiver's templates, and with the default wherever one of them fails.
+
+use super::data::TemplateData;
+use super::field::{Field, Key};
+use super::files::TemplateFiles;
+use super::{Config, NO_TEXTS, Texts};
+use crate::page::{Kind, Page};
+use crate::receiver::summary::caveats;
+use crate::receiver::{
+    self, Cache, Class, Delivery, DeliveryError, Links, Receipt, Receiver, pagerduty, webhook,
+};
+use crate::routing::Protocol;
+use crate::self_alerts::is_template_alert;
+use crate::timers::later;
+use futures_util::future::BoxFuture;
+use quorate_alerting::Alert;
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::model::time::WallTime;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// How long a failure is reported. A success does not end it: a template may fail only for some alerts.
+const FAILURE_LASTS: Duration = Duration::from_secs(3600);
+
+/// The templates of one receiver.
+#[derive(Debug)]
+pub(super) struct ReceiverTemplates {
+    fields: Vec<Field>,
+    files: Arc<TemplateFiles>,
+    links: Links,
+    protocol: Protocol,
+    max_alerts: usize,
+    failures: Mutex<Failures>,
+}
+
+#[derive(Debug, Default)]
+struct Failures {
+    /// The last one for real alerts.
+    last: Option<(WallTime, String)>,
+    /// The last one for a test page, with the page's key.
+    test: Option<(Arc<str>, String)>,
+}
+
+/// A receiver that has templates.
+pub(super) struct TemplatedReceiver {
+    pub receiver: Arc<dyn Receiver>,
+    pub templates: Arc<ReceiverTemplates>,
+}
+
+impl ReceiverTemplates {
+    pub(super) fn new(
+        receiver: &receiver::Config,
+        config: &Config,
+        files: Arc<TemplateFiles>,
+        links: Links,
+    ) -> ReceiverTemplates {
+        let sources = [(Key::Title, &config.title), (Key::Text, &config.text), (Key::Body, &config.body)];
+        let set = sources.into_iter().filter(|(_, source)| !source.is_empty());
+        let fields = set.map(|(key, source)| Field::new(key, source, receiver, &files)).collect();
+        let (protocol, max_alerts) = (Protocol::of(receiver), receiver.max_alerts);
+        ReceiverTemplates { fields, files, links, protocol, max_alerts, failures: Mutex::default() }
+    }
+
+    /// The keys whose templates can never be used, and why.
+    pub(super) fn problems(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        self.fields.iter().filter_map(|field| Some((field.key.name(), field.problem()?)))
+    }
+
+    pub(super) fn render(&self, page: &Page, now: WallTime) -> Vec<(&'static str, Result<String, String>)> {
+        let data = TemplateData::new(&webhook::truncated(page, self.max_alerts), &self.links, now);
+        let mut notes = caveats(page);
+        notes.extend(
+            (page.kind == Kind::Escalation).then(|| "escalated, not acknowledged in time".to_owned()),
+        );
+        notes.extend((page.folded > 0).then(|| format!("{} more alerts are not listed", page.folded)));
+        self.fields.iter().map(|field| (field.key.name(), field.render(&self.files, &data, &notes))).collect()
+    }
+
+    /// A file that was left out may have redefined a template, so it counts even if all names are defined.
+    pub(super) fn failure(&self, now: WallTime) -> Option<String> {
+        let of_field = || self.problems().next().map(|(key, problem)| format!("`template.{key}` {problem}"));
+        let recent = || self.failures().last.clone().filter(|(at, _)| now < later(*at, FAILURE_LASTS));
+        self.files.problems().first().cloned().or_else(of_field).or_else(|| recent().map(|(_, cause)| cause))
+    }
+
+    pub(super) fn test_failure(&self, key: &str) -> Option<String> {
+        self.failures().test.clone().filter(|(failed, _)| **failed == *key).map(|(_, cause)| cause)
+    }
+
+    fn texts(&self, page: &Page) -> Texts {
+        let mut texts = Texts::default();
+        if !self.applies_to(page) {
+            return texts;
+        }
+        for (field, (key, result)) in self.fields.iter().zip(self.render(page, SystemClock.now().wall)) {
+            let slot = match field.key {
+                Key::Title => &mut texts.title,
+                Key::Text => &mut texts.text,
+                Key::Body => &mut texts.body,
+            };
+            *slot = result.map_err(|cause| self.record(page, format!("`template.{key}` {cause}"))).ok();
+        }
+        texts
+    }
+
+    /// A template for Alertmanager would show an acknowledgement as a new alert, and might hide why a template fails.
+    /// The consumer of a webhook needs one format for everything.
+    fn applies_to(&self, page: &Page) -> bool {
+        match self.protocol {
+            Protocol::Webhook => true,
+            _ if is_about_templates(page) => false,
+            Protocol::PagerDuty => pagerduty::actions(page).contains(&"trigger"),
+            Protocol::Message | Protocol::Alertmanager => page.kind != Kind::Acknowledged,
+        }
+    }
+
+    fn record(&self, page: &Page, cause: String) {
+        tracing::warn!(class = "action", receiver = &*page.receiver, %cause, "a template failed, using the default");
+        if page.kind == Kind::Test {
+            self.failures().test = Some((page.key.clone(), cause));
+        } else if !is_about_templates(page) {
+            // Otherwise the resolution of `TemplateFailing` could raise it again.
+            self.failures().last = Some((SystemClock.now().wall, cause));
+        }
+    }
+
+    /// A template gets the whole group, but a default message about a resolution lists only resolved alerts.
+    fn for_default(&self, page: &Page) -> Page {
+        let mut page = page.clone();
+        if self.protocol == Protocol::Message && page.kind == Kind::Resolved {
+            page.alerts.retain(|alert| alert.resolved.is_some());
+        }
+        page
+    }
+
+    fn failures(&self) -> MutexGuard<'_, Failures> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn is_about_templates(page: &Page) -> bool {
+    !page.alerts.is_empty() && page.alerts.iter().all(|alert| is_template_alert(alert))
+}
+
+impl Receiver for TemplatedReceiver {
+    fn send<'a>(&'a self, page: &'a Page, within: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+        Box::pin(async move { Ok(self.deliver(page, None, within).await?.receipt) })
+    }
+
+    fn deliver<'a>(
+        &'a self,
+        page: &'a Page,
+        only: Option<&'a str>,
+        within: Duration,
+    ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
+        Box::pin(async move {
+            let (texts, page) = (self.templates.texts(page), self.templates.for_default(page));
+            match self.receiver.deliver_texts(&page, &texts, only, within).await {
+                // The template is the cause only if the service accepts the default.
+                Err(error) if error.class == Class::Permanent && texts != NO_TEXTS => {
+                    let delivery = self.receiver.deliver(&page, only, within).await?;
+                    self.templates.record(&page, format!("the result of the template was rejected: {error}"));
+                    Ok(delivery)
+                }
+                outcome => outcome,
+            }
+        })
+    }
+
+    fn recall(&self, open: &[Arc<Alert>]) {
+        self.receiver.recall(open);
+    }
+
+    fn retire(&self) {
+        self.receiver.retire();
+    }
+
+    fn cache(&self) -> Option<&dyn Cache> {
+        self.receiver.cache()
+    }
+}

@@ -1,0 +1,123 @@
+//! One template of a receiver, with the markup and the size limit of its service.
+
+use super::data::TemplateData;
+use super::files::TemplateFiles;
+use super::functions::TEXT_BYTES_MAX;
+use super::json;
+use super::markup::{Markup, Writer};
+use crate::receiver::Config;
+use crate::receiver::escape::{cut, line};
+use quorate_template::{Budget, Template};
+
+/// An error can quote a whole value.
+const ERROR_CHARS_MAX: usize = 300;
+
+/// A key of `[notify.receiver.NAME.template]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Key {
+    Title,
+    Text,
+    Body,
+}
+
+/// A parsed template, or why it cannot be used.
+#[derive(Debug)]
+pub(super) struct Field {
+    pub key: Key,
+    parsed: Result<(Template, Format), String>,
+}
+
+/// What a service accepts.
+#[derive(Clone, Copy, Debug)]
+enum Format {
+    Json,
+    Text(Markup, Limit),
+}
+
+/// A size limit. Those of texts leave room for a title and links.
+#[derive(Clone, Copy, Debug)]
+enum Limit {
+    /// In UTF-16 code units, as Telegram and Discord count.
+    Chars(usize),
+    /// In bytes of a JSON string.
+    Bytes(usize),
+    /// The same with `\uXXXX` escapes, which a Teams workflow may write.
+    AsciiBytes(usize),
+}
+
+impl Key {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Key::Title => "title",
+            Key::Text => "text",
+            Key::Body => "body",
+        }
+    }
+
+    fn format(self, receiver: &Config) -> Result<Format, &'static str> {
+        use Limit::{AsciiBytes, Bytes, Chars};
+        use Markup::{Discord, DiscordTitle, Plain, Slack, Teams, Telegram};
+        let (title, text) = match receiver {
+            Config { webhook: Some(_), .. } if self == Key::Body => return Ok(Format::Json),
+            _ if self == Key::Body => return Err("is only for webhooks"),
+            Config { webhook: Some(_), .. } => return Err("is not for webhooks: set `body` instead"),
+            Config { slack: Some(_), .. } => ((Slack, Chars(1024)), (Slack, Chars(30_000))),
+            Config { telegram: Some(_), .. } => ((Telegram, Chars(512)), (Telegram, Chars(3500))),
+            Config { discord: Some(_), .. } => ((DiscordTitle, Chars(256)), (Discord, Chars(4000))),
+            Config { teams: Some(_), .. } => ((Plain, Chars(512)), (Teams, AsciiBytes(15_000))),
+            Config { ntfy: Some(_), .. } => ((Plain, Bytes(1000)), (Plain, Bytes(4000))),
+            Config { smtp: Some(_), .. } => ((Plain, Chars(900)), (Plain, Bytes(TEXT_BYTES_MAX))),
+            Config { pagerduty: Some(_), .. } => ((Plain, Chars(1024)), (Plain, Bytes(50_000))),
+            _ => return Err("is only for Slack, Telegram, Discord, Teams, ntfy, SMTP and PagerDuty"),
+        };
+        let (markup, limit) = if self == Key::Title { title } else { text };
+        Ok(Format::Text(markup, limit))
+    }
+}
+
+impl Field {
+    pub(super) fn new(key: Key, source: &str, receiver: &Config, files: &TemplateFiles) -> Field {
+        let format = key.format(receiver).map_err(str::to_owned);
+        Field { key, parsed: format.and_then(|format| Ok((files.parse(source)?, format))) }
+    }
+
+    /// Why the template can never be used.
+    pub(super) fn problem(&self) -> Option<&str> {
+        self.parsed.as_ref().err().map(String::as_str)
+    }
+
+    /// The escaped result, or why it is not usable. `notes` follow a text.
+    pub(super) fn render(
+        &self,
+        files: &TemplateFiles,
+        data: &TemplateData,
+        notes: &[String],
+    ) -> Result<String, String> {
+        let (template, format) = self.parsed.as_ref().map_err(Clone::clone)?;
+        let parts = template.render_parts(files.library(), data, &mut Budget::new(TEXT_BYTES_MAX));
+        let parts = parts.map_err(|error| format!("failed: {}", cut(&line(&error), ERROR_CHARS_MAX)))?;
+        let Format::Text(markup, limit) = *format else { return json::document(&parts) };
+        let mut writer = Writer::new(markup, &parts);
+        if writer.is_empty() {
+            return Err("gives an empty result".to_owned());
+        }
+        if self.key == Key::Title {
+            return limit.check(line(&writer.finish()));
+        }
+        notes.iter().for_each(|note| writer.data(&format!("\n\nNote: {note}")));
+        limit.check(writer.finish())
+    }
+}
+
+impl Limit {
+    fn check(self, text: String) -> Result<String, String> {
+        let json = || serde_json::Value::from(text.as_str()).to_string();
+        let ascii_bytes = |c: char| if c.is_ascii() { 1 } else { 6 * c.len_utf16() };
+        let (size, most, unit) = match self {
+            Limit::Chars(most) => (text.encode_utf16().count(), most, "characters"),
+            Limit::Bytes(most) => (json().len(), most, "bytes"),
+            Limit::AsciiBytes(most) => (json().chars().map(ascii_bytes).sum(), most, "bytes"),
+        };
+        if size <= most { Ok(text) } else { Err(format!("gives {size} {unit}, but the limit is {most}")) }
+    }
+}
