@@ -1,4 +1,5 @@
-//! Converts an Alertmanager configuration into the `[notify]` section of Quorate's. It reads and writes no files.
+//! Converts an Alertmanager configuration into the `[notify]` section of Quorate's. It reads only template files, and
+//! writes none.
 //!
 //! ```text
 //!   alertmanager.yml ─┬─ receivers, global ─► receivers, secrets ─┐
@@ -45,6 +46,7 @@ pub struct Conversion {
     pub secrets: Vec<(PathBuf, Secret)>,
     /// The private addresses of receivers, for `notify.egress.allow`.
     pub allow: BTreeSet<String>,
+    template_files: Vec<PathBuf>,
     receivers: Table,
     routes: Vec<Table>,
     inhibits: Vec<Table>,
@@ -87,14 +89,12 @@ pub fn alertmanager(text: &str, directories: Directories<'_>) -> Result<Conversi
     let intervals = intervals::convert(&file);
     let routes = routes::convert(&file, &receivers.names, &intervals.names);
     let inhibits = inhibit::convert(&file);
-    if !file.list("templates").is_empty() {
-        file.report("templates", Level::Note, "is not converted: Quorate has its own notification texts");
-    }
     file.finish(Level::Action, "is not converted: check its spelling and indentation, or do without it");
     Ok(Conversion {
         findings: report.finish()?,
         secrets: receivers.secrets,
         allow: receivers.allow,
+        template_files: receivers.template_files,
         receivers: receivers.tables,
         routes,
         inhibits,

@@ -7,6 +7,7 @@ mod email;
 mod http;
 mod integrations;
 mod resources;
+mod templates;
 
 use crate::fields::Fields;
 use crate::report::Level;
@@ -15,6 +16,7 @@ use quorate_common::quantity::Period;
 use quorate_common::secret::Secret;
 use quorate_notify::egress::Egress;
 use quorate_notify::receiver;
+use quorate_notify::receiver::template::TemplateFiles;
 use resources::Resources;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -29,6 +31,7 @@ pub(crate) struct Receivers<'a> {
     pub tables: Table,
     pub secrets: Vec<(PathBuf, Secret)>,
     pub allow: BTreeSet<String>,
+    pub template_files: Vec<PathBuf>,
 }
 
 /// One entry of a list such as `slack_configs`, and what its conversion needs.
@@ -38,6 +41,9 @@ struct Integration<'i, 'a> {
     fields: &'i Fields<'a>,
     global: &'i Fields<'a>,
     resources: &'i mut Resources<'a>,
+    files: &'i TemplateFiles,
+    /// Its `template`.
+    template: Table,
     /// The section `[notify.receiver.NAME]`.
     table: Table,
     /// Its `http_config`.
@@ -50,6 +56,7 @@ type Unconverted = String;
 struct Converter<'a> {
     global: Fields<'a>,
     resources: Resources<'a>,
+    files: TemplateFiles,
     tables: Table,
     placeholders: BTreeSet<String>,
     /// The names of the Alertmanager receivers, which a generated name must not take.
@@ -61,7 +68,9 @@ struct Converter<'a> {
 pub(crate) fn convert<'a>(file: &Fields<'a>, directories: Directories<'a>) -> Receivers<'a> {
     let egress = Egress::new(&Default::default()).ok().map(Arc::new);
     let all = file.tables("receivers", "a receiver");
+    let (files, mut template_files) = templates::files(file, directories.source);
     let mut converter = Converter {
+        files,
         global: file.table("global"),
         resources: Resources::new(directories),
         tables: Table::new(),
@@ -86,7 +95,8 @@ pub(crate) fn convert<'a>(file: &Fields<'a>, directories: Directories<'a>) -> Re
         global.report("resolve_timeout", Level::Note, text);
     }
     global.finish(Level::Note, "is not used by any converted receiver");
-    Receivers { names, tables, secrets: resources.secrets, allow: resources.allow }
+    template_files.extend(resources.template_files);
+    Receivers { names, tables, secrets: resources.secrets, allow: resources.allow, template_files }
 }
 
 impl<'a> Converter<'a> {
@@ -118,17 +128,28 @@ impl<'a> Converter<'a> {
     }
 
     fn integration(&mut self, name: &str, kind: &str, fields: &Fields<'a>) -> Result<Table, Unconverted> {
-        let Converter { global, resources, .. } = self;
-        let mut integration =
-            Integration { name, fields, global, resources, table: Table::new(), http: Table::new() };
+        let Converter { global, resources, files, .. } = self;
+        let mut integration = Integration {
+            name,
+            fields,
+            global,
+            resources,
+            files,
+            template: Table::new(),
+            table: Table::new(),
+            http: Table::new(),
+        };
         integration.convert(kind)?;
-        let Integration { mut table, http, .. } = integration;
+        let Integration { mut table, http, template, .. } = integration;
         if !http.is_empty() {
             set(&mut table, "http_config", http);
         }
         let config: receiver::Config =
             table.clone().try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
         self.egress.as_ref().map(|egress| receiver::open(name, &config, egress)).transpose()?;
+        if !template.is_empty() {
+            set(&mut table, "template", template);
+        }
         Ok(table)
     }
 

@@ -10,7 +10,12 @@ impl Conversion {
     /// `existing`, which can be empty, followed by the converted configuration. The caller must check the result:
     /// `existing` may define the same keys.
     pub fn append_to(&self, existing: &str) -> String {
-        let keys: String = KEYS.iter().map(|key| format!("{key} = true\n")).collect();
+        let mut keys: String = KEYS.iter().map(|key| format!("{key} = true\n")).collect();
+        if !self.template_files.is_empty() {
+            let paths: Vec<String> =
+                self.template_files.iter().map(|it| it.to_string_lossy().into_owned()).collect();
+            keys += &format!("template_files = {}\n", Value::from(paths));
+        }
         let is_header = |line: &str| line.split('#').next().is_some_and(|code| code.trim() == "[notify]");
         let mut text = String::new();
         for line in existing.lines() {

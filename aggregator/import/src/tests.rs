@@ -1,6 +1,10 @@
 //! Conversions of whole files.
 
+mod templates;
+
 use super::*;
+use quorate_common::config::Extended;
+use quorate_notify::config::{AddedConfig, Config};
 use quorate_notify::routing::RoutingConfig;
 
 const SAMPLE: &str = include_str!("testdata/alertmanager.yml");
@@ -13,7 +17,8 @@ fn convert(text: &str) -> Result<Conversion, Vec<String>> {
 /// The `[notify]` section, which must be valid.
 fn notify(conversion: &Conversion) -> toml::Value {
     let section = conversion.append_to("").parse::<Table>().unwrap().remove("notify").unwrap();
-    RoutingConfig::new(&section.clone().try_into().unwrap()).unwrap();
+    let config: Extended<Config, AddedConfig> = section.as_table().unwrap().to_string().parse().unwrap();
+    RoutingConfig::new(&config).unwrap();
     section
 }
 
@@ -81,6 +86,7 @@ fn receivers_get_global_settings_and_files_for_their_secrets() {
     assert_eq!(receivers["ops-email"], toml(mail));
     let slack = r##"
         slack = { url_file = "/s/ops-slack.slack-api-url", channel = "#ops" }
+        template = { title = "{{ .Status }}", text = "{{ .CommonAnnotations.summary }}" }
         http_config = { proxy_url = "http://egress@10.0.0.9:3128", proxy_password_file = "/s/ops-slack.proxy-password" }"##;
     assert_eq!(receivers["ops-slack"], toml(slack));
     let webhook = r#"
@@ -109,8 +115,7 @@ fn receivers_get_global_settings_and_files_for_their_secrets() {
         &conversion.findings,
         &[
             "2:3: note: `resolve_timeout` of `global` is not converted",
-            "11:1: note: `templates` of the file is not converted",
-            "41:9: note: `title`, `text` of the slack entry of `ops` are not converted",
+            "11:1: note: `templates` of the file matches no file",
             "49:24: note: `ca_file` of `tls_config` is used in place",
             "60:9: action needed: the opsgenie entry of `shop` is not converted",
             "65:5: note: `equal` of an inhibit rule lets a built-in alert without `node`",

@@ -60,11 +60,12 @@ impl Integration<'_, '_> {
                 "is for a connector, which Microsoft retires: use a workflow's URL",
             );
         }
+        self.template = self.templates(kind)?;
         let is_presentation = |key: &str| PRESENTATION.split_whitespace().any(|known| known == key);
         fields.report_unread(
             is_presentation,
             Level::Note,
-            "is not converted: Quorate has its own message layout",
+            "is not converted: only a title and a text can be set, in the service's default markup",
         );
         fields.finish(
             Level::Action,

@@ -18,11 +18,19 @@ pub(crate) struct Resources<'a> {
     file_names: BTreeSet<String>,
     pub secrets: Vec<(PathBuf, Secret)>,
     pub allow: BTreeSet<String>,
+    /// The secrets that are templates.
+    pub template_files: Vec<PathBuf>,
 }
 
 impl<'a> Resources<'a> {
     pub(crate) fn new(directories: Directories<'a>) -> Resources<'a> {
-        Resources { directories, file_names: BTreeSet::new(), secrets: Vec::new(), allow: BTreeSet::new() }
+        Resources {
+            directories,
+            file_names: BTreeSet::new(),
+            secrets: Vec::new(),
+            allow: BTreeSet::new(),
+            template_files: Vec::new(),
+        }
     }
 
     /// An unused path in the directory for secrets.
