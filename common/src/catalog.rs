@@ -442,6 +442,11 @@ catalog! {
     COMPONENT_HEALTH = Gauge "quorate_component_health" COUNT "" Other "Set to 1 for the current health of a component that reports to an agent, 0 for the other states.";
     COMPONENT_REASON = Gauge "quorate_component_reason_info" COUNT "" Other "Why a component stopped being healthy, as the label `reason`; absent while it is healthy.";
     COMPONENT_DETAIL = Gauge "quorate_component_detail" FLOAT "" Other "A numeric detail of a component's health report, such as `response_time_ms`.";
+    COMPONENT_CHECK_SUCCESS = Gauge "quorate_component_check_success" COUNT "" Other "Whether the latest result that an application reported for its `check` is `pass`.";
+    COMPONENT_CHECK_DURATION = Gauge "quorate_component_check_duration_seconds" FLOAT "seconds" Other "The latest reported duration of an application's `check`.";
+    COMPONENT_RESOURCE_USAGE = Gauge "quorate_component_resource_usage_percent" FLOAT "percent" Other "The latest usage that an application reported, by `resource_type`.";
+    COMPONENT_TRACE = Gauge "quorate_component_trace" FLOAT "" Other "A numeric `field` of a component's latest debug trace, such as `function_calls`.";
+    COMPONENT_SCORE = Gauge "quorate_component_performance_score" FLOAT "" Other "The score in a component's latest performance analysis, by `analysis_type`.";
     COMPONENT_REQUIRED = Gauge "quorate_component_required" COUNT "" Other "Set to 1 for each component in `required_components`; in history only.";
     QUORUM_CHECK_CONFIGURED = Gauge "quorate_quorum_check_configured" COUNT "" System "Is 1 for each cluster that has a quorum check in the configuration.";
     SCRAPE_JOB_ERRORS = Gauge "quorate_scrape_job_errors" COUNT "errors" Other "Configuration errors that keep a scrape job or some of its targets from being scraped.";
@@ -471,6 +476,10 @@ catalog! {
 
     API_REQUESTS = Counter "quorate_api_requests_total" COUNT "requests" Other "HTTP requests that were answered, by `api`.";
     API_REQUEST_SECONDS = Counter "quorate_api_request_seconds_total" FLOAT "seconds" Other "Time from those requests until their responses began.";
+    DATABASE_QUERIES = Counter "quorate_database_queries_total" COUNT "queries" Other "Statements that the aggregator ran on its own `database`, by `result`.";
+    DATABASE_QUERY_SECONDS = Counter "quorate_database_query_seconds_total" FLOAT "seconds" Other "Time that those statements took, including the wait for a connection.";
+    REDIS_OPERATIONS = Counter "quorate_redis_operations_total" COUNT "operations" Other "Batches of commands that the aggregator sent to Redis, by `operation` and `result`.";
+    REDIS_OPERATION_SECONDS = Counter "quorate_redis_operation_seconds_total" FLOAT "seconds" Other "Time that those batches took, including connecting and logging in.";
     RULE_EVALUATION_SECONDS = Gauge "quorate_rule_evaluation_seconds" FLOAT "seconds" Other "Duration of the last evaluation of each rule, summed over all rules.";
 
     AGENT_LOG_LINES = Counter "quorate_agent_log_lines_total" COUNT "lines" System "Log lines that the agent read, by `source`.";

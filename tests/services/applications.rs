@@ -199,6 +199,46 @@ async fn reports_reach_queries_rest_metrics_and_live_updates() {
     read_until(&[r#""type":"component_health""#, r#""rate_per_sec":25"#, r#""percentile":"p99""#]).await;
     receiver.send("DELETE /v1/components/db", &Value::Null).await;
     read_until(&[r#""removed":true"#]).await;
+    receiver.report(json!({"check_name": "stores", "result": "pass"})).await;
+    read_until(&[r#""type":"health_check""#]).await;
+}
+
+#[tokio::test]
+async fn checks_resources_traces_and_analyses_reach_queries_and_rest_across_a_restart() {
+    let cluster = Cluster::start(programs!()).await;
+    let receiver = Receiver::enrol(&cluster, "enabled = true").await;
+    let _agent = receiver.start(&cluster);
+    receiver.until_listening(true).await;
+    let trace = json!({"function_calls": 1500, "memory_allocations": 250});
+    let results =
+        json!({"bottlenecks": ["disk_io"], "recommendations": ["add a disk"], "performance_score": 85.5});
+    receiver
+        .report(json!([
+            {"component": "db", "check_name": "stores", "result": "timeout", "duration_ms": 2000, "error": "slow"},
+            {"component": "db", "resource_type": "memory", "usage_percent": 75},
+            {"component": "db", "trace_type": "execution", "data": trace},
+            {"component": "db", "analysis_type": "bottleneck_detection", "duration_ms": 5, "results": results},
+        ]))
+        .await;
+    let numbers = [0.0, 2.0, 75.0, 85.5, 250.0, 1500.0];
+    until_equal(numbers, async || values(&cluster, "{component='db',node='n1'}").await).await;
+
+    let cluster = cluster.restart_aggregator().await;
+    let (address, token) = (&cluster.ports.http, viewer(&cluster).await);
+    let data =
+        async |path: &str| get(address, &format!("/api/v1/{path}"), &token).await.json()["data"].take();
+    until_equal(Some(4), async || data("nodes/n1").await["reports"].as_array().map(Vec::len)).await;
+    let check = data("nodes/n1").await["reports"][1].take();
+    assert_eq!([&check["type"], &check["check_name"], &check["error"]], ["health_check", "stores", "slow"]);
+    assert_eq!(data("diagnostics/debug-trace?hostname=n1&component=db").await[0]["data"], trace);
+    for (component, field) in [("agent", "memory_bytes"), ("collector/cpu", "duration_seconds")] {
+        let path = format!("diagnostics/debug-trace?hostname=n1&component={component}");
+        until_equal(true, async || data(&path).await[0]["data"][field].is_number()).await;
+    }
+    assert_eq!(data("diagnostics/performance-analysis?hostname=n1&component=db").await["results"], results);
+    let other =
+        get(address, "/api/v1/diagnostics/performance-analysis?hostname=n1&component=x", &token).await;
+    assert_eq!(other.status, 404, "{other:?}");
 }
 
 #[tokio::test]

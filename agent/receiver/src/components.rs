@@ -1,6 +1,7 @@
 //! Applies component reports, and derives series and records from them.
 
 use crate::config::Config;
+use crate::observations::Observations;
 use crate::store::{Mode, SeriesStore, Span, StoreError};
 use quorate_common::appender::series;
 use quorate_common::catalog::{self, MetricDef};
@@ -10,7 +11,8 @@ use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::{BootTime, Now};
 use quorate_common::records::Records;
 use quorate_component::{
-    ComponentTable, HealthReport, Measurement, OPERATIONS_MAX, OperationRecord, Report, ReportError,
+    AnyReport, ComponentTable, HealthReport, Measurement, OBSERVATIONS_MAX, OPERATIONS_MAX, OperationRecord,
+    Report, ReportError,
 };
 use std::collections::HashMap;
 use std::time::Duration;
@@ -25,6 +27,8 @@ pub(crate) enum ApplyError {
     Report(#[from] ReportError),
     #[error(transparent)]
     Store(#[from] StoreError),
+    #[error("this node has {OBSERVATIONS_MAX} checks, resources, traces and analyses: use fewer names")]
+    Observations,
 }
 
 /// The components and operations of this node.
@@ -32,36 +36,41 @@ pub(crate) struct Components {
     pub table: ComponentTable,
     /// When each operation record was last reported, by ID.
     operations: HashMap<String, BootTime>,
+    observations: Observations,
     records: Records,
 }
 
 impl Components {
     pub(crate) fn new(records: Records) -> Components {
-        Components { table: ComponentTable::default(), operations: HashMap::new(), records }
+        let observations = Observations::new(records.clone());
+        Components { table: ComponentTable::default(), operations: HashMap::new(), observations, records }
     }
 
     /// Applies one report. Call [`Components::publish`] after the last one.
     pub(crate) fn apply(
         &mut self,
-        report: Report,
+        report: AnyReport,
         store: &mut SeriesStore,
         config: &Config,
         now: Now,
     ) -> Result<(), ApplyError> {
         match report {
-            Report::Health(report) => {
+            AnyReport::Report(Report::Health(report)) => {
                 let details = detail_samples(&report);
                 self.table.report(report, config.component_ttl.duration(), now)?;
                 // The health counts even if there is no room for the series of its details.
                 store.add(details, Default::default(), now.boot).ok();
                 Ok(())
             }
-            Report::Operation(record) => self.measure(&record, store, now.boot),
+            AnyReport::Report(Report::Operation(record)) => self.measure(&record, store, now.boot),
+            AnyReport::Observation(observation) => self.observations.apply(&observation, store, now.boot),
+            _ => Err(ReportError::Kind.into()),
         }
     }
 
-    /// Drops the operation records that were not reported within `age`.
-    pub(crate) fn expire_operations(&mut self, age: Duration, now: BootTime) {
+    /// Drops the operation records and observations that were not reported within `age`.
+    pub(crate) fn expire_records(&mut self, age: Duration, now: BootTime) {
+        self.observations.expire(age, now);
         for (id, _) in self.operations.extract_if(|_, at| now.since(*at) >= age) {
             self.records.remove::<OperationRecord>(&id);
         }

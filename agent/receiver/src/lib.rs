@@ -12,6 +12,7 @@
 mod components;
 mod config;
 mod log_queue;
+mod observations;
 mod otlp;
 mod request;
 mod response;

@@ -9,7 +9,7 @@ use crate::store::SeriesStore;
 use http::StatusCode;
 use quorate_common::catalog;
 use quorate_common::model::time::{BootTime, Now};
-use quorate_component::parse_reports;
+use quorate_component::parse_any_reports;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -70,10 +70,10 @@ impl State {
 
     /// Applies component reports.
     pub(crate) fn report(&mut self, body: &[u8], now: Now) -> Result<(StatusCode, Value), Refusal> {
-        let reports =
-            parse_reports(body, now.wall).map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
+        let reports = parse_any_reports(body, now.wall)
+            .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
         let (mut accepted, mut rejected, mut errors) = (0, 0, Vec::new());
-        for (index, report) in reports.enumerate() {
+        for (index, report) in reports.into_iter().enumerate() {
             let report = report.map_err(ApplyError::from);
             match report.and_then(|report| self.components.apply(report, &mut self.store, &self.config, now))
             {
@@ -134,7 +134,7 @@ impl State {
         if self.components.table.expire(now) {
             self.components.publish();
         }
-        self.components.expire_operations(age, now.boot);
+        self.components.expire_records(age, now.boot);
         if self.store.expire(age, now.boot) {
             self.streams.expire(&self.store, age, now.boot);
         }

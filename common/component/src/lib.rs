@@ -6,12 +6,16 @@
 //!
 //! Nothing here does I/O or reads a clock.
 
+mod observation;
 mod record;
 mod report;
 mod table;
 
+pub use observation::{OBSERVATIONS_MAX, Observation, ObservationKind};
 pub use record::{ComponentRecord, Measurement, OperationRecord, Percentile, components_of};
-pub use report::{HealthReport, Report, ReportError, check_component_name, parse_reports};
+pub use report::{
+    AnyReport, HealthReport, Report, ReportError, check_component_name, parse_any_reports, parse_reports,
+};
 pub use table::{ComponentTable, SavedComponent};
 
 use std::time::Duration;
@@ -26,6 +30,7 @@ pub const REASON: &str = "reason";
 pub const TTL_RANGE: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(35 * 86_400);
 
+const REPORT_BYTES_MAX: usize = 16 * 1024;
 const NAME_BYTES_MAX: usize = 128;
 const DETAILS_MAX: usize = 64;
 const TEXT_CHARS_MAX: usize = 256;

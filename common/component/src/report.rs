@@ -1,8 +1,12 @@
 //! Parses the JSON that applications post: one object, an array, or one object per line.
 
+mod observation;
+
+use crate::observation::{Observation, ObservationKind};
 use crate::record::{Measurement, OperationRecord, Percentile};
 use crate::{
-    COMPONENTS_MAX, DETAILS_MAX, NAME_BYTES_MAX, OPERATIONS_MAX, REASON, TTL_RANGE, is_name, one_line,
+    COMPONENTS_MAX, DETAILS_MAX, NAME_BYTES_MAX, OPERATIONS_MAX, REASON, REPORT_BYTES_MAX, TTL_RANGE,
+    is_name, one_line,
 };
 use quorate_common::model::node::Health;
 use quorate_common::model::time::WallTime;
@@ -14,10 +18,19 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const REPORT_BYTES_MAX: usize = 16 * 1024;
 const REPORTS_MAX: usize = 10_000;
 
 /// One item of a request.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum AnyReport {
+    /// Health, throughput or latency.
+    Report(Report),
+    /// Any other kind.
+    Observation(Observation),
+}
+
+/// A report of health, throughput or latency.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Report {
     /// The health of a component.
@@ -56,8 +69,8 @@ pub enum ReportError {
     #[error("{0}")]
     Fields(String),
     #[error(
-        "a report is an object with `status` (health), `latency_ms` (latency), or `count` or `rate_per_sec` \
-         (throughput)"
+        "a report is an object with `status` (health), `latency_ms` (latency), `count` or `rate_per_sec` \
+         (throughput), `check_name`, `resource_type`, `trace_type` or `analysis_type`"
     )]
     Kind,
     #[error("`{0}` must have 1 to {NAME_BYTES_MAX} bytes and no control characters")]
@@ -94,7 +107,7 @@ pub fn check_component_name(name: &str) -> Result<(), ReportError> {
     }
 }
 
-/// Parses a request that arrived `at` this time. Each report succeeds or fails alone.
+/// As [`parse_any_reports`], but rejects observations.
 ///
 /// # Errors
 /// The body has no reports, or too many.
@@ -102,6 +115,20 @@ pub fn parse_reports(
     body: &[u8],
     at: WallTime,
 ) -> Result<impl Iterator<Item = Result<Report, ReportError>>, ReportError> {
+    Ok(parse_any_reports(body, at)?.into_iter().map(|report| match report? {
+        AnyReport::Report(report) => Ok(report),
+        AnyReport::Observation(_) => Err(ReportError::Kind),
+    }))
+}
+
+/// Parses a request that arrived `at` this time. Each report succeeds or fails alone.
+///
+/// # Errors
+/// The body has no reports, or too many.
+pub fn parse_any_reports(
+    body: &[u8],
+    at: WallTime,
+) -> Result<Vec<Result<AnyReport, ReportError>>, ReportError> {
     let syntax = |error: serde_json::Error| ReportError::Syntax(error.to_string());
     let body = &without_non_finite(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body).trim_ascii())[..];
     let items: Vec<Result<&RawValue, ReportError>> = if body.starts_with(b"[") {
@@ -120,9 +147,7 @@ pub fn parse_reports(
     };
     match items.len() {
         0 => Err(ReportError::Empty),
-        1..=REPORTS_MAX => {
-            Ok(items.into_iter().map(|item| report(item?.get(), at)).collect::<Vec<_>>().into_iter())
-        }
+        1..=REPORTS_MAX => Ok(items.into_iter().map(|item| report(item?.get(), at)).collect()),
         _ => Err(ReportError::Many),
     }
 }
@@ -146,7 +171,7 @@ fn without_non_finite(mut rest: &[u8]) -> Vec<u8> {
     json
 }
 
-fn report(text: &str, at: WallTime) -> Result<Report, ReportError> {
+fn report(text: &str, at: WallTime) -> Result<AnyReport, ReportError> {
     if text.len() > REPORT_BYTES_MAX {
         return Err(ReportError::Long(text.len()));
     }
@@ -156,10 +181,12 @@ fn report(text: &str, at: WallTime) -> Result<Report, ReportError> {
     fields.retain(|name, value| !value.is_null() && !["node", "timestamp", "last_check"].contains(&&**name));
     let mut fields = Fields(fields);
     let has = |name: &str| fields.0.contains_key(name);
-    let report = if has("status") {
-        Report::Health(health(&mut fields)?)
+    let report = if let Some(kind) = ObservationKind::ALL.into_iter().find(|kind| has(kind.key())) {
+        AnyReport::Observation(observation::parse(kind, &mut fields, at)?)
+    } else if has("status") {
+        AnyReport::Report(Report::Health(health(&mut fields)?))
     } else if has("latency_ms") || has("count") || has("rate_per_sec") {
-        Report::Operation(operation(&mut fields, at)?)
+        AnyReport::Report(Report::Operation(operation(&mut fields, at)?))
     } else {
         return Err(ReportError::Kind);
     };

@@ -2,7 +2,7 @@
 
 use super::{Target, ended, texts, then, way};
 use quorate_common::model::time::{Now, WallTime};
-use quorate_component::{ComponentTable, Report, parse_reports};
+use quorate_component::{AnyReport, ComponentTable, Report, parse_any_reports};
 use quorate_receiver::{Encoding, translate_alone};
 use std::time::Duration;
 
@@ -85,17 +85,20 @@ fn json_seeds() -> Vec<Vec<u8>> {
 }
 
 fn reports(input: &[u8]) -> u64 {
-    let reports = match parse_reports(input, WallTime(0)) {
+    let reports = match parse_any_reports(input, WallTime(0)) {
         Ok(reports) => reports,
         Err(error) => return way(&error.to_string()),
     };
     let mut table = ComponentTable::default();
-    let outcome = reports.fold(0, |ways, report| {
+    let outcome = reports.into_iter().fold(0, |ways, report| {
         match &report {
-            Ok(Report::Health(health)) => {
+            Ok(AnyReport::Report(Report::Health(health))) => {
                 drop(table.report(health.clone(), Duration::from_secs(9), Now::default()))
             }
-            Ok(Report::Operation(operation)) => assert!(operation.is_valid(), "the aggregator would drop it"),
+            Ok(AnyReport::Report(Report::Operation(it))) => {
+                assert!(it.is_valid(), "the aggregator would drop it")
+            }
+            Ok(other) => assert!(matches!(other, AnyReport::Observation(it) if it.is_valid()), "{other:?}"),
             Err(error) => assert!(!error.to_string().contains(char::is_control), "an unescaped error"),
         }
         then(ways, ended(&report, |_| 1))
@@ -109,6 +112,8 @@ fn reports(input: &[u8]) -> u64 {
 fn report_seeds() -> Vec<Vec<u8>> {
     texts(&[
         r#"{"component":"db","status":"degraded","ttl":"90s","reason":"lag","details":{"store_id":"a","memory_usage":7}}"#,
+        r#"[{"check_name":"a","result":"pass","duration_ms":3,"details":{"b":1}},{"resource_type":"cpu","current_used":1,"total_available":4}]"#,
+        r#"[{"component":"db","trace_type":"a","data":{"function_calls":7}},{"component":"db","analysis_type":"b","results":{"bottlenecks":["c"],"performance_score":9}}]"#,
         r#"[{"operation":"write","count":50,"duration_ms":2000},{"component":"db","status":"healthy","ttl":5}]"#,
         "{\"operation\":\"read\",\"latency_ms\":2.5,\"percentile\":\"p99\",\"sample_count\":9}\n{\"operation\":\"a\",\"rate_per_sec\":1}",
     ])

@@ -2,9 +2,10 @@
 
 use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::component::ComponentHealth;
-use quorate_common::model::node::{Health, Liveness};
-use quorate_common::records::FleetRecords;
-use quorate_component::{REASON, components_of};
+use quorate_common::model::node::{Health, Liveness, Member};
+use quorate_common::records::{FleetRecords, RecordView};
+use quorate_component::{OBSERVATIONS_MAX, Observation, REASON, components_of};
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The health of one component of a node.
@@ -43,4 +44,25 @@ pub(crate) fn reported(records: &FleetRecords, node: &NodeVerdict) -> Vec<Compon
         }
     }
     components
+}
+
+/// The observations of a node, limited to what an agent accepts.
+pub(crate) fn valid_observations(view: &RecordView<Observation>) -> impl Iterator<Item = &Observation> {
+    view.iter().take(OBSERVATIONS_MAX).map(|(_, it)| it).filter(|it| it.is_valid())
+}
+
+/// The latest observations that a node's agent sent.
+pub(crate) fn observations(records: &FleetRecords, member: &Member) -> Vec<Observation> {
+    let mut view = records.node(member.id).reported.view();
+    view.refresh();
+    valid_observations(&view).cloned().collect()
+}
+
+/// An observation as it was reported, with its `type`, `node` and `timestamp`.
+pub(crate) fn observation_record(observation: &Observation, member: &Member) -> Value {
+    let mut record = Value::Object(observation.fields.clone());
+    record[observation.kind.key()] = observation.name.as_str().into();
+    (record["type"], record["component"]) = (json!(observation.kind), json!(observation.component));
+    (record["node"], record["timestamp"]) = (member.name.as_str().into(), observation.at.to_string().into());
+    record
 }

@@ -1,15 +1,15 @@
-//! Publishes what applications report on the `performance` topic: component health, throughput and latency.
+//! Publishes what applications report on the `performance` topic: component health, throughput, latency and observations.
 
 use super::feed::{Feed, Subject};
 use super::reporter::of_node;
 use super::topic::Topic;
-use crate::dto::component::ComponentState;
+use crate::dto::component::{ComponentState, observation_record, valid_observations};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::{Liveness, Member};
 use quorate_common::records::{FleetRecords, FleetView};
 use quorate_common::shutdown::Shutdown;
-use quorate_component::{ComponentRecord, OPERATIONS_MAX, OperationRecord, components_of};
+use quorate_component::{ComponentRecord, OPERATIONS_MAX, Observation, OperationRecord, components_of};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,6 +27,7 @@ pub struct ComponentReporter {
     clock: Arc<dyn Clock>,
     components: FleetView<ComponentRecord>,
     operations: FleetView<OperationRecord>,
+    observations: FleetView<Observation>,
 }
 
 impl ComponentReporter {
@@ -37,7 +38,8 @@ impl ComponentReporter {
         records: &FleetRecords,
         clock: Arc<dyn Clock>,
     ) -> ComponentReporter {
-        ComponentReporter { feed, snapshots, clock, components: records.view(), operations: records.view() }
+        let (components, operations, observations) = (records.view(), records.view(), records.view());
+        ComponentReporter { feed, snapshots, clock, components, operations, observations }
     }
 
     /// Publishes until shutdown.
@@ -66,6 +68,7 @@ impl ComponentReporter {
     fn publish(&mut self) {
         self.components.refresh();
         self.operations.refresh();
+        self.observations.refresh();
         let (snapshot, now) = (self.snapshots.borrow().clone(), self.clock.now().wall);
         let (_, state) = self.feed.state(&[Topic::Performance]);
         let own = state.iter().filter(|message| message.subject.part.starts_with(PART));
@@ -101,6 +104,8 @@ impl ComponentReporter {
             (record["node"], record["timestamp"]) = (member.name.as_str().into(), it.at.to_string().into());
             (it.id(), record)
         });
-        components.chain(operations).collect()
+        let observations = self.observations.node(member.id).into_iter().flat_map(valid_observations);
+        let observations = observations.map(|it| (it.id(), observation_record(it, member)));
+        components.chain(operations).chain(observations).collect()
     }
 }

@@ -7,7 +7,7 @@ use super::error_schemas::{CommonErrors, LookupErrors};
 use super::extract::{Path, Query, limit};
 use super::host_stats::HostStats;
 use super::hostname::{hostname_of, resolve};
-use crate::dto::component::{ComponentState, reported};
+use crate::dto::component::{ComponentState, observation_record, observations, reported};
 use crate::http::envelope::{Failure, Success};
 use axum::extract::State;
 use quorate_common::model::cluster::NodeVerdict;
@@ -127,6 +127,9 @@ pub(crate) struct NodeDetail {
     pub metrics: HostStats,
     /// The components that applications report on it.
     components: Vec<ComponentState>,
+    /// The latest health checks, resource usage, debug traces and performance analyses that they reported.
+    #[schema(value_type = Vec<Object>)]
+    reports: Vec<serde_json::Value>,
 }
 
 /// Lists nodes, sorted by name.
@@ -162,6 +165,9 @@ pub(crate) async fn get(
         node: Node::from(&node),
         metrics: HostStats::read(rest, &node),
         components: reported(rest.agents.records(), &node).into_iter().map(Into::into).collect(),
+        reports: (observations(rest.agents.records(), &node.member).iter())
+            .map(|observation| observation_record(observation, &node.member))
+            .collect(),
     };
     Ok(Success::of(rest.read(detail).await?))
 }

@@ -73,7 +73,8 @@ function hasNewStatus(records) {
 function hear(socket, { topic, record, records }) {
   if (topic === "services" && !hasNewStatus(records ?? [record])) return;
   if (topic !== "performance") return readSoon(socket);
-  for (const used of records ?? [record]) {
+  // Records with a type are applications' reports.
+  for (const used of (records ?? [record]).filter(({ type }) => !type)) {
     usage.set(`${used.node} ${used.resource_type}`, used.usage_percent);
   }
   drawUsage(byId("nodes"), usage);
