@@ -171,10 +171,24 @@ impl ActiveAlerts {
 
     /// Applies an event, and optionally an acknowledgement, to the alert with this id. Returns `None` if there is none.
     pub fn change(&mut self, id: &str, event: Event, ack: Option<Ack>, now: Moment) -> Option<Arc<Alert>> {
+        self.change_on_behalf(id, event, ack, None, now)
+    }
+
+    /// As [`ActiveAlerts::change`], with the person that the acknowledgement is made for.
+    pub(crate) fn change_on_behalf(
+        &mut self,
+        id: &str,
+        event: Event,
+        ack: Option<Ack>,
+        person: Option<Arc<str>>,
+        now: Moment,
+    ) -> Option<Arc<Alert>> {
         let (rule, labels) = self.places.get(id)?.clone();
         let instance = self.instance(&rule, &labels)?;
         if ack.is_some() && instance.life.is_open() {
-            instance.alert = Arc::new(Alert { ack, ..(*instance.alert).clone() });
+            let mut alert = Alert { ack, ..(*instance.alert).clone() };
+            alert.set_on_behalf_of(person);
+            instance.alert = Arc::new(alert);
         }
         self.happen(Place { rule: &rule, labels: &labels, now, start: None }, event, None);
         self.get(id)
@@ -301,7 +315,7 @@ impl ActiveAlerts {
         let mut alert = match draft {
             Some(draft) if is_new => place.new_alert(life.began, draft),
             Some(draft) if life.is_active() => alert::with_content(&before, draft),
-            _ if is_same => return,
+            _ if is_same && change.is_none() => return,
             _ => (*before).clone(),
         };
         alert::show(&mut alert, &life, change, place.now.at);

@@ -21,6 +21,7 @@ mod snapshot;
 #[doc(hidden)]
 pub mod stepper;
 
+pub(crate) use command::QueuedRequest;
 pub use command::{Answer, EngineCommand, EngineRequest};
 pub use eval_clock::EvalClock;
 pub use rules::terms;
@@ -103,7 +104,7 @@ pub struct Engine {
     paused_ms: u64,
     waiting: Vec<Waiting>,
     checks: Vec<Check>,
-    calls: mpsc::Receiver<EngineRequest>,
+    calls: mpsc::Receiver<QueuedRequest>,
     shown: watch::Sender<Arc<AlertSnapshot>>,
     news: watch::Sender<TransitionUpdate>,
     recent: RecentTransitions,

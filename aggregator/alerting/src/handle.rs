@@ -7,10 +7,10 @@
 
 use crate::active_alerts::AlertContent;
 use crate::database::{Filter, Span};
-use crate::engine::{AlertSnapshot, Answer, EngineCommand, EngineRequest};
+use crate::engine::{AlertSnapshot, Answer, EngineCommand, EngineRequest, QueuedRequest};
 use crate::escalation::Escalation;
 use crate::log_eval::Logs;
-use crate::request::{AlertError, NewAck, NewAlert, is_wanted};
+use crate::request::{AlertError, NewAck, NewAlert, check_person, is_wanted};
 use crate::state::Event;
 use crate::statistic::Statistic;
 use crate::transition_reader::Transitions;
@@ -49,7 +49,7 @@ pub struct AlertAuditEvent {
 /// A handle to the alert engine. Cheap to clone.
 #[derive(Clone)]
 pub struct Alerts {
-    pub(super) calls: mpsc::Sender<EngineRequest>,
+    pub(super) calls: mpsc::Sender<QueuedRequest>,
     pub(super) shown: watch::Receiver<Arc<AlertSnapshot>>,
     pub(super) transitions: Transitions,
     pub(super) audit: mpsc::Sender<AlertAuditEvent>,
@@ -71,6 +71,11 @@ pub struct List {
 fn late(alert: &Arc<Alert>, over: WallTime) -> Vec<Transition> {
     let one = |(change, at)| Transition { seq: 0, at, change, alert: alert.clone() };
     [(Change::Fired, alert.since), (Change::Resolved, over)].map(one).into()
+}
+
+/// `PERSON: MESSAGE`, or whichever of them is given.
+fn audit_detail(person: Option<&str>, message: &str) -> String {
+    person.into_iter().chain(Some(message).filter(|text| !text.is_empty())).collect::<Vec<_>>().join(": ")
 }
 
 impl Alerts {
@@ -162,9 +167,7 @@ impl Alerts {
     pub async fn create(&self, new: &NewAlert, by: &str) -> Result<Option<Arc<Alert>>, AlertError> {
         let now = self.clock.now().wall;
         let (draft, event) = new.check(now)?;
-        let alert = self
-            .ask(|answer| EngineRequest { ask: EngineCommand::Say(vec![(draft, event)]), answer })
-            .await?;
+        let alert = self.ask(EngineCommand::Say(vec![(draft, event)]), None).await?;
         if let Some(alert) = alert.iter().find(|alert| alert.since >= now) {
             self.note(by, "create_alert", alert, alert.labels.to_string());
         }
@@ -184,7 +187,7 @@ impl Alerts {
     pub async fn post(&self, posted: Vec<(AlertContent, u64, Option<WallTime>)>) -> Result<(), AlertError> {
         let posted =
             posted.into_iter().map(|(draft, ms, start)| (draft, Event::Repeated(ms), start)).collect();
-        self.ask(|answer| EngineRequest { ask: EngineCommand::Post(posted), answer }).await.map(drop)
+        self.ask(EngineCommand::Post(posted), None).await.map(drop)
     }
 
     /// Acknowledges an alert. A resolved alert is unchanged.
@@ -192,14 +195,29 @@ impl Alerts {
     /// # Errors
     /// The alert does not exist or is pending, a field is invalid, or the write fails.
     pub async fn acknowledge(&self, id: &str, new: &NewAck) -> Result<Arc<Alert>, AlertError> {
-        let ack = new.check(self.clock.now().wall)?;
+        self.acknowledge_for(id, new, "").await
+    }
+
+    /// As [`Alerts::acknowledge`], on behalf of `person` unless that is empty.
+    ///
+    /// # Errors
+    /// As [`Alerts::acknowledge`].
+    pub async fn acknowledge_for(
+        &self,
+        id: &str,
+        new: &NewAck,
+        person: &str,
+    ) -> Result<Arc<Alert>, AlertError> {
+        let (ack, person) = (new.check(self.clock.now().wall)?, check_person(person)?);
         let before = self.get(id).await?;
-        if !is_wanted(&before, &ack)? {
+        let is_reassigned =
+            before.state == AlertState::Acknowledged && before.on_behalf_of() != person.as_ref();
+        if !is_wanted(&before, &ack)? && !is_reassigned {
             return Ok(before);
         }
         let ask = EngineCommand::Change(before.id.clone(), Event::Acknowledged(ack.until), ack);
-        let alert = self.ask(|answer| EngineRequest { ask, answer }).await?.unwrap_or(before);
-        self.note(&new.by, "acknowledge_alert", &alert, new.message.clone());
+        let alert = self.ask(ask, person.clone()).await?.unwrap_or(before);
+        self.note(&new.by, "acknowledge_alert", &alert, audit_detail(person.as_deref(), &new.message));
         Ok(alert)
     }
 
@@ -209,8 +227,22 @@ impl Alerts {
     /// # Errors
     /// The alert does not exist or is pending, a field is invalid, or the write fails.
     pub async fn resolve(&self, id: &str, by: &str, message: &str) -> Result<Arc<Alert>, AlertError> {
+        self.resolve_for(id, by, message, "").await
+    }
+
+    /// As [`Alerts::resolve`], on behalf of `person` unless that is empty.
+    ///
+    /// # Errors
+    /// As [`Alerts::resolve`].
+    pub async fn resolve_for(
+        &self,
+        id: &str,
+        by: &str,
+        message: &str,
+        person: &str,
+    ) -> Result<Arc<Alert>, AlertError> {
         let new = NewAck { by: by.to_owned(), message: message.to_owned(), ..NewAck::default() };
-        let ack = new.check(self.clock.now().wall)?;
+        let (ack, person) = (new.check(self.clock.now().wall)?, check_person(person)?);
         let before = self.get(id).await?;
         match before.state {
             AlertState::Pending => return Err(AlertError::Pending(before.id.to_string())),
@@ -218,8 +250,8 @@ impl Alerts {
             AlertState::Firing | AlertState::Acknowledged => {}
         }
         let ask = EngineCommand::Change(before.id.clone(), Event::Dismissed, ack);
-        let alert = self.ask(|answer| EngineRequest { ask, answer }).await?.unwrap_or(before);
-        self.note(by, "resolve_alert", &alert, message.to_owned());
+        let alert = self.ask(ask, person.clone()).await?.unwrap_or(before);
+        self.note(by, "resolve_alert", &alert, audit_detail(person.as_deref(), message));
         Ok(alert)
     }
 
@@ -228,14 +260,15 @@ impl Alerts {
     /// # Errors
     /// It takes longer than 30 s, or the engine has stopped.
     pub async fn check_now(&self) -> Result<Arc<AlertSnapshot>, AlertError> {
-        let asked = self.ask(|answer| EngineRequest { ask: EngineCommand::Check, answer });
+        let asked = self.ask(EngineCommand::Check, None);
         tokio::time::timeout(CHECK_WITHIN, asked).await.map_err(|_| AlertError::Slow)??;
         Ok(self.shown.borrow().clone())
     }
 
-    async fn ask(&self, call: impl FnOnce(oneshot::Sender<Answer>) -> EngineRequest) -> Answer {
+    async fn ask(&self, ask: EngineCommand, on_behalf_of: Option<Arc<str>>) -> Answer {
         let (answer, answered) = oneshot::channel();
-        self.calls.send(call(answer)).await.map_err(|_| AlertError::Stopped)?;
+        let request = EngineRequest { ask, answer };
+        self.calls.send(QueuedRequest { request, on_behalf_of }).await.map_err(|_| AlertError::Stopped)?;
         answered.await.map_err(|_| AlertError::Stopped)?
     }
 

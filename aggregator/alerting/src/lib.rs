@@ -28,6 +28,7 @@ pub mod health_series;
 mod history_gap;
 pub mod log_eval;
 pub mod node_labels;
+mod on_behalf;
 mod query_cache;
 pub mod recording;
 pub mod render;
@@ -45,6 +46,7 @@ pub mod worker;
 pub mod write_buffer;
 
 pub use history_gap::aggregates_health_state;
+pub use on_behalf::ON_BEHALF_OF;
 
 use quorate_common::model::alert::{AlertState, Ending, Severity};
 use quorate_common::model::time::WallTime;

@@ -7,6 +7,7 @@ use crate::{Ack, Alert};
 use quorate_common::model::alert::{AlertState, Severity};
 use quorate_common::model::time::WallTime;
 use quorate_promql::LabelSet;
+use std::sync::Arc;
 
 /// Maximum length of a name, label value or message.
 pub const TEXT_BYTES_MAX: usize = 1_024;
@@ -124,6 +125,15 @@ impl NewAck {
         let (by, message) = (self.by.as_str().into(), self.message.as_str().into());
         Ok(Ack { by, message, is_auto: self.is_auto, at: now, until: self.until })
     }
+}
+
+/// Validates the name of the person that a caller acts for; `None` if it is blank.
+pub(super) fn check_person(name: &str) -> Result<Option<Arc<str>>, AlertError> {
+    bound("acknowledged_by", name, TEXT_BYTES_MAX)?;
+    if name.contains(char::is_control) {
+        return invalid("acknowledged_by", "has a control character");
+    }
+    Ok(Some(name.trim()).filter(|name| !name.is_empty()).map(Arc::from))
 }
 
 /// Whether an acknowledgement would change the alert.

@@ -160,7 +160,8 @@ fn ago(then: Option<Stamp>, now: Option<Stamp>) -> String {
 /// Who acknowledged the alert, its stale and flapping flags, and its summary.
 pub(crate) fn notes(alert: &Alert) -> String {
     let by = alert.ack.as_ref().filter(|_| alert.state == Some(AlertState::Acknowledged));
-    let by = by.map(|ack| format!("acked by {}", ack.acknowledged_by));
+    let person = alert.annotations.get("ack_on_behalf_of").map(|person| format!(" for {person}"));
+    let by = by.map(|ack| format!("acked by {}{}", ack.acknowledged_by, person.unwrap_or_default()));
     let flags = [(alert.stale, "stale"), (alert.flapping, "flapping")];
     let flags = flags.into_iter().filter(|(is, _)| *is).map(|(_, word)| word.to_owned());
     let summary = Some(alert.summary().to_owned()).filter(|text| !text.is_empty());

@@ -64,7 +64,9 @@ pub(crate) fn new(rule: &Arc<str>, labels: &LabelSet, began: WallTime, draft: &A
 /// The same alert with updated content.
 pub(crate) fn with_content(before: &Alert, draft: &AlertContent) -> Alert {
     let AlertContent { labels, annotations, severity, value } = draft.clone();
-    Alert { labels, annotations, severity, value, ..before.clone() }
+    let mut alert = Alert { labels, annotations, severity, value, ..before.clone() };
+    alert.set_on_behalf_of(before.on_behalf_of().cloned());
+    alert
 }
 
 /// Copies the lifecycle state into the alert.
@@ -78,6 +80,7 @@ pub(crate) fn show(alert: &mut Alert, life: &Lifecycle, change: Option<Change>, 
     }
     if matches!(alert.state, AlertState::Pending | AlertState::Firing) {
         alert.ack = None;
+        alert.set_on_behalf_of(None);
     }
 }
 

@@ -20,6 +20,14 @@ pub struct EngineRequest {
     pub answer: oneshot::Sender<Answer>,
 }
 
+/// A request in the engine's queue.
+#[derive(Debug)]
+pub(crate) struct QueuedRequest {
+    pub request: EngineRequest,
+    /// For a `Change`, the person that the caller acts for.
+    pub on_behalf_of: Option<Arc<str>>,
+}
+
 /// A command to the engine.
 #[derive(Debug)]
 pub enum EngineCommand {

@@ -2,7 +2,7 @@
 
 use super::remote::remote_maker;
 use super::rules::{Rules, is_mass_loss, terms};
-use super::{Check, Engine, EngineCommand, EngineRequest, RuleEvalStatus, Waiting};
+use super::{Check, Engine, EngineCommand, EngineRequest, QueuedRequest, RuleEvalStatus, Waiting};
 use crate::Alert;
 use crate::active_alerts::AlertContent;
 use crate::active_alerts::BackfilledAlert;
@@ -133,14 +133,17 @@ impl Engine {
         }
     }
 
-    pub(super) fn answer(&mut self, EngineRequest { ask, answer }: EngineRequest) {
+    pub(super) fn answer(&mut self, QueuedRequest { request, on_behalf_of }: QueuedRequest) {
+        let EngineRequest { ask, answer } = request;
         let now = self.now();
         let alert = match ask {
             EngineCommand::Say(alerts) => {
                 self.apply_posted(alerts.into_iter().map(|(draft, event)| (draft, event, None)), now)
             }
             EngineCommand::Post(posted) => self.apply_posted(posted, now),
-            EngineCommand::Change(id, event, ack) => Ok(self.active.change(&id, event, Some(ack), now)),
+            EngineCommand::Change(id, event, ack) => {
+                Ok(self.active.change_on_behalf(&id, event, Some(ack), on_behalf_of, now))
+            }
             EngineCommand::Check => {
                 self.due.extend(0..self.rules.groups.len());
                 self.health_evaluated_ms = None;

@@ -173,9 +173,10 @@ async fn restart_resumes_without_renotifying() {
     running.set_health(1, "a down, b up");
     let alert = running.wait("down", AlertState::Firing).await;
     let ack = NewAck { by: "ada".into(), message: "on it".into(), ..NewAck::default() };
-    let acked = running.alerts.acknowledge(&alert.id, &ack).await.unwrap();
+    let acked = running.alerts.acknowledge_for(&alert.id, &ack, "bob").await.unwrap();
     assert_eq!((acked.state, &*acked.ack.as_ref().unwrap().by), (AlertState::Acknowledged, "ada"));
     let line = running.audit.recv().await.unwrap();
+    assert_eq!(line.detail, "bob: on it");
     assert_eq!((&*line.actor, line.action, &*line.subject), ("ada", "acknowledge_alert", &*alert.id));
     running.stop().await;
     let running = start(&dir, Disk { hangs: None }).await;
@@ -183,6 +184,7 @@ async fn restart_resumes_without_renotifying() {
     running.alerts.check_now().await.unwrap();
     let shown = running.alerts.get(&alert.id).await.unwrap();
     assert_eq!((shown.state, &shown.ack), (AlertState::Acknowledged, &acked.ack));
+    assert_eq!(shown.acknowledger().unwrap(), "ada for bob");
     running.set_health(2, "a up, b up");
     running.wait("down", AlertState::Resolved).await;
     let mut transitions = running.alerts.transitions();

@@ -1,7 +1,7 @@
 //! JSON representations of alerts, for REST, live updates and the state files.
 
 use quorate_alerting::escalation::Escalation;
-use quorate_alerting::{Ack, Alert};
+use quorate_alerting::{Ack, Alert, ON_BEHALF_OF};
 use quorate_common::model::alert::{AlertState, Ending, Severity};
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::time::WallTime;
@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 
 /// An alert, with Prometheus' fields and Quorate's extensions.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[serde(remote = "Self")]
 pub struct AlertRecord {
     /// `alertname`, `severity` and the labels that identify the alert.
     pub labels: BTreeMap<String, String>,
@@ -66,7 +67,7 @@ pub struct AlertRecord {
 pub struct AlertAck {
     /// The alert id.
     pub alert_id: String,
-    /// Who acknowledged it.
+    /// The authenticated user or token that acknowledged it.
     pub acknowledged_by: String,
     /// The message given with the acknowledgement.
     pub ack_message: String,
@@ -164,6 +165,19 @@ pub struct MetricAlert {
     #[serde(serialize_with = "text")]
     #[schema(value_type = String)]
     pub timestamp: WallTime,
+}
+
+/// Adds `ack.on_behalf_of`, which the released [`AlertAck`] has no field for.
+impl Serialize for AlertRecord {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let Some(person) = self.annotations.get(ON_BEHALF_OF).filter(|_| self.ack.is_some()) else {
+            return AlertRecord::serialize(self, to);
+        };
+        let record = AlertRecord::serialize(self, serde_json::value::Serializer);
+        let mut record = record.map_err(serde::ser::Error::custom)?;
+        record["ack"]["on_behalf_of"] = person.as_str().into();
+        record.serialize(to)
+    }
 }
 
 impl From<&Alert> for AlertRecord {

@@ -135,7 +135,8 @@ pub(crate) struct AlertUpdateRequest {
     /// Optional comment.
     #[serde(default, alias = "ack_message")]
     pub message: String,
-    /// Person on whose behalf the request is made. Prefixed to the message; the caller is recorded as the actor.
+    /// The person that the caller acts for, stored as `ack.on_behalf_of`. `ack.acknowledged_by` is always the caller.
+    #[serde(alias = "on_behalf_of")]
     pub acknowledged_by: Option<String>,
     /// Duration of the acknowledgement, such as `2h`. Default: until the alert resolves.
     pub lasts: Option<String>,
@@ -265,10 +266,7 @@ pub(crate) async fn change(
     Body(changed): Body<AlertUpdateRequest>,
 ) -> Result<Success<AlertRecord>, Failure> {
     let AlertUpdateRequest { status, message, acknowledged_by, lasts, auto_ack } = changed;
-    let message = match acknowledged_by {
-        Some(name) if !message.is_empty() => format!("{name}: {message}"),
-        name => name.unwrap_or(message),
-    };
+    let person = acknowledged_by.unwrap_or_default();
     let lasts = lasts.map(|lasts| lasts.parse::<Period>()).transpose();
     let lasts = lasts.map_err(|error| Failure::bad(format!("field lasts: {error}")))?;
     let alerts = &rest.board.alerts;
@@ -276,9 +274,9 @@ pub(crate) async fn change(
         Ok(AlertState::Acknowledged) => {
             let until = lasts.map(|lasts| rest.board.after(lasts.duration()));
             let new = NewAck { by: caller.name.to_string(), message, is_auto: auto_ack, until };
-            alerts.acknowledge(&id, &new).await
+            alerts.acknowledge_for(&id, &new, &person).await
         }
-        Ok(AlertState::Resolved) => alerts.resolve(&id, &caller.name, &message).await,
+        Ok(AlertState::Resolved) => alerts.resolve_for(&id, &caller.name, &message, &person).await,
         _ => {
             return Err(Failure::bad(format!(
                 "field status: `{status:.80}` is not acknowledged or resolved"

@@ -35,6 +35,11 @@ export function useActiveAlerts(): Resource<Alert[]> {
   return useResource("alerts", load, { topics: ["alerts"], everyMs: 10_000 });
 }
 
+/** The user or token that acknowledged or resolved an alert, with the person that it acted for. */
+export function acknowledgerOf({ ack, annotations }: Alert): string {
+  return [ack?.acknowledged_by, annotations.ack_on_behalf_of].filter(Boolean).join(" for ");
+}
+
 /** Orders firing before acknowledged before pending alerts, and then by severity. */
 export function byUrgency(a: Alert, b: Alert): number {
   const statuses = ["firing", "acknowledged", "pending", "resolved"];

@@ -125,7 +125,7 @@ export function drawAlerts(section, alerts) {
   const active = alerts.filter(isFiring);
   const one = ({ annotations, name, severity, activeAt, ack, stale }) => {
     const parts = [severity, `for ${since(activeAt)}`];
-    if (ack) parts.push(`acknowledged by ${ack.acknowledged_by}`);
+    if (ack) parts.push(`acknowledged by ${[ack.acknowledged_by, ack.on_behalf_of].filter(Boolean).join(" for ")}`);
     if (stale) parts.push("stale: current state unknown");
     return fill("alert", SEVERITY[severity], annotations.summary || name, parts.join(" · "));
   };

@@ -52,7 +52,7 @@ async fn lists_acknowledges_and_resolves_alert() {
     let (status, answer) = ask(&rig, "PATCH", &path, body).await;
     let ack = &answer["data"]["ack"];
     assert_eq!((status, &ack["acknowledged_by"]), (200, &json!("otto")), "{answer}");
-    assert_eq!(ack["ack_message"], "ann: on it");
+    assert_eq!((&ack["on_behalf_of"], &ack["ack_message"]), (&json!("ann"), &json!("on it")));
     let detail = data(&rig, &path).await;
     assert_eq!((&detail["status"], &detail["state"]), (&json!("acknowledged"), &json!("firing")));
     assert_eq!(detail["system_alert"]["alert_type"], "node_failure");
@@ -73,6 +73,31 @@ async fn lists_acknowledges_and_resolves_alert() {
     let stats = data(&rig, "/api/v1/alerts/stats?to=9000000000&from=0").await;
     assert_eq!((&stats["total"], &stats["by_status"]), (&json!(1), &json!({"resolved": 1})));
     assert_eq!(stats["time_to_acknowledge"]["count"], 1);
+}
+
+#[tokio::test]
+async fn the_person_of_an_acknowledgement_lasts_as_long_as_it_does() {
+    let rig = rig().await;
+    let forged = json!({"name": "Smoke", "severity": "info", "annotations": {"ack_on_behalf_of": "eve"}});
+    let post = async || ask(&rig, "POST", "/api/v1/alerts", forged.clone()).await.1["data"].take();
+    let alert = post().await;
+    assert_eq!(alert["annotations"], json!({}));
+    let path = format!("/api/v1/alerts/{}", alert["id"].as_str().unwrap());
+    let change = async |status: &str, person: Value| {
+        ask(&rig, "PATCH", &path, json!({"status": status, "acknowledged_by": person})).await
+    };
+    for person in [json!("ann"), json!("bob"), json!("bob"), Value::Null] {
+        assert_eq!(change("acknowledged", person.clone()).await.0, 200);
+        assert_eq!(post().await["ack"]["on_behalf_of"], person);
+    }
+    let (status, answer) = change("acknowledged", json!("a\nb")).await;
+    assert_eq!(status, 400, "{answer}");
+    assert_eq!(change("resolved", json!("cy")).await.0, 200);
+    let detail = data(&rig, &path).await;
+    let history = detail["history"].as_array().unwrap().iter();
+    let people: Vec<_> = history.map(|one| one["alert"]["ack"]["on_behalf_of"].as_str()).collect();
+    assert_eq!(people, [None, Some("ann"), Some("bob"), None, Some("cy")]);
+    assert_eq!(detail["ack"]["on_behalf_of"], "cy");
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { mutesOf, type Mute, type RoutedAlert } from "../../api/alertmanager";
-import type { Alert } from "../../api/state";
+import { acknowledgerOf, type Alert } from "../../api/state";
 import { secondsOf } from "../../clock";
 import { LabelList } from "../../components/layout";
 import { Age, Status } from "../../components/status";
@@ -70,7 +70,9 @@ function Row({ alert, marks }: { alert: Alert; marks: string[] }): JSX.Element {
         </div>
         {summaryOf(alert) && <bdi class="alert-excerpt">{summaryOf(alert)}</bdi>}
         {status === "acknowledged" && ack && (
-          <bdi class="text info alert-excerpt">{[ack.acknowledged_by, ack.ack_message].filter(Boolean).join(": ")}</bdi>
+          <bdi class="text info alert-excerpt">
+            {[acknowledgerOf(alert), ack.ack_message].filter(Boolean).join(": ")}
+          </bdi>
         )}
         <LabelList labels={alert.labels} omit={["alertname", "severity"]} link={narrowed} />
       </div>

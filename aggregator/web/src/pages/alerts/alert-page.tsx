@@ -22,7 +22,7 @@ import { isWebUrl, Linked } from "./rich-text";
 import { StateNotices } from "./state-notices";
 
 // Shown elsewhere on the page, or meant for the notifier.
-const HIDDEN_ANNOTATIONS = ["summary", "description", "evidence", "recheck_seconds"];
+const HIDDEN_ANNOTATIONS = ["summary", "description", "evidence", "recheck_seconds", "ack_on_behalf_of"];
 const LOGS_BEFORE_S = 600;
 const LOGS_AFTER_S = 60;
 

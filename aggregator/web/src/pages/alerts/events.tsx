@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { api, type Data } from "../../api/client";
 import { useResource, type Resource } from "../../api/resource";
+import { acknowledgerOf } from "../../api/state";
 import { now, secondsOf } from "../../clock";
 import { Loaded } from "../../components/feedback";
 import { Panel } from "../../components/layout";
@@ -96,7 +97,7 @@ function describe({ change, alert }: AlertDetail["history"][number]): string {
   if (change === "fired") return `Fired with severity ${alert.severity}`;
   if (change === "resolved") return `Resolved. ${endingOf(alert)}`;
   if (change === "lapsed") return "The acknowledgement expired";
-  return `Acknowledged by ${ack?.acknowledged_by}${ack?.ack_message ? `: ${ack.ack_message}` : ""}`;
+  return `Acknowledged by ${acknowledgerOf(alert)}${ack?.ack_message ? `: ${ack.ack_message}` : ""}`;
 }
 
 function eventOf({ at, mark, text, change }: Reason): Event {

@@ -1,7 +1,7 @@
 // Says why an alert does not behave like a plain firing one: it is acknowledged, muted, stale, flapping or over.
 import type { JSX } from "preact";
 import { matchersFor, mutesOf, useRoutedAlerts, useSilences, type Mute } from "../../api/alertmanager";
-import { useActiveAlerts, type Alert } from "../../api/state";
+import { acknowledgerOf, useActiveAlerts, type Alert } from "../../api/state";
 import { secondsOf } from "../../clock";
 import { Notice } from "../../components/feedback";
 import { Age } from "../../components/status";
@@ -19,9 +19,10 @@ const ENDINGS: Record<string, string> = {
 };
 
 /** Why a resolved alert ended, as a sentence. */
-export function endingOf({ ending, ack }: Alert): string {
+export function endingOf(alert: Alert): string {
+  const { ending, ack } = alert;
   if (ending !== "by_hand" || !ack) return ENDINGS[ending ?? ""] ?? "";
-  return `${ack.acknowledged_by} resolved it manually${ack.ack_message ? `: ${ack.ack_message}` : "."}`;
+  return `${acknowledgerOf(alert)} resolved it manually${ack.ack_message ? `: ${ack.ack_message}` : "."}`;
 }
 
 export function StateNotices({ alert }: { alert: Alert }): JSX.Element {
@@ -42,7 +43,7 @@ export function StateNotices({ alert }: { alert: Alert }): JSX.Element {
       )}
       {status === "acknowledged" && ack && (
         <Notice tone="info">
-          <strong>Acknowledged</strong> by <bdi>{ack.acknowledged_by}</bdi> <Age time={ack.timestamp} />
+          <strong>Acknowledged</strong> by <bdi>{acknowledgerOf(alert)}</bdi> <Age time={ack.timestamp} />
           {ack.until && `, until ${formatTime(secondsOf(ack.until))}`}
           {ack.ack_message ? ": " : "."}
           <Linked text={ack.ack_message} />

@@ -1,6 +1,6 @@
 // The most urgent alerts. Many alerts of one rule take one row, so that they do not hide the others.
 import type { JSX } from "preact";
-import { useActiveAlerts, type Alert } from "../../api/state";
+import { acknowledgerOf, useActiveAlerts, type Alert } from "../../api/state";
 import { Empty, Loaded } from "../../components/feedback";
 import { Panel } from "../../components/layout";
 import { Age, Status } from "../../components/status";
@@ -58,7 +58,7 @@ function AlertRow({ alert, size }: { alert: Alert; size: number }): JSX.Element 
           <bdi>{name}</bdi>
           {size > 1 && ` × ${size}`}
         </a>{" "}
-        {ack && <span class="text info">acknowledged{size === 1 && ` by ${ack.acknowledged_by}`}</span>}
+        {ack && <span class="text info">acknowledged{size === 1 && ` by ${acknowledgerOf(alert)}`}</span>}
         <p class="muted clamp" title={summary}>
           <bdi>{summary}</bdi>
           {size > 1 && `, and ${size - 1} more`}
