@@ -148,6 +148,7 @@ fn routes() -> Routes {
         .get("/api/v1/system/health", system::health)
         .get("/api/v1/metrics/system", metric::history)
         .get("/api/v1/metrics/processes", process::list)
+        .get("/api/v1/metrics/processes/history", process::history)
         .get("/api/v1/metrics/latest/{hostname}", metric::latest)
         .post("/api/v1/metrics/collect", collect::collect)
         .get("/api/v1/dashboard/overview", dashboard::overview)

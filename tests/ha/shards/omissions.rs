@@ -8,6 +8,11 @@ use quorate_tests::wait::{eventually, require};
 use serde_json::{Value, json};
 use std::time::Duration;
 
+async fn anonymous_health_names_no_shard(address: &str) {
+    let bare = quorate_tests::http::ask(address, "GET /health HTTP/1.0", "").await;
+    assert!(!bare.head.contains("east") && !bare.body.contains("east"), "{bare:?}");
+}
+
 /// `db1` is on `east`, and `web1` and `web2` on `default`.
 pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
     let main = &fleet.main.ports;
@@ -34,8 +39,12 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
         let note = answer.header("quorate-shard-note").unwrap_or(&answer.body);
         assert!(note.contains("of shard east") || note.contains("only shard default"), "{path}: {note}");
     }
+    anonymous_health_names_no_shard(&main.http).await;
     for (path, expect) in [
         ("/api/v1/metrics/system?hostname=db1", "db1"),
+        ("/api/v1/metrics/processes/history?hostname=db1", "success"),
+        ("/api/v1/dashboard/metrics/summary?hostname=db1", "db1"),
+        ("/api/v1/diagnostics/debug-trace?hostname=db1", "db1"),
         ("/api/v1/label/cluster/values?match[]=node_load1%7Bnode=%22db1%22%7D", "success"),
         ("/api/v1/series?match[]=%7Bnode=%22db1%22%7D", "db1"),
         ("/api/v1/explain?rule=NodeDown&node=db1", "db1 was in state"),

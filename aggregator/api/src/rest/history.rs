@@ -1,17 +1,20 @@
 //! Host statistics over time, derived from the underlying series. Steps without data are omitted.
 
+pub(super) mod process;
+mod reader;
+
 use super::Rest;
+use super::extract::limit;
 use super::hostname::hostname_of;
-use crate::http::envelope::{Failure, FailureKind};
+use super::metric::moment;
+use crate::http::envelope::Failure;
 use quorate_common::catalog;
 use quorate_common::host_stats::{ARC_METRICS, available_memory};
 use quorate_common::model::cluster::NodeVerdict;
-use quorate_common::model::node::NodeId;
 use quorate_common::model::series::SeriesSpec;
-use quorate_common::model::time::WallTime;
-use quorate_promql::Grid;
-use quorate_query::range::{self, Aggregate, READ_MAX, RangeError, Reading, resolution_of};
+use quorate_query::range::RangeError;
 use quorate_query::resource::DiskSpace;
+use reader::{Reader, Steps};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 
@@ -39,16 +42,37 @@ const ALL: [MetricType; 5] = [
     MetricType::NetworkBytesReceivedPerSecond,
 ];
 
-/// A validated history request. Times are Unix seconds.
-pub(crate) struct HostHistoryQuery {
-    /// Start of the range.
-    pub from: f64,
-    /// End of the range.
-    pub to: f64,
-    /// Maximum number of points per statistic and node.
-    pub most: usize,
-    /// The statistic to read; `None` for all.
-    pub metric_type: Option<MetricType>,
+/// The length of a range without `from`, in seconds.
+const SPAN_DEFAULT_SECONDS: f64 = 3600.0;
+
+/// The validated range of a history request, in Unix milliseconds.
+#[derive(Clone, Copy)]
+pub(crate) struct TimeRange {
+    from_ms: i64,
+    to_ms: i64,
+    /// For each statistic and node.
+    points_max: usize,
+}
+
+impl TimeRange {
+    /// Validates the parameters `from` and `to`, in Unix seconds, and `limit`.
+    ///
+    /// # Errors
+    /// One is out of range.
+    pub(crate) fn new(
+        rest: &Rest,
+        from: Option<f64>,
+        to: Option<f64>,
+        points: Option<u32>,
+    ) -> Result<TimeRange, Failure> {
+        let points_max = limit(points, 60, 1000)?;
+        let to = moment("to", to, rest.clock.now().wall.as_secs_f64())?;
+        let from = moment("from", from, (to - SPAN_DEFAULT_SECONDS).max(0.0))?;
+        if from > to {
+            return Err(Failure::bad(format!("parameter from: {from} is after `to` {to}")));
+        }
+        Ok(TimeRange { from_ms: (from * 1000.0) as i64, to_ms: (to * 1000.0) as i64, points_max })
+    }
 }
 
 /// One data point.
@@ -66,68 +90,29 @@ pub(crate) struct Point {
     pub timestamp: String,
 }
 
-/// With fewer points than this, each step is read in parts. Otherwise a rate would need samples at both ends of a long
-/// step, and the newest point could come from a rollup that is an hour old.
-const READINGS_MIN: i64 = 60;
-
-/// The longest sampling interval, and some delay.
-const SAMPLE_AGE_MAX_S: f64 = 65.0;
-
-/// Values by step.
-type Steps = BTreeMap<u32, f64>;
-
-/// Reads the requested history. May block.
+/// Reads a statistic, or all of them, for each node, and passes each point to `emit`. May block.
 ///
 /// # Errors
 /// The request exceeds the read limit.
 pub(crate) fn read(
     rest: &Rest,
     nodes: &[NodeVerdict],
-    asked: &HostHistoryQuery,
-) -> Result<Vec<Point>, Failure> {
-    let (from, to) = ((asked.from * 1000.0) as i64, (asked.to * 1000.0) as i64);
-    let step_ms = ((to - from) / asked.most as i64).max(1000);
-    let count = ((to - from) / step_ms).clamp(1, asked.most as i64);
-    // Shorter steps need finer data, which retention may have deleted.
-    let is_thinned = WallTime(from.saturating_mul(1_000_000)) < rest.store.thinned(None);
-    let parts = if is_thinned { 1 } else { (READINGS_MIN / count).min(step_ms / 1000).max(1) };
-    let step_ms = step_ms / parts * parts;
-    // The grid ends at `to`. One extra leading reading lets the first point have a rate.
-    let grid = Grid {
-        start_ms: to - step_ms * count,
-        step_ms: step_ms / parts,
-        count: (count * parts) as usize + 1,
-    };
-    let mut reader = Reader { rest, grid, parts: parts as u32, node: NodeId(0), left: READ_MAX };
-    let mut points = Vec::new();
+    range: TimeRange,
+    only: Option<MetricType>,
+    mut emit: impl FnMut(Point),
+) -> Result<(), Failure> {
+    let mut reader = Reader::new(rest, range);
     for node in nodes {
-        reader.node = node.member.id;
-        let wanted = ALL.into_iter().filter(|it| asked.metric_type.is_none_or(|one| one == *it));
-        for metric_type in wanted {
-            let steps = reader.figure(metric_type).map_err(too_much)?;
-            points.extend(steps.into_iter().filter(|(step, _)| *step > 0).map(|(step, value)| Point {
-                node: node.member.name.to_string(),
-                hostname: hostname_of(node),
-                metric_type,
-                value,
-                timestamp: WallTime((grid.start_ms + step_ms * i64::from(step)) * 1_000_000).to_string(),
-            }));
+        for metric_type in ALL.into_iter().filter(|it| only.is_none_or(|one| one == *it)) {
+            let groups =
+                reader.read(node, |reader| Ok([(String::new(), reader.figure(metric_type)?)].into()))?;
+            for (step, value) in groups.into_values().flatten() {
+                let (name, timestamp) = (node.member.name.to_string(), reader.timestamp(step));
+                emit(Point { node: name, hostname: hostname_of(node), metric_type, value, timestamp });
+            }
         }
     }
-    Ok(points)
-}
-
-fn too_much(error: RangeError) -> Failure {
-    Failure::new(FailureKind::TooMuch, error.to_string())
-}
-
-struct Reader<'a> {
-    rest: &'a Rest,
-    grid: Grid,
-    /// Steps of `grid` per step of the result.
-    parts: u32,
-    node: NodeId,
-    left: usize,
+    Ok(())
 }
 
 impl Reader<'_> {
@@ -173,8 +158,8 @@ impl Reader<'_> {
         let mut spaces: BTreeMap<u32, DiskSpace<'_>> = BTreeMap::new();
         for (column, series) in columns.iter().enumerate() {
             for (spec, points) in series {
-                for point in points.iter().filter(|point| point.step % self.parts == 0) {
-                    let space = spaces.entry(point.step / self.parts).or_default();
+                for (step, point) in points.iter().filter_map(|point| Some((self.step_of(point)?, point))) {
+                    let space = spaces.entry(step).or_default();
                     space.set(|name| spec.labels.get(name).unwrap_or_default(), column, point.value);
                 }
             }
@@ -193,71 +178,6 @@ impl Reader<'_> {
             stacked.filter_map(|(spec, _)| spec.labels.get("device")).chain(["lo"]).collect();
         self.growth(metric, &|spec| !skipped.contains(spec.labels.get("device").unwrap_or_default()))
     }
-
-    fn points(
-        &mut self,
-        metric: &str,
-        wanted: &dyn Fn(&SeriesSpec) -> bool,
-    ) -> Result<Vec<(SeriesSpec, Vec<range::Point>)>, RangeError> {
-        let store = &*self.rest.store;
-        let found = store.find(self.node, &|spec| *spec.metric.name == *metric && wanted(spec));
-        let series: Vec<_> = found.iter().map(|(id, _)| *id).collect();
-        let source = range::Source { store, node: self.node, series: &series, is_over: &|| false };
-        let reading = match resolution_of(self.grid.step_ms) {
-            Some(resolution) => Reading::Buckets(resolution, Aggregate::Last),
-            None => Reading::Samples,
-        };
-        let points = range::read(&source, self.grid, reading, &mut self.left)?;
-        Ok(found.into_iter().map(|(_, spec)| spec).zip(points).collect())
-    }
-
-    /// The values of a metric that has one series.
-    fn level(&mut self, metric: &str) -> Result<Steps, RangeError> {
-        let points = self.points(metric, &|_| true)?.into_iter().flat_map(|(_, points)| points);
-        let whole = points.filter(|point| point.step % self.parts == 0);
-        Ok(whole.map(|point| (point.step / self.parts, point.value)).collect())
-    }
-
-    /// Sums the per-second rates of counters that have values at a step and the previous one, and did not reset.
-    /// A step of the result is the mean of its parts that have a rate.
-    fn growth(&mut self, metric: &str, wanted: &dyn Fn(&SeriesSpec) -> bool) -> Result<Steps, RangeError> {
-        let times = self.points(catalog::TIME.name, &|_| true)?.into_iter().flat_map(|(_, points)| points);
-        let times: Steps = times.map(|point| (point.step, point.value)).collect();
-        let mut steps = Steps::new();
-        for (_, series) in self.points(metric, wanted)? {
-            for (step, rate) in rates(&series, &times, self.grid.step_ms as f64 / 1000.0) {
-                *steps.entry(step).or_default() += rate;
-            }
-        }
-        let mut sums: BTreeMap<u32, (f64, f64)> = BTreeMap::new();
-        for (step, rate) in steps {
-            let (sum, count) = sums.entry(step.div_ceil(self.parts)).or_default();
-            (*sum, *count) = (*sum + rate, *count + 1.0);
-        }
-        Ok(sums.into_iter().map(|(step, (sum, count))| (step, sum / count)).collect())
-    }
-}
-
-/// The per-second rate of a counter at each step. A step has the latest sample, which can be a sampling interval old,
-/// so the time between two values comes from the node's clock in `times`. A step without a new sample repeats the rate.
-fn rates(series: &[range::Point], times: &Steps, step_seconds: f64) -> Vec<(u32, f64)> {
-    let (mut rates, mut rate) = (Vec::new(), None);
-    for pair in series.windows(2) {
-        let [before, after] = pair else { continue };
-        let growth = after.value - before.value;
-        let elapsed = times.get(&after.step).zip(times.get(&before.step)).map(|(to, from)| to - from);
-        rate = match elapsed {
-            _ if after.step != before.step + 1 || growth < 0.0 => None,
-            Some(0.0) if growth == 0.0 => rate,
-            Some(seconds) if seconds > 0.0 && seconds < step_seconds + SAMPLE_AGE_MAX_S => {
-                Some(growth / seconds)
-            }
-            // The clock is not collected, or has jumped.
-            _ => Some(growth / step_seconds),
-        };
-        rates.extend(rate.map(|rate| (after.step, rate)));
-    }
-    rates
 }
 
 fn minus(all: &Steps, part: &Steps) -> Steps {
@@ -270,21 +190,4 @@ fn percent(part: &Steps, all: &Steps) -> Steps {
         Some((*step, (100.0 * part / all).clamp(0.0, 100.0)))
     };
     part.iter().filter_map(share).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_steady_counter_has_a_steady_rate_at_any_step() {
-        for (interval_s, step_s) in [(1, 5), (60, 5), (45, 60), (60, 60)] {
-            let sampled_at = |step: u32| f64::from(step * step_s / interval_s * interval_s);
-            let series: Vec<_> =
-                (0..40).map(|step| range::Point { step, value: 8.0 * sampled_at(step) }).collect();
-            let times = (0..40).map(|step| (step, sampled_at(step))).collect();
-            let expect: Vec<_> = (interval_s.div_ceil(step_s)..40).map(|step| (step, 8.0)).collect();
-            assert_eq!(rates(&series, &times, f64::from(step_s)), expect, "{interval_s} {step_s}");
-        }
-    }
 }

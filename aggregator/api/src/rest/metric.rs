@@ -3,7 +3,7 @@
 use super::Rest;
 use super::error_schemas::{CommonErrors, LookupErrors};
 use super::extract::{Path, Query, limit};
-use super::history::{HostHistoryQuery, MetricType, Point, read};
+use super::history::{MetricType, Point, TimeRange, read};
 use super::host_stats::HostStats;
 use super::hostname::{resolve, resolve_or_all};
 use crate::http::envelope::{Failure, Success};
@@ -14,8 +14,6 @@ use quorate_query::series::{Found, Source, latest as newest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Length of the range if `from` is omitted, in seconds.
-const SPAN_DEFAULT_SECONDS: f64 = 3600.0;
 /// Largest accepted timestamp, in seconds.
 const SECONDS_MAX: f64 = 9_000_000_000.0;
 
@@ -55,15 +53,14 @@ pub(crate) async fn history(
     State(rest): State<Rest>,
     Query(asked): Query<HistoryParams>,
 ) -> Result<Success<Vec<Point>>, Failure> {
-    let most = limit(asked.limit, 60, 1000)?;
-    let to = moment("to", asked.to, rest.clock.now().wall.as_secs_f64())?;
-    let from = moment("from", asked.from, (to - SPAN_DEFAULT_SECONDS).max(0.0))?;
-    if from > to {
-        return Err(Failure::bad(format!("parameter from: {from} is after `to` {to}")));
-    }
+    let range = TimeRange::new(&rest, asked.from, asked.to, asked.limit)?;
     let nodes = resolve_or_all(&rest.snapshot(), asked.hostname.as_deref())?;
-    let asked = HostHistoryQuery { from, to, most, metric_type: asked.metric_type };
-    Ok(Success::of(rest.read(move |rest| read(rest, &nodes, &asked)).await??))
+    let points = move |rest: &Rest| {
+        let mut points = Vec::new();
+        read(rest, &nodes, range, asked.metric_type, |point| points.push(point))?;
+        Ok(Success::of(points))
+    };
+    rest.read(points).await?
 }
 
 /// Parameters of a latest-values request.

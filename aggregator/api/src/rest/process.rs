@@ -1,12 +1,15 @@
-//! Process tables, fetched from agents on demand.
+//! Process tables, fetched from agents on demand, and the history of processes.
 
 use super::Rest;
 use super::error_schemas::{CommonErrors, LookupErrors, UnavailableErrors};
 use super::extract::{Query, limit};
 use super::fan_out::ask;
+use super::history::TimeRange;
+use super::history::process::{ProcessPoint, read};
 use super::hostname::{hostname_of, resolve_or_all};
 use crate::http::envelope::{Failure, FailureKind, Success};
 use axum::extract::State;
+use axum::response::{IntoResponse, Response};
 use quorate_common::model::process::ProcessRow;
 use quorate_common::model::session::{RequestKind, ResponseBody};
 use serde::{Deserialize, Serialize};
@@ -22,6 +25,31 @@ pub(crate) struct ProcessesParams {
     pub process_name: Option<String>,
     /// Maximum number of processes.
     #[param(minimum = 1, maximum = 10000, default = 100)]
+    pub limit: Option<u32>,
+    // Either of these makes it a history request, whose response has another schema.
+    #[param(ignore)]
+    pub from: Option<f64>,
+    #[param(ignore)]
+    pub to: Option<f64>,
+}
+
+/// Parameters of a request for the history of processes.
+#[derive(Deserialize, utoipa::IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct ProcessHistoryParams {
+    /// Filter by node name or unique hostname.
+    pub hostname: Option<String>,
+    /// Filter by the exact name of a process group.
+    pub process_name: Option<String>,
+    /// Start, in Unix seconds; must not be after `to`. Default: one hour before `to`.
+    #[param(minimum = 0, maximum = 9000000000i64)]
+    pub from: Option<f64>,
+    /// End, in Unix seconds. Default: now.
+    #[param(minimum = 0, maximum = 9000000000i64)]
+    pub to: Option<f64>,
+    /// Maximum number of evenly spaced points per process name and node.
+    #[param(minimum = 1, maximum = 1000, default = 60)]
     pub limit: Option<u32>,
 }
 
@@ -76,20 +104,43 @@ fn process((node, hostname): (&str, &str), row: ProcessRow) -> Process {
     }
 }
 
+/// Gets the CPU, memory and disk I/O of processes over time, summed by name.
+#[utoipa::path(get, path = "/api/v1/metrics/processes/history", tag = "metrics", operation_id = "get_process_history",
+    params(ProcessHistoryParams),
+    responses((status = 200, body = Success<Vec<ProcessPoint>>), CommonErrors, LookupErrors))]
+pub(crate) async fn history(
+    State(rest): State<Rest>,
+    Query(asked): Query<ProcessHistoryParams>,
+) -> Result<Success<Vec<ProcessPoint>>, Failure> {
+    let range = TimeRange::new(&rest, asked.from, asked.to, asked.limit)?;
+    let nodes = resolve_or_all(&rest.snapshot(), asked.hostname.as_deref())?;
+    rest.read(move |rest| read(rest, &nodes, range, asked.process_name.as_deref())).await?
+}
+
 /// Lists current processes, highest CPU usage first.
 ///
-/// An unresponsive node produces a warning, or an error if it was selected by `hostname`.
+/// An unresponsive node produces a warning, or an error if it was selected by `hostname`. With `from` or `to`, the
+/// request is answered as by `/api/v1/metrics/processes/history`.
 #[utoipa::path(get, path = "/api/v1/metrics/processes", tag = "metrics", operation_id = "list_processes",
     params(ProcessesParams),
     responses((status = 200, body = Success<Vec<Process>>), CommonErrors, LookupErrors, UnavailableErrors))]
 pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(asked): Query<ProcessesParams>,
-) -> Result<Success<Vec<Process>>, Failure> {
+) -> Result<Response, Failure> {
+    if asked.from.or(asked.to).is_none() {
+        return Ok(current(&rest, &asked).await?.into_response());
+    }
+    let ProcessesParams { hostname, process_name, limit, from, to } = asked;
+    let asked = ProcessHistoryParams { hostname, process_name, from, to, limit };
+    Ok(history(State(rest), Query(asked)).await?.into_response())
+}
+
+async fn current(rest: &Rest, asked: &ProcessesParams) -> Result<Success<Vec<Process>>, Failure> {
     let most = limit(asked.limit, 100, 10_000)?;
     let nodes = resolve_or_all(&rest.snapshot(), asked.hostname.as_deref())?;
     let (mut rows, mut warnings) = (Vec::new(), Vec::new());
-    for (node, answer) in ask(&rest, nodes, RequestKind::ProcessTable).await? {
+    for (node, answer) in ask(rest, nodes, RequestKind::ProcessTable).await? {
         match answer {
             Ok(ResponseBody::Processes(table)) => {
                 let names = (node.member.name.as_str(), &*hostname_of(&node));

@@ -1,4 +1,5 @@
 mod alert;
+mod history;
 
 use super::*;
 use crate::grpc::alert::fixture::Fixture;
@@ -178,6 +179,9 @@ async fn bad_input_names_its_field() {
         ("/api/v1/metrics/system?from=NaN", "from"),
         ("/api/v1/metrics/system?from=2&to=1", "from"),
         ("/api/v1/metrics/system?to=1e300", "to"),
+        ("/api/v1/metrics/processes?from=2&to=1", "from"),
+        ("/api/v1/metrics/processes/history?limit=1001", "limit"),
+        ("/api/v1/dashboard/metrics/summary?to=-1", "to"),
         ("/health?x=1", "x"),
     ] {
         let (status, _, body) = call(&rig.rest, "GET", path).await;

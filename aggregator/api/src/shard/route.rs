@@ -75,16 +75,20 @@ const ROUTES: &[(Route, &[&str])] = &[
     (Route::OwnShard("metrics"), &["GET /api/v1/metadata", "GET /api/v1/status/tsdb"]),
     (Route::OwnShard("nodes"), &[
         "GET /health", "GET /status", "GET /api/v1/system/overview", "GET /api/v1/system/health",
-        "GET /api/v1/dashboard/overview", "GET /api/v1/dashboard/metrics/summary", "POST /api/v1/metrics/collect",
-        "GET /api/v1/diagnostics/system-state", "GET /api/v1/diagnostics/performance-analysis",
+        "GET /api/v1/dashboard/overview", "POST /api/v1/metrics/collect",
     ]),
     (Route::OwnShardStream("metrics"), &["GET /metrics", "GET /federate"]),
     (Route::OwnShardStream("updates"), &["GET /ws", "GET /api/v1/events"]),
-    (Route::LookupByHost, &["GET /api/v1/metrics/system", "GET /api/v1/metrics/processes"]),
+    (Route::LookupByHost, &[
+        "GET /api/v1/metrics/system", "GET /api/v1/metrics/processes", "GET /api/v1/metrics/processes/history",
+        "GET /api/v1/dashboard/metrics/summary",
+    ]),
     (Route::Explain, &["GET /api/v1/explain"]),
     (Route::Lookup, &[
         "GET,PATCH /api/v1/alerts/{alert_id}", "POST /api/v1/alerts", "GET /api/v1/nodes/{node}",
         "GET /api/v1/nodes/{node}/snapshot", "GET /api/v1/metrics/latest/{hostname}",
+        "GET /api/v1/diagnostics/system-state", "GET /api/v1/diagnostics/performance-analysis",
+        "GET /api/v1/diagnostics/debug-trace",
     ]),
     // The registry.
     (Route::Complete, &[
@@ -101,7 +105,7 @@ const ROUTES: &[(Route, &[&str])] = &[
     // The responding aggregator, and what needs no data.
     (Route::Complete, &[
         "GET /", "GET /-/healthy", "GET /-/ready", "GET /ready", "GET /api/openapi.json",
-        "GET /api/v1/diagnostics/debug-trace", "GET /api/v1/alertmanagers", "GET /api/v1/status/buildinfo",
+        "GET /api/v1/alertmanagers", "GET /api/v1/status/buildinfo",
         "GET /api/v1/status/config", "GET /api/v1/status/flags", "GET /api/v1/status/runtimeinfo",
         "GET /api/v2/receivers", "GET /api/v2/status", "GET /loki/api/v1/status/buildinfo",
         "GET,POST /api/v1/format_query", "GET,POST /api/v1/parse_query", "GET,POST /api/v1/query_exemplars",

@@ -137,6 +137,18 @@ pub(crate) const PROCESS_MEASURES: &[Measure] = &[
         witness: PROCESS_WITNESS,
     },
     Measure {
+        name: "read_bytes_per_second",
+        scale: Scale::Amount,
+        value: "rate(namedprocess_namegroup_read_bytes_total{groupname=~$p}[$w])",
+        witness: PROCESS_WITNESS,
+    },
+    Measure {
+        name: "written_bytes_per_second",
+        scale: Scale::Amount,
+        value: "rate(namedprocess_namegroup_write_bytes_total{groupname=~$p}[$w])",
+        witness: PROCESS_WITNESS,
+    },
+    Measure {
         name: "threads",
         scale: Scale::Threads,
         value: "avg_over_time(namedprocess_namegroup_num_threads{groupname=~$p}[$w])",
