@@ -91,11 +91,7 @@ async fn standby_takes_over_from_a_stopped_leader() {
     until_notified(&manager, &format!("READY=1\nSTATUS={status}")).await;
     until_notified(&manager, "WATCHDOG=1").await;
     drop(manager);
-    assert_eq!(http::get(&ports.http, "/-/healthy", "").await.status, 200);
-    for path in ["/-/ready", "/api/v1/query?query=up"] {
-        let answer = http::get(&ports.http, path, "").await;
-        assert!(answer.status == 503 && answer.body.starts_with("standby: "), "{path}: {}", answer.body);
-    }
+    check_standby_probes(&ports.http).await;
     let local_admin = peer.state().join("admin/client.toml");
     let nodes = ["nodes", "--config", local_admin.to_str().unwrap()];
     assert!(run(cluster.dir(), &programs!().client, &nodes).await.stdout.contains("n1"));
@@ -192,4 +188,16 @@ async fn leader_notifies_while_the_database_hangs() {
     let stored = || server.sql("SELECT count(*) > 0 FROM quorate_shard_default.page_cases");
     eventually("the stored alert", async || (stored() == "t").then_some(()).ok_or_else(stored)).await;
     assert_eq!(server.sql("SELECT term FROM quorate_ha.leases"), "1");
+}
+
+async fn check_standby_probes(address: &str) {
+    assert_eq!(http::get(address, "/-/healthy", "").await.status, 200);
+    for path in ["/-/ready", "/api/v1/query?query=up"] {
+        let answer = http::get(address, path, "").await;
+        assert!(answer.status == 503 && answer.body.starts_with("standby: "), "{path}: {}", answer.body);
+    }
+    for (path, body) in [("/health", r#"{"status":"standby"}"#), ("/ready", "standby\n")] {
+        let answer = http::ask(address, &format!("GET {path} HTTP/1.0"), "").await;
+        assert_eq!((answer.status, &*answer.body), (503, body));
+    }
 }

@@ -7,6 +7,7 @@ use quorate_proto::v1;
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::http::{ask, get, post};
 use quorate_tests::programs;
+use quorate_tests::wait::{eventually, require};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -32,6 +33,29 @@ async fn only_probes_skip_authentication() {
     let head = format!("POST /auth/session HTTP/1.0\r\nHost: {address}\r\nContent-Length: 8192");
     let answer = ask(address, &head, "").await;
     assert_eq!(answer.status, 413, "{answer:?}");
+}
+
+#[tokio::test]
+async fn health_without_a_token_is_a_bare_status() {
+    let cluster = Cluster::start(programs!()).await;
+    let address = &cluster.ports.http;
+    for (line, body) in
+        [("GET /health", r#"{"status":"healthy"}"#), ("GET /ready", "ready\n"), ("HEAD /health", "")]
+    {
+        let head = format!("{line} HTTP/1.0\r\nHost: balancer.example");
+        let answer = eventually(line, async || require(ask(address, &head, "").await, |it| it.status == 200));
+        assert_eq!(answer.await.body, body);
+    }
+    for path in ["/health", "/ready"] {
+        assert_eq!(get(address, path, "qrt_unknown").await.status, 401, "{path}");
+    }
+    for line in ["GET /status", "GET /api/v1/system/health", "POST /health"] {
+        assert_eq!(
+            ask(address, &format!("{line} HTTP/1.0\r\nHost: {address}"), "").await.status,
+            401,
+            "{line}"
+        );
+    }
 }
 
 #[tokio::test]

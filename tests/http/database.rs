@@ -38,10 +38,18 @@ async fn health_and_the_topic_show_a_lost_database() {
             })
         })
         .await;
+        let bare = http::ask(&cluster.ports.http, "GET /health HTTP/1.0", "").await;
+        let word = if status == 200 { "healthy" } else { "unhealthy" };
+        assert_eq!((bare.status, bare.json()), (status, serde_json::json!({"status": word})));
         let mut received = Vec::new();
         while !String::from_utf8_lossy(&received).contains(message) {
             let read = tokio::time::timeout(WAIT_MAX, topic.read_buf(&mut received)).await;
             assert_ne!(read.expect(message).unwrap(), 0, "{message}");
         }
     }
+    let metrics = http::get(&cluster.ports.http, "/metrics", &token).await.body;
+    assert!(
+        metrics.contains(r#"quorate_database_queries_total{database="postgresql",result="ok"}"#),
+        "{metrics}"
+    );
 }

@@ -88,6 +88,5 @@ async fn health_checks_pass_without_a_known_host_and_are_not_logged() {
     })
     .await;
     assert!(!cluster.aggregator.log().contains("refused"), "{}", cluster.aggregator.log());
-    assert_eq!(ask(address, "GET /health HTTP/1.0", "").await.status, 401);
     assert!(get(&cluster.ports.grpc, "/", "").await.body.starts_with("This port serves gRPC over TLS."));
 }

@@ -102,6 +102,7 @@ const ROWS: &[(&[Method], &str, RequiredAccess)] = &[
     (CHANGE, "/loki/api/v1/**", OPERATOR),
     (GET, "/federate", VIEWER),
     (GET, "/metrics", VIEWER),
+    // Without any credential, these two give a bare status.
     (GET, "/health", VIEWER),
     (GET, "/ready", VIEWER),
     (GET, "/status", VIEWER),

@@ -10,9 +10,12 @@ use crate::http::envelope::{Failure, FailureKind};
 use crate::live::DATABASE_LOST;
 use axum::extract::State;
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use quorate_checks::Service;
+use quorate_identity::auth_cache::Principal;
 use serde::Serialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -58,9 +61,7 @@ impl Health {
     /// Returns the current health.
     pub(crate) fn of(rest: &Rest, services: &[Service], lease: &Lease) -> Health {
         let now = rest.clock.now();
-        let mut reasons = reasons(rest);
-        let lease = lease.as_ref().and_then(|Extension(lease)| lease.as_ref());
-        reasons.extend(lease.filter(|lease| !lease().is_held).map(|_| DATABASE_LOST.to_owned()));
+        let reasons = reasons(rest, lease);
         let short = |it: ClusterHealth| ClusterShort {
             status: it.status,
             quorum_status: it.quorum_status,
@@ -68,7 +69,7 @@ impl Health {
             total_nodes: it.total_nodes,
         };
         Health {
-            status: if reasons.is_empty() { "healthy" } else { "unhealthy" },
+            status: outcome(&reasons).1,
             reasons,
             version: env!("CARGO_PKG_VERSION"),
             uptime_seconds: now.boot.since(rest.started).as_secs_f64(),
@@ -80,11 +81,19 @@ impl Health {
 
     /// The corresponding HTTP status.
     pub(crate) fn code(&self) -> StatusCode {
-        if self.reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+        outcome(&self.reasons).0
     }
 }
 
-fn reasons(rest: &Rest) -> Vec<String> {
+fn outcome(reasons: &[String]) -> (StatusCode, &'static str) {
+    match reasons {
+        [] => (StatusCode::OK, "healthy"),
+        _ => (StatusCode::SERVICE_UNAVAILABLE, "unhealthy"),
+    }
+}
+
+/// Reads only state in memory, at a cost that does not depend on the fleet's size.
+fn reasons(rest: &Rest, lease: &Lease) -> Vec<String> {
     let snapshot = rest.snapshot();
     let age = rest.clock.now().wall.0.saturating_sub(snapshot.at.0);
     let evaluated = match (snapshot.revision, u128::try_from(age).unwrap_or(0)) {
@@ -93,13 +102,15 @@ fn reasons(rest: &Rest) -> Vec<String> {
         _ => None,
     };
     let failing = rest.commits.borrow().is_failing;
+    let lease = lease.as_ref().and_then(|Extension(lease)| lease.as_ref());
     evaluated
         .into_iter()
         .chain(failing.then(|| "received samples cannot be written to disk".to_owned()))
+        .chain(lease.filter(|lease| !lease().is_held).map(|_| DATABASE_LOST.to_owned()))
         .collect()
 }
 
-/// Readiness probe. Returns `ready` once node health has been evaluated.
+/// Readiness probe. Returns `ready` once node health has been evaluated. Needs no token.
 #[utoipa::path(get, path = "/ready", tag = "health",
     responses((status = 200, body = String, content_type = "text/plain"), CommonErrors, UnavailableErrors))]
 pub(crate) async fn ready(
@@ -113,6 +124,8 @@ pub(crate) async fn ready(
 }
 
 /// Gets the aggregator's own health.
+///
+/// Without an `Authorization` header, the response has only `status`.
 #[utoipa::path(get, path = "/health", tag = "health", operation_id = "get_health", responses(
     (status = 200, body = Health, description = "Healthy"),
     (status = 503, body = Health, description = "Unhealthy; see `reasons`"), CommonErrors))]
@@ -120,8 +133,13 @@ pub(crate) async fn get(
     State(rest): State<Rest>,
     lease: Lease,
     checks: ServiceChecks,
+    caller: Option<Extension<Principal>>,
     Query(NoParams {}): Query<NoParams>,
-) -> Result<(StatusCode, Json<Health>), Failure> {
+) -> Result<Response, Failure> {
+    if caller.is_none() {
+        let (code, status) = outcome(&reasons(&rest, &lease));
+        return Ok((code, Json(json!({"status": status}))).into_response());
+    }
     let health = Health::of(&rest, &checks.services(), &lease);
-    Ok((health.code(), Json(health)))
+    Ok((health.code(), Json(health)).into_response())
 }

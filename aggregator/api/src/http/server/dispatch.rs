@@ -101,7 +101,7 @@ impl HttpServer {
         let least = access::least(request.method(), path);
         let is_open = least == Ok(RequiredAccess::Nobody) && request.method() != Method::POST;
         match self.gate.hosts.check(request.uri(), request.headers(), (line.local, is_open)) {
-            Err(HostError::Host(_)) if probe::needs_token(path) => {}
+            Err(HostError::Host(_)) if probe::is_health(path) => {}
             checked => checked.map_err(|foreign| RejectedRequest::foreign(&foreign))?,
         }
         let passed = match self.authorize(least, &request) {
@@ -138,7 +138,7 @@ impl HttpServer {
         least: Result<RequiredAccess, Denied>,
         request: &Request,
     ) -> Result<AuthorizedAs, RejectedRequest> {
-        if least == Ok(RequiredAccess::Nobody) {
+        if least == Ok(RequiredAccess::Nobody) || probe::is_anonymous(request) {
             return Ok(AuthorizedAs::Nobody);
         }
         let now = self.gate.clock.now();

@@ -2,6 +2,7 @@
 //! everything else with 503.
 
 use super::probe;
+use axum::Json;
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
@@ -9,6 +10,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use rustls::ServerConfig;
+use serde_json::json;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -63,9 +65,12 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, sta
 }
 
 fn answer(method: &Method, path: &str, status: &str) -> Response {
+    let headers = [(header::RETRY_AFTER, "1"), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
+    let unavailable = StatusCode::SERVICE_UNAVAILABLE;
     let alive = probe::answer(method, path, true).filter(|response| response.status().is_success());
-    alive.unwrap_or_else(|| {
-        let headers = [(header::RETRY_AFTER, "1"), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
-        (StatusCode::SERVICE_UNAVAILABLE, headers, format!("{status}\n")).into_response()
+    alive.unwrap_or_else(|| match path {
+        "/health" => (unavailable, headers, Json(json!({"status": "standby"}))).into_response(),
+        "/ready" => (unavailable, headers, "standby\n").into_response(),
+        _ => (unavailable, headers, format!("{status}\n")).into_response(),
     })
 }
