@@ -26,6 +26,7 @@ mod paths;
 mod quota;
 mod rate;
 mod round;
+mod round_log;
 mod runner;
 mod schedule;
 #[cfg(target_os = "linux")]

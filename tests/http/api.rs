@@ -4,7 +4,7 @@ use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::{Answer, get, post};
 use quorate_tests::programs;
-use quorate_tests::wait::{eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use serde_json::Value;
 
 /// Polls until the response satisfies `holds`.
@@ -97,4 +97,31 @@ async fn stats_and_processes_match_the_host() {
     assert_eq!(agent["parent_pid"], std::process::id(), "{agent}");
     let health = get(address, "/api/v1/system/health", &token).await.json();
     assert_eq!(health["data"]["clusters"][0]["total_nodes"], 1, "{health}");
+}
+
+#[tokio::test]
+async fn each_collection_is_logged_once_and_is_history_at_once() {
+    let cluster = Cluster::start(programs!()).await;
+    cluster.enrol("n1", v1::MemberRole::Voter, "").await;
+    let agent =
+        cluster.start_agent_with("n1", &[("QUORATE_SAMPLE__INTERVAL_MS", "60000"), ("DEBUG", "true")]);
+    cluster.until_all("up", &["n1"], v1::Liveness::Up, WAIT_MAX).await;
+    let (address, token) = (&cluster.ports.http, cluster.http_token("tool", v1::Role::Operator).await.token);
+    let collected =
+        post(address, "/api/v1/metrics/collect?hostname=n1", &token, ("application/json", "")).await;
+    assert_eq!(collected.status, 200, "{collected:?}");
+    let has_rows = |answer: &Answer| answer.json()["data"][0].is_object();
+    let history = until_answer(address, "/api/v1/metrics/processes?from=0", &token, has_rows).await.json();
+    assert!(history["data"][0]["processes"].is_u64(), "{history}");
+
+    let log = agent.log();
+    let lines = log.lines().filter(|line| line.contains("metrics collected"));
+    let lines: Vec<Value> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
+    let line = lines.last().expect(&log);
+    assert_eq!([&line["level"], &line["hostname"]], [&"info".into(), &history["data"][0]["hostname"]]);
+    for field in ["system_metrics", "process_metrics", "duration_seconds"] {
+        assert!(line[field].as_f64().is_some_and(|value| value > 0.0), "{line}");
+    }
+    // The first round, the requested one, and at most one for each minute of the test.
+    assert!(lines.len() <= 5 && !log.contains("collector ran"), "{log}");
 }

@@ -278,6 +278,15 @@ impl Collection {
         }
     }
 
+    /// The numbers of system and process series that the collectors sampled in a round.
+    pub(super) fn sampled_series(&self, round: &Round) -> (usize, usize) {
+        let sampled = self.collectors.iter().filter(|one| round.sampled.contains(&one.group));
+        sampled.fold((0, 0), |(system, process), one| match self.groups[one.group as usize].class {
+            SeriesClass::Process => (system, process + one.map.sent_series()),
+            _ => (system + one.map.sent_series(), process),
+        })
+    }
+
     /// The processes of the last round; empty if they are not collected.
     pub fn process_table(&self) -> Vec<ProcessRow> {
         let tables = self.collectors.iter().filter_map(|collector| collector.runner.process_table());
@@ -342,7 +351,7 @@ impl Collector {
         if self.is_failing && !has_failed {
             tracing::info!(collector = self.name, "collector recovered");
         }
-        tracing::debug!(collector = self.name, duration_seconds = took.as_secs_f64(), "metrics collected");
+        tracing::trace!(collector = self.name, duration_seconds = took.as_secs_f64(), "collector ran");
         self.is_failing = has_failed;
         own.sink.set(self.success, i64::from(!has_failed));
         own.sink.set(self.duration, COLLECTOR_DURATION.form.cell(took.as_secs_f64()));

@@ -12,6 +12,11 @@ pub fn host_facts() -> HostFacts {
     host_facts_at(&HostPaths::default())
 }
 
+/// The host's name; empty if it cannot be read.
+pub(super) fn hostname(root: &HostPaths) -> String {
+    root.hostname().or_else(|| System::host_name().ok()).unwrap_or_default()
+}
+
 /// As [`host_facts`], with the host's files at `root`.
 pub fn host_facts_at(root: &HostPaths) -> HostFacts {
     let kinds = RefreshKind::nothing()
@@ -21,7 +26,7 @@ pub fn host_facts_at(root: &HostPaths) -> HostFacts {
     let system = System::new_with_specifics(kinds).ok();
     let cpus = system.as_ref().map(System::cpus).unwrap_or_default();
     let own = HostFacts {
-        hostname: root.hostname().or_else(|| System::host_name().ok()).unwrap_or_default(),
+        hostname: hostname(root),
         os: System::long_os_version().unwrap_or_default(),
         kernel: System::kernel_version().unwrap_or_default(),
         arch: System::cpu_arch(),

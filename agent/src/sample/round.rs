@@ -139,6 +139,11 @@ impl SlotMap {
         all.filter_map(|((local, spec), priority)| Some((local, spec.as_ref()?, *priority)))
     }
 
+    /// The number of series that are sent.
+    pub(crate) fn sent_series(&self) -> usize {
+        self.slots.iter().filter(|slot| **slot != NONE).count()
+    }
+
     pub(crate) fn is_held(&self, local: u32) -> bool {
         self.slots[local as usize] == NONE
     }

@@ -10,6 +10,7 @@ use super::collect::{Collection, Due, Setup};
 use super::error::{CommandError, StartError};
 use super::quota::{DEFAULT_QUOTA, HostQuota};
 use super::round::{Round, Tap};
+use super::round_log::RoundLog;
 use super::ticker::Ticker;
 use super::{Config, RateError, reloadable_collectors};
 use quorate_common::clock::Clock;
@@ -159,7 +160,10 @@ pub fn start_at(
     };
     let collection = Collection::new(setup).map_err(StartError::Thread)?;
     let collection = collection.with_intervals(&config.intervals_ms);
-    run(Schedule::new(collection, config.interval_ms, clock, outlet.into()), reloads, shutdown)
+    let mut schedule = Schedule::new(collection, config.interval_ms, clock, outlet.into());
+    let fastest_ms = config.intervals_ms.values().copied().fold(config.interval_ms, u32::min);
+    schedule.log = RoundLog::new(super::host::hostname(root), fastest_ms);
+    run(schedule, reloads, shutdown)
 }
 
 fn run(
@@ -203,6 +207,7 @@ async fn watch(commands: SyncSender<Command>, mut end: oneshot::Receiver<()>, sh
 
 struct Schedule {
     collection: Collection,
+    log: RoundLog,
     clock: Arc<dyn Clock>,
     outlet: Outlet,
     /// Maximum interval between ticks.
@@ -224,6 +229,7 @@ impl Schedule {
         let (ticks, rounds) = (Ticker::new(tick_ms, now), Ticker::new(round_ms, now));
         let budget = outlet.budget.map(|config| (BudgetController::new(config), Meter::default()));
         Schedule {
+            log: RoundLog::default(),
             collection,
             clock,
             outlet,
@@ -379,7 +385,9 @@ impl Schedule {
         if let Some(tap) = &mut self.outlet.tap {
             tap.take(&moment);
         }
-        place.send(self.collection.close(at, next_due_ms, due));
+        let round = self.collection.close(at, next_due_ms, due);
+        self.log.write(&self.collection, &round, self.clock.now().boot.since(at.boot));
+        place.send(round);
         self.pulse.beat();
         Ok(())
     }
