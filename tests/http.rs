@@ -13,6 +13,7 @@ mod live;
 mod management;
 mod promtool;
 mod proxy;
+mod redis_url;
 mod reload;
 mod remote_write;
 mod schema;

@@ -2,6 +2,7 @@
 
 mod database;
 pub(crate) mod ha;
+pub(crate) mod redis_url;
 
 use quorate_api::http::config as http;
 use quorate_common::quantity::Period;
@@ -72,6 +73,8 @@ pub(crate) struct AddedConfig {
     pub export: quorate_export::AddedConfig,
     pub remote_read: HttpConfig,
     pub check: Vec<quorate_probe::AddedCheck>,
+    pub notify: quorate_notify::config::AddedConfig,
+    pub rules: quorate_rules::config::AddedConfig,
     /// How a leader reads the log lines that other leaders exported to Loki. It uses the credentials, the tenant and the
     /// HTTP options of `[export.logs]`.
     pub remote_read_logs: RemoteReadLogs,
@@ -281,6 +284,8 @@ impl AddedConfig {
             }
         }
         self.check = new.check;
+        self.notify = new.notify;
+        self.rules = new.rules;
     }
 }
 

@@ -9,8 +9,9 @@ use std::process::{ExitStatus, Stdio};
 use tokio::process::{Child, ChildStdin, Command};
 
 /// Removed from the environment, so the developer's settings do not affect the programs under test.
-const VARIABLES: [&str; 10] = [
+const VARIABLES: [&str; 11] = [
     "DATABASE_URL",
+    "REDIS_URL",
     "QUORATE_CONFIG",
     "QUORATE_ADDRESS",
     "QUORATE_CA",

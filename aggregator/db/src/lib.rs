@@ -25,6 +25,7 @@ mod session;
 mod table;
 #[doc(hidden)]
 pub mod testing;
+mod timings;
 pub mod transfer;
 mod value;
 
@@ -36,6 +37,7 @@ pub use pool::{Location, Pool, Transaction};
 pub use postgres::{Postgres, Schema};
 pub use query::{Executor, FromRow, Query, query, query_as, query_scalar};
 pub use table::{ColumnType, Scan, Table};
+pub use timings::{Timings, statement_timings};
 pub use value::{FromValue, Row, Value};
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use crate::Postgres;
 use crate::session::{Session, Sessions};
+use crate::timings::{POSTGRESQL, SQLITE, Timings};
 use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{Sqlite, SqlitePool};
 use std::fmt;
@@ -96,14 +97,21 @@ impl Pool {
     }
 
     async fn begin_with(&self, on_postgres: &'static str) -> sqlx::Result<Transaction> {
-        Ok(Transaction(match &self.0 {
-            Backend::Sqlite(pool) => Open::Sqlite(pool.begin().await?),
-            Backend::Postgres(sessions, _) => {
-                let mut session = sessions.acquire().await?;
-                session.control(on_postgres, true).await?;
-                Open::Postgres(session)
-            }
-        }))
+        let begin = async {
+            Ok(Transaction(match &self.0 {
+                Backend::Sqlite(pool) => Open::Sqlite(pool.begin().await?),
+                Backend::Postgres(sessions, _) => {
+                    let mut session = sessions.acquire().await?;
+                    session.control(on_postgres, true).await?;
+                    Open::Postgres(session)
+                }
+            }))
+        };
+        self.timings().measure(begin).await
+    }
+
+    pub(crate) fn timings(&self) -> &'static Timings {
+        if self.postgres().is_some() { &POSTGRESQL } else { &SQLITE }
     }
 
     /// Closes the connections.
@@ -133,8 +141,8 @@ impl Transaction {
     /// Commits. After an error, the changes may or may not be stored.
     pub async fn commit(self) -> sqlx::Result<()> {
         match self.0 {
-            Open::Sqlite(transaction) => transaction.commit().await,
-            Open::Postgres(mut session) => session.control("COMMIT", false).await,
+            Open::Sqlite(transaction) => SQLITE.measure(transaction.commit()).await,
+            Open::Postgres(mut session) => POSTGRESQL.measure(session.control("COMMIT", false)).await,
         }
     }
 }

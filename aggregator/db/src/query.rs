@@ -5,6 +5,7 @@
 
 use crate::pool::{Backend, Open, Pool, Transaction};
 use crate::session::Session;
+use crate::timings::{POSTGRESQL, SQLITE};
 use crate::value::{FromValue, Row, Value, escape};
 use sqlx::{AssertSqlSafe, SqlSafeStr, Sqlite, SqliteConnection};
 use std::borrow::Cow;
@@ -168,7 +169,12 @@ struct Outcome {
 
 impl Statement {
     fn run(self, on: Executor<'_>, wants_rows: bool) -> Pending<'_, Outcome> {
-        Box::pin(async move {
+        let timings = match &on.0 {
+            Target::Sqlite(_) => &SQLITE,
+            Target::Postgres(_) => &POSTGRESQL,
+            Target::Pool(pool) => pool.timings(),
+        };
+        Box::pin(timings.measure(async move {
             match on.0 {
                 Target::Sqlite(connection) => self.on_sqlite(connection, wants_rows).await,
                 Target::Postgres(session) => self.on_postgres(session, wants_rows).await,
@@ -179,7 +185,7 @@ impl Statement {
                     }
                 },
             }
-        })
+        }))
     }
 
     async fn on_sqlite(self, connection: &mut SqliteConnection, wants_rows: bool) -> sqlx::Result<Outcome> {

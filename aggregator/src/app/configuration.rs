@@ -13,7 +13,7 @@ pub(crate) mod route_warnings;
 use super::alerting::pages;
 use super::monitoring::checks;
 use crate::cli::{Ca, CaCommand, CaExport, CaImport, Cli, Command, Common, Init, Restore, TestRoutes};
-use crate::config::{AddedConfig, Config};
+use crate::config::{AddedConfig, Config, redis_url};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::config::{ConfigError, Environment, Extended, Loaded, Problem};
 use quorate_common::program::{Failure, print};
@@ -125,12 +125,18 @@ fn read(common: &Common) -> (Option<Configured>, Vec<Problem>) {
     let environment = Environment::capture();
     let (mut configured, mut problems) = Configured::survey(common.config.as_deref(), &environment);
     if let Some(Configured { loaded, added }) = &mut configured {
+        problems.extend(redis_url::apply(loaded, &environment).err());
         problems.extend(checks::complete(loaded, added, &environment));
         match loaded.value.scrape.resolved(loaded) {
             Ok(scrape) => loaded.value.scrape = scrape,
             Err(error) => problems.extend(error.problems),
         }
         problems.extend(super::ha::shards::problems(loaded));
+        if !added.rules.threshold.is_empty() {
+            let wrong =
+                quorate_rules::BuiltInRules::new(&loaded.value.rules).validate(&added.rules.threshold);
+            problems.extend(wrong.iter().map(|text| loaded.problem("aggregator", "rules.threshold", text)));
+        }
         let wrong = loaded.value.wrong();
         problems.extend(wrong.map(|error| loaded.problem("aggregator", error.field, &error.to_string())));
         problems.extend(
@@ -147,6 +153,7 @@ fn read(common: &Common) -> (Option<Configured>, Vec<Problem>) {
 /// Builds the rules and notification settings of a configuration.
 pub(crate) fn made(
     loaded: &Loaded<Config>,
+    added: &AddedConfig,
     dashboard: Option<&DashboardUrl>,
 ) -> Result<(Arc<RuleSet>, Settings), ConfigError> {
     match (quorate_rules::load_with_warnings(&loaded.value.rules), pages::settings(loaded, dashboard)) {
@@ -155,7 +162,7 @@ pub(crate) fn made(
             for warning in warnings.iter().map(ToString::to_string).chain(of_config) {
                 tracing::warn!(class = "health", %warning, "rule files have a likely mistake");
             }
-            Ok((Arc::new(rules), pages))
+            Ok((Arc::new(rules), pages::templates(loaded, added, dashboard).apply(pages)))
         }
         (rules, pages) => {
             let wrong = rules.err().into_iter().chain(pages.err());
@@ -194,7 +201,7 @@ fn check_files(common: &Common) -> Result<(), Failure> {
     let dir = common.dir.as_ref().or(loaded.map(|loaded| &loaded.value.state_dir));
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
     problems.extend(configured.iter().flat_map(file_problems));
-    match loaded.map(|loaded| (loaded, made(loaded, None))) {
+    match configured.as_ref().map(|it| (&it.loaded, made(&it.loaded, &it.added, None))) {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
             describe(loaded, &rules).iter().for_each(|line| print(line));
             loaded.value.scrape.jobs().print_check();
@@ -214,12 +221,13 @@ fn check_files(common: &Common) -> Result<(), Failure> {
     Err(Failure::configuration(&ConfigError { problems }))
 }
 
-/// The files of checks, the export and remote read that cannot be used. A start tolerates them, so that monitoring runs.
+/// The templates, and the files of checks, the export and remote read, that cannot be used. A start tolerates them, so
+/// that monitoring runs.
 pub(super) fn file_problems(Configured { loaded, added }: &Configured) -> Vec<Problem> {
     let files =
         added.export.file_problems().into_iter().chain(RemoteRead::file_problems_of(&added.remote_read));
     let files = files.map(|(key, message)| loaded.problem("aggregator", &key, &message));
-    checks::file_problems(loaded, added).chain(files).collect()
+    checks::file_problems(loaded, added).chain(files).chain(pages::template_problems(loaded, added)).collect()
 }
 
 /// The warnings about rules that depend on the rest of the configuration.

@@ -1,11 +1,16 @@
 //! The Redis receiver: publishes alerts on a channel, and exports the latest values as keys.
 
+mod url;
+
+pub use url::{RedisUrl, RedisUrlError};
+
 use super::post::{secret_text, within};
 use super::record::records;
 use super::{Cache, Class, DeliveryError, Links, Receipt, Receiver};
 use crate::egress::Egress;
 use crate::page::Page;
 use futures_util::future::BoxFuture;
+use quorate_db::Timings;
 use redis::aio::MultiplexedConnection;
 use redis::{Pipeline, RedisConnectionInfo, RedisError, RedisResult, pipe};
 use std::convert::Infallible;
@@ -14,6 +19,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use zeroize::Zeroizing;
 
 /// The section `[notify.receiver.NAME.redis]`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -66,8 +72,18 @@ impl Default for Config {
 /// After an I/O error in this step, the page may have arrived.
 const PUBLISH: &str = "PUBLISH";
 
+static PUBLISH_TIMINGS: Timings = Timings::new();
+static SET_TIMINGS: Timings = Timings::new();
+
+/// The batches of commands that this process sent to Redis, by operation.
+pub fn timings() -> [(&'static str, &'static Timings); 2] {
+    [("publish", &PUBLISH_TIMINGS), ("set", &SET_TIMINGS)]
+}
+
 struct Redis {
     config: Config,
+    /// From `REDIS_URL`. A password file takes precedence.
+    password: Option<Zeroizing<String>>,
     keys: KeysConfig,
     links: Links,
     egress: Arc<Egress>,
@@ -96,6 +112,7 @@ pub(super) fn open_with_links(
     }
     Ok(Arc::new(Redis {
         config: config.clone(),
+        password: RedisUrl::naming(config).and_then(|url| url.password_for(config)),
         keys: keys.clone(),
         links: links.clone(),
         egress: egress.clone(),
@@ -110,7 +127,9 @@ impl Receiver for Redis {
         for record in records(page, &self.links) {
             all.publish(&self.config.channel, record.to_string()).ignore();
         }
-        Box::pin(within(limit, async move { self.ask(PUBLISH, &all).await.map(|()| Receipt::default()) }))
+        Box::pin(within(limit, async move {
+            PUBLISH_TIMINGS.measure(self.ask(PUBLISH, &all)).await.map(|()| Receipt::default())
+        }))
     }
 
     fn cache(&self) -> Option<&dyn Cache> {
@@ -130,7 +149,7 @@ impl Cache for Redis {
                 for (key, text) in some {
                     all.set_ex(format!("{}{key}", self.keys.prefix), text, lasts.as_secs()).ignore();
                 }
-                self.ask("SETEX", &all).await?;
+                SET_TIMINGS.measure(self.ask("SETEX", &all)).await?;
             }
             Ok(())
         })
@@ -155,7 +174,8 @@ impl Redis {
         let username = Some(self.config.user.clone()).filter(|user| !user.is_empty());
         // Channels belong to no database, so a wrong number must not stop notifications.
         let db = if step == PUBLISH { 0 } else { self.keys.database.into() };
-        let mut login = RedisConnectionInfo { db, username, ..RedisConnectionInfo::default() };
+        let password = self.password.as_deref().cloned();
+        let mut login = RedisConnectionInfo { db, username, password, ..RedisConnectionInfo::default() };
         if !self.config.password_file.as_os_str().is_empty() {
             login.password = Some(secret_text(&self.config.password_file).await?.to_string());
         }

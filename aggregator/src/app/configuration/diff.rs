@@ -41,7 +41,8 @@ fn shown(key: &str, value: Option<&Value>) -> String {
         return value.to_string();
     }
     let is_header = [".http_headers.", ".proxy_connect_header."].iter().any(|part| key.contains(part));
-    let secrets = [".proxy_url", ".tls_config.key", ".password", ".credentials", ".bearer_token"];
+    let secrets =
+        [".proxy_url", ".tls_config.key", ".password", ".credentials", ".bearer_token", ".template.body"];
     if is_header || secrets.iter().any(|name| key.ends_with(name)) {
         return "<secret>".to_owned();
     }
@@ -60,6 +61,7 @@ pub(crate) fn leaves(config: &Config, added: &AddedConfig) -> Leaves {
     {
         collect(path, http.keys().into(), &mut leaves);
     }
+    collect("notify", serde_json::to_value(&added.notify).unwrap_or_default(), &mut leaves);
     // Checks hold secrets.
     leaves.remove("check");
     for check in CheckDefinition::zip(&config.check, &added.check) {

@@ -48,6 +48,8 @@ pub(crate) struct ReloadTargets {
     pub evaluate: watch::Sender<quorate_health::Config>,
     /// The rules.
     pub rules: watch::Sender<Arc<RuleSet>>,
+    /// The thresholds of built-in rules, which are read when the rules change.
+    pub thresholds: watch::Sender<Vec<quorate_rules::LabelThreshold>>,
     /// Locations of rule files.
     pub rule_files: watch::Sender<quorate_rules::config::Config>,
     /// Routing and receivers.
@@ -132,8 +134,8 @@ impl Reload {
         }
         let Configured { mut loaded, added } = configured;
         let dashboard = self.live.public_url.url.complete(&mut loaded.value);
-        let (rules, pages) =
-            made(&loaded, dashboard.as_ref()).map_err(|error| ("configuration", error.to_string()))?;
+        let (rules, pages) = made(&loaded, &added, dashboard.as_ref())
+            .map_err(|error| ("configuration", error.to_string()))?;
         let Loaded { value: config, files, .. } = loaded;
         let now = self.clock.now().wall;
         let hosts = self.certificate.follow_hosts(now).map_err(|error| ("certificate", chain(&error)))?;
@@ -142,6 +144,7 @@ impl Reload {
         let mut needs_restart = self.config.needs_restart(&config);
         self.added.reload(added, &mut needs_restart);
         self.config = self.config.merged(config);
+        self.live.thresholds.send_replace(self.added.rules.threshold.clone());
         self.live.rules.send_replace(rules);
         self.live.notify.set(pages);
         self.live.advertised.hosts = hosts;

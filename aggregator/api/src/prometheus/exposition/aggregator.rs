@@ -5,6 +5,7 @@ use super::family::{Family, yes};
 use crate::grpc::diagnostic::{Diagnostics, VERSION, resident_bytes};
 use quorate_common::catalog;
 use quorate_common::model::time::WallTime;
+use quorate_db::Timings;
 use quorate_identity::api_token::Grant;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_ingest::connections::KnownNode;
@@ -24,6 +25,10 @@ pub(crate) fn families(metrics: &Metrics, known: &[KnownNode]) -> Vec<Family> {
     families.push(refusals(&metrics.own));
     families.extend(commits(metrics));
     families.extend(history(&metrics.own));
+    let database = [&catalog::DATABASE_QUERIES, &catalog::DATABASE_QUERY_SECONDS];
+    families.extend(calls(database.map(Family::of), "database", &quorate_db::statement_timings()));
+    let redis = [&catalog::REDIS_OPERATIONS, &catalog::REDIS_OPERATION_SECONDS];
+    families.extend(calls(redis.map(Family::of), "operation", &quorate_notify::receiver::redis::timings()));
     families
 }
 
@@ -110,6 +115,22 @@ fn commits(metrics: &Metrics) -> [Family; 2] {
         .with(&[("result", "done")], commits.done as f64)
         .with(&[("result", "failed")], commits.failed as f64);
     [results, Family::single(&catalog::HISTORY_FAILING, yes(commits.is_failing))]
+}
+
+/// The number and time of calls. Leaves out what was never called, such as a database that is not configured.
+fn calls([mut count, mut time]: [Family; 2], label: &'static str, all: &[(&str, &Timings)]) -> [Family; 2] {
+    for (name, timings) in all {
+        let results = timings.by_result();
+        if results.iter().all(|(_, calls, _)| *calls == 0) {
+            continue;
+        }
+        for (result, calls, took) in results {
+            let labels = [(label, *name), ("result", result)];
+            count.push(&labels, calls as f64);
+            time.push(&labels, took.as_secs_f64());
+        }
+    }
+    [count, time]
 }
 
 /// Empty if the store is not on disk.
