@@ -11,7 +11,7 @@ mod sources;
 
 use crate::backfill::Backfiller;
 use crate::cli::{Cli, Command, Common, OnceFormat, Run};
-use crate::config::{Config, FullConfig, own_checks, own_restarts};
+use crate::config::{Config, FullConfig, own_checks};
 use crate::encode::TickBuilder;
 use crate::identity::{self, Identity};
 use crate::renew::Renewer;
@@ -133,8 +133,7 @@ fn configure(common: &Common) -> Result<FullConfig, Failure> {
     logs::validate(&config)?;
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
     crate::check::complete(&mut config.released.check, &Environment::capture())
-        .and_then(|()| crate::check::validate_definitions(&own_checks(&config)))
-        .and_then(|()| crate::check::validate_restarts(&own_restarts(&config)))
+        .and_then(|()| checks::validate(&config))
         .map_err(|error| Failure::configuration(&error))?;
     Ok(config)
 }
@@ -174,10 +173,7 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
         let loaded = FullConfig::load("agent", common.config.as_deref(), &environment);
         let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
         let added_error = loaded.as_ref().ok().and_then(|loaded| logs::validate(&loaded.value).err());
-        let config = loaded.and_then(|loaded| {
-            crate::check::validate_restarts(&own_restarts(&loaded.value))?;
-            crate::check::validate_definitions(&own_checks(&loaded.value)).map(|()| loaded.value.released)
-        });
+        let config = loaded.and_then(|it| checks::validate(&it.value).map(|()| it.value.released));
         let mut checked = doctor::CheckedConfig::new(config, |config| apply(common, config));
         if let Some(Failure::Configuration(error)) = added_error
             && !checked.errors.contains(&error)

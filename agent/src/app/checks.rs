@@ -1,11 +1,18 @@
 //! Keeps the check runner in step with the configuration and the aggregator's assignments.
 
 use super::sources::Sources;
-use crate::config::own_checks;
+use crate::config::{FullConfig, own_checks, own_restarts};
 use crate::{check, sample};
+use quorate_common::config::ConfigError;
 use quorate_common::shutdown::Shutdown;
 use quorate_probe::{Assignment, HostPaths, Runner};
 use std::sync::Arc;
+
+/// Validates the agent's own checks with their added keys.
+pub(super) fn validate(config: &FullConfig) -> Result<(), ConfigError> {
+    check::validate_definitions(&own_checks(config))?;
+    check::validate_restarts(&own_restarts(config))
+}
 
 /// Runs the checks until shutdown.
 pub(super) async fn run(sources: Sources, shutdown: Shutdown) {

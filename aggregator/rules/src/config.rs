@@ -49,7 +49,8 @@ pub struct Config {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AddedConfig {
-    /// Thresholds of built-in rules for the nodes or series with certain labels, `[[rules.threshold]]`.
+    /// Thresholds of built-in rules for the nodes or series with certain labels, `[[rules.threshold]]`. Each has
+    /// `rule`, `value` and, unless it is for all series, `match`. See docs/alerts.md.
     pub threshold: Vec<crate::LabelThreshold>,
 }
 

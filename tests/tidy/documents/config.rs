@@ -83,6 +83,7 @@ fn is_written_as_sections(kind: &str) -> bool {
             "Vec<Window>",
             "Vec<Inhibit>",
             "Vec<TimeInterval>",
+            "Vec<crate::LabelThreshold>",
         ]
         .contains(&kind)
 }
@@ -165,6 +166,7 @@ fn unit(key: &str, kind: &str) -> String {
         (None, "Start") => words(vec!["beginning", "end"]),
         (None, "bool") => words(vec!["true", "false"]),
         (None, "Vec<String>") => "list of strings".to_owned(),
+        (None, "Vec<PathBuf>") => "list of paths".to_owned(),
         (None, "BTreeMap<String, String>" | "BTreeMap<String, SecretText>") => "table of strings".to_owned(),
         (None, "BTreeMap<String, NonZeroU32>") => "table of votes by cluster".to_owned(),
         (None, "NonZeroU16") => "port".to_owned(),

@@ -1,7 +1,8 @@
 //! Pauses rules, and changes and lists the thresholds of built-in rules.
 
+use super::definitions::combined;
 use super::overrides::{Changes, Override};
-use super::{Definitions, Placed, RuleError, RuleManager, combined, search};
+use super::{Definitions, Placed, RuleError, RuleManager, search};
 use quorate_identity::registry::RuleRow;
 use quorate_rules::{BuiltInRules, Group, Kind, LabelThreshold, Origin, Rule, RuleSet};
 use std::collections::BTreeMap;

@@ -1,3 +1,4 @@
+use super::definitions::combined;
 use super::*;
 use quorate_common::clock::SystemClock;
 use serde_json::json;

@@ -45,26 +45,7 @@ fn small(mut value: f64) -> String {
     format!("{}{prefix}", significant(value, 4))
 }
 
-/// Formats seconds as `1d 2h 3m 4s`.
-pub(crate) fn duration(value: f64) -> String {
-    if !value.is_finite() {
-        return significant(value, 4);
-    }
-    if value == 0.0 {
-        return "0s".to_owned();
-    }
-    if value.abs() < 1.0 {
-        return format!("{}s", small(value));
-    }
-    let (sign, whole) = (if value < 0.0 { "-" } else { "" }, value.abs() as u64);
-    let (days, hours, minutes, seconds) = (whole / 86_400, whole / 3600 % 24, whole / 60 % 60, whole % 60);
-    match (days, hours, minutes) {
-        (0, 0, 0) => format!("{sign}{}s", significant(value.abs(), 4)),
-        (0, 0, _) => format!("{sign}{minutes}m {seconds}s"),
-        (0, ..) => format!("{sign}{hours}h {minutes}m {seconds}s"),
-        _ => format!("{sign}{days}d {hours}h {minutes}m {seconds}s"),
-    }
-}
+pub(crate) use quorate_template::human_duration as duration;
 
 /// Formats a ratio as `12.35%`.
 pub(crate) fn percentage(value: f64) -> String {

@@ -1,0 +1,81 @@
+//! Reads and compiles the definitions of API-created rules, and merges them with the rules from files.
+
+use super::overrides::Override;
+use super::{Definitions, Placed, RuleError};
+use crate::rule_definition::Definition;
+use quorate_common::error::chain;
+use quorate_identity::registry::{Registry, RegistryError, RuleRow};
+use quorate_rules::preset::{self, DefaultPresets};
+use quorate_rules::{Origin, Rule, RuleSet, beside, called};
+use std::collections::BTreeMap;
+
+/// Maximum size of a definition.
+const DEFINITION_BYTES_MAX: usize = 64 * 1024;
+
+/// The stored definitions. Logs and skips any that fail to parse.
+pub(super) async fn load(registry: &Registry) -> Result<BTreeMap<String, Definition>, RegistryError> {
+    let mut made = BTreeMap::new();
+    for RuleRow { name, definition } in registry.list_rules().await? {
+        match definition.parse() {
+            Ok(definition) => drop(made.insert(name, definition)),
+            Err(error) => tracing::error!(class = "failure", rule = name, %error, "failed to parse a rule"),
+        }
+    }
+    Ok(made)
+}
+
+/// Validates a definition and returns its rule.
+pub(super) fn compile(definition: &Definition) -> Result<Placed, RuleError> {
+    let text = definition.to_string();
+    if text.len() > DEFINITION_BYTES_MAX {
+        return Err(RuleError::Invalid(format!(
+            "rule has {} bytes, limit {DEFINITION_BYTES_MAX}",
+            text.len()
+        )));
+    }
+    let groups = called(&text, &Default::default()).map_err(|error| {
+        // Omit locations: they refer to re-serialised text that the user never saw.
+        let problems: Vec<&str> = error.problems.iter().map(|problem| &*problem.message).collect();
+        RuleError::Invalid(problems.join("; "))
+    })?;
+    let placed = groups.into_iter().find_map(|group| group.rules.first().cloned().map(|rule| (group, rule)));
+    placed.ok_or_else(|| RuleError::Invalid("the definition contains no rule".to_owned()))
+}
+
+pub(super) fn log_warnings(set: &RuleSet) {
+    set.groups.iter().flat_map(|group| &group.rules).for_each(|rule| log_warning(rule));
+}
+
+pub(super) fn log_warning(rule: &Rule) {
+    for warning in rule.warnings() {
+        tracing::warn!(class = "health", rule = &*rule.name, warning, "rule has a likely mistake");
+    }
+}
+
+/// Merges rules from files with API-created ones and applies the presets. Logs and skips any that fail to compile.
+pub(super) fn combined(files: &RuleSet, rows: &Definitions, default: DefaultPresets) -> RuleSet {
+    let made = || rows.iter().filter(|(_, row)| !Override::is_row(row));
+    let compiled =
+        made().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
+            Ok(groups) => Some(groups),
+            Err(error) => {
+                tracing::error!(
+                    class = "failure",
+                    rule = name,
+                    error = chain(&error),
+                    "failed to compile a rule"
+                );
+                None
+            }
+        });
+    let mut set = beside(files, compiled.flatten().collect());
+    preset::select(&mut set.groups, &files.config, default);
+    let in_force = |name: &str| {
+        let called = set.groups.iter().filter(|group| group.origin == Origin::Call);
+        called.flat_map(|group| &group.rules).any(|rule| *rule.name == *name)
+    };
+    for (name, _) in made().filter(|(name, _)| !in_force(name)) {
+        tracing::warn!(class = "health", rule = name, "API-created rule is not active");
+    }
+    set
+}
