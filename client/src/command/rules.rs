@@ -347,7 +347,7 @@ NodeDown  ✖ firing
     #[tokio::test]
     async fn exported_rules_can_be_added() {
         let fake = Fake::default();
-        let (file, _) = run_command(&fake, Some(Action::Export), Format::Table).await;
+        let (file, _) = run_command(&fake, Some(Action::Export { rule: None }), Format::Table).await;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("rules.json");
         std::fs::write(&path, &file).unwrap();

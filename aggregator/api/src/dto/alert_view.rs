@@ -56,7 +56,7 @@ impl AlertView {
     /// An alert as a value and its threshold, if its rule has one.
     pub fn metric_alert(&self, alert: &Alert) -> Option<MetricAlert> {
         let rule = find(&self.rules.borrow(), &alert.rule)?;
-        Some(MetricAlert::of(alert, rule.threshold()?))
+        Some(MetricAlert::of(alert, rule.threshold_for(&alert.labels)?))
     }
 
     /// The time that is `lasts` from now.
