@@ -3,14 +3,15 @@
 //! Unlike a configured inhibit rule, a firing source is not enough. Its notification must have been delivered, or be on
 //! its way, to the receivers that the target would reach. Otherwise a silenced or unrouted source would hide an outage.
 
-use crate::incidents::{Incidents, RoutedAlert};
+use crate::incidents::{AlertContext, Incidents, RoutedAlert};
 use crate::mute::MuteReason;
 use crate::routing::RoutingConfig;
 use crate::timers::later;
 use quorate_alerting::Alert;
 use quorate_alerting::condition::MASS_LOSS_ANNOTATION;
 use quorate_common::model::time::WallTime;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
+use std::iter::successors;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ const RECHECK_ANNOTATION: &str = "recheck_seconds";
 /// Bounds that annotation, which any rule can set.
 const RECHECK_SECONDS_MAX: u64 = 3_600;
 const SERVICE: &[&str] = &["service", "instance"];
+
+/// An alert, and the receivers that have its notification or will get it.
+type Source<'a> = (&'a RoutedAlert, Vec<&'a Arc<str>>);
 
 /// One alert that reports the problem of others.
 struct Overlap {
@@ -94,13 +98,12 @@ const OVERLAPS: &[Overlap] = &[
     overlap("HighErrorRate", &["ErrorRateElevated"], &["job"]),
 ];
 
-/// Marks the duplicates as muted. `queued` holds the keys of cases with a notification in the outbox, `lapsed` the ids
-/// of alerts whose condition does not hold at present.
+/// Marks the duplicates as muted. `queued` holds the keys of cases with a notification in the outbox.
 pub(super) fn mute_duplicates(
     state: &mut Incidents,
     terms: &RoutingConfig,
     queued: &BTreeSet<Arc<str>>,
-    lapsed: &HashSet<Arc<str>>,
+    context: &AlertContext,
 ) {
     let Incidents { cases, incidents, muted, .. } = state;
     let mut by_name: HashMap<&str, Vec<(&Arc<str>, &RoutedAlert)>> = HashMap::new();
@@ -116,21 +119,31 @@ pub(super) fn mute_duplicates(
         let shared = |case: &RoutedAlert| -> Vec<String> {
             overlap.equal.iter().map(|name| case.alert.labels.get(name).to_owned()).collect()
         };
-        let mut sources: HashMap<Vec<String>, Vec<&RoutedAlert>> = HashMap::new();
-        for (key, case) in named(overlap.source).filter(|(_, case)| !lapsed.contains(&case.alert.id)) {
+        let mut sources: HashMap<Vec<String>, Vec<Source<'_>>> = HashMap::new();
+        for (key, case) in named(overlap.source).filter(|(_, case)| !context.lapsed.contains(&case.alert.id))
+        {
             let is_next = !case.is_called && !case.is_acked() && !muted.contains_key(key);
             // Earlier notifications do not report a new failure, and none follows while it is muted.
             let is_withheld = case.has_risen() && muted.contains_key(key);
             if !is_withheld && (!case.told.is_empty() || queued.contains(key) || is_next) {
-                sources.entry(shared(case)).or_default().push(case);
+                // One receiver may have rejected the notification that another accepted.
+                let has_it = |name: &Arc<str>| {
+                    let is_queued =
+                        context.queued.get(key).map_or(queued.contains(key), |all| all.contains(name));
+                    is_next || is_queued || case.told.contains_key(name)
+                };
+                let fallbacks =
+                    |name| successors(Some(name), |name| terms.receivers.get(*name)?.fallback.as_ref());
+                let reached = receivers(case).iter().filter(|name| fallbacks(*name).any(has_it));
+                sources.entry(shared(case)).or_default().push((case, reached.collect()));
             }
         }
         for (key, target) in overlap.targets.iter().flat_map(|name| named(name)) {
             let sources = sources.get(&shared(target)).into_iter().flatten();
-            let mut sources = sources.filter(|source| (overlap.applies)(source, target));
-            let is_reached = |receiver| sources.clone().any(|source| receivers(source).contains(receiver));
+            let mut sources = sources.filter(|(source, _)| (overlap.applies)(source, target));
+            let is_reached = |receiver| sources.clone().any(|(_, reached)| reached.contains(&receiver));
             if receivers(target).iter().all(is_reached)
-                && let Some(source) = sources.next()
+                && let Some((source, _)) = sources.next()
             {
                 muted.entry(key.clone()).or_insert_with(|| MuteReason::Inhibited(source.alert.id.clone()));
             }

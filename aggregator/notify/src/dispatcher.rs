@@ -168,6 +168,7 @@ impl Dispatcher {
         self.clear(now);
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
+        self.context.queued = self.outbox.receivers_by_case();
         let mut holds = Holds::default();
         let drafts =
             self.state.plan_with(Policy { terms: &terms, quiet }, &waiting, &self.context, &mut holds, now);

@@ -252,7 +252,7 @@ impl Incidents {
         self.part();
         let mut drafts = self.ends(context);
         self.mute(terms, quiet, context, now);
-        dedup::mute_duplicates(self, terms, waiting, &context.lapsed);
+        dedup::mute_duplicates(self, terms, waiting, context);
         dedup::await_recheck(self, now);
         let unmuted = self.unmuted(&context.lapsed);
         drafts.extend(self.acknowledged(&unmuted));

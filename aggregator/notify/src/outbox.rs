@@ -25,7 +25,7 @@ use crate::receiver::{Class, Code, DeliveryError};
 use crate::timers::later;
 use quorate_common::model::alert::Severity;
 use quorate_common::model::time::WallTime;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -210,6 +210,17 @@ impl Outbox {
             .filter(|(_, queued)| queued.reports_firing())
             .flat_map(|(_, queued)| queued.cases.clone())
             .collect()
+    }
+
+    /// For each of [`Outbox::cases`], the receivers of those pages.
+    pub(crate) fn receivers_by_case(&self) -> HashMap<Arc<str>, HashSet<Arc<str>>> {
+        let mut all: HashMap<_, HashSet<_>> = HashMap::new();
+        for (_, QueuedPage { cases, page, .. }) in
+            self.waiting().filter(|(_, queued)| queued.reports_firing())
+        {
+            cases.iter().for_each(|key| all.entry(key.clone()).or_default().extend([page.receiver.clone()]));
+        }
+        all
     }
 
     /// Queues by receiver.

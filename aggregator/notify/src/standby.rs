@@ -15,6 +15,7 @@ mod queue;
 use crate::dispatcher::undefined;
 use crate::incidents::RoutedAlert;
 use crate::outbox::QueuedPage;
+use crate::receiver::template::group::{take_rest, with_rest};
 use crate::receiver::{DeliveryError, Receipt};
 use crate::routing::RoutingConfig;
 use crate::task::{SEND_WAIT, Settings, deliver};
@@ -164,11 +165,13 @@ impl StandbyNotifier {
         self.routing = settings.terms.clone();
         self.queue.advance(leader, &settings.terms, now);
         self.save().await;
-        for (number, page) in self.queue.send(&settings.terms, now) {
+        for (number, mut page) in self.queue.send(&settings.terms, now) {
+            let protocol = settings.terms.protocol(&page.receiver);
+            let rest = take_rest(&mut page, protocol);
             let receiver = settings.receivers.get(&page.receiver).cloned();
             self.attempts.spawn(async move {
                 let Some(receiver) = receiver else { return (number, Err(undefined(&page.receiver))) };
-                let delivery = deliver(&*receiver, &page, None, SEND_WAIT).await;
+                let delivery = with_rest(rest, deliver(&*receiver, &page, None, SEND_WAIT)).await;
                 let (receiver, kind) = (&*page.receiver, page.kind.as_str());
                 match &delivery {
                     Ok(delivery) => {

@@ -17,6 +17,7 @@ use crate::incidents::MovedNodes;
 use crate::mute::MuteInputs;
 use crate::outbox::QueuedPage;
 use crate::page::Page;
+use crate::receiver::template::group::with_rest;
 use crate::receiver::{Class, Delivery, DeliveryError, Receipt, Receiver};
 use crate::routing::RoutingConfig;
 use crate::timers::later;
@@ -276,9 +277,10 @@ impl Owner {
         only: Option<String>,
     ) -> impl Future<Output = Result<Delivery, DeliveryError>> + use<> {
         let receiver = self.settings.borrow().receivers.get(&page.receiver).cloned();
+        let rest = self.pager.rest_of_group(&page);
         async move {
             let receiver = receiver.ok_or_else(|| undefined(&page.receiver))?;
-            deliver(&*receiver, &page, only.as_deref(), SEND_WAIT).await
+            with_rest(rest, deliver(&*receiver, &page, only.as_deref(), SEND_WAIT)).await
         }
     }
 

@@ -25,6 +25,18 @@ impl Library {
         self.0.contains_key(name)
     }
 
+    /// Whether a template of this name is defined, and is more than white space.
+    pub fn has_body(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|body| !Node::are_blank(body))
+    }
+
+    /// Whether a template gives only white space, whatever the data is.
+    pub fn gives_nothing(&self, template: &Template) -> bool {
+        let called: Option<Vec<_>> = self.calls(template).into_iter().map(|name| self.get(name)).collect();
+        let mut bodies = template.tree.defined.values().chain([&template.tree.nodes]);
+        bodies.all(|body| only_calls(body)) && called.is_some_and(|all| all.iter().all(|it| only_calls(it)))
+    }
+
     /// The names that a template calls, directly or not, besides those that it defines itself.
     pub fn calls<'a>(&'a self, template: &'a Template) -> BTreeSet<&'a str> {
         let (own, mut names) = (&template.tree.defined, BTreeSet::new());
@@ -45,4 +57,14 @@ impl Library {
     pub(crate) fn get(&self, name: &str) -> Option<&Vec<Node>> {
         self.0.get(name)
     }
+}
+
+/// Whether nodes write nothing but white space themselves.
+fn only_calls(nodes: &[Node]) -> bool {
+    nodes.iter().all(|node| match node {
+        Node::Text(text) => text.trim().is_empty(),
+        Node::Put(pipe) => !pipe.names.is_empty(),
+        Node::Block(block) => only_calls(&block.body) && only_calls(&block.otherwise),
+        Node::Invoke(..) | Node::Break | Node::Continue => true,
+    })
 }

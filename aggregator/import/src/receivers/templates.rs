@@ -57,11 +57,10 @@ impl Integration<'_, '_> {
     /// The template of a key. Without the key, Alertmanager calls `default`, which a file may have redefined.
     fn template(&self, fields: &Fields<'_>, key: &str, default: &str) -> Option<String> {
         let call = format!("{{{{ template {default:?} . }}}}");
-        let squeeze = |text: &str| text.split_whitespace().collect::<String>();
-        // Slack's default text is empty, which would count as a failure.
-        let is_empty = |source: &&str| default == "slack.default.text" && squeeze(source) == squeeze(&call);
-        let source = fields.text(key).filter(|source| !is_empty(source) && !source.trim().is_empty());
-        let source = source.or(self.files.is_used_by(&call).then_some(call.as_str()))?;
+        let source = fields.text(key).filter(|source| !source.trim().is_empty());
+        let source = source.or(self.files.is_used_by(&call).then_some(call.as_str()));
+        // An empty result, as of Slack's default text, would count as a failure.
+        let source = source.filter(|source| !self.files.gives_nothing(source))?;
         let checked = self.files.check(source);
         checked
             .map_err(|why| fields.report(key, Level::Note, format_args!("is left out, {DEFAULT}: it {why}")))
@@ -81,12 +80,15 @@ impl Integration<'_, '_> {
     fn payload(&mut self) -> Result<Table, Unconverted> {
         let mut table = Table::new();
         let Some(payload) = self.fields.get("payload") else { return Ok(table) };
-        let body = json(payload);
-        self.files
-            .check(&body)
-            .map_err(|_| "`payload` has an invalid template, or calls an undefined one")?;
-        let name = format!("{:?}", format!("{}.payload", self.name));
-        let file = format!("{{{{ define {name} }}}}{body}{{{{ end }}}}");
+        let mut strings = Strings { prefix: format!("{}.payload", self.name), sources: Vec::new() };
+        let body = json(payload, &mut strings);
+        let definitions = strings.definitions();
+        let whole = format!("{definitions}{body}");
+        if strings.sources.iter().chain([&whole]).any(|source| self.files.check(source).is_err()) {
+            return Err("`payload` has an invalid template, or calls an undefined one".into());
+        }
+        let name = format!("{:?}", strings.prefix);
+        let file = format!("{definitions}{{{{ define {name} }}}}{body}{{{{ end }}}}");
         let path = self.resources.store(self.name, "payload", &file);
         let text = format_args!("becomes a template in {path}: check its types with `test-routes --preview`");
         self.fields.report("payload", Level::Note, text);
@@ -96,20 +98,55 @@ impl Integration<'_, '_> {
     }
 }
 
+/// The templated strings of a payload. Each gets a definition of its own, because everything that a template writes is
+/// escaped only if it is called inside a JSON string.
+struct Strings {
+    prefix: String,
+    sources: Vec<String>,
+}
+
+impl Strings {
+    /// A JSON string that gives the result of `source`.
+    fn add(&mut self, source: &str) -> String {
+        if !source.contains("{{") {
+            return format!("\"{}\"", source.replace('\\', "\\\\").replace('"', "\\\""));
+        }
+        self.sources.push(source.to_owned());
+        format!("\"{{{{ template {:?} . }}}}\"", self.name(self.sources.len()))
+    }
+
+    fn definitions(&self) -> String {
+        let define = |(number, source): (usize, &String)| {
+            // A brace at the end would join those of `end`.
+            let source = source
+                .strip_suffix('{')
+                .map_or_else(|| source.clone(), |rest| [rest, r#"{{ "{" }}"#].concat());
+            format!("{{{{ define {:?} }}}}{source}{{{{ end }}}}\n", self.name(number))
+        };
+        (1..).zip(&self.sources).map(define).collect()
+    }
+
+    fn name(&self, number: usize) -> String {
+        format!("{}.{number}", self.prefix)
+    }
+}
+
 /// A YAML value, whose strings are templates, as one template for JSON.
-fn json(node: &Node) -> String {
+fn json(node: &Node, strings: &mut Strings) -> String {
     match &node.value {
         Value::Nothing => "null".to_owned(),
-        Value::List(items) => format!("[{}]", items.iter().map(json).collect::<Vec<_>>().join(", ")),
+        Value::List(items) => {
+            format!("[{}]", items.iter().map(|item| json(item, strings)).collect::<Vec<_>>().join(", "))
+        }
         Value::Table(pairs) => {
             let member = |(name, value): &(Node, Node)| match &name.value {
-                Value::Scalar(name) => format!("{}: {}", string(name), json(value)),
-                _ => format!("\"\": {}", json(value)),
+                Value::Scalar(name) => format!("{}: {}", strings.add(name), json(value, strings)),
+                _ => format!("\"\": {}", json(value, strings)),
             };
             format!("{{ {} }}", pairs.iter().map(member).collect::<Vec<_>>().join(", "))
         }
         Value::Scalar(text) if is_typed(text.trim()) => text.trim().to_owned(),
-        Value::Scalar(text) => string(text),
+        Value::Scalar(text) => strings.add(text),
     }
 }
 
@@ -126,28 +163,4 @@ fn is_typed(text: &str) -> bool {
             is_number || ["true", "false"].contains(&text)
         }
     }
-}
-
-/// A template inside a JSON string. Only the text between its actions needs escaping.
-fn string(source: &str) -> String {
-    let escape = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
-    let (mut out, mut rest) = (String::new(), source);
-    while let Some((text, action)) = rest.split_once("{{") {
-        let mut quote = None;
-        let mut is_escaped = false;
-        let end = action.char_indices().find(|&(at, c)| {
-            match quote {
-                _ if std::mem::take(&mut is_escaped) => {}
-                Some('"') if c == '\\' => is_escaped = true,
-                Some(open) if c == open => quote = None,
-                None if c == '"' || c == '`' => quote = Some(c),
-                _ => {}
-            }
-            quote.is_none() && action[at..].starts_with("}}")
-        });
-        let (action, after) = action.split_at(end.map_or(action.len(), |(at, _)| at + 2));
-        out.extend([&escape(text), "{{", action]);
-        rest = after;
-    }
-    format!("\"{out}{}\"", escape(rest))
 }

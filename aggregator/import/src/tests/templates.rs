@@ -1,6 +1,9 @@
 //! Conversions of templates.
 
 use super::*;
+use quorate_common::model::time::WallTime;
+use quorate_notify::page::Page;
+use quorate_notify::receiver::template::Templates;
 
 const URL: &str = "webhook_url: 'https://a.example'";
 
@@ -64,15 +67,39 @@ fn a_redefined_default_is_used_and_a_bad_file_is_left_out() {
 #[test]
 fn a_payload_becomes_a_secret_template() {
     let payload =
-        r#"{key: hunter, n: 5, id: '007', all: ['{{ .Alerts | toJson }}'], text: 'a "{{ print "}}" }}"'}"#;
+        r#"{key: hunter, n: 5, id: '007', all: ['{{ .GroupLabels | toJson }}'], text: 'a "{{ print "}}" }}"',
+        '{{ .Kind }}': '{{ printf "alert \"%s\" fired\\" .CommonLabels.alertname }} {'}"#
+            .replace("\n       ", "");
     let conversion =
         convert(&file("", &format!("webhook_configs: [{{url: 'https://a.example', payload: {payload}}}]")))
             .unwrap();
     let section = notify(&conversion);
     assert_eq!(section["template_files"], vec!["/s/r.payload"].into());
     assert_eq!(section["receiver"]["r"]["template"], toml(r#"body = '{{ template "r.payload" . }}'"#));
-    let body = r#"{ "key": "hunter", "n": 5, "id": "007", "all": [{{ .Alerts | toJson }}], "text": "a \"{{ print "}}" }}\"" }"#;
-    let stored = String::from_utf8_lossy(conversion.secrets[1].1.expose());
-    assert_eq!(stored, format!(r#"{{{{ define "r.payload" }}}}{body}{{{{ end }}}}"#));
+    let stored = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&stored, conversion.secrets[1].1.expose()).unwrap();
+    let text =
+        section.as_table().unwrap().to_string().replace("/s/r.payload", stored.path().to_str().unwrap());
+    let config: Extended<Config, AddedConfig> = text.parse().unwrap();
+    let preview =
+        Templates::load(&config, &config.added, None).preview(&Page::test(&"r".into(), WallTime(0)));
+    let body = concat!(
+        r#"{ "key": "hunter", "n": 5, "id": "007", "all": [{"alertname":"QuorateTest"}], "text": "a \"}}\"", "#,
+        r#""test": "alert \"QuorateTest\" fired\\ {" }"#,
+    );
+    assert_eq!(preview, [("body", Ok(body.to_owned()))]);
     assert!(!format!("{section}{:?}", conversion.findings).contains("hunter"));
+}
+
+#[test]
+fn blank_definitions_are_ignored() {
+    let stored = tempfile::NamedTempFile::new().unwrap();
+    let blank = r#"{{ define "slack.default.text" }}{{ end }}{{ define "slack.default.title" }} {{ end }}
+        {{ define "slack.default.pretext" }}{{ if . }}{{ template "__description" . }}{{ end }}{{ end }}"#;
+    std::fs::write(&stored, blank).unwrap();
+    for keys in ["", r#", title: '{{ template "__description" . }}'"#] {
+        let entry = format!("slack_configs: [{{api_url: 'https://a.example'{keys}}}]");
+        let conversion = convert(&file(stored.path().to_str().unwrap(), &entry)).unwrap();
+        assert_eq!(notify(&conversion)["receiver"]["r"].get("template"), None, "{keys}");
+    }
 }

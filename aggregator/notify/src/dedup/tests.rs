@@ -1,7 +1,7 @@
 use super::*;
 use crate::dispatcher::Dispatcher;
 use crate::mute::MuteInputs;
-use crate::receiver::Receipt;
+use crate::receiver::{Class, DeliveryError, Receipt};
 use crate::silence::Silence;
 use crate::test_util::terms;
 use quorate_alerting::test_util::alert;
@@ -25,7 +25,7 @@ fn firing(name: &str, second: i64, pairs: &[(&str, &str)]) -> Alert {
     }
 }
 
-/// The names of the alerts that any receiver is notified of within two minutes.
+/// The names of the alerts that any receiver is notified of within two minutes. `d` rejects them if a route names it.
 fn notified(config: &str, silenced: &str, alerts: &[Alert]) -> Vec<String> {
     let silence = Silence {
         id: "s".into(),
@@ -52,7 +52,10 @@ fn notified(config: &str, silenced: &str, alerts: &[Alert]) -> Vec<String> {
         pager.settle(true);
         for (number, page) in pager.send(now) {
             names.extend(page.alerts.iter().map(|alert| alert.labels.get("alertname").to_owned()));
-            pager.answer(number, Ok(Receipt::default()), now);
+            let rejected =
+                DeliveryError { class: Class::Permanent, may_have_arrived: false, text: "no".into() };
+            let is_rejected = &*page.receiver == "d" && config.contains("'d'");
+            pager.answer(number, if is_rejected { Err(rejected) } else { Ok(Receipt::default()) }, now);
         }
     }
     names.into_iter().collect()
@@ -86,6 +89,15 @@ fn a_source_that_does_not_reach_the_receivers_suppresses_nothing() {
     assert_eq!(notified(&route("a", "'alertname=NodeDown'"), "none", &alerts), ["NodeDown"]);
     let apart = route("a", "'alertname=NodeDown'") + &route("b", "");
     assert_eq!(notified(&apart, "none", &alerts), ["MassLoss", "NodeDown", "QuorumLost"]);
+}
+
+#[test]
+fn a_source_that_one_receiver_rejected_suppresses_nothing() {
+    let alerts =
+        [firing("High CPU Usage", 0, &[("node", "x")]), firing("CpuUsageHigh", 60, &[("node", "x")])];
+    let is_notified = |config: &str| notified(config, "none", &alerts).contains(&"CpuUsageHigh".to_owned());
+    assert!(is_notified("[[route]]\nname = 'r'\nreceivers = ['a', 'd']"));
+    assert!(!is_notified("[[route]]\nname = 'r'\nreceivers = ['a', 'b']"));
 }
 
 #[test]

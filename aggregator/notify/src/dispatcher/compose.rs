@@ -9,6 +9,7 @@ use crate::incidents::{DeliveryState, Draft, Grouped, RoutedAlert, digest};
 use crate::outbox::{LISTED_MAX, QueuedPage};
 use crate::page::{Kind, Page};
 use crate::receiver::pagerduty::Keys;
+use crate::receiver::template::group::append;
 use crate::routing::Protocol;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::{AlertState, Ending};
@@ -123,12 +124,6 @@ impl Dispatcher {
         let others = open.filter(|(key, ..)| !listed.contains(key));
         let others: Vec<Arc<Alert>> = others.map(|(_, case, _)| case.alert.clone()).collect();
         match self.terms.protocol(&page.receiver) {
-            // As in Alertmanager, a template sees the whole group.
-            Protocol::Message
-                if self.terms.templates.has(&page.receiver) && page.kind != Kind::Acknowledged =>
-            {
-                append(&mut page, others);
-            }
             Protocol::Message => {}
             Protocol::Webhook => {
                 append(&mut page, others);
@@ -145,6 +140,20 @@ impl Dispatcher {
             }
         }
         page
+    }
+
+    /// The other unresolved alerts of a page's incident, if only its receiver's templates get them.
+    pub(crate) fn rest_of_group(&self, page: &Page) -> Vec<Arc<Alert>> {
+        let is_wanted = self.terms.protocol(&page.receiver) == Protocol::Message
+            && self.terms.templates.has(&page.receiver);
+        // A page with unlisted alerts is full, and they would be counted twice.
+        if !is_wanted || page.folded > 0 {
+            return Vec::new();
+        }
+        let listed: BTreeSet<&Arc<str>> = page.alerts.iter().map(|alert| &alert.id).collect();
+        let known = self.deliveries(page).into_iter();
+        let open = known.filter(|(_, case, delivery)| !case.is_over() && !delivery.is_ended);
+        open.map(|(_, case, _)| case.alert.clone()).filter(|alert| !listed.contains(&alert.id)).collect()
     }
 
     /// The cases that the page's receiver knows under the page's incident.
@@ -207,13 +216,6 @@ fn stored_keys(known: &[Delivery<'_>], page: &Page) -> Option<Keys> {
         let severity = live.clone().map(|(_, case, _)| case.alert.severity).max()?;
         Some(Keys::new(&page.incident, severity, live.any(|(_, _, delivery)| delivery.acked.is_some())))
     })
-}
-
-/// Lists more alerts in a page, and counts those that do not fit.
-fn append(page: &mut Page, alerts: Vec<Arc<Alert>>) {
-    page.alerts.extend(alerts);
-    page.folded = page.folded.saturating_add(saturated(page.alerts.len().saturating_sub(LISTED_MAX)));
-    page.alerts.truncate(LISTED_MAX);
 }
 
 fn saturated(count: usize) -> u32 {

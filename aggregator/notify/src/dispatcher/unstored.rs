@@ -45,7 +45,14 @@ impl Dispatcher {
             }
         }
         let queued = pages.drafts(Kind::Resolved, 0).into_iter().map(|draft| ended.write(draft, UNDATED));
-        queued.map(|queued| QueuedPage { page: ended.page(&queued), ..queued }).collect()
+        let complete = |queued: QueuedPage| {
+            let mut page = ended.page(&queued);
+            // The standby does not know the group, and takes it out of the page again for the templates.
+            let rest = ended.rest_of_group(&page);
+            page.alerts.extend(rest);
+            QueuedPage { page, ..queued }
+        };
+        queued.map(complete).collect()
     }
 
     /// Self-alerts have no transitions, so they count as unstored while a change to them cannot be written.

@@ -21,6 +21,8 @@ pub(crate) struct AlertContext {
     pub lapsed: Arc<HashSet<Arc<str>>>,
     /// What flap damping withholds, by alert id.
     pub damped: Arc<HashMap<Arc<str>, Damping>>,
+    /// The receivers for which a page about a routed alert is in the outbox, by the alert's key.
+    pub queued: HashMap<Arc<str>, HashSet<Arc<str>>>,
     pub relabelled: Relabelled,
     pub moved: Option<Arc<dyn MovedNodes>>,
 }

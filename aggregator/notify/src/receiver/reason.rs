@@ -30,6 +30,7 @@ words! {
 pub struct Reason {
     /// The code for metrics.
     pub code: Code,
+    status: Option<u16>,
     text: String,
 }
 
@@ -51,7 +52,11 @@ impl Code {
 impl Reason {
     /// Creates a reason, with the response's status code if there was one.
     pub fn new(status: Option<u16>, text: String) -> Reason {
-        Reason { code: status.map_or(Code::Silence, Code::of), text }
+        Reason { code: status.map_or(Code::Silence, Code::of), status, text }
+    }
+
+    pub(super) fn status(&self) -> Option<u16> {
+        self.status
     }
 
     /// The message.

@@ -9,11 +9,13 @@
 //! Templates are rendered for each delivery attempt and never stored, so queued pages use the current ones. Loading
 //! cannot fail: a receiver with a broken template sends its default.
 
+mod attempts;
 mod data;
 mod fallback;
 mod field;
 mod files;
 mod functions;
+pub(crate) mod group;
 mod json;
 mod markup;
 

@@ -1,6 +1,6 @@
 //! The webhook receiver. Sends Alertmanager's widely supported payload, version 4.
 
-use super::post::{address, bearer, post, within};
+use super::post::{address, bearer, try_post, within};
 use super::summary::{Summary, annotation, common, is_over, test_alert};
 use super::template::{NO_TEXTS, Texts};
 use super::{DeliveryError, Links, Receipt, Receiver};
@@ -76,7 +76,12 @@ impl Receiver for Webhook {
             let url = address(self.config.url.as_ref(), &self.config.url_file).await?;
             let default = || body(&truncated(page, self.max_alerts), &self.links).to_string();
             let body = texts.body.clone().unwrap_or_else(default);
-            post(&self.egress, &url, &page.key, token, &body).await?;
+            let mut reply = try_post(&self.egress, &url, &page.key, token, &body).await?;
+            // A templated body may hold an API key, and consumers echo their input in errors.
+            if texts.body.is_some() {
+                reply.response.body = Default::default();
+            }
+            reply.check(None)?;
             Ok(Receipt::default())
         }))
     }

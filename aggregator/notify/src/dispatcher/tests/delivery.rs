@@ -2,6 +2,8 @@
 
 use super::rig::Rig;
 use crate::receiver::Class;
+use crate::receiver::template::Templates;
+use crate::test_util::terms;
 use quorate_alerting::Change;
 use quorate_common::model::alert::Severity::{Critical, High, Warning};
 use quorate_common::rng::{Rng, SeededRng};
@@ -152,6 +154,31 @@ fn a_webhook_gets_the_whole_group() {
     assert_eq!(rig.run(1), ["resolved a n1:critical-", "resolved hook n1:critical- n2:critical"]);
     rig.change("n2", Change::Resolved);
     assert_eq!(rig.run(1), ["resolved a n2:critical-", "resolved hook n2:critical-"]);
+}
+
+#[test]
+fn a_template_gets_the_whole_group_without_changing_the_page() {
+    let config = toml::from_str("[receiver.a.ntfy]").unwrap();
+    let added = toml::from_str("[receiver.a.template]\ntitle = 'T'").unwrap();
+    let mut terms = terms("[[route]]\nname = 'r'\nreceivers = ['a', 'b']\ngroup_wait = '0s'");
+    terms.templates = Templates::load(&config, &added, None);
+    let mut rig = Rig::with_terms(terms);
+    let check = |rig: &mut Rig, node: &str, rest: &[&str]| {
+        let mut pages = rig.pages(2);
+        pages.sort_by(|one, other| one.receiver.cmp(&other.receiver));
+        let [a, b] = &pages[..] else { panic!("{pages:?}") };
+        assert_eq!((&a.alerts, a.folded, a.remaining), (&b.alerts, b.folded, b.remaining));
+        assert_eq!(a.alerts.iter().map(|alert| alert.labels.get("node")).collect::<Vec<_>>(), [node]);
+        assert_eq!(rig.rest_of_group(a), rest);
+    };
+    rig.fire("n1", Critical);
+    check(&mut rig, "n1", &[]);
+    rig.fire("n2", High);
+    check(&mut rig, "n2", &["n1"]);
+    rig.fire("n2", Critical);
+    check(&mut rig, "n2", &["n1"]);
+    rig.change("n1", Change::Resolved);
+    check(&mut rig, "n1", &["n2"]);
 }
 
 /// A rig whose receiver has used up its rate limit on cluster `storm`, with more waiting.

@@ -40,7 +40,11 @@ pub(crate) struct Rig {
 
 impl Rig {
     pub(crate) fn new(config: &str) -> Rig {
-        let terms = Arc::new(terms(config));
+        Rig::with_terms(terms(config))
+    }
+
+    pub(crate) fn with_terms(terms: RoutingConfig) -> Rig {
+        let terms = Arc::new(terms);
         Rig {
             pager: Dispatcher::new(StoredNotifyState::default(), terms.clone(), at(0)),
             terms,
@@ -127,6 +131,11 @@ impl Rig {
         let mut lines: Vec<String> = own.map(line).collect();
         lines.sort();
         lines
+    }
+
+    /// The nodes of the alerts that only the templates of a page see.
+    pub(crate) fn rest_of_group(&self, page: &Page) -> Vec<String> {
+        self.pager.rest_of_group(page).iter().map(|alert| alert.labels.get("node").to_owned()).collect()
     }
 
     /// Whether anything was sent.

@@ -1,11 +1,12 @@
 //! Sends a page with its receiver's templates, and with the default wherever one of them fails.
 
+use super::attempts::{AttemptLog, Attempts, may_be_rejection};
 use super::data::TemplateData;
 use super::field::{Field, Key};
 use super::files::TemplateFiles;
-use super::{Config, NO_TEXTS, Texts};
+use super::{Config, NO_TEXTS, Texts, group};
 use crate::page::{Kind, Page};
-use crate::receiver::summary::caveats;
+use crate::receiver::summary::{caveats, is_over, others};
 use crate::receiver::{
     self, Cache, Class, Delivery, DeliveryError, Links, Receipt, Receiver, pagerduty, webhook,
 };
@@ -21,6 +22,8 @@ use std::time::Duration;
 
 /// How long a failure is reported. A success does not end it: a template may fail only for some alerts.
 const FAILURE_LASTS: Duration = Duration::from_secs(3600);
+/// Added to the key of a default that follows a templated message: a consumer may refuse a known key with another body.
+const DEFAULT_KEY_SUFFIX: &str = "-default";
 
 /// The templates of one receiver.
 #[derive(Debug)]
@@ -39,6 +42,7 @@ struct Failures {
     last: Option<(WallTime, String)>,
     /// The last one for a test page, with the page's key.
     test: Option<(Arc<str>, String)>,
+    attempts: AttemptLog,
 }
 
 /// A receiver that has templates.
@@ -67,13 +71,24 @@ impl ReceiverTemplates {
     }
 
     pub(super) fn render(&self, page: &Page, now: WallTime) -> Vec<(&'static str, Result<String, String>)> {
-        let data = TemplateData::new(&webhook::truncated(page, self.max_alerts), &self.links, now);
+        let whole = webhook::truncated(&group::whole(page), self.max_alerts);
+        let data = TemplateData::new(&whole, &self.links, now);
         let mut notes = caveats(page);
         notes.extend(
             (page.kind == Kind::Escalation).then(|| "escalated, not acknowledged in time".to_owned()),
         );
-        notes.extend((page.folded > 0).then(|| format!("{} more alerts are not listed", page.folded)));
-        self.fields.iter().map(|field| (field.key.name(), field.render(&self.files, &data, &notes))).collect()
+        notes.extend((page.kind == Kind::Reminder).then(|| "reminder, not acknowledged yet".to_owned()));
+        notes.extend((whole.folded > 0).then(|| format!("{} more alerts are not listed", whole.folded)));
+        let render = |field: &Field, notes: &[String]| field.render(&self.files, &data, notes);
+        let text = self.fields.iter().find(|field| field.key == Key::Text).map(|field| render(field, &notes));
+        // A default text leaves the kind of page to the title. PagerDuty's summary never shows it.
+        let needs_state = self.protocol == Protocol::Message && !matches!(text, Some(Ok(_)));
+        let state = Vec::from_iter(state(page).filter(|_| needs_state));
+        let result = |field: &Field| match &text {
+            Some(text) if field.key == Key::Text => text.clone(),
+            _ => render(field, &state),
+        };
+        self.fields.iter().map(|field| (field.key.name(), result(field))).collect()
     }
 
     /// A file that was left out may have redefined a template, so it counts even if all names are defined.
@@ -98,7 +113,10 @@ impl ReceiverTemplates {
                 Key::Text => &mut texts.text,
                 Key::Body => &mut texts.body,
             };
-            *slot = result.map_err(|cause| self.record(page, format!("`template.{key}` {cause}"))).ok();
+            let record = |cause: String| {
+                self.record(page, format!("`template.{key}` {}", field.without_values(&cause)));
+            };
+            *slot = result.map_err(record).ok();
         }
         texts
     }
@@ -124,15 +142,6 @@ impl ReceiverTemplates {
         }
     }
 
-    /// A template gets the whole group, but a default message about a resolution lists only resolved alerts.
-    fn for_default(&self, page: &Page) -> Page {
-        let mut page = page.clone();
-        if self.protocol == Protocol::Message && page.kind == Kind::Resolved {
-            page.alerts.retain(|alert| alert.resolved.is_some());
-        }
-        page
-    }
-
     fn failures(&self) -> MutexGuard<'_, Failures> {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -140,6 +149,60 @@ impl ReceiverTemplates {
 
 fn is_about_templates(page: &Page) -> bool {
     !page.alerts.is_empty() && page.alerts.iter().all(|alert| is_template_alert(alert))
+}
+
+/// What the default title says about the kind of a page.
+fn state(page: &Page) -> Option<String> {
+    match page.kind {
+        Kind::Reminder => Some("reminder".to_owned()),
+        Kind::Escalation => Some("escalated".to_owned()),
+        Kind::Resolved if is_over(page) => Some("resolved".to_owned()),
+        Kind::Resolved => Some(format!("{} resolved", others(page).saturating_add(1))),
+        Kind::Firing | Kind::Acknowledged | Kind::Test => None,
+    }
+}
+
+impl TemplatedReceiver {
+    /// One delivery attempt, which sends the templated message and the default at most once each.
+    async fn attempt(
+        &self,
+        page: &Page,
+        texts: &Texts,
+        attempts: &mut Attempts,
+        only: Option<&str>,
+        within: Duration,
+    ) -> Result<Delivery, DeliveryError> {
+        let default = Page { key: format!("{}{DEFAULT_KEY_SUFFIX}", page.key).into(), ..page.clone() };
+        let is_default_first = attempts.may_default_have_arrived;
+        if is_default_first {
+            match self.receiver.deliver(&default, only, within).await {
+                Err(error) if may_be_rejection(&error) => attempts.may_default_have_arrived = false,
+                outcome => return outcome,
+            }
+        }
+        let error = match self.receiver.deliver_texts(page, texts, only, within).await {
+            Ok(delivery) => return Ok(delivery),
+            Err(error) => error,
+        };
+        if !attempts.template_failed(&error) || is_default_first {
+            return Err(error);
+        }
+        let is_permanent = error.class == Class::Permanent;
+        match self.receiver.deliver(&default, only, within).await {
+            // The template is the cause only if the service accepts the default.
+            Ok(delivery) => {
+                if is_permanent || !attempts.has_default_failed {
+                    self.templates.record(page, format!("the result of the template was rejected: {error}"));
+                }
+                Ok(delivery)
+            }
+            Err(second) => {
+                attempts.default_failed(&second);
+                // A consumer that takes only the template's format must still get the page after its outage.
+                Err(if !is_permanent && second.class == Class::Permanent { error } else { second })
+            }
+        }
+    }
 }
 
 impl Receiver for TemplatedReceiver {
@@ -154,16 +217,16 @@ impl Receiver for TemplatedReceiver {
         within: Duration,
     ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
         Box::pin(async move {
-            let (texts, page) = (self.templates.texts(page), self.templates.for_default(page));
-            match self.receiver.deliver_texts(&page, &texts, only, within).await {
-                // The template is the cause only if the service accepts the default.
-                Err(error) if error.class == Class::Permanent && texts != NO_TEXTS => {
-                    let delivery = self.receiver.deliver(&page, only, within).await?;
-                    self.templates.record(&page, format!("the result of the template was rejected: {error}"));
-                    Ok(delivery)
-                }
-                outcome => outcome,
+            let texts = self.templates.texts(page);
+            if texts == NO_TEXTS {
+                return self.receiver.deliver(page, only, within).await;
             }
+            let mut attempts = self.templates.failures().attempts.take(&page.key);
+            let outcome = self.attempt(page, &texts, &mut attempts, only, within).await;
+            if outcome.as_ref().is_err_and(|error| error.class != Class::Permanent) {
+                self.templates.failures().attempts.put(&page.key, attempts);
+            }
+            outcome
         })
     }
 

@@ -86,7 +86,14 @@ impl Field {
         self.parsed.as_ref().err().map(String::as_str)
     }
 
-    /// The escaped result, or why it is not usable. `notes` follow a text.
+    /// The cause of a failure for the log and `TemplateFailing`. An error during execution can quote a value, which
+    /// in a body may be an API key.
+    pub(super) fn without_values<'a>(&self, cause: &'a str) -> &'a str {
+        let may_quote_key = self.key == Key::Body && cause.starts_with("failed: ");
+        if may_quote_key { "failed: run `test-routes --preview` to see the cause" } else { cause }
+    }
+
+    /// The escaped result, or why it is not usable. `notes` follow it, unless they are already a word of a title.
     pub(super) fn render(
         &self,
         files: &TemplateFiles,
@@ -102,7 +109,13 @@ impl Field {
             return Err("gives an empty result".to_owned());
         }
         if self.key == Key::Title {
-            return limit.check(line(&writer.finish()));
+            let mut title = line(&writer.finish());
+            for note in notes {
+                if !title.split(|c: char| !c.is_alphanumeric()).any(|word| word.eq_ignore_ascii_case(note)) {
+                    title = format!("{title} ({note})");
+                }
+            }
+            return limit.check(title);
         }
         notes.iter().for_each(|note| writer.data(&format!("\n\nNote: {note}")));
         limit.check(writer.finish())

@@ -66,10 +66,16 @@ impl TemplateFiles {
         self.parse(source).map(drop)
     }
 
-    /// Whether a template calls one from the files, directly or through a built-in one.
+    /// Whether a template calls one from the files, directly or through a built-in one. A blank definition
+    /// replaces nothing, so it does not count.
     pub fn is_used_by(&self, source: &str) -> bool {
         let template = Template::parse(source, &ALERTMANAGER);
-        template.is_ok_and(|it| self.library.calls(&it).iter().any(|name| self.own.contains(name)))
+        template.is_ok_and(|it| self.library.calls(&it).iter().any(|name| self.own.has_body(name)))
+    }
+
+    /// Whether a template is valid and gives an empty result for all alerts.
+    pub fn gives_nothing(&self, source: &str) -> bool {
+        self.parse(source).is_ok_and(|template| self.library.gives_nothing(&template))
     }
 
     pub(super) fn parse(&self, source: &str) -> Result<Template, String> {

@@ -30,11 +30,14 @@ pub(super) struct Writer {
     is_in_code: bool,
     /// Between `<` and `|` or `>` in Slack, or between `](` and `)` in Markdown.
     is_in_target: bool,
+    /// Between the template's `[` and `]`.
+    is_in_label: bool,
 }
 
 impl Writer {
     pub(super) fn new(markup: Markup, parts: &[Part]) -> Writer {
-        let mut writer = Writer { markup, out: String::new(), is_in_code: false, is_in_target: false };
+        let mut writer =
+            Writer { markup, out: String::new(), is_in_code: false, is_in_target: false, is_in_label: false };
         for part in parts {
             match (part.origin, markup) {
                 (Origin::Template, _) | (Origin::Html, Markup::Telegram) => {
@@ -54,17 +57,12 @@ impl Writer {
     /// Appends data.
     pub(super) fn data(&mut self, text: &str) {
         for word in clean(text).split_inclusive([' ', '\n']) {
-            let bare = word.trim_end_matches([' ', '\n']);
             match self.markup {
                 Markup::Plain => self.out.push_str(word),
                 Markup::Telegram => self.html(word),
                 _ if self.is_in_target => self.url(word),
-                Markup::Slack | Markup::Discord | Markup::Teams if !self.is_in_code && self.is_url(bare) => {
-                    self.url(bare);
-                    self.out.push_str(&word[bare.len()..]);
-                }
-                Markup::Slack => self.slack(word),
-                Markup::Discord | Markup::DiscordTitle | Markup::Teams => self.markdown(word),
+                Markup::Slack | Markup::Discord | Markup::Teams if !self.is_in_code => self.word(word),
+                _ => self.text(word),
             }
         }
     }
@@ -76,6 +74,7 @@ impl Writer {
     fn syntax(&mut self, c: char) {
         match (self.markup, c) {
             (Markup::Slack | Markup::Discord | Markup::DiscordTitle, '`') => self.is_in_code ^= true,
+            (_, '[' | ']') => self.is_in_label = c == '[',
             (Markup::Slack, '<') => self.is_in_target = true,
             (Markup::Discord | Markup::Teams, '(') if !self.is_in_code => {
                 self.is_in_target |= self.out.ends_with(']');
@@ -88,12 +87,32 @@ impl Writer {
         self.out.push(c);
     }
 
-    /// Whether a word is a URL or continues one. A backslash would break it.
-    fn is_url(&self, word: &str) -> bool {
+    /// Appends a word in which a URL stays intact: a backslash or a replaced character would break it.
+    fn word(&mut self, word: &str) {
+        let bare = word.trim_end_matches([' ', '\n']);
+        let parts = if self.is_in_url() { Some(("", bare)) } else { find_url(bare) };
+        let Some((before, url)) = parts else { return self.text(word) };
+        self.text(before);
+        self.url(url);
+        let after = &word[before.len() + url.len()..];
+        // A backslash would become part of the link. Closing punctuation is markup only at the end of a label.
+        if self.markup == Markup::Slack || self.is_in_label && after.contains(']') {
+            self.text(after);
+        } else {
+            self.out.push_str(after);
+        }
+    }
+
+    fn text(&mut self, text: &str) {
+        if self.markup == Markup::Slack { self.slack(text) } else { self.markdown(text) }
+    }
+
+    /// Whether the output ends in a URL, which the next value continues.
+    fn is_in_url(&self) -> bool {
         let is_boundary = |(_, c): &(usize, char)| " \n<>()|*`\"".contains(*c);
         let boundary = self.out.char_indices().rev().take(URL_CHARS_MAX).find(is_boundary);
         let before = &self.out[boundary.map_or(0, |(at, _)| at + 1)..];
-        before.len() < URL_CHARS_MAX && is_link(before) || is_link(word)
+        before.len() < URL_CHARS_MAX && is_link(before)
     }
 
     fn url(&mut self, text: &str) {
@@ -167,6 +186,24 @@ impl Writer {
             }
         }
     }
+}
+
+/// What precedes the URL in a word, and the URL without the punctuation of the sentence around it.
+fn find_url(word: &str) -> Option<(&str, &str)> {
+    let lower = word.to_ascii_lowercase();
+    let start = ["http://", "https://"].into_iter().filter_map(|scheme| lower.find(scheme)).min()?;
+    let (before, mut url) = word.split_at(start);
+    let mut unbalanced = [('(', ')'), ('[', ']'), ('{', '}'), ('<', '>')]
+        .map(|(open, close)| (close, url.matches(close).count().saturating_sub(url.matches(open).count())));
+    while let Some(last) = url.chars().next_back() {
+        match unbalanced.iter_mut().find(|(close, count)| *close == last && *count > 0) {
+            Some((_, count)) => *count -= 1,
+            None if ".,:;!?'\"".contains(last) => {}
+            None => break,
+        }
+        url = &url[..url.len() - 1];
+    }
+    (!before.ends_with(char::is_alphanumeric) && is_link(url)).then_some((before, url))
 }
 
 fn clean(text: &str) -> String {

@@ -1,5 +1,7 @@
 //! Templates with hostile values, and templates that fail. `tests/receiver` compares results with Alertmanager's.
 
+mod webhook;
+
 use super::*;
 use crate::page::Kind;
 use crate::receiver::{Delivery, DeliveryError, Receipt, Receiver};
@@ -57,8 +59,28 @@ fn values_stay_text_and_the_templates_markup_works() {
         ("telegram", "{{ $v | html }} {{ $v | safeHtml }}", "<i>", "&lt;i&gt; <i>"),
         ("discord", "**{{ $v }}**", "[a](b) @everyone\n# web-1", "**\\[a\\]\\(b\\) \\@everyone\n\\# web-1**"),
         ("discord", "`{{ $v }}` {{ $v }}", "a_`", "`a_ˋ` a\\_\\`"),
-        ("discord", "[x]({{ $v }}) {{ $v }}", "https://g/a_b)", "[x](https://g/a_b%29) https://g/a_b%29"),
+        ("discord", "[x]({{ $v }}) {{ $v }}", "https://g/a_b)", "[x](https://g/a_b%29) https://g/a_b)"),
         ("discord", "https://g/?n={{ $v }}", "a_b *", "https://g/?n=a_b \\*"),
+        ("slack", "{{ $v }}", "(see https://wiki.example/disk)", "(see https://wiki.example/disk)"),
+        (
+            "slack",
+            "{{ $v }}",
+            "(https://es.example/_dashboards/app).",
+            "(https://es.example/_dashboards/app).",
+        ),
+        (
+            "slack",
+            "{{ $v }}",
+            "<https://g/_a> url=https://g/_(b),",
+            "&lt;https://g/_a&gt; url=https://g/_%28b%29,",
+        ),
+        (
+            "discord",
+            "{{ $v }}",
+            "[a](https://g/_b) \"https://g/c\"",
+            "\\[a\\]\\(https://g/_b) \"https://g/c\"",
+        ),
+        ("teams", "[{{ $v }}](https://h)", "https://g/_a]", "[https://g/_a\\]](https://h)"),
         ("teams", "- _{{ $v }}_", "{{DATE(x)}} <b>", "- _{\u{2060}{\u{2060}DATE\\(x\\)}} \\<b>_"),
         ("ntfy", "{{ $v }}", "<*>\u{1b}[2J\r\nb", "<*> [2J\nb"),
     ] {
@@ -209,11 +231,13 @@ impl Receiver for Service {
 
 /// The attempts for a page, which must be delivered, and the templates afterwards.
 async fn deliver(page: &Page) -> (Vec<String>, Templates) {
+    let mut page = page.clone();
+    let rest = group::take_rest(&mut page, crate::routing::Protocol::Message);
     let templates = load("ntfy", json!({"title": "{{ len .Alerts }}", "text": "{{ .CommonLabels.v }}"}), &[]);
     let service = Arc::new(Service::default());
     let receivers = [("r".into(), service.clone() as Arc<dyn Receiver>)].into();
     let settings = templates.apply(Settings { receivers, ..Settings::default() });
-    let delivery = settings.receivers["r"].deliver(page, None, Duration::ZERO).await;
+    let delivery = group::with_rest(rest, settings.receivers["r"].deliver(&page, None, Duration::ZERO)).await;
     assert_eq!(delivery, Ok(Delivery::default()));
     (service.0.lock().unwrap().clone(), templates)
 }
@@ -225,10 +249,10 @@ async fn a_page_is_delivered_whatever_its_templates_do() {
     partly.alerts.push(Arc::new(Alert { resolved: Some((AT, Ending::Recovered)), ..alert("n2") }));
     for (page, attempts, failure) in [
         (page("ok"), &["1, ok, 1"][..], None),
-        (kind(Kind::Reminder, "ok"), &["1, ok, 1"], None),
+        (kind(Kind::Reminder, "ok"), &["1, ok\n\nNote: reminder, not acknowledged yet, 1"], None),
         (kind(Kind::Escalation, "ok"), &["1, ok\n\nNote: escalated, not acknowledged in time, 1"], None),
         (kind(Kind::Acknowledged, "ok"), &["default, default, 1"], None),
-        (partly, &["2, default, 1"], Some("`template.text` gives an empty result")),
+        (partly, &["2 (1 resolved), default, 1"], Some("`template.text` gives an empty result")),
         (
             page("bad"),
             &["1, bad, 1", "default, default, 1"],
@@ -250,4 +274,21 @@ async fn a_failure_in_a_test_is_reported_without_an_alert() {
     assert_eq!(sent, ["1, default, 0"]);
     assert_eq!(templates.test_failure(&test).unwrap(), "`template.text` gives an empty result");
     assert!(templates.failing(SystemClock.now().wall).is_empty());
+}
+
+#[test]
+fn a_title_above_the_default_text_shows_the_kind_of_page() {
+    for (kind, remaining, source, expect) in [
+        (Kind::Firing, 1, "A", "A"),
+        (Kind::Reminder, 1, "A", "A (reminder)"),
+        (Kind::Reminder, 1, "[{{ .Kind }}] A", "[reminder] A"),
+        (Kind::Escalation, 1, "Privilege escalation", "Privilege escalation (escalated)"),
+        (Kind::Resolved, 2, "A", "A (1 resolved)"),
+        (Kind::Resolved, 0, "Unresolved", "Unresolved (resolved)"),
+        (Kind::Resolved, 0, "[{{ .Status | toUpper }}] A", "[RESOLVED] A"),
+    ] {
+        let preview =
+            load("slack", json!({"title": source}), &[]).preview(&Page { kind, remaining, ..page("") });
+        assert_eq!(preview, [("title", Ok(expect.to_owned()))]);
+    }
 }

@@ -1,0 +1,40 @@
+//! The rest of a page's group. As in Alertmanager, a template sees the whole group, while a default message lists only
+//! the alerts that the page is about.
+//!
+//! It is task-local, because [`Page`] cannot gain a field and the wrappers of a receiver forward only the page.
+
+use crate::outbox::LISTED_MAX;
+use crate::page::{Kind, Page};
+use crate::routing::Protocol;
+use quorate_alerting::Alert;
+use std::sync::Arc;
+
+tokio::task_local! {
+    static REST: Vec<Arc<Alert>>;
+}
+
+/// Runs a delivery attempt whose templates see `rest` besides the page's alerts.
+pub(crate) fn with_rest<F: Future>(rest: Vec<Arc<Alert>>, attempt: F) -> impl Future<Output = F::Output> {
+    REST.scope(rest, attempt)
+}
+
+/// Takes the rest of the group out of a resolved page that was stored with it.
+pub(crate) fn take_rest(page: &mut Page, protocol: Protocol) -> Vec<Arc<Alert>> {
+    let has_rest = protocol == Protocol::Message && page.kind == Kind::Resolved;
+    page.alerts.extract_if(.., |alert| has_rest && alert.resolved.is_none()).collect()
+}
+
+/// Lists more alerts in a page, and counts those that do not fit.
+pub(crate) fn append(page: &mut Page, alerts: Vec<Arc<Alert>>) {
+    page.alerts.extend(alerts);
+    let unlisted = page.alerts.len().saturating_sub(LISTED_MAX);
+    page.folded = page.folded.saturating_add(u32::try_from(unlisted).unwrap_or(u32::MAX));
+    page.alerts.truncate(LISTED_MAX);
+}
+
+/// The page as a template sees it.
+pub(super) fn whole(page: &Page) -> Page {
+    let mut page = page.clone();
+    append(&mut page, REST.try_with(Clone::clone).unwrap_or_default());
+    page
+}
