@@ -2,10 +2,12 @@
 
 use super::Config;
 use quorate_common::config::{Environment, Loaded, Problem};
-use quorate_notify::receiver::redis::RedisUrl;
+use quorate_notify::receiver::{self, redis::RedisUrl};
 
 /// The name of the receiver, unless one for the same server is configured.
 const NAME: &str = "redis";
+/// Its name if another receiver has that one.
+const OTHER_NAME: &str = "redis-url";
 
 /// Applies the variable, if it is set, or returns what is wrong with it.
 pub(crate) fn apply(loaded: &mut Loaded<Config>, environment: &Environment) -> Result<(), Problem> {
@@ -15,9 +17,13 @@ pub(crate) fn apply(loaded: &mut Loaded<Config>, environment: &Environment) -> R
     let notify = &mut loaded.value.notify;
     let mut all = notify.receiver.iter();
     let same = all.find(|(_, receiver)| receiver.redis.as_ref().is_some_and(|it| url.is_server_of(it)));
-    let name = same.map_or(NAME, |(name, _)| name.as_str()).to_owned();
+    let free =
+        [NAME, OTHER_NAME].into_iter().find(|name| notify.receiver.get(*name).is_none_or(has_no_destination));
+    let name = same.map(|(name, _)| name.as_str()).or(free).map(str::to_owned).ok_or_else(|| {
+        problem(format!("the receivers `{NAME}` and `{OTHER_NAME}` have other destinations: rename one"))
+    })?;
     if !notify.receiver.contains_key(&name) {
-        add_to_routes(notify);
+        add_to_routes(notify, &name);
     }
     let receiver = notify.receiver.entry(name.clone()).or_default();
     url.apply(receiver.redis.get_or_insert_default());
@@ -28,16 +34,29 @@ pub(crate) fn apply(loaded: &mut Loaded<Config>, environment: &Environment) -> R
     Ok(())
 }
 
+/// Whether a section only has options for the URL's server. Any other must keep its destination and its password.
+fn has_no_destination(section: &receiver::Config) -> bool {
+    let receiver::Config { slack, telegram, discord, teams, ntfy, pagerduty, .. } = section;
+    let receiver::Config { webhook, alertmanager, smtp, log, heartbeat, redis, .. } = section;
+    let chats = [slack.is_some(), telegram.is_some(), discord.is_some(), teams.is_some(), ntfy.is_some()];
+    let others = [pagerduty.is_some(), webhook.is_some(), alertmanager.is_some(), smtp.is_some()];
+    !chats.contains(&true)
+        && !others.contains(&true)
+        && log.is_none()
+        && heartbeat.is_none()
+        && redis.as_ref().is_none_or(|redis| redis.host.is_empty())
+}
+
 /// Adds the receiver to each route that notifies any, unless a route names it. A catch-all route of its own would
 /// match the alerts that otherwise go to every receiver because no route matches them.
-fn add_to_routes(notify: &mut quorate_notify::Config) {
-    if notify.route.iter().any(|route| route.receivers.iter().any(|name| name == NAME)) {
+fn add_to_routes(notify: &mut quorate_notify::Config, receiver: &str) {
+    if notify.route.iter().any(|route| route.receivers.iter().any(|name| name == receiver)) {
         return;
     }
     for route in &mut notify.route {
         // An empty name stands for a missing key, which is reported later.
         if route.receivers.iter().any(|name| !name.is_empty()) {
-            route.receivers.push(NAME.to_owned());
+            route.receivers.push(receiver.to_owned());
         }
     }
 }
@@ -67,9 +86,15 @@ mod tests {
         );
         check(
             "redis://:secret@cache",
-            "[receiver.redis.redis]\nhost = 'old'\nchannel = 'pages'\npassword_file = '/a'",
+            "[receiver.redis.redis]\nchannel = 'pages'\npassword_file = '/a'",
             "[receiver.redis.redis]\nhost = 'cache'\nchannel = 'pages'",
         );
+        for other in [
+            "[receiver.redis.redis]\nhost = 'pager'\ntls = true\npassword_file = '/a'",
+            "[receiver.redis.log]",
+        ] {
+            check("redis://cache", other, &format!("{other}\n[receiver.redis-url.redis]\nhost = 'cache'"));
+        }
         let own = "[receiver.values.redis]\nhost = 'cache'\ntls = true\npassword_file = '/a'";
         check("redis://cache", own, own);
     }

@@ -19,6 +19,7 @@ pub(crate) enum Action {
         /// Name of a built-in rule
         rule: String,
         /// The threshold, in the unit of the rule's own
+        #[arg(value_parser = number)]
         value: f64,
         /// The labels that a series must have; without any, all series
         #[arg(value_name = "LABEL=VALUE", value_parser = label)]
@@ -61,8 +62,6 @@ pub(crate) async fn run(
         Some(Action::Set { rule, value, labels }) => (rule, Some(*value), labels),
         Some(Action::Remove { rule, labels }) => (rule, None, labels),
     };
-    // JSON would turn it into null, which removes the threshold.
-    anyhow::ensure!(value.is_none_or(f64::is_finite), "the threshold must be a finite number");
     let labels: BTreeMap<String, String> = pairs.iter().cloned().collect();
     anyhow::ensure!(labels.len() == pairs.len(), "a label is given twice: set one threshold for each value");
     let rule = conn.update_rule(rule, "thresholds", json!([{"match": labels, "value": value}])).await?.name;
@@ -83,10 +82,19 @@ async fn list(conn: &Connection) -> anyhow::Result<ThresholdList> {
     Ok(ThresholdList { thresholds: thresholds.collect() })
 }
 
+/// Refuses infinity, which JSON would turn into null, and so into a removal.
+fn number(text: &str) -> Result<f64, &'static str> {
+    let number = text.parse().ok().filter(|number: &f64| number.is_finite());
+    number.ok_or("expected a number without a unit: percent, seconds or a ratio, as in the rule's expression")
+}
+
 fn label(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected LABEL=VALUE, such as node=db-2")?;
     if value.starts_with('~') {
         return Err("only exact matches are supported: give the nodes a label, and match that".to_owned());
+    }
+    if value.split_once(',').is_some_and(|(_, rest)| rest.contains('=')) && !value.starts_with('"') {
+        return Err("separate labels with spaces, or put a value with a comma in double quotes".to_owned());
     }
     let unquoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
     Ok((name.to_owned(), unquoted.unwrap_or(value).to_owned()))
@@ -111,4 +119,16 @@ fn draw(list: &ThresholdList, marks: Marks) -> Vec<Text> {
         ]);
     }
     table.lines(marks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refuses_arguments_that_would_mean_something_else() {
+        assert!(["inf", "NaN", "5s"].map(number).iter().all(Result::is_err));
+        assert!(["node", "node=~db.*", "node=a,env=b"].map(label).iter().all(Result::is_err));
+        assert_eq!(label(r#"opts="a,b=c""#), Ok(("opts".to_owned(), "a,b=c".to_owned())));
+    }
 }

@@ -102,7 +102,16 @@ impl RuleManager {
         if changes.only_removes_thresholds() {
             return search(&self.built_in().groups, id).or_else(|_| self.find(id));
         }
-        self.find(id)
+        match self.find(id) {
+            Err(RuleError::NotFound(name))
+                if !changes.is_empty() && search(&self.built_in().groups, id).is_ok() =>
+            {
+                Err(RuleError::Invalid(format!(
+                    "the built-in rule `{name}` is disabled: see `rules.enabled` and `rules.disabled`"
+                )))
+            }
+            found => found,
+        }
     }
 
     pub(super) fn configured(&self) -> Vec<LabelThreshold> {
@@ -138,9 +147,14 @@ impl RuleManager {
         if changes.thresholds.is_empty() {
             return Ok(own);
         }
-        if group.origin != Origin::Shipped {
+        let source = match &group.origin {
+            Origin::Shipped => None,
+            Origin::File(file) => Some(format!("`{}`", file.display())),
+            Origin::Call => Some("the API".to_owned()),
+        };
+        if let Some(source) = source {
             return Err(RuleError::Invalid(format!(
-                "`{name}` is not built in: change the threshold in its expression"
+                "`{name}` comes from {source}: change the threshold in its expression"
             )));
         }
         changes.thresholds.into_iter().try_for_each(|change| own.change_threshold(name, change))?;

@@ -190,7 +190,11 @@ async fn a_pause_survives_restarts_and_renames_but_not_its_rule() {
 #[tokio::test]
 async fn thresholds_of_the_api_replace_configured_ones_and_persist() {
     let rig = Rig::new();
-    let config = quorate_rules::config::Config { files: Vec::new(), ..Default::default() };
+    let config = quorate_rules::config::Config {
+        files: Vec::new(),
+        off: vec!["ClockSkew".into()],
+        ..Default::default()
+    };
     rig.files.send_replace(Arc::new(quorate_rules::load(&config).unwrap()));
     let of = |node: &str| BTreeMap::from([("node".to_owned(), node.to_owned())]);
     let configured = watch::Sender::new(
@@ -219,6 +223,7 @@ async fn thresholds_of_the_api_replace_configured_ones_and_persist() {
         ("DiskUsageHigh", set("a", None), "that was set through the API"),
         ("DiskUsageHigh", definition(r#"{"thresholds": [{"match": {}}]}"#), "missing field `value`"),
         ("NodeDown", set("a", Some(1.0)), "no single threshold"),
+        ("ClockSkew", set("a", Some(1.0)), "is disabled: see `rules.enabled`"),
     ] {
         let error = rules.update(rule, change, "otto").await.unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");

@@ -109,7 +109,8 @@ impl<'a> Failure<'a> {
         let last = self.last?;
         if let Some(ack) = last.alert.ack.as_ref().filter(|_| last.change == Change::Acknowledged) {
             let until = ack.until.map_or_else(|| "it recovers".to_owned(), |until| until.to_string());
-            return Some(format!("{} acknowledged it, which holds its pages until {until}", ack.by));
+            let by = last.alert.acknowledger()?;
+            return Some(format!("{by} acknowledged it, which holds its pages until {until}"));
         }
         if last.change == Change::Resolved {
             return Some(format!("it resolved at {}", last.at));

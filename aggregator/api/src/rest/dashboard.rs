@@ -67,7 +67,7 @@ pub(crate) struct StatisticSummary {
     pub max: f64,
     /// The node with the maximum.
     pub max_node: String,
-    /// Number of nodes that report it.
+    /// Number of nodes that report it now.
     pub nodes: usize,
     /// The same over time, oldest first. Empty for `service_response_time_ms`.
     pub points: Vec<SummaryPoint>,
@@ -82,9 +82,9 @@ impl StatisticSummary {
     ) -> Option<StatisticSummary> {
         let mut now = SummaryPoint::default();
         all.iter().for_each(|(value, node)| now.add(*value, node));
-        let SummaryPoint { min, avg, max, max_node, nodes, .. } =
+        let SummaryPoint { min, avg, max, max_node, .. } =
             if all.is_empty() { points.last()?.clone() } else { now };
-        Some(StatisticSummary { metric_type, min, avg, max, max_node, nodes, points })
+        Some(StatisticSummary { metric_type, min, avg, max, max_node, nodes: all.len(), points })
     }
 }
 
@@ -187,12 +187,15 @@ pub(crate) async fn summary(
     let nodes = resolve_or_all(&rest.snapshot(), asked.hostname.as_deref())?;
     let location = asked.hostname.as_ref().and(nodes.first()).map(|node| node.member.name.to_string());
     let is_charted = nodes.len() <= CHARTED_NODES_MAX || asked != SummaryParams::default();
+    let wants_history = asked.from.is_some() || asked.to.is_some() || asked.limit.is_some();
     let read = move |rest: &Rest| {
         let charts = if is_charted { charts(rest, &nodes, range)? } else { Charts::new() };
         let current: Vec<_> = nodes.iter().map(|node| HostStats::read(rest, node)).collect();
         Ok::<_, Failure>(spreads(&current, charts))
     };
     let mut answer = Success::of(rest.read(read).await??);
+    // Other callers would take the last values of dead nodes for current ones.
+    answer.data.retain(|statistic| wants_history || statistic.nodes > 0);
     answer.data.extend(response_times(&checks.services(), location.as_deref()));
     if !is_charted {
         answer.infos.push(format!("`points` of more than {CHARTED_NODES_MAX} nodes need `from` or `limit`"));

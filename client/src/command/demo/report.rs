@@ -178,7 +178,8 @@ impl Ready {
             .into_iter()
             .chain(self.migration_commands())
             .chain(self.history_commands())
-            .chain([self.syslog_command()]);
+            .chain([self.syslog_command()])
+            .chain(self.operator_commands());
         steps.map(|(what, command)| format!("{what}:\n{command}\n")).collect::<Vec<_>>().join("\n")
     }
 
@@ -233,6 +234,19 @@ impl Ready {
                 "Find its errors; search for a trace_id to see that request on every node",
                 format!(r#"{program} logs '{{service="chat-app"}} | json | level="error"'"#),
             ),
+            ("Take one node down for a moment", freeze(pids.first().map_or("", String::as_str))),
+            ("Lose contact with the whole cluster", freeze(&pids.join(" "))),
+            ("See the notifications", format!("cat {}", quoted(&self.config.with_file_name("pages.log")))),
+            ("Let a labelled, ephemeral node join for 10 s", join),
+            ("Query by its label", format!(r#"{program} query promql 'node_load1{{env="prod"}}' --last 2m"#)),
+            ("List the scrape targets", format!("{program} targets")),
+        ]
+    }
+
+    /// Commands that act on health and thresholds.
+    fn operator_commands(&self) -> [(&'static str, String); 2] {
+        let program = self.program();
+        [
             (
                 "Ask whether the cluster can spare a node, and then two",
                 format!("{program} nodes ok-to-stop n1; {program} nodes ok-to-stop n1 n2"),
@@ -241,12 +255,6 @@ impl Ready {
                 "Lower a threshold for one node",
                 format!("{program} rules thresholds set DiskUsageHigh 5 node=n1"),
             ),
-            ("Take one node down for a moment", freeze(pids.first().map_or("", String::as_str))),
-            ("Lose contact with the whole cluster", freeze(&pids.join(" "))),
-            ("See the notifications", format!("cat {}", quoted(&self.config.with_file_name("pages.log")))),
-            ("Let a labelled, ephemeral node join for 10 s", join),
-            ("Query by its label", format!(r#"{program} query promql 'node_load1{{env="prod"}}' --last 2m"#)),
-            ("List the scrape targets", format!("{program} targets")),
         ]
     }
 

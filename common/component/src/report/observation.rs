@@ -26,6 +26,11 @@ pub(super) fn parse(
         }
     };
     component.as_deref().map(check_component_name).transpose()?;
+    if kind == ObservationKind::PerformanceAnalysis && component.as_deref() == Some("host") {
+        return Err(ReportError::Fields(
+            "`host` names the built-in analysis: use another `component`".to_owned(),
+        ));
+    }
     let rest = match kind {
         ObservationKind::HealthCheck => check(fields),
         ObservationKind::ResourceUsage => resource(&name, fields),
@@ -171,6 +176,10 @@ mod tests {
             (json!({"component": "db", "trace_type": "a", "data": many}), "`data` has 65 entries"),
             (json!({"component": "db", "trace_type": "a", "data": {"gc_collections": -1}}), "is negative"),
             (json!({"component": "db", "analysis_type": "a"}), "`results` is missing"),
+            (
+                json!({"component": "host", "analysis_type": "a"}),
+                "`host` names the built-in analysis: use another `component`",
+            ),
             (
                 json!({"component": "db", "analysis_type": "a", "results": {"bottlenecks": 1}}),
                 "`bottlenecks`",

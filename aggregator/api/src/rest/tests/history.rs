@@ -38,6 +38,10 @@ fn lines(busy: f64) -> [Line; 14] {
 
 /// The nodes `a` and `b`, which have sampled `every` so many seconds for `age` seconds.
 async fn fleet(age: i64, every: usize) -> Rig {
+    fleet_silent_for(0, age, every).await
+}
+
+async fn fleet_silent_for(silent: i64, age: i64, every: usize) -> Rig {
     let (mut rig, store, mut nodes) = (rig().await, Db::default(), Vec::new());
     for (id, name, busy) in [(1, "a", 0.25), (2, "b", 0.75)] {
         let (lines, mut feed) = (lines(busy), Feed::begin(&store, (NodeId(id), Lane::Live)));
@@ -46,7 +50,7 @@ async fn fleet(age: i64, every: usize) -> Rig {
             labels: Labels::new(labels.iter().copied()).unwrap(),
         };
         feed.register(&store, 0, lines.iter().map(spec).collect());
-        for second in (0..age).step_by(every) {
+        for second in (0..age - silent).step_by(every) {
             feed.row = lines.map(|(def, _, first, rate)| def.form.cell(first + rate * second as f64)).into();
             feed.frame(&store, (NOW_S - age + second) * 1000, (Window::Short, &[0]));
         }
@@ -114,6 +118,14 @@ async fn the_summary_charts_each_statistic_across_nodes() {
     }
     let one = data(&rig, "dashboard/metrics/summary?hostname=a").await;
     assert_eq!((&one[0]["max"], &one[0]["points"][0]["nodes"]), (&json!(25.0), &json!(1)));
+}
+
+#[tokio::test]
+async fn the_summary_has_the_values_of_dead_nodes_only_on_request() {
+    let rig = fleet_silent_for(1_200, 1_800, 5).await;
+    assert_eq!(data(&rig, "dashboard/metrics/summary").await, [] as [Value; 0]);
+    let summary = data(&rig, "dashboard/metrics/summary?limit=60").await;
+    assert_eq!((&summary[0]["metric_type"], &summary[0]["nodes"]), (&json!("cpu_usage_percent"), &json!(0)));
 }
 
 #[tokio::test]
