@@ -12,6 +12,7 @@ mod postgres_deployments;
 mod postgres_transfer;
 mod remote_read;
 mod remote_stores;
+mod required_services;
 mod resend;
 mod rolling_reboot;
 mod shards;

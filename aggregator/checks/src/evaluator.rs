@@ -3,9 +3,10 @@
 use crate::bounded;
 use crate::finding::{Finding, Instance, InstanceKey, Kind, add_instances};
 use crate::hosts::Hosts;
+use crate::inventory::Inventory;
 use crate::problem::{ProblemContext, Problems};
 use crate::reading::{Group, Location, Sources, collect};
-use crate::requirement::Requirement;
+use crate::requirement::RequiredService;
 use crate::service::{Origin, Service, Status};
 use crate::status::{Tally, reason};
 use quorate_common::model::time::WallTime;
@@ -25,6 +26,9 @@ pub(crate) struct Evaluator {
     /// By name.
     pub services: Arc<[Service]>,
     pub required_down: RequiredDown,
+    pub inventory: Inventory,
+    /// By name.
+    pub required: Arc<[RequiredService]>,
 }
 
 impl Evaluator {
@@ -35,7 +39,7 @@ impl Evaluator {
             let tallies: Vec<(&Group<'_>, Tally)> =
                 groups.iter().map(|group| (group, group.tally())).collect();
             tallies.iter().for_each(|tallied| add_instances(&mut instances, name, *tallied));
-            services.extend(self.service(name, &tallies, &hosts, sources.now));
+            services.extend(self.service(name, &tallies, sources.now));
         }
         let context = ProblemContext {
             instances: &instances,
@@ -46,16 +50,12 @@ impl Evaluator {
         self.problems.update(&context);
         self.required_down = required_down(&context);
         self.services = services.into();
+        self.inventory.update(sources);
+        self.required = RequiredService::all(groups, &self.inventory, sources).into();
     }
 
     /// A service has the worst known status of its groups.
-    fn service<'a>(
-        &self,
-        name: &str,
-        tallies: &[(&Group<'a>, Tally)],
-        hosts: &Hosts<'a>,
-        now: WallTime,
-    ) -> Option<Service> {
+    fn service(&self, name: &str, tallies: &[(&Group<'_>, Tally)], now: WallTime) -> Option<Service> {
         let (first, _) = tallies.first()?;
         let (worst, Tally { status, .. }) = *tallies.iter().max_by_key(|(_, tally)| tally.status)?;
         // Between two failures it would otherwise be UP beside its alert.
@@ -86,7 +86,6 @@ impl Evaluator {
             node: member.map(|member| member.name.to_string()),
             cluster: first.settings.cluster.as_deref().or(member.map(|member| &*member.cluster)).map(text),
             results,
-            requirements: tallies.iter().flat_map(|(group, _)| Requirement::of(group, hosts)).collect(),
         })
     }
 }

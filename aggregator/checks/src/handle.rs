@@ -6,6 +6,7 @@ use crate::config::{ApiConfig, Settings};
 use crate::evaluator::RequiredDown;
 use crate::heartbeat::{Heartbeat, JobRun};
 use crate::removal::Removals;
+use crate::requirement::RequiredService;
 use crate::service::{Origin, Service};
 use crate::state_store::StateStore;
 use crate::task::api_checks;
@@ -86,6 +87,7 @@ pub(crate) struct Shared {
     /// The revision of `defined` that the published services reflect.
     pub evaluated: watch::Sender<u64>,
     pub services: watch::Sender<Arc<[Service]>>,
+    pub required: watch::Sender<Arc<[RequiredService]>>,
     pub required_down: watch::Sender<RequiredDown>,
     pub heartbeats: Mutex<BTreeMap<String, Heartbeat>>,
     pub removals: Mutex<Removals>,
@@ -135,6 +137,11 @@ impl Defined {
 }
 
 impl Checks {
+    /// The required services, by name, including those that an agent is expected to report.
+    pub fn required_services(&self) -> Arc<[RequiredService]> {
+        self.0.required.borrow().clone()
+    }
+
     /// All services, by name.
     pub fn services(&self) -> Arc<[Service]> {
         self.0.services.borrow().clone()

@@ -1,6 +1,7 @@
 //! Pairs each endpoint and location of each check with its current result, or with the reason why there is none. Pure.
 
 use crate::central::Central;
+use crate::inventory::Inventory;
 use crate::restart::Restarts;
 use crate::service::Origin;
 use crate::{after, bounded};
@@ -12,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 /// How much later than due a report may be.
-const REPORT_SLACK: Duration = Duration::from_secs(15);
+pub(crate) const REPORT_SLACK: Duration = Duration::from_secs(15);
 const NAME_BYTES_MAX: usize = 128;
 const MESSAGE_BYTES_MAX: usize = 400;
 /// How every release refuses a URL scheme that it does not know.
@@ -115,6 +116,16 @@ impl Reports {
         }
     }
 
+    /// The reports of the checks that a node's agent defines, with their IDs.
+    pub(crate) fn own(&self, node: NodeId) -> impl Iterator<Item = (&String, &CheckReport)> {
+        let reports = self.0.get(&Some(node)).into_iter().flatten().map(|(id, (report, _))| (id, report));
+        reports.filter(|(_, report)| is_own(report))
+    }
+
+    pub(crate) fn get(&self, node: NodeId, id: &str) -> Option<&CheckReport> {
+        self.0.get(&Some(node))?.get(id).map(|(report, _)| report)
+    }
+
     /// Drops the reports of the nodes that fail `keep`.
     pub(crate) fn retain(&mut self, keep: impl Fn(NodeId) -> bool) {
         self.0.retain(|node, _| node.is_none_or(&keep));
@@ -135,6 +146,10 @@ impl Run<'_> {
 impl<'a> Location<'a> {
     pub(crate) fn name(&self) -> &'a str {
         self.node.map_or("aggregator", |node| node.member.name.as_str())
+    }
+
+    pub(crate) fn is_required(&self) -> bool {
+        self.readings.iter().any(|reading| reading.settings.required)
     }
 
     /// The current results.
@@ -158,27 +173,57 @@ pub(crate) fn collect(sources: Sources<'_>) -> BTreeMap<String, Vec<Group<'_>>> 
     }
     for node in sources.snapshot.nodes.iter().filter(|node| !node.is_departed()) {
         let reports = sources.reports.0.get(&Some(node.member.id)).into_iter().flat_map(BTreeMap::values);
-        for (settings, arrived) in reports.filter(|(it, _)| it.assignment.is_none() && !it.service.is_empty())
-        {
-            let groups = services.entry(bounded(&settings.service, NAME_BYTES_MAX)).or_default();
-            if groups.last().is_none_or(|group| group.origin != Origin::Agent) {
-                groups.push(Group { origin: Origin::Agent, settings, locations: Vec::new() });
-            }
-            let Some(Group { locations, .. }) = groups.last_mut() else { continue };
-            if locations.last().is_none_or(|location| location.name() != node.member.name.as_str()) {
-                let restarts =
-                    sources.restarts.get(&node.member.id).and_then(|all| all.get(&settings.service));
-                locations.push(Location { node: Some(node), settings, readings: Vec::new(), restarts });
-            }
+        for (settings, arrived) in reports.filter(|(report, _)| is_own(report)) {
             let run = sources.run(Some(node), settings, (Some(settings), *arrived));
-            locations
-                .last_mut()
-                .into_iter()
-                .zip([run])
-                .for_each(|(it, run)| it.readings.push(Reading { settings, run }));
+            add_own(&mut services, sources, node, Reading { settings, run });
         }
     }
     services
+}
+
+/// The groups of the required services, including the endpoints that agents are expected to report.
+pub(crate) fn collect_required<'a>(
+    mut services: BTreeMap<String, Vec<Group<'a>>>,
+    inventory: &'a Inventory,
+    sources: Sources<'a>,
+) -> BTreeMap<String, Vec<Group<'a>>> {
+    for node in sources.snapshot.nodes.iter().filter(|node| !node.is_departed()) {
+        for settings in inventory.unreported(node.member.id, sources) {
+            let run = Err(gap(GapKind::Pending, "waiting for the first run"));
+            add_own(&mut services, sources, node, Reading { settings, run });
+        }
+    }
+    services.retain(|_, groups| {
+        groups.retain(|it| it.settings.required || it.locations.iter().any(Location::is_required));
+        !groups.is_empty()
+    });
+    services
+}
+
+fn is_own(report: &CheckReport) -> bool {
+    report.assignment.is_none() && !report.service.is_empty()
+}
+
+/// Adds an endpoint of an agent's own check. Locations are sorted by name.
+fn add_own<'a>(
+    services: &mut BTreeMap<String, Vec<Group<'a>>>,
+    sources: Sources<'a>,
+    node: &'a NodeVerdict,
+    reading: Reading<'a>,
+) {
+    let settings = reading.settings;
+    let groups = services.entry(bounded(&settings.service, NAME_BYTES_MAX)).or_default();
+    if groups.last().is_none_or(|group| group.origin != Origin::Agent) {
+        groups.push(Group { origin: Origin::Agent, settings, locations: Vec::new() });
+    }
+    let Some(Group { locations, .. }) = groups.last_mut() else { return };
+    match locations.binary_search_by(|location| location.name().cmp(node.member.name.as_str())) {
+        Ok(at) => locations[at].readings.push(reading),
+        Err(at) => {
+            let restarts = sources.restarts.get(&node.member.id).and_then(|all| all.get(&settings.service));
+            locations.insert(at, Location { node: Some(node), settings, readings: vec![reading], restarts });
+        }
+    }
 }
 
 impl<'a> Sources<'a> {

@@ -1,6 +1,5 @@
 //! The evaluated state of a service.
 
-use crate::requirement::Requirement;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::time::WallTime;
 use quorate_common::words;
@@ -60,8 +59,6 @@ pub struct Service {
     pub cluster: Option<String>,
     /// Each endpoint at each location.
     pub results: Vec<EndpointResult>,
-    /// Empty unless it is required.
-    pub(crate) requirements: Vec<Requirement>,
 }
 
 /// The last run against one endpoint from one location.

@@ -1,5 +1,6 @@
 //! The task that runs and assigns central checks, evaluates all services every second, and publishes the results.
 
+mod inventory;
 mod restarts;
 mod stepper;
 
@@ -24,7 +25,9 @@ use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
 use quorate_ingest::samples::{Intake, LocalAppendable, Writer};
-use quorate_probe::{AddedCheck, Assignment, CheckDefinition, CheckReport, Dialer, HostPaths, Runner};
+use quorate_probe::{
+    AddedCheck, Assignment, CheckDefinition, CheckReport, Dialer, HostPaths, RequiredEndpoint, Runner,
+};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -68,6 +71,7 @@ pub struct ServiceTask {
     records: FleetRecords,
     runner: Runner,
     views: (RecordView<CheckReport>, FleetView<CheckReport>),
+    announced: FleetView<RequiredEndpoint>,
     /// By name.
     central: Vec<Central>,
     /// The revision of the definitions in `central`.
@@ -123,6 +127,7 @@ impl ServiceTask {
             evaluated: watch::Sender::default(),
             services: watch::Sender::default(),
             required_down: watch::Sender::default(),
+            required: watch::Sender::default(),
             heartbeats: entries(&state, HEARTBEAT_PREFIX, |name| Some(name.to_owned())).into(),
             tokens: registry.list_heartbeat_tokens().await?.into_iter().collect::<BTreeMap<_, _>>().into(),
             removals: std::sync::Mutex::default(),
@@ -140,6 +145,7 @@ impl ServiceTask {
             auth_cache: shared.registry.auth_cache(),
             snapshots,
             views: (own.view(), records.view()),
+            announced: records.view(),
             restarts: restarts::RestartRecords::new(&records),
             records,
             runner: Runner::new(
@@ -151,7 +157,7 @@ impl ServiceTask {
             central: Vec::new(),
             revision: 0,
             reports: Reports::default(),
-            evaluator: Evaluator { problems: Problems::restore(stored.clone()), ..Evaluator::default() },
+            evaluator: inventory::evaluator(&state, Problems::restore(stored.clone())),
             stored,
             // Problems have the larger quota, so that a flood of services cannot keep them out.
             series: (
@@ -276,6 +282,7 @@ impl ServiceTask {
             self.excuse(&(before..now));
         }
         self.read_reports(now);
+        self.read_announcements();
         self.answer_restart_requests(now);
         let states = lock(&self.shared.heartbeats);
         let report = |(name, timing): (&String, &Timing)| {
@@ -296,6 +303,7 @@ impl ServiceTask {
         });
         publish(&self.shared.services, &self.evaluator.services);
         publish(&self.shared.required_down, &self.evaluator.required_down);
+        self.shared.required.send_replace(self.evaluator.required.clone());
         publish(&self.shared.evaluated, &self.revision);
     }
 
@@ -316,8 +324,9 @@ impl ServiceTask {
         }
     }
 
-    /// Stores the series, and the changes of open problems.
+    /// Stores the series, and the changes of open problems and of the inventory.
     fn write(&mut self) {
+        self.store_inventory();
         let (open, store) = (&self.evaluator.problems.open, &self.shared.store);
         if *open != self.stored {
             lock(&self.shared.removals).clone_from(&self.evaluator.problems.removals);

@@ -3,6 +3,7 @@
 use crate::central::{Central, parse};
 use crate::evaluator::Evaluator;
 use crate::finding::Kind;
+use crate::inventory::Inventory;
 use crate::problem::Problems;
 use crate::reading::{Fleet, Reports, Sources};
 use crate::{Origin, Status};
@@ -21,8 +22,9 @@ const SECOND: i64 = 1_000_000_000;
 const PASS: &str = "";
 const ALL_NODES: &str = "locations = 'cluster=\"main\"'";
 
-/// The nodes `n1` to `n3`, at 10.0.0.1 to 10.0.0.3. The agent on `n3` is old if the flag is set.
-struct Sessions(bool);
+/// The nodes `n1` to `n3`, at 10.0.0.1 to 10.0.0.3. The agent on `n3` is old if the flag is set. The
+/// listed nodes have not connected since the aggregator started.
+struct Sessions(bool, Vec<i64>);
 
 impl Fleet for Sessions {
     fn is_supported(&self, node: NodeId) -> bool {
@@ -30,7 +32,7 @@ impl Fleet for Sessions {
     }
 
     fn address(&self, node: NodeId) -> Option<IpAddr> {
-        Some([10, 0, 0, node.0 as u8].into())
+        (!self.1.contains(&node.0)).then(|| [10, 0, 0, node.0 as u8].into())
     }
 }
 
@@ -80,7 +82,16 @@ impl World {
             .map(|it| Central::new(&it.clone().into(), Origin::Config, &members, WallTime(0)))
             .collect();
         let (sent, reports, restarts, evaluator) = Default::default();
-        World { central, sent, reports, restarts, snapshot, sessions: Sessions(false), evaluator, second: 0 }
+        World {
+            central,
+            sent,
+            reports,
+            restarts,
+            snapshot,
+            sessions: Sessions(false, Vec::new()),
+            evaluator,
+            second: 0,
+        }
     }
 
     /// Reports a run of one endpoint of a central check.
@@ -150,12 +161,15 @@ impl World {
         &self.evaluator.services[0].reason
     }
 
-    /// Loses everything but the open problems, which pass through their stored form.
+    /// Loses everything but the open problems and the inventory, which pass through their stored form.
     fn restart(&mut self) {
         let open: Vec<_> = self.evaluator.problems.open.iter().collect();
         let open: Vec<_> = serde_json::from_str(&serde_json::to_string(&open).unwrap()).unwrap();
-        self.evaluator =
-            Evaluator { problems: Problems::restore(open.into_iter().collect()), ..Evaluator::default() };
+        let stored = |entry| serde_json::from_str(&serde_json::to_string(entry).unwrap()).unwrap();
+        let nodes = self.evaluator.inventory.nodes.iter().map(|(id, entry)| (*id, stored(entry)));
+        let (problems, inventory) =
+            (Problems::restore(open.into_iter().collect()), Inventory::restore(nodes.collect()));
+        self.evaluator = Evaluator { problems, inventory, ..Evaluator::default() };
         (self.sent, self.reports) = Default::default();
         (1..=3).for_each(|node| self.set_liveness(node, Liveness::Unknown));
     }

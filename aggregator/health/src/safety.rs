@@ -112,6 +112,11 @@ impl<'a> SafetyCheck<'a> {
         Some(self.stability.timer(node.member.id)?.disturbed)
     }
 
+    /// Whether the state of some node is still unknown, and with it the checks that its agent runs.
+    pub fn is_awaiting_nodes(&self) -> bool {
+        self.snapshot.nodes.iter().any(NodeVerdict::is_awaited)
+    }
+
     /// Whether the registry or the snapshot has a node in maintenance.
     pub fn is_in_maintenance(&self, name: &str) -> bool {
         let stored = self.members.binary_search_by(|member| member.name.as_str().cmp(name)).ok();

@@ -148,6 +148,23 @@ impl Record for CheckReport {
     const KIND: &'static str = "check_report";
 }
 
+/// One endpoint of a location's own required check, under the ID of its report. It exists before the first run ends.
+/// It is a kind of its own, because older aggregators take a report without a result for a misconfigured check.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct RequiredEndpoint(pub(crate) CheckReport);
+
+impl Record for RequiredEndpoint {
+    const KIND: &'static str = "required_endpoint";
+}
+
+impl RequiredEndpoint {
+    /// Its report before the first run.
+    pub fn settings(&self) -> &CheckReport {
+        &self.0
+    }
+}
+
 impl CheckReport {
     /// The report of one of a check's URLs before its first run.
     pub fn new(check: &Check, url: &str) -> CheckReport {

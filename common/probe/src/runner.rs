@@ -9,7 +9,7 @@
 
 use crate::job::Job;
 use crate::probe::{HostPaths, Probe};
-use crate::report::CheckReport;
+use crate::report::{CheckReport, RequiredEndpoint};
 use quorate_common::appender::{Appendable, Appender};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::quantity::Period;
@@ -67,11 +67,17 @@ impl Runner {
     pub fn set(&mut self, jobs: impl IntoIterator<Item = Job>) {
         let mut old = std::mem::take(&mut self.tasks);
         let (mut report_ids, mut stored, mut started) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut required = Vec::new();
         for job in jobs.into_iter().filter(|job| !job.check.is_push()).map(Arc::new) {
             for (index, endpoint) in job.check.endpoints().into_iter().enumerate() {
                 let key = (job.assignment.clone(), job.check.name.clone(), endpoint);
                 if self.tasks.contains_key(&key) || !report_ids.insert(job.report_id(index)) {
                     continue;
+                }
+                if job.check.required && job.assignment.is_none() {
+                    let url = job.check.all_urls().nth(index).unwrap_or_default();
+                    required
+                        .push((job.report_id(index), RequiredEndpoint(CheckReport::new(&job.check, url))));
                 }
                 // A local and an assigned check may be the same, but a series can have only one source.
                 let store_series = job.store_series
@@ -88,6 +94,7 @@ impl Runner {
                 self.tasks.insert(key, task);
             }
         }
+        self.shared.reports.replace("", required.iter().map(|(id, endpoint)| (id.as_str(), endpoint)));
         // Stop the tasks first, so that none can restore a removed report.
         old.into_values().for_each(|task| drop(task.send_replace(None)));
         self.report_ids.difference(&report_ids).for_each(|id| self.shared.reports.remove::<CheckReport>(id));

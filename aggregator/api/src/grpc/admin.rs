@@ -6,6 +6,7 @@ use super::login_link::Links;
 use super::{api_token, audit, enrolment_token, user};
 use quorate_common::clock::Clock;
 use quorate_common::error::Kind;
+use quorate_common::model::identity::Role;
 use quorate_common::model::node::{Maintenance, NodeId, NodeName};
 use quorate_common::model::session::{
     RATE_FOR_MS_MAX, RATE_FOR_MS_MIN, RATE_INTERVAL_MS, Rate, ResponseBody,
@@ -85,6 +86,10 @@ pub(crate) fn actor<T>(request: &Request<T>) -> Result<Arc<str>, Status> {
     principal
         .map(|principal| principal.name.clone())
         .ok_or_else(|| Status::unauthenticated("unauthenticated"))
+}
+
+pub(super) fn is_admin<T>(request: &Request<T>) -> bool {
+    request.extensions().get::<Principal>().is_some_and(|principal| principal.role == Role::Admin)
 }
 
 #[tonic::async_trait]
@@ -200,12 +205,15 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::SetMaintenanceRequest>,
     ) -> Result<Response<v1::SetMaintenanceResponse>, Status> {
-        let actor = actor(&request)?;
+        let (actor, is_admin) = (actor(&request)?, is_admin(&request));
         let request = request.into_inner();
         let now = self.clock.now().wall;
         let wanted = maintenance(&request, now)?;
         let by = (&*actor, &*request.reason);
-        let change = self.registry.set_maintenance(by, &request.name, wanted.as_ref(), now).await;
+        let change = match is_admin {
+            true => self.registry.set_maintenance_as_admin(by, &request.name, wanted.as_ref(), now).await,
+            false => self.registry.set_maintenance(by, &request.name, wanted.as_ref(), now).await,
+        };
         change.map_err(|error| refused(&error))?;
         Ok(Response::new(v1::SetMaintenanceResponse {}))
     }

@@ -3,8 +3,8 @@
 //! A change is decided twice: on the cached members, so that callers who wait do not take the registry's lock, and
 //! again on the members that its own transaction reads.
 
-use super::admin::{actor, maintenance, refused};
-use quorate_checks::{Checks, Service};
+use super::admin::{actor, is_admin, maintenance, refused};
+use quorate_checks::{Checks, RequiredService};
 use quorate_common::clock::Clock;
 use quorate_common::model::node::{Maintenance, Member};
 use quorate_health::{Config, Safety, SafetyCheck, Stability};
@@ -52,7 +52,7 @@ impl MaintenanceHandler {
     fn decide(
         &self,
         members: &[Member],
-        decide: impl FnOnce(&SafetyCheck<'_>, &[Service]) -> Safety,
+        decide: impl FnOnce(&SafetyCheck<'_>, &[RequiredService]) -> Safety,
     ) -> v1::Safety {
         let (services, config, stability) =
             (self.checks.services(), self.config.borrow(), self.stability.borrow());
@@ -62,7 +62,8 @@ impl MaintenanceHandler {
         };
         match SafetyCheck::new(&stability, &config, members, &agent_results, self.clock.now().boot) {
             Ok(check) => {
-                let Safety { reasons, notes, is_permanent, .. } = decide(&check, &services);
+                let Safety { reasons, notes, is_permanent, .. } =
+                    decide(&check, &self.checks.required_services());
                 let mut safety = with_reasons(reasons);
                 (safety.notes, safety.permanent) = (notes, is_permanent);
                 safety
@@ -76,8 +77,15 @@ impl MaintenanceHandler {
             let mut safety = check.without(stopping);
             let valid_after =
                 |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));
-            let lost = services.iter().filter_map(|service| service.why_lost_without(stopping, &valid_after));
-            safety.reasons.extend(lost.take(SERVICES_MAX));
+            let lost =
+                services.iter().filter_map(|it| Some((it, it.why_lost_without(stopping, &valid_after)?)));
+            for (service, mut why) in lost.take(SERVICES_MAX) {
+                if service.always_needs(stopping) && !check.is_awaiting_nodes() {
+                    safety.is_permanent = true;
+                    why.push_str("; it would be lost even with all other nodes up");
+                }
+                safety.reasons.push(why);
+            }
             safety
                 .notes
                 .extend(services.iter().filter_map(|it| it.unplaced_note(stopping)).take(SERVICES_MAX));
@@ -118,18 +126,23 @@ impl MaintenanceHandler {
         members: &[Member],
         request: &v1::ReleaseNodeRequest,
         user: &str,
+        is_admin: bool,
     ) -> Result<v1::ReleaseNodeResponse, Status> {
         let (node, mut response) = (find(members, &request.node)?, v1::ReleaseNodeResponse::default());
         let is_other = |maintenance: &&Maintenance| match (Reservation::of(maintenance), &*request.holder) {
-            (reservation, "") => reservation.is_some_and(|it| it.user != user),
+            (reservation, "") => reservation.is_some_and(|it| it.user != user && !is_admin),
             (reservation, holder) => reservation.is_none_or(|it| it.holder != holder),
         };
         let other = node.maintenance.as_ref().filter(is_other);
         let is_checked = request.if_back && other.is_none();
         let safety = if is_checked { self.is_back(members, node) } else { with_reasons(Vec::new()) };
         response.released = safety.safe && node.maintenance.is_some() && other.is_none();
-        (response.safety, response.other_maintenance) =
-            (Some(safety), other.map(describe).unwrap_or_default());
+        let other = other.map(|other| {
+            let holder =
+                Reservation::of(other).map(|it| format!(" --holder {}", it.holder)).unwrap_or_default();
+            format!("{}; to end that: quorate nodes maintenance {} off{holder}", describe(other), node.name)
+        });
+        (response.safety, response.other_maintenance) = (Some(safety), other.unwrap_or_default());
         Ok(response)
     }
 }
@@ -185,11 +198,11 @@ impl MaintenanceService for MaintenanceHandler {
         &self,
         request: Request<v1::ReleaseNodeRequest>,
     ) -> Result<Response<v1::ReleaseNodeResponse>, Status> {
-        let (user, request) = (actor(&request)?, request.into_inner());
-        let mut response = self.can_release(self.current().await?.members(), &request, &user)?;
+        let (user, is_admin, request) = (actor(&request)?, is_admin(&request), request.into_inner());
+        let mut response = self.can_release(self.current().await?.members(), &request, &user, is_admin)?;
         if response.released {
             let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
-            response = self.can_release(lock.members(), &request, &user)?;
+            response = self.can_release(lock.members(), &request, &user, is_admin)?;
             if response.released {
                 let stored = lock.set_maintenance(
                     (&user, &request.reason),

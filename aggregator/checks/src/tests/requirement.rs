@@ -1,8 +1,10 @@
 //! Whether required services survive without some nodes.
 
 use super::*;
+use quorate_common::model::node::Maintenance;
 
 const OWN: &str = "http://127.0.0.1:80/";
+const ALONE: &str = "no other node that is up and not in maintenance runs it";
 const URLS: &str = "required = true\nurls = ['http://10.0.0.1:80/', 'http://10.0.0.2:80/']";
 
 /// The answer for the nodes with these numbers. The nodes in `away` are in maintenance.
@@ -10,7 +12,7 @@ fn ask(world: &World, stopping: &[i64], away: &[&str], valid_after_s: i64) -> St
     let members = world.snapshot.nodes.iter().map(|node| &node.member);
     let stopping: Vec<&Member> = members.filter(|member| stopping.contains(&member.id.0)).collect();
     let valid_after = |name: &str| (!away.contains(&name)).then_some(WallTime(valid_after_s * SECOND));
-    let service = &world.evaluator.services[0];
+    let Some(service) = world.evaluator.required.first() else { return "yes".to_owned() };
     let why = service.why_lost_without(&stopping, &valid_after).or_else(|| service.unplaced_note(&stopping));
     why.map_or("yes".to_owned(), |why| why.replace("required service web: ", ""))
 }
@@ -36,12 +38,11 @@ fn central(more: &str, results: &[&str]) -> World {
 #[test]
 fn another_instance_must_pass() {
     let (required, fails) = ("required = true", reason::CONNECTION_REFUSED);
-    let alone = "no other node that is up and not in maintenance runs it";
     for (more, results, stopping, away, expect) in [
         (required, [PASS; 3], &[1, 2][..], &[][..], "yes"),
-        (required, [PASS; 3], &[1, 2, 3], &[], alone),
-        (required, [PASS; 3], &[1], &["n2", "n3"], alone),
-        (required, [PASS, "-", "-"], &[1], &[], alone),
+        (required, [PASS; 3], &[1, 2, 3], &[], ALONE),
+        (required, [PASS; 3], &[1], &["n2", "n3"], ALONE),
+        (required, [PASS, "-", "-"], &[1], &[], ALONE),
         (required, [PASS, "-", "-"], &[2], &[], "yes"),
         ("", [PASS, "-", "-"], &[1], &[], "yes"),
         (required, [fails, PASS, PASS], &[1], &[], "yes"),
@@ -96,10 +97,114 @@ fn a_result_from_before_the_return_does_not_count() {
     let world = instances("required = true", [PASS, PASS, reason::TIMEOUT]);
     assert_eq!(ask(&world, &[2, 3], &[], 1), "http://127.0.0.1:80/ on n1 has no recent result");
     let why = |node: usize, after_s: i64| {
-        world.evaluator.services[0]
+        world.evaluator.required[0]
             .why_not_back_on(&world.snapshot.nodes[node].member, WallTime(after_s * SECOND))
     };
     assert_eq!(why(0, 0), None);
     assert!(why(0, 1).unwrap().ends_with("has no recent result"));
     assert!(why(2, 0).unwrap().ends_with("on n3 fails"));
+}
+
+fn why_not_back(world: &World, node: usize) -> Option<String> {
+    let member = &world.snapshot.nodes[node - 1].member;
+    world.evaluator.required.iter().find_map(|service| service.why_not_back_on(member, WallTime(0)))
+}
+
+#[test]
+fn a_required_check_is_awaited_until_its_first_run_would_have_ended() {
+    for (url, restarts) in [(OWN, false), (OWN, true), ("http://web.internal/", true)] {
+        let (mut world, own) = (World::new(&[]), check("web", url, "required = true\ntimeout = '20s'"));
+        (1..=2).for_each(|node| world.run_own(node, &own, PASS));
+        world.pass(1);
+        if restarts {
+            world.restart();
+        }
+        world.set_liveness(1, Liveness::Down);
+        world.sent.insert(1, BTreeMap::new());
+        world.pass(600);
+        (1..=3).for_each(|node| world.set_liveness(node, Liveness::Up));
+        world.run_own(2, &check("web", url, "required = true\ninterval = '5m'"), PASS);
+        world.pass(35);
+        assert!(why_not_back(&world, 1).unwrap().ends_with("has no recent result"), "{url}");
+        assert!(ask(&world, &[3], &[], 0).ends_with("has no recent result"), "{url}");
+        assert_eq!(world.evaluator.services[0].results.len(), 1, "the status is unaffected");
+        world.pass(2);
+        assert_eq!(why_not_back(&world, 1), None, "the check was removed");
+    }
+}
+
+#[test]
+fn an_announced_check_is_awaited_until_it_passes() {
+    let (mut world, own) = (World::new(&[]), check("web", OWN, "required = true"));
+    let announced = BTreeMap::from([("web".to_owned(), CheckReport::new(&own, OWN))]);
+    world.evaluator.inventory.announced.insert(NodeId(1), announced);
+    world.pass(600);
+    assert!(why_not_back(&world, 1).unwrap().ends_with("on n1 has no recent result"));
+    world.evaluator.inventory.changed.clear();
+    world.run_own(1, &own, PASS);
+    world.pass(1);
+    assert_eq!(why_not_back(&world, 1), None);
+    assert!(world.evaluator.inventory.changed.is_empty(), "a result is not stored");
+}
+
+#[test]
+fn a_location_stops_with_its_node() {
+    let from = |locations: &str, results: &[(i64, &str)]| {
+        let mut world = World::new(&[check("web", "http://shop/", &format!("required = true\n{locations}"))]);
+        results.iter().for_each(|(node, result)| world.run(*node, 0, 0, result));
+        world.pass(1);
+        world
+    };
+    let single = from("locations = 'node=\"n2\"'\ncluster = 'other'", &[(2, PASS)]);
+    assert_eq!(ask(&single, &[2], &[], 0), ALONE);
+    let partial = from("locations = 'node=~\"n1|n2\"'", &[(1, reason::TIMEOUT), (2, PASS)]);
+    assert_eq!(ask(&partial, &[2], &[], 0), "http://shop/ fails");
+    assert_eq!(ask(&partial, &[3], &["n2"], 0), "http://shop/ fails");
+    assert!(ask(&partial, &[1], &[], 0).ends_with("assumed to keep working"));
+    assert_eq!(ask(&partial, &[1], &[], 1), "http://shop/ has no recent result");
+    let mut unmapped = World::new(&[]);
+    (1..=2).for_each(|node| unmapped.run_own(node, &check("web", "http://shop/", "required = true"), PASS));
+    unmapped.pass(1);
+    assert_eq!(ask(&unmapped, &[2], &["n1"], 0), ALONE);
+}
+
+#[test]
+fn an_endpoint_keeps_its_node_across_a_restart() {
+    for (is_stored, expect) in [
+        (true, "http://10.0.0.1:80/ on n1 would not be available; http://10.0.0.2:80/ on n2 would not"),
+        (false, "http://10.0.0.1:80/ may be on n1, whose address is unknown"),
+    ] {
+        let mut world = central(&format!("{URLS}\nrequire = 'any'"), &[PASS, PASS]);
+        world.restart();
+        world.evaluator.inventory.nodes.retain(|_, _| is_stored);
+        world.sessions.1.push(1);
+        world.snapshot.nodes[0].member.maintenance = Some(Maintenance { until: None, reason: "".into() });
+        (0..2).for_each(|endpoint| world.run(0, 0, endpoint, PASS));
+        world.pass(1);
+        let answer = ask(&world, &[2], &["n1"], 0);
+        assert!(answer.starts_with(expect), "{answer}");
+    }
+}
+
+#[test]
+fn waiting_is_futile_only_if_no_other_node_can_help() {
+    let (any, fails) = (format!("{URLS}\nrequire = 'any'"), reason::TIMEOUT);
+    for (at, (world, expect)) in [
+        (instances("required = true", [PASS, "-", "-"]), true),
+        (instances("required = true", [PASS, fails, "-"]), false),
+        (central(URLS, &[PASS, PASS]), true),
+        (central(&any, &[PASS, fails]), false),
+        (central(&any, &[]), false),
+        (central(&format!("{any}\nlocations = 'node=\"n1\"'"), &[]), true),
+        (central(&format!("{any}\nlocations = 'node=\"n9\"'"), &[]), false),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        assert_eq!(
+            world.evaluator.required[0].always_needs(&[&world.snapshot.nodes[0].member]),
+            expect,
+            "{at}"
+        );
+    }
 }

@@ -14,12 +14,39 @@ use quorate_common::model::time::WallTime;
 use quorate_db::{self as db, Row, Transaction};
 use std::fmt::Write;
 
+struct Caller<'a> {
+    /// The user and the reason, for the audit log.
+    by: (&'a str, &'a str),
+    is_admin: bool,
+}
+
 impl Registry {
     /// Starts, updates or ends maintenance, which mutes a node's notifications. Health and quorum are unaffected.
-    /// Another user's [`Reservation`] is refused; an update keeps the actor's own.
+    /// Another user's [`Reservation`] is refused; an update keeps the actor's own. It never creates one.
     pub async fn set_maintenance(
         &self,
-        (actor, reason): (&str, &str),
+        by: (&str, &str),
+        name: &str,
+        maintenance: Option<&Maintenance>,
+        now: WallTime,
+    ) -> Result<(), RegistryError> {
+        self.change_maintenance(Caller { by, is_admin: false }, name, maintenance, now).await
+    }
+
+    /// As [`Registry::set_maintenance`], but ends or replaces another user's [`Reservation`].
+    pub async fn set_maintenance_as_admin(
+        &self,
+        by: (&str, &str),
+        name: &str,
+        maintenance: Option<&Maintenance>,
+        now: WallTime,
+    ) -> Result<(), RegistryError> {
+        self.change_maintenance(Caller { by, is_admin: true }, name, maintenance, now).await
+    }
+
+    async fn change_maintenance(
+        &self,
+        Caller { by: (actor, reason), is_admin }: Caller<'_>,
         name: &str,
         maintenance: Option<&Maintenance>,
         now: WallTime,
@@ -30,10 +57,13 @@ impl Registry {
             db::query("SELECT * FROM nodes WHERE name = $1").bind(name).fetch_optional(&mut change).await?;
         let current = row.as_ref().map(read).transpose()?.flatten();
         let mut maintenance = maintenance.cloned();
-        if let Some(reservation @ Reservation { user, holder }) = current.as_ref().and_then(Reservation::of) {
+        maintenance.iter_mut().for_each(|it| it.reason = Reservation::strip(&it.reason).into());
+        let reservation =
+            current.as_ref().and_then(Reservation::of).filter(|it| it.user == actor || !is_admin);
+        if let Some(reservation @ Reservation { user, holder }) = reservation {
             if user != actor {
                 let problem = format!(
-                    "`{name}` is reserved by {user}: release it with `quorate nodes maintenance {name} off --holder {holder}`"
+                    "`{name}` is reserved by {user}: an admin can end that, and any operator with `quorate nodes maintenance {name} off --holder {holder}`"
                 );
                 return Err(RegistryError::Invalid { field: "name", problem });
             }

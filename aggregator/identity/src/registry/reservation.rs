@@ -29,9 +29,21 @@ impl<'a> Reservation<'a> {
 
     /// The reservation behind a maintenance, if it has one.
     pub fn of(maintenance: &'a Maintenance) -> Option<Reservation<'a>> {
-        let (names, _) = maintenance.reason.strip_prefix("[reserved by ")?.split_once(']')?;
+        Reservation::split(&maintenance.reason).map(|(reservation, _)| reservation)
+    }
+
+    /// A caller's text without the start that would read as a reservation, as a copied reason has.
+    pub(super) fn strip(mut text: &'a str) -> &'a str {
+        while let Some((_, rest)) = Reservation::split(text) {
+            text = rest;
+        }
+        text
+    }
+
+    fn split(reason: &'a str) -> Option<(Reservation<'a>, &'a str)> {
+        let (names, text) = reason.strip_prefix("[reserved by ")?.split_once(']')?;
         let (user, holder) = names.split_once(", holder ")?;
-        check_name("holder", holder).ok().map(|()| Reservation { user, holder })
+        check_name("holder", holder).ok().map(|()| (Reservation { user, holder }, text.trim_start()))
     }
 
     /// The reason to store.
@@ -132,6 +144,23 @@ mod tests {
         assert_eq!(stored().await, Some(maintenance("[reserved by ann, holder run-1] longer")));
         registry.set_maintenance(("ann", ""), "n1", None, NOW).await.unwrap();
         assert_eq!(stored().await, None);
+    }
+
+    #[tokio::test]
+    async fn a_copied_reason_reserves_nothing_and_an_admin_overrides_a_reservation() {
+        let dir = tempfile::tempdir().unwrap();
+        let registry = open(&dir).await;
+        enrol(&registry, node("n1", false), [1; 32]).await.unwrap();
+        let stored = async || registry.list_nodes().await.unwrap().remove(0).member.maintenance;
+        let copied = maintenance("[reserved by bob, holder x] [reserved by eve, holder y] copied");
+        registry.set_maintenance(("ann", ""), "n1", Some(&copied), NOW).await.unwrap();
+        assert_eq!(stored().await, Some(maintenance("copied")));
+        for wanted in [None, Some(maintenance("disk"))] {
+            registry.set_maintenance(("ann", ""), "n1", None, NOW).await.unwrap();
+            assert!(reserve(&registry, "n1").await);
+            registry.set_maintenance_as_admin(("root", ""), "n1", wanted.as_ref(), NOW).await.unwrap();
+            assert_eq!(stored().await, wanted);
+        }
     }
 
     #[tokio::test]

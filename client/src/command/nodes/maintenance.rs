@@ -7,7 +7,8 @@
 mod tests;
 
 use super::ok_to_stop::report;
-use crate::conn::{CallError, Connection, OpenError, Reservation};
+use crate::command::watch::is_passing;
+use crate::conn::{CallError, Connection, Reservation};
 use crate::output::Output;
 use crate::quantity::{parse_duration, span};
 use crate::view::Safety;
@@ -185,7 +186,7 @@ impl Attempts {
             let result = self.once(connect, &mut attempt).await;
             let why = match &result {
                 Ok(safety) if !safety.safe && !safety.permanent && args.wait => safety.reasons.join("; "),
-                Err(error) if is_transient(error) && args.wait => format!("{error:#}"),
+                Err(error) if is_passing(error) && args.wait => format!("{error:#}"),
                 _ => return result,
             };
             if let Some(limit) =
@@ -216,9 +217,4 @@ impl Attempts {
         self.conn = Some(conn);
         Ok(safety)
     }
-}
-
-fn is_transient(error: &anyhow::Error) -> bool {
-    error.downcast_ref().is_some_and(CallError::is_passing)
-        || matches!(error.downcast_ref(), Some(OpenError::Connect(..)))
 }

@@ -5,4 +5,5 @@ quorate_reboot_tasks: reboot.yml
 quorate_reboot_reason: rolling reboot
 quorate_reboot_wait: 1h
 quorate_reboot_timeout: 600
-quorate_reboot_maintenance: 30m
+# The reboot module may take the timeout twice, for the boot and for its test command, and the release takes it once.
+quorate_reboot_maintenance: "{{ 3 * (quorate_reboot_timeout | int) + 300 }}s"
