@@ -72,6 +72,8 @@ fn shipped_configs_equal_defaults() {
     #[serde(default, deny_unknown_fields)]
     struct Added {
         remote_read_logs: quorate_aggregator::config::RemoteReadLogs,
+        notify: quorate_notify::config::AddedConfig,
+        rules: quorate_rules::config::AddedConfig,
     }
     #[derive(Default, Deserialize, Serialize)]
     #[serde(default, deny_unknown_fields)]
