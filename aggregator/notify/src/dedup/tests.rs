@@ -92,12 +92,17 @@ fn a_source_that_does_not_reach_the_receivers_suppresses_nothing() {
 }
 
 #[test]
-fn a_source_that_one_receiver_rejected_suppresses_nothing() {
+fn a_source_that_only_redis_accepted_suppresses_nothing() {
     let alerts =
         [firing("High CPU Usage", 0, &[("node", "x")]), firing("CpuUsageHigh", 60, &[("node", "x")])];
     let is_notified = |config: &str| notified(config, "none", &alerts).contains(&"CpuUsageHigh".to_owned());
-    assert!(is_notified("[[route]]\nname = 'r'\nreceivers = ['a', 'd']"));
-    assert!(!is_notified("[[route]]\nname = 'r'\nreceivers = ['a', 'b']"));
+    for (receivers, expected) in
+        [("'e', 'd'", true), ("'e', 'a'", false), ("'a', 'd'", false), ("'e'", false)]
+    {
+        let config =
+            format!("[[route]]\nname = 'r'\nreceivers = [{receivers}]\n[receiver.e.redis]\nhost = 'cache'");
+        assert_eq!(is_notified(&config), expected, "{receivers}");
+    }
 }
 
 #[test]

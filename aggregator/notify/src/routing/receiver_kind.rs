@@ -10,6 +10,7 @@ use std::sync::Arc;
 pub(super) struct ReceiverKind {
     protocol: Protocol,
     send_resolved: bool,
+    is_redis: bool,
 }
 
 /// How a receiver identifies what it was sent.
@@ -28,8 +29,11 @@ pub(crate) enum Protocol {
 
 impl ReceiverKind {
     pub(super) fn all(receivers: &BTreeMap<String, Config>) -> BTreeMap<Arc<str>, ReceiverKind> {
-        let kind =
-            |one: &Config| ReceiverKind { protocol: Protocol::of(one), send_resolved: one.send_resolved };
+        let kind = |one: &Config| ReceiverKind {
+            protocol: Protocol::of(one),
+            send_resolved: one.send_resolved,
+            is_redis: one.redis.is_some(),
+        };
         receivers.iter().map(|(name, one)| (name.as_str().into(), kind(one))).collect()
     }
 }
@@ -38,6 +42,11 @@ impl RoutingConfig {
     /// How a receiver identifies what it was sent.
     pub(crate) fn protocol(&self, receiver: &str) -> Protocol {
         self.kinds.get(receiver).map(|kind| kind.protocol).unwrap_or_default()
+    }
+
+    /// Whether a receiver publishes to Redis, for programs instead of people.
+    pub(crate) fn is_redis(&self, receiver: &str) -> bool {
+        self.kinds.get(receiver).is_some_and(|kind| kind.is_redis)
     }
 
     /// Whether a receiver is notified when alerts resolve.
