@@ -261,8 +261,11 @@ impl RequiredService {
     }
 
     fn why_uncertain(&self, stopping: &[&Member]) -> Option<String> {
-        let is_out =
-            |node: &&Member| node.maintenance.is_some() || stopping.iter().any(|it| it.id == node.id);
+        let is_out = |node: &&Member| {
+            stopping
+                .iter()
+                .any(|it| it.id == node.id || node.maintenance.is_some() && it.cluster == node.cluster)
+        };
         let (node, url) = (&self.without_address.iter().find(is_out)?.name, self.unplaced(stopping)?);
         Some(format!("{url} may be on {node}, whose address is unknown until its agent connects"))
     }

@@ -87,11 +87,11 @@ pub struct ServiceTask {
 
 impl Fleet for FleetRecords {
     fn is_supported(&self, node: NodeId) -> bool {
-        self.node(node).is_supported
+        self.get(node).is_some_and(|records| records.is_supported)
     }
 
     fn address(&self, node: NodeId) -> Option<IpAddr> {
-        self.node(node).address
+        self.get(node)?.address
     }
 }
 

@@ -112,9 +112,10 @@ impl<'a> SafetyCheck<'a> {
         Some(self.stability.timer(node.member.id)?.disturbed)
     }
 
-    /// Whether the state of some node is still unknown, and with it the checks that its agent runs.
-    pub fn is_awaiting_nodes(&self) -> bool {
-        self.snapshot.nodes.iter().any(NodeVerdict::is_awaited)
+    /// Whether the checks of some node may still appear: its state is unknown, or it is an absent ephemeral peer.
+    pub fn may_gain_checks(&self, stopping: &[&Member]) -> bool {
+        let is_peer = |node: &NodeVerdict| stopping.iter().any(|it| it.cluster == node.member.cluster);
+        self.snapshot.nodes.iter().any(|node| node.is_awaited() || node.is_departed() && is_peer(node))
     }
 
     /// Whether the registry or the snapshot has a node in maintenance.

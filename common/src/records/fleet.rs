@@ -33,6 +33,11 @@ impl FleetRecords {
         self.nodes().entry(node).or_default().clone()
     }
 
+    /// A node's records, if it has any.
+    pub fn get(&self, node: NodeId) -> Option<NodeRecords> {
+        self.nodes().get(&node).cloned()
+    }
+
     /// Records the start of a session.
     pub fn connected(&self, node: NodeId, address: IpAddr, is_supported: bool) -> NodeRecords {
         let mut nodes = self.nodes();

@@ -80,7 +80,7 @@ impl MaintenanceHandler {
             let lost =
                 services.iter().filter_map(|it| Some((it, it.why_lost_without(stopping, &valid_after)?)));
             for (service, mut why) in lost.take(SERVICES_MAX) {
-                if service.always_needs(stopping) && !check.is_awaiting_nodes() {
+                if service.always_needs(stopping) && !check.may_gain_checks(stopping) {
                     safety.is_permanent = true;
                     why.push_str("; it would be lost even with all other nodes up");
                 }
