@@ -2,6 +2,7 @@
 
 use quorate_tests::cluster::Cluster;
 use quorate_tests::process::Ended;
+use quorate_tests::wait::WAIT_MAX;
 use quorate_tests::{http, programs};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -32,6 +33,8 @@ async fn enrol(cluster: &Cluster, node: &str, flags: &str) -> String {
 async fn a_replaced_node_keeps_the_settings_that_no_flag_changes() {
     let cluster = Cluster::start(programs!()).await;
     let settings = async || {
+        // The node is listed from the first health sweep after its enrolment.
+        cluster.until("`n1` is listed", WAIT_MAX, |record| record.nodes.contains_key("n1")).await;
         let node = cluster.node("n1").await.node.unwrap();
         let labels: std::collections::BTreeMap<_, _> = node.labels.iter().collect();
         format!("{} {} {:?} {} {labels:?}", node.cluster, node.zone, node.role(), node.weight)

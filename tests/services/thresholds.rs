@@ -94,5 +94,5 @@ async fn thresholds_by_label_decide_alerts_across_a_reload_an_export_and_a_pause
         1,
         "{listed}"
     );
-    assert!(rules(&cluster, "export DiskUsageHigh").await.contains(r#"node="n9""#));
+    assert!(rules(&cluster, "export DiskUsageHigh").await.contains(r#""node", "n9""#));
 }
