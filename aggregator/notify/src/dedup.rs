@@ -1,7 +1,7 @@
 //! Suppresses a built-in alert when a notification about another one already reports the same problem.
 //!
-//! Unlike a configured inhibit rule, a firing source is not enough. Its notification must have been delivered, or be on
-//! its way, to the receivers that the target would reach. Otherwise a silenced or unrouted source would hide an outage.
+//! Unlike a configured inhibit rule, a firing source is not enough. It must be routed to all receivers of the target,
+//! and be delivered or queued to one that people read. Otherwise a silenced or rejected source would hide an outage.
 
 use crate::incidents::{AlertContext, Incidents, RoutedAlert};
 use crate::mute::MuteReason;
@@ -11,6 +11,7 @@ use quorate_alerting::Alert;
 use quorate_alerting::condition::MASS_LOSS_ANNOTATION;
 use quorate_common::model::time::WallTime;
 use std::collections::{BTreeSet, HashMap};
+use std::iter::successors;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ const RECHECK_ANNOTATION: &str = "recheck_seconds";
 /// Bounds that annotation, which any rule can set.
 const RECHECK_SECONDS_MAX: u64 = 3_600;
 const SERVICE: &[&str] = &["service", "instance"];
+
+/// An alert, and the receivers that have its notification or will get it.
+type Source<'a> = (&'a RoutedAlert, Vec<&'a Arc<str>>);
 
 /// One alert that reports the problem of others.
 struct Overlap {
@@ -115,28 +119,38 @@ pub(super) fn mute_duplicates(
         let shared = |case: &RoutedAlert| -> Vec<String> {
             overlap.equal.iter().map(|name| case.alert.labels.get(name).to_owned()).collect()
         };
-        let mut sources: HashMap<Vec<String>, Vec<&RoutedAlert>> = HashMap::new();
+        let mut sources: HashMap<Vec<String>, Vec<Source<'_>>> = HashMap::new();
         for (key, case) in named(overlap.source).filter(|(_, case)| !context.lapsed.contains(&case.alert.id))
         {
             let is_next = !case.is_called && !case.is_acked() && !muted.contains_key(key);
             // Earlier notifications do not report a new failure, and none follows while it is muted.
             let is_withheld = case.has_risen() && muted.contains_key(key);
-            // Redis accepts a notification that no person reads, even if the pager has rejected it.
-            let counts = |name: &Arc<str>| {
-                !terms.is_redis(name) || receivers(case).iter().all(|it| terms.is_redis(it))
-            };
-            let is_queued =
-                context.queued.get(key).map_or(queued.contains(key), |all| all.iter().any(counts));
-            if !is_withheld && (case.told.keys().any(counts) || is_queued || is_next) {
-                sources.entry(shared(case)).or_default().push(case);
+            if !is_withheld && (!case.told.is_empty() || queued.contains(key) || is_next) {
+                // One receiver may have rejected the notification that another accepted.
+                let has_it = |name: &Arc<str>| {
+                    let is_queued =
+                        context.queued.get(key).map_or(queued.contains(key), |all| all.contains(name));
+                    is_next || is_queued || case.told.contains_key(name)
+                };
+                let fallbacks =
+                    |name| successors(Some(name), |name| terms.receivers.get(*name)?.fallback.as_ref());
+                let reached = receivers(case).iter().filter(|name| fallbacks(*name).any(has_it));
+                sources.entry(shared(case)).or_default().push((case, reached.collect()));
             }
         }
         for (key, target) in overlap.targets.iter().flat_map(|name| named(name)) {
             let sources = sources.get(&shared(target)).into_iter().flatten();
-            let mut sources = sources.filter(|source| (overlap.applies)(source, target));
-            let is_reached = |receiver| sources.clone().any(|source| receivers(source).contains(receiver));
-            if receivers(target).iter().all(is_reached)
-                && let Some(source) = sources.next()
+            let mut sources = sources.filter(|(source, _)| (overlap.applies)(source, target));
+            let is_routed =
+                |receiver| sources.clone().any(|(source, _)| receivers(source).contains(receiver));
+            let is_reached = |receiver| sources.clone().any(|(_, reached)| reached.contains(&receiver));
+            // Redis or a file accepts a notification that no person reads, even if the pager has rejected it.
+            let has_people = receivers(target).iter().any(|name| !terms.is_unattended(name));
+            let mut attended =
+                receivers(target).iter().filter(|name| !has_people || !terms.is_unattended(name));
+            if receivers(target).iter().all(is_routed)
+                && (receivers(target).is_empty() || attended.any(is_reached))
+                && let Some((source, _)) = sources.next()
             {
                 muted.entry(key.clone()).or_insert_with(|| MuteReason::Inhibited(source.alert.id.clone()));
             }

@@ -92,17 +92,27 @@ fn a_source_that_does_not_reach_the_receivers_suppresses_nothing() {
 }
 
 #[test]
-fn a_source_that_only_redis_accepted_suppresses_nothing() {
+fn a_source_that_only_redis_or_a_file_accepted_suppresses_nothing() {
     let alerts =
         [firing("High CPU Usage", 0, &[("node", "x")]), firing("CpuUsageHigh", 60, &[("node", "x")])];
     let is_notified = |config: &str| notified(config, "none", &alerts).contains(&"CpuUsageHigh".to_owned());
     for (receivers, expected) in
         [("'e', 'd'", true), ("'e', 'a'", false), ("'a', 'd'", false), ("'e'", false)]
     {
-        let config =
-            format!("[[route]]\nname = 'r'\nreceivers = [{receivers}]\n[receiver.e.redis]\nhost = 'cache'");
-        assert_eq!(is_notified(&config), expected, "{receivers}");
+        for kind in ["redis]\nhost = 'cache'", "log]\npath = '/var/log/alerts'"] {
+            let config = format!("[[route]]\nname = 'r'\nreceivers = [{receivers}]\n[receiver.e.{kind}");
+            assert_eq!(is_notified(&config), expected, "{receivers}, {kind}");
+        }
     }
+}
+
+#[test]
+fn a_source_that_all_receivers_of_the_target_rejected_suppresses_nothing() {
+    let alerts =
+        [firing("High CPU Usage", 0, &[("node", "x")]), firing("CpuUsageHigh", 60, &[("node", "x")])];
+    let config = "[[route]]\nname = 'own'\nreceivers = ['d']\nmatch = ['alertname=CpuUsageHigh']\n\
+                  [[route]]\nname = 'rest'\nreceivers = ['a', 'd']";
+    assert_eq!(notified(config, "none", &alerts), ["CpuUsageHigh", "High CPU Usage", "ReceiverFailing"]);
 }
 
 #[test]

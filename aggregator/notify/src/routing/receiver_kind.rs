@@ -10,7 +10,7 @@ use std::sync::Arc;
 pub(super) struct ReceiverKind {
     protocol: Protocol,
     send_resolved: bool,
-    is_redis: bool,
+    is_unattended: bool,
 }
 
 /// How a receiver identifies what it was sent.
@@ -32,7 +32,7 @@ impl ReceiverKind {
         let kind = |one: &Config| ReceiverKind {
             protocol: Protocol::of(one),
             send_resolved: one.send_resolved,
-            is_redis: one.redis.is_some(),
+            is_unattended: one.redis.is_some() || one.log.is_some(),
         };
         receivers.iter().map(|(name, one)| (name.as_str().into(), kind(one))).collect()
     }
@@ -44,9 +44,9 @@ impl RoutingConfig {
         self.kinds.get(receiver).map(|kind| kind.protocol).unwrap_or_default()
     }
 
-    /// Whether a receiver publishes to Redis, for programs instead of people.
-    pub(crate) fn is_redis(&self, receiver: &str) -> bool {
-        self.kinds.get(receiver).is_some_and(|kind| kind.is_redis)
+    /// Whether a receiver writes to Redis or a file, for programs instead of people.
+    pub(crate) fn is_unattended(&self, receiver: &str) -> bool {
+        self.kinds.get(receiver).is_some_and(|kind| kind.is_unattended)
     }
 
     /// Whether a receiver is notified when alerts resolve.
