@@ -261,11 +261,16 @@ impl RequiredService {
     }
 
     fn why_uncertain(&self, stopping: &[&Member]) -> Option<String> {
-        let is_out = |node: &&Member| {
-            stopping
-                .iter()
-                .any(|it| it.id == node.id || node.maintenance.is_some() && it.cluster == node.cluster)
+        let stops = |node: &Member| stopping.iter().any(|it| it.id == node.id);
+        // The endpoint that takes over from a stopping node can be in any cluster.
+        let takes_over =
+            self.concerning(stopping).flat_map(|it| &it.vantages).flat_map(Vantage::hosts).any(stops);
+        let may_serve = |node: &Member| {
+            takes_over
+                || stopping.iter().any(|it| it.cluster == node.cluster)
+                || self.concerning(stopping).any(|it| it.clusters.contains(&node.cluster))
         };
+        let is_out = |node: &&Member| stops(node) || node.maintenance.is_some() && may_serve(node);
         let (node, url) = (&self.without_address.iter().find(is_out)?.name, self.unplaced(stopping)?);
         Some(format!("{url} may be on {node}, whose address is unknown until its agent connects"))
     }

@@ -208,3 +208,22 @@ fn waiting_is_futile_only_if_no_other_node_can_help() {
         );
     }
 }
+
+#[test]
+fn a_node_of_another_cluster_without_an_address_counts_only_if_it_may_take_over() {
+    for (urls, endpoints, expect) in [
+        (&*format!("{URLS}\nrequire = 'any'"), 2, "http://10.0.0.1:80/ may be on n1"),
+        ("required = true\nurl = 'http://shop/'", 1, "http://shop/ is on no known node"),
+    ] {
+        let mut world = central(urls, &[]);
+        world.restart();
+        world.evaluator.inventory.nodes.clear();
+        world.sessions.1.push(1);
+        world.snapshot.nodes[0].member.cluster = "other".into();
+        world.snapshot.nodes[0].member.maintenance = Some(Maintenance { until: None, reason: "".into() });
+        (0..endpoints).for_each(|endpoint| world.run(0, 0, endpoint, PASS));
+        world.pass(1);
+        let answer = ask(&world, &[2], &["n1"], 0);
+        assert!(answer.starts_with(expect), "{answer}");
+    }
+}

@@ -86,7 +86,7 @@ impl Driver {
     /// Passes the nodes' addresses and the latest results to the next sweep.
     pub(crate) fn collect(&mut self, probes: &mut Probes, nodes: impl Iterator<Item = NodeId>) {
         let exchange = &mut probes.exchange;
-        exchange.addresses.extend(nodes.filter_map(|node| Some((node, self.fleet.node(node).address?))));
+        exchange.addresses.extend(nodes.filter_map(|node| Some((node, self.fleet.get(node)?.address?))));
         let mut changed = BTreeSet::from_iter(self.own_reports.refresh().then_some(None));
         changed.extend(
             self.agents.iter_mut().filter_map(|(node, agent)| agent.reports.refresh().then_some(Some(*node))),
