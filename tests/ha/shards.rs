@@ -95,7 +95,7 @@ async fn each_shard_decides_whether_its_nodes_may_stop(fleet: &Fleet) {
     };
     until_refused("nodes ok-to-stop web1 db1", &["cluster web: 1 of 2", "cluster db: 0 of 1"]).await;
     until_refused("nodes maintenance db1 on --wait", &["even with all other voters up"]).await;
-    assert!(fleet.until_cli("nodes ok-to-stop db1 nobody", 3).await.contains("`nobody` is not known"));
+    assert!(fleet.until_cli("nodes ok-to-stop db1 absent", 3).await.contains("`absent` is not known"));
 
     fleet.until_cli("nodes edit db1 --role observer", 0).await;
     fleet.until_cli("nodes maintenance db1 on --wait --holder a", 0).await;

@@ -8,14 +8,13 @@ use crate::hosts::Hosts;
 use crate::inventory::Inventory;
 use crate::reading::{GapKind, Group, Location, Reading, Sources, collect_required};
 use crate::service::Origin;
-use crate::status::is_push;
+use crate::status::{SHOWN_ENDPOINT_BYTES_MAX, is_push};
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
 use quorate_probe::{Require, State};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-const ENDPOINT_BYTES_MAX: usize = 200;
 /// Every result is valid after this time.
 const ALWAYS: WallTime = WallTime(i64::MIN);
 
@@ -135,7 +134,7 @@ impl Vantage {
             let host = host.or_else(|| hosts.labelled(reading.settings));
             let host = host.or_else(|| hosts.of(run.map_or(reading.settings, |run| run.report)));
             Endpoint {
-                url: bounded(&reading.settings.endpoint, ENDPOINT_BYTES_MAX),
+                url: bounded(&reading.settings.endpoint, SHOWN_ENDPOINT_BYTES_MAX),
                 // A cron job does not need its node between runs.
                 host: host.filter(|_| !is_push(reading.settings)).map(|node| node.member.clone()),
                 result: run.map(|run| (run.state != State::Down, run.arrived)),

@@ -13,7 +13,7 @@ const REASON_BYTES_MAX: usize = 1_500;
 /// How many different failures a reason lists, and how many locations for each.
 const FAILURES_NAMED_MAX: usize = 3;
 const LOCATIONS_NAMED_MAX: usize = 5;
-const SHOWN_ENDPOINT_BYTES_MAX: usize = 200;
+pub(crate) const SHOWN_ENDPOINT_BYTES_MAX: usize = 200;
 
 /// The outcome of k of n for one group.
 #[derive(Clone, Copy, Debug)]

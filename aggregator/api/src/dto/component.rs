@@ -34,7 +34,8 @@ impl From<ComponentHealth> for ComponentState {
 
 /// The components of a node. They are `unknown` while its agent cannot report changes.
 pub(crate) fn reported(records: &FleetRecords, node: &NodeVerdict) -> Vec<ComponentHealth> {
-    let mut view = records.node(node.member.id).reported.view();
+    let Some(records) = records.get(node.member.id) else { return Vec::new() };
+    let mut view = records.reported.view();
     view.refresh();
     let mut components = components_of(&view, &node.member.name, |_| true);
     if !matches!(node.liveness, Liveness::Up | Liveness::Suspect) {
@@ -53,7 +54,8 @@ pub(crate) fn valid_observations(view: &RecordView<Observation>) -> impl Iterato
 
 /// The latest observations that a node's agent sent.
 pub(crate) fn observations(records: &FleetRecords, member: &Member) -> Vec<Observation> {
-    let mut view = records.node(member.id).reported.view();
+    let Some(records) = records.get(member.id) else { return Vec::new() };
+    let mut view = records.reported.view();
     view.refresh();
     valid_observations(&view).cloned().collect()
 }

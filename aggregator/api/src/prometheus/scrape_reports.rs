@@ -16,7 +16,10 @@ impl ScrapeReports {
         snapshot: &Snapshot,
         mut visit: impl FnMut(Option<&NodeVerdict>, &T),
     ) {
-        let agents = snapshot.nodes.iter().map(|node| (Some(node), self.fleet.node(node.member.id).reported));
+        let agents = snapshot
+            .nodes
+            .iter()
+            .filter_map(|node| Some((Some(node), self.fleet.get(node.member.id)?.reported)));
         for (node, records) in [(None, self.own.clone())].into_iter().chain(agents) {
             let mut view = records.view::<T>();
             view.refresh();

@@ -76,6 +76,11 @@ pub(super) fn utf16_len(text: &str) -> usize {
     text.encode_utf16().count()
 }
 
+/// The size of JSON in which every character beyond ASCII is escaped.
+pub(super) fn ascii_json_len(json: &str) -> usize {
+    json.chars().map(|c| if c.is_ascii() { 1 } else { 6 * c.len_utf16() }).sum()
+}
+
 impl Message {
     /// The sections as text, with an empty line between them.
     pub(super) fn text(&self, format: impl Fn(&Line) -> String) -> String {

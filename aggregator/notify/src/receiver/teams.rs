@@ -2,7 +2,7 @@
 //!
 //! The default text is in `TextRun` elements, which do not interpret Markdown. A mention needs an entity, and cards have none.
 
-use super::chat::{Line, Message, fit};
+use super::chat::{Line, Message, ascii_json_len, fit};
 use super::pacer::Pacer;
 use super::post::{address, try_post, within};
 use super::template::{NO_TEXTS, Texts};
@@ -87,8 +87,7 @@ pub(super) fn body(page: &Page, texts: &Texts, links: &Links) -> Value {
             }],
         });
         // The workflow may write the card again with `\uXXXX` escapes.
-        let size = |c: char| if c.is_ascii() { 1 } else { 6 * c.len_utf16() };
-        let fits = body.to_string().chars().map(size).sum::<usize>() <= BODY_BYTES_MAX;
+        let fits = ascii_json_len(&body.to_string()) <= BODY_BYTES_MAX;
         (body, fits)
     })
 }

@@ -6,6 +6,7 @@ use super::functions::TEXT_BYTES_MAX;
 use super::json;
 use super::markup::{Markup, Writer};
 use crate::receiver::Config;
+use crate::receiver::chat::{ascii_json_len, utf16_len};
 use crate::receiver::escape::{cut, line};
 use quorate_template::{Budget, Template};
 
@@ -125,11 +126,10 @@ impl Field {
 impl Limit {
     fn check(self, text: String) -> Result<String, String> {
         let json = || serde_json::Value::from(text.as_str()).to_string();
-        let ascii_bytes = |c: char| if c.is_ascii() { 1 } else { 6 * c.len_utf16() };
         let (size, most, unit) = match self {
-            Limit::Chars(most) => (text.encode_utf16().count(), most, "characters"),
+            Limit::Chars(most) => (utf16_len(&text), most, "characters"),
             Limit::Bytes(most) => (json().len(), most, "bytes"),
-            Limit::AsciiBytes(most) => (json().chars().map(ascii_bytes).sum(), most, "bytes"),
+            Limit::AsciiBytes(most) => (ascii_json_len(&json()), most, "bytes"),
         };
         if size <= most { Ok(text) } else { Err(format!("gives {size} {unit}, but the limit is {most}")) }
     }
