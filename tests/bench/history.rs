@@ -87,7 +87,7 @@ impl Servers<'_> {
 
     async fn peer(&self) -> anyhow::Result<Host> {
         let peer = Host::peer(PEER, Some(&self.directory)).await?;
-        peer.context("victoria-metrics is not installed: install it, or pass --history-alone")
+        peer.context("victoria-metrics is not installed: install it, set `VM`, or pass --history-alone")
     }
 
     /// Removes the data of an earlier run.
@@ -213,7 +213,7 @@ impl<'a> Run<'a> {
         let servers = self.servers("live", true);
         servers.clear()?;
         let costs = load(&servers, &dataset, Shape::Live, Rollups::Skip).await?;
-        self.compare("write.live_cpu", "s", 1.0, costs.iter().map(|cost| cost.cpu.as_secs_f64()));
+        self.compare("write.live_cpu", "s", 0.6, costs.iter().map(|cost| cost.cpu.as_secs_f64()));
         Ok(())
     }
 

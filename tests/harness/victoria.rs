@@ -1,4 +1,4 @@
-//! Debian's VictoriaMetrics on loopback, as a remote store.
+//! VictoriaMetrics on loopback, as a remote store: the program that `VM` names, or else Debian's.
 
 use crate::http;
 use crate::process::Process;
@@ -8,10 +8,44 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::LazyLock;
 use tempfile::TempDir;
 
 /// A series' labels, including `__name__`.
 pub type Labels = BTreeMap<String, String>;
+
+/// The path of the program that `VM` names, if it is set.
+pub fn configured() -> Option<PathBuf> {
+    // An empty value is an error here, and counts as unset.
+    std::path::absolute(std::env::var_os("VM")?).ok()
+}
+
+/// The program to run.
+pub fn program() -> PathBuf {
+    configured().unwrap_or_else(|| "victoria-metrics".into())
+}
+
+/// The program's name and version, such as `VictoriaMetrics 1.150.0`.
+pub fn version() -> &'static str {
+    static VERSION: LazyLock<String> = LazyLock::new(|| {
+        let number = |command: &mut Command| {
+            let output = command.output().ok()?;
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
+            let mut numbers = text.split(|letter: char| letter != '.' && !letter.is_ascii_digit());
+            numbers.find(|number| number.split('.').count() == 3).map(str::to_owned)
+        };
+        let version = match configured() {
+            Some(program) => number(Command::new(program).arg("-version")),
+            // Debian's build prints no version.
+            None => number(Command::new("dpkg-query").args(["--show", "victoria-metrics"]))
+                .map(|number| number + " (Debian)"),
+        };
+        format!("VictoriaMetrics {}", version.as_deref().unwrap_or("of an unknown version"))
+    });
+    &VERSION
+}
 
 /// A server with its own data directory. It is killed when dropped.
 #[derive(Debug)]
@@ -51,7 +85,8 @@ impl Victoria {
     pub async fn resume_with(&mut self, flags: &[&str]) {
         let data = format!("-storageDataPath={}", self.dir.path().join("data").display());
         let listen = format!("-httpListenAddr={}", self.address);
-        let args = ["--pdeathsig=KILL", "victoria-metrics", &data, &listen, "-memory.allowedBytes=256MiB"];
+        let program = program().display().to_string();
+        let args = ["--pdeathsig=KILL", &program, &data, &listen, "-memory.allowedBytes=256MiB"];
         let args: Vec<&OsStr> = args.iter().chain(flags).map(OsStr::new).collect();
         self.process = Some(Process::start(self.dir.path(), "victoria", "setpriv".as_ref(), &args));
         until_listening(self.address).await;

@@ -1,4 +1,4 @@
-//! The servers under test: the aggregator and two Debian-packaged peers, with their defaults, on loopback.
+//! The servers under test: the aggregator and two peers, with their defaults, on loopback.
 
 use super::asked::Asked;
 use crate::store::rival::{Make, Rival};

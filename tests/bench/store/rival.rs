@@ -1,4 +1,4 @@
-//! A peer: Debian's Prometheus or VictoriaMetrics with its defaults, on loopback, in its own directory. It is fed by
+//! A peer: Prometheus or VictoriaMetrics with its defaults, on loopback, in its own directory. It is fed by
 //! [`Remote`], queried over HTTP, measured from outside, and killed.
 
 use super::remote::Remote;
@@ -10,13 +10,14 @@ use quorate_common::model::session::AgentMessage;
 use quorate_tests::connection::Connection;
 use quorate_tests::measure::server::Place;
 use quorate_tests::scraping::free_address;
-use quorate_tests::usage;
+use quorate_tests::{usage, victoria};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// Prometheus can take minutes to replay its WAL.
@@ -30,7 +31,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 pub enum Make {
     /// 2.42 in Debian 12.
     Prometheus,
-    /// 1.79 in Debian 12.
+    /// The program that `VM` names, or else Debian's.
     VictoriaMetrics,
 }
 
@@ -39,13 +40,15 @@ impl Make {
 
     /// How the results describe it.
     pub fn about(self) -> &'static str {
+        static VICTORIA: LazyLock<String> = LazyLock::new(|| {
+            println!("peer: {}, from `{}`", victoria::version(), victoria::program().display());
+            format!("{}, defaults, the same samples by remote write, same run", victoria::version())
+        });
         match self {
             Make::Prometheus => {
                 "Prometheus 2.42 (Debian), defaults, the same samples by remote write, same run"
             }
-            Make::VictoriaMetrics => {
-                "VictoriaMetrics 1.79 (Debian), defaults, the same samples by remote write, same run"
-            }
+            Make::VictoriaMetrics => &VICTORIA,
         }
     }
 }
@@ -82,9 +85,17 @@ impl Rival {
     pub async fn start_in(make: Make, dir: Place) -> anyhow::Result<Option<Rival>> {
         std::fs::write(dir.path().join("prometheus.yml"), "")?;
         let address = free_address();
-        let child = match spawn(make, dir.path(), address) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            child => child?,
+        let configured = victoria::configured().filter(|_| make == Make::VictoriaMetrics);
+        let child = match (spawn(make, dir.path(), address), configured) {
+            (Err(error), Some(program)) => {
+                return Err(error)
+                    .context(format!("failed to run `{}`, which `VM` names", program.display()));
+            }
+            (Err(error), None) if error.kind() == ErrorKind::NotFound => {
+                println!("skipping {make:?}, which is not installed");
+                return Ok(None);
+            }
+            (child, _) => child?,
         };
         let rival = Rival { make, dir, address, child };
         rival.ready().await?;
@@ -239,7 +250,7 @@ fn spawn(make: Make, dir: &Path, address: SocketAddr) -> std::io::Result<Child> 
                 .args(["--web.enable-remote-write-receiver", "--web.enable-admin-api"]);
         }
         Make::VictoriaMetrics => {
-            command = Command::new("victoria-metrics");
+            command = Command::new(victoria::program());
             command
                 .arg(format!("-storageDataPath={}", data.display()))
                 .arg(format!("-httpListenAddr={address}"));
