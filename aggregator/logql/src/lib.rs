@@ -11,6 +11,7 @@
 
 mod gaps;
 mod json_paths;
+mod line_fields;
 mod log_query;
 mod metric;
 mod pipeline;
@@ -21,6 +22,7 @@ mod units;
 
 pub use gaps::{gap_warnings, takeover_gaps};
 pub use json_paths::json_paths;
+pub use line_fields::line_fields;
 pub use log_query::{Line, Lines, LogQuery, Page};
 pub use metric::MetricQuery;
 pub use selector::Selector;

@@ -3,7 +3,7 @@
 use crate::pipeline::{Pipeline, Scratch};
 use crate::selector::Selector;
 use quorate_common::model::label::Labels;
-use quorate_logs::{Batch, Direction, Entry, Flow, Level, LogSource, Metadata, ScanStats, Visitor};
+use quorate_logs::{Batch, Direction, Entry, Flow, Hints, Level, LogSource, Metadata, ScanStats, Visitor};
 use quorate_promql::{Budget, Error};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -87,7 +87,7 @@ impl LogQuery {
             pipeline: &self.pipeline,
             page,
             budget,
-            scratch: Scratch::new(&self.pipeline),
+            scratch: Scratch::new(&self.pipeline).extracting(self.pipeline.used_names(Some(Vec::new()))),
             best: BTreeMap::new(),
             bytes: 0,
             charged_bytes: 0,
@@ -217,6 +217,7 @@ impl Top<'_, '_> {
     fn finish(mut self) -> Result<Vec<Line>, Error> {
         self.failure.take().map_or(Ok(()), Err)?;
         let mut lines = Vec::with_capacity(self.best.len());
+        self.scratch = self.scratch.extracting(None);
         for (own, Candidate { labels, level, text, line_bytes }) in std::mem::take(&mut self.best) {
             self.scratch.prepare(self.budget)?;
             let (at_ns, order) = rank(self.page.direction, own);
@@ -248,5 +249,9 @@ impl Visitor for Top<'_, '_> {
         if self.failure.is_none() {
             self.failure = self.offer(labels, order, entry).err();
         }
+    }
+
+    fn hints(&self) -> Hints {
+        self.pipeline.hints()
     }
 }

@@ -1,6 +1,7 @@
 //! Metric queries. Range aggregations are computed here, and everything around them by the PromQL evaluator.
 
 mod aggregation;
+mod collector;
 mod counter;
 mod fold;
 mod quantile;
@@ -111,13 +112,16 @@ impl Source for Aggregations<'_> {
             budget.take(size_of_val(samples.as_slice()))?;
             found.push((labels, samples));
         }
-        let mut total = self.stats.borrow_mut();
-        total.chunks += stats.chunks;
-        total.lines += stats.lines;
-        total.bytes += stats.bytes;
-        let unseen: Vec<String> =
-            stats.warnings.into_iter().filter(|new| !total.warnings.contains(new)).collect();
-        total.warnings.extend(unseen);
+        add_stats(&mut self.stats.borrow_mut(), stats);
         Ok(found)
     }
+}
+
+fn add_stats(total: &mut ScanStats, stats: ScanStats) {
+    total.chunks += stats.chunks;
+    total.lines += stats.lines;
+    total.bytes += stats.bytes;
+    let unseen: Vec<String> =
+        stats.warnings.into_iter().filter(|new| !total.warnings.contains(new)).collect();
+    total.warnings.extend(unseen);
 }

@@ -7,9 +7,11 @@ pub(crate) mod label_filter;
 pub(crate) mod line_filter;
 pub(crate) mod logfmt;
 pub(crate) mod pattern;
+mod prefilter;
+mod projection;
 mod record;
 
-pub(crate) use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch, append_sanitized};
+pub(crate) use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch, append_sanitized, is_sanitized};
 
 use crate::selector::{Matcher, Selector};
 use crate::template;
@@ -95,6 +97,9 @@ impl Pipeline {
         entry: Entry<'a>,
         scratch: &'a mut Scratch,
     ) -> Option<Record<'a>> {
+        if !scratch.prefilter.may_pass(stream, &entry) {
+            return None;
+        }
         let mut record = scratch.start(stream, entry);
         self.stages.iter().all(|stage| stage.apply(&mut record)).then_some(record)
     }

@@ -1,7 +1,7 @@
 //! Blocks: immutable files of compressed chunks.
 //!
 //! ```text
-//!   text of chunk 0 │ text of chunk 1 │ … │ skippable frame: columns and filter of each chunk │ index │ footer
+//!   text of chunk 0 │ text of chunk 1 │ … │ skippable frame: columns, filter and fields of each chunk │ index │ footer
 //! ```
 //!
 //! Entries are grouped by stream and cut into chunks, so a chunk holds a *run* of each of one or more streams. A
@@ -10,12 +10,16 @@
 
 mod build;
 mod columns;
+mod fields;
 mod filter;
+mod groups;
 mod index;
 pub(crate) mod keys;
 mod reader;
 
 pub(crate) use build::build;
+pub(crate) use fields::LabelKeys;
+pub(crate) use groups::Groups;
 pub(crate) use index::{Chunk, Index, Run};
 pub(crate) use reader::{BlockFile, ChunkReader};
 

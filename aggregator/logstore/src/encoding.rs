@@ -2,8 +2,13 @@
 
 use quorate_common::cell::varint;
 use quorate_common::model::label::Labels;
+use std::io;
+use zstd::bulk::{Compressor, Decompressor};
 
 pub(crate) use varint::put;
+
+/// Far above any column of a chunk.
+const COMPRESSED_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) fn put_signed(out: &mut Vec<u8>, value: i64) {
     put(out, varint::zigzag(value));
@@ -15,21 +20,44 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
+/// Appends the length of some bytes, and a zstd frame of them.
+pub(crate) fn put_compressed(
+    out: &mut Vec<u8>,
+    bytes: &[u8],
+    compressor: &mut Compressor<'_>,
+) -> io::Result<()> {
+    put(out, bytes.len() as u64);
+    put_bytes(out, &compressor.compress(bytes)?);
+    Ok(())
+}
+
+pub(crate) fn take_compressed(rest: &mut &[u8], decompressor: &mut Decompressor<'_>) -> Option<Vec<u8>> {
+    let bytes = take(rest).filter(|bytes| *bytes <= COMPRESSED_BYTES_MAX)?;
+    decompressor.decompress(take_bytes(rest)?, bytes).ok()
+}
+
+#[inline]
 pub(crate) fn take<T: TryFrom<u64>>(rest: &mut &[u8]) -> Option<T> {
     T::try_from(varint::take(rest).ok()?).ok()
 }
 
+#[inline]
 pub(crate) fn take_signed(rest: &mut &[u8]) -> Option<i64> {
     take(rest).map(varint::unzigzag)
 }
 
+#[inline]
 pub(crate) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = take(rest)?;
     rest.split_off(..length)
 }
 
+#[inline]
 pub(crate) fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
-    str::from_utf8(take_bytes(rest)?).ok()
+    match take_bytes(rest)? {
+        [] => Some(""),
+        bytes => str::from_utf8(bytes).ok(),
+    }
 }
 
 /// Reads a count and that many items.

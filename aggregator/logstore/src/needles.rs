@@ -3,9 +3,6 @@
 use crate::block::keys;
 use memchr::memmem::Finder;
 
-/// Filter keys tested for one needle. More would rule out hardly any further chunk.
-const KEYS_MAX: usize = 32;
-
 struct Needle {
     /// Finds it in lower-case text.
     finder: Finder<'static>,
@@ -20,10 +17,9 @@ pub(crate) struct Needles {
 
 impl Needles {
     pub(crate) fn new(lists: &[Vec<String>]) -> Needles {
-        let needle = |text: &String| {
-            let mut keys = keys::of(text.as_bytes());
-            keys.truncate(KEYS_MAX);
-            Needle { finder: Finder::new(&text.to_ascii_lowercase()).into_owned(), keys }
+        let needle = |text: &String| Needle {
+            finder: Finder::new(&text.to_ascii_lowercase()).into_owned(),
+            keys: keys::of_needle(text),
         };
         let lists =
             lists.iter().filter(|list| !list.is_empty()).map(|list| list.iter().map(needle).collect());

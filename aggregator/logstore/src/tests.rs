@@ -5,6 +5,7 @@ mod durability;
 mod follow;
 mod retention;
 mod search;
+mod shortcuts;
 mod takeover;
 mod threads;
 mod unstored;

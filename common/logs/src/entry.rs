@@ -33,7 +33,8 @@ pub struct Metadata<'a>(pub &'a str);
 impl<'a> Metadata<'a> {
     /// Appends a pair to encoded metadata.
     pub fn append(encoded: &mut String, name: &str, value: &str) {
-        write!(encoded, "{}:{name}{}:{value}", name.len(), value.len()).ok();
+        append_text(encoded, name);
+        append_text(encoded, value);
     }
 
     /// The pairs, up to the first malformed one.
@@ -41,6 +42,19 @@ impl<'a> Metadata<'a> {
         let mut rest = self.0;
         std::iter::from_fn(move || Some((take(&mut rest)?, take(&mut rest)?)))
     }
+}
+
+fn append_text(encoded: &mut String, text: &str) {
+    // A metric query does this for every line, and formatting would cost more than the rest.
+    match u8::try_from(text.len()) {
+        Ok(length @ 0..10) => encoded.push(char::from(b'0' + length)),
+        Ok(length @ 10..100) => {
+            encoded.extend([length / 10, length % 10].map(|digit| char::from(b'0' + digit)))
+        }
+        _ => write!(encoded, "{}", text.len()).unwrap_or_default(),
+    }
+    encoded.push(':');
+    encoded.push_str(text);
 }
 
 fn take<'a>(rest: &mut &'a str) -> Option<&'a str> {
@@ -56,7 +70,8 @@ mod tests {
 
     #[test]
     fn metadata_round_trips_and_stops_at_malformed_pairs() {
-        let pairs = [("trace_id", "3:é"), ("empty", "")];
+        let long = "x".repeat(100);
+        let pairs = [("trace_id", "3:é"), ("empty", ""), (&long[..10], &long[..9]), (&long[..99], &long)];
         let mut encoded = String::new();
         pairs.iter().for_each(|(name, value)| Metadata::append(&mut encoded, name, value));
         assert_eq!(Metadata(&encoded).iter().collect::<Vec<_>>(), pairs);

@@ -13,6 +13,7 @@ mod detect;
 mod entry;
 mod fields;
 mod gap;
+mod hints;
 mod hold_back;
 mod level;
 mod memory_source;
@@ -27,6 +28,7 @@ pub use detect::{
 pub use entry::{Entry, LINE_BYTES_MAX, Metadata};
 pub use fields::{json_fields, logfmt_fields};
 pub use gap::{GAP_JOB, Gap, TAKEOVER_CAUSE};
+pub use hints::{Group, Hints, Parser, Projection};
 pub use hold_back::{DeletedBatches, HoldBack, LeaderRun};
 pub use level::{LEVEL_LABEL, Level, LevelSet};
 pub use memory_source::MemorySource;

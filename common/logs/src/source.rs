@@ -3,6 +3,7 @@
 //! A scan passes entries to a visitor one chunk at a time, so its memory does not depend on the amount of data.
 
 use crate::entry::Entry;
+use crate::hints::{Group, Hints};
 use crate::level::LevelSet;
 use quorate_common::model::label::Labels;
 use quorate_regexp::LabelMatcher;
@@ -62,6 +63,14 @@ pub trait Visitor {
 
     /// Receives one entry. `order` is unique within the source, and grows with arrival within a stream.
     fn entry(&mut self, labels: &Labels, order: u64, entry: Entry<'_>);
+
+    /// What it needs of the entries. It must not change during a scan.
+    fn hints(&self) -> Hints {
+        Hints::default()
+    }
+
+    /// Receives entries without their lines. Called only if the hints have a projection.
+    fn group(&mut self, _labels: &Labels, _group: Group<'_>) {}
 }
 
 /// The work that a scan did.
@@ -71,7 +80,7 @@ pub struct ScanStats {
     pub chunks: u64,
     /// Entries in those chunks.
     pub lines: u64,
-    /// Their size after decompression.
+    /// The size of their lines, if those were read.
     pub bytes: u64,
     /// A message for each damaged part that was skipped.
     pub warnings: Vec<String>,

@@ -1,19 +1,19 @@
-//! Range aggregations such as `rate({job="a"}[5m])`, computed in one pass over unsorted entries.
+//! Range aggregations such as `rate({job="a"}[5m])`, computed from unsorted entries.
 
-use super::fold::{self, Partial, Position};
+use super::add_stats;
+use super::collector::{Collector, Series};
+use super::fold::{self, Partial};
 use super::quantile;
-use super::windows::{Slice, Windows};
+use super::windows::{SliceCache, Windows};
 use crate::pipeline::label_filter::LabelFilter;
-use crate::pipeline::{ERROR, ERROR_DETAILS, EntryLabels, Pipeline, Record, Scratch, Stage};
+use crate::pipeline::{ERROR, ERROR_DETAILS, EntryLabels, Pipeline, Record, Stage};
 use crate::units::{Unit, seconds};
 use quorate_common::model::label::Labels;
-use quorate_logs::{Direction, Entry, Flow, Level, LogSource, Metadata, ScanStats, Visitor};
-use quorate_promql::{Budget, Error, Grid, LabelSet, Overrun};
-use std::collections::{BTreeMap, HashMap};
+use quorate_logs::{Direction, LogSource, Metadata, ScanStats};
+use quorate_promql::{Budget, Error, Grid, LabelSet};
 
-/// The memory of a series without its labels, and of one of its slices or kept values, with their containers.
-const SERIES_BYTES: usize = 640;
-const SLICE_BYTES: usize = 96;
+/// A function that needs every value evaluates its steps in several scans of about this many lines.
+const SCAN_LINES: u64 = if cfg!(test) { 16 } else { 500_000 };
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Operation {
@@ -100,22 +100,60 @@ impl RangeAggregation {
         budget: &mut Budget<'_>,
     ) -> Result<(impl Iterator<Item = Evaluated> + use<'a>, ScanStats), Error> {
         let windows = Windows::new(grid, self.range_ns, self.offset_ns);
-        let mut collector = Collector {
-            aggregation: self,
-            windows,
-            budget,
-            table: Table::default(),
-            scratch: Scratch::new(&self.pipeline),
-            failure: None,
+        let (mut collector, mut stats) = (Collector::new(self, windows, budget), ScanStats::default());
+        let (steps, mut first) = (self.steps_per_scan(logs, &windows), 0);
+        let last = loop {
+            let part = windows.part(first, steps);
+            collector.begin(part);
+            add_stats(&mut stats, self.pipeline.scan(logs, part.span(), Direction::Forward, &mut collector)?);
+            let all = collector.series()?;
+            if first + part.count >= windows.count {
+                break part;
+            }
+            all.iter_mut().for_each(|series| self.finish(series, first, &part));
+            first += part.count;
         };
-        let stats = self.pipeline.scan(logs, windows.span(), Direction::Forward, &mut collector)?;
-        collector.failure.map_or(Ok(()), Err)?;
-        let mut all = collector.table.series;
+        let mut all = std::mem::take(collector.series()?);
         if self.operation == Operation::Absent {
             let series = all.pop().unwrap_or_default();
             all.push(Series { labels: self.absent_labels(), ..series });
         }
-        Ok((all.into_iter().map(move |series| self.finish(series, &windows)), stats))
+        let evaluated = all.into_iter().map(move |mut series| {
+            self.finish(&mut series, first, &last);
+            (series.labels, series.values)
+        });
+        Ok((evaluated, stats))
+    }
+
+    /// Whether it cannot summarize unsorted entries.
+    pub(super) fn needs_every_value(&self) -> bool {
+        matches!(self.operation, Operation::Quantile(_) | Operation::RateCounter)
+    }
+
+    pub(super) fn measures_lines(&self) -> bool {
+        matches!(self.operation, Operation::Bytes | Operation::BytesRate)
+    }
+
+    fn steps_per_scan(&self, logs: &dyn LogSource, windows: &Windows) -> usize {
+        if !self.needs_every_value() || windows.count <= windows.steps_per_range() {
+            return windows.count;
+        }
+        // If the store cannot be read, the scan reports that.
+        let is_selected = |labels: &Labels| self.pipeline.selector.matches(labels);
+        let streams = logs.streams(&is_selected, windows.span()).unwrap_or_default();
+        let scans = streams.iter().map(|stream| stream.lines).sum::<u64>().div_ceil(SCAN_LINES).max(1);
+        // Consecutive scans overlap by one range, so shorter ones would read lines many times.
+        windows.count.div_ceil(scans as usize).max(windows.steps_per_range())
+    }
+
+    /// The fields and metadata that affect the result; `None` for all.
+    pub(super) fn used_names(&self) -> Option<Vec<String>> {
+        let Some(Grouping::By(names)) = &self.grouping else { return self.pipeline.used_names(None) };
+        let mut read: Vec<&str> = names.iter().map(String::as_str).collect();
+        if let Some(Unwrap { label, filters, .. }) = &self.unwrap {
+            read.extend(filters.iter().flat_map(LabelFilter::names).chain([label.as_str()]));
+        }
+        self.pipeline.used_names(Some(read))
     }
 
     /// The labels that the selector fixes.
@@ -128,10 +166,9 @@ impl RangeAggregation {
     }
 
     /// The value of an entry that passed the pipeline; `None` if it has none.
-    fn sample(&self, record: &mut Record<'_>) -> Option<f64> {
+    pub(super) fn sample(&self, record: &mut Record<'_>) -> Option<f64> {
         let Some(Unwrap { label, unit, filters }) = &self.unwrap else {
-            let is_size = matches!(self.operation, Operation::Bytes | Operation::BytesRate);
-            return Some(if is_size { record.line.len() as f64 } else { 1.0 });
+            return Some(if self.measures_lines() { record.line.len() as f64 } else { 1.0 });
         };
         let labels = &mut record.labels;
         let value =
@@ -143,7 +180,7 @@ impl RangeAggregation {
     }
 
     /// Fails on a pipeline error, unless the query asks for errors.
-    fn check(&self, labels: &EntryLabels<'_>) -> Result<(), Error> {
+    pub(super) fn check(&self, labels: &EntryLabels<'_>) -> Result<(), Error> {
         let Some(kind) = labels.error() else { return Ok(()) };
         let is_grouped =
             matches!(&self.grouping, Some(Grouping::By(names)) if names.iter().any(|name| name == ERROR));
@@ -163,7 +200,7 @@ impl RangeAggregation {
     }
 
     /// Encodes the labels of an entry's series.
-    fn write_key(&self, labels: &EntryLabels<'_>, key: &mut String) {
+    pub(super) fn write_key(&self, labels: &EntryLabels<'_>, key: &mut String) {
         key.clear();
         let mut add = |name: &str, value: &str| {
             if self.keeps_empty_labels || !value.is_empty() {
@@ -187,10 +224,13 @@ impl RangeAggregation {
         }
     }
 
-    fn finish(&self, Series { labels, slices, mut kept }: Series, windows: &Windows) -> Evaluated {
-        kept.sort_unstable_by_key(|(position, _)| *position);
-        let in_slices =
-            kept.into_iter().filter_map(|(at, value)| Some((windows.overlapping(at.0, at.0)?, at, value)));
+    /// Turns what a scan collected into the values of its windows, which begin at step `first`.
+    fn finish(&self, series: &mut Series, first: usize, windows: &Windows) {
+        let (slices, mut kept) = (std::mem::take(&mut series.slices), std::mem::take(&mut series.kept));
+        // The values arrive in long sorted runs, which a stable sort merges.
+        kept.sort_by_key(|(position, _)| *position);
+        let mut cache = SliceCache::new(*windows);
+        let in_slices = kept.into_iter().filter_map(|(at, value)| Some((cache.slice(at.0)?, at, value)));
         let values = match self.operation {
             Operation::Quantile(quantile) => {
                 let values: Vec<_> = in_slices.map(|(slice, _, value)| (slice, value)).collect();
@@ -213,111 +253,7 @@ impl RangeAggregation {
             Operation::Stddev => value.map(f64::sqrt),
             _ => value,
         };
-        (labels, values.into_iter().map(convert).collect())
-    }
-}
-
-#[derive(Default)]
-struct Series {
-    labels: LabelSet,
-    slices: BTreeMap<Slice, Partial>,
-    /// Every value, for the functions that cannot summarize unsorted entries.
-    kept: Vec<(Position, f64)>,
-}
-
-#[derive(Default)]
-struct Table {
-    series: Vec<Series>,
-    by_key: HashMap<String, usize>,
-    key: String,
-    /// The latest stream, and the series of its entries that have no labels of their own, by level.
-    stream: Labels,
-    by_level: [Option<usize>; Level::ALL.len()],
-}
-
-impl Table {
-    /// The index of the series whose labels are in `self.key`.
-    fn find_or_add(&mut self, steps: usize, budget: &mut Budget<'_>) -> Result<usize, Error> {
-        if let Some(index) = self.by_key.get(&self.key) {
-            return Ok(*index);
-        }
-        let index = self.series.len();
-        budget.grow(index, steps, SERIES_BYTES + 2 * self.key.len()).map_err(|overrun| match overrun {
-            Overrun::Series(..) | Overrun::Samples(_) | Overrun::Bytes(_) => Error::Evaluate(format!(
-                "maximum number of series ({index}) reached for a single query; each distinct set of labels, \
-                 including parsed ones, is a series. Aggregate with sum by (...), or add | keep with the labels you need"
-            )),
-            other => other.into(),
-        })?;
-        self.series
-            .push(Series { labels: LabelSet::of_sorted(Metadata(&self.key).iter()), ..Series::default() });
-        self.by_key.insert(self.key.clone(), index);
-        Ok(index)
-    }
-}
-
-struct Collector<'a, 'b> {
-    aggregation: &'a RangeAggregation,
-    windows: Windows,
-    budget: &'a mut Budget<'b>,
-    table: Table,
-    scratch: Scratch,
-    failure: Option<Error>,
-}
-
-impl Collector<'_, '_> {
-    fn add(&mut self, stream: &Labels, order: u64, entry: Entry<'_>) -> Result<(), Error> {
-        let Collector { aggregation, windows, budget, table, scratch, .. } = self;
-        scratch.prepare(budget)?;
-        let Some(slice) = windows.overlapping(entry.at_ns, entry.at_ns) else { return Ok(()) };
-        let Some(mut record) = aggregation.pipeline.run(stream, entry, scratch) else { return Ok(()) };
-        let Some(value) = aggregation.sample(&mut record) else { return Ok(()) };
-        let is_plain = record.labels.is_plain();
-        if is_plain && table.stream != *stream {
-            (table.stream, table.by_level) = (stream.clone(), Default::default());
-        }
-        let index = match table.by_level[entry.level as usize].filter(|_| is_plain) {
-            Some(index) => index,
-            None => {
-                aggregation.check(&record.labels)?;
-                aggregation.write_key(&record.labels, &mut table.key);
-                table.find_or_add(windows.count, budget)?
-            }
-        };
-        if is_plain {
-            table.by_level[entry.level as usize] = Some(index);
-        }
-        let (series, position) = (&mut table.series[index], (entry.at_ns, order));
-        if matches!(aggregation.operation, Operation::Quantile(_) | Operation::RateCounter) {
-            budget.take(SLICE_BYTES)?;
-            series.kept.push((position, value));
-            return Ok(());
-        }
-        let partial = Partial::of(aggregation.operation, position, value);
-        match series.slices.get_mut(&slice) {
-            Some(known) => *known = known.merge(partial),
-            None => {
-                budget.take(SLICE_BYTES)?;
-                series.slices.insert(slice, partial);
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Visitor for Collector<'_, '_> {
-    fn before(&mut self, min_ns: i64, max_ns: i64) -> Flow {
-        self.failure = self.failure.take().or_else(|| self.budget.check().err().map(Error::from));
-        match (&self.failure, self.windows.overlapping(min_ns, max_ns)) {
-            (Some(_), _) => Flow::Stop,
-            (None, Some(_)) => Flow::Read,
-            (None, None) => Flow::Skip,
-        }
-    }
-
-    fn entry(&mut self, labels: &Labels, order: u64, entry: Entry<'_>) {
-        if self.failure.is_none() {
-            self.failure = self.add(labels, order, entry).err();
-        }
+        series.values.resize(first, None);
+        series.values.extend(values.into_iter().map(convert));
     }
 }

@@ -41,6 +41,16 @@ impl Windows {
         narrow(self.first_end_ns - self.range_ns + 1)..narrow(last_end_ns + 1)
     }
 
+    /// At most `count` windows, from the one with the number `first`.
+    pub(crate) fn part(&self, first: usize, count: usize) -> Windows {
+        Windows { first_end_ns: self.bounds(first).end, count: count.min(self.count - first), ..*self }
+    }
+
+    /// The steps that one window covers, rounded up.
+    pub(crate) fn steps_per_range(&self) -> usize {
+        usize::try_from((self.range_ns + self.step_ns - 1) / self.step_ns).unwrap_or(usize::MAX).max(1)
+    }
+
     /// The start and the end of a window.
     pub(crate) fn bounds(&self, window: usize) -> Range<i128> {
         let end_ns = self.first_end_ns + window as i128 * self.step_ns;
@@ -57,5 +67,39 @@ impl Windows {
     fn ends_before(&self, at_ns: i128) -> usize {
         let steps = (at_ns - self.first_end_ns + self.step_ns - 1).max(0) / self.step_ns;
         steps.min(self.count as i128) as usize
+    }
+}
+
+/// Finds the slices of times. Consecutive entries are mostly in the same one, and a 128-bit division is slow.
+pub(crate) struct SliceCache {
+    pub windows: Windows,
+    /// The times that have the same slice as the latest one.
+    times: Range<i64>,
+    slice: Option<Slice>,
+}
+
+impl SliceCache {
+    pub(crate) fn new(windows: Windows) -> SliceCache {
+        SliceCache { windows, times: 0..0, slice: None }
+    }
+
+    /// `None` if the time is in no window.
+    #[inline]
+    pub(crate) fn slice(&mut self, at_ns: i64) -> Option<Slice> {
+        if !self.times.contains(&at_ns) {
+            self.load(at_ns);
+        }
+        self.slice
+    }
+
+    fn load(&mut self, at_ns: i64) {
+        let Windows { first_end_ns, step_ns, range_ns, .. } = self.windows;
+        // A slice changes only just after the end or the start of a window.
+        let [since_end, since_start] =
+            [0, range_ns].map(|shift| (i128::from(at_ns) + shift - first_end_ns - 1).rem_euclid(step_ns));
+        let [before, after] = [since_end.min(since_start), step_ns - since_end.max(since_start)]
+            .map(|ns| i64::try_from(ns).unwrap_or(i64::MAX));
+        self.times = at_ns.saturating_sub(before)..at_ns.saturating_add(after);
+        self.slice = self.windows.overlapping(at_ns, at_ns);
     }
 }

@@ -1,6 +1,7 @@
 //! What a pipeline proves about the entries that pass it, so that the store can skip the others.
 //!
-//! A label filter yields no needle: its label may come from structured metadata, and JSON may escape its value.
+//! A label filter yields no needle: its label may come from structured metadata, and JSON may escape its value. See
+//! `prefilter` for those.
 
 use super::line_filter::{Condition, LineFilter};
 use super::{LabelSource, Stage};

@@ -1,10 +1,10 @@
 //! The `json` and `unpack` parsers. They read a line in place, keep numbers as they are written, and keep the labels
 //! found before an error.
 
-use super::record::{EntryLabels, append_sanitized};
+use super::record::{EntryLabels, append_sanitized, is_sanitized};
 use std::borrow::Cow;
 
-const ERROR_KIND: &str = "JSONParserErr";
+pub(super) const ERROR_KIND: &str = "JSONParserErr";
 const DEPTH_MAX: usize = 64;
 /// The key under which Promtail's `pack` stage stores the line.
 const PACKED_LINE: &str = "_entry";
@@ -53,27 +53,46 @@ impl Parameter {
 
 /// Extracts every string, number and boolean. Nested keys are joined with `_`, and arrays are skipped.
 pub(crate) fn extract_all(line: &str, labels: &mut EntryLabels<'_>) {
-    if let Err(cause) = labels.with_name_buffer(|labels, name| flatten(line, name, 0, labels)) {
+    let outcome = labels.with_name_buffer(|labels, buffer| {
+        flatten(line, buffer, 0, &mut |name, value| {
+            if !labels.skips(name, value.len()) {
+                labels.extract(name, &text_of(value));
+            }
+        })
+    });
+    if let Err(cause) = outcome {
         labels.fail(ERROR_KIND, cause);
     }
 }
 
-fn flatten(object: &str, name: &mut String, depth: usize, labels: &mut EntryLabels<'_>) -> Outcome {
+/// Passes the label name and the JSON text of each scalar to `found`. `name` holds the name of the object.
+pub(crate) fn flatten(
+    object: &str,
+    name: &mut String,
+    depth: usize,
+    found: &mut impl FnMut(&str, &str),
+) -> Outcome {
     if depth == DEPTH_MAX {
         return Err("objects are nested too deeply");
     }
-    let (mut members, prefix_bytes) = (Items::open(object, '{')?, name.len());
+    let (mut members, prefix_bytes) = (Items::open(object, b'{')?, name.len());
     while let Some((key, value)) = members.next()? {
+        let (kind, bare) = (value.as_bytes().first(), key.get(1..key.len() - 1).unwrap_or_default());
+        match kind {
+            Some(b'[' | b'n') => continue,
+            Some(b'{') => {}
+            _ if prefix_bytes == 0 && is_sanitized(bare) => {
+                found(bare, value);
+                continue;
+            }
+            _ => {}
+        }
         name.truncate(prefix_bytes);
         if prefix_bytes > 0 {
             name.push('_');
         }
         append_sanitized(name, &text_of(key));
-        match value.as_bytes().first() {
-            Some(b'{') => flatten(value, name, depth + 1, labels)?,
-            Some(b'[' | b'n') => {}
-            _ => labels.extract(name, &text_of(value)),
-        }
+        if kind == Some(&b'{') { flatten(value, name, depth + 1, found)? } else { found(name, value) }
     }
     Ok(())
 }
@@ -94,7 +113,7 @@ pub(crate) fn extract(parameters: &[Parameter], line: &str, labels: &mut EntryLa
 }
 
 fn child<'a>(parent: &'a str, step: &Step) -> Option<&'a str> {
-    let mut items = Items::open(parent, if matches!(step, Step::Key(_)) { '{' } else { '[' }).ok()?;
+    let mut items = Items::open(parent, if matches!(step, Step::Key(_)) { b'{' } else { b'[' }).ok()?;
     let mut all = std::iter::from_fn(|| items.next().ok().flatten());
     let found = match step {
         Step::Key(wanted) => all.find(|(key, _)| text_of(key) == **wanted),
@@ -106,7 +125,7 @@ fn child<'a>(parent: &'a str, step: &Step) -> Option<&'a str> {
 /// Extracts the labels of a packed line and returns the original line. Other objects are left alone.
 pub(crate) fn unpack(line: &str, labels: &mut EntryLabels<'_>) -> Option<String> {
     let mut strings = Vec::new();
-    let read = Items::open(line, '{').and_then(|mut members| {
+    let read = Items::open(line, b'{').and_then(|mut members| {
         while let Some((key, value)) = members.next()? {
             strings.extend(value.starts_with('"').then(|| (text_of(key), text_of(value))));
         }
@@ -125,59 +144,95 @@ pub(crate) fn unpack(line: &str, labels: &mut EntryLabels<'_>) -> Option<String>
 
 /// The members of an object or the elements of an array, as JSON text.
 struct Items<'a> {
-    rest: &'a str,
+    text: &'a str,
+    at: usize,
     is_object: bool,
     is_first: bool,
 }
 
 impl<'a> Items<'a> {
-    fn open(text: &'a str, bracket: char) -> Outcome<Items<'a>> {
-        let rest = text.trim_ascii_start().strip_prefix(bracket).ok_or("the line is not a JSON object")?;
-        Ok(Items { rest, is_object: bracket == '{', is_first: true })
+    fn open(text: &'a str, bracket: u8) -> Outcome<Items<'a>> {
+        let mut items = Items { text, at: 0, is_object: bracket == b'{', is_first: true };
+        if items.take(bracket) { Ok(items) } else { Err("the line is not a JSON object") }
     }
 
     /// The next key, which is empty in an array, and value.
+    #[inline(always)]
     fn next(&mut self) -> Outcome<Option<(&'a str, &'a str)>> {
-        if self.take(if self.is_object { '}' } else { ']' }) {
+        if self.take(if self.is_object { b'}' } else { b']' }) {
             return Ok(None);
         }
-        if !std::mem::take(&mut self.is_first) && !self.take(',') {
+        if !std::mem::take(&mut self.is_first) && !self.take(b',') {
             return Err("expected a comma or a closing bracket");
         }
         let key = if self.is_object { self.value()? } else { "" };
-        if self.is_object && !(key.starts_with('"') && self.take(':')) {
+        if self.is_object && !(key.starts_with('"') && self.take(b':')) {
             return Err("expected a quoted key and a colon");
         }
         Ok(Some((key, self.value()?)))
     }
 
-    fn take(&mut self, mark: char) -> bool {
-        self.rest.trim_ascii_start().strip_prefix(mark).map(|after| self.rest = after).is_some()
+    /// Skips white space, and returns the byte after it.
+    #[inline(always)]
+    fn peek(&mut self) -> Option<u8> {
+        loop {
+            match *self.text.as_bytes().get(self.at)? {
+                byte if byte <= b' ' && byte.is_ascii_whitespace() => self.at += 1,
+                byte => return Some(byte),
+            }
+        }
     }
 
+    #[inline(always)]
+    fn take(&mut self, mark: u8) -> bool {
+        let is_next = self.peek() == Some(mark);
+        self.at += usize::from(is_next);
+        is_next
+    }
+
+    #[inline(always)]
     fn value(&mut self) -> Outcome<&'a str> {
-        let text = self.rest.trim_ascii_start();
-        let length = match text.as_bytes().first() {
+        let (first, text) = (self.peek(), &self.text[self.at..]);
+        let length = match first {
             Some(b'"') => string_length(text).ok_or("unterminated string")?,
             Some(b'{' | b'[') => nested_length(text).ok_or("unterminated object or array")?,
             _ => scalar_length(text).ok_or("expected a value")?,
         };
-        let (value, after) = text.split_at(length);
-        self.rest = after;
-        Ok(value)
+        self.at += length;
+        Ok(&text[..length])
     }
 }
 
 /// The length of the quoted string at the start of a text, with its quotes.
+#[inline(always)]
 pub(crate) fn string_length(text: &str) -> Option<usize> {
     let (bytes, mut at) = (text.as_bytes(), 1);
     loop {
-        at += memchr::memchr2(b'"', b'\\', bytes.get(at..)?)?;
+        at += find_quote_or_escape(bytes.get(at..)?)?;
         if bytes.get(at) == Some(&b'"') {
             return Some(at + 1);
         }
         at += 2;
     }
+}
+
+/// Most strings are short, so the first bytes are tested as words, which costs less than a call of `memchr`.
+#[inline(always)]
+fn find_quote_or_escape(bytes: &[u8]) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let mut at = 0;
+    for word in bytes.as_chunks::<8>().0.iter().take(5) {
+        // The lowest set bit is in the first byte that equals the mark.
+        let equals = |mark: u8| {
+            let difference = u64::from_le_bytes(*word) ^ (ONES * u64::from(mark));
+            difference.wrapping_sub(ONES) & !difference & (ONES << 7)
+        };
+        match equals(b'"') | equals(b'\\') {
+            0 => at += 8,
+            marks => return Some(at + marks.trailing_zeros() as usize / 8),
+        }
+    }
+    Some(at + memchr::memchr2(b'"', b'\\', &bytes[at..])?)
 }
 
 fn nested_length(text: &str) -> Option<usize> {
@@ -202,7 +257,7 @@ fn scalar_length(text: &str) -> Option<usize> {
 }
 
 /// A JSON value as a label value.
-fn text_of(value: &str) -> Cow<'_, str> {
+pub(crate) fn text_of(value: &str) -> Cow<'_, str> {
     match value {
         "null" => "".into(),
         _ if value.starts_with('"') => unescape(value).unwrap_or_default(),
@@ -213,7 +268,7 @@ fn text_of(value: &str) -> Cow<'_, str> {
 /// The content of a quoted string; `None` if an escape is invalid.
 pub(crate) fn unescape(quoted: &str) -> Option<Cow<'_, str>> {
     let inside = quoted.get(1..quoted.len().checked_sub(1)?)?;
-    if !inside.contains('\\') {
+    if memchr::memchr(b'\\', inside.as_bytes()).is_none() {
         return Some(inside.into());
     }
     // Loggers do not always escape control characters, which serde_json would refuse.

@@ -45,6 +45,31 @@ impl LabelFilter {
         }
     }
 
+    /// The labels that it reads.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        match self {
+            LabelFilter::All(filters) | LabelFilter::Any(filters) => {
+                filters.iter().flat_map(LabelFilter::names).collect()
+            }
+            LabelFilter::Text(Matcher { name, .. })
+            | LabelFilter::Number { name, .. }
+            | LabelFilter::Ip { name, .. } => vec![name],
+        }
+    }
+
+    /// Labels that every entry that passes has, with their values.
+    pub(crate) fn required(&self) -> Vec<(&str, &str)> {
+        match self {
+            LabelFilter::All(filters) => filters.iter().flat_map(LabelFilter::required).collect(),
+            LabelFilter::Text(Matcher { name, value, regex: None, is_negated: false, .. })
+                if !value.is_empty() =>
+            {
+                vec![(name, value)]
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Whether an entry in which a label has this value can pass.
     pub(crate) fn may_pass(&self, name: &str, value: &str) -> bool {
         match self {

@@ -21,6 +21,12 @@ pub(crate) enum Condition {
 }
 
 impl LineFilter {
+    /// Whether it passes every line, like the empty filter that Grafana's query builder adds.
+    pub(crate) fn is_trivial(&self) -> bool {
+        let is_empty = |one: &Condition| matches!(one, Condition::Contains(text) if text.needle().is_empty());
+        !self.is_negated && self.alternatives.iter().any(is_empty)
+    }
+
     pub(crate) fn matches(&self, line: &str) -> bool {
         let is_met = |condition: &Condition| match condition {
             Condition::Contains(finder) => finder.find(line.as_bytes()).is_some(),

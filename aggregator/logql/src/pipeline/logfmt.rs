@@ -14,6 +14,11 @@ pub(crate) struct Logfmt {
 }
 
 impl Logfmt {
+    /// Whether it has neither flags nor parameters.
+    pub(crate) fn is_plain(&self) -> bool {
+        !self.is_strict && !self.keeps_empty && self.parameters.is_empty()
+    }
+
     pub(crate) fn extract(&self, line: &str, labels: &mut EntryLabels<'_>) {
         for (name, _) in &self.parameters {
             if labels.get(name).is_none() {
@@ -32,7 +37,7 @@ impl Logfmt {
                     return labels
                         .fail("LogfmtParserErr", &format!("logfmt syntax error at pos {position}: {cause}"));
                 }
-                Err(_) => rest = rest.trim_start_matches(|c| c > ' '),
+                Err(_) => skip_word(&mut rest),
                 Ok(_) => {}
             }
         }
@@ -49,12 +54,27 @@ impl Logfmt {
     }
 }
 
+/// The keys and values that a plain parser extracts. A value is owned if it had escapes.
+pub(crate) fn pairs(mut rest: &str) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
+    std::iter::from_fn(move || {
+        loop {
+            match next_pair(&mut rest)? {
+                Ok((key, value)) if !value.is_empty() => return Some((key, value)),
+                Ok(_) => {}
+                Err(_) => skip_word(&mut rest),
+            }
+        }
+    })
+}
+
+fn skip_word(rest: &mut &str) {
+    *rest = &rest[rest.bytes().position(|byte| byte <= b' ').unwrap_or(rest.len())..];
+}
+
 /// Takes the next key and value. After an error, `rest` starts at its cause.
+#[inline(always)]
 fn next_pair<'a>(rest: &mut &'a str) -> Option<Result<(&'a str, Cow<'a, str>), &'static str>> {
-    *rest = rest.trim_start_matches(|c| c <= ' ');
-    if rest.is_empty() {
-        return None;
-    }
+    *rest = &rest[rest.bytes().position(|byte| byte > b' ')?..];
     let (key, mut value) = (take_word(rest), "");
     if let Some(after) = rest.strip_prefix('=').filter(|_| !key.is_empty()) {
         *rest = after;

@@ -1,5 +1,6 @@
 //! Patterns such as `<ip> - <_> "<method> <path>"`, for the `pattern` parser and the `|>` filter.
 
+use super::record::is_sanitized;
 use memchr::memmem::Finder;
 
 #[derive(Clone, Debug)]
@@ -74,6 +75,5 @@ impl Pattern {
 
 /// Whether a text is a valid label name.
 pub(crate) fn is_name(text: &str) -> bool {
-    text.starts_with(|c: char| !c.is_ascii_digit())
-        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    !text.is_empty() && is_sanitized(text)
 }

@@ -2,6 +2,7 @@
 //!
 //! A name is looked up in the parsed labels, then in the structured metadata, then in the stream's labels.
 
+use super::prefilter::Prefilter;
 use super::{Pipeline, Stage};
 use crate::log_query::Line;
 use quorate_common::model::label::Labels;
@@ -13,6 +14,8 @@ use std::ops::Range;
 
 pub(crate) const ERROR: &str = "__error__";
 pub(crate) const ERROR_DETAILS: &str = "__error_details__";
+/// Added to the name of a field or of metadata that would replace a stored label.
+pub(crate) const CLASH_SUFFIX: &str = "_extracted";
 
 /// Maximum size of one entry's parsed labels. Nested JSON repeats its prefixes, so they can be far larger than the line.
 const PARSED_BYTES_MAX: usize = 8 * LINE_BYTES_MAX;
@@ -22,6 +25,7 @@ const POLL_INTERVAL: u32 = 64;
 
 /// The memory that a scan reuses for each entry.
 pub(crate) struct Scratch {
+    pub prefilter: Prefilter,
     buffers: Buffers,
     templates: quorate_template::Budget,
     entries: u32,
@@ -37,6 +41,11 @@ struct Buffers {
     hidden: Vec<Range<usize>>,
     /// The label name that a parser is building.
     name: String,
+    /// The only fields that parsers extract, if the query reads no others.
+    wanted: Option<Vec<String>>,
+    /// The size of the fields that were not extracted. They count towards the limit too, so that it does not depend on
+    /// which ones are wanted.
+    skipped_bytes: usize,
 }
 
 pub(crate) struct Record<'a> {
@@ -61,7 +70,14 @@ impl Scratch {
         let templates = quorate_template::Budget::new(2 * LINE_BYTES_MAX);
         let is_cheap = pipeline.stages.iter().all(|stage| matches!(stage, Stage::LineFilter(_)));
         let poll_interval = if is_cheap { POLL_INTERVAL } else { 1 };
-        Scratch { buffers: Buffers::default(), templates, entries: 0, poll_interval }
+        let prefilter = Prefilter::new(&pipeline.stages);
+        Scratch { prefilter, buffers: Buffers::default(), templates, entries: 0, poll_interval }
+    }
+
+    /// Makes parsers extract only the fields with these names; `None` for all.
+    pub(crate) fn extracting(mut self, names: Option<Vec<String>>) -> Scratch {
+        self.buffers.wanted = names;
+        self
     }
 
     pub(crate) fn start<'a>(&'a mut self, stream: &'a Labels, entry: Entry<'a>) -> Record<'a> {
@@ -69,6 +85,7 @@ impl Scratch {
         buffers.text.clear();
         buffers.parsed.clear();
         buffers.hidden.clear();
+        buffers.skipped_bytes = 0;
         templates.next_result();
         let Entry { at_ns, level, line, metadata } = entry;
         let labels = EntryLabels { stream, level, metadata, buffers, is_error_expected: false };
@@ -131,7 +148,7 @@ impl EntryLabels<'_> {
     fn metadata(&self) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
         self.metadata.iter().filter(|(name, _)| *name != LEVEL_LABEL).map(|(name, value)| {
             let clashes = self.stream.get(name).is_some() || name == ERROR;
-            (if clashes { format!("{name}_extracted").into() } else { name.into() }, value)
+            (if clashes { format!("{name}{CLASH_SUFFIX}").into() } else { name.into() }, value)
         })
     }
 
@@ -150,14 +167,28 @@ impl EntryLabels<'_> {
 
     /// Adds a label that a parser found, unless an earlier one has the same name.
     pub(crate) fn extract(&mut self, name: &str, value: &str) {
-        if !name.is_empty() {
+        if !name.is_empty() && !self.skips(name, value.len()) {
             let name = self.unclashed(name);
             self.push(&name, value);
         }
     }
 
+    /// Whether the query has no use for a field.
+    #[inline]
+    pub(crate) fn skips(&mut self, name: &str, value_bytes: usize) -> bool {
+        let is_unused = |wanted: &Vec<String>| wanted.iter().all(|own| own != name);
+        let is_skipped = self.buffers.wanted.as_ref().is_some_and(is_unused);
+        if is_skipped && self.has_room(name.len() + value_bytes) {
+            self.buffers.skipped_bytes += name.len() + value_bytes;
+        }
+        is_skipped
+    }
+
     /// Like `extract`, for a key that may not be a valid label name.
     pub(crate) fn extract_key(&mut self, key: &str, value: &str) {
+        if is_sanitized(key) {
+            return self.extract(key, value);
+        }
         self.with_name_buffer(|labels, name| {
             append_sanitized(name, key);
             labels.extract(name, value);
@@ -181,18 +212,26 @@ impl EntryLabels<'_> {
     /// A parser never replaces a stored label, and a line's content cannot pose as a pipeline error.
     fn unclashed<'n>(&self, name: &'n str) -> Cow<'n, str> {
         if name == ERROR || self.stored(name).is_some() {
-            format!("{name}_extracted").into()
+            format!("{name}{CLASH_SUFFIX}").into()
         } else {
             name.into()
         }
     }
 
     fn push(&mut self, name: &str, value: &str) {
-        if self.buffers.text.len() + name.len() + value.len() <= PARSED_BYTES_MAX {
+        if self.has_room(name.len() + value.len()) {
             self.buffers.push(name, value);
-        } else if !self.has_error_last() {
+        }
+    }
+
+    /// Records an error if a label of this size exceeds the limit.
+    #[inline]
+    fn has_room(&mut self, bytes: usize) -> bool {
+        let fits = self.buffers.text.len() + self.buffers.skipped_bytes + bytes <= PARSED_BYTES_MAX;
+        if !fits && !self.has_error_last() {
             self.fail("LabelsTooLargeErr", &format!("the labels are larger than {PARSED_BYTES_MAX} bytes"));
         }
+        fits
     }
 
     /// Whether the latest label reports an error, which takes no search.
@@ -264,6 +303,13 @@ fn first_by_name<'a>(mut pairs: Vec<(Cow<'a, str>, &'a str)>) -> Vec<(Cow<'a, st
 
 fn owned(pairs: Vec<(Cow<'_, str>, &str)>) -> Vec<(String, String)> {
     first_by_name(pairs).into_iter().map(|(name, value)| (name.into_owned(), value.to_owned())).collect()
+}
+
+/// Whether a key is a label name as it is.
+#[inline]
+pub(crate) fn is_sanitized(key: &str) -> bool {
+    !key.starts_with(|c: char| c.is_ascii_digit())
+        && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Appends a key to a label name, with `_` for each character that names cannot have.

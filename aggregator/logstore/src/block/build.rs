@@ -1,6 +1,7 @@
 //! Builds a block from the segments of a head.
 
 use super::columns::Columns;
+use super::fields::FieldBuilder;
 use super::filter::Shape;
 use super::index::{Chunk, Index, Run};
 use super::keys;
@@ -15,7 +16,9 @@ use std::sync::Arc;
 use zstd::bulk::Compressor;
 use zstd::zstd_safe::CParameter;
 
-const ZSTD_LEVEL: i32 = 3;
+/// A tenth smaller than at level 3, which pays for the field index.
+const TEXT_LEVEL: i32 = 6;
+const COLUMN_LEVEL: i32 = 3;
 /// Shorter matches are mostly chance in IDs and numbers, and cost more than the bytes that they replace.
 const ZSTD_MATCH_BYTES_MIN: u32 = 7;
 const SKIPPABLE_FRAME_MAGIC: u32 = 0x184d_2a50;
@@ -72,7 +75,14 @@ fn by_stream(segments: &[Arc<Segment>]) -> impl Iterator<Item = (&Labels, Entrie
     numbers.into_iter().map(move |(labels, number)| (labels, std::mem::take(&mut entries[number])))
 }
 
+fn compressor(level: i32) -> io::Result<Compressor<'static>> {
+    let mut compressor = Compressor::new(level)?;
+    compressor.set_parameter(CParameter::MinMatch(ZSTD_MATCH_BYTES_MIN))?;
+    Ok(compressor)
+}
+
 struct Builder {
+    text_compressor: Compressor<'static>,
     compressor: Compressor<'static>,
     /// The text frames.
     frames: Vec<u8>,
@@ -82,16 +92,28 @@ struct Builder {
     // The current chunk.
     text: Vec<u8>,
     columns: Columns,
+    fields: FieldBuilder,
     runs: Vec<Run>,
     bytes: usize,
 }
 
 impl Builder {
     fn new() -> io::Result<Builder> {
-        let mut compressor = Compressor::new(ZSTD_LEVEL)?;
-        compressor.set_parameter(CParameter::MinMatch(ZSTD_MATCH_BYTES_MIN))?;
+        let (text_compressor, compressor) = (compressor(TEXT_LEVEL)?, compressor(COLUMN_LEVEL)?);
         let (frames, trailer, chunks, text, columns, runs, bytes) = Default::default();
-        Ok(Builder { compressor, frames, trailer, chunks, text, columns, runs, bytes })
+        let fields = FieldBuilder::new();
+        Ok(Builder {
+            text_compressor,
+            compressor,
+            frames,
+            trailer,
+            chunks,
+            text,
+            columns,
+            fields,
+            runs,
+            bytes,
+        })
     }
 
     fn push_run(&mut self, stream: usize, entries: &[(u64, Entry<'_>)]) {
@@ -101,6 +123,7 @@ impl Builder {
         for (_, entry) in entries {
             self.text.extend_from_slice(entry.line.as_bytes());
             self.text.push(b'\n');
+            self.fields.push(entry);
             run.bytes += entry.line.len() as u64;
             run.min_ns = run.min_ns.min(entry.at_ns);
             run.max_ns = run.max_ns.max(entry.at_ns);
@@ -110,7 +133,7 @@ impl Builder {
     }
 
     fn end_chunk(&mut self) -> io::Result<()> {
-        let frame = self.compressor.compress(&self.text)?;
+        let frame = self.text_compressor.compress(&self.text)?;
         let text = (self.frames.len() as u64, frame.len());
         self.frames.extend_from_slice(&frame);
         let start = self.trailer.len();
@@ -118,10 +141,19 @@ impl Builder {
         append_checksum(&mut self.trailer, start);
         let columns = (start as u64, self.trailer.len() - start);
         let keys = keys::of(&self.text);
-        let filter = Shape::new(keys.len(), frame.len());
+        let filter = Shape::of_text(keys.len(), frame.len());
         filter.write(&keys, &mut self.trailer);
+        let fields = std::mem::replace(&mut self.fields, FieldBuilder::new());
+        let fields = fields.write(frame.len(), &mut self.compressor, &mut self.trailer)?;
         let runs = std::mem::take(&mut self.runs);
-        self.chunks.push(Chunk { text, text_checksum: crc32c::crc32c(&frame), columns, filter, runs });
+        self.chunks.push(Chunk {
+            text,
+            text_checksum: crc32c::crc32c(&frame),
+            columns,
+            filter,
+            runs,
+            fields,
+        });
         self.text.clear();
         self.bytes = 0;
         Ok(())

@@ -8,14 +8,26 @@
 //! | metadata | Its length and text |
 
 use super::index::Run;
-use crate::encoding::{put, put_bytes, put_signed, take, take_bytes, take_signed, take_text};
+use crate::encoding::{
+    put, put_bytes, put_compressed, put_signed, take, take_compressed, take_signed, take_text,
+};
 use quorate_logs::{Entry, Level, Metadata};
 use std::io;
 use zstd::bulk::{Compressor, Decompressor};
 
 const LEVEL_BITS: u32 = 3;
-/// Far above the columns of any chunk.
-const COLUMN_BYTES_MAX: usize = 64 << 20;
+
+/// An entry without its line.
+#[derive(Clone, Copy)]
+pub(crate) struct Row<'a> {
+    /// The index of its run in the chunk.
+    pub run: usize,
+    pub order: u64,
+    pub at_ns: i64,
+    pub level: Level,
+    pub metadata: Metadata<'a>,
+    breaks: usize,
+}
 
 #[derive(Default)]
 pub(crate) struct Columns([Vec<u8>; 4]);
@@ -42,20 +54,20 @@ impl Columns {
     }
 
     pub(crate) fn write(&self, compressor: &mut Compressor<'_>, out: &mut Vec<u8>) -> io::Result<()> {
-        for column in &self.0 {
-            put(out, column.len() as u64);
-            put_bytes(out, &compressor.compress(column)?);
-        }
-        Ok(())
+        self.0.iter().try_for_each(|column| put_compressed(out, column, compressor))
     }
 
     pub(crate) fn read(mut encoded: &[u8], decompressor: &mut Decompressor<'_>) -> Option<Columns> {
         let mut columns = Columns::default();
         for column in &mut columns.0 {
-            let bytes = take(&mut encoded).filter(|bytes| *bytes <= COLUMN_BYTES_MAX)?;
-            *column = decompressor.decompress(take_bytes(&mut encoded)?, bytes).ok()?;
+            *column = take_compressed(&mut encoded, decompressor)?;
         }
         Some(columns)
+    }
+
+    /// Each entry takes a byte of the shapes at least.
+    pub(crate) fn entries_max(&self) -> usize {
+        self.0[2].len()
     }
 
     /// Passes each entry to `visit`, with the index of its run and its order. `None` if the parts do not fit together.
@@ -65,23 +77,36 @@ impl Columns {
         runs: &[Run],
         mut visit: impl FnMut(usize, u64, Entry<'_>),
     ) -> Option<()> {
+        let (mut ends, mut start) = (memchr::memchr_iter(b'\n', text.as_bytes()), 0);
+        self.rows(runs, |Row { run, order, at_ns, level, metadata, breaks }| {
+            let end = ends.nth(breaks)?;
+            visit(run, order, Entry { at_ns, level, line: text.get(start..end)?, metadata });
+            start = end + 1;
+            Some(())
+        })
+    }
+
+    /// Like `entries`, without the lines.
+    pub(crate) fn rows<'a>(
+        &'a self,
+        runs: &[Run],
+        mut visit: impl FnMut(Row<'a>) -> Option<()>,
+    ) -> Option<()> {
         let [times, orders, shapes, metadata] = &mut self.0.each_ref().map(Vec::as_slice);
-        let (mut breaks, mut start) = (memchr::memchr_iter(b'\n', text.as_bytes()), 0);
         for (index, run) in runs.iter().enumerate() {
             let (unit, mut time, mut order) = (take_signed(times)?, 0_i64, 0_u64);
             for _ in 0..run.lines {
                 time = time.wrapping_add(take_signed(times)?);
                 order = order.wrapping_add(take(orders)?);
                 let shape: usize = take(shapes)?;
-                let end = breaks.nth(shape >> LEVEL_BITS)?;
-                let entry = Entry {
+                visit(Row {
+                    run: index,
+                    order,
                     at_ns: run.min_ns.wrapping_add(time.wrapping_mul(unit)),
-                    level: Level::from_number((shape % (1 << LEVEL_BITS)) as u8)?,
-                    line: text.get(start..end)?,
+                    level: Level::ALL[shape % (1 << LEVEL_BITS)],
                     metadata: Metadata(take_text(metadata)?),
-                };
-                visit(index, order, entry);
-                start = end + 1;
+                    breaks: shape >> LEVEL_BITS,
+                })?;
             }
         }
         Some(())

@@ -1,15 +1,18 @@
 //! A chunk's Bloom filter. All bits of a key are in one page with its own checksum, so a query reads one page per key.
 
 use super::keys::mix;
-use crate::encoding::{CHECKSUM_BYTES, append_checksum};
+use crate::encoding::{CHECKSUM_BYTES, append_checksum, put, take};
 use std::ops::Range;
 
 const PAGE_BYTES_MAX: usize = 1_024;
 /// A filter gets this share of its chunk's compressed text, within the limits per key. A few bits are enough, because
 /// a needle has several keys and a chunk must pass for all.
 const SIZE_PERCENT: usize = 8;
-const BITS_PER_KEY_MIN: usize = 2;
-const BITS_PER_KEY_MAX: usize = 12;
+const TEXT_BITS_PER_KEY: (usize, usize) = (2, 12);
+/// A field is found by one key.
+const FIELD_BITS_PER_KEY: (usize, usize) = (4, 8);
+/// Enough to rule out nearly all absent keys if there are few.
+const FIELD_KEYS_MIN: usize = 64;
 const HASHES_MAX: usize = 4;
 
 /// The dimensions of a filter, none of them 0.
@@ -22,17 +25,33 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
-    pub(crate) fn new(keys: usize, compressed_bytes: usize) -> Shape {
-        let keys = keys.max(1);
-        let bits = (compressed_bytes * 8 * SIZE_PERCENT / 100)
-            .clamp(keys * BITS_PER_KEY_MIN, keys * BITS_PER_KEY_MAX);
+    pub(crate) fn of_text(keys: usize, compressed_bytes: usize) -> Shape {
+        Shape::new(keys.max(1), compressed_bytes, TEXT_BITS_PER_KEY)
+    }
+
+    pub(crate) fn of_fields(keys: usize, compressed_bytes: usize) -> Shape {
+        Shape::new(keys + FIELD_KEYS_MIN, compressed_bytes, FIELD_BITS_PER_KEY)
+    }
+
+    fn new(keys: usize, compressed_bytes: usize, (key_bits_min, key_bits_max): (usize, usize)) -> Shape {
+        let bits =
+            (compressed_bytes * 8 * SIZE_PERCENT / 100).clamp(keys * key_bits_min, keys * key_bits_max);
         let pages = bits.div_ceil(8 * PAGE_BYTES_MAX);
         // The best number of hashes is ln 2 times the bits per key.
         let hashes = ((bits * 7 / keys + 5) / 10).clamp(1, HASHES_MAX);
         Shape { pages, page_bytes: bits.div_ceil(8 * pages), hashes }
     }
 
-    pub(crate) fn is_valid(self) -> bool {
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        [self.pages, self.page_bytes, self.hashes].into_iter().for_each(|value| put(out, value as u64));
+    }
+
+    pub(crate) fn decode(rest: &mut &[u8]) -> Option<Shape> {
+        Some(Shape { pages: take(rest)?, page_bytes: take(rest)?, hashes: take(rest)? })
+            .filter(|it| it.is_valid())
+    }
+
+    fn is_valid(self) -> bool {
         (1..=PAGE_BYTES_MAX).contains(&self.page_bytes)
             && (1..=HASHES_MAX).contains(&self.hashes)
             && (1..=1 << 24).contains(&self.pages)

@@ -1,9 +1,14 @@
 //! A block's index: its streams, and for each chunk where its parts are and which streams, times and levels it holds.
 
+use super::fields::FieldIndex;
 use super::filter::Shape;
 use crate::encoding::{put, put_bytes, put_signed, take, take_bytes, take_list, take_signed};
 use quorate_logs::LevelSet;
 use std::ops::Range;
+
+/// The version of the field indexes, whose places follow the chunks. A reader ignores them if it does not know the
+/// version, as releases without field indexes do.
+const FIELDS_VERSION: u64 = 1;
 
 /// The entries of one stream in one chunk.
 #[derive(Clone, Copy, Debug)]
@@ -32,19 +37,25 @@ pub(crate) struct Chunk {
     pub columns: (u64, usize),
     pub filter: Shape,
     pub runs: Vec<Run>,
+    pub fields: Option<FieldIndex>,
 }
 
 impl Chunk {
+    pub(crate) fn lines(&self) -> u64 {
+        self.runs.iter().fold(0, |sum, run| sum.saturating_add(run.lines))
+    }
+
     /// The size of the text after decompression.
     pub(crate) fn text_bytes(&self) -> u64 {
         self.runs.iter().fold(0, |sum, run| sum.saturating_add(run.bytes).saturating_add(run.lines))
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
-        let Chunk { text, text_checksum, columns, filter, runs } = self;
+        let Chunk { text, text_checksum, columns, filter, runs, .. } = self;
         [text.0, columns.0, u64::from(*text_checksum)].into_iter().for_each(|value| put(out, value));
-        let sizes = [text.1, columns.1, filter.pages, filter.page_bytes, filter.hashes, runs.len()];
-        sizes.into_iter().for_each(|value| put(out, value as u64));
+        [text.1, columns.1].into_iter().for_each(|value| put(out, value as u64));
+        filter.encode(out);
+        put(out, runs.len() as u64);
         let mut previous = (0, 0);
         for run in runs {
             let counts = [(run.stream - previous.0) as u64, run.lines, run.bytes, run.levels.0.into()];
@@ -58,7 +69,7 @@ impl Chunk {
     fn decode(rest: &mut &[u8], streams: usize) -> Option<Chunk> {
         let (text_at, columns_at, text_checksum) = (take(rest)?, take(rest)?, take(rest)?);
         let (text, columns) = ((text_at, take(rest)?), (columns_at, take(rest)?));
-        let filter = Shape { pages: take(rest)?, page_bytes: take(rest)?, hashes: take(rest)? };
+        let filter = Shape::decode(rest)?;
         let (mut stream, mut min_ns) = (0_usize, 0_i64);
         let runs = take_list(rest, |rest| {
             stream = stream.checked_add(take(rest)?).filter(|stream| *stream < streams)?;
@@ -73,7 +84,23 @@ impl Chunk {
                 levels,
             })
         })?;
-        filter.is_valid().then_some(Chunk { text, text_checksum, columns, filter, runs })
+        Some(Chunk { text, text_checksum, columns, filter, runs, fields: None })
+    }
+
+    fn encode_fields(&self, out: &mut Vec<u8>) {
+        put(out, self.fields.map_or(0, |fields| fields.columns.1 as u64));
+        if let Some(FieldIndex { columns, filter }) = self.fields {
+            put(out, columns.0);
+            filter.encode(out);
+        }
+    }
+
+    fn decode_fields(&mut self, rest: &mut &[u8]) -> Option<()> {
+        let bytes = take(rest)?;
+        if bytes > 0 {
+            self.fields = Some(FieldIndex { columns: (take(rest)?, bytes), filter: Shape::decode(rest)? });
+        }
+        Some(())
     }
 }
 
@@ -93,13 +120,18 @@ impl<'a> Index<'a> {
         self.streams.iter().for_each(|labels| put_bytes(&mut out, labels));
         put(&mut out, self.chunks.len() as u64);
         self.chunks.iter().for_each(|chunk| chunk.encode(&mut out));
+        put(&mut out, FIELDS_VERSION);
+        self.chunks.iter().for_each(|chunk| chunk.encode_fields(&mut out));
         out
     }
 
     pub(crate) fn decode(mut encoded: &'a [u8]) -> Option<Index<'a>> {
         let rest = &mut encoded;
         let (trailer_at, streams) = (take(rest)?, take_list(rest, take_bytes)?);
-        let chunks = take_list(rest, |rest| Chunk::decode(rest, streams.len()))?;
+        let mut chunks = take_list(rest, |rest| Chunk::decode(rest, streams.len()))?;
+        if take(rest) == Some(FIELDS_VERSION) {
+            chunks.iter_mut().try_for_each(|chunk| chunk.decode_fields(rest))?;
+        }
         Some(Index { trailer_at, streams, chunks })
     }
 }

@@ -29,6 +29,7 @@ const CLASSES: [u8; 256] = {
 const GRAM_BYTES: usize = 4;
 const MINIMIZER_BYTES: usize = 7;
 const WINDOW_BYTES: usize = 16;
+const NEEDLE_KEYS_MAX: usize = 32;
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 /// Words that were seen recently are skipped; most words of a log repeat.
 const RECENT_WORDS_BITS: u32 = 12;
@@ -41,6 +42,11 @@ pub(crate) fn mix(value: u64) -> u64 {
 
 fn key(value: u64) -> u32 {
     (mix(value) >> 32) as u32
+}
+
+/// The keys that a search tests for a needle. More would rule out hardly any further chunk.
+pub(crate) fn of_needle(needle: &str) -> Vec<u32> {
+    of(needle.as_bytes()).into_iter().take(NEEDLE_KEYS_MAX).collect()
 }
 
 /// The distinct keys of a text.

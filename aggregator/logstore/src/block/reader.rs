@@ -1,12 +1,14 @@
 //! Reads and verifies the parts of a block.
 
 use super::columns::Columns;
+use super::fields::{self, Column, LabelKeys};
+use super::filter::Shape;
 use super::index::{Chunk, Index};
 use crate::encoding::verified;
 use crate::needles::Needles;
 use quorate_common::compress::unpack;
 use quorate_common::disk::{Disk, Opened};
-use quorate_logs::Entry;
+use quorate_logs::{Entry, Projection};
 use std::io;
 use std::path::Path;
 use zstd::bulk::Decompressor;
@@ -49,12 +51,29 @@ impl BlockFile {
         if fits { self.file.read_part(at, bytes) } else { Err(corrupt("the index")) }
     }
 
-    /// Whether a chunk's filter may have a key. A damaged filter rules nothing out.
+    /// Whether the filter of a chunk's text may have a key.
     pub(crate) fn may_contain(&self, index: &Index<'_>, chunk: &Chunk, key: u32) -> bool {
-        let range = chunk.filter.page_range(key);
-        let offsets = [chunk.columns.0, chunk.columns.1 as u64, range.start as u64];
+        self.filter_has(index, chunk.columns, chunk.filter, key)
+    }
+
+    /// Whether a field or the metadata of one of a chunk's entries may be this label.
+    pub(crate) fn may_have_label(&self, index: &Index<'_>, chunk: &Chunk, label: &LabelKeys) -> bool {
+        let is_in_text = |keys: &Vec<u32>| keys.iter().all(|key| self.may_contain(index, chunk, *key));
+        chunk.fields.is_none_or(|fields| self.filter_has(index, fields.columns, fields.filter, label.field))
+            || label.text.as_ref().is_some_and(is_in_text)
+    }
+
+    /// Tests the filter that follows some columns. A damaged filter rules nothing out.
+    fn filter_has(&self, index: &Index<'_>, columns: (u64, usize), filter: Shape, key: u32) -> bool {
+        let range = filter.page_range(key);
+        let offsets = [columns.0, columns.1 as u64, range.start as u64];
         let stored = self.read(offsets.into_iter().fold(index.trailer_at, u64::saturating_add), range.len());
-        stored.as_deref().ok().and_then(verified).is_none_or(|page| chunk.filter.may_contain(page, key))
+        stored.as_deref().ok().and_then(verified).is_none_or(|page| filter.may_contain(page, key))
+    }
+
+    /// A part of the skippable frame, with its checksum.
+    fn read_columns(&self, index: &Index<'_>, (at, bytes): (u64, usize)) -> io::Result<Vec<u8>> {
+        self.read(index.trailer_at.saturating_add(at), bytes)
     }
 }
 
@@ -88,11 +107,33 @@ impl ChunkReader {
         if !needles.matches(&self.text) {
             return Ok(());
         }
-        let stored = block.read(index.trailer_at.saturating_add(chunk.columns.0), chunk.columns.1)?;
+        let stored = block.read_columns(index, chunk.columns)?;
         let columns = verified(&stored).and_then(|encoded| Columns::read(encoded, &mut self.decompressor));
         let parts = columns.zip(str::from_utf8(&self.text).ok());
         parts
             .and_then(|(columns, text)| columns.entries(text, &chunk.runs, visit))
             .ok_or_else(|| corrupt("a chunk"))
+    }
+
+    /// The columns of a projection's fields; `None` for a field that no entry has. If one has no column, or is damaged,
+    /// the result is `None` and the caller reads the text.
+    pub(crate) fn fields(
+        &mut self,
+        block: &BlockFile,
+        index: &Index<'_>,
+        chunk: &Chunk,
+        projection: &Projection,
+    ) -> Option<Vec<Option<Column>>> {
+        if projection.fields.is_empty() {
+            return Some(Vec::new());
+        }
+        let stored = block.read_columns(index, chunk.fields?.columns).ok()?;
+        let entries = usize::try_from(chunk.lines()).ok()?;
+        fields::read(verified(&stored)?, &projection.fields, entries, &mut self.decompressor)
+    }
+
+    /// Everything about a chunk's entries except their text; `None` if it is damaged.
+    pub(crate) fn columns(&mut self, block: &BlockFile, index: &Index<'_>, chunk: &Chunk) -> Option<Columns> {
+        Columns::read(verified(&block.read_columns(index, chunk.columns).ok()?)?, &mut self.decompressor)
     }
 }

@@ -158,7 +158,7 @@ impl Snapshot {
             });
             match read {
                 Err(error) if is_lost(&error) => {
-                    unreadable += lost(block, &error, chunk.runs.iter().map(|run| run.lines).sum());
+                    unreadable += lost(block, &error, chunk.lines());
                 }
                 read => read?,
             }

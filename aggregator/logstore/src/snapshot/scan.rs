@@ -1,16 +1,18 @@
 //! One scan of a snapshot. Each step reads only what the previous ones could not rule out:
 //!
 //! ```text
-//!   block's time range ─► streams, times and levels in its index ─► chunk's filter ─► chunk's text ─► entries
+//!   block's time range ─► streams, times and levels in its index ─► chunk's filters ─┬► chunk's text ─► entries
+//!                                                                                    └► its columns ─► groups
 //! ```
 
 use super::selection::Selection;
 use super::{Snapshot, report_damage};
-use crate::block::{Block, Chunk, ChunkReader, Run};
+use crate::block::{Block, BlockFile, Chunk, ChunkReader, Groups, Index, LabelKeys, Run};
 use crate::head::Segment;
 use crate::needles::Needles;
+use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{Direction, Entry, Flow, Scan, ScanStats, Visitor};
+use quorate_logs::{Direction, Flow, Level, Projection, Scan, ScanStats, Visitor};
 use std::cmp::Reverse;
 use std::io;
 
@@ -30,6 +32,8 @@ struct Scanner<'a> {
     visitor: &'a mut dyn Visitor,
     selection: Selection<'a>,
     needles: Needles,
+    labels: Vec<LabelKeys>,
+    projection: Option<Projection>,
     reader: ChunkReader,
     stats: ScanStats,
 }
@@ -40,7 +44,11 @@ pub(crate) fn run(snapshot: &Snapshot, scan: &Scan<'_>, visitor: &mut dyn Visito
     }
     let (selection, needles) = (Selection::new(scan.streams), Needles::new(scan.needles));
     let (reader, stats) = (ChunkReader::new()?, ScanStats::default());
-    let mut scanner = Scanner { snapshot, scan, visitor, selection, needles, reader, stats };
+    let hints = visitor.hints();
+    let labels = hints.labels.iter().map(|(name, value)| LabelKeys::new(name, value)).collect();
+    let projection = hints.projection;
+    let mut scanner =
+        Scanner { snapshot, scan, visitor, selection, needles, labels, projection, reader, stats };
     if let Some(until) = snapshot.evicted_ns.filter(|until_ns| *until_ns >= scan.range.start).map(WallTime) {
         scanner.warn(format!(
             "lines up to {until} were deleted early for lack of space: raise `logs.size_max` on the aggregator, or \
@@ -76,8 +84,8 @@ fn sorted<T>(items: impl Iterator<Item = (Times, T)>, direction: Direction) -> V
     items
 }
 
-fn is_wanted(scan: &Scan<'_>, entry: &Entry<'_>) -> bool {
-    scan.range.contains(&entry.at_ns) && scan.levels.contains(entry.level)
+fn is_wanted(scan: &Scan<'_>, at_ns: i64, level: Level) -> bool {
+    scan.range.contains(&at_ns) && scan.levels.contains(level)
 }
 
 impl Scanner<'_> {
@@ -96,7 +104,9 @@ impl Scanner<'_> {
         self.stats.lines += batch.len() as u64;
         for ((stream, entry), order) in batch.entries().zip(*first_order..) {
             self.stats.bytes += entry.line.len() as u64;
-            if selected[stream] && is_wanted(self.scan, &entry) && self.needles.matches(entry.line.as_bytes())
+            if selected[stream]
+                && is_wanted(self.scan, entry.at_ns, entry.level)
+                && self.needles.matches(entry.line.as_bytes())
             {
                 self.visitor.entry(&batch.streams()[stream], order, entry);
             }
@@ -116,18 +126,29 @@ impl Scanner<'_> {
         };
         let chunks = index.chunks.iter().filter_map(|chunk| Some((times(chunk)?, chunk)));
         for (times, chunk) in sorted(chunks, scan.direction) {
+            let streams =
+                chunk.runs.iter().filter(is_relevant).filter_map(|run| selected[run.stream].as_ref());
+            let may_have = |label: &LabelKeys| {
+                streams.clone().any(|stream| stream.get(&label.name).is_some())
+                    || file.may_have_label(&index, chunk, label)
+            };
             match self.visitor.before(times.0, times.1) {
                 Flow::Stop => return Ok(Flow::Stop),
-                Flow::Read if self.needles.may_match(|key| file.may_contain(&index, chunk, key)) => {}
+                Flow::Read
+                    if self.needles.may_match(|key| file.may_contain(&index, chunk, key))
+                        && self.labels.iter().all(may_have) => {}
                 Flow::Read | Flow::Skip => continue,
             }
             self.stats.chunks += 1;
-            self.stats.lines += chunk.runs.iter().map(|run| run.lines).sum::<u64>();
+            self.stats.lines += chunk.lines();
+            let of_runs: Vec<Option<&Labels>> =
+                chunk.runs.iter().map(|run| selected[run.stream].as_ref()).collect();
+            if self.groups(&file, &index, chunk, &of_runs).is_some() {
+                continue;
+            }
             self.stats.bytes += chunk.text_bytes();
             let read = self.reader.read(&file, &index, chunk, &mut self.needles, |run, order, entry| {
-                if let Some(labels) =
-                    selected[chunk.runs[run].stream].as_ref().filter(|_| is_wanted(scan, &entry))
-                {
+                if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, entry.at_ns, entry.level)) {
                     self.visitor.entry(labels, order, entry);
                 }
             });
@@ -136,5 +157,26 @@ impl Scanner<'_> {
             }
         }
         Ok(Flow::Read)
+    }
+
+    /// Passes a chunk's entries to the visitor as groups. `None` if nothing was passed, because that takes the text.
+    fn groups(
+        &mut self,
+        file: &BlockFile,
+        index: &Index<'_>,
+        chunk: &Chunk,
+        of_runs: &[Option<&Labels>],
+    ) -> Option<()> {
+        let projection = self.projection.as_ref()?;
+        let fields = self.reader.fields(file, index, chunk, projection)?;
+        let columns = self.reader.columns(file, index, chunk)?;
+        let mut groups = Groups::new(&columns, &chunk.runs, projection, |row| {
+            of_runs[row.run].is_some() && is_wanted(self.scan, row.at_ns, row.level)
+        })?;
+        fields.iter().flatten().try_for_each(|column| groups.split(column))?;
+        groups.visit(&fields, |run, group| {
+            of_runs[run].into_iter().for_each(|labels| self.visitor.group(labels, group))
+        });
+        Some(())
     }
 }

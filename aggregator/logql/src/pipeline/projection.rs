@@ -1,0 +1,105 @@
+//! Which labels a query reads, and whether it can do without the lines.
+
+use super::prefilter::required_labels;
+use super::record::{CLASH_SUFFIX, ERROR_DETAILS, Record, Scratch};
+use super::{LabelChoice, Pipeline, Stage, json};
+use crate::line_fields::ERROR_FIELD;
+use quorate_common::model::label::Labels;
+use quorate_logs::{Entry, Group, Hints, Parser, Projection};
+
+/// Each field is compared with all names, so more would cost more than they save.
+const NAMES_MAX: usize = 32;
+
+impl Pipeline {
+    /// The fields and metadata that can affect the filters, or the labels `read` after the last stage. `None` stands for
+    /// all, in both.
+    pub(crate) fn used_names(&self, read: Option<Vec<&str>>) -> Option<Vec<String>> {
+        let mut names = read;
+        for stage in self.stages.iter().rev() {
+            match stage {
+                Stage::LineFormat(_) | Stage::LabelFormat(_) => return None,
+                Stage::LabelFilter(filter) => names.iter_mut().for_each(|names| names.extend(filter.names())),
+                Stage::Keep(choices) if names.is_none() => {
+                    names = Some(choices.iter().map(LabelChoice::name).chain([ERROR_DETAILS]).collect());
+                }
+                // What a later `keep` removes is unused, but every label from here on is used.
+                _ if names.is_none() && (stage.only_extracts() || matches!(stage, Stage::Unpack)) => {
+                    return None;
+                }
+                _ => {}
+            }
+        }
+        let origins = |name| std::iter::successors(Some(name), |name: &&str| name.strip_suffix(CLASH_SUFFIX));
+        let mut names: Vec<&str> =
+            names?.into_iter().flat_map(origins).filter(|name| !name.is_empty()).collect();
+        names.sort_unstable();
+        names.dedup();
+        (names.len() <= NAMES_MAX).then(|| names.into_iter().map(str::to_owned).collect())
+    }
+
+    /// The hints for a scan that reads every line.
+    pub(crate) fn hints(&self) -> Hints {
+        let mut hints = Hints::default();
+        let labels = required_labels(&self.stages, |stage| stage.parser().is_some());
+        hints.labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        hints
+    }
+
+    /// What the stages need in place of the line, given the result of `used_names`. `None` if they need the line.
+    pub(crate) fn projection(&self, names: Option<&[String]>) -> Option<Projection> {
+        let mut projection = Projection::default();
+        for stage in &self.stages {
+            match (stage, stage.parser()) {
+                (Stage::LineFilter(filter), _) if filter.is_trivial() => {}
+                (Stage::LabelFilter(_) | Stage::Drop(_) | Stage::Keep(_), _) => {}
+                (_, Some(parser)) if projection.fields.iter().any(|(known, _)| *known == parser) => {}
+                (_, Some(parser)) => {
+                    // Of two fields that get the same name, the first in the line counts, and a group has no order.
+                    let names =
+                        names.filter(|names| !names.iter().any(|name| name.ends_with(CLASH_SUFFIX)))?;
+                    let error = (parser == Parser::Json).then(|| ERROR_FIELD.to_owned());
+                    projection.fields.extend(names.iter().cloned().chain(error).map(|name| (parser, name)));
+                }
+                _ => return None,
+            }
+        }
+        projection.metadata = names.map(<[String]>::to_vec);
+        Some(projection)
+    }
+
+    /// Like `run`, for the entries of a group. The record has neither a line nor a time.
+    pub(crate) fn run_group<'a>(
+        &self,
+        stream: &'a Labels,
+        group: &Group<'a>,
+        projection: &Projection,
+        scratch: &'a mut Scratch,
+    ) -> Option<Record<'a>> {
+        let mut record =
+            scratch.start(stream, Entry { metadata: group.metadata, ..Entry::new(0, group.level, "") });
+        let mut apply = |stage: &Stage| {
+            let Some(parser) = stage.parser() else { return stage.apply(&mut record) };
+            for ((_, name), value) in
+                projection.fields.iter().zip(group.fields).filter(|(it, _)| it.0 == parser)
+            {
+                match value {
+                    Some(cause) if name == ERROR_FIELD => record.labels.fail(json::ERROR_KIND, cause),
+                    Some(value) => record.labels.extract(name, value),
+                    None => {}
+                }
+            }
+            true
+        };
+        self.stages.iter().all(&mut apply).then_some(record)
+    }
+}
+
+impl Stage {
+    fn parser(&self) -> Option<Parser> {
+        match self {
+            Stage::Json(parameters) if parameters.is_empty() => Some(Parser::Json),
+            Stage::Logfmt(parser) if parser.is_plain() => Some(Parser::Logfmt),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Builds the field index of one chunk.
+
+use super::dictionary::Dictionary;
+use super::{Column, FieldIndex, hash, is_keyed, name_key, value_key};
+use crate::block::filter::Shape;
+use crate::encoding::{append_checksum, put};
+use quorate_logql::line_fields;
+use quorate_logs::{Entry, LINE_BYTES_MAX, Parser};
+use std::borrow::Cow;
+use std::io;
+use zstd::bulk::Compressor;
+
+/// The columns take at most this share of the compressed text, or this size if that is more. Errors come
+/// first, and then the smallest.
+const COLUMNS_PERCENT: usize = 6;
+const COLUMNS_BYTES: usize = 2 << 10;
+
+pub(crate) struct FieldBuilder {
+    /// By the number of the parser.
+    parsers: [Fields; 2],
+    keys: Vec<u32>,
+    entries: usize,
+    /// Nested JSON repeats its prefixes, so a line's fields can exceed the limit that a query reports as an error.
+    has_oversized_line: bool,
+    buffer: String,
+}
+
+/// The first fields that a parser found.
+struct Fields {
+    parser: Parser,
+    names: Dictionary,
+    /// In the order of the names.
+    fields: Vec<Field>,
+    is_complete: bool,
+}
+
+struct Field {
+    /// `None` once there are too many for a column.
+    values: Option<Dictionary>,
+    codes: Vec<u8>,
+}
+
+impl FieldBuilder {
+    pub(crate) fn new() -> FieldBuilder {
+        let mut parsers = [Parser::Json, Parser::Logfmt].map(|parser| Fields {
+            parser,
+            names: Dictionary::new(),
+            fields: Vec::new(),
+            is_complete: true,
+        });
+        // Every query with a JSON parser needs its errors, which have no name.
+        parsers[Parser::Json as usize].get("", hash(0, ""));
+        FieldBuilder {
+            parsers,
+            keys: Vec::new(),
+            entries: 0,
+            has_oversized_line: false,
+            buffer: String::new(),
+        }
+    }
+
+    pub(crate) fn push(&mut self, entry: &Entry<'_>) {
+        self.keys.extend(entry.metadata.iter().map(|(name, value)| value_key(hash(0, name), value)));
+        let (mut buffer, mut bytes) = (std::mem::take(&mut self.buffer), 0);
+        line_fields(entry.line, &mut buffer, |parser, name, value| {
+            bytes += name.len() + value.len();
+            self.has_oversized_line |= bytes > 2 * LINE_BYTES_MAX;
+            if !self.has_oversized_line {
+                self.add(parser, name, &value, matches!(value, Cow::Owned(_)));
+            }
+        });
+        (self.buffer, self.entries) = (buffer, self.entries + 1);
+    }
+
+    #[inline]
+    fn add(&mut self, parser: Parser, name: &str, value: &str, is_escaped: bool) {
+        let name_hash = hash(0, name);
+        let field = self.parsers[parser as usize].get(name, name_hash);
+        let is_known = field.is_some_and(|field| field.add(self.entries, name_hash, value));
+        if is_escaped || !is_known && is_keyed(value) {
+            self.keys.push(value_key(name_hash, value));
+        }
+    }
+
+    /// Appends the index of a chunk whose text was compressed to `frame_bytes`. `None` if it can have none.
+    pub(crate) fn write(
+        mut self,
+        frame_bytes: usize,
+        compressor: &mut Compressor<'_>,
+        out: &mut Vec<u8>,
+    ) -> io::Result<Option<FieldIndex>> {
+        if self.has_oversized_line {
+            return Ok(None);
+        }
+        let (start, mut columns) = (out.len(), Vec::new());
+        put(out, self.parsers.len() as u64);
+        for Fields { parser, names, fields, is_complete } in self.parsers {
+            let keys: Vec<u16> = names.texts().filter(|_| is_complete).map(name_key).collect();
+            [is_complete.into(), keys.len() as u64].into_iter().for_each(|value| put(out, value));
+            keys.into_iter().for_each(|key| put(out, key.into()));
+            for (name, Field { values, mut codes }) in names.texts().zip(fields) {
+                let Some(values) = values else { continue };
+                codes.resize(self.entries, 0);
+                let column = Column { values: values.texts().map(str::to_owned).collect(), codes };
+                columns.push((!name.is_empty(), column.encode(parser, name, compressor)?));
+            }
+        }
+        columns.sort_by_key(|(has_name, encoded)| (*has_name, encoded.len()));
+        let bytes_max = (frame_bytes * COLUMNS_PERCENT / 100).max(COLUMNS_BYTES);
+        for (_, encoded) in columns {
+            if out.len() - start + encoded.len() <= bytes_max {
+                out.extend_from_slice(&encoded);
+            }
+        }
+        append_checksum(out, start);
+        let columns = (start as u64, out.len() - start);
+        self.keys.sort_unstable();
+        self.keys.dedup();
+        let filter = Shape::of_fields(self.keys.len(), frame_bytes);
+        filter.write(&self.keys, out);
+        Ok(Some(FieldIndex { columns, filter }))
+    }
+}
+
+impl Fields {
+    /// Finds or adds a field; `None` if there is no room for it.
+    #[inline]
+    fn get(&mut self, name: &str, name_hash: u64) -> Option<&mut Field> {
+        let found = self.names.number(name, (name_hash >> 32) as u32);
+        self.is_complete &= found.is_some();
+        let (number, is_new) = found?;
+        if is_new {
+            self.fields.push(Field { values: Some(Dictionary::new()), codes: Vec::new() });
+        }
+        self.fields.get_mut(usize::from(number) - 1)
+    }
+}
+
+impl Field {
+    /// Records an entry's value unless it has one, and returns whether the field had that value before.
+    #[inline]
+    fn add(&mut self, entry: usize, name_hash: u64, value: &str) -> bool {
+        let Some(values) = &mut self.values else { return false };
+        let Some((code, is_new)) = values.number(value, value_key(name_hash, value)) else {
+            (self.values, self.codes) = (None, Vec::new());
+            return false;
+        };
+        if self.codes.len() <= entry {
+            self.codes.resize(entry, 0);
+            self.codes.push(code);
+        }
+        !is_new
+    }
+}

@@ -1,0 +1,49 @@
+//! What a visitor needs of the entries of a scan, so that a source can answer from its indexes.
+
+use crate::entry::Metadata;
+use crate::level::Level;
+
+/// A LogQL parser without parameters or flags. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Parser {
+    /// `| json`
+    Json = 0,
+    /// `| logfmt`
+    Logfmt = 1,
+}
+
+/// A source may ignore any of these.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Hints {
+    /// A wanted entry has each of these names and values: as a stream label, as metadata, or as a field that a
+    /// [`Parser`] finds in its line.
+    pub labels: Vec<(String, String)>,
+    /// Set if the visitor accepts groups in place of entries.
+    pub projection: Option<Projection>,
+}
+
+/// The parts of an entry that a visitor reads, besides its stream, level, time and order. The line is not among them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Projection {
+    /// Fields of the line.
+    pub fields: Vec<(Parser, String)>,
+    /// Names in the metadata; `None` for all.
+    pub metadata: Option<Vec<String>>,
+}
+
+/// Entries of one stream that are equal in all parts of a [`Projection`].
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Group<'a> {
+    /// Their level.
+    pub level: Level,
+    /// Their metadata. It may be empty if it has none of the projection's names.
+    pub metadata: Metadata<'a>,
+    /// The first value of each of the projection's fields, if their lines have one.
+    pub fields: &'a [Option<&'a str>],
+    /// The time and order of each entry.
+    pub positions: &'a [(i64, u64)],
+}
