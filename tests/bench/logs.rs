@@ -5,7 +5,7 @@
 //!   nine more rounds of files ───── restart ─► query memory at ten times the data
 //! ```
 
-mod corpus;
+pub mod corpus;
 
 use crate::median;
 use crate::report::{Figure, with_command};

@@ -18,6 +18,7 @@ mod history;
 mod host;
 mod join;
 mod latency;
+mod log_queries;
 mod logs;
 mod outage;
 mod page;
@@ -109,6 +110,8 @@ struct Flags {
     alert: alert::AlertFlags,
     #[command(flatten)]
     logs: logs::Flags,
+    #[command(flatten)]
+    log_queries: log_queries::Flags,
     /// Directory of the programs to measure, such as another release's. By default, that of this program.
     #[arg(long)]
     programs: Option<PathBuf>,
@@ -261,6 +264,10 @@ async fn features(
     }
     if is_asked(Part::Logs) {
         figures.extend(logs::measure(programs, &flags.logs).await.context("log benchmark failed")?);
+    }
+    if is_asked(Part::LogQueries) {
+        let measured = log_queries::measure(programs, &flags.log_queries, flags.repeats).await;
+        figures.extend(measured.context("log query benchmark failed")?);
     }
     if is_asked(Part::Web) {
         figures.extend(dashboard::web(&programs.aggregator, core).await.context("web benchmark failed")?);

@@ -27,7 +27,8 @@ use std::path::Path;
 use std::time::Duration;
 
 const TRIALS: usize = 20;
-const GOAL_MS: f64 = 3_000.0;
+/// The goal for the time from a kill to the page.
+pub const GOAL_MS: f64 = 3_000.0;
 /// The default `rules.stop_grace`, and how much later than that the notification may come.
 const STOP_GRACE: Duration = Duration::from_secs(180);
 const STOP_LATE: Duration = Duration::from_secs(10);
@@ -67,15 +68,21 @@ async fn ours(programs: Programs) -> anyhow::Result<(Vec<Duration>, Duration)> {
     cluster.until_all("are up", &names, Liveness::Up, WAIT_MAX).await;
     let stopped = now();
     agents.remove(TRIALS).stop().await;
+    let spans = kill_in_turn(&sink, &agents[..TRIALS]).await?;
+    let name = names.get(TRIALS).context("no agent was stopped")?;
+    Ok((spans, paged_at(&sink, name).await?.since(stopped)))
+}
+
+/// Kills each agent at a random point of its heartbeat interval, and returns the time to each page.
+pub async fn kill_in_turn(sink: &Sink, agents: &[Process]) -> anyhow::Result<Vec<Duration>> {
     let mut spans = Vec::new();
-    for agent in agents.iter().take(TRIALS) {
+    for agent in agents {
         tokio::time::sleep(SystemRng.jitter(Duration::ZERO, Duration::from_secs(1))).await;
         let begin = now();
         agent.kill();
-        spans.push(paged_at(&sink, &agent.name).await?.since(begin));
+        spans.push(paged_at(sink, &agent.name).await?.since(begin));
     }
-    let name = names.get(TRIALS).context("no agent was stopped")?;
-    Ok((spans, paged_at(&sink, name).await?.since(stopped)))
+    Ok(spans)
 }
 
 /// When the first page that mentions `name` arrived.

@@ -47,6 +47,8 @@ pub enum Part {
     Churn,
     /// Logs from file to query, compared with zstd and grep.
     Logs,
+    /// First log queries, ingest and disk use with pushed lines, compared with VictoriaLogs.
+    LogQueries,
     /// The web dashboard with 1,000 nodes.
     Web,
     /// `quorate top` with 100 nodes, compared with btop.

@@ -45,28 +45,37 @@ struct Line {
     metadata: Pairs,
 }
 
+/// The body of a push, before compression.
 #[derive(Message)]
-struct PushRequest {
+pub struct PushRequest {
+    /// The streams.
     #[prost(message, repeated, tag = "1")]
-    streams: Vec<PushedStream>,
+    pub streams: Vec<PushedStream>,
 }
 
+/// One stream of a push.
 #[derive(Message)]
-struct PushedStream {
+pub struct PushedStream {
+    /// The labels, as a selector.
     #[prost(string, tag = "1")]
-    labels: String,
+    pub labels: String,
+    /// The lines.
     #[prost(message, repeated, tag = "2")]
-    entries: Vec<PushedEntry>,
+    pub entries: Vec<PushedEntry>,
 }
 
+/// One line of a push.
 #[derive(Message)]
-struct PushedEntry {
+pub struct PushedEntry {
+    /// The line's time.
     #[prost(message, required, tag = "1")]
-    timestamp: prost_types::Timestamp,
+    pub timestamp: prost_types::Timestamp,
+    /// The text.
     #[prost(string, tag = "2")]
-    line: String,
+    pub line: String,
+    /// The structured metadata.
     #[prost(btree_map = "string, string", tag = "3")]
-    metadata: Pairs,
+    pub metadata: Pairs,
 }
 
 impl Loki {

@@ -21,7 +21,7 @@ const EVENTS: &[&str] = &[
     "user_login",
     "database_query",
 ];
-const MESSAGES: &[&str] = &[
+pub const MESSAGES: &[&str] = &[
     "request completed",
     "message delivered to recipient",
     "session refreshed",
@@ -31,9 +31,9 @@ const MESSAGES: &[&str] = &[
     "rate limit applied to client",
     "queue depth above watermark",
 ];
-const RESOURCES: &[&str] =
+pub const RESOURCES: &[&str] =
     &["messages", "conversations", "users", "attachments", "search", "presence", "teams"];
-const BROWSERS: &[&str] = &[
+pub const BROWSERS: &[&str] = &[
     "Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Gecko/20100101 Firefox/128.0",
     "Mozilla/5.0 (Windows NT 10.0; Win64; x64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/126.0.0.0 Safari/537.36",
     "Mozilla/5.0 (iPhone; CPU iPhone OS 17_5 like Mac OS X) AppleWebKit/605.1.15 Mobile/15E148",
@@ -79,7 +79,14 @@ pub fn write(dir: &Path, round: u64, bytes: u64, span: Range<i64>) -> io::Result
     Ok(Corpus { files, lines, trace_ids })
 }
 
-struct Generator(SeededRng);
+/// Converts a time in RFC 3339 to the format of an access log.
+pub fn access_time(time: &str) -> String {
+    let month = time[5..7].parse::<usize>().map_or("Jan", |number| MONTHS[number - 1]);
+    format!("{}/{month}/{}:{} +0000", &time[8..10], &time[..4], &time[11..19])
+}
+
+/// Draws lines and their fields.
+pub struct Generator(pub SeededRng);
 
 impl Generator {
     /// A line, and the index of its source.
@@ -119,8 +126,7 @@ impl Generator {
     }
 
     fn access(&mut self, time: &str) -> String {
-        let month = time[5..7].parse::<usize>().map_or("Jan", |number| MONTHS[number - 1]);
-        let time = format!("{}/{month}/{}:{} +0000", &time[8..10], &time[..4], &time[11..19]);
+        let time = access_time(time);
         let client = self.skewed(65_000);
         let (method, resource) = (self.pick(&["GET", "GET", "POST", "PUT", "DELETE"]), self.pick(RESOURCES));
         let status = self.pick(&["200", "200", "200", "201", "304", "404", "500"]);
@@ -144,7 +150,7 @@ impl Generator {
         )
     }
 
-    fn level(&mut self) -> &'static str {
+    pub fn level(&mut self) -> &'static str {
         match self.0.below(100) {
             0 => "error",
             1..6 => "warn",
@@ -153,7 +159,7 @@ impl Generator {
         }
     }
 
-    fn hex_id(&mut self) -> String {
+    pub fn hex_id(&mut self) -> String {
         format!("{:016x}{:016x}", self.0.u64(), self.0.u64())
     }
 
@@ -162,12 +168,12 @@ impl Generator {
         format!("{}-{}-4{}-a{}-{}", &id[..8], &id[8..12], &id[13..16], &id[17..20], &id[20..])
     }
 
-    fn pick(&mut self, choices: &[&'static str]) -> &'static str {
+    pub fn pick(&mut self, choices: &[&'static str]) -> &'static str {
         choices[self.skewed(choices.len() as u64) as usize]
     }
 
     /// A number below `limit`; small ones are more likely.
-    fn skewed(&mut self, limit: u64) -> u64 {
+    pub fn skewed(&mut self, limit: u64) -> u64 {
         let bound = self.0.below(limit) + 1;
         self.0.below(bound)
     }
