@@ -30,7 +30,7 @@ const REQUEST_SERIES: usize = 2_000;
 const SETTLE: Duration = Duration::from_secs(5);
 const CALLS: usize = 5;
 
-const FIGURES: [(&str, &str, Option<f64>); 7] = [
+const FIGURES: [(&str, &str, Option<f64>); 10] = [
     ("churn.bytes_per_ended_series", "bytes", None),
     // The growth over the second half, which leaves out the memory of one round's live series.
     ("churn.bytes_per_further_ended_series", "bytes", Some(100.0)),
@@ -38,7 +38,10 @@ const FIGURES: [(&str, &str, Option<f64>); 7] = [
     ("churn.cpu_us_per_series", "µs", None),
     ("churn.count_ms", "ms", None),
     ("churn.one_series_ms", "ms", None),
-    ("churn.label_values_ms", "ms", None),
+    ("churn.label_values_ms", "ms", Some(5.0)),
+    ("churn.label_values_matched_ms", "ms", Some(5.0)),
+    ("churn.label_names_ms", "ms", Some(5.0)),
+    ("churn.label_values_restarted_ms", "ms", Some(5.0)),
 ];
 
 /// Runs the workload on the aggregator, then on the peer if it is installed.
@@ -59,7 +62,7 @@ pub async fn measure(program: &Path) -> anyhow::Result<Vec<Figure>> {
 /// The value of each figure; `None` for a query that is refused.
 async fn run(
     start: impl AsyncFn() -> anyhow::Result<Option<Host>>,
-) -> anyhow::Result<Option<[Option<f64>; 7]>> {
+) -> anyhow::Result<Option<[Option<f64>; 10]>> {
     let Some(host) = start().await? else { return Ok(None) };
     // VictoriaMetrics hides the last 30 seconds.
     let begin_s = SystemClock.now().wall.as_millis() / 1_000 - 120;
@@ -83,18 +86,35 @@ async fn run(
     let values = format!("/api/v1/label/namespace/values?start={begin_s}&end={end_s}");
     let count_ms = median_ms(&host, &count, &format!("\"{LIVE}\"]"))?;
     let (one_ms, values_ms) = (median_ms(&host, &one, "\"0.25\"]")?, median_ms(&host, &values, "team-19")?);
+    let span = format!("start={begin_s}&end={end_s}");
+    let matched =
+        format!("/api/v1/label/instance/values?match[]=pod_cpu%7Bnamespace%3D%22team-3%22%7D&{span}");
+    let matched_ms = median_ms(&host, &matched, "node-96:10250")?;
+    let names_ms = median_ms(&host, &format!("/api/v1/labels?{span}"), "namespace")?;
     let queried = host.resident_bytes()?;
     host.stop().await?;
     let Some(host) = start().await? else { return Ok(None) };
     let (restarted, _) = settled(&host).await?;
     median_ms(&host, &one, "\"0.25\"]")?;
+    let again_ms = median_ms(&host, &values, "team-19")?;
     let [before, after, asked, again] = [empty, loaded, queried, restarted].map(|bytes| bytes >> 20);
     println!("churn: {before} MiB, loaded {after}, queried {asked}, restarted {again}: {}", host.about);
     host.stop().await?;
     let each = |bytes: u64| Some(bytes.saturating_sub(empty) as f64 / ENDED as f64);
     let cpu_us = (cpu - cpu_before).as_secs_f64() * 1e6 / ENDED as f64;
     let further = loaded.saturating_sub(half) as f64 / (ENDED / 2) as f64;
-    Ok(Some([each(loaded), Some(further), each(restarted), Some(cpu_us), count_ms, one_ms, values_ms]))
+    Ok(Some([
+        each(loaded),
+        Some(further),
+        each(restarted),
+        Some(cpu_us),
+        count_ms,
+        one_ms,
+        values_ms,
+        matched_ms,
+        names_ms,
+        again_ms,
+    ]))
 }
 
 /// Resident bytes and CPU time, once written data is searchable.

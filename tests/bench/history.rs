@@ -8,9 +8,11 @@
 //!              └─ expected results ─────────────────────────────────────────────────→ compare
 //! ```
 //!
-//! The data ends when the load starts, so the newest window is unsealed unless it ends during the run. A query that is
-//! refused, warns, reads rollups or is wrong has an infinite latency, which the results file holds as `null`.
+//! The data ends when the load starts, so the newest window is unsealed unless it ends during the run. Before the
+//! queries, the aggregator's store gets [`classes`] that begin later. A query that is refused, warns, is not streamed or
+//! is wrong has an infinite latency, which the results file holds as `null`.
 
+mod classes;
 mod data;
 mod first;
 mod frames;
@@ -191,6 +193,7 @@ impl<'a> Run<'a> {
         } else {
             servers.clear()?;
             costs = load(&servers, &dataset, Shape::Bulk, rollups).await?;
+            classes::add(&dataset, &servers.directory.join("quorate/state/history"))?;
             std::fs::write(&marker, dataset.end_s.to_string())?;
         }
         if flags.history_keep.is_some() {

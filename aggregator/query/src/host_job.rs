@@ -49,6 +49,11 @@ pub(crate) fn value_of(label: &str) -> Option<&'static str> {
 
 /// Whether reads relabel a writer's metric. The aggregator always stores the nodes' `up` with the default job.
 pub(crate) fn relabels(writer: NodeId, metric: &str) -> bool {
+    metric == UP && is_relabelled(writer)
+}
+
+/// Whether reads relabel any metric of a writer.
+pub(crate) fn is_relabelled(writer: NodeId) -> bool {
     static OWN: LazyLock<NodeId> = LazyLock::new(|| Writer::own().id());
-    metric == UP && CUSTOM.get().is_some() && writer == *OWN
+    CUSTOM.get().is_some() && writer == *OWN
 }

@@ -71,7 +71,8 @@ impl Reading {
     /// samples are still used if `has_samples` finds any.
     pub fn kept(self, store: &dyn Select, to: WallTime, has_samples: impl FnOnce() -> bool) -> Reading {
         let minutes = match self {
-            Reading::Samples if to < store.thinned(None) && !has_samples() => {
+            Reading::Samples if to < store.deleted_until() && !has_samples() => {
+                crate::fallback::Fallback::RollupsRetention.count();
                 Reading::Buckets(Resolution::Minute, Aggregate::default())
             }
             other => other,

@@ -2,7 +2,7 @@
 //! or hour rollups are used, and an annotation says so. The caller can override the choice.
 //!
 //! ```text
-//!   selector ─ all retained, and few enough to stream? ─ yes ─► samples, see `stream`
+//!   selector ─ none deleted, and few enough to stream? ─ yes ─► samples, see `stream`
 //!                 └ no ─ estimated samples in its windows ─┬─ few ──► samples, and older rollups where those are gone
 //!                                                          └─ many ─► rollups
 //! ```
@@ -16,6 +16,7 @@ mod remote;
 pub mod synthesize;
 
 use crate::cache::CachingSource;
+use crate::fallback::Fallback;
 use crate::scan::APART_MS;
 use crate::stream::STREAMED_PER_SAMPLE;
 use crate::tsdb_source::TsdbSource;
@@ -23,7 +24,7 @@ use quorate_promql::{
     Budget, Error, Need, Overrun, ReducedSeries, Reduction, Selection, SharedSeries, Source, SourceSeries,
 };
 use quorate_tsdb::Resolution;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use synthesize::RollupStatistic;
 
@@ -62,6 +63,10 @@ pub struct ResolutionSource<'a> {
     each_max: usize,
     annotations: RefCell<BTreeSet<String>>,
     warnings: RefCell<BTreeSet<String>>,
+    /// The fallbacks that are counted for this query.
+    pub(crate) fallbacks: RefCell<BTreeSet<Fallback>>,
+    /// The evaluator offered to stream the selector that it reads next.
+    is_offered: Cell<bool>,
 }
 
 impl<'a> ResolutionSource<'a> {
@@ -79,6 +84,8 @@ impl<'a> ResolutionSource<'a> {
             each_max,
             annotations: RefCell::default(),
             warnings: RefCell::default(),
+            fallbacks: RefCell::default(),
+            is_offered: Cell::new(false),
         }
     }
 
@@ -100,17 +107,85 @@ impl<'a> ResolutionSource<'a> {
 
     /// Adds an annotation if a function that cannot use rollups may be missing the start of its range.
     fn annotate_if_cut(&self, need: &Need<'_>, found: &[SharedSeries]) {
-        let Some(function) = need.function.filter(|_| self.asked != RequestedResolution::Samples) else {
-            return;
-        };
         let early_ms = need.from_ms().saturating_add(APART_MS);
         let is_early = |(_, run): &SharedSeries| run.first().is_some_and(|first| first.at_ms <= early_ms);
-        if need.from_ms() < self.stored().store.thinned(None).as_millis() && !found.iter().any(is_early) {
+        if self.precedes_deletion(need) && !found.iter().any(is_early) {
+            self.annotate_cut(need);
+        }
+    }
+
+    fn annotate_cut(&self, need: &Need<'_>) {
+        if let Some(function) = need.function.filter(|_| self.asked != RequestedResolution::Samples) {
             let function = if function.is_empty() { "a range vector" } else { function };
             let text =
                 format!("{function} reads only raw samples: the start of this range may be past retention");
             self.annotations.borrow_mut().insert(text);
         }
+    }
+
+    /// Whether retention has deleted raw samples of any series after the start of a range.
+    fn precedes_deletion(&self, need: &Need<'_>) -> bool {
+        need.from_ms() < self.stored().store.deleted_until().as_millis()
+    }
+
+    /// Counts a fallback, once per query.
+    fn fall_back(&self, fallback: Fallback) {
+        if self.fallbacks.borrow_mut().insert(fallback) {
+            fallback.count();
+        }
+    }
+
+    /// Evaluates a selector as it is read; `None` if its samples are to be loaded.
+    fn stream(
+        &self,
+        selection: &Selection,
+        need: &Need<'_>,
+        reduction: &Reduction<'_>,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Vec<ReducedSeries>>, Error> {
+        let is_raw = self.asked == RequestedResolution::Samples;
+        let has_rollups = !is_raw && RollupStatistic::of(need.function).is_some();
+        let wants_rollups = has_rollups && self.asked != RequestedResolution::Auto;
+        let decline = |fallback| {
+            self.fall_back(fallback);
+            Ok(None)
+        };
+        if budget.is_in_memory() || wants_rollups {
+            return Ok(None);
+        }
+        if self.remote_part(selection, need).is_some() {
+            return decline(Fallback::LoadingRemote);
+        }
+        if self.samples.is_preferred(selection, need) {
+            return Ok(None);
+        }
+        let max =
+            if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
+        let Some(stream) = self.stored().stream(selection, need, max, budget)? else { return Ok(None) };
+        if stream.samples() > max {
+            let refusal = Err(Overrun::Samples(self.samples_max).into());
+            return if has_rollups { decline(Fallback::LoadingSampleLimit) } else { refusal };
+        }
+        if has_rollups && !stream.is_retained() {
+            return decline(Fallback::LoadingRetention);
+        }
+        let mut trial = budget.clone();
+        let (series, samples) = match stream.reduce(need, reduction, &mut trial) {
+            // The estimate was too low.
+            Err(Error::Overrun(Overrun::Samples(_))) if has_rollups && trial.is_read_out() => {
+                return decline(Fallback::LoadingSampleLimit);
+            }
+            reduced => reduced?,
+        };
+        if !is_raw && !stream.is_retained() {
+            if has_rollups {
+                return decline(Fallback::LoadingRetention);
+            }
+            self.annotate_cut(need);
+        }
+        *budget = trial;
+        self.samples.note_streamed(selection, need, series.len(), samples);
+        Ok(Some(series))
     }
 
     fn stored(&self) -> &TsdbSource<'a> {
@@ -164,37 +239,9 @@ impl Source for ResolutionSource<'_> {
         reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<ReducedSeries>>, Error> {
-        let is_raw = self.asked == RequestedResolution::Samples;
-        let has_rollups = !is_raw && RollupStatistic::of(need.function).is_some();
-        let is_retained = is_raw || need.from_ms() >= self.stored().store.thinned(None).as_millis();
-        let wants_rollups = has_rollups && self.asked != RequestedResolution::Auto;
-        if budget.is_in_memory()
-            || self.remote_part(selection, need).is_some()
-            || !is_retained
-            || wants_rollups
-            || self.samples.is_preferred(selection, need)
-        {
-            return Ok(None);
-        }
-        let max =
-            if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
-        let Some(stream) = self.stored().stream(selection, need, max, budget)? else {
-            return Ok(None);
-        };
-        if stream.samples() > max {
-            return if has_rollups { Ok(None) } else { Err(Overrun::Samples(self.samples_max).into()) };
-        }
-        let mut trial = budget.clone();
-        match stream.reduce(need, reduction, &mut trial) {
-            // The estimate was too low.
-            Err(Error::Overrun(Overrun::Samples(_))) if has_rollups && trial.is_read_out() => Ok(None),
-            reduced => {
-                let (series, samples) = reduced?;
-                *budget = trial;
-                self.samples.note_streamed(selection, need, series.len(), samples);
-                Ok(Some(series))
-            }
-        }
+        let streamed = self.stream(selection, need, reduction, budget)?;
+        self.is_offered.set(streamed.is_none());
+        Ok(streamed)
     }
 
     fn seen(
@@ -203,6 +250,10 @@ impl Source for ResolutionSource<'_> {
         need: &Need<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
+        let is_requested = matches!(self.asked, RequestedResolution::Buckets(_));
+        if !self.is_offered.take() && !is_requested && !budget.is_in_memory() {
+            self.fall_back(Fallback::LoadingExpression);
+        }
         if let Some(found) = self.with_remote(selection, need, budget)? {
             return Ok(found);
         }
@@ -240,6 +291,7 @@ impl Source for ResolutionSource<'_> {
         }
         let resolution = self.fitting(selection, need, budget)?;
         self.annotate(selection, resolution, "too many raw samples");
+        self.fall_back(Fallback::RollupsSampleLimit);
         let found = self.buckets(selection, need, (taken, resolution), budget)?;
         self.with_older(
             found,

@@ -2,11 +2,13 @@
 
 use crate::selector::Selector;
 use crate::series::{Found, Source, latest, recent};
+use promql_parser::label::Matchers;
 use quorate_common::catalog;
 use quorate_common::host_stats::{ARC_METRICS, available_memory};
 use quorate_common::model::node::Member;
 use quorate_common::model::resource::{ResourceType, ResourceUsage};
 use quorate_common::model::time::WallTime;
+use quorate_promql::Selection;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
@@ -98,7 +100,7 @@ fn network(source: Source<'_>) -> Option<Used> {
     // Over the span of the rates, which includes interfaces that have just gone.
     let oldest = series.iter().filter_map(|(found, _)| Some(found.samples.first()?.at)).min()?;
     let span = Duration::from_nanos(source.now.0.abs_diff(oldest.0)).max(RATE_SPAN);
-    let stacked = recent(source, &Selector::parse(catalog::NETWORK_STACKED.name).ok()?, span, SERIES_MAX);
+    let stacked = recent(source, &named(catalog::NETWORK_STACKED.name), span, SERIES_MAX);
     let skipped: HashSet<&str> =
         stacked.series.iter().map(|found| found.label("device")).chain(["lo"]).collect();
     series.retain(|(found, _)| !skipped.contains(found.label("device")));
@@ -164,12 +166,17 @@ fn is_local([device, mountpoint, fstype]: [&str; 3]) -> bool {
 }
 
 fn current<'a>(source: Source<'a>, metric: &str) -> Vec<Found<'a>> {
-    Selector::parse(metric).map(|selector| latest(source, &selector, SERIES_MAX).series).unwrap_or_default()
+    latest(source, &named(metric), SERIES_MAX).series
+}
+
+/// Selects a metric without running the parser, which would cost more than the read.
+fn named(metric: &str) -> Selector {
+    Selection { name: Some(metric.to_owned()), matchers: Matchers::empty().into() }.into()
 }
 
 /// The per-second rate of each series of a counter, skipping those that decreased.
 pub(super) fn rates<'a>(source: Source<'a>, metric: &str) -> Vec<(Found<'a>, f64)> {
-    let Ok(selector) = Selector::parse(metric) else { return Vec::new() };
+    let selector = named(metric);
     let mut series = recent(source, &selector, RATE_SPAN, SERIES_MAX).series;
     if series.iter().all(|found| found.samples.len() < 2) {
         series = recent(source, &selector, SLOW_RATE_SPAN, SERIES_MAX).series;

@@ -17,6 +17,7 @@ use promql_parser::parser::Expr;
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::series::SeriesSpec;
+use quorate_common::model::time::WallTime;
 use quorate_promql::complexity::Excess;
 use quorate_promql::{PatternBudget, QUERY_BYTES_MAX, Selection, SyntaxError, parse_expr};
 use quorate_tsdb::{Distinct, Exact, Scope, Search, Select, SeriesId};
@@ -162,7 +163,7 @@ impl Selector {
     ) -> Vec<(SeriesId, SeriesSpec)> {
         let owner = owner.into();
         let mut found = Vec::new();
-        self.visit(store, (owner, None), &mut |id, spec| {
+        self.visit(store, (owner, None), None, &mut |id, spec| {
             let goes_on = may_go_on();
             found.extend((goes_on && self.matches_series(owner, spec)).then(|| (id, spec.clone())));
             goes_on
@@ -191,11 +192,12 @@ impl Selector {
             .map(|matcher| matcher.name.as_str())
     }
 
-    /// Visits an owner's series that may match, until `visit` returns false.
+    /// Visits an owner's series that may match and may have samples in `range`, until `visit` returns false.
     pub(crate) fn visit(
         &self,
         store: &dyn Select,
         (owner, distinct): (Owner<'_>, Option<Distinct<'_>>),
+        range: Option<(WallTime, WallTime)>,
         visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
     ) {
         let name = self.0.metric();
@@ -203,7 +205,12 @@ impl Selector {
             (Some(name), Owner::Writer(id)) => self.indexed(id, name),
             _ => Vec::new(),
         };
-        store.search(owner.id(), Search { name, exact: &exact, scope: self.1, distinct }, visit);
+        store.search_present(
+            owner.id(),
+            Search { name, exact: &exact, scope: self.1, distinct },
+            range,
+            visit,
+        );
     }
 
     /// Searches with the narrowest index available.

@@ -67,6 +67,11 @@ impl Stream<'_> {
         usize::try_from(self.plan.samples()).unwrap_or(usize::MAX)
     }
 
+    /// See [`ReadPlan::is_retained`].
+    pub(crate) fn is_retained(&self) -> bool {
+        self.plan.is_retained()
+    }
+
     /// Returns the series that have samples, sorted by labels, and the number of samples read.
     pub(crate) fn reduce(
         &self,

@@ -7,6 +7,7 @@
 //! The budget is charged slice by slice, so an oversized query fails as soon as it reaches its limit. Long ranges are
 //! read hour by hour across all nodes, see [`crate::scan`]. May block; reads no clock.
 
+use crate::host_job;
 use crate::scan::{LONG_MS, batches};
 use crate::selector::{Owner, Selector, owners, seen, stored_labels};
 use quorate_common::model::node::Member;
@@ -85,13 +86,10 @@ impl<'a> TsdbSource<'a> {
             let is_wanted = |spec: &SeriesSpec| {
                 selectors.is_empty() || of_node.iter().any(|one| one.matches_series(owner, spec))
             };
-            let present =
-                span_ms.and_then(|(from, to)| self.store.present(owner.id(), begin_of(from), end_of(to)));
-            let is_there = |id: &SeriesId| present.as_ref().is_none_or(|present| present.contains(id));
             let (mut done, mut count) = (Ok(()), 0_usize);
-            let mut visit = |id, spec: &SeriesSpec| {
+            let mut visit = |_, spec: &SeriesSpec| {
                 count += 1;
-                if is_there(&id) && is_wanted(spec) {
+                if is_wanted(spec) {
                     done = show(owner, spec, budget);
                 }
                 if done.is_ok() && count.is_multiple_of(UNCHECKED_MAX) {
@@ -100,17 +98,21 @@ impl<'a> TsdbSource<'a> {
                 done.is_ok()
             };
             let scope = span_ms.map(scope_of);
-            let distinct = labels.map(|labels| Distinct { labels, among: present.as_ref() });
+            // The search itself tests the metric of a single selector.
+            let needs_metric = of_node.len() > 1 || host_job::is_relabelled(owner.id());
+            let labels =
+                labels.map(|labels| [labels, needs_metric.then_some("__name__").as_slice()].concat());
+            let distinct = labels.as_deref().map(|labels| Distinct { labels, among: None });
+            let range = scope.map(|scope| scope.range);
             match (of_node.as_slice(), scope) {
                 ([only], Some(scope)) => {
-                    (*only).clone().within(scope).visit(self.store, (owner, distinct), &mut visit)
+                    (*only).clone().within(scope).visit(self.store, (owner, distinct), range, &mut visit)
                 }
-                ([only], None) => only.visit(self.store, (owner, distinct), &mut visit),
-                _ => self.store.search(
-                    owner.id(),
-                    Search { name: None, exact: &[], scope, distinct },
-                    &mut visit,
-                ),
+                ([only], None) => only.visit(self.store, (owner, distinct), range, &mut visit),
+                _ => {
+                    let search = Search { name: None, exact: &[], scope, distinct };
+                    self.store.search_present(owner.id(), search, range, &mut visit)
+                }
             }
             done?;
         }

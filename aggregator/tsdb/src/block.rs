@@ -1,5 +1,6 @@
 //! Sealed blocks: their format, indexes, files and caches.
 
+pub(crate) mod boundaries;
 pub(crate) mod chunk;
 pub(crate) mod chunk_index;
 pub(crate) mod chunk_reader;

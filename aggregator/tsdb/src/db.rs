@@ -86,9 +86,13 @@ impl Db {
         self.engine.as_ref().map_or(0, |engine| engine.blocks.damaged())
     }
 
-    /// What retention has deleted since the start.
+    /// What retention has deleted since the start, and up to when it has ever deleted.
     pub fn deletions(&self) -> Deletions {
-        self.engine.as_ref().map_or_else(Deletions::default, |engine| *engine.deletions())
+        let Some(engine) = &self.engine else { return Deletions::default() };
+        let boundaries = engine.blocks.boundaries();
+        let [samples_until, minutes_until] =
+            [boundaries.samples(), boundaries.minutes()].map(|until| until.max(WallTime(0)));
+        Deletions { samples_until, minutes_until, ..*engine.deletions() }
     }
 
     /// Total disk usage in bytes.
@@ -282,6 +286,10 @@ impl Append for Db {
 
     fn hurry(&self) {
         self.log().into_iter().for_each(Log::request_commit);
+    }
+
+    fn commit_now(&self) {
+        self.engine.iter().for_each(|engine| engine.commit_now(&self.nodes));
     }
 
     fn commits(&self) -> watch::Receiver<Commits> {

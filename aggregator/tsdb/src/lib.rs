@@ -244,6 +244,10 @@ pub trait Append: Send + Sync + 'static {
     fn ticket(&self) -> CommitId;
     /// Requests a commit now, without waiting for the group-commit interval.
     fn hurry(&self);
+    /// Like [`Append::hurry`], but may commit on the calling thread, and so block on the disk.
+    fn commit_now(&self) {
+        self.hurry();
+    }
     /// Subscribes to commit results.
     fn commits(&self) -> watch::Receiver<Commits>;
     /// Drops data older than `before`.

@@ -276,11 +276,13 @@ impl Engine {
                 tracing::warn!(%file, %from, "history.size_max exceeded; deleting the oldest block");
             }
             self.log.feed.get().into_iter().for_each(|feed| feed.count_expired(&self.blocks, &volume));
+            self.blocks.advance_boundary(volume.contents);
             match self.blocks.delete(&volume) {
                 Ok(()) => self.deletions().add(&volume, reason),
                 Err(error) => tracing::warn!(%file, %error, "failed to delete old history"),
             }
         }
+        self.blocks.save_boundaries();
     }
 
     /// Rewrites the dictionary without series that no stored data references.

@@ -9,6 +9,7 @@
 //! is in the snapshot, so a copy never claims more than it contains. A slow reader holds only a few open files. A
 //! failure to open a file is reported when it is read, and not retried, because the file may have grown by then.
 
+use crate::block::boundaries;
 use crate::block::meta::BlockMeta;
 use crate::block::store::BlockStore;
 use quorate_common::disk::{Disk, Opened};
@@ -52,7 +53,9 @@ impl Snapshot {
             let (bytes, source) = opened.unwrap_or_else(|error| (0, Source::Closed(error.kind())));
             SnapshotFile { name: name(path), bytes, source }
         };
-        let mut files: Vec<SnapshotFile> = written.iter().map(open).collect();
+        let boundaries =
+            Some(blocks.directory.join(boundaries::NAME)).filter(|path| disk.length(path).is_ok());
+        let mut files: Vec<SnapshotFile> = written.iter().chain(&boundaries).map(open).collect();
         for volume in blocks.all() {
             let sealed = |path: &Path, bytes| {
                 let source =

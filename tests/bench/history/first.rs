@@ -118,10 +118,20 @@ async fn time(
         cpus.push((host.cpu()? - before).as_secs_f64() * 1e3);
         walls.push(client.share(50));
         failure = failure.or(check(status, &body).err().map(|error| format!("{error:#}")));
+        if is_own && status == 200 {
+            failure = failure.or(fallback(&mut client)?);
+        }
         drop(client);
         host.stop().await?;
     }
     Ok(Timing { wall_ms: median(walls), cpu_ms: median(cpus), failure })
+}
+
+/// The fallback that the aggregator has counted since it started, if any.
+fn fallback(client: &mut Asked) -> anyhow::Result<Option<String>> {
+    let page = String::from_utf8(client.ask("/metrics")?)?;
+    let mut counters = page.lines().filter(|line| line.starts_with("quorate_query_fallbacks_total{"));
+    Ok(counters.find(|line| !line.ends_with(" 0")).map(|line| format!("not streamed: {line}")))
 }
 
 fn excerpt(body: &[u8]) -> String {

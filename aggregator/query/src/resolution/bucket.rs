@@ -2,6 +2,7 @@
 
 use super::synthesize::{Cut, RollupStatistic, SynthesisState};
 use super::{RequestedResolution, ResolutionSource, shared};
+use crate::fallback::Fallback;
 use crate::scan::{Group, series_of};
 use crate::tsdb_source::begin_of;
 use quorate_common::model::time::WallTime;
@@ -44,6 +45,9 @@ impl ResolutionSource<'_> {
         taken: RollupStatistic,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
+        if found_in.is_none() && !self.precedes_deletion(need) {
+            return Ok(found);
+        }
         for (finer, resolution) in [(None, Resolution::Minute), (Some(Resolution::Minute), Resolution::Hour)]
         {
             let kept_ms = self.stored().store.thinned(finer).as_millis();
@@ -63,6 +67,7 @@ impl ResolutionSource<'_> {
             older.retain(|series| is_older(series, &begins, need, resolution));
             if !older.is_empty() {
                 self.annotate(selection, resolution, "older raw samples are past retention");
+                self.fall_back(Fallback::RollupsRetention);
                 found = joined(found, older, need.function.is_none());
             }
         }

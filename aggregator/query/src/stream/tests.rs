@@ -1,22 +1,25 @@
-//! Compares streamed results with those from samples in memory, and tests the limits.
+//! Compares streamed results and label listings with plain reads, and tests the limits and fallbacks.
 
 use crate::cache::{CachingSource, Held};
+use crate::fallback::Fallback;
 use crate::resolution::{RequestedResolution, ResolutionSource};
+use crate::selector::{Owner, Selector, seen};
 use crate::tsdb_source::TsdbSource;
 use quorate_common::clock::Clock;
 use quorate_common::disk::MemoryDisk;
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{CellForm, Metric, MetricKind, SeriesClass, SeriesSpec};
-use quorate_common::model::time::{Now, WallTime};
-use quorate_common::quantity::Size;
+use quorate_common::model::time::{BootTime, Now, WallTime};
+use quorate_common::quantity::{Period, Size};
 use quorate_common::rng::{Rng, SeededRng};
-use quorate_promql::cell::STALE;
+use quorate_promql::cell::{STALE, is_absent};
 use quorate_promql::{Budget, Data, Error, Grid, Limits, Options, Overrun, Query, Source, evaluate};
 use quorate_tsdb::db::{Config, Db, FileNameRngs};
 use quorate_tsdb::latest::Live;
-use quorate_tsdb::{Append, Sample, UnframedSample};
+use quorate_tsdb::{Append, Sample, Select, UnframedSample};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -32,12 +35,15 @@ impl Clock for LastHour {
     }
 }
 
+fn open(disk: &MemoryDisk, config: Config, seed: u64) -> Db {
+    let rngs: FileNameRngs = [seed, seed + 1].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
+    let config = Config { reserve: Size::from_bytes(4_096), ..config };
+    Db::open_on(Arc::new(disk.clone()), Path::new("d"), config, Arc::new(LastHour), rngs).unwrap().0
+}
+
 /// Two writers that share one series, with gaps, resets, NaN and staleness markers. The last two hours are dense.
 fn store() -> Db {
-    let rngs: FileNameRngs = [1, 2].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
-    let config = Config { reserve: Size::from_bytes(4_096), ..Config::default() };
-    let disk = Arc::new(MemoryDisk::default());
-    let (store, _) = Db::open_on(disk, Path::new("d"), config, Arc::new(LastHour), rngs).unwrap();
+    let store = open(&MemoryDisk::default(), Config::default(), 1);
     let mut rng = SeededRng::new(1);
     for (writer, label, shift_ms) in [(-1, "a", 0), (-1, "b", 0), (-1, "c", 7), (-2, "c", 9), (-2, "d", 0)] {
         let metric = Metric { name: "x".into(), kind: MetricKind::Gauge, form: CellForm::Float };
@@ -70,13 +76,16 @@ fn ask(source: &dyn Source, text: &str, options: Options, budget: &mut Budget<'_
     Ok(series.iter().map(|own| (own.labels.to_string(), bits(&own.values))).collect())
 }
 
-/// Returns the result, its annotations about rollups, and how often the query checked for cancellation.
+/// The number of annotations about retention or rollups, and the fallbacks.
+type Notes = (usize, Vec<Fallback>);
+
+/// Returns the result, its notes, and how often the query checked for cancellation.
 fn stream(
     store: &Db,
     text: &str,
     options: Options,
     samples_max: usize,
-) -> (Result<Rows, Error>, usize, usize) {
+) -> (Result<Rows, Error>, Notes, usize) {
     let (members, held, live) = (Arc::from([]), Held::default(), Live::default());
     let cached = CachingSource {
         stored: TsdbSource { members: &[], store },
@@ -91,7 +100,9 @@ fn stream(
         None
     };
     let mut budget = Budget::new(Limits { samples_max, ..Limits::default() }, &stop);
-    (ask(&source, text, options, &mut budget), source.annotations().len(), checks.get())
+    let rows = ask(&source, text, options, &mut budget);
+    let fallbacks = source.fallbacks.take().into_iter().collect();
+    (rows, (source.annotations().len(), fallbacks), checks.get())
 }
 
 #[test]
@@ -112,7 +123,7 @@ fn streamed_results_equal_those_from_memory() {
         let plain = TsdbSource { members: &[], store: &store };
         let expect = ask(&plain, &text, options, &mut Budget::new(Limits::default(), &|| None)).unwrap();
         let (found, notes, _) = stream(&store, &text, options, 1 << 20);
-        assert!(found.unwrap() == expect && notes == 0, "{text} {options:?}");
+        assert!(found.unwrap() == expect && notes.0 == 0, "{text} {options:?}");
         values += expect.len();
     }
     assert!(values > 200, "{values}");
@@ -125,7 +136,7 @@ fn limit_counts_streamed_samples_at_a_discount_and_refuses_before_reading() {
     let ask =
         |text: &str, samples_max| stream(&store, &text.replace('X', "x{l=~'a|b'}[60h]"), at, samples_max);
     let (found, notes, _) = ask("resets(X)", 50);
-    assert_eq!((found.unwrap().len(), notes), (2, 0));
+    assert_eq!((found.unwrap().len(), notes), (2, (0, vec![])));
     for (text, samples_max) in [("resets(X)", 20), ("X", 3_000)] {
         let (found, _, checks) = ask(text, samples_max);
         assert!(matches!(found, Err(Error::Overrun(Overrun::Samples(max))) if max == samples_max), "{text}");
@@ -133,5 +144,114 @@ fn limit_counts_streamed_samples_at_a_discount_and_refuses_before_reading() {
     }
     assert!(ask("X", 4_000).0.is_ok());
     let (found, notes, _) = stream(&store, "rate(x{l='a'}[2h])", at, 5);
-    assert_eq!((found.unwrap().len(), notes), (1, 1), "rollups take over");
+    let fallbacks = vec![Fallback::LoadingSampleLimit, Fallback::RollupsSampleLimit];
+    assert_eq!((found.unwrap().len(), notes), (1, (1, fallbacks)), "rollups take over");
+}
+
+#[test]
+fn only_series_with_deleted_samples_fall_back() {
+    let (disk, config) = (MemoryDisk::default(), Config::default());
+    let store = open(&disk, Config { process: Period::from_secs(48 * 3_600), ..config }, 1);
+    // The scrape job is added long after the first rollup.
+    for (name, class, first_hour) in [
+        ("host", SeriesClass::System, 0),
+        ("process", SeriesClass::Process, 0),
+        ("job", SeriesClass::Other, 50),
+    ] {
+        let writer = NodeId(-i64::from(name.as_bytes()[0]));
+        let id = store.intern(writer, &quorate_tsdb::owner::series(name.into(), Labels::default()));
+        let sample =
+            |ms: i64| UnframedSample { id, sample: Sample { at: WallTime(ms * 1_000_000), value: 1.0 } };
+        let times = (first_hour * HOUR_MS..END_MS).step_by(HOUR_MS as usize / 2);
+        store.put(writer, class, &times.map(sample).collect::<Vec<_>>());
+    }
+    store.commit().unwrap();
+    for turn in 0..12 {
+        assert!(store.keep_up(Now { boot: BootTime(turn * 310_000_000_000), ..LastHour.now() }).is_empty());
+    }
+    drop(store);
+    let store = open(&disk, config, 3);
+    let before = crate::fallback::counts().map(|(_, count)| count).sum::<u64>();
+    let from_rollups = vec![Fallback::LoadingRetention, Fallback::RollupsRetention];
+    for (text, first_hour, steps, expect) in [
+        ("host", 1, 59, (0, vec![])),
+        ("job", 1, 10, (0, vec![])),
+        ("process", 13, 47, (0, vec![])),
+        ("process", 1, 59, (1, from_rollups)),
+        ("count_over_time(process[1h])", 1, 49, (1, vec![])),
+        ("max_over_time(host[1h] @ end())", 1, 59, (0, vec![Fallback::LoadingExpression])),
+    ] {
+        let grid = Grid::range(first_hour * HOUR_MS + 90_000, END_MS, HOUR_MS).unwrap();
+        let (found, notes, _) = stream(&store, text, Options::range(grid), 1 << 20);
+        let values = found.unwrap().remove(0).1;
+        let found = values.into_iter().filter(|bits| !is_absent(f64::from_bits(*bits))).count();
+        assert_eq!((found, notes), (steps, expect), "{text} from hour {first_hour}");
+    }
+    assert!(crate::fallback::counts().map(|(_, count)| count).sum::<u64>() >= before + 3);
+}
+
+#[test]
+fn label_listing_equals_a_plain_scan() {
+    let store = open(&MemoryDisk::default(), Config::default(), 1);
+    for n in 0..4_500_i64 {
+        let pairs = [
+            ("pod", n.to_string()),
+            ("hour", (n % 3).to_string()),
+            ("team", (n % 7 + n % 3 * 5).to_string()),
+        ];
+        let labels = Labels::new(pairs.into_iter().take(2 + usize::from(n % 11 > 0))).unwrap();
+        let spec = quorate_tsdb::owner::series(["a", "b"][usize::from(n % 7 > 2)].into(), labels);
+        let (id, at) = (store.intern(NodeId(-1), &spec), WallTime((57 + n % 3) * HOUR_MS * 1_000_000));
+        store.put(
+            NodeId(-1),
+            SeriesClass::Other,
+            &[UnframedSample { id, sample: Sample { at, value: STALE } }],
+        );
+    }
+    store.commit().unwrap();
+    for boot in [0, 60_000_000_000].map(BootTime) {
+        assert!(store.keep_up(Now { boot, ..LastHour.now() }).is_empty());
+    }
+    assert!(store.has_many_ended(NodeId(-1)) && store.condition().unwrap().files == 2);
+    let (source, all) = (TsdbSource { members: &[], store: &store }, store.find(NodeId(-1), &|_| true));
+    let lists: [&[&str]; 6] = [
+        &[],
+        &["b"],
+        &["a{team=~'1.*'}"],
+        &["{team='',hour!=''}"],
+        &["a{team='5'}", "b{hour!='1'}"],
+        &["{__name__=~'b|c'}"],
+    ];
+    let (owner, mut distinct) = (Owner::Writer(NodeId(-1)), BTreeSet::new());
+    for (texts, label) in
+        lists.into_iter().flat_map(|list| [None, Some("team"), Some("__name__")].map(|it| (list, it)))
+    {
+        let selectors: Vec<Selector> = texts.iter().map(|text| Selector::parse(text).unwrap()).collect();
+        let listed = |spec: &SeriesSpec| {
+            let own = seen(owner, spec).filter(|(name, _)| label.is_none_or(|label| label == name));
+            own.map(|(name, value)| label.map_or(&*name, |_| value).to_owned()).collect::<Vec<_>>()
+        };
+        // All time, a sealed hour, the head, and an hour without samples.
+        for hour in [None, Some(57), Some(59), Some(3)] {
+            let mut found = BTreeSet::new();
+            let span_ms = hour.map(|hour| (hour * HOUR_MS, hour * HOUR_MS + 60_000));
+            let mut budget = Budget::new(Limits::default(), &|| None);
+            let show = |_: Owner<'_>, spec: &SeriesSpec, _: &mut Budget<'_>| {
+                found.extend(listed(spec));
+                Ok(())
+            };
+            source.each_distinct((&selectors, label), span_ms, &mut budget, show).unwrap();
+            let wanted = all.iter().filter(|(id, spec)| {
+                hour.is_none_or(|hour| 57 + i64::from(id.0) % 3 == hour)
+                    && (selectors.is_empty() || selectors.iter().any(|it| it.matches_series(owner, spec)))
+            });
+            assert_eq!(
+                found,
+                wanted.flat_map(|(_, spec)| listed(spec)).collect(),
+                "{selectors:?} {label:?} {hour:?}"
+            );
+            distinct.insert(found);
+        }
+    }
+    assert!(distinct.len() > 15, "{}", distinct.len());
 }

@@ -9,6 +9,7 @@
 //! frames produce another block for the same window. A corrupt or missing index is rebuilt from the chunks. A block
 //! without an end record is unfinished.
 
+use crate::block::boundaries::BoundaryState;
 use crate::block::chunk::{Chunk, ChunkError};
 use crate::block::chunk_index::{Chunks, Cover, Entry, read_index};
 use crate::block::chunk_reader::ChunkReader;
@@ -23,7 +24,7 @@ use quorate_common::disk::Disk;
 use quorate_common::journal::{self, Piece, parse_name};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,6 +40,7 @@ pub struct BlockStore {
     volumes: RwLock<Vec<Arc<BlockMeta>>>,
     /// Blocks that compaction replaced. Their files stay while a reader or a backup has them.
     replaced: Mutex<Vec<Arc<BlockMeta>>>,
+    pub(super) boundaries: Mutex<BoundaryState>,
     /// The number of blocks ever added.
     generation: AtomicU64,
     /// The order of the next block.
@@ -57,7 +59,7 @@ pub struct BlockStore {
 impl BlockStore {
     /// Creates an empty block store.
     pub fn new(disk: Arc<dyn Disk>, directory: &Path) -> BlockStore {
-        let (replaced, generation) = Default::default();
+        let (replaced, boundaries, generation) = Default::default();
         let (volumes, next, recent, damaged, unread, corrupt) = Default::default();
         let (directory, cache) = (directory.to_owned(), Cache::new(CACHE_BYTES_MAX));
         BlockStore {
@@ -65,6 +67,7 @@ impl BlockStore {
             directory,
             volumes,
             replaced,
+            boundaries,
             generation,
             next,
             cache,
@@ -148,12 +151,18 @@ impl BlockStore {
         self.unread.load(Ordering::Relaxed)
     }
 
-    /// Adds the series of a node whose chunks overlap a time range.
-    pub fn present(&self, node: NodeId, (from, to): (WallTime, WallTime), present: &mut HashSet<SeriesId>) {
-        for volume in self.of(from, to, Contents::is_raw) {
+    /// Visits the series of a node's chunks that overlap a time range, in the blocks that satisfy `is_wanted`.
+    pub fn each_present(
+        &self,
+        node: NodeId,
+        (from, to): (WallTime, WallTime),
+        is_wanted: fn(Contents) -> bool,
+        mut visit: impl FnMut(SeriesId),
+    ) {
+        for volume in self.of(from, to, is_wanted) {
             let Ok(entries) = self.entries(&volume) else { continue };
             let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
-            present.extend(touching.flat_map(|entry| entry.series.iter().copied()));
+            touching.flat_map(|entry| &entry.series).for_each(|id| visit(*id));
         }
     }
 

@@ -42,6 +42,7 @@ impl Still {
     }
 }
 
+mod boundaries;
 mod broken;
 mod classes;
 mod compaction;

@@ -51,8 +51,9 @@ pub struct Deletions {
 }
 
 impl Deletions {
-    /// Infers earlier deletions from the remaining blocks: fine data was deleted up to its oldest block if a coarser
-    /// block ends before that. A class that started late looks the same, which only costs an extra rollup lookup.
+    /// Guesses deletions from file names, and so takes a class that began later for one. Superseded by
+    /// `block::boundaries`.
+    #[doc(hidden)]
     pub fn recall(left: &[Contents]) -> Deletions {
         let rolled = |resolution| {
             left.iter()

@@ -29,13 +29,7 @@ pub(crate) fn chunks(
     series.retain(|series| series.samples > 0);
     series.sort_by_cached_key(|series| {
         let place = place(series.id);
-        (
-            series.class,
-            Reverse(series.samples),
-            place.is_none(),
-            place.map(|(name, labels)| (name.clone(), labels.clone())),
-            series.id,
-        )
+        (series.class, Reverse(series.samples), place.is_none(), place, series.id)
     });
     let (long, series): (Vec<Series>, Vec<Series>) =
         series.into_iter().partition(|series| series.samples >= LONG_ROWS_MIN);

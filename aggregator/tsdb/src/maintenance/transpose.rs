@@ -3,6 +3,7 @@
 use crate::block::chunk::TICK_NS;
 use crate::head::segment::{ROWS_MAX, Segment, first_rows, rows_of};
 use crate::{Column, SeriesId};
+use hashlink::DefaultHashBuilder;
 use quorate_common::model::series::{CellForm, SeriesClass};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ pub(crate) struct Columns {
     pub times: Vec<i64>,
     /// In the order in which they were first seen.
     pub series: Vec<Series>,
-    slots: HashMap<SeriesId, usize>,
+    slots: HashMap<SeriesId, usize, DefaultHashBuilder>,
 }
 
 /// One series' column. It ends at the last sample.

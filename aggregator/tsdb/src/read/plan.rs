@@ -32,6 +32,8 @@ pub struct ReadPlan<'a> {
     db: &'a Db,
     /// The state of the block list when it was planned.
     generation: u64,
+    /// From the start of the first range to the end of the last.
+    span: Option<Range>,
     owners: Vec<OwnerPlan>,
     /// An owner, and the positions of some of its series.
     batches: Vec<(usize, Vec<usize>)>,
@@ -78,7 +80,8 @@ impl<'a> ReadPlan<'a> {
         let own =
             |(at, owner): (usize, &OwnerPlan)| owner.batches(target).into_iter().map(move |it| (at, it));
         let batches = owners.iter().enumerate().filter(|_| samples <= max).flat_map(own).collect();
-        ReadPlan { db, generation, owners, batches, samples }
+        let span = ranges.first().zip(ranges.last()).map(|(first, last)| (first.0, last.1));
+        ReadPlan { db, generation, span, owners, batches, samples }
     }
 
     /// An estimate of the samples in the ranges. Chunks of release 0.1.0 count as one sample.
@@ -89,6 +92,31 @@ impl<'a> ReadPlan<'a> {
     /// The number of series that are expected to have samples.
     pub fn series(&self) -> usize {
         self.owners.iter().flat_map(|owner| &owner.series).filter(|series| series.samples > 0).count()
+    }
+
+    /// Whether retention has deleted no sample that the read would return. Ask again after reading: a block may have been
+    /// deleted meanwhile.
+    pub fn is_retained(&self) -> bool {
+        let (Some(engine), Some((from, to))) = (&self.db.engine, self.span) else { return true };
+        let boundaries = engine.blocks.boundaries();
+        if from >= boundaries.samples() {
+            return true;
+        }
+        let mut chunks = self.owners.iter().flat_map(|owner| &owner.chunks);
+        if chunks.any(|(block, _)| from < boundaries.of(block.contents)) {
+            return false;
+        }
+        // The class of a series without chunks is unknown. It has lost samples if a rollup has it.
+        let unknown = self.owners.iter().map(|owner| (owner.node, owner.without_chunks()));
+        let unknown: Vec<_> = unknown.filter(|(_, ids)| !ids.is_empty()).collect();
+        let last = to.min(WallTime(boundaries.samples().0 - 1));
+        let has_any = |block: &Arc<BlockMeta>| {
+            let Contents::Rolled(period) = block.contents else { return false };
+            let range = (period.resolution.floor(from), last);
+            let Ok(index) = engine.blocks.entries(block) else { return true };
+            unknown.iter().any(|(node, ids)| index.with(*node, ids, range).next().is_some())
+        };
+        unknown.is_empty() || !engine.blocks.of(from, last, |contents| !contents.is_raw()).iter().any(has_any)
     }
 
     /// The number of batches.
@@ -158,6 +186,13 @@ impl OwnerPlan {
             }
         }
         samples
+    }
+
+    /// The series for which no chunk was found, sorted.
+    fn without_chunks(&self) -> Vec<SeriesId> {
+        let mut ids: Vec<_> = self.series.iter().filter(|it| it.columns.is_empty()).map(|it| it.id).collect();
+        ids.sort_unstable();
+        ids
     }
 
     /// Divides the series so that few chunks belong to two batches.

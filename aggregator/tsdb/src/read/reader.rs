@@ -35,6 +35,11 @@ pub trait Select: Send + Sync + 'static {
     fn retained(&self, _class: SeriesClass) -> WallTime {
         self.thinned(None)
     }
+    /// The time before which retention has really deleted some raw samples. Unlike `thinned(None)`, it does not move
+    /// while no data is old enough to delete.
+    fn deleted_until(&self) -> WallTime {
+        self.thinned(None)
+    }
     /// State of the query layer that every reader of this store shares: where the history that it lacks can be read.
     fn attachment(&self) -> Option<&dyn Any> {
         None
@@ -85,6 +90,20 @@ pub trait Select: Send + Sync + 'static {
             None => self.find(node, &|_| true),
         };
         found.iter().all(|(id, spec)| visit(*id, spec));
+    }
+    /// Like `search`, for the series that are `present` in a range, if there is one. A distinct search may take different
+    /// metrics for the same, unless `__name__` is among its labels.
+    fn search_present(
+        &self,
+        node: NodeId,
+        search: Search<'_>,
+        range: Option<(WallTime, WallTime)>,
+        visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
+    ) {
+        let present = range.and_then(|(from, to)| self.present(node, from, to));
+        self.search(node, Search { distinct: None, ..search }, &mut |id, spec| {
+            present.as_ref().is_some_and(|present| !present.contains(&id)) || visit(id, spec)
+        });
     }
     /// Whether a node has so many ended series that a search needs a scope, and may read the disk to apply it.
     fn has_many_ended(&self, _node: NodeId) -> bool {

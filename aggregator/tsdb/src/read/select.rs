@@ -1,6 +1,5 @@
 //! The read path: merges the head, raw blocks and rollups. Writers do not wait for reads.
 
-use crate::block::meta::Contents;
 use crate::block::store::BlockStore;
 use crate::bucket::{roll, superseded};
 use crate::db::Db;
@@ -9,8 +8,10 @@ use crate::head::scratch::Wait;
 use crate::read::projection::Projection;
 use crate::rollup::{BlockSet, Fresh, merged};
 use crate::series::dictionary::View;
+use crate::series::search::METRIC_LABEL;
 use crate::{
-    Bucket, DataVersion, Exact, Observer, ReadPlan, Resolution, Sample, Select, SeriesId, SessionLayout,
+    Bucket, DataVersion, Distinct, Exact, Observer, ReadPlan, Resolution, Sample, Search, Select, SeriesId,
+    SessionLayout,
 };
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{CellForm, SeriesClass, SeriesSpec};
@@ -57,20 +58,19 @@ impl Select for Db {
     fn thinned(&self, resolution: Option<Resolution>) -> WallTime {
         let Some(engine) = &self.engine else { return WallTime(i64::MIN) };
         let now = engine.clock.now().wall;
-        engine.deletions().thinned(&engine.config.across_jumps(&*engine.clock), resolution, now)
+        self.deletions().thinned(&engine.config.across_jumps(&*engine.clock), resolution, now)
     }
 
     fn retained(&self, class: SeriesClass) -> WallTime {
-        let (Some(engine), any_class) = (&self.engine, self.thinned(None)) else { return WallTime(i64::MIN) };
+        let Some(engine) = &self.engine else { return WallTime(i64::MIN) };
         let kept = engine.config.across_jumps(&*engine.clock).raw(class).duration();
         let by_age =
             engine.clock.now().wall.0.saturating_sub(i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX));
-        // The size limit deletes the blocks of a class in the order of their ends.
-        let blocks = engine.blocks.of(WallTime(0), any_class, Contents::is_raw);
-        let own =
-            blocks.iter().filter(|block| matches!(block.contents, Contents::Raw(_, own) if own == class));
-        let by_size = own.map(|block| block.contents.end()).min().unwrap_or(any_class);
-        by_size.max(WallTime(by_age)).min(any_class)
+        engine.blocks.boundaries().of_class(class).max(WallTime(by_age.max(0)))
+    }
+
+    fn deleted_until(&self) -> WallTime {
+        self.engine.as_ref().map_or(WallTime(i64::MIN), |engine| engine.blocks.boundaries().samples())
     }
 
     fn attachment(&self) -> Option<&dyn Any> {
@@ -79,20 +79,9 @@ impl Select for Db {
 
     fn present(&self, node: NodeId, from: WallTime, to: WallTime) -> Option<HashSet<SeriesId>> {
         let mut present = HashSet::new();
-        if let Some(history) = self.get(node) {
-            let (segments, loose) = {
-                let history = history.lock().unwrap_or_else(PoisonError::into_inner);
-                (history.segments(from, to), history.piles.present(from, to))
-            };
-            let columns = segments.iter().flat_map(|segment| segment.columns());
-            present.extend(columns.filter_map(|column| column.id).chain(loose));
-        }
-        // Read blocks after the head, so that a concurrent seal hides nothing.
-        self.engine.iter().for_each(|engine| engine.blocks.present(node, (from, to), &mut present));
-        // Older data may exist only as buckets, which are indexed by their start time.
-        let (from, until) = (Resolution::Hour.floor(from), self.thinned(None).min(to));
-        let old = self.engine.iter().filter(|_| from <= until);
-        old.for_each(|engine| present.extend(engine.rolled_up(node, (from, until))));
+        self.each_present(node, (from, to), |id| {
+            present.insert(id);
+        });
         Some(present)
     }
 
@@ -128,13 +117,21 @@ impl Select for Db {
         self.view(node).map_or_else(Vec::new, |view| view.find(Some(name), exact, matches))
     }
 
-    fn search(
+    fn search(&self, node: NodeId, search: Search<'_>, visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool) {
+        // This kind of search tells metrics apart.
+        let labels = search.distinct.map(|distinct| [distinct.labels, &[METRIC_LABEL]].concat());
+        let distinct = search.distinct.zip(labels.as_deref()).map(|(own, labels)| Distinct { labels, ..own });
+        self.search_series(node, Search { distinct, ..search }, None, visit);
+    }
+
+    fn search_present(
         &self,
         node: NodeId,
-        search: crate::Search<'_>,
+        search: Search<'_>,
+        range: Option<Range>,
         visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
     ) {
-        self.search_series(node, search, visit);
+        self.search_series(node, search, range, visit);
     }
 
     fn has_many_ended(&self, node: NodeId) -> bool {
@@ -331,17 +328,6 @@ impl Engine {
             }
         }
         stretches
-    }
-
-    /// The series of a node that have buckets in a time range.
-    fn rolled_up(&self, node: NodeId, (from, to): Range) -> HashSet<SeriesId> {
-        let mut series = HashSet::new();
-        for volume in self.blocks.of(from, to, |contents| !contents.is_raw()) {
-            let Ok(entries) = self.blocks.entries(&volume) else { continue };
-            let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
-            series.extend(touching.flat_map(|entry| entry.series.iter().copied()));
-        }
-        series
     }
 }
 

@@ -113,6 +113,7 @@ impl Db {
         let names = opening.list()?;
         opening.volumes(&names)?;
         opening.journals(&names)?;
+        opening.blocks.load_boundaries(clock.now().wall);
         let Opening { blocks, mut replay, left, next, pool, .. } = opening;
         let left = left.without(&std::mem::take(&mut replay.unread));
         replay

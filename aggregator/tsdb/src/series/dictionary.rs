@@ -16,6 +16,7 @@ pub(crate) mod interner;
 mod order;
 mod page;
 mod restore;
+mod rows;
 mod table;
 #[cfg(test)]
 mod tests;

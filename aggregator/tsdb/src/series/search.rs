@@ -2,7 +2,7 @@
 
 use crate::block::meta::Contents;
 use crate::db::Db;
-use crate::{Exact, Select, SeriesId};
+use crate::{Exact, Resolution, Select, SeriesId};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
@@ -12,6 +12,11 @@ use std::sync::PoisonError;
 
 /// Decoding this many ended series costs about as much as finding out which of them have samples.
 pub(crate) const UNFILTERED_MAX: usize = 2_048;
+
+/// The label that stands for the metric in a distinct search.
+pub(crate) const METRIC_LABEL: &str = "__name__";
+
+type Range = (WallTime, WallTime);
 
 /// What [`Select::search`] looks for.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,6 +61,11 @@ impl Scope {
 struct IdSet(Vec<u64>);
 
 impl IdSet {
+    /// An empty set for the IDs below `next`.
+    fn below(next: SeriesId) -> IdSet {
+        IdSet(vec![0; (next.0 as usize).div_ceil(64)])
+    }
+
     fn insert(&mut self, id: SeriesId) {
         self.0.get_mut(id.0 as usize / 64).into_iter().for_each(|word| *word |= 1 << (id.0 % 64));
     }
@@ -66,34 +76,68 @@ impl IdSet {
 }
 
 impl Db {
-    /// See [`Select::search`].
+    /// See [`Select::search_present`].
     pub(crate) fn search_series(
         &self,
         node: NodeId,
         search: Search<'_>,
+        range: Option<Range>,
         visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
     ) {
-        let Some(view) = self.view(node) else { return };
+        let Some(head) = self.get(node) else { return };
+        let (view, next) = {
+            let head = head.lock().unwrap_or_else(PoisonError::into_inner);
+            (head.dictionary.view(), head.dictionary.next())
+        };
+        let present = range.map(|range| {
+            let mut present = IdSet::below(next);
+            self.each_present(node, range, |id| present.insert(id));
+            present
+        });
+        let is_present = |id| present.as_ref().is_none_or(|present| present.contains(id));
         let (needed, mut count) = (LazyCell::new(|| self.needed(node, search.scope?)), 0);
-        let mut is_wanted = |id| {
+        let mut is_needed = |id| {
             if let Some(distinct) = search.distinct {
                 return distinct.among.is_none_or(|among| among.contains(&id));
             }
             count += 1;
             count <= UNFILTERED_MAX || needed.as_ref().is_none_or(|needed| needed.contains(id))
         };
-        view.each(search, &mut is_wanted, visit);
+        view.each(search, &mut |id| is_present(id) && is_needed(id), &mut |id, spec| {
+            !is_present(id) || visit(id, spec)
+        });
+    }
+
+    /// Visits the series of [`Select::present`], some of them several times.
+    pub(crate) fn each_present(&self, node: NodeId, (from, to): Range, mut visit: impl FnMut(SeriesId)) {
+        if let Some(head) = self.get(node) {
+            let head = head.lock().unwrap_or_else(PoisonError::into_inner);
+            let touching = head.piles.buffers().filter(|((first, last), _)| *first <= to && *last >= from);
+            touching.for_each(|(_, buffer)| buffer.series().for_each(&mut visit));
+            let segments = head.segments(from, to);
+            drop(head);
+            let columns = segments.iter().flat_map(|segment| segment.columns());
+            columns.filter_map(|column| column.id).for_each(&mut visit);
+        }
+        // Read blocks after the head, so that a concurrent seal hides nothing.
+        let Some(engine) = &self.engine else { return };
+        engine.blocks.each_present(node, (from, to), Contents::is_raw, &mut visit);
+        // Older data may exist only as buckets, which are indexed by their start time.
+        let (from, until) = (Resolution::Hour.floor(from), self.deleted_until());
+        if from < until {
+            engine.blocks.each_present(node, (from, until.min(to)), |contents| !contents.is_raw(), visit);
+        }
     }
 
     /// The series that may matter in a scope; `None` if that is unknown.
     fn needed(&self, node: NodeId, Scope { range: (from, to), live_at }: Scope) -> Option<IdSet> {
         // Older data may exist only as rollups.
-        if self.engine.is_some() && from <= self.thinned(None) {
+        if from < self.deleted_until() {
             return None;
         }
         let head = self.get(node)?;
         let head = head.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut needed = IdSet(vec![0; (head.dictionary.next().0 as usize).div_ceil(64)]);
+        let mut needed = IdSet::below(head.dictionary.next());
         head.piles.each_live(from, to, live_at, |id| needed.insert(id));
         let segments = head.segments(from, to);
         drop(head);

@@ -25,6 +25,7 @@ pub(crate) fn families(metrics: &Metrics, known: &[KnownNode]) -> Vec<Family> {
     families.push(refusals(&metrics.own));
     families.extend(commits(metrics));
     families.extend(history(&metrics.own));
+    families.push(query_fallbacks());
     let database = [&catalog::DATABASE_QUERIES, &catalog::DATABASE_QUERY_SECONDS];
     families.extend(calls(database.map(Family::of), "database", &quorate_db::statement_timings()));
     let redis = [&catalog::REDIS_OPERATIONS, &catalog::REDIS_OPERATION_SECONDS];
@@ -107,6 +108,11 @@ fn refusals(own: &Diagnostics) -> Family {
     own.refusals.counts().fold(Family::of(&catalog::REFUSALS), |family, (reason, count)| {
         family.with(&[("reason", reason.as_str())], count as f64)
     })
+}
+
+fn query_fallbacks() -> Family {
+    let add = |family: Family, (labels, count): ([_; 2], u64)| family.with(&labels, count as f64);
+    quorate_query::fallback::counts().fold(Family::of(&catalog::QUERY_FALLBACKS), add)
 }
 
 fn commits(metrics: &Metrics) -> [Family; 2] {

@@ -240,21 +240,6 @@ fn series_is_present_before_and_after_sealing() {
 }
 
 #[test]
-fn deletion_by_size_is_detected_after_restart() {
-    const LATER_S: i64 = HOUR_S + 86_400;
-    let world = World::new(1);
-    let id = world.store.intern(WRITER, &spec(1));
-    let samples = [HOUR_S, LATER_S].map(|second| loose(id, second * 1_000, 1.0));
-    put(&world.store, &samples);
-    assert!(world.commit() && (1..9).all(|hours| world.keep_up(LATER_S + hours * 3_600)));
-    let world = world.restart();
-    assert!(world.store.thinned(None) < samples[0].sample.at, "nothing went");
-    let blocks = &world.engine().blocks;
-    blocks.delete(&blocks.all()[0]).unwrap();
-    assert_eq!(world.restart().store.thinned(None), samples[1].sample.at);
-}
-
-#[test]
 fn largest_series_and_its_neighbours_survive_replay_sealing_and_rollups() {
     use quorate_common::model::label::{LABEL_BYTES_MAX, LABELS_MAX};
     let long = |n: usize| format!("é.{n:0>width$}", width = LABEL_BYTES_MAX - 3);

@@ -150,14 +150,11 @@ impl Archive {
     ) -> bool {
         self.0.iter().all(|Part { page, seen, .. }| {
             let (ids, mut decoder) = (page.ids(), page.decoder());
-            let mut distinct = search.distinct.map(|distinct| page.distinct(distinct.labels));
-            let passes = |row: &usize| match &mut distinct {
-                Some(distinct) => distinct.passes(*row, || is_wanted(ids[*row])),
-                None => is_wanted(ids[*row]),
-            };
-            let mut rows =
-                page.select(search.name, search.exact).filter(|row| seen[*row] != REMOVED).filter(passes);
-            rows.all(|row| decoder.spec(row).is_none_or(|spec| visit(ids[row], &spec)))
+            page.each(
+                search,
+                |row| seen[row] != REMOVED && is_wanted(ids[row]),
+                |row| decoder.spec(row).is_none_or(|spec| visit(ids[row], &spec)),
+            )
         })
     }
 }

@@ -2,18 +2,20 @@
 //!
 //! ```text
 //!   symbols   0 metric 0 kind form │ … │ label 0 value │ …      sorted and front-coded; no name has a zero byte
-//!   rows      metric symbol │ label symbol …                    likewise, with two bytes per symbol
+//!   rows      metric symbol │ label symbol …                    in columns, see `rows`
 //!   filter    a Bloom filter of the series, so that a new series searches hardly any page
 //! ```
 
 use super::front_coded::{Cursor, FrontCoded};
+use super::rows::{RowFilter, Rows, name_of};
+use crate::series::search::METRIC_LABEL;
 use crate::wal::record::Reader;
 use crate::wal::record::write::put_form;
-use crate::{Exact, SeriesId};
+use crate::{Exact, Search, SeriesId};
 use hashlink::DefaultHashBuilder;
 use quorate_common::model::label::{LABELS_MAX, Labels};
 use quorate_common::model::series::{Metric, MetricKind, SeriesSpec};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::hash::BuildHasher;
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
@@ -31,7 +33,7 @@ static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::
 #[derive(Debug)]
 pub(crate) struct Page {
     symbols: FrontCoded,
-    rows: FrontCoded,
+    rows: Rows,
     ids: Box<[SeriesId]>,
     /// Rows sorted by ID.
     by_id: Box<[u16]>,
@@ -43,7 +45,7 @@ pub(crate) struct Page {
 pub(crate) struct PageBuilder {
     /// Each symbol's number in the order of arrival.
     symbols: HashMap<Box<[u8]>, u16, DefaultHashBuilder>,
-    references: Vec<[u8; 2]>,
+    references: Vec<u16>,
     series: Vec<Pending>,
 }
 
@@ -73,7 +75,7 @@ impl PageBuilder {
             let next = self.symbols.len() as u16;
             let known = self.symbols.get(symbol).copied();
             let number = known.unwrap_or_else(|| *self.symbols.entry(symbol.into()).or_insert(next));
-            self.references.push(number.to_be_bytes());
+            self.references.push(number);
             Some(())
         });
         self.series.push(Pending { id, seen, hash: hash(spec), references: begin..self.references.len() });
@@ -86,11 +88,13 @@ impl PageBuilder {
         symbols.sort_unstable();
         let mut ranks = vec![0; symbols.len()];
         (0..=u16::MAX).zip(&symbols).for_each(|(rank, (_, number))| ranks[usize::from(*number)] = rank);
-        for reference in &mut references {
-            *reference = ranks[usize::from(u16::from_be_bytes(*reference))].to_be_bytes();
-        }
-        let row = |one: &Pending| references[one.references.clone()].as_flattened();
-        series.sort_unstable_by(|left, right| row(left).cmp(row(right)));
+        references.iter_mut().for_each(|reference| *reference = ranks[usize::from(*reference)]);
+        let name = |at: usize| symbols[at].0.split(|byte| *byte == 0).next();
+        let firsts = (0..symbols.len()).filter(|at| *at == 0 || name(*at) != name(at - 1));
+        let names: Vec<u16> = firsts.map(|at| at as u16).collect();
+        let shapes: Vec<u16> = references.iter().map(|symbol| name_of(&names, *symbol)).collect();
+        let row = |one: &Pending| (&shapes[one.references.clone()], &references[one.references.clone()]);
+        series.sort_unstable_by_key(row);
         series.dedup_by(|other, kept| {
             let is_same = row(other) == row(kept);
             if is_same {
@@ -107,7 +111,7 @@ impl PageBuilder {
         by_id.sort_by_key(|row| series[usize::from(*row)].id);
         let page = Page {
             symbols: FrontCoded::new(symbols.iter().map(|(symbol, _)| &**symbol)),
-            rows: FrontCoded::new(series.iter().map(row)),
+            rows: Rows::new(names, &series.iter().map(row).collect::<Vec<_>>()),
             ids: series.iter().map(|one| one.id).collect(),
             by_id,
             filter: filter.into(),
@@ -136,87 +140,48 @@ impl Page {
         let (word, bits) = filter_bits(hash, self.filter.len());
         self.filter.get(word).filter(|word| **word & bits == bits)?;
         let (mut symbols, mut row) = (self.symbols.cursor(), Vec::new());
-        each_symbol(spec, |symbol| symbols.search(symbol).ok().map(|at| row.extend(reference(at))))?;
-        self.rows.cursor().search(&row).ok()
+        each_symbol(spec, |symbol| symbols.search(symbol).ok().map(|at| row.push(at as u16)))?;
+        self.rows.find(&row)
     }
 
-    /// The rows of the series with this metric name and the `exact` labels.
-    pub(crate) fn select(&self, name: Option<&str>, exact: &[Exact<'_>]) -> impl Iterator<Item = usize> {
-        let (mut symbols, mut rows) = (self.symbols.cursor(), self.rows.cursor());
-        let mut bound = |name: &str, end: u8| {
-            let (Ok(symbol) | Err(symbol)) = symbols.search(&[&[0], name.as_bytes(), &[end]].concat());
-            let (Ok(row) | Err(row)) = rows.search(&reference(symbol));
-            row
+    /// Visits the rows of a search that `is_wanted` accepts, until `visit` returns false. Returns whether it got to the
+    /// end.
+    pub(crate) fn each(
+        &self,
+        search: Search<'_>,
+        is_wanted: impl FnMut(usize) -> bool,
+        visit: impl FnMut(usize) -> bool,
+    ) -> bool {
+        let mut symbols = self.symbols.cursor();
+        let mut between = |prefix: &[u8]| {
+            let [start, end] =
+                [0, 1].map(|end| symbols.search(&[prefix, &[end]].concat()).unwrap_or_else(|at| at));
+            start..end
         };
-        let mut range = name.map_or(0..self.ids.len(), |name| bound(name, 0)..bound(name, 1));
-        let mut allowed: Vec<Vec<[u8; 2]>> = Vec::new();
-        for (label, values) in exact {
-            if range.is_empty() {
-                break;
-            }
+        let metrics = search.name.map_or(0..usize::MAX, |name| between(&[&[0], name.as_bytes()].concat()));
+        if metrics.is_empty() {
+            return true;
+        }
+        let name = |label: &&str| {
+            let own = between(if *label == METRIC_LABEL { &[] } else { label.as_bytes() });
+            (!own.is_empty()).then_some(own.start as u16)
+        };
+        let distinct = search.distinct.map(|distinct| distinct.labels.iter().filter_map(name).collect());
+        let allowed = |(label, values): &Exact<'_>| {
             let find =
                 |value: &&str| symbols.search(&[label.as_bytes(), &[0], value.as_bytes()].concat()).ok();
-            let mut found: Vec<[u8; 2]> = values.iter().filter_map(find).map(reference).collect();
+            let mut found: Vec<u16> = values.iter().filter_map(find).map(|at| at as u16).collect();
             found.sort_unstable();
-            range = if found.is_empty() { 0..0 } else { range };
-            allowed.push(found);
-        }
-        range.filter(move |row| {
-            allowed.iter().all(|allowed| {
-                let references = rows.get(*row).unwrap_or_default().as_chunks::<2>().0;
-                references.iter().any(|reference| allowed.binary_search(reference).is_ok())
-            })
-        })
-    }
-
-    /// A filter that passes one row for each metric, set of label names and combination of values of `labels`.
-    pub(crate) fn distinct<'a>(&'a self, labels: &'a [&'a str]) -> DistinctRows<'a> {
-        let (names, passed, key) = Default::default();
-        DistinctRows { rows: self.rows.cursor(), symbols: self.symbols.cursor(), labels, names, passed, key }
+            found
+        };
+        let allowed: Vec<Vec<u16>> = search.exact.iter().map(allowed).collect();
+        allowed.iter().any(Vec::is_empty)
+            || self.rows.each(&RowFilter { metrics, allowed, distinct }, is_wanted, visit)
     }
 
     /// A decoder for rows.
     pub(crate) fn decoder(&self) -> RowDecoder<'_> {
-        RowDecoder {
-            rows: self.rows.cursor(),
-            symbols: self.symbols.cursor(),
-            metric: None,
-            labels: Vec::new(),
-        }
-    }
-}
-
-/// See [`Page::distinct`].
-pub(crate) struct DistinctRows<'a> {
-    rows: Cursor<'a>,
-    symbols: Cursor<'a>,
-    labels: &'a [&'a str],
-    /// The symbols of each label name met so far, and whether its values matter.
-    names: Vec<(Range<usize>, bool)>,
-    passed: HashSet<Vec<u16>, DefaultHashBuilder>,
-    key: Vec<u16>,
-}
-
-impl DistinctRows<'_> {
-    /// Whether a row is the first of its kind that `is_wanted` accepts.
-    pub(crate) fn passes(&mut self, row: usize, is_wanted: impl FnOnce() -> bool) -> bool {
-        let DistinctRows { rows, symbols, labels, names, passed, key } = self;
-        key.clear();
-        key.extend(rows.get(row).unwrap_or_default().as_chunks().0.iter().map(|it| u16::from_be_bytes(*it)));
-        for symbol in key.iter_mut().skip(1) {
-            let at = usize::from(*symbol);
-            let known = names.iter().position(|(range, _)| range.contains(&at)).unwrap_or_else(|| {
-                let name = symbols.get(at).and_then(split).map_or("", |(name, _)| name).to_owned();
-                let mut bound =
-                    |end| symbols.search(&[name.as_bytes(), &[end]].concat()).unwrap_or_else(|at| at);
-                names.push((bound(0)..bound(1), labels.contains(&name.as_str())));
-                names.len() - 1
-            });
-            if let (range, false) = &names[known] {
-                *symbol = range.start as u16;
-            }
-        }
-        !passed.contains(key) && is_wanted() && passed.insert(key.clone())
+        RowDecoder { rows: &self.rows, symbols: self.symbols.cursor(), metric: None, labels: Vec::new() }
     }
 }
 
@@ -224,7 +189,7 @@ type Label = (Arc<str>, Arc<str>);
 
 /// Decodes rows. Adjacent rows have mostly the same symbols, so their series share those strings.
 pub(crate) struct RowDecoder<'a> {
-    rows: Cursor<'a>,
+    rows: &'a Rows,
     symbols: Cursor<'a>,
     /// The symbols of the previous row.
     metric: Option<(usize, Metric)>,
@@ -234,8 +199,7 @@ pub(crate) struct RowDecoder<'a> {
 impl RowDecoder<'_> {
     /// The series in a row.
     pub(crate) fn spec(&mut self, row: usize) -> Option<SeriesSpec> {
-        let references = self.rows.get(row)?.as_chunks().0;
-        let mut references = references.iter().map(|reference| usize::from(u16::from_be_bytes(*reference)));
+        let mut references = self.rows.get(row)?.map(usize::from);
         let first = references.next()?;
         if self.metric.as_ref().is_none_or(|(known, _)| *known != first) {
             let (name, rest) = split(self.symbols.get(first)?.get(1..)?)?;
@@ -273,10 +237,6 @@ pub(crate) fn hash(spec: &SeriesSpec) -> u64 {
 fn filter_bits(hash: u64, words: usize) -> (usize, u64) {
     let bits = (0..6).fold(0, |bits, at| bits | 1 << (hash >> (6 * at + 4) & 63));
     ((((hash >> 40) * words as u64) >> 24) as usize, bits)
-}
-
-fn reference(symbol: usize) -> [u8; 2] {
-    (symbol as u16).to_be_bytes()
 }
 
 /// Visits a series' symbols until `visit` returns `None`.

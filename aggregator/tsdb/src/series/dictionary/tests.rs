@@ -134,24 +134,34 @@ fn a_distinct_search_finds_every_combination_with_few_series() {
     let all: Vec<_> =
         (0..900).map(|n| (dictionary.intern(&varied(n), time(1), &pool).0, varied(n))).collect();
     dictionary.archive(1, |_, _| true, &pool);
-    let kind = |spec: &SeriesSpec| {
-        let labels = spec
-            .labels
-            .iter()
-            .map(|(name, value)| format!("{name}={}", if name == "z" { value } else { "" }));
-        (spec.metric.clone(), labels.collect::<Vec<_>>())
-    };
-    let (distinct, mut found) = (Some(crate::Distinct { labels: &["z"], among: None }), Vec::new());
-    dictionary.view().each(
-        Search { distinct, ..Search::default() },
-        &mut |id| id.0 % 7 == 3,
-        &mut |id, spec| {
+    let lists: [&[&str]; 5] =
+        [&[], &["z"], &["__name__", "z", "none"], &["zz", "n"], &["n", "z", "__name__"]];
+    let filters: [(Option<&str>, &[Exact<'_>]); 3] =
+        [(None, &[]), (Some("a"), &[]), (Some("ab"), &[("z", vec!["x", "xy"])])];
+    for (labels, (name, exact)) in lists.into_iter().flat_map(|labels| filters.map(|filter| (labels, filter)))
+    {
+        let kind = |spec: &SeriesSpec| {
+            let shown = |(name, value)| format!("{name}={}", if labels.contains(&name) { value } else { "" });
+            let metric = labels.contains(&"__name__").then(|| spec.metric.clone());
+            (metric, spec.labels.iter().map(shown).collect::<Vec<_>>())
+        };
+        let (distinct, mut found) = (Some(crate::Distinct { labels, among: None }), Vec::new());
+        let search = Search { name, exact, distinct, scope: None };
+        assert!(dictionary.view().each(search, &mut |id| id.0 % 7 == 3, &mut |id, spec| {
             found.push(kind(spec));
             id.0 % 7 == 3
-        },
-    );
-    let expect: HashSet<_> = all.iter().filter(|(id, _)| id.0 % 7 == 3).map(|(_, spec)| kind(spec)).collect();
-    assert_eq!((found.len(), found.into_iter().collect::<HashSet<_>>()), (expect.len(), expect));
+        }));
+        let matches = |spec: &SeriesSpec| {
+            name.is_none_or(|name| *spec.metric.name == *name)
+                && exact
+                    .iter()
+                    .all(|(label, values)| values.contains(&spec.labels.get(label).unwrap_or_default()))
+        };
+        let wanted = all.iter().filter(|(id, spec)| id.0 % 7 == 3 && matches(spec));
+        let expect: HashSet<_> = wanted.map(|(_, spec)| kind(spec)).collect();
+        assert!(!expect.is_empty());
+        assert_eq!((found.len(), HashSet::from_iter(found)), (expect.len(), expect), "{labels:?} {name:?}");
+    }
 }
 
 #[test]
