@@ -60,16 +60,33 @@ impl Encoder {
         bins::write(bins, out);
         let size = table_size(bins);
         let log = size.ilog2();
+        if let [Bin { lower, bits: bits @ ..=STEP_MAX, .. }] = *bins
+            && log == 0
+        {
+            // A single state takes no bits.
+            let mut writer = BitWriter::new(out, residuals.len() * bits as usize);
+            residuals
+                .iter()
+                .for_each(|residual| writer.put(residual.wrapping_sub(lower).cast_unsigned(), bits));
+            return writer.finish();
+        }
         self.prepare(bins, log);
         // The decoder undoes the last step first, so the states are computed backwards.
         let mut lanes = [size as u32; LANES];
         self.emitted.resize(symbols.len(), (0, 0));
-        for (at, (symbol, emitted)) in symbols.iter().zip(&mut self.emitted).enumerate().rev() {
-            let (begin, most, threshold) = self.symbols[usize::from(*symbol)];
-            let state = &mut lanes[at % LANES];
+        let (steps, states) = (self.symbols.as_slice(), self.states.as_slice());
+        let advance = |((symbol, emitted), state): ((&u16, &mut (u16, u8)), &mut u32)| {
+            let (begin, most, threshold) = steps[usize::from(*symbol)];
             let count = most - u32::from(*state < threshold);
-            *emitted = ((u64::from(*state) & mask(count)) as u16, count as u8);
-            *state = self.states[begin.wrapping_add(*state >> count) as usize].into();
+            let kept = *state >> count;
+            *emitted = ((*state - (kept << count)) as u16, count as u8);
+            *state = states[begin.wrapping_add(kept) as usize].into();
+        };
+        let ((rounds, rest), (outputs, output)) =
+            (symbols.as_chunks::<LANES>(), self.emitted.as_chunks_mut::<LANES>());
+        rest.iter().zip(output).zip(&mut lanes).for_each(advance);
+        for (round, output) in rounds.iter().zip(outputs).rev() {
+            round.iter().zip(output).zip(&mut lanes).for_each(advance);
         }
         let widest = bins.iter().map(|bin| bin.bits).max().unwrap_or(0);
         let mut writer = BitWriter::new(out, (symbols.len() + LANES) * (log + widest) as usize);
@@ -77,10 +94,14 @@ impl Encoder {
         for ((symbol, residual), (state, count)) in symbols.iter().zip(residuals).zip(&self.emitted) {
             let Bin { lower, bits, .. } = bins[usize::from(*symbol)];
             let (offset, count) = (residual.wrapping_sub(lower).cast_unsigned(), u32::from(*count));
-            let low = bits.min(NARROW_BITS_MAX);
-            writer.put(u64::from(*state) | (offset & mask(low)) << count, count + low);
-            if bits > low {
-                writer.put(offset >> low, bits - low);
+            if bits <= NARROW_BITS_MAX {
+                writer.put(u64::from(*state) | offset << count, count + bits);
+            } else {
+                writer.put(
+                    u64::from(*state) | (offset & mask(NARROW_BITS_MAX)) << count,
+                    count + NARROW_BITS_MAX,
+                );
+                writer.put(offset >> NARROW_BITS_MAX, bits - NARROW_BITS_MAX);
             }
         }
         writer.finish();

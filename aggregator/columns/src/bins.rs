@@ -41,6 +41,17 @@ struct Bucket {
 
 const EMPTY: Bucket = Bucket { count: 0, least: i64::MAX, most: i64::MIN };
 
+/// The buckets at which a bin may begin. Separate lists of floats let the compiler vectorise the search.
+#[derive(Default)]
+struct Starts {
+    least: Vec<f64>,
+    /// The residuals in the buckets before each.
+    seen: Vec<f32>,
+    /// The lowest cost of those, plus that of a new bin.
+    cost: Vec<f32>,
+    totals: Vec<i32>,
+}
+
 /// Chooses bins. Reused between columns.
 #[derive(Default)]
 pub(crate) struct Binner {
@@ -49,6 +60,7 @@ pub(crate) struct Binner {
     used: Vec<(usize, Bucket)>,
     /// For each number of used buckets, their lowest cost and where the last bin then begins.
     costs: Vec<(f32, usize)>,
+    starts: Starts,
     bin_of: Vec<u16>,
     /// The bins, ascending.
     pub bins: Vec<Bin>,
@@ -59,7 +71,11 @@ pub(crate) struct Binner {
 impl Binner {
     /// Fills `bins` and `symbols` for at least one residual.
     pub(crate) fn divide(&mut self, residuals: &[i64], centre: i64) {
-        self.count(residuals, centre);
+        // Merging takes quadratic time, which short columns would not repay.
+        match residuals.len() {
+            ..1_024 => self.count::<1>(residuals, centre),
+            _ => self.count::<3>(residuals, centre),
+        }
         self.merge(residuals.len() as f32);
         self.bins.clear();
         let mut end = self.used.len();
@@ -80,24 +96,23 @@ impl Binner {
         normalize(&mut self.bins, residuals.len());
     }
 
-    fn count(&mut self, residuals: &[i64], centre: i64) {
+    fn count<const PRECISION: u32>(&mut self, residuals: &[i64], centre: i64) {
         self.buckets.resize(2 * SIDE, EMPTY);
         self.bin_of.resize(2 * SIDE, 0);
-        // Merging takes quadratic time, which short columns would not repay.
-        let precision = if residuals.len() < 1_024 { 1 } else { 3 };
-        let (mut first, mut last) = (usize::MAX, 0);
-        self.symbols.clear();
-        self.symbols.extend(residuals.iter().map(|residual| {
+        self.symbols.resize(residuals.len(), 0);
+        let index_of = |distance| (SIDE as i64 + bucket::<PRECISION>(distance)) as usize % (2 * SIDE);
+        let (buckets, mut widest) = (&mut self.buckets[..2 * SIDE], 0);
+        for (symbol, residual) in self.symbols.iter_mut().zip(residuals) {
             let distance = residual.wrapping_sub(centre);
-            let index = (SIDE as i64 + bucket(distance, precision).0) as usize;
-            let bucket = &mut self.buckets[index];
+            let index = index_of(distance);
+            let bucket = &mut buckets[index];
             let (least, most) = (bucket.least.min(distance), bucket.most.max(distance));
             *bucket = Bucket { count: bucket.count + 1, least, most };
-            (first, last) = (first.min(index), last.max(index));
-            index as u16
-        }));
+            widest |= distance ^ distance >> 63;
+            *symbol = index as u16;
+        }
         self.used.clear();
-        for index in first..=last {
+        for index in index_of(!widest)..=index_of(widest) {
             if self.buckets[index].count > 0 {
                 self.used.push((index, std::mem::replace(&mut self.buckets[index], EMPTY)));
             }
@@ -109,18 +124,45 @@ impl Binner {
         let total_log = log2(total);
         self.costs.clear();
         self.costs.push((0.0, 0));
-        for (last, (_, Bucket { most, .. })) in self.used.iter().enumerate() {
-            let (mut best, mut count) = ((f32::MAX, last), 0.0);
-            for (begin, (_, bucket)) in self.used[..=last].iter().enumerate().rev() {
-                count += bucket.count as f32;
-                let bits = width(bucket.least, *most) as f32;
-                let cost = self.costs[begin].0 + BIN_BITS + bits + count * (bits + total_log - log2(count));
-                if cost < best.0 {
-                    best = (cost, begin);
-                }
-            }
-            self.costs.push(best);
+        self.starts.clear();
+        let mut seen = 0.0;
+        for (_, Bucket { count, least, most }) in &self.used {
+            let before = self.costs.last().map_or(0.0, |(cost, _)| *cost);
+            self.starts.push(*least as f64, seen, before + BIN_BITS);
+            seen += *count as f32;
+            self.costs.push(self.starts.cheapest(*most as f64, seen, total_log));
         }
+    }
+}
+
+impl Starts {
+    fn clear(&mut self) {
+        self.least.clear();
+        self.seen.clear();
+        self.cost.clear();
+    }
+
+    fn push(&mut self, least: f64, seen: f32, cost: f32) {
+        self.least.push(least);
+        self.seen.push(seen);
+        self.cost.push(cost);
+    }
+
+    /// The lowest cost of `seen` residuals up to `most`, and where their last bin then begins.
+    fn cheapest(&mut self, most: f64, seen: f32, total_log: f32) -> (f32, usize) {
+        let starts = self.least.iter().zip(&self.seen).zip(&self.cost);
+        self.totals.clear();
+        self.totals.extend(starts.map(|((least, before), cost)| {
+            let bits = ((((most - least) as f32 + 0.5).to_bits().cast_signed() >> 23) - 126) as f32;
+            let count = seen - before;
+            // Positive floats are ordered like their bits.
+            (cost + bits + count * (bits + total_log - log2(count))).to_bits().cast_signed()
+        }));
+        let best = self.totals.iter().fold(i32::MAX, |best, total| best.min(*total));
+        (
+            f32::from_bits(best.cast_unsigned()),
+            self.totals.iter().rposition(|total| *total == best).unwrap_or(0),
+        )
     }
 }
 

@@ -18,6 +18,18 @@ pub(crate) const ALL: [Predictor; 5] =
 
 /// The most residuals from which a predictor's cost is estimated.
 const PROBES_MAX: usize = 520;
+/// What each bucket in use costs, to make up for the values that a small sample misses.
+const UNSEEN_BITS: f32 = 0.7;
+/// By how much one more residual raises `count * log2(count)` of its bucket. Adding these up saves a pass over the buckets.
+const SAVINGS: [f32; PROBES_MAX.next_power_of_two()] = {
+    let (mut savings, mut count) = ([-UNSEEN_BITS; _], 1);
+    while count < savings.len() {
+        let (before, after) = (count as f32, (count + 1) as f32);
+        savings[count] = after * log2(after) - before * log2(before);
+        count += 1;
+    }
+    savings
+};
 
 impl Predictor {
     /// Appends the residual of each delta.
@@ -91,7 +103,7 @@ pub(crate) fn choose(deltas: &[i64], scratch: &mut Vec<i64>) -> (usize, i64) {
         }
         // Deltas of deltas add half a bit to pure noise. If they add that much, there is no trend to follow.
         let has_no_trend = predictor == Predictor::Trend(0) && bits > (best.0 + 0.45).min(best.0 * 1.3);
-        if best.0 == 0.0 || has_no_trend {
+        if best.0 < 0.001 || has_no_trend {
             break;
         }
     }
@@ -100,26 +112,28 @@ pub(crate) fn choose(deltas: &[i64], scratch: &mut Vec<i64>) -> (usize, i64) {
 
 /// Estimates the bits per residual.
 fn entropy<'a>(residuals: impl Iterator<Item = &'a i64>, centre: i64) -> f32 {
-    let (mut counts, mut total, mut bits) = ([0_u16; 256], 0_u16, 0.0);
+    let (mut counts, mut total, mut offset_bits, mut saved) = ([0_u16; 256], 0_u16, 0, 0.0);
     for residual in residuals {
-        let (rank, offset_bits) = bucket(residual.wrapping_sub(centre), 1);
-        counts[(rank + 128) as usize % 256] += 1;
+        let rank = bucket::<1>(residual.wrapping_sub(centre));
+        let count = &mut counts[usize::from(rank as u8)];
+        saved += SAVINGS[usize::from(*count) % SAVINGS.len()];
+        *count += 1;
         total += 1;
-        bits += offset_bits as f32;
+        offset_bits += ((rank ^ rank >> 63) / 2 - 1).max(0);
     }
     let total = f32::from(total.max(1));
-    let used = counts.iter().filter(|count| **count > 0).map(|count| f32::from(*count));
-    // The added 0.7 makes up for the values that a small sample misses.
-    (bits - 0.7 + used.map(|count| 0.7 + count * (log2(total) - log2(count))).sum::<f32>()) / total
+    ((offset_bits as f32 - UNSEEN_BITS - saved) / total + log2(total)).max(0.0)
 }
 
-/// The rank of the bucket of numbers that share their sign and `precision` + 1 leading bits, and the bits that remain.
+/// The rank of the bucket of numbers that share their sign and `PRECISION` + 1 leading bits. Converting to a float
+/// finds those faster than counting leading zeros.
 #[inline]
-pub(crate) fn bucket(number: i64, precision: u32) -> (i64, u32) {
+pub(crate) fn bucket<const PRECISION: u32>(number: i64) -> i64 {
     let sign = number >> 63;
-    let size = (number ^ sign).cast_unsigned();
-    let shift = (size | 1 << precision).ilog2() - precision;
-    (((u64::from(shift) << precision) + (size >> shift)).cast_signed() ^ sign, shift)
+    let size = number ^ sign;
+    let leading = ((size as f64).to_bits() >> (52 - PRECISION)).cast_signed()
+        - i64::from((1022 + PRECISION) << PRECISION);
+    (if size < 1 << PRECISION { size } else { leading }) ^ sign
 }
 
 /// The median of about fifteen evenly spaced numbers.
@@ -133,7 +147,7 @@ fn median(numbers: &[i64]) -> i64 {
 
 /// The binary logarithm of a number of at least 1, to within 0.01.
 #[inline]
-pub(crate) fn log2(number: f32) -> f32 {
+pub(crate) const fn log2(number: f32) -> f32 {
     let bits = number.to_bits().cast_signed();
     let fraction = (bits & 0x7f_ffff) as f32 / 8_388_608.0;
     ((bits >> 23) - 127) as f32 + fraction * (1.346 - 0.346 * fraction)
