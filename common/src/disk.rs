@@ -55,6 +55,12 @@ pub trait Disk: Send + Sync + 'static {
     /// unwritten pages, and a second call would succeed.
     fn sync(&self, path: &Path) -> io::Result<()>;
 
+    /// Like [`Disk::sync`], for a file that has been synced before. It skips the directory, which saves a device flush,
+    /// so it does not make earlier removals durable.
+    fn sync_data(&self, path: &Path) -> io::Result<()> {
+        self.sync(path)
+    }
+
     /// Truncates the file to `bytes`, which must not exceed its length. Durable.
     fn shorten(&self, path: &Path, bytes: u64) -> io::Result<()>;
 
@@ -150,8 +156,12 @@ impl Disk for SystemDisk {
     }
 
     fn sync(&self, path: &Path) -> io::Result<()> {
-        File::open(path)?.sync_data()?;
+        self.sync_data(path)?;
         atomic_file::sync_directory_of(path)
+    }
+
+    fn sync_data(&self, path: &Path) -> io::Result<()> {
+        File::open(path)?.sync_data()
     }
 
     fn shorten(&self, path: &Path, bytes: u64) -> io::Result<()> {

@@ -40,6 +40,8 @@ pub struct Journal {
     written: u64,
     /// Records not yet written.
     pending: Vec<u8>,
+    /// The file's directory entry is durable.
+    is_synced: bool,
     is_over: bool,
 }
 
@@ -67,7 +69,7 @@ impl Journal {
     pub fn begin(disk: Arc<dyn Disk>, directory: &Path, stem: &str, rng: &mut dyn Rng) -> Journal {
         let salt = rng.u64();
         let path = directory.join(format!("{stem}-{salt:0SALT_DIGITS$x}{EXTENSION}"));
-        Journal { disk, path, salt, written: 0, pending: Vec::new(), is_over: false }
+        Journal { disk, path, salt, written: 0, pending: Vec::new(), is_synced: false, is_over: false }
     }
 
     /// The file's path.
@@ -114,6 +116,17 @@ impl Journal {
             return Ok(());
         }
         let done = self.disk.sync(&self.path);
+        self.is_synced = done.is_ok();
+        self.settle("sync", done)
+    }
+
+    /// Like [`Journal::sync`], but syncs the directory only if the file is new. See [`Disk::sync_data`].
+    pub fn sync_data(&mut self) -> Result<(), JournalError> {
+        if !self.is_synced {
+            return self.sync();
+        }
+        self.write()?;
+        let done = self.disk.sync_data(&self.path);
         self.settle("sync", done)
     }
 

@@ -15,7 +15,7 @@ pub enum Operation {
     Read,
     /// [`Disk::write_atomic`], [`Disk::create_exclusive`] and [`Disk::append`].
     Write,
-    /// [`Disk::sync`].
+    /// [`Disk::sync`] and [`Disk::sync_data`].
     Sync,
     /// [`Disk::remove`].
     Remove,
@@ -197,6 +197,13 @@ impl Disk for MemoryDisk {
         let mut state = self.enter(Operation::Sync)?;
         let content = state.files.get(path).cloned().ok_or(io::ErrorKind::NotFound)?;
         state.keep(path, content);
+        Ok(())
+    }
+
+    fn sync_data(&self, path: &Path) -> io::Result<()> {
+        let mut state = self.enter(Operation::Sync)?;
+        let content = state.files.get(path).cloned().ok_or(io::ErrorKind::NotFound)?;
+        state.durable.get_mut(path).into_iter().for_each(|durable| durable.clone_from(&content));
         Ok(())
     }
 

@@ -15,6 +15,8 @@ fn check(disk: &dyn Disk, directory: &Path) {
     disk.append(&path("b"), b"33").unwrap();
     disk.append(&path("a"), b"x").unwrap();
     disk.sync(&path("b")).unwrap();
+    disk.sync_data(&path("b")).unwrap();
+    assert_eq!(kind(disk.sync_data(&path("c"))), io::ErrorKind::NotFound);
     assert_eq!(disk.read(&path("b"), 4).unwrap(), b"2233");
     assert_eq!(disk.read(&path("b"), 3).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
     assert_eq!(disk.read_part(&path("b"), 1, 2).unwrap(), b"23");

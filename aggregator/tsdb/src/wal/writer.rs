@@ -52,6 +52,8 @@ pub(crate) struct Writer {
     checkpoints: Vec<PathBuf>,
     /// Files known to be corrupt.
     damaged: HashSet<PathBuf>,
+    /// A file was deleted, so the next commit syncs the directory too.
+    has_removed: bool,
     quarantine: Quarantine,
 }
 
@@ -114,6 +116,7 @@ impl Writer {
             old_names: names,
             checkpoints,
             damaged,
+            has_removed: false,
         }
     }
 
@@ -227,6 +230,7 @@ impl Writer {
 
     /// Deletes an obsolete file, quarantining it first if corrupt.
     fn discard(&mut self, path: &Path) {
+        self.has_removed = true;
         if !self.damaged.remove(path) || self.quarantine.take(path) {
             drop(self.disk.remove(path));
         }
@@ -277,7 +281,13 @@ impl Writer {
         }
         // Write all files before syncing any.
         for number in batch.parts.keys() {
-            self.open.get_mut(number).map_or(Ok(()), Journal::sync)?;
+            let Some(journal) = self.open.get_mut(number) else { continue };
+            if self.has_removed {
+                journal.sync()?
+            } else {
+                journal.sync_data()?
+            }
+            self.has_removed = false;
         }
         // Mark files durable only after all are synced, since a failed batch is resent in full.
         for (number, part) in &batch.parts {
@@ -324,6 +334,7 @@ impl Writer {
     /// Truncates failed writes. They will be resent, and replay must not find them as well.
     fn mend(&mut self) -> Result<(), JournalError> {
         while let Some((path, bytes)) = self.torn.last() {
+            self.has_removed |= *bytes == 0;
             let done = match *bytes {
                 0 => self.disk.remove(path),
                 bytes => self.disk.shorten(path, bytes),

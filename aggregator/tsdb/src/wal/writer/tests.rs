@@ -181,3 +181,22 @@ fn full_disk_does_not_accumulate_files() {
     assert!(world.commit());
     assert_eq!(world.durable(), 1);
 }
+
+#[test]
+fn deleted_file_stays_deleted_after_a_commit_to_an_older_one() {
+    let mut world = World::new(1);
+    world.beat(1);
+    assert!(world.commit());
+    let next = Span::of(Span::FIRST.window, Span::FIRST.end());
+    let number = world.log.number(next);
+    world.log.push(next, number, &Record::Ended { node: NODE, epoch: EPOCH }, None);
+    assert!(world.commit());
+    world.writer.release(&[number]).unwrap();
+    for seq in [2, 3] {
+        world.beat(seq);
+        assert!(world.commit());
+    }
+    world.disk.cut_power(&mut SeededRng::new(1));
+    assert_eq!(world.disk.list(Path::new("d")).unwrap().len(), 2, "the older file and a checkpoint");
+    assert_eq!(world.on_disk(LOG), 3);
+}
