@@ -205,6 +205,11 @@ impl Intake {
         Ok(self.decoder.newest())
     }
 
+    /// Frees what [`Intake::frame`] returned.
+    pub(super) fn release_frame(&mut self) {
+        self.decoder.release_changed();
+    }
+
     fn count(&mut self, group: u32, change: i64) {
         if let Some(count) = self.groups.get_mut(group as usize) {
             *count = count.saturating_add_signed(change);

@@ -294,6 +294,7 @@ impl Session {
         if frame.window.is_some() {
             self.node.row.apply(aligned, reported.groups, reported.changed);
         }
+        live.intake.release_frame();
         self.limit_hits.intervals += u64::from(frame.next_due_ms > self.limits.interval_ms_max);
         let next_due_ms = frame.next_due_ms.clamp(1, self.limits.interval_ms_max);
         self.node.delivery.gaps.frame(aligned, next_due_ms);

@@ -11,6 +11,7 @@
 //! The per-address slot is released once a client certificate is verified. A connection without one holds its slot, and
 //! is closed after `limits.listener.anonymous_life_ms`. The listener does no authorisation.
 
+mod coarse_timer;
 mod connection;
 mod first_bytes;
 mod frame_limiter;

@@ -8,10 +8,11 @@
 //! tonic's own server is not used because it neither reports why it dropped a connection nor supports changing limits.
 
 use super::Connection;
+use super::coarse_timer::CoarseTimer;
 use hyper::body::Incoming;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use quorate_common::error::chain;
 use quorate_common::shutdown::Shutdown;
 use quorate_limits::peer::Peer;
@@ -48,7 +49,7 @@ pub async fn serve<S, F>(
     S::Future: Send,
     F: Fn(&Limits) -> S,
 {
-    let mut connections = JoinSet::new();
+    let (mut connections, timer) = (JoinSet::new(), CoarseTimer::new());
     let mut built: Option<(Arc<Limits>, S)> = None;
     loop {
         tokio::select! {
@@ -60,7 +61,7 @@ pub async fn serve<S, F>(
                     _ => built.insert((limits.clone(), build(limits))).1.clone(),
                 };
                 // Boxed, so that it is stored once rather than in every future that passes it on.
-                connections.spawn(carry(Box::pin(connection), service, stop.clone()));
+                connections.spawn(carry(Box::pin(connection), service, timer.clone(), stop.clone()));
             }
             Some(_) = connections.join_next() => {}
         }
@@ -71,13 +72,13 @@ pub async fn serve<S, F>(
         .ok();
 }
 
-async fn carry<S>(connection: Pin<Box<Connection>>, service: S, stop: Shutdown)
+async fn carry<S>(connection: Pin<Box<Connection>>, service: S, timer: CoarseTimer, stop: Shutdown)
 where
     S: Service<Request, Response = Response, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
     let (peer, refusals) = (connection.peer().clone(), connection.counters().refusals().clone());
-    let builder = builder(&connection.limits().http2);
+    let builder = builder(&connection.limits().http2, timer);
     let caller = (peer.clone(), refusals.clone());
     // Boxed, so that the future is freed once the response starts, however long its stream lasts.
     let service = service_fn(move |request| Box::pin(answer(service.clone(), caller.clone(), request)));
@@ -94,10 +95,10 @@ where
     }
 }
 
-fn builder(limits: &Http2Limits) -> Builder<TokioExecutor> {
+fn builder(limits: &Http2Limits, timer: CoarseTimer) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
-        .timer(TokioTimer::new())
+        .timer(timer)
         .max_concurrent_streams(limits.streams_max)
         .initial_stream_window_size(limits.stream_window_bytes)
         .initial_connection_window_size(limits.connection_window_bytes)

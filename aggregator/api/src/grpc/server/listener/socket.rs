@@ -4,7 +4,7 @@
 //! sockets of established sessions therefore leave tokio's reactor for an epoll set that is checked on a timer.
 //!
 //! ```text
-//!   direct: woken at once ── the peer allows it, and the listener is busy ──→ batched: woken within 20 ms
+//!   direct: woken at once ── the peer allows it, and the listener is busy ──→ batched: woken within 40 ms
 //! ```
 //!
 //! Writes are never delayed. CLI calls, backfill, logs and the start of a session stay direct.
