@@ -217,6 +217,12 @@ impl Segment {
         base(self) == base(other)
     }
 
+    /// Whether it has all the columns of `other`, as far as that shows without comparing them.
+    pub(crate) fn has_columns_of(&self, other: &Segment) -> bool {
+        let registers = |it: &Segment| it.entries.iter().any(|entry| matches!(entry, Entry::Register(_)));
+        Arc::ptr_eq(&self.layout, &other.layout) && !registers(other)
+    }
+
     /// Whether it still has frames, and no commit that may yet fail includes any of them.
     pub(crate) fn is_packable(&self, commits: &Commits) -> bool {
         let batch = |entry: &Entry| if let Entry::Frame { batch, .. } = entry { Some(*batch) } else { None };

@@ -104,10 +104,30 @@ impl<'a> Encoded<'a> {
     /// Decodes one cell for each row that has a sample.
     pub(crate) fn cells<'b>(&self, buffer: &'b mut [i64; ROWS_MAX]) -> &'b [i64] {
         let cells = buffer.get_mut(..self.present.count_ones() as usize).unwrap_or_default();
-        if self.width == 0 {
-            cells.fill(self.first);
-            return cells;
+        let is_dense = self.stored == first_rows(cells.len()) >> 1;
+        match self.width {
+            0 => cells.fill(self.first),
+            1 if is_dense => self.decode_dense::<1>(cells),
+            2 if is_dense => self.decode_dense::<2>(cells),
+            3 if is_dense => self.decode_dense::<3>(cells),
+            _ => self.decode_any(cells),
         }
+        cells
+    }
+
+    /// Decodes a column that stores every delta, in `BYTES` bytes.
+    fn decode_dense<const BYTES: usize>(&self, cells: &mut [i64]) {
+        let Some((first, later)) = cells.split_first_mut() else { return };
+        let mut cell = self.first;
+        *first = cell;
+        for (place, bytes) in later.iter_mut().zip(self.deltas.as_chunks::<BYTES>().0) {
+            let number = bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
+            cell = cell.wrapping_add(varint::unzigzag(number).wrapping_shl(self.shift));
+            *place = cell;
+        }
+    }
+
+    fn decode_any(&self, cells: &mut [i64]) {
         let mut padded: Padded = [0; 8 * ROWS_MAX];
         padded.get_mut(..self.deltas.len()).into_iter().for_each(|part| part.copy_from_slice(self.deltas));
         let (mut cell, mut stored, mut offset) = (self.first, self.stored, 0);
@@ -120,7 +140,6 @@ impl<'a> Encoded<'a> {
             offset += self.width * (stored & 1) as usize;
             stored >>= 1;
         }
-        cells
     }
 }
 
