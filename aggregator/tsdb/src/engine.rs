@@ -101,8 +101,7 @@ impl Engine {
         let Parts { log, blocks, durable, writer, clock, rng, reserve } = parts;
         let upkeep = Mutex::new(Upkeep::new(rng));
         let commits = watch::Sender::new(Commits::default());
-        let left: Vec<_> = blocks.all().iter().map(|volume| volume.contents).collect();
-        let deletions = Mutex::new(Deletions::recall(&left));
+        let deletions = Mutex::default();
         let (writer, verify) = (Mutex::new(writer), Mutex::default());
         let unread_scratch = Arc::<AtomicU64>::default();
         let scratch =
@@ -143,6 +142,17 @@ impl Engine {
     pub(crate) fn commit(&self, nodes: &Nodes) -> Result<(), CommitError> {
         // On a full disk, the remaining space is reserved for operations that free space.
         self.commit_with(nodes, &mut self.writer(), self.reserve.lets_write())
+    }
+
+    /// Commits on the calling thread, which saves waking two others. If a commit is in progress or the last one failed,
+    /// it leaves the work to the commit thread, so a hung disk blocks at most one caller.
+    pub(crate) fn commit_now(&self, nodes: &Nodes) {
+        let is_usable = !self.commits.borrow().is_failing && !self.log.is_over();
+        match self.writer.try_lock().ok().filter(|_| is_usable) {
+            // Subscribers are notified of a failure.
+            Some(mut writer) => drop(self.commit_with(nodes, &mut writer, self.reserve.lets_write())),
+            None => self.log.request_commit(),
+        }
     }
 
     pub(super) fn commit_with(
@@ -300,7 +310,7 @@ impl Engine {
         Ok(sealed)
     }
 
-    /// What retention has deleted.
+    /// What retention has deleted since the start.
     pub(crate) fn deletions(&self) -> MutexGuard<'_, Deletions> {
         self.deletions.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -339,10 +349,48 @@ pub(super) fn all(nodes: &Nodes) -> Vec<Arc<Mutex<Head>>> {
 }
 
 fn specs(history: &Head, segments: &[Arc<Segment>]) -> HashMap<SeriesId, SeriesSpec> {
-    let ids = segments.iter().flat_map(|segment| segment.columns()).filter_map(|column| column.id);
+    let distinct = segments.chunk_by(|one, next| one.has_columns_of(next)).filter_map(<[_]>::first);
+    let ids = distinct.flat_map(|segment| segment.columns()).filter_map(|column| column.id);
     let mut ids: Vec<SeriesId> = ids.collect();
     // The stable sort merges the segments' ascending runs.
     ids.sort();
     ids.dedup();
-    ids.into_iter().filter_map(|id| Some((id, history.dictionary.get(id)?))).collect()
+    let mut specs = HashMap::with_capacity(ids.len());
+    specs.extend(ids.into_iter().filter_map(|id| Some((id, history.dictionary.get(id)?))));
+    specs
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::db::Db;
+    use crate::{Append, owner};
+    use quorate_common::clock::SystemClock;
+    use quorate_common::disk::{Fault, MemoryDisk, Operation};
+    use quorate_common::model::node::NodeId;
+    use quorate_common::rng::{Rng, SeededRng};
+    use std::sync::Arc;
+
+    #[test]
+    fn callers_commit_only_while_the_writer_is_free_and_working() {
+        let disk = MemoryDisk::default();
+        let rngs = [1, 2].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
+        let clock = Arc::new(SystemClock);
+        let (store, _) =
+            Db::open_on(Arc::new(disk.clone()), "d".as_ref(), Default::default(), clock, rngs).unwrap();
+        let is_decided = |name: &str| {
+            store.intern(NodeId(-1), &owner::series(name.into(), Default::default()));
+            let ticket = store.ticket();
+            store.commit_now();
+            store.commits().borrow().has(ticket)
+        };
+        let busy = store.engine.as_ref().unwrap().writer();
+        assert!(!is_decided("a"));
+        drop(busy);
+        assert!(is_decided("b"));
+        disk.fail(Fault { operation: Operation::Sync, after: 0, error: std::io::ErrorKind::Other });
+        assert!(is_decided("c") && store.commits().borrow().is_failing);
+        assert!(!is_decided("d"), "only the commit thread retries, after its pause");
+        store.commit().unwrap();
+        assert!(is_decided("e"));
+    }
 }

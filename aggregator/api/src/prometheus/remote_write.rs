@@ -38,7 +38,7 @@ use quorate_tsdb::owner::Writer;
 use quorate_tsdb::{CommitId, Commits};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::timeout;
 
 /// The remote-write endpoints.
@@ -105,15 +105,11 @@ impl Writes {
             Ok(protocol) => protocol,
             Err(foreign) => return answer(StatusCode::UNSUPPORTED_MEDIA_TYPE, foreign.to_string(), NOTHING),
         };
-        // Read this before appending: any commit that fails from here on may contain this request's samples.
-        let failed = writes.commits.borrow().failed;
-        let read = writes.read(Writer::caller(&principal.name), protocol, body, room);
-        let (outcome, written, error) = match read.await {
-            Ok(done) => done,
+        let answer = match writes.store(Writer::caller(&principal.name), protocol, body, room).await {
+            Ok(Some((outcome, written, error))) => writes.log_outcome(&outcome, written, error.as_ref()),
+            Ok(None) => not_stored(),
             Err(text) => return answer(StatusCode::SERVICE_UNAVAILABLE, text, NOTHING),
         };
-        let is_durable = outcome.kept == 0 || writes.is_durable(writes.intake.commit(), failed).await;
-        let answer = writes.log_outcome(&outcome, written, error.as_ref(), is_durable);
         if answer.status().is_server_error() {
             let again = move || writes.intake.expect_again(&Writer::caller(&principal.name));
             tokio::task::spawn_blocking(again).await.ok();
@@ -129,20 +125,24 @@ impl Writes {
         timeout(PATIENCE, room).await.ok().and_then(Result::ok)
     }
 
-    /// Waits for a permit and decodes the request on the blocking pool.
-    async fn read(
+    /// Waits for a permit, then decodes and commits the request on the blocking pool. Returns `None` if its samples
+    /// may not be durable.
+    async fn store(
         &self,
         writer: Writer,
         protocol: Protocol,
         body: Bytes,
         room: OwnedSemaphorePermit,
-    ) -> Result<(Outcome, Written, Option<ReadError>), String> {
+    ) -> Result<Option<(Outcome, Written, Option<ReadError>)>, String> {
         let turn = timeout(PATIENCE, self.turns.clone().acquire_owned()).await.ok().and_then(Result::ok);
         let turn = turn.ok_or_else(|| "too many concurrent remote-write requests".to_owned())?;
         let series_max = self.limits.borrow().http.series_per_token_max as usize;
         let (intake, terms) = (self.intake.clone(), WriteSettings { series_max, now: self.clock.now().wall });
+        // Read this before appending: any commit that fails from here on may contain this request's samples.
+        let failed = self.commits.borrow().failed;
+        // Not awaited, because waking this task in between would cost about as much as the decoding.
+        let (decoded, mut decoding) = oneshot::channel();
         let work = move || {
-            let _held = (turn, room);
             let (outcome, written, error) = message::read(
                 protocol,
                 &body,
@@ -155,9 +155,20 @@ impl Writes {
                 },
             );
             intake.log_refused(&writer, &outcome, terms.now);
-            (outcome, written, error)
+            drop((body, room, turn));
+            decoded.send(()).ok();
+            ((outcome.kept > 0).then(|| intake.commit_now()), (outcome, written, error))
         };
-        tokio::task::spawn_blocking(work).await.map_err(|error| format!("a request failed: {error}"))
+        let mut task = tokio::task::spawn_blocking(work);
+        let (ticket, result) = loop {
+            match timeout(PATIENCE, &mut task).await {
+                Ok(done) => break done.map_err(|error| format!("a request failed: {error}"))?,
+                Err(_) if decoding.try_recv().is_ok() => return Ok(None),
+                Err(_) => {}
+            }
+        };
+        let Some(ticket) = ticket else { return Ok(Some(result)) };
+        Ok(self.is_durable(ticket, failed).await.then_some(result))
     }
 
     /// Waits for a commit. Returns false if any commit failed meanwhile, because it may have been this one.
@@ -167,16 +178,9 @@ impl Writes {
         decided.is_ok_and(|decided| decided.is_ok_and(|commits| commits.failed == failed))
     }
 
-    fn log_outcome(
-        &self,
-        outcome: &Outcome,
-        written: Written,
-        error: Option<&ReadError>,
-        is_durable: bool,
-    ) -> Response {
-        if !is_durable || outcome.refused.contains_key(&Refusal::Room) {
-            let text = "failed to write samples to disk, retry the request".to_owned();
-            return answer(StatusCode::SERVICE_UNAVAILABLE, text, NOTHING);
+    fn log_outcome(&self, outcome: &Outcome, written: Written, error: Option<&ReadError>) -> Response {
+        if outcome.refused.contains_key(&Refusal::Room) {
+            return not_stored();
         }
         if let Some(error) = error {
             self.refusals.count(Reason::Decode, 1);
@@ -198,6 +202,11 @@ impl Writes {
         }
         answer(StatusCode::NO_CONTENT, String::new(), written)
     }
+}
+
+fn not_stored() -> Response {
+    let text = "failed to write samples to disk, retry the request".to_owned();
+    answer(StatusCode::SERVICE_UNAVAILABLE, text, NOTHING)
 }
 
 /// Builds a response with the written-samples headers.

@@ -47,6 +47,19 @@ impl ActiveSeries {
         self.entries.get(&key).map(|entry| entry.newest)
     }
 
+    /// Like [`ActiveSeries::admit`], for a series that is active, not idle, and whose newest time `accepts` the value.
+    pub(crate) fn renew(
+        &mut self,
+        key: SeriesKey,
+        now: WallTime,
+        accepts: impl FnOnce(WallTime) -> bool,
+    ) -> Option<SeriesId> {
+        let entry =
+            self.entries.get_mut(&key).filter(|entry| !entry.is_idle(now) && accepts(entry.newest))?;
+        entry.received = now;
+        Some(entry.id)
+    }
+
     /// Finds or adds a series; `None` if the quota is used up.
     pub(crate) fn admit(
         &mut self,

@@ -156,11 +156,19 @@ impl Intake {
         state.evict_idle(settings.now);
         let active = if is_histogram { &mut state.histograms } else { &mut state.series };
         let (mut outcome, mut runs) = (Outcome::default(), Vec::with_capacity(series.len()));
-        let mut admitted = Vec::with_capacity(series.len());
+        let (mut admitted, now) = (Vec::with_capacity(series.len()), settings.now);
         for (at, (key, samples)) in series.enumerate() {
             let first = admitted.len();
-            let admission = Admission { writer, active, admitted: &mut admitted, outcome: &mut outcome };
-            self.admit(admission, key, samples, || decode(at), settings);
+            // Prometheus sends nearly every sample like this.
+            if let [sample] = *samples
+                && !is_stale(sample.value)
+                && let Some(id) = active.renew(key, now, |newest| check_time(sample.at, newest, now).is_ok())
+            {
+                admitted.push(UnframedSample { id, sample });
+            } else {
+                let admission = Admission { writer, active, admitted: &mut admitted, outcome: &mut outcome };
+                self.admit(admission, key, samples, || decode(at), settings);
+            }
             runs.push((key, first..admitted.len()));
         }
         let results = self.store.put(writer.id(), writer.class(), &admitted);
@@ -264,6 +272,13 @@ impl Intake {
     pub fn commit(&self) -> CommitId {
         let ticket = self.store.ticket();
         self.store.hurry();
+        ticket
+    }
+
+    /// Like [`Intake::commit`], but may commit on the calling thread, and so block on the disk.
+    pub fn commit_now(&self) -> CommitId {
+        let ticket = self.store.ticket();
+        self.store.commit_now();
         ticket
     }
 

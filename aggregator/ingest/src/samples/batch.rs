@@ -32,10 +32,11 @@ impl SeriesKey {
     }
 
     /// Adds a label.
-    #[inline]
     pub fn add(&mut self, name: &[u8], value: &[u8]) {
         let keys = &*KEYS;
         let hash = absorb(absorb([keys[0][0], keys[1][0]], name, keys), value, keys);
+        let lengths = (name.len() as u64).rotate_left(32) ^ value.len() as u64;
+        let hash = [0, 1].map(|half| fold(hash[half] ^ keys[half][2], lengths ^ keys[half][3]));
         *self = SeriesKey(self.0.wrapping_add(hash[0]), self.1.wrapping_add(hash[1]));
     }
 }
@@ -60,8 +61,8 @@ impl Hasher for KeyHasher {
     }
 }
 
-/// Mixes a string and its length into the state, 16 bytes at a time.
-#[inline]
+/// Mixes a string into the state, 16 bytes at a time. Strings of different lengths may give the same state.
+#[inline(always)]
 fn absorb(mut state: [u64; 2], bytes: &[u8], keys: &[[u64; 4]; 2]) -> [u64; 2] {
     let mut mix = |low: u64, high: u64| {
         state = [fold(low ^ state[0], high ^ keys[0][1]), fold(low ^ state[1], high ^ keys[1][1])];
@@ -79,8 +80,7 @@ fn absorb(mut state: [u64; 2], bytes: &[u8], keys: &[[u64; 4]; 2]) -> [u64; 2] {
     } else {
         mix(tail.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)), 0);
     }
-    let length = bytes.len() as u64;
-    [fold(state[0] ^ keys[0][2], length ^ keys[0][3]), fold(state[1] ^ keys[1][2], length ^ keys[1][3])]
+    state
 }
 
 #[inline]
@@ -98,6 +98,11 @@ pub struct Batch {
 }
 
 impl Batch {
+    /// Creates a batch with room for this many series of one sample each.
+    pub fn with_capacity(series: usize) -> Batch {
+        Batch { samples: Vec::with_capacity(series), series: Vec::with_capacity(series) }
+    }
+
     /// Adds a sample to the current series.
     #[inline]
     pub fn push(&mut self, sample: Sample) {
@@ -105,6 +110,7 @@ impl Batch {
     }
 
     /// Completes the current series.
+    #[inline]
     pub fn finish_series(&mut self, key: SeriesKey) {
         self.series.push((key, self.samples.len()));
     }
@@ -155,6 +161,8 @@ mod tests {
             key(&[(b"1", b"a")]),
             key(&[(b"ab", b"c")]),
             key(&[(b"a", b"bc")]),
+            key(&[(b"\0a", b"b")]),
+            key(&[(b"a", b"\0b")]),
         ];
         for length in 0..50 {
             keys.push(key(&[(b"z", &vec![0; length])]));

@@ -238,3 +238,34 @@ fn new_run_ends_the_series_that_it_does_not_continue() {
     markers.sort();
     assert_eq!(markers, [vec![false], vec![false, true], vec![false, true, false]]);
 }
+
+/// A sample that is sent twice takes the general path, and is otherwise the same request.
+#[test]
+fn single_samples_are_admitted_as_by_the_general_path() {
+    use quorate_common::rng::{Rng, SeededRng};
+    let (mut rng, writer) = (SeededRng::new(1), Writer::caller("token:a"));
+    let stores = [(); 2].map(|()| Arc::new(Db::default()));
+    let intakes = stores.clone().map(|store| Intake::new(store));
+    let mut now_s = NOW_S;
+    for _ in 0..1_000 {
+        now_s += [1, 1, 60, 1_500][rng.below(4) as usize];
+        let settings = WriteSettings { series_max: 3 + rng.below(4) as usize, now: WallTime(now_s * SECOND) };
+        let mut draw = |_| {
+            let offset_s = [0, 0, 0, -1, -3_000, -4_000, -90_000, 500, 700][rng.below(9) as usize];
+            (rng.below(8) as usize, (now_s + offset_s, [1.0, 1.0, 2.0, 3.0, STALE][rng.below(5) as usize]))
+        };
+        let request = [(); 4].map(&mut draw);
+        let [once, twice] = [0, 1].map(|at| {
+            let request = request.map(|(n, sample)| incoming(n, &[sample; 2][..=at]));
+            let Outcome { kept, refused, .. } = intakes[at].take(&writer, &request, settings);
+            let copies = at as u64 + 1;
+            let refused: Vec<_> =
+                refused.into_iter().map(|(reason, count)| (reason, count / copies)).collect();
+            (kept / copies, refused, intakes[at].writer_stats()[0].series)
+        });
+        assert_eq!(once, twice, "{request:?}");
+    }
+    let [once, twice] = stores.map(|store| format!("{:?}", values(&store, &writer)));
+    assert_eq!(once, twice);
+    assert_eq!(intakes[0].writer_stats()[0].total.refused.len(), 4, "old, future, conflict and quota");
+}

@@ -264,14 +264,6 @@ impl UnframedBuffers {
         self.piles.iter().flat_map(|pile| pile.series())
     }
 
-    /// The series that may have samples between two moments.
-    pub(crate) fn present(&self, from: WallTime, to: WallTime) -> Vec<SeriesId> {
-        let touches = |pile: &&Arc<UnframedBuffer>| {
-            pile.bounds().is_some_and(|(first, last)| first <= to && last >= from)
-        };
-        self.piles.iter().filter(touches).flat_map(|pile| pile.series()).collect()
-    }
-
     /// The windows of the data in the WAL, with sample counts.
     pub(crate) fn spans(&self) -> impl Iterator<Item = (Span, usize)> {
         self.piles.iter().filter(|pile| pile.is_logged()).map(|pile| (pile.span, pile.count))

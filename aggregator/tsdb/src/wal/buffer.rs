@@ -119,7 +119,11 @@ struct BufferState {
     flying: Arc<LedgerUpdates>,
     /// A flush was requested.
     is_awaited: bool,
+    /// The writer is in [`Log::wait`].
+    is_idle: bool,
     is_over: bool,
+    /// The size of the last batch's largest part, to allocate the next one at once.
+    part_bytes: usize,
 }
 
 impl Log {
@@ -189,6 +193,7 @@ impl Log {
         gathered.taken += 1;
         gathered.flying = Arc::new(std::mem::take(&mut gathered.lesson));
         let (names, parts) = (std::mem::take(&mut gathered.names), std::mem::take(&mut gathered.parts));
+        gathered.part_bytes = parts.values().map(|part| part.records.len()).max().unwrap_or(0);
         Some(Batch { ticket: CommitId(gathered.taken), names, parts, lesson: gathered.flying.clone() })
     }
 
@@ -255,7 +260,10 @@ impl Log {
 
     /// Waits for records. Returns false if the store is stopping and the buffer is empty.
     pub(crate) fn wait(&self) -> bool {
-        let waits = |gathered: &mut BufferState| gathered.bytes == 0 && !gathered.is_over;
+        let waits = |gathered: &mut BufferState| {
+            gathered.is_idle = gathered.bytes == 0 && !gathered.is_over;
+            gathered.is_idle
+        };
         let gathered = self.changed.wait_while(self.lock(), waits).unwrap_or_else(PoisonError::into_inner);
         gathered.bytes > 0
     }
@@ -269,9 +277,9 @@ impl Log {
         drop(self.changed.wait_timeout_while(self.lock(), least, waits));
     }
 
-    /// Wakes the writer only for the first record and when the size threshold is crossed.
+    /// Wakes the writer only if it waits for a first record, and when the size threshold is crossed.
     fn wake(&self, before: usize, gathered: &BufferState) {
-        if before == 0 || (before < COMMIT_BYTES && gathered.bytes >= COMMIT_BYTES) {
+        if (before == 0 && gathered.is_idle) || (before < COMMIT_BYTES && gathered.bytes >= COMMIT_BYTES) {
             self.changed.notify_all();
         }
     }
@@ -293,7 +301,9 @@ impl BufferState {
     }
 
     fn put(&mut self, span: Span, number: FileNumber, record: &Record<'_>, learned: Option<LedgerUpdate>) {
-        let part = self.parts.entry(number).or_insert_with(|| Part { span, records: Vec::new() });
+        let room = (self.part_bytes + self.part_bytes / 4).min(COMMIT_BYTES);
+        let part =
+            self.parts.entry(number).or_insert_with(|| Part { span, records: Vec::with_capacity(room) });
         let before = part.records.len();
         frame(&mut part.records, record);
         self.bytes += part.records.len() - before;

@@ -26,6 +26,8 @@ const SERIES_MAX: usize = 1 << 20;
 const HISTOGRAMS_MAX: u64 = 50_000;
 /// Samples per batch passed to ingest.
 const TOGETHER: usize = 10_000;
+/// Few series are smaller, so a batch that is sized by this seldom grows.
+const SERIES_BYTES_USUAL: usize = 64;
 
 /// Stores a batch, given a function that decodes the series at a position.
 pub(crate) type Take<'a> =
@@ -95,7 +97,9 @@ pub(crate) fn read(
         Ok(bytes) => bytes,
         Err(error) => return (Outcome::default(), Written::default(), Some(error)),
     };
-    let (batch, waiting, label_bytes, (series, histograms), taken, refused, written) = Default::default();
+    let expected = (bytes.len() / SERIES_BYTES_USUAL).min(TOGETHER);
+    let (batch, waiting) = (Batch::with_capacity(expected), Vec::with_capacity(expected));
+    let (label_bytes, (series, histograms), taken, refused, written) = Default::default();
     let mut decoder = RequestDecoder {
         take,
         format: Format::One,

@@ -360,12 +360,30 @@ async fn limits_the_number_of_empty_series() {
     World::new().check(TWO, body, (400, 0, "too many series")).await;
 }
 
+fn open(disk: &MemoryDisk, seed: u64) -> Db {
+    let rngs = [seed, seed + 1].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
+    Db::open_on(Arc::new(disk.clone()), "d".as_ref(), Default::default(), Arc::new(Still), rngs).unwrap().0
+}
+
+#[tokio::test]
+async fn acknowledged_samples_survive_a_power_cut_without_the_commit_thread() {
+    let disk = MemoryDisk::default();
+    let world = World::of(open(&disk, 1));
+    for name in ["a", "b", "c"] {
+        let body = packed(&First { series: vec![series(&[("__name__", name)], &[1.0])] });
+        world.check(ONE, body, (204, 1, "")).await;
+    }
+    disk.cut_power(&mut SeededRng::new(1));
+    let (store, writer) = (open(&disk, 3), Writer::caller("token:a").id());
+    let ids: Vec<_> = store.find(writer, &|_| true).into_iter().map(|(id, _)| id).collect();
+    let samples = store.samples(writer, &ids, WallTime(0), WallTime(i64::MAX));
+    assert_eq!(samples.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1, 1]);
+}
+
 #[tokio::test]
 async fn accepts_retry_after_failed_commit() {
-    let (disk, dice) =
-        (MemoryDisk::default(), [1, 2].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>));
-    let opened = Db::open_on(Arc::new(disk.clone()), "d".as_ref(), Default::default(), Arc::new(Still), dice);
-    let world = World::of(opened.unwrap().0);
+    let disk = MemoryDisk::default();
+    let world = World::of(open(&disk, 1));
     let mut hours = series(&[("__name__", "up")], &[1.0, 2.0]);
     hours.samples[0].timestamp -= 7_200_000;
     let body = packed(&First { series: vec![hours] });

@@ -24,6 +24,8 @@ pub(crate) const RECORD_MAX: usize = 16_384;
 const RECORD_BYTES_MAX: usize = 48 * RECORD_MAX;
 /// Smaller records are not worth compressing.
 const COMPRESSED_BYTES_MIN: usize = 512;
+/// Enough for the header of most runs, and for a single sample.
+const USUAL_BYTES: usize = 8;
 const WINDOW_MS: i64 = 3_600_000;
 
 /// Consecutive samples of one series in one window, with ascending times.
@@ -48,7 +50,8 @@ pub(crate) struct Runs {
 impl Runs {
     /// Splits samples wherever the series or window changes or time does not advance.
     pub(crate) fn of(samples: &[UnframedSample]) -> Runs {
-        let (mut runs, mut points) = (Vec::new(), Vec::with_capacity(samples.len()));
+        let mut runs = Vec::with_capacity(samples.len().min(RECORD_MAX));
+        let mut points = Vec::with_capacity(samples.len());
         let mut rest = samples;
         while let Some(first) = rest.first() {
             let (span, begin) = (Span::of(WINDOW, first.sample.at), points.len());
@@ -89,8 +92,8 @@ impl Runs {
 
     /// Encodes some of the runs.
     pub(crate) fn encode(&self, runs: &[Run]) -> EncodedRuns {
-        let (mut headers, mut samples, mut buffer) = (Vec::new(), Vec::new(), SampleBuffer::default());
-        let (mut id_before, mut first_before) = (0, 0);
+        let [mut headers, mut samples] = [(); 2].map(|()| Vec::with_capacity(USUAL_BYTES * runs.len()));
+        let (mut buffer, mut id_before, mut first_before) = (SampleBuffer::default(), 0, 0);
         for run in runs {
             let points = self.points(run);
             let first = points.first().map_or(0, |(time, _)| *time);
