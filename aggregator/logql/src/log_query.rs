@@ -1,10 +1,10 @@
 //! Log queries: the first lines of a time range in one direction.
 
-use crate::pipeline::{Pipeline, Scratch};
+use crate::pipeline::{HELPER_BYTES, Pipeline, Scratch};
 use crate::selector::Selector;
 use quorate_common::model::label::Labels;
 use quorate_logs::{Batch, Direction, Entry, Flow, Hints, Level, LogSource, Metadata, ScanStats, Visitor};
-use quorate_promql::{Budget, Error};
+use quorate_promql::{Budget, Error, Limits};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -83,17 +83,18 @@ impl LogQuery {
         if page.limit == 0 {
             return Ok(Lines::default());
         }
-        let mut top = Top {
-            pipeline: &self.pipeline,
-            page,
-            budget,
-            scratch: Scratch::new(&self.pipeline).extracting(self.pipeline.used_names(Some(Vec::new()))),
-            best: BTreeMap::new(),
-            bytes: 0,
-            charged_bytes: 0,
-            failure: None,
+        let (mut top, mut helped) = (Top::new(&self.pipeline, page, budget, usize::MAX), Ok(BTreeMap::new()));
+        let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
+            let budget = &mut Budget::new(Limits::default(), &|| None);
+            let mut top = Top::new(&self.pipeline, page, budget, HELPER_BYTES);
+            scan(&mut top);
+            helped = top.failure.map_or(Ok(top.best), Err);
         };
-        let stats = self.pipeline.scan(source, range, page.direction, &mut top)?;
+        let stats = self.pipeline.scan(source, range, page.direction, &mut top, Some(&mut helper))?;
+        for (own, candidate) in helped? {
+            let (at_ns, order) = rank(page.direction, own);
+            top.entry(&candidate.labels, order, candidate.entry(at_ns));
+        }
         Ok(Lines { lines: top.finish()?, stats })
     }
 
@@ -153,6 +154,13 @@ struct Candidate {
     line_bytes: usize,
 }
 
+impl Candidate {
+    fn entry(&self, at_ns: i64) -> Entry<'_> {
+        let (line, metadata) = self.text.split_at(self.line_bytes);
+        Entry { at_ns, level: self.level, line, metadata: Metadata(metadata) }
+    }
+}
+
 /// Keeps the best entries of a scan.
 struct Top<'a, 'b> {
     pipeline: &'a Pipeline,
@@ -162,10 +170,18 @@ struct Top<'a, 'b> {
     best: BTreeMap<Rank, Candidate>,
     bytes: usize,
     charged_bytes: usize,
+    /// It takes no further chunk once it holds this much.
+    stop_bytes: usize,
     failure: Option<Error>,
 }
 
-impl Top<'_, '_> {
+impl<'a, 'b> Top<'a, 'b> {
+    fn new(pipeline: &'a Pipeline, page: &'a Page, budget: &'a mut Budget<'b>, stop_bytes: usize) -> Self {
+        let scratch = Scratch::new(pipeline).extracting(pipeline.used_names(Some(Vec::new())));
+        let (best, bytes, charged_bytes, failure) = Default::default();
+        Top { pipeline, page, budget, scratch, best, bytes, charged_bytes, stop_bytes, failure }
+    }
+
     fn can_improve(&self, rank: Rank) -> bool {
         self.best.len() < self.page.limit
             || self.best.last_key_value().is_some_and(|(worst, _)| rank < *worst)
@@ -218,14 +234,13 @@ impl Top<'_, '_> {
         self.failure.take().map_or(Ok(()), Err)?;
         let mut lines = Vec::with_capacity(self.best.len());
         self.scratch = self.scratch.extracting(None);
-        for (own, Candidate { labels, level, text, line_bytes }) in std::mem::take(&mut self.best) {
+        for (own, candidate) in std::mem::take(&mut self.best) {
             self.scratch.prepare(self.budget)?;
             let (at_ns, order) = rank(self.page.direction, own);
-            let (line, metadata) = text.split_at(line_bytes);
-            let entry = Entry { at_ns, level, line, metadata: Metadata(metadata) };
-            let Some(record) = self.pipeline.run(&labels, entry, &mut self.scratch) else { continue };
+            let record = self.pipeline.run(&candidate.labels, candidate.entry(at_ns), &mut self.scratch);
+            let Some(record) = record else { continue };
             let line = record.into_line(order);
-            self.bytes -= size_of::<Candidate>() + text.len();
+            self.bytes -= size_of::<Candidate>() + candidate.text.len();
             self.hold(line.bytes())?;
             lines.push(line);
         }
@@ -239,6 +254,7 @@ impl Visitor for Top<'_, '_> {
         let best_ns = if self.page.direction == Direction::Forward { min_ns } else { !max_ns };
         match self.failure {
             Some(_) => Flow::Stop,
+            None if self.bytes > self.stop_bytes => Flow::Stop,
             None if self.can_improve((best_ns, 0)) => Flow::Read,
             // The order of chunks is only a hint, so a later one may still be better.
             None => Flow::Skip,

@@ -37,8 +37,13 @@ impl MetricQuery {
         options: Options,
         budget: &mut Budget<'_>,
     ) -> Result<(Answer, ScanStats), Error> {
-        let source =
-            Aggregations { query: self, logs: source, grid: options.grid, stats: RefCell::default() };
+        let source = Aggregations {
+            query: self,
+            logs: source,
+            grid: options.grid,
+            may_share: true,
+            stats: RefCell::default(),
+        };
         let answer =
             quorate_promql::evaluate(&self.promql, &source, Options { lookback_ms: 1, ..options }, budget)?;
         // Annotations refer to positions in the PromQL text, which the user has not seen.
@@ -59,7 +64,7 @@ impl MetricQuery {
 
     /// Answers the placeholders of [`MetricQuery::promql`] at the steps of a grid. Its series have no metric name.
     pub fn source<'a>(&'a self, logs: &'a dyn LogSource, grid: Grid) -> impl Source + 'a {
-        Aggregations { query: self, logs, grid, stats: RefCell::default() }
+        Aggregations { query: self, logs, grid, may_share: false, stats: RefCell::default() }
     }
 
     /// Its stream selectors, from left to right.
@@ -84,6 +89,8 @@ struct Aggregations<'a> {
     query: &'a MetricQuery,
     logs: &'a dyn LogSource,
     grid: Grid,
+    /// Whether a scan may use a second thread. A rule does not, because it would wait for one with a low priority.
+    may_share: bool,
     stats: RefCell<ScanStats>,
 }
 
@@ -99,7 +106,8 @@ impl Source for Aggregations<'_> {
         let Some(aggregation) = index.and_then(|index| self.query.aggregations.get(index)) else {
             return Ok(Vec::new());
         };
-        let (series, stats) = aggregation.evaluate(self.logs, self.grid.bounded()?, budget)?;
+        let (series, stats) =
+            aggregation.evaluate(self.logs, self.grid.bounded()?, self.may_share, budget)?;
         let mut found = Vec::new();
         for (labels, values) in series {
             let (mut samples, mut was_present) = (Vec::new(), false);
@@ -112,16 +120,7 @@ impl Source for Aggregations<'_> {
             budget.take(size_of_val(samples.as_slice()))?;
             found.push((labels, samples));
         }
-        add_stats(&mut self.stats.borrow_mut(), stats);
+        self.stats.borrow_mut().add(stats);
         Ok(found)
     }
-}
-
-fn add_stats(total: &mut ScanStats, stats: ScanStats) {
-    total.chunks += stats.chunks;
-    total.lines += stats.lines;
-    total.bytes += stats.bytes;
-    let unseen: Vec<String> =
-        stats.warnings.into_iter().filter(|new| !total.warnings.contains(new)).collect();
-    total.warnings.extend(unseen);
 }

@@ -19,13 +19,18 @@ use label_filter::LabelFilter;
 use line_filter::LineFilter;
 use pattern::Pattern;
 use quorate_common::model::label::Labels;
-use quorate_logs::{Direction, Entry, LogSource, Scan, ScanStats, Visitor};
+use quorate_logs::{Direction, Entry, Helper, LogSource, Scan, ScanStats, Visitor};
 use quorate_promql::Error;
 use quorate_template::Template;
 use regex::Regex;
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::LazyLock;
+
+/// A helper thread leaves the remaining chunks to the query's own thread once it holds this much. That memory is charged
+/// to the query only at the end of the scan.
+pub(crate) const HELPER_BYTES: usize = 32 << 20;
+const HELPER_STAGES_MAX: usize = 16;
 
 /// ANSI control sequences, and operating system commands such as hyperlinks.
 static ESCAPE_SEQUENCE: LazyLock<Option<Regex>> = LazyLock::new(|| {
@@ -78,6 +83,7 @@ impl Pipeline {
         range: Range<i64>,
         direction: Direction,
         visitor: &mut dyn Visitor,
+        helper: Option<Helper<'_>>,
     ) -> Result<ScanStats, Error> {
         if range.is_empty() {
             return Ok(ScanStats::default());
@@ -85,9 +91,14 @@ impl Pipeline {
         let (needles, levels) = (hints::needles(&self.stages), hints::levels(&self.stages));
         let streams = |labels: &Labels| self.selector.matches(labels);
         let scan = Scan { streams: &streams, range, direction, needles: &needles, levels };
-        source
-            .scan_with_remote(&self.selector.matchers, &scan, visitor)
-            .map_err(|error| Error::Source(error.into()))
+        // A helper stops only between chunks, so it gets no pipeline that can take long for one.
+        let is_quick =
+            self.stages.len() <= HELPER_STAGES_MAX && !self.stages.iter().any(Stage::has_templates);
+        let stats = match helper.filter(|_| is_quick) {
+            Some(helper) => source.scan_with_helper(&self.selector.matchers, &scan, visitor, helper),
+            None => source.scan_with_remote(&self.selector.matchers, &scan, visitor),
+        };
+        stats.map_err(|error| Error::Source(error.into()))
     }
 
     /// Runs the stages on an entry; `None` if a filter rejects it.
@@ -152,6 +163,10 @@ impl Stage {
             }),
         }
         true
+    }
+
+    fn has_templates(&self) -> bool {
+        matches!(self, Stage::LineFormat(_) | Stage::LabelFormat(_))
     }
 
     /// Whether its only effect is to add labels.

@@ -46,6 +46,21 @@ pub(crate) fn take_signed(rest: &mut &[u8]) -> Option<i64> {
     take(rest).map(varint::unzigzag)
 }
 
+/// Like `take_signed`, without a branch on the length. Times with nanoseconds have lengths that no CPU can predict.
+#[inline(always)]
+pub(crate) fn take_wide(rest: &mut &[u8]) -> Option<i64> {
+    let word = rest.first_chunk().map_or(u64::MAX, |bytes| u64::from_le_bytes(*bytes));
+    let last_bytes = !word & 0x8080_8080_8080_8080;
+    if last_bytes == 0 {
+        return take_signed(rest);
+    }
+    *rest = &rest[last_bytes.trailing_zeros() as usize / 8 + 1..];
+    let bits = word & (last_bytes ^ (last_bytes - 1));
+    let bits = bits & 0x007f_007f_007f_007f | (bits & 0x7f00_7f00_7f00_7f00) >> 1;
+    let bits = bits & 0x0000_3fff_0000_3fff | (bits & 0x3fff_0000_3fff_0000) >> 2;
+    Some(varint::unzigzag(bits & 0x0fff_ffff | (bits & 0x0fff_ffff_0000_0000) >> 4))
+}
+
 #[inline]
 pub(crate) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = take(rest)?;
@@ -95,4 +110,20 @@ pub(crate) fn append_checksum(out: &mut Vec<u8>, start: usize) {
 pub(crate) fn verified(bytes: &[u8]) -> Option<&[u8]> {
     let (content, checksum) = bytes.split_last_chunk::<CHECKSUM_BYTES>()?;
     (!content.is_empty() && crc32c::crc32c(content) == u32::from_le_bytes(*checksum)).then_some(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wide_numbers_round_trip() {
+        let values: Vec<i64> = (0..64)
+            .flat_map(|bits| [i64::MAX >> bits, i64::MIN >> bits, 0x5a5a_5a5a_5a5a_5a5a >> bits])
+            .collect();
+        let mut encoded = Vec::new();
+        values.iter().for_each(|value| put_signed(&mut encoded, *value));
+        let rest = &mut encoded.as_slice();
+        assert_eq!(std::iter::from_fn(|| take_wide(rest)).collect::<Vec<_>>(), values);
+    }
 }

@@ -36,7 +36,8 @@ impl Needles {
             return true;
         }
         self.lowered.clear();
-        self.lowered.extend(text.iter().map(u8::to_ascii_lowercase));
+        self.lowered.extend_from_slice(text);
+        self.lowered.make_ascii_lowercase();
         self.lists.iter().all(|list| list.iter().any(|needle| needle.finder.find(&self.lowered).is_some()))
     }
 }

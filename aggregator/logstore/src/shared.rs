@@ -14,7 +14,7 @@ use quorate_logs::Batch;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
-use tokio::sync::broadcast;
+use tokio::sync::{Semaphore, broadcast};
 
 /// Batches that a subscriber may lag behind. Each is at most about half a megabyte.
 const SUBSCRIBER_BATCHES_MAX: usize = 256;
@@ -111,6 +111,8 @@ pub(crate) struct Shared {
     pub subscribers: broadcast::Sender<Arc<Batch>>,
     /// Set for a leader with a lease.
     pub pair: OnceLock<Pair>,
+    /// One permit for each thread that may help a scan.
+    pub helpers: Semaphore,
     state: Mutex<State>,
     files: Mutex<()>,
 }
@@ -131,6 +133,7 @@ impl Shared {
             changed: Condvar::new(),
             subscribers: broadcast::Sender::new(SUBSCRIBER_BATCHES_MAX),
             pair: OnceLock::new(),
+            helpers: Semaphore::new(std::thread::available_parallelism().map_or(0, |cpus| cpus.get() - 1)),
             state: Mutex::new(State { config, ..State::default() }),
             files: Mutex::default(),
         }

@@ -1,6 +1,7 @@
 //! An unchanging view of the blocks and the head. Memory holds one block's index and one chunk at a time.
 
 mod follow;
+mod helper;
 mod remote;
 mod scan;
 mod selection;
@@ -11,9 +12,12 @@ pub use remote::{RemoteLogs, RemotePage};
 use crate::block::{Block, BlockFile, Run};
 use crate::head::Segment;
 use crate::shared::{Shared, State};
+use helper::Claims;
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{GAP_JOB, LabelMatcher, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
+use quorate_logs::{
+    GAP_JOB, Helper, LabelMatcher, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor,
+};
 use selection::Selection;
 use std::collections::BTreeMap;
 use std::io;
@@ -82,6 +86,22 @@ impl Snapshot {
         Ok(warnings)
     }
 
+    /// Completes a scan of the local lines with those that only the remote store has.
+    fn add_remote(
+        &self,
+        matchers: &[LabelMatcher],
+        scan: &Scan<'_>,
+        visitor: &mut dyn Visitor,
+        mut stats: ScanStats,
+    ) -> io::Result<ScanStats> {
+        self.scan_remote(matchers, scan, visitor, &mut stats)?;
+        // The scan for gaps accompanies every query, and its warnings are not shown.
+        if matchers.iter().all(|matcher| matcher.value != GAP_JOB) {
+            stats.warnings.extend(self.takeover_warnings(scan, stats.chunks > 0)?);
+        }
+        Ok(stats)
+    }
+
     fn blocks_in(&self, range: &Range<i64>) -> impl Iterator<Item = &Block> {
         let overlaps = |block: &&Block| block.name.min_ns < range.end && block.name.max_ns >= range.start;
         self.blocks.iter().map(|block| &**block).filter(overlaps)
@@ -97,6 +117,10 @@ impl Snapshot {
     }
 }
 
+fn is_selected(matchers: &[LabelMatcher], labels: &Labels) -> bool {
+    matchers.iter().all(|matcher| matcher.matches(labels.get(&matcher.name).unwrap_or_default()))
+}
+
 /// Describes a part of a block that cannot be read, and logs the block's first one.
 fn report_damage(block: &Block, (min_ns, max_ns): (i64, i64), error: &io::Error) -> String {
     let (file, from, to) = (block.name.file_name(), WallTime(min_ns), WallTime(max_ns));
@@ -108,7 +132,12 @@ fn report_damage(block: &Block, (min_ns, max_ns): (i64, i64), error: &io::Error)
 
 impl LogSource for Snapshot {
     fn scan(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> io::Result<ScanStats> {
-        scan::run(self, &Scan { range: self.retained(&scan.range)?, ..scan.clone() }, visitor)
+        scan::run(
+            self,
+            &Scan { range: self.retained(&scan.range)?, ..scan.clone() },
+            visitor,
+            &Claims::default(),
+        )
     }
 
     fn scan_with_remote(
@@ -117,13 +146,20 @@ impl LogSource for Snapshot {
         scan: &Scan<'_>,
         visitor: &mut dyn Visitor,
     ) -> io::Result<ScanStats> {
-        let mut stats = self.scan(scan, visitor)?;
-        self.scan_remote(matchers, scan, visitor, &mut stats)?;
-        // The scan for gaps accompanies every query, and its warnings are not shown.
-        if matchers.iter().all(|matcher| matcher.value != GAP_JOB) {
-            stats.warnings.extend(self.takeover_warnings(scan, stats.chunks > 0)?);
-        }
-        Ok(stats)
+        let stats = self.scan(scan, visitor)?;
+        self.add_remote(matchers, scan, visitor, stats)
+    }
+
+    fn scan_with_helper(
+        &self,
+        matchers: &[LabelMatcher],
+        scan: &Scan<'_>,
+        visitor: &mut dyn Visitor,
+        helper: Helper<'_>,
+    ) -> io::Result<ScanStats> {
+        let local = Scan { range: self.retained(&scan.range)?, ..scan.clone() };
+        let stats = helper::run(self, matchers, &local, visitor, helper)?;
+        self.add_remote(matchers, scan, visitor, stats)
     }
 
     fn remote_streams(&self, matchers: &[LabelMatcher], range: Range<i64>) -> Vec<Labels> {

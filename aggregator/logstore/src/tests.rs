@@ -71,6 +71,8 @@ impl Fixture {
     fn open(disk: MemoryDisk, clock: Arc<TestClock>, config: Config, sizes: Sizes) -> Fixture {
         let shared =
             Arc::new(Shared::new(Arc::new(disk.clone()), DIRECTORY.into(), config, clock.clone(), sizes));
+        // Scans are shared on a machine with one CPU too.
+        shared.helpers.add_permits(1);
         let (writer, sealer) = recover(&shared).unwrap();
         Fixture { disk, clock, shared, writer, sealer }
     }

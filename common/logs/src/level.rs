@@ -62,6 +62,7 @@ impl LevelSet {
     pub const ALL: LevelSet = LevelSet(u8::MAX);
 
     /// Whether the set has a level.
+    #[inline]
     pub fn contains(self, level: Level) -> bool {
         self.0 & (1 << level as u8) != 0
     }

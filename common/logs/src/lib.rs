@@ -33,4 +33,4 @@ pub use hold_back::{DeletedBatches, HoldBack, LeaderRun};
 pub use level::{LEVEL_LABEL, Level, LevelSet};
 pub use memory_source::MemorySource;
 pub use quorate_regexp::LabelMatcher;
-pub use source::{Direction, Flow, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
+pub use source::{Direction, Flow, Helper, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};

@@ -73,6 +73,9 @@ pub trait Visitor {
     fn group(&mut self, _labels: &Labels, _group: Group<'_>) {}
 }
 
+/// Runs on a second thread: creates a visitor there, and passes it to the function that scans.
+pub type Helper<'a> = &'a mut (dyn FnMut(&mut dyn FnMut(&mut dyn Visitor)) + Send);
+
 /// The work that a scan did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScanStats {
@@ -84,6 +87,20 @@ pub struct ScanStats {
     pub bytes: u64,
     /// A message for each damaged part that was skipped.
     pub warnings: Vec<String>,
+}
+
+impl ScanStats {
+    /// Adds the work of another scan, and those of its warnings that are new.
+    pub fn add(&mut self, other: ScanStats) {
+        self.chunks += other.chunks;
+        self.lines += other.lines;
+        self.bytes += other.bytes;
+        for warning in other.warnings {
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
+    }
 }
 
 /// The size of a stream in a time range. A chunk that extends beyond the range counts in proportion.
@@ -115,6 +132,19 @@ pub trait LogSource: Send + Sync {
         visitor: &mut dyn Visitor,
     ) -> io::Result<ScanStats> {
         self.scan(scan, visitor)
+    }
+
+    /// Like `scan_with_remote`, but a second thread may take some of the chunks, and visit them through `helper`. The
+    /// wanted streams must be exactly those that satisfy `matchers`. If the helper's visitor stops, the other one gets the
+    /// remaining chunks. A chunk that either one skips may be omitted for both.
+    fn scan_with_helper(
+        &self,
+        matchers: &[LabelMatcher],
+        scan: &Scan<'_>,
+        visitor: &mut dyn Visitor,
+        _helper: Helper<'_>,
+    ) -> io::Result<ScanStats> {
+        self.scan_with_remote(matchers, scan, visitor)
     }
 
     /// The streams that satisfy `matchers` in the parts of a range that are read from a remote store.

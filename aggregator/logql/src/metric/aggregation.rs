@@ -1,15 +1,14 @@
 //! Range aggregations such as `rate({job="a"}[5m])`, computed from unsorted entries.
 
-use super::add_stats;
 use super::collector::{Collector, Series};
-use super::fold::{self, Partial};
+use super::fold::{self, Partial, Position};
 use super::quantile;
 use super::windows::{SliceCache, Windows};
 use crate::pipeline::label_filter::LabelFilter;
 use crate::pipeline::{ERROR, ERROR_DETAILS, EntryLabels, Pipeline, Record, Stage};
 use crate::units::{Unit, seconds};
 use quorate_common::model::label::Labels;
-use quorate_logs::{Direction, LogSource, Metadata, ScanStats};
+use quorate_logs::{LogSource, Metadata, ScanStats};
 use quorate_promql::{Budget, Error, Grid, LabelSet};
 
 /// A function that needs every value evaluates its steps in several scans of about this many lines.
@@ -97,6 +96,7 @@ impl RangeAggregation {
         &'a self,
         logs: &dyn LogSource,
         grid: Grid,
+        may_share: bool,
         budget: &mut Budget<'_>,
     ) -> Result<(impl Iterator<Item = Evaluated> + use<'a>, ScanStats), Error> {
         let windows = Windows::new(grid, self.range_ns, self.offset_ns);
@@ -104,16 +104,16 @@ impl RangeAggregation {
         let (steps, mut first) = (self.steps_per_scan(logs, &windows), 0);
         let last = loop {
             let part = windows.part(first, steps);
-            collector.begin(part);
-            add_stats(&mut stats, self.pipeline.scan(logs, part.span(), Direction::Forward, &mut collector)?);
-            let all = collector.series()?;
+            stats.add(collector.scan(logs, part, may_share)?);
             if first + part.count >= windows.count {
                 break part;
             }
-            all.iter_mut().for_each(|series| self.finish(series, first, &part));
+            collector.series().iter_mut().for_each(|series| self.finish(series, first, &part));
             first += part.count;
         };
-        let mut all = std::mem::take(collector.series()?);
+        let mut all = std::mem::take(collector.series());
+        // Which thread found a series first must not decide the order of the result, or a tie in `topk`.
+        all.sort_by(|left, right| left.labels.cmp(&right.labels));
         if self.operation == Operation::Absent {
             let series = all.pop().unwrap_or_default();
             all.push(Series { labels: self.absent_labels(), ..series });
@@ -227,18 +227,18 @@ impl RangeAggregation {
     /// Turns what a scan collected into the values of its windows, which begin at step `first`.
     fn finish(&self, series: &mut Series, first: usize, windows: &Windows) {
         let (slices, mut kept) = (std::mem::take(&mut series.slices), std::mem::take(&mut series.kept));
-        // The values arrive in long sorted runs, which a stable sort merges.
-        kept.sort_by_key(|(position, _)| *position);
         let mut cache = SliceCache::new(*windows);
-        let in_slices = kept.into_iter().filter_map(|(at, value)| Some((cache.slice(at.0)?, at, value)));
         let values = match self.operation {
             Operation::Quantile(quantile) => {
-                let values: Vec<_> = in_slices.map(|(slice, _, value)| (slice, value)).collect();
-                quantile::slide(quantile, &values, windows.count)
+                let values = kept.into_iter().filter_map(|(at, value)| Some((cache.slice(at.0)?, value)));
+                quantile::slide(quantile, values, windows.count)
             }
             operation => {
-                let singles = in_slices.map(|(slice, at, value)| (slice, Partial::of(operation, at, value)));
-                let slices: Vec<_> = slices.into_iter().chain(singles).collect();
+                kept.sort_unstable_by_key(|(position, _)| *position);
+                let single = |(at, value): (Position, f64)| {
+                    Some((cache.slice(at.0)?, Partial::of(operation, at, value)))
+                };
+                let slices: Vec<_> = slices.into_iter().chain(kept.into_iter().filter_map(single)).collect();
                 fold::slide(&slices, windows.count)
                     .enumerate()
                     .map(|(window, partial)| Some(partial?.value(windows.bounds(window))))

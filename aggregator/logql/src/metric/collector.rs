@@ -3,10 +3,12 @@
 use super::aggregation::RangeAggregation;
 use super::fold::{Partial, Position};
 use super::windows::{Slice, SliceCache, Windows};
-use crate::pipeline::{Record, Scratch};
+use crate::pipeline::{HELPER_BYTES, Record, Scratch};
 use quorate_common::model::label::Labels;
-use quorate_logs::{Entry, Flow, Group, Hints, Level, Metadata, Projection, Visitor};
-use quorate_promql::{Budget, Error, LabelSet, Overrun};
+use quorate_logs::{
+    Direction, Entry, Flow, Group, Helper, Hints, Level, LogSource, Metadata, Projection, ScanStats, Visitor,
+};
+use quorate_promql::{Budget, Error, LabelSet, Limits, Overrun};
 use std::collections::{BTreeMap, HashMap};
 
 /// The memory of a series without its labels, and of one of its slices or kept values, with their containers.
@@ -27,6 +29,8 @@ pub(super) struct Collector<'a, 'b> {
     table: Table<'a, 'b>,
     scratch: Scratch,
     projection: Option<Projection>,
+    /// It takes no further chunk once it holds this much.
+    stop_bytes: usize,
     failure: Option<Error>,
 }
 
@@ -46,6 +50,7 @@ struct Table<'a, 'b> {
     /// The slices and values that the current scan holds, and the most that any scan held.
     held: usize,
     charged: usize,
+    series_bytes: usize,
 }
 
 impl<'a, 'b> Collector<'a, 'b> {
@@ -70,18 +75,47 @@ impl<'a, 'b> Collector<'a, 'b> {
             by_level,
             held: 0,
             charged: 0,
+            series_bytes: 0,
         };
-        Collector { table, scratch: Scratch::new(pipeline).extracting(names), projection, failure: None }
+        Collector {
+            table,
+            scratch: Scratch::new(pipeline).extracting(names),
+            projection,
+            stop_bytes: usize::MAX,
+            failure: None,
+        }
     }
 
-    /// Prepares a scan. The caller has emptied the series of the previous one.
-    pub(super) fn begin(&mut self, windows: Windows) {
+    /// Collects the entries of some windows. The caller has emptied the series of the previous scan.
+    pub(super) fn scan(
+        &mut self,
+        logs: &dyn LogSource,
+        windows: Windows,
+        may_share: bool,
+    ) -> Result<ScanStats, Error> {
         (self.table.slices, self.table.held) = (SliceCache::new(windows), 0);
+        let (aggregation, mut helped) = (self.table.aggregation, Ok((HashMap::new(), Vec::new())));
+        let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
+            let unlimited = Limits { samples_max: usize::MAX, series_max: usize::MAX, bytes_max: usize::MAX };
+            let budget = &mut Budget::new(unlimited, &|| None);
+            let mut collector =
+                Collector { stop_bytes: HELPER_BYTES, ..Collector::new(aggregation, windows, budget) };
+            scan(&mut collector);
+            helped = collector.failure.map_or(Ok((collector.table.by_key, collector.table.series)), Err);
+        };
+        let helper: Option<Helper<'_>> = if may_share { Some(&mut helper) } else { None };
+        let stats = aggregation.pipeline.scan(logs, windows.span(), Direction::Forward, self, helper)?;
+        self.failure.take().map_or(Ok(()), Err)?;
+        let (keys, mut all) = helped?;
+        for (key, index) in keys {
+            self.table.merge(key, std::mem::take(&mut all[index]))?;
+        }
+        Ok(stats)
     }
 
     /// The result of the scans so far.
-    pub(super) fn series(&mut self) -> Result<&mut Vec<Series>, Error> {
-        self.failure.take().map_or(Ok(&mut self.table.series), Err)
+    pub(super) fn series(&mut self) -> &mut Vec<Series> {
+        &mut self.table.series
     }
 
     fn add_entry(&mut self, stream: &Labels, order: u64, entry: Entry<'_>) -> Result<(), Error> {
@@ -128,17 +162,28 @@ impl Table<'_, '_> {
                 self.series[index].kept.extend(in_slice.iter().map(|position| (*position, value)));
                 continue;
             }
-            let partials = in_slice[1..].iter().map(|position| Partial::of(operation, *position, value));
-            let partial = partials.fold(Partial::of(operation, *first, value), Partial::merge);
-            match self.series[index].slices.get_mut(&slice) {
-                Some(known) => *known = known.merge(partial),
-                None => {
-                    self.hold(1)?;
-                    self.series[index].slices.insert(slice, partial);
-                }
-            }
+            Partial::of_all(operation, in_slice, value)
+                .map_or(Ok(()), |partial| self.add_partial(index, slice, partial))?;
         }
         Ok(())
+    }
+
+    fn add_partial(&mut self, index: usize, slice: Slice, partial: Partial) -> Result<(), Overrun> {
+        if let Some(known) = self.series[index].slices.get_mut(&slice) {
+            *known = known.merge(partial);
+            return Ok(());
+        }
+        self.series[index].slices.insert(slice, partial);
+        self.hold(1)
+    }
+
+    /// Adds a series that a helper collected.
+    fn merge(&mut self, key: String, Series { slices, kept, .. }: Series) -> Result<(), Error> {
+        self.key = key;
+        let index = self.find_or_add()?;
+        self.hold(kept.len())?;
+        self.series[index].kept.extend(kept);
+        Ok(slices.into_iter().try_for_each(|(slice, partial)| self.add_partial(index, slice, partial))?)
     }
 
     fn hold(&mut self, items: usize) -> Result<(), Overrun> {
@@ -170,8 +215,9 @@ impl Table<'_, '_> {
         if let Some(index) = self.by_key.get(&self.key) {
             return Ok(*index);
         }
-        let index = self.series.len();
-        self.budget.grow(index, self.steps, SERIES_BYTES + 2 * self.key.len()).map_err(|overrun| match overrun {
+        let (index, bytes) = (self.series.len(), SERIES_BYTES + 2 * self.key.len());
+        self.series_bytes += bytes;
+        self.budget.grow(index, self.steps, bytes).map_err(|overrun| match overrun {
             Overrun::Series(..) | Overrun::Samples(_) | Overrun::Bytes(_) => Error::Evaluate(format!(
                 "maximum number of series ({index}) reached for a single query; each distinct set of labels, \
                  including parsed ones, is a series. Aggregate with sum by (...), or add | keep with the labels you need"
@@ -190,6 +236,7 @@ impl Visitor for Collector<'_, '_> {
         self.failure = self.failure.take().or_else(|| self.table.budget.check().err().map(Error::from));
         match (&self.failure, self.table.slices.windows.overlapping(min_ns, max_ns)) {
             (Some(_), _) => Flow::Stop,
+            _ if self.table.series_bytes + self.table.held * SLICE_BYTES > self.stop_bytes => Flow::Stop,
             (None, Some(_)) => Flow::Read,
             (None, None) => Flow::Skip,
         }

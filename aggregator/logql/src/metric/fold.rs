@@ -11,14 +11,14 @@ pub(crate) type Position = (i64, u64);
 /// The summary of one or more values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Partial {
-    Sum(f64),
+    Sum(Total),
     Min(f64),
     Max(f64),
     First(Position, f64),
     Last(Position, f64),
     Mean {
         count: f64,
-        sum: f64,
+        sum: Total,
     },
     /// `squares` is the sum of squared differences from the mean.
     Variance {
@@ -29,34 +29,58 @@ pub(crate) enum Partial {
     Counter(Counter),
 }
 
+/// A sum and its rounding error. With that, the result does not depend on which thread added which values.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Total(f64, f64);
+
+impl Total {
+    fn add(self, other: Total) -> Total {
+        let sum = self.0 + other.0;
+        let added = sum - self.0;
+        Total(sum, self.1 + other.1 + ((self.0 - (sum - added)) + (other.0 - added)))
+    }
+
+    fn value(self) -> f64 {
+        if self.0.is_finite() { self.0 + self.1 } else { self.0 }
+    }
+}
+
 impl Partial {
+    /// The summary of entries with the same value, of which there is at least one.
+    pub(crate) fn of_all(operation: Operation, positions: &[Position], value: f64) -> Option<Partial> {
+        if matches!(operation, Operation::Count | Operation::Rate) && value == 1.0 {
+            return Some(Partial::Sum(Total(positions.len() as f64, 0.0)));
+        }
+        positions.iter().map(|position| Partial::of(operation, *position, value)).reduce(Partial::merge)
+    }
+
     pub(crate) fn of(operation: Operation, position: Position, value: f64) -> Partial {
         match operation {
             Operation::Min => Partial::Min(value),
             Operation::Max => Partial::Max(value),
             Operation::First => Partial::First(position, value),
             Operation::Last => Partial::Last(position, value),
-            Operation::Avg => Partial::Mean { count: 1.0, sum: value },
+            Operation::Avg => Partial::Mean { count: 1.0, sum: Total(value, 0.0) },
             Operation::Stdvar | Operation::Stddev => Partial::Variance {
                 count: 1.0,
                 mean: value,
                 squares: if value.is_finite() { 0.0 } else { f64::NAN },
             },
             Operation::RateCounter => Partial::Counter(Counter::of(position.0, value)),
-            _ => Partial::Sum(value),
+            _ => Partial::Sum(Total(value, 0.0)),
         }
     }
 
     pub(crate) fn merge(self, later: Partial) -> Partial {
         use Partial::{Counter, First, Last, Max, Mean, Min, Sum, Variance};
         match (self, later) {
-            (Sum(one), Sum(other)) => Sum(one + other),
+            (Sum(one), Sum(other)) => Sum(one.add(other)),
             (Min(one), Min(other)) => Min(one.min(other)),
             (Max(one), Max(other)) => Max(one.max(other)),
             (First(one, _), First(other, _)) if other < one => later,
             (Last(one, _), Last(other, _)) if other > one => later,
             (Mean { count, sum }, Mean { count: more, sum: added }) => {
-                Mean { count: count + more, sum: sum + added }
+                Mean { count: count + more, sum: sum.add(added) }
             }
             (Variance { count, mean, squares }, Variance { count: more, mean: other, squares: added }) => {
                 let (total, distance) = (count + more, other - mean);
@@ -70,9 +94,10 @@ impl Partial {
 
     pub(crate) fn value(self, window_ns: Range<i128>) -> f64 {
         match self {
-            Partial::Sum(value) | Partial::Min(value) | Partial::Max(value) => value,
+            Partial::Sum(sum) => sum.value(),
+            Partial::Min(value) | Partial::Max(value) => value,
             Partial::First(_, value) | Partial::Last(_, value) => value,
-            Partial::Mean { count, sum } => sum / count,
+            Partial::Mean { count, sum } => sum.value() / count,
             Partial::Variance { count, squares, .. } => squares / count,
             Partial::Counter(counter) => counter.increase_in(window_ns),
         }

@@ -1,9 +1,45 @@
-//! Exact quantiles of a sliding window. Each value enters and leaves a Fenwick tree of ranks once.
+//! Exact quantiles of a sliding window. Each value enters and leaves a Fenwick tree of ranks once, unless the windows
+//! hardly overlap.
 
 use super::windows::Slice;
+use std::collections::BTreeMap;
 
-/// The quantile of each window, from values in time order.
-pub(crate) fn slide(quantile: f64, values: &[(Slice, f64)], windows: usize) -> Vec<Option<f64>> {
+/// Selecting from each window separately is faster if a value is in at most this many.
+const OVERLAP_MAX: usize = 6;
+
+/// The quantile of each window.
+pub(crate) fn slide(
+    quantile: f64,
+    values: impl Iterator<Item = (Slice, f64)>,
+    windows: usize,
+) -> Vec<Option<f64>> {
+    let (mut slices, mut values) = (BTreeMap::<Slice, Vec<f64>>::new(), values.peekable());
+    while let Some(&(slice, _)) = values.peek() {
+        let in_slice = std::iter::from_fn(|| values.next_if(|(own, _)| *own == slice));
+        slices.entry(slice).or_default().extend(in_slice.map(|(_, value)| value));
+    }
+    if slices.keys().all(|slice| slice.last - slice.first < OVERLAP_MAX) {
+        return by_selection(quantile, &slices, windows);
+    }
+    let sorted =
+        slices.into_iter().flat_map(|(slice, values)| values.into_iter().map(move |value| (slice, value)));
+    by_ranks(quantile, &sorted.collect::<Vec<_>>(), windows)
+}
+
+fn by_selection(quantile: f64, slices: &BTreeMap<Slice, Vec<f64>>, windows: usize) -> Vec<Option<f64>> {
+    let mut values = Vec::new();
+    let value_of = |window: usize| {
+        let earliest = Slice { first: window.saturating_sub(OVERLAP_MAX), last: 0 };
+        let near = slices.range(earliest..Slice { first: window + 1, last: 0 });
+        values.clear();
+        near.filter(|(slice, _)| slice.last >= window).for_each(|(_, own)| values.extend_from_slice(own));
+        interpolate(quantile, values.len(), |n| *values.select_nth_unstable_by(n, f64::total_cmp).1)
+    };
+    (0..windows).map(value_of).collect()
+}
+
+/// `values` are sorted by slice.
+fn by_ranks(quantile: f64, values: &[(Slice, f64)], windows: usize) -> Vec<Option<f64>> {
     let mut by_rank: Vec<usize> = (0..values.len()).collect();
     by_rank.sort_unstable_by(|left, right| values[*left].1.total_cmp(&values[*right].1));
     let mut ranks = vec![0; values.len()];
@@ -19,16 +55,20 @@ pub(crate) fn slide(quantile: f64, values: &[(Slice, f64)], windows: usize) -> V
             present.change(ranks[start], -1);
             start += 1;
         }
-        let nth = |n: f64| values[by_rank[present.nth(n as usize)]].1;
-        let position = quantile * (end - start).checked_sub(1)? as f64;
-        Some(match position.fract() {
-            _ if quantile < 0.0 => f64::NEG_INFINITY,
-            _ if quantile > 1.0 => f64::INFINITY,
-            0.0 => nth(position),
-            weight => nth(position.floor()) * (1.0 - weight) + nth(position.ceil()) * weight,
-        })
+        interpolate(quantile, end - start, |n| values[by_rank[present.nth(n)]].1)
     };
     (0..windows).map(value_of).collect()
+}
+
+/// The quantile of `count` values, given the one that has `n` smaller ones.
+fn interpolate(quantile: f64, count: usize, mut nth: impl FnMut(usize) -> f64) -> Option<f64> {
+    let position = quantile * count.checked_sub(1)? as f64;
+    Some(match position.fract() {
+        _ if quantile < 0.0 => f64::NEG_INFINITY,
+        _ if quantile > 1.0 => f64::INFINITY,
+        0.0 => nth(position as usize),
+        weight => nth(position.floor() as usize) * (1.0 - weight) + nth(position.ceil() as usize) * weight,
+    })
 }
 
 struct RankSet(Vec<usize>);

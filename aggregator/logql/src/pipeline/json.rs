@@ -249,6 +249,7 @@ fn nested_length(text: &str) -> Option<usize> {
     }
 }
 
+#[inline(always)]
 fn scalar_length(text: &str) -> Option<usize> {
     let is_part = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'+' | b'.');
     let word = &text[..text.bytes().take_while(is_part).count()];

@@ -17,7 +17,7 @@ impl Pipeline {
         let mut names = read;
         for stage in self.stages.iter().rev() {
             match stage {
-                Stage::LineFormat(_) | Stage::LabelFormat(_) => return None,
+                _ if stage.has_templates() => return None,
                 Stage::LabelFilter(filter) => names.iter_mut().for_each(|names| names.extend(filter.names())),
                 Stage::Keep(choices) if names.is_none() => {
                     names = Some(choices.iter().map(LabelChoice::name).chain([ERROR_DETAILS]).collect());

@@ -23,6 +23,15 @@ const DETAILS_BYTES_MAX: usize = 300;
 /// Entries between two checks for cancellation, if the pipeline has only line filters.
 const POLL_INTERVAL: u32 = 64;
 
+const IS_IN_NAME: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0);
+    while byte < 256 {
+        table[byte] = (byte as u8).is_ascii_alphanumeric() || byte as u8 == b'_';
+        byte += 1;
+    }
+    table
+};
+
 /// The memory that a scan reuses for each entry.
 pub(crate) struct Scratch {
     pub prefilter: Prefilter,
@@ -46,6 +55,8 @@ struct Buffers {
     /// The size of the fields that were not extracted. They count towards the limit too, so that it does not depend on
     /// which ones are wanted.
     skipped_bytes: usize,
+    /// A bit for the length of each wanted name, modulo 64.
+    wanted_lengths: u64,
 }
 
 pub(crate) struct Record<'a> {
@@ -76,6 +87,8 @@ impl Scratch {
 
     /// Makes parsers extract only the fields with these names; `None` for all.
     pub(crate) fn extracting(mut self, names: Option<Vec<String>>) -> Scratch {
+        self.buffers.wanted_lengths =
+            names.iter().flatten().fold(0, |bits, name| bits | 1 << (name.len() % 64));
         self.buffers.wanted = names;
         self
     }
@@ -174,9 +187,10 @@ impl EntryLabels<'_> {
     }
 
     /// Whether the query has no use for a field.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn skips(&mut self, name: &str, value_bytes: usize) -> bool {
-        let is_unused = |wanted: &Vec<String>| wanted.iter().all(|own| own != name);
+        let has_length = self.buffers.wanted_lengths & 1 << (name.len() % 64) != 0;
+        let is_unused = |wanted: &Vec<String>| !has_length || wanted.iter().all(|own| own != name);
         let is_skipped = self.buffers.wanted.as_ref().is_some_and(is_unused);
         if is_skipped && self.has_room(name.len() + value_bytes) {
             self.buffers.skipped_bytes += name.len() + value_bytes;
@@ -225,13 +239,20 @@ impl EntryLabels<'_> {
     }
 
     /// Records an error if a label of this size exceeds the limit.
-    #[inline]
+    #[inline(always)]
     fn has_room(&mut self, bytes: usize) -> bool {
         let fits = self.buffers.text.len() + self.buffers.skipped_bytes + bytes <= PARSED_BYTES_MAX;
-        if !fits && !self.has_error_last() {
-            self.fail("LabelsTooLargeErr", &format!("the labels are larger than {PARSED_BYTES_MAX} bytes"));
+        if !fits {
+            self.fail_for_size();
         }
         fits
+    }
+
+    #[cold]
+    fn fail_for_size(&mut self) {
+        if !self.has_error_last() {
+            self.fail("LabelsTooLargeErr", &format!("the labels are larger than {PARSED_BYTES_MAX} bytes"));
+        }
     }
 
     /// Whether the latest label reports an error, which takes no search.
@@ -308,8 +329,7 @@ fn owned(pairs: Vec<(Cow<'_, str>, &str)>) -> Vec<(String, String)> {
 /// Whether a key is a label name as it is.
 #[inline]
 pub(crate) fn is_sanitized(key: &str) -> bool {
-    !key.starts_with(|c: char| c.is_ascii_digit())
-        && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    !key.starts_with(|c: char| c.is_ascii_digit()) && key.bytes().all(|byte| IS_IN_NAME[usize::from(byte)])
 }
 
 /// Appends a key to a label name, with `_` for each character that names cannot have.

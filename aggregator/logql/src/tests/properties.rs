@@ -2,12 +2,12 @@
 
 use super::*;
 use quorate_common::rng::{Rng, SeededRng};
-use quorate_logs::{Flow, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
+use quorate_logs::{Flow, Helper, LabelMatcher, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Omits every entry that the hints allow, and reports exact bounds for each batch.
+/// Omits every entry that the hints allow, reports exact bounds for each batch, and gives every other one to a helper.
 struct Pruning {
     all: MemorySource,
     omitted: AtomicUsize,
@@ -17,16 +17,16 @@ impl Pruning {
     fn new(all: &MemorySource) -> Pruning {
         Pruning { all: all.clone(), omitted: AtomicUsize::new(0) }
     }
-}
 
-impl LogSource for Pruning {
-    fn scan(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> io::Result<ScanStats> {
-        let (mut stats, mut orders) = (ScanStats::default(), 0..);
-        for batch in &self.all.0 {
+    fn scan_some(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor, is_own: fn(u64) -> bool) -> ScanStats {
+        let mut stats = ScanStats::default();
+        for (batch, number) in self.all.0.iter().zip(0..).filter(|(_, number)| is_own(*number)) {
             let times = || batch.entries().map(|(_, entry)| entry.at_ns);
             let flow = visitor.before(times().min().unwrap(), times().max().unwrap());
             stats.chunks += u64::from(flow == Flow::Read);
-            for ((stream, entry), order) in batch.entries().zip(&mut orders).filter(|_| flow == Flow::Read) {
+            for ((stream, entry), order) in
+                batch.entries().zip(number * batch.len() as u64..).filter(|_| flow == Flow::Read)
+            {
                 let (labels, line) = (&batch.streams()[stream], entry.line.to_ascii_lowercase());
                 let has_any =
                     |list: &Vec<String>| list.iter().any(|one| line.contains(&one.to_ascii_lowercase()));
@@ -37,6 +37,24 @@ impl LogSource for Pruning {
                 }
             }
         }
+        stats
+    }
+}
+
+impl LogSource for Pruning {
+    fn scan(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> io::Result<ScanStats> {
+        Ok(self.scan_some(scan, visitor, |_| true))
+    }
+
+    fn scan_with_helper(
+        &self,
+        _: &[LabelMatcher],
+        scan: &Scan<'_>,
+        visitor: &mut dyn Visitor,
+        helper: Helper<'_>,
+    ) -> io::Result<ScanStats> {
+        let mut stats = self.scan_some(scan, visitor, |number| number % 2 == 0);
+        helper(&mut |other| stats.add(self.scan_some(scan, other, |number| number % 2 == 1)));
         Ok(stats)
     }
 
@@ -259,5 +277,16 @@ fn range_functions_match_a_plain_computation() {
             });
             assert!(is_close, "{text} at {at_ms}: {actual:?}, expected {expected:?}");
         }
+    }
+}
+
+#[test]
+fn sums_do_not_depend_on_the_order_of_lines() {
+    let rng = &mut SeededRng::new(4);
+    let plain = draw_source(rng, |rng| format!("v={}", rng.below(10_000) as f64 / 1e3));
+    let reversed = Pruning::new(&MemorySource(plain.0.iter().rev().cloned().collect()));
+    for function in ["sum", "avg"] {
+        let text = format!("{function}_over_time({{}} | logfmt | unwrap v [20s]) by (job)");
+        assert_eq!(range(&text, &reversed, 0, 40, 2), range(&text, &plain, 0, 40, 2));
     }
 }

@@ -9,7 +9,7 @@
 
 use super::index::Run;
 use crate::encoding::{
-    put, put_bytes, put_compressed, put_signed, take, take_compressed, take_signed, take_text,
+    put, put_bytes, put_compressed, put_signed, take, take_compressed, take_signed, take_text, take_wide,
 };
 use quorate_logs::{Entry, Level, Metadata};
 use std::io;
@@ -96,7 +96,7 @@ impl Columns {
         for (index, run) in runs.iter().enumerate() {
             let (unit, mut time, mut order) = (take_signed(times)?, 0_i64, 0_u64);
             for _ in 0..run.lines {
-                time = time.wrapping_add(take_signed(times)?);
+                time = time.wrapping_add(take_wide(times)?);
                 order = order.wrapping_add(take(orders)?);
                 let shape: usize = take(shapes)?;
                 visit(Row {

@@ -98,8 +98,7 @@ impl Snapshot {
         let list = |range: Range<i64>| {
             self.ask_remote(&range, |remote| remote.streams(matchers, range.clone())).ok()
         };
-        let is_selected =
-            |labels: &Labels| matchers.iter().all(|it| it.matches(labels.get(&it.name).unwrap_or_default()));
+        let is_selected = |labels: &Labels| super::is_selected(matchers, labels);
         self.remote_ranges(range).into_iter().filter_map(list).flatten().filter(is_selected).collect()
     }
 

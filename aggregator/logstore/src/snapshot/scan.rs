@@ -5,6 +5,7 @@
 //!                                                                                    └► its columns ─► groups
 //! ```
 
+use super::helper::Claims;
 use super::selection::Selection;
 use super::{Snapshot, report_damage};
 use crate::block::{Block, BlockFile, Chunk, ChunkReader, Groups, Index, LabelKeys, Run};
@@ -30,6 +31,7 @@ struct Scanner<'a> {
     snapshot: &'a Snapshot,
     scan: &'a Scan<'a>,
     visitor: &'a mut dyn Visitor,
+    claims: &'a Claims,
     selection: Selection<'a>,
     needles: Needles,
     labels: Vec<LabelKeys>,
@@ -38,7 +40,12 @@ struct Scanner<'a> {
     stats: ScanStats,
 }
 
-pub(crate) fn run(snapshot: &Snapshot, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> io::Result<ScanStats> {
+pub(super) fn run(
+    snapshot: &Snapshot,
+    scan: &Scan<'_>,
+    visitor: &mut dyn Visitor,
+    claims: &Claims,
+) -> io::Result<ScanStats> {
     if scan.range.is_empty() {
         return Ok(ScanStats::default());
     }
@@ -48,7 +55,7 @@ pub(crate) fn run(snapshot: &Snapshot, scan: &Scan<'_>, visitor: &mut dyn Visito
     let labels = hints.labels.iter().map(|(name, value)| LabelKeys::new(name, value)).collect();
     let projection = hints.projection;
     let mut scanner =
-        Scanner { snapshot, scan, visitor, selection, needles, labels, projection, reader, stats };
+        Scanner { snapshot, scan, visitor, claims, selection, needles, labels, projection, reader, stats };
     if let Some(until) = snapshot.evicted_ns.filter(|until_ns| *until_ns >= scan.range.start).map(WallTime) {
         scanner.warn(format!(
             "lines up to {until} were deleted early for lack of space: raise `logs.size_max` on the aggregator, or \
@@ -59,12 +66,14 @@ pub(crate) fn run(snapshot: &Snapshot, scan: &Scan<'_>, visitor: &mut dyn Visito
     let blocks = blocks.map(|block| ((block.name.min_ns, block.name.max_ns), Source::Block(block)));
     let segments = snapshot.segments_in(&scan.range).filter(|segment| segment.levels.0 & scan.levels.0 != 0);
     let segments = segments.map(|segment| ((segment.min_ns, segment.max_ns), Source::Segment(segment)));
-    for (times, source) in sorted(blocks.chain(segments), scan.direction) {
+    for (number, (times, source)) in sorted(blocks.chain(segments), scan.direction).into_iter().enumerate() {
         match (scanner.visitor.before(times.0, times.1), source) {
             (Flow::Stop, _) => break,
             (Flow::Skip, _) => {}
-            (Flow::Read, Source::Segment(segment)) => scanner.segment(segment),
-            (Flow::Read, Source::Block(block)) => match scanner.block(block) {
+            (Flow::Read, Source::Segment(segment)) if claims.take(number, 0) => scanner.segment(segment),
+            (Flow::Read, Source::Segment(_)) => {}
+            (Flow::Read, Source::Block(_)) if claims.is_past(number) => {}
+            (Flow::Read, Source::Block(block)) => match scanner.block(block, number) {
                 Ok(Flow::Stop) => break,
                 Ok(_) => {}
                 Err(error) => scanner.warn(report_damage(block, times, &error)),
@@ -113,7 +122,7 @@ impl Scanner<'_> {
         }
     }
 
-    fn block(&mut self, block: &Block) -> io::Result<Flow> {
+    fn block(&mut self, block: &Block, number: usize) -> io::Result<Flow> {
         let (file, scan) = (self.snapshot.open(block)?, self.scan);
         let index = file.index()?;
         let selected = self.selection.of(&index);
@@ -125,7 +134,7 @@ impl Scanner<'_> {
             runs.reduce(|all, run| (all.0.min(run.0), all.1.max(run.1)))
         };
         let chunks = index.chunks.iter().filter_map(|chunk| Some((times(chunk)?, chunk)));
-        for (times, chunk) in sorted(chunks, scan.direction) {
+        for (place, (times, chunk)) in sorted(chunks, scan.direction).into_iter().enumerate() {
             let streams =
                 chunk.runs.iter().filter(is_relevant).filter_map(|run| selected[run.stream].as_ref());
             let may_have = |label: &LabelKeys| {
@@ -135,7 +144,8 @@ impl Scanner<'_> {
             match self.visitor.before(times.0, times.1) {
                 Flow::Stop => return Ok(Flow::Stop),
                 Flow::Read
-                    if self.needles.may_match(|key| file.may_contain(&index, chunk, key))
+                    if self.claims.take(number, place)
+                        && self.needles.may_match(|key| file.may_contain(&index, chunk, key))
                         && self.labels.iter().all(may_have) => {}
                 Flow::Read | Flow::Skip => continue,
             }

@@ -201,3 +201,47 @@ fn a_visitor_can_skip_and_stop() {
         assert_eq!((newest.0, stats.chunks), (Some(START), 1));
     }
 }
+
+#[test]
+fn a_helper_takes_some_chunks_and_leaves_the_rest() {
+    /// Stops after some chunks.
+    struct Limited(Collector, usize);
+    impl Visitor for Limited {
+        fn before(&mut self, _: i64, _: i64) -> Flow {
+            self.1 = self.1.saturating_sub(1);
+            if self.1 > 0 { Flow::Read } else { Flow::Stop }
+        }
+        fn entry(&mut self, labels: &Labels, order: u64, entry: Entry<'_>) {
+            self.0.entry(labels, order, entry);
+        }
+    }
+    /// Begins once the helper has ended.
+    struct Late(Collector, std::sync::mpsc::Receiver<()>);
+    impl Visitor for Late {
+        fn before(&mut self, _: i64, _: i64) -> Flow {
+            self.1.recv().ok();
+            Flow::Read
+        }
+        fn entry(&mut self, labels: &Labels, order: u64, entry: Entry<'_>) {
+            self.0.entry(labels, order, entry);
+        }
+    }
+    let (mut store, lines) = requests(3, Sizes { chunk_bytes: 8 << 10, ..Sizes::DEFAULT });
+    store.push(&batch(&[("late", START, "in the head")]));
+    for chunks in [20, usize::MAX] {
+        let (sender, ended) = std::sync::mpsc::sync_channel(0);
+        let (mut own, mut other) =
+            (Late(Collector(Vec::new()), ended), Limited(Collector(Vec::new()), chunks));
+        let (scan, mut sender) = (Scan::new(&|_| true, i64::MIN..i64::MAX), Some(sender));
+        let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
+            scan(&mut other);
+            drop(sender.take());
+        };
+        let stats = store.snapshot().scan_with_helper(&[], &scan, &mut own, &mut helper).unwrap();
+        let (own, other) = (own.0.0, other.0.0);
+        assert!(!other.is_empty() && own.is_empty() == (chunks > 20));
+        let orders: std::collections::HashSet<u64> =
+            own.iter().chain(&other).map(|(order, _)| *order).collect();
+        assert_eq!([orders.len(), own.len() + other.len(), stats.lines as usize], [lines.len() + 1; 3]);
+    }
+}

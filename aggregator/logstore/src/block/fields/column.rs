@@ -61,8 +61,12 @@ impl Column {
         if bits > 8 || entries.div_ceil(8 / bits) != packed.len() {
             return None;
         }
-        let code = |entry: usize| packed[entry * bits / 8] >> (entry * bits % 8) & (u8::MAX >> (8 - bits));
-        let codes: Vec<u8> = (0..entries).map(code).collect();
+        let mut codes = vec![0; packed.len() * 8 / bits];
+        for (place, shift) in (0..8).step_by(bits).enumerate() {
+            let codes = codes.chunks_exact_mut(8 / bits).zip(&packed);
+            codes.for_each(|(codes, byte)| codes[place] = byte >> shift & (u8::MAX >> (8 - bits)));
+        }
+        codes.truncate(entries);
         (usize::from(codes.iter().copied().fold(0, u8::max)) <= values.len())
             .then_some(Column { values, codes })
     }
