@@ -20,7 +20,7 @@ pub(crate) const ALL: [Predictor; 5] =
 const PROBES_MAX: usize = 520;
 /// What each bucket in use costs, to make up for the values that a small sample misses.
 const UNSEEN_BITS: f32 = 0.7;
-/// By how much one more residual raises `count * log2(count)` of its bucket. Adding these up saves a pass over the buckets.
+/// By how much one more residual raises `count * log2(count)` of its bucket, which saves a pass over the buckets.
 const SAVINGS: [f32; PROBES_MAX.next_power_of_two()] = {
     let (mut savings, mut count) = ([-UNSEEN_BITS; _], 1);
     while count < savings.len() {
