@@ -3,12 +3,14 @@
 //! Sequence numbers and the running sample total are assigned here, once, before anything can be lost. A tick's
 //! encoding depends on the [`TickSequence`] that contains it.
 
+mod packed_catalogue;
 mod sequence;
 
 #[doc(hidden)]
 pub use crate::compat::encode_aliases::*;
 
 pub use crate::sample::{GroupInfo, NewSeries, Round};
+pub(crate) use packed_catalogue::{PACKED_SERIES_MIN, PackedCatalogue};
 pub use sequence::TickSequence;
 
 use crate::sample::GROUP_SERIES_MAX;
@@ -54,6 +56,10 @@ pub struct Changes {
 }
 
 impl Changes {
+    pub(crate) fn without_registered(&self) -> Changes {
+        Changes { groups: self.groups.clone(), registered: Vec::new(), retired: self.retired.clone() }
+    }
+
     fn is_empty(&self) -> bool {
         self.groups.is_empty() && self.registered.is_empty() && self.retired.is_empty()
     }

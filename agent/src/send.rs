@@ -191,7 +191,10 @@ impl Sender {
             self.turned();
             tokio::select! {
                 done = &mut what => return Some(done),
-                Some(round) = self.rounds.recv() => self.take(round),
+                Some(round) = self.rounds.recv() => {
+                    self.take(round);
+                    self.spool.pack();
+                }
                 () = shutdown.asked() => return None,
             }
         }
@@ -238,12 +241,12 @@ impl Sender {
     fn keep(&mut self) {
         let Some(spool_worker) = &self.keeper else { return };
         let gone = self.spool.bounds().is_some_and(|(first, _)| first > self.kept + 1);
-        if gone && !spool_worker.rebase(self.spool.base().clone()) {
+        if gone && !spool_worker.rebase_packed(self.spool.registered_packed(0)) {
             return;
         }
         let is_live = self.standing.borrow().peer.is_some();
         for tick in self.spool.after(self.kept) {
-            if !spool_worker.push(tick.clone(), is_live) {
+            if !spool_worker.push(self.spool.unpack(tick).into_owned(), is_live) {
                 return;
             }
             self.kept = tick.seq;

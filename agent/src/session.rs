@@ -13,7 +13,7 @@
 #[doc(hidden)]
 pub use crate::compat::session_aliases::*;
 
-use crate::encode::TickSequence;
+use crate::encode::{PackedCatalogue, TickSequence};
 use crate::spool::Spool;
 use quorate_common::cell::CellError;
 use quorate_common::model::node::HostFacts;
@@ -132,8 +132,8 @@ pub struct Session {
     phase: Phase,
     is_backed: bool,
     stretch: TickSequence,
-    /// Whether series were registered, which happens with the first tick to send.
-    has_begun: bool,
+    /// The rest of the initial registration; `None` until there is a tick to send.
+    unregistered: Option<PackedCatalogue>,
     /// Number of the last tick that was sent or that the aggregator had already.
     sent: u64,
     echo: u64,
@@ -159,7 +159,7 @@ impl Session {
             phase: Phase::Greeting,
             is_backed: holding.is_backed,
             stretch: TickSequence::default(),
-            has_begun: false,
+            unregistered: None,
             sent: 0,
             echo: 0,
             waiting_since: Some(now.boot),
@@ -215,13 +215,15 @@ impl Session {
         if self.phase != Phase::Live {
             return Ok(messages);
         }
-        self.register(spool, &mut messages);
+        while let Some(part) = self.register_part(spool) {
+            messages.extend(part);
+        }
         for tick in spool.after(self.sent) {
             let next = self.sent + 1;
             if tick.seq > next {
                 return Err(SessionError::Behind { first: next, last: tick.seq - 1 });
             }
-            let encoded = self.stretch.tick(tick, self.echo, &mut messages);
+            let encoded = self.stretch.tick(&spool.unpack(tick), self.echo, &mut messages);
             encoded.map_err(|source| SessionError::Encode { seq: tick.seq, source })?;
             self.sent = tick.seq;
             self.waiting_since.get_or_insert(now.boot);
@@ -229,14 +231,16 @@ impl Session {
         Ok(messages)
     }
 
-    /// Registers, once, the series that exist before the first tick. Earlier ticks are acknowledged or left to
-    /// backfill.
-    fn register(&mut self, spool: &Spool, messages: &mut Vec<AgentMessage>) {
-        let first = spool.after(self.sent).next().filter(|_| !self.has_begun);
-        let Some(first) = first else { return };
-        self.sent = first.seq - 1;
-        self.stretch.begin(&spool.registered(self.sent), messages);
-        self.has_begun = true;
+    /// Registers the next part of the series that exist before the first tick; `None` if nothing is due. Earlier ticks
+    /// are acknowledged or left to backfill.
+    pub(crate) fn register_part(&mut self, spool: &Spool) -> Option<Vec<AgentMessage>> {
+        if self.unregistered.is_none() && self.is_live() {
+            self.sent = spool.after(self.sent).next()?.seq - 1;
+            self.unregistered = Some(spool.registered_packed(self.sent));
+        }
+        let mut messages = Vec::new();
+        self.stretch.change(&self.unregistered.as_mut()?.take_part()?, &mut messages);
+        Some(messages)
     }
 
     /// Whether the aggregator has sent its Welcome.
@@ -317,7 +321,7 @@ mod tests {
 
     /// What a receiver makes of the messages: the cell of the one series after each frame.
     fn decode(messages: &[AgentMessage]) -> Vec<(u64, i64)> {
-        let mut decoder = Decoder::new(100, 10);
+        let mut decoder = Decoder::new(4_000, 10);
         let mut seen = Vec::new();
         for message in messages {
             match message {
@@ -340,6 +344,29 @@ mod tests {
             }
         }
         seen
+    }
+
+    #[test]
+    fn packed_series_are_registered_before_and_after_their_acknowledgement() {
+        let added: Vec<_> = (1..=3_000).map(|slot| series(0, slot)).collect();
+        let changes = crate::encode::Changes { registered: added.clone(), ..Default::default() };
+        let mut spool = spool(1);
+        spool.push(crate::encode::Tick { changes: changes.into(), ..tick(2) });
+        spool.push(tick(3));
+        spool.pack();
+        assert!(spool.after(1).all(|tick| tick.changes.registered.is_empty()), "no tick holds labels");
+        let expected: Vec<_> = [series(0, 0)].into_iter().chain(added).collect();
+        assert!(spool.registered(2).series == expected);
+        for durable in 0..=2 {
+            let messages = live(&mut spool, durable).due(&spool, at(3)).unwrap();
+            let registered = messages.iter().flat_map(|message| match message {
+                AgentMessage::Register(register) => &register.groups[..],
+                _ => &[],
+            });
+            assert!(registered.flat_map(|group| &group.series).eq(expected.iter().map(|one| &one.spec)));
+            assert_eq!(decode(&messages).last(), Some(&(3, 3)));
+        }
+        assert!(spool.base().series == expected);
     }
 
     #[test]

@@ -21,12 +21,14 @@ pub use hold_back::Checkpoint;
 pub use log::Log;
 pub use worker::{SpoolSummary, SpoolWorker};
 
-use crate::encode::{Catalogue, Tick};
+use crate::encode::{Catalogue, PACKED_SERIES_MIN, PackedCatalogue, Tick};
 use age::LIVE_FOR;
 use quorate_common::model::session::{Ack, SeqRange};
 use quorate_common::model::time::BootTime;
 use quorate_common::quantity::Size;
-use std::collections::VecDeque;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, OnceLock};
 
 /// Limits on buffering samples until the aggregator acknowledges them.
 #[derive(Clone, Copy, Debug, serde::Deserialize, serde::Serialize, PartialEq, Eq)]
@@ -49,8 +51,12 @@ impl Default for Config {
 #[derive(Clone, Debug)]
 pub struct Spool {
     config: Config,
-    base: Catalogue,
+    base: PackedCatalogue,
+    /// Set by the first call of [`Spool::base`].
+    unpacked_base: OnceLock<Catalogue>,
     ticks: VecDeque<Tick>,
+    /// The new series that [`Spool::pack`] took out of ticks, by sequence number.
+    packed: BTreeMap<u64, PackedCatalogue>,
     /// Sequence number of the newest tick, acknowledged or not.
     newest: u64,
     /// Samples collected up to the newest tick.
@@ -64,8 +70,9 @@ pub struct Spool {
 impl Spool {
     /// An empty spool.
     pub fn new(config: Config) -> Spool {
-        let (base, ticks, newest, collected, overflowed, pinned_until) = Default::default();
-        Spool { config, base, ticks, newest, collected, overflowed, pinned_until }
+        let (base, unpacked_base, ticks, packed, newest, collected, overflowed, pinned_until) =
+            Default::default();
+        Spool { config, base, unpacked_base, ticks, packed, newest, collected, overflowed, pinned_until }
     }
 
     /// Appends a tick, evicting the oldest if the queue is full.
@@ -115,7 +122,28 @@ impl Spool {
     fn pop(&mut self) {
         if let Some(tick) = self.ticks.pop_front() {
             self.base.apply(&tick.changes);
+            if let Some(series) = self.packed.remove(&tick.seq) {
+                self.base.append(series);
+            }
+            self.unpacked_base.take();
         }
+    }
+
+    /// Packs large registrations, which would otherwise hold their labels until they are acknowledged. From then on,
+    /// ticks must be read through [`Spool::unpack`].
+    pub(crate) fn pack(&mut self) {
+        for tick in self.ticks.iter_mut().filter(|tick| tick.changes.registered.len() >= PACKED_SERIES_MIN) {
+            self.packed.insert(tick.seq, PackedCatalogue::of_series(&tick.changes.registered));
+            tick.changes = Arc::new(tick.changes.without_registered());
+        }
+    }
+
+    /// One of its ticks, as it was pushed.
+    pub(crate) fn unpack<'a>(&self, tick: &'a Tick) -> Cow<'a, Tick> {
+        let Some(packed) = self.packed.get(&tick.seq) else { return Cow::Borrowed(tick) };
+        let mut changes = tick.changes.without_registered();
+        changes.registered = packed.unpack().series;
+        Cow::Owned(Tick { changes: Arc::new(changes), ..tick.clone() })
     }
 
     /// Ticks after number `seq`, oldest first.
@@ -132,14 +160,23 @@ impl Spool {
 
     /// The series registered after tick `seq`, or before the oldest tick if that is later.
     pub fn registered(&self, seq: u64) -> Catalogue {
+        self.registered_packed(seq).unpack()
+    }
+
+    pub(crate) fn registered_packed(&self, seq: u64) -> PackedCatalogue {
         let mut registered = self.base.clone();
-        self.ticks.iter().take_while(|tick| tick.seq <= seq).for_each(|tick| registered.apply(&tick.changes));
+        for tick in self.ticks.iter().take_while(|tick| tick.seq <= seq) {
+            registered.apply(&tick.changes);
+            if let Some(series) = self.packed.get(&tick.seq) {
+                registered.append(series.clone());
+            }
+        }
         registered
     }
 
     /// The series registered before the oldest tick.
     pub fn base(&self) -> &Catalogue {
-        &self.base
+        self.unpacked_base.get_or_init(|| self.base.unpack())
     }
 
     /// Number of the oldest and of the newest tick; `None` when there are none.

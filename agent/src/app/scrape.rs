@@ -6,7 +6,7 @@ use quorate_scrape::{Destination, Scraper, textfile};
 use std::sync::Arc;
 
 pub(super) fn start(sources: &Sources, shutdown: &Shutdown) {
-    let inbox = sources.samples.clone();
+    let (inbox, packed) = (sources.samples.clone(), Arc::new(sources.samples.clone()));
     let destination = Destination {
         samples: Arc::new(inbox.clone()),
         quota: Arc::new(move || inbox.limit()),
@@ -18,6 +18,8 @@ pub(super) fn start(sources: &Sources, shutdown: &Shutdown) {
     shutdown.spawn("textfile", files);
     shutdown.spawn(
         "scrape",
-        Scraper::new(destination, 1).run(sources.config.clone(), |config| config.scrape.jobs()),
+        Scraper::new(destination, 1)
+            .with_packing(packed)
+            .run(sources.config.clone(), |config| config.scrape.jobs()),
     );
 }

@@ -65,7 +65,8 @@ impl TickSequence {
         self.slot_of.len() - self.live > self.live.max(RETIRED_MIN)
     }
 
-    fn change(&mut self, changes: &Changes, messages: &mut Vec<AgentMessage>) {
+    /// Appends series changes.
+    pub(crate) fn change(&mut self, changes: &Changes, messages: &mut Vec<AgentMessage>) {
         let ended = changes.retired.iter().filter_map(|slot| self.index_of.get_mut(*slot as usize)?.take());
         let mut retire: Vec<u32> = ended.collect();
         retire.sort_unstable();

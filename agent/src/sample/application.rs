@@ -15,6 +15,7 @@ use quorate_common::appender::{
     AppendError, Appendable, Appender, SERIES_MAX, STALE_BITS, SeriesList, SeriesQuota,
 };
 use quorate_common::model::series::{SeriesClass, SeriesSpec};
+use quorate_scrape::{PackableSeries, PackedAppender, PackedSink};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -61,7 +62,7 @@ struct Queue {
 #[derive(Debug)]
 struct Run {
     interval_ms: u32,
-    series: SeriesList,
+    series: PackableSeries,
     values: Vec<f64>,
 }
 
@@ -107,9 +108,13 @@ impl Inbox {
 
 impl Appendable for Inbox {
     fn appender(&self, interval: Duration) -> Box<dyn Appender> {
-        let fitting = INTERVALS_MS.into_iter().rfind(|ms| u128::from(*ms) <= interval.as_millis());
-        let interval_ms = fitting.unwrap_or(INTERVALS_MS[0]);
-        Box::new(InboxAppender { inbox: self.clone(), id: None, interval_ms, held: 0 })
+        Box::new(InboxAppender::new(self, interval))
+    }
+}
+
+impl PackedSink for Inbox {
+    fn packed_appender(&self, interval: Duration) -> Box<dyn PackedAppender> {
+        Box::new(InboxAppender::new(self, interval))
     }
 }
 
@@ -121,8 +126,26 @@ struct InboxAppender {
     held: usize,
 }
 
+impl InboxAppender {
+    fn new(inbox: &Inbox, interval: Duration) -> InboxAppender {
+        let fitting = INTERVALS_MS.into_iter().rfind(|ms| u128::from(*ms) <= interval.as_millis());
+        InboxAppender {
+            inbox: inbox.clone(),
+            id: None,
+            interval_ms: fitting.unwrap_or(INTERVALS_MS[0]),
+            held: 0,
+        }
+    }
+}
+
 impl Appender for InboxAppender {
     fn append(&mut self, series: &SeriesList, values: &[f64]) -> Result<(), AppendError> {
+        self.append_packed(&series.clone().into(), values)
+    }
+}
+
+impl PackedAppender for InboxAppender {
+    fn append_packed(&mut self, series: &PackableSeries, values: &[f64]) -> Result<(), AppendError> {
         let run = Run { interval_ms: self.interval_ms, series: series.clone(), values: values.to_vec() };
         let mut queues = self.inbox.queues();
         if self.id.is_none() && queues.open >= SOURCES_MAX {
@@ -208,7 +231,7 @@ pub(super) struct Sources {
 
 #[derive(Debug, Default)]
 struct Source {
-    series: SeriesList,
+    series: PackableSeries,
     /// For each series, its slot and the position of its group in `groups`.
     places: Vec<(u32, u32)>,
     /// Each group and its number of series.
@@ -220,13 +243,14 @@ impl Sources {
     pub(crate) fn drain(&mut self, table: &mut SeriesTable, groups: &mut Arc<[GroupInfo]>) {
         self.stale.drain(..).for_each(|slot| table.end_unrecorded(slot));
         self.free.append(&mut self.closing);
-        let mut added = Vec::new();
-        for (id, run) in self.inbox.take() {
+        let (mut added, runs) = (Vec::new(), self.inbox.take());
+        self.reserve(&runs, table);
+        for (id, run) in runs {
             let mut source = self.sources.remove(&id).unwrap_or_default();
             let is_closed = run.is_none();
             let run =
-                run.unwrap_or(Run { interval_ms: 0, series: SeriesList::default(), values: Vec::new() });
-            if !Arc::ptr_eq(&source.series, &run.series) {
+                run.unwrap_or(Run { interval_ms: 0, series: PackableSeries::default(), values: Vec::new() });
+            if !source.series.is_same(&run.series) {
                 let mut new_group = || group(&mut self.free, groups, &mut added, run.interval_ms);
                 source.change(run.series, table, &mut self.stale, &mut new_group);
             }
@@ -256,6 +280,19 @@ impl Sources {
             *groups = groups.iter().cloned().chain(added).collect();
         }
     }
+
+    /// Allocates what outlives the round before any labels are unpacked. The allocator can return their memory to the
+    /// system only if nothing lies above it.
+    fn reserve(&mut self, runs: &[(u64, Option<Run>)], table: &mut SeriesTable) {
+        let mut added = 0;
+        for (id, run) in runs {
+            let places = &mut self.sources.entry(*id).or_default().places;
+            let more = run.as_ref().map_or(0, |run| run.series.len().saturating_sub(places.len()));
+            places.reserve(more);
+            added += more;
+        }
+        table.reserve(added);
+    }
 }
 
 /// Reuses a free group with this interval, or adds one.
@@ -272,12 +309,12 @@ impl Source {
     /// Registers the series that are new in the list, and marks the missing ones as stale.
     fn change(
         &mut self,
-        series: SeriesList,
+        series: PackableSeries,
         table: &mut SeriesTable,
         stale: &mut Vec<u32>,
         new_group: &mut dyn FnMut() -> u32,
     ) {
-        let old_series = std::mem::replace(&mut self.series, series);
+        let old_series = std::mem::replace(&mut self.series, series).list();
         let mut old: HashMap<&SeriesSpec, (u32, u32)> = HashMap::with_capacity(old_series.len());
         // A duplicate must not leak its slot.
         let mut gone: Vec<(u32, u32)> = old_series
@@ -285,7 +322,7 @@ impl Source {
             .zip(self.places.drain(..))
             .filter_map(|(spec, place)| old.insert(spec, place))
             .collect();
-        for spec in self.series.iter() {
+        for spec in self.series.list().iter() {
             self.places.push(old.remove(spec).unwrap_or_else(|| {
                 let at = self.groups.iter().position(|(_, count)| *count < GROUP_SERIES_MAX);
                 let at = at.unwrap_or_else(|| {
@@ -359,6 +396,22 @@ mod tests {
         let round = rig.round();
         assert_eq!((round.retired.len(), round.groups.len()), (2, 1), "the group is reused");
         assert_eq!(round.cells[round.registered[0].slot as usize], bits(&[5.0])[0]);
+    }
+
+    #[test]
+    fn packing_a_list_changes_no_series() {
+        let mut rig = Rig::default();
+        let mut appender = rig.sources.inbox.packed_appender(Duration::from_secs(15));
+        let mut round = |series: PackableSeries, values: &[f64]| {
+            appender.append_packed(&series, values).unwrap();
+            let round = rig.round();
+            let names: Vec<_> = round.registered.iter().map(|new| new.spec.to_string()).collect();
+            (names.join(" "), round.cells)
+        };
+        let packed = |numbers| PackableSeries::packed(list(numbers).iter());
+        assert_eq!(round(packed(0..2), &[1.0, 2.0]), ("m0 m1".into(), bits(&[1.0, 2.0])));
+        assert_eq!(round(list(0..2).into(), &[3.0, 4.0]), (String::new(), bits(&[3.0, 4.0])));
+        assert_eq!(round(packed(1..3), &[5.0, 6.0]), ("m2".into(), bits(&[STALE, 5.0, 6.0])));
     }
 
     #[test]

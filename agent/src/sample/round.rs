@@ -267,6 +267,12 @@ impl SeriesTable {
         })
     }
 
+    /// Makes room for this many new series.
+    pub(crate) fn reserve(&mut self, series: usize) {
+        self.cells.reserve(series.saturating_sub(self.free.len()));
+        self.unsent.registered.reserve(series);
+    }
+
     /// Sets the newest cell of a slot.
     pub(crate) fn set(&mut self, slot: u32, cell: i64) {
         self.cells[slot as usize] = cell;

@@ -111,9 +111,7 @@ impl Sender {
                 }
                 Effect::Answer(request) => self.answerer.answer(request, stream.address.clone()),
             }
-            for message in session.due(&self.spool, self.clock.now())? {
-                stream.send(message).await?;
-            }
+            self.send_due(&mut session, stream).await?;
             if !session.is_live() {
                 continue;
             }
@@ -132,6 +130,20 @@ impl Sender {
                 successor.start(Purpose::Search, self.dial(attempt));
             }
         }
+    }
+
+    async fn send_due(&mut self, session: &mut Session, stream: &mut Stream) -> Result<(), Ended> {
+        // In parts, so that the labels of all series are never in memory together.
+        while let Some(messages) = session.register_part(&self.spool) {
+            for message in messages {
+                stream.send(message).await?;
+            }
+        }
+        for message in session.due(&self.spool, self.clock.now())? {
+            stream.send(message).await?;
+        }
+        self.spool.pack();
+        Ok(())
     }
 
     /// Returns the stream that an attempt beside the session opened, or else schedules another attempt.

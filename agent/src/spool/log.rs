@@ -17,7 +17,7 @@ use super::age::Age;
 use super::hold_back::{Checkpoint, HoldBack};
 use super::loss::Losses;
 use super::segment::{self, Entry, Open, PieceError, Run};
-use crate::encode::{Catalogue, Tick};
+use crate::encode::{Catalogue, PackedCatalogue, Tick};
 use quorate_common::disk::Disk;
 use quorate_common::error::chain;
 use quorate_common::model::backfill::{Known, Loss, LossCause};
@@ -43,7 +43,7 @@ pub struct Log {
     bytes_max: u64,
     run: Run,
     /// The series registered before the next tick.
-    base: Catalogue,
+    base: PackedCatalogue,
     /// Oldest first.
     closed: VecDeque<Entry>,
     open: Option<Open>,
@@ -83,7 +83,7 @@ impl Log {
             rng,
             bytes_max,
             run: Run { epoch: me.0, boot_id: me.1 },
-            base: Catalogue::default(),
+            base: PackedCatalogue::default(),
             closed: VecDeque::new(),
             open: None,
             losses,
@@ -123,6 +123,10 @@ impl Log {
 
     /// Starts a new segment from the series in `base`, after ticks were skipped.
     pub fn rebase(&mut self, base: Catalogue) {
+        self.rebase_packed(base.into());
+    }
+
+    pub(super) fn rebase_packed(&mut self, base: PackedCatalogue) {
         self.close();
         self.base = base;
     }

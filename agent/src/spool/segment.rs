@@ -8,7 +8,7 @@
 //!
 //! Each segment starts with a full registration, so corruption loses only the rest of that file.
 
-use crate::encode::{Catalogue, Tick, TickSequence};
+use crate::encode::{PackedCatalogue, Tick, TickSequence};
 use bytes::Bytes;
 use quorate_common::cell::CellError;
 use quorate_common::compress::pack;
@@ -99,7 +99,7 @@ impl Open {
     pub(crate) fn begin(
         Location { disk, directory }: Location<'_>,
         Run { epoch, boot_id }: Run,
-        base: &Catalogue,
+        base: &PackedCatalogue,
         first: u64,
         rng: &mut dyn Rng,
     ) -> Result<Open, PieceError> {
@@ -119,9 +119,12 @@ impl Open {
             bytes_max: u64::MAX,
         };
         open.journal.push(BEGIN, &boot_id)?;
-        let mut messages = Vec::new();
-        open.stretch.begin(base, &mut messages);
-        open.push(messages)?;
+        let mut unregistered = base.clone();
+        while let Some(part) = unregistered.take_part() {
+            let mut messages = Vec::new();
+            open.stretch.change(&part, &mut messages);
+            open.push(messages)?;
+        }
         Ok(open)
     }
 
@@ -181,9 +184,8 @@ impl Open {
     }
 }
 
-fn frames_max(base: &Catalogue) -> u64 {
-    let class = |group: u32| base.groups.get(group as usize).map(|info| info.class);
-    let series = base.series.iter().filter(|series| class(series.group) == Some(SeriesClass::Other)).count();
+fn frames_max(base: &PackedCatalogue) -> u64 {
+    let series = base.count(SeriesClass::Other);
     FRAMES_MAX + (series / SERIES_PER_FRAME).min(EXTRA_FRAMES_MAX) as u64
 }
 

@@ -5,7 +5,7 @@
 
 use super::hold_back::Checkpoint;
 use super::log::Log;
-use crate::encode::{Catalogue, Tick};
+use crate::encode::{Catalogue, PackedCatalogue, Tick};
 use quorate_common::model::backfill::{Backfill, Known};
 use quorate_common::model::session::Held;
 use quorate_common::shutdown::Shutdown;
@@ -19,7 +19,7 @@ const QUEUE_MAX: usize = 256;
 
 enum Command {
     Tick { tick: Tick, is_live: bool },
-    Rebase(Catalogue),
+    Rebase(PackedCatalogue),
     Acknowledged(Known, Checkpoint),
     Backfilled(Known, Checkpoint),
     Next(oneshot::Sender<Option<Backfill>>),
@@ -80,6 +80,10 @@ impl SpoolWorker {
 
     /// Sets the series registered before the next tick; `false` if the queue is full.
     pub fn rebase(&self, base: Catalogue) -> bool {
+        self.rebase_packed(base.into())
+    }
+
+    pub(crate) fn rebase_packed(&self, base: PackedCatalogue) -> bool {
         self.send(Command::Rebase(base))
     }
 
@@ -128,7 +132,7 @@ fn keep(mut log: Log, mut commands: mpsc::Receiver<Command>, show: &watch::Sende
                     log.sync();
                 }
             }
-            Command::Rebase(base) => log.rebase(base),
+            Command::Rebase(base) => log.rebase_packed(base),
             Command::Acknowledged(known, checkpoint) => log.acknowledged(known, checkpoint),
             Command::Backfilled(known, checkpoint) => log.backfilled(known, checkpoint),
             Command::Next(reply) => drop(reply.send(log.due())),

@@ -1,5 +1,6 @@
 //! One HTTP/1.1 connection. It has no task of its own: its user polls it, and dropping it closes the socket.
 
+use crate::short_reads::ShortReads;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -9,7 +10,7 @@ use quorate_common::net::Stream;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 
-/// Limits the response headers, and the memory of an idle connection.
+/// Limits the response headers.
 pub(crate) const BUFFER_BYTES_MAX: usize = 128 << 10;
 /// hyper reserves room for this many while it parses a response.
 pub(crate) const HEADERS_MAX: usize = 2000;
@@ -29,7 +30,7 @@ impl Connection {
         builder.max_buf_size(BUFFER_BYTES_MAX).max_headers(HEADERS_MAX).title_case_headers(true);
         // Go's client, and so Prometheus, accepts these.
         builder.allow_obsolete_multiline_headers_in_responses(true).ignore_invalid_headers_in_responses(true);
-        let (sender, driver) = builder.handshake(TokioIo::new(stream)).await?;
+        let (sender, driver) = builder.handshake(TokioIo::new(ShortReads::new(stream))).await?;
         Ok(Connection { sender, driver: Driver(Some(Box::pin(driver))) })
     }
 

@@ -25,6 +25,7 @@ mod response;
 mod route;
 mod settings;
 pub mod shape;
+mod short_reads;
 mod target;
 #[cfg(test)]
 mod tests;

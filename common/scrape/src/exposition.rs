@@ -11,6 +11,7 @@
 mod cache;
 mod labeller;
 mod line;
+mod lines;
 
 pub(crate) use cache::SeriesCache;
 pub(crate) use labeller::Labeller;
@@ -19,8 +20,9 @@ pub use line::Format;
 use crate::error::ScrapeError;
 use crate::report::MetricMetadata;
 use crate::timestamps::LineSample;
-use cache::{DROPPED, Lines, NEW};
+use cache::{DROPPED, NEW};
 use line::Comment;
+use lines::{Lines, Reader};
 use quorate_common::model::label::LABELS_MAX;
 use std::collections::{BTreeMap, HashMap};
 
@@ -39,7 +41,9 @@ pub(crate) struct SampleLimit(pub usize, pub &'static str);
 
 /// Parses one body.
 pub(crate) struct Parser<'a> {
-    old: &'a Lines,
+    cache: &'a SeriesCache,
+    /// Follows `cursor` while the cache is packed and all lines are as expected.
+    reader: Option<(Reader<'a>, &'a [u32])>,
     labeller: Labeller<'a>,
     format: Format,
     limit: SampleLimit,
@@ -81,8 +85,7 @@ pub fn parse(body: &[u8], format: Format) -> Result<Vec<(String, f64)>, String> 
     let parsed = parser.feed(body).and_then(|()| parser.finish());
     let applied = parsed.and_then(|mut body| body.apply(&mut cache, &labeller));
     let (values, _) = applied.map_err(|error| error.to_string())?;
-    let names = cache.series.iter().map(ToString::to_string);
-    Ok(names.zip(values).collect())
+    Ok(cache.series.list().iter().map(ToString::to_string).zip(values).collect())
 }
 
 impl Body {
@@ -129,7 +132,8 @@ impl<'a> Parser<'a> {
         limit: SampleLimit,
     ) -> Parser<'a> {
         Parser {
-            old: &cache.lines,
+            cache,
+            reader: cache.packed_lines.as_ref().map(|packed| (packed.reader(), &packed.slots[..])),
             labeller,
             format,
             limit,
@@ -139,7 +143,7 @@ impl<'a> Parser<'a> {
             open_values: 0,
             line_number: 0,
             has_ended: false,
-            body: Body { values: Vec::with_capacity(cache.lines.len()), ..Body::default() },
+            body: Body { values: Vec::with_capacity(cache.line_slots().len()), ..Body::default() },
         }
     }
 
@@ -177,8 +181,8 @@ impl<'a> Parser<'a> {
         if self.format == Format::OpenMetrics && !self.has_ended {
             return Err(ScrapeError::Truncated);
         }
-        if self.body.lines.is_none() && self.cursor < self.old.len() {
-            self.body.lines = Some(self.old.prefix(self.cursor));
+        if self.body.lines.is_none() && self.cursor < self.cache.line_slots().len() {
+            self.body.lines = Some(self.cache.lines().prefix(self.cursor));
         }
         Ok(self.body)
     }
@@ -219,7 +223,7 @@ impl<'a> Parser<'a> {
         let line =
             if number == 1 { raw.strip_prefix(b"\xef\xbb\xbf").unwrap_or(raw) } else { raw }.trim_ascii();
         let syntax = |cause| ScrapeError::syntax(number, cause, line);
-        let (text, slot) = match line {
+        let (length, slot) = match line {
             [] => return Ok(()),
             // Prometheus stops at a NUL, as after a C string in a larger buffer.
             _ if self.format == Format::Prometheus && (self.has_ended || line[0] == 0) => {
@@ -232,17 +236,18 @@ impl<'a> Parser<'a> {
                 Some(known) => known,
                 None => {
                     let line = str::from_utf8(line).map_err(|_| syntax("invalid UTF-8"))?;
-                    self.unexpected(&line[..line::series(line, |_, _| {}).map_err(syntax)?])?
+                    let length = line::series(line, |_, _| {}).map_err(syntax)?;
+                    (length, self.unexpected(&line[..length])?)
                 }
             },
         };
-        let (value, at_ms) = line::value(&line[text.len()..], self.format).map_err(syntax)?;
+        let (value, at_ms) = line::value(&line[length..], self.format).map_err(syntax)?;
         if let Some(at_ms) = at_ms {
             self.body.times.push((self.body.values.len(), at_ms));
         }
         self.body.values.push(value);
         if let Some(lines) = &mut self.body.lines {
-            lines.push(text, slot);
+            lines.push(str::from_utf8(&line[..length]).map_err(|_| syntax("invalid UTF-8"))?, slot);
         }
         self.body.kept += usize::from(slot != DROPPED);
         match self.limit {
@@ -253,27 +258,37 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// The previous scrape's next series, if the line has the same.
+    /// The length and slot of the previous scrape's next series, if the line has the same.
     #[inline]
-    fn expected(&mut self, line: &[u8]) -> Option<(&'a str, u32)> {
-        let (text, slot) = self.old.get(self.cursor)?;
-        let rest = line.strip_prefix(text.as_bytes())?;
+    fn expected(&mut self, line: &[u8]) -> Option<(usize, u32)> {
+        let (text, slot) = match &self.reader {
+            Some((reader, slots)) => (&reader.text[..], *slots.get(self.cursor)?),
+            None => self.cache.lines().get(self.cursor).map(|(text, slot)| (text.as_bytes(), slot))?,
+        };
+        let (length, rest) = (text.len(), line.strip_prefix(text)?);
         // `name {labels}` starts like `name`.
-        let is_same = line::is_blank(*rest.first()?) && !rest.trim_ascii_start().starts_with(b"{");
-        self.cursor += usize::from(is_same);
-        is_same.then_some((text, slot))
+        if !line::is_blank(*rest.first()?) || rest.trim_ascii_start().starts_with(b"{") {
+            return None;
+        }
+        self.cursor += 1;
+        if let Some((reader, _)) = &mut self.reader {
+            reader.advance();
+        }
+        Some((length, slot))
     }
 
-    fn unexpected<'t>(&mut self, text: &'t str) -> Result<(&'t str, u32), ScrapeError> {
-        let old = self.old;
+    /// Returns the slot of any other series.
+    fn unexpected(&mut self, text: &str) -> Result<u32, ScrapeError> {
+        let old = self.cache.lines();
+        self.reader = None;
         self.body.lines.get_or_insert_with(|| old.prefix(self.cursor));
         let index = self.index.get_or_insert_with(|| old.iter().map(|(text, _)| text).zip(0..).collect());
         if let Some((at, (_, slot))) = index.get(text).and_then(|at| Some((*at, old.get(*at)?))) {
             self.cursor = at + 1;
-            return Ok((text, slot));
+            return Ok(slot);
         }
         let is_dropped = !self.labeller.rules.is_empty() && self.labeller.labels(text)?.is_none();
-        Ok((text, if is_dropped { DROPPED } else { NEW }))
+        Ok(if is_dropped { DROPPED } else { NEW })
     }
 
     fn comment(&mut self, comment: &[u8]) -> Result<(), &'static str> {

@@ -12,6 +12,7 @@ mod error;
 mod exposition;
 pub mod histogram;
 mod json;
+mod packed;
 mod pool;
 mod problems;
 mod protobuf;
@@ -26,6 +27,7 @@ mod timestamps;
 #[doc(hidden)]
 pub use config::JobTable as Node;
 pub use config::{Config, JobTable, Jobs};
+pub use packed::{PackableSeries, PackedAppender, PackedSink};
 pub use scraper::{Destination, Scraper};
 pub use timestamps::TimestampedSink;
 

@@ -9,9 +9,8 @@ use crate::problems::{self, Errors};
 use crate::relabel::LabelMap;
 use crate::report::{DroppedTargets, MetadataReport, TargetReport};
 use crate::scrape_loop::ScrapeLoop;
-use crate::scraper::{Destination, propagate_panic};
+use crate::scraper::{Destination, Sinks, propagate_panic};
 use crate::target::{Target, discovered_labels, shown_labels};
-use crate::timestamps::TimestampedSink;
 use quorate_common::records::Records;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,7 +37,7 @@ pub(crate) struct Pool {
     /// The prefix of its records' IDs.
     prefix: String,
     destination: Destination,
-    timestamped: Option<Arc<dyn TimestampedSink>>,
+    sinks: Sinks,
     metadata: Arc<PoolMetadata>,
     targets: BTreeMap<TargetKey, watch::Sender<Arc<Target>>>,
     loops: JoinSet<()>,
@@ -67,26 +66,14 @@ impl Pool {
     pub(crate) fn new(
         id: u64,
         destination: Destination,
-        timestamped: Option<Arc<dyn TimestampedSink>>,
+        sinks: Sinks,
         errors: watch::Sender<Errors>,
     ) -> Pool {
         let (prefix, reported) = (format!("{id}/"), destination.reported.clone());
         let metadata =
             Arc::new(PoolMetadata { prefix: prefix.clone(), reported, families: Mutex::default() });
         let (targets, loops, files, logged) = Default::default();
-        Pool {
-            id,
-            errors,
-            prefix,
-            destination,
-            timestamped,
-            metadata,
-            targets,
-            loops,
-            started: 0,
-            files,
-            logged,
-        }
+        Pool { id, errors, prefix, destination, sinks, metadata, targets, loops, started: 0, files, logged }
     }
 
     /// Runs until `jobs` is closed.
@@ -132,13 +119,8 @@ impl Pool {
         self.started += 1;
         let (id, (sender, updates)) =
             (format!("{}{}", self.prefix, self.started), watch::channel(target.clone()));
-        let scrapes = ScrapeLoop::new(
-            id,
-            target,
-            self.destination.clone(),
-            self.timestamped.clone(),
-            self.metadata.clone(),
-        );
+        let scrapes =
+            ScrapeLoop::new(id, target, self.destination.clone(), self.sinks.clone(), self.metadata.clone());
         self.loops.spawn(scrapes.run(updates, offset));
         self.targets.insert(key, sender);
     }

@@ -6,9 +6,9 @@ use crate::exposition::{Body, Labeller, Parser, SampleLimit, SeriesCache};
 use crate::pool::PoolMetadata;
 use crate::protobuf::Converter;
 use crate::report::TargetReport;
-use crate::scraper::{Destination, SourceAppender};
+use crate::scraper::{Destination, Sinks, SourceAppender};
 use crate::target::Target;
-use crate::timestamps::{LineSample, TimestampedSeries, TimestampedSink};
+use crate::timestamps::{LineSample, TimestampedSeries};
 use quorate_common::appender::{AppendError, SeriesList, series};
 use quorate_common::model::label::Labels;
 use quorate_fetch::{HttpClient, Trace};
@@ -42,6 +42,8 @@ pub(crate) struct ScrapeLoop {
     client: HttpClient,
     report_series: SeriesList,
     cache: SeriesCache,
+    /// Whether `appender` accepts a packed cache.
+    may_pack: bool,
     /// Metadata is read only after the series changed.
     wants_metadata: bool,
     report: TargetReport,
@@ -63,15 +65,19 @@ impl ScrapeLoop {
         id: String,
         target: Arc<Target>,
         destination: Destination,
-        sink: Option<Arc<dyn TimestampedSink>>,
+        sinks: Sinks,
         metadata: Arc<PoolMetadata>,
     ) -> ScrapeLoop {
         let labels = Labels::new(target.labels.iter().cloned()).unwrap_or_default();
         let report_series: SeriesList = REPORT_SERIES.map(|name| series(name.into(), labels.clone())).into();
-        let (report, appender) = (target.report(), destination.appender(target.interval));
+        let appender = match &sinks.packed {
+            Some(sink) => destination.packed_appender(&**sink, target.interval),
+            None => destination.appender(target.interval),
+        };
+        let report = target.report();
         destination.reported.set(&id, &report);
         let (cache, client) = (SeriesCache::new(report_series.clone()), client::client(&target));
-        let timestamped = TimestampedSeries::new(&destination, sink, target.interval);
+        let timestamped = TimestampedSeries::new(&destination, sinks.timestamped, target.interval);
         ScrapeLoop {
             id,
             target,
@@ -82,6 +88,7 @@ impl ScrapeLoop {
             client,
             report_series,
             cache,
+            may_pack: sinks.packed.is_some(),
             wants_metadata: true,
             report,
         }
@@ -156,6 +163,12 @@ impl ScrapeLoop {
         let honors = job.settings.honor_timestamps;
         let is_timestamped = honors && body.has_timestamps() || !self.timestamped.is_empty();
         let lines = is_timestamped.then(|| body.samples(&self.cache, honors));
+        if is_timestamped {
+            // The timeline compares series in every scrape.
+            self.cache.series = self.cache.series.list().into();
+        } else if self.may_pack {
+            self.cache.pack(is_changed);
+        }
         Ok(Scraped { values, lines, counts: [body.scraped(), body.kept, added], warning })
     }
 
@@ -211,12 +224,13 @@ impl ScrapeLoop {
 
     fn append(&mut self, scraped: &Scraped) -> Result<Option<String>, AppendError> {
         let Some(lines) = &scraped.lines else {
-            return self.appender.append(&self.cache.series, &scraped.values).map(|()| None);
+            return self.appender.append_packed(&self.cache.series, &scraped.values).map(|()| None);
         };
         let (tracks, now) =
             (self.target.job.settings.track_timestamps_staleness, self.destination.clock.now());
-        let warning = self.timestamped.store(&self.cache.series, lines, tracks, now.wall)?;
-        let (series, values) = self.timestamped.others(&self.cache.series, &scraped.values);
+        let list = self.cache.series.list();
+        let warning = self.timestamped.store(&list, lines, tracks, now.wall)?;
+        let (series, values) = self.timestamped.others(&list, &scraped.values);
         self.appender.append(&series, &values).map(|()| warning)
     }
 

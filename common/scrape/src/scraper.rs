@@ -5,11 +5,12 @@
 
 use crate::config::Jobs;
 use crate::config::job::Job;
+use crate::packed::{PackableSeries, PackedAppender, PackedSink};
 use crate::pool::Pool;
 use crate::problems::{self, Errors};
 use crate::report::TargetReport;
 use crate::timestamps::TimestampedSink;
-use quorate_common::appender::{AppendError, Appendable, Appender, SeriesList};
+use quorate_common::appender::{AppendError, Appendable, SeriesList};
 use quorate_common::clock::Clock;
 use quorate_common::records::Records;
 use quorate_common::shutdown::Shutdown;
@@ -38,7 +39,7 @@ pub struct Destination {
 /// Scrapes all jobs.
 pub struct Scraper {
     destination: Destination,
-    timestamped: Option<Arc<dyn TimestampedSink>>,
+    sinks: Sinks,
     pools: BTreeMap<String, watch::Sender<Arc<Job>>>,
     tasks: JoinSet<()>,
     errors: watch::Sender<Errors>,
@@ -47,15 +48,22 @@ pub struct Scraper {
     runtime: Option<Runtime>,
 }
 
+/// What the program accepts from scrapes besides [`Destination::samples`].
+#[derive(Clone, Default)]
+pub(crate) struct Sinks {
+    pub timestamped: Option<Arc<dyn TimestampedSink>>,
+    pub packed: Option<Arc<dyn PackedSink>>,
+}
+
 /// An appender that writes no stale markers at shutdown: a restart must not resolve alerts.
-pub(crate) struct SourceAppender(Option<Box<dyn Appender>>, Shutdown);
+pub(crate) struct SourceAppender(Option<Box<dyn PackedAppender>>, Shutdown);
 
 impl Scraper {
     /// A scraper that uses at most this many threads.
     pub fn new(destination: Destination, threads: usize) -> Scraper {
         Scraper {
             destination,
-            timestamped: None,
+            sinks: Sinks::default(),
             pools: BTreeMap::new(),
             tasks: JoinSet::new(),
             errors: watch::Sender::default(),
@@ -67,7 +75,14 @@ impl Scraper {
 
     /// Stores samples that have a timestamp in `sink`. Without one, they get the time of their scrape.
     pub fn with_timestamps(mut self, sink: Arc<dyn TimestampedSink>) -> Scraper {
-        self.timestamped = Some(sink);
+        self.sinks.timestamped = Some(sink);
+        self
+    }
+
+    /// Packs the series of targets between scrapes, and stores their samples in `sink`. It must share the quota of the
+    /// destination.
+    pub fn with_packing(mut self, sink: Arc<dyn PackedSink>) -> Scraper {
+        self.sinks.packed = Some(sink);
         self
     }
 
@@ -131,8 +146,7 @@ impl Scraper {
         };
         self.started += 1;
         let (sender, updates) = watch::channel(job.clone());
-        let pool =
-            Pool::new(self.started, self.destination.clone(), self.timestamped.clone(), self.errors.clone());
+        let pool = Pool::new(self.started, self.destination.clone(), self.sinks.clone(), self.errors.clone());
         self.tasks.spawn_on(pool.run(updates), runtime.handle());
         self.pools.insert(job.name.clone(), sender);
         Ok(())
@@ -149,14 +163,26 @@ impl Drop for Scraper {
 
 impl Destination {
     pub(crate) fn appender(&self, interval: Duration) -> SourceAppender {
-        SourceAppender(Some(self.samples.appender(interval)), self.shutdown.clone())
+        SourceAppender(Some(Box::new(self.samples.appender(interval))), self.shutdown.clone())
+    }
+
+    pub(crate) fn packed_appender(&self, sink: &dyn PackedSink, interval: Duration) -> SourceAppender {
+        SourceAppender(Some(sink.packed_appender(interval)), self.shutdown.clone())
     }
 }
 
 impl SourceAppender {
     pub(crate) fn append(&mut self, series: &SeriesList, values: &[f64]) -> Result<(), AppendError> {
+        self.append_packed(&series.clone().into(), values)
+    }
+
+    pub(crate) fn append_packed(
+        &mut self,
+        series: &PackableSeries,
+        values: &[f64],
+    ) -> Result<(), AppendError> {
         let open = self.0.as_mut().filter(|_| !self.1.is_asked());
-        open.map_or(Ok(()), |appender| appender.append(series, values))
+        open.map_or(Ok(()), |appender| appender.append_packed(series, values))
     }
 }
 

@@ -188,7 +188,7 @@ fn read_samples(
     let file = Labels::new([("file", &*path.to_string_lossy())]).map_err(|error| error.to_string())?;
     let mtime_s = modified.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as f64;
     let mtime = (series(TEXTFILE_MTIME.name.into(), file), mtime_s);
-    Ok(cache.series.iter().cloned().zip(values).chain([mtime]).collect())
+    Ok(cache.series.list().iter().cloned().zip(values).chain([mtime]).collect())
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! Tests of retention, backfill and loss reporting in the disk spool, including disk failures.
 
 use super::*;
+use crate::encode::Changes;
 use crate::session::{AgentInfo, HeldFrames, Session};
 use crate::spool::{Config, Spool};
-use crate::testing::{at, tick};
+use crate::testing::{at, series, tick};
 use quorate_common::compress::unpack;
 use quorate_common::disk::{Fault, MemoryDisk, Operation};
 use quorate_common::model::backfill::{self, Backfill};
@@ -513,4 +514,29 @@ fn declares_deleted_frames_that_a_new_leader_waits_for() {
     log.acknowledged(known(1, 60), Checkpoint { term: 2, replicated: None });
     let Some(Backfill::Loss(loss)) = log.due() else { panic!("no loss") };
     assert_eq!((loss.first, loss.last), (61, 64));
+}
+
+#[test]
+fn a_segment_registers_all_packed_series_that_are_live() {
+    let mut log = open(&MemoryDisk::default(), 1, 1 << 20);
+    let registered = (1..5_000).map(|slot| series(0, slot)).collect();
+    log.push(&tick(1));
+    log.push(&Tick { changes: Changes { registered, ..Changes::default() }.into(), ..tick(2) });
+    log.push(&Tick {
+        changes: Changes { retired: (1..1_500).collect(), ..Changes::default() }.into(),
+        ..tick(3)
+    });
+    log.close();
+    log.push(&tick(4));
+    let (segment, _) = segment::read(&*log.disk, log.open.as_ref().unwrap().path()).unwrap();
+    let bytes = unpack(&segment.pack(epoch(1)).unwrap().packed, 1 << 20).unwrap();
+    let mut found = Vec::new();
+    for message in SessionReader::new(RegisterLimits { series_max: 5_000 }).all(&bytes).unwrap() {
+        let AgentMessage::Register(register) = message else { continue };
+        for group in register.groups {
+            assert_eq!(group.first_index as usize, found.len());
+            found.extend(group.series);
+        }
+    }
+    assert!(found.into_iter().eq([0].into_iter().chain(1_500..5_000).map(|slot| series(0, slot).spec)));
 }

@@ -18,7 +18,8 @@ fn scrape(cache: &mut SeriesCache, labeller: Labeller, body: &str, chunk: usize)
     let parsed =
         body.as_bytes().chunks(chunk).try_for_each(|part| parser.feed(part)).and_then(|()| parser.finish());
     let applied = parsed.and_then(|mut body| body.apply(cache, &labeller)).map_err(|error| error.to_string());
-    let names = cache.series.iter().map(|spec| format!("{}{}", spec.metric.name, spec.labels));
+    let series = cache.series.list();
+    let names = series.iter().map(|spec| format!("{}{}", spec.metric.name, spec.labels));
     text(applied.map(|(values, _)| names.zip(values).collect()))
 }
 
@@ -166,15 +167,33 @@ fn applies_target_labels_relabelling_and_limits() {
 
 #[test]
 fn an_unchanged_target_keeps_its_series_list() {
+    for is_packed in [false, true] {
+        let mut cache = SeriesCache::default();
+        scrape(&mut cache, Labeller::default(), "a 1\nb{c=\"é\"} 2\nb{c=\"è\"} 2\n", 100);
+        if is_packed {
+            cache.pack(true);
+        }
+        let before = cache.series.clone();
+        let mut parser = Parser::new(&cache, Labeller::default(), Format::Prometheus, SampleLimit(8, ""));
+        parser.feed("a 3\nb{c=\"é\"} 4\nb{c=\"è\"} 5\n".as_bytes()).unwrap();
+        assert!(parser.index.is_none() && parser.reader.is_some() == is_packed);
+        let applied = parser.finish().unwrap().apply(&mut cache, &Labeller::default()).unwrap();
+        assert_eq!(applied, (vec![3.0, 4.0, 5.0], 0));
+        assert!(before.is_same(&cache.series));
+    }
+}
+
+#[test]
+fn a_target_is_packed_unless_its_series_change_often() {
     let mut cache = SeriesCache::default();
-    scrape(&mut cache, Labeller::default(), "a 1\nb{c=\"d\"} 2\n", 100);
-    let before = cache.series.clone();
-    let mut parser = Parser::new(&cache, Labeller::default(), Format::Prometheus, SampleLimit(8, ""));
-    parser.feed(b"a 3\nb{c=\"d\"} 4\n").unwrap();
-    assert!(parser.index.is_none());
-    let applied = parser.finish().unwrap().apply(&mut cache, &Labeller::default()).unwrap();
-    assert_eq!(applied, (vec![3.0, 4.0], 0));
-    assert!(std::sync::Arc::ptr_eq(&before, &cache.series));
+    let mut is_packed_after = |number: u32, is_changed| {
+        scrape(&mut cache, Labeller::default(), &format!("a{number} 1\n"), 100);
+        cache.pack(is_changed);
+        cache.packed_lines.is_some()
+    };
+    let changing: Vec<bool> = (1..=20).map(|number| is_packed_after(number, true)).collect();
+    assert_eq!(changing, [&[true; 4][..], &[false; 16]].concat());
+    assert_eq!((1..100).find(|_| is_packed_after(20, false)), Some(64));
 }
 
 proptest! {
@@ -182,16 +201,21 @@ proptest! {
 
     #[test]
     fn the_cache_never_changes_the_result(
-        bodies in prop::collection::vec(prop::collection::vec((0..10usize, 0..9u8), 0..8), 1..6),
+        bodies in prop::collection::vec((prop::collection::vec((0..11usize, 0..9u8), 0..8), any::<bool>()), 1..6),
         chunk in 1..40usize,
     ) {
-        let series = ["a", "ab", "a {x=\"1\"}", "a{x=\"1\"}", "a{x=\"2\"}", "a{y=\"1\"}", "b", "b{x=\"1\"}", "# c", "a{x=\"\n\\\"\n\"}"];
+        let series = ["a", "ab", "a {x=\"1\"}", "a{x=\"1\"}", "a{x=\"2\"}", "a{y=\"1\"}", "b", "b{x=\"1\"}", "# c", "<invalid", "a{x=\"\n\\\"\n\"}"];
         let job = job("metric_relabel_configs: [{regex: y, action: labeldrop}, {source_labels: [__name__], regex: b, action: drop}]");
         let (labeller, mut cache) = (labeller(&job, &[]), SeriesCache::default());
-        for lines in bodies {
+        for (lines, is_packed) in bodies {
             let body: String = lines.iter().map(|(at, value)| format!("{} {value}\n", series[*at])).collect();
             let fresh = scrape(&mut SeriesCache::default(), labeller, &body, 1000);
-            prop_assert_eq!(scrape(&mut cache, labeller, &body, chunk), fresh);
+            for _ in 0..2 {
+                prop_assert_eq!(&scrape(&mut cache, labeller, &body, chunk), &fresh);
+                if is_packed {
+                    cache.pack(false);
+                }
+            }
         }
     }
 }
