@@ -111,6 +111,8 @@ struct Flags {
     #[command(flatten)]
     logs: logs::Flags,
     #[command(flatten)]
+    scrape: scrape::Flags,
+    #[command(flatten)]
     log_queries: log_queries::Flags,
     /// Directory of the programs to measure, such as another release's. By default, that of this program.
     #[arg(long)]
@@ -252,7 +254,7 @@ async fn features(
         figures.extend(check::measure(programs.clone()).await.context("check benchmark failed")?);
     }
     if is_asked(Part::Scrape) {
-        figures.extend(scrape::measure(programs.clone()).await.context("scrape benchmark failed")?);
+        figures.extend(scrape::measure(programs, &flags.scrape).await.context("scrape benchmark failed")?);
     }
     if is_asked(Part::Ha) {
         let _cores = store::Cores::all()?;

@@ -1,4 +1,4 @@
-//! The CPU time of scraping, compared with vmagent, and the cost of an agent with a few checks and targets.
+//! The CPU time and memory of scraping, compared with vmagent, and the cost of an agent with a few checks and targets.
 //!
 //! All three processes run in the same window. The agents' figures include host metrics, the spool and the session.
 
@@ -9,10 +9,10 @@ use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::process::Process;
 use quorate_tests::scraping::{PrometheusApi, free_address, start_agent, until_listening};
-use quorate_tests::{Programs, usage};
+use quorate_tests::{Programs, usage, victoria};
 use std::ffi::OsStr;
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const PEER: &str =
@@ -23,7 +23,16 @@ const INTERVAL_S: u64 = 5;
 const WARM_UP: Duration = Duration::from_secs(15);
 const WINDOW_S: u64 = 60;
 
-pub async fn measure(programs: Programs) -> anyhow::Result<Vec<Figure>> {
+/// Settings of `--part scrape`.
+#[derive(Debug, clap::Args)]
+#[group(id = "scrape")]
+pub struct Flags {
+    /// The vmagent program.
+    #[arg(long, env = "VMAGENT", default_value = "vmagent")]
+    vmagent: PathBuf,
+}
+
+pub async fn measure(programs: &Programs, flags: &Flags) -> anyhow::Result<Vec<Figure>> {
     let start = now();
     let exporter = Exporter::start(move |path, _| match path {
         "/health" => Reply::Body("ok".into()),
@@ -45,7 +54,7 @@ pub async fn measure(programs: Programs) -> anyhow::Result<Vec<Figure>> {
     cluster.enrol("few", MemberRole::Observer, "").await;
     let many = start_agent(&cluster, &programs.agent, "many", "[scrape]\nconfig_file = 'many.yml'\n");
     let few = start_agent(&cluster, &programs.agent, "few", &typical);
-    let (vmagent, _store, theirs) = start_peer(dir).await;
+    let (vmagent, _store, theirs) = start_peer(dir, &flags.vmagent).await;
     let ours = PrometheusApi::of(&cluster).await;
     tokio::time::sleep(WARM_UP).await;
 
@@ -54,19 +63,36 @@ pub async fn measure(programs: Programs) -> anyhow::Result<Vec<Figure>> {
     tokio::time::sleep(Duration::from_secs(WINDOW_S)).await;
     let (after, seconds) = (cpu()?, now().since(begin).as_secs_f64());
     let [own, peer, typical] = [0, 1, 2].map(|at| (after[at] - before[at]).as_secs_f64() * 1e3 / seconds);
-    let memory = [usage::pss_mib(many.pid)?, usage::pss_mib(vmagent.pid)?, usage::resident_mib(few.pid)?];
+    let typical_mib = usage::resident_mib(few.pid)?;
 
     verify(&ours, "node='many'").await?;
     verify(&theirs, "job='app'").await?;
     ours.until("sum(probe_success{node='few'}) + sum(up{node='few',job='app'})", &[23.0]).await;
+    // It would halve the other agent's share of the executable.
+    few.stop().await;
     let figures = [
         Figure::new("scrape.cpu_ratio_vmagent", own / peer, "ratio").goal(0.5),
         Figure::new("scrape.cpu_ms_per_s", own, "ms/s").peer(PEER, peer),
-        Figure::new("scrape.pss_mib", memory[0], "MiB").peer(PEER, memory[1]),
         Figure::new("agent.services_cpu_percent", typical / 10.0, "% of a core").goal(1.0),
-        Figure::new("agent.services_rss_mib", memory[2], "MiB").goal(25.0),
+        Figure::new("agent.services_rss_mib", typical_mib, "MiB").goal(25.0),
     ];
-    Ok(with_command("--part scrape", figures))
+    let memory = memory(cluster, &many, &vmagent).await?;
+    Ok(with_command("--part scrape", figures.into_iter().chain(memory)))
+}
+
+/// The memory of both agents, and that of Quorate's after it has registered all series again.
+async fn memory(cluster: Cluster, agent: &Process, vmagent: &Process) -> anyhow::Result<[Figure; 4]> {
+    let (own, peer) = (usage::pss_mib(agent.pid)?, usage::pss_mib(vmagent.pid)?);
+    let _cluster = cluster.restart_aggregator().await;
+    tokio::time::sleep(WARM_UP).await;
+    ensure!(agent.log().matches("session is live").count() > 1, "the agent did not reconnect");
+    let peaks = (usage::peak_mib(agent.pid)?, usage::peak_mib(vmagent.pid)?);
+    Ok([
+        Figure::new("scrape.memory_ratio_vmagent", own / peer, "ratio").goal(1.0),
+        Figure::new("scrape.pss_mib", own, "MiB").peer(PEER, peer),
+        Figure::new("scrape.reconnected_pss_mib", usage::pss_mib(agent.pid)?, "MiB"),
+        Figure::new("scrape.peak_rss_mib", peaks.0, "MiB").peer(PEER, peaks.1),
+    ])
 }
 
 /// Checks that every series has the samples of the window, apart from those still on their way.
@@ -81,20 +107,24 @@ async fn verify(api: &PrometheusApi, matcher: &str) -> anyhow::Result<()> {
 }
 
 /// vmagent, the store that it writes to, and that store's API.
-async fn start_peer(dir: &Path) -> (Process, Process, PrometheusApi) {
-    let start = |name: &str, flags: String| {
-        Process::start(dir, name, Path::new(name), &flags.split(' ').map(OsStr::new).collect::<Vec<_>>())
+async fn start_peer(dir: &Path, vmagent: &Path) -> (Process, Process, PrometheusApi) {
+    let start = |name: &str, program: &Path, flags: String| {
+        Process::start(dir, name, program, &flags.split(' ').map(OsStr::new).collect::<Vec<_>>())
     };
     let (address, dir) = (free_address(), dir.display());
     let store = start(
         "victoria-metrics",
+        &victoria::program(),
         format!("-httpListenAddr={address} -storageDataPath={dir}/vm -search.latencyOffset=1s"),
     );
     until_listening(address).await;
     let write =
         format!("-remoteWrite.url=http://{address}/api/v1/write -remoteWrite.tmpDataPath={dir}/queue");
-    let vmagent =
-        start("vmagent", format!("-httpListenAddr=127.0.0.1:0 -promscrape.config={dir}/many.yml {write}"));
+    let vmagent = start(
+        "vmagent",
+        vmagent,
+        format!("-httpListenAddr=127.0.0.1:0 -promscrape.config={dir}/many.yml {write}"),
+    );
     (vmagent, store, PrometheusApi { address: address.to_string(), token: "-".into() })
 }
 
