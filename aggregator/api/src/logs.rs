@@ -127,6 +127,7 @@ impl Logs {
             [options.grid.start_ms, options.grid.end_ms()].map(|ms| ms.saturating_mul(MILLI_NS));
         let range = start_ns.saturating_sub(query.lookback_ns())..end_ns.saturating_add(1);
         let weight = Weight::of(range.end.saturating_sub(range.start) / MILLI_NS);
+        let query = query.with_helper();
         self.read(weight, move |source, budget| {
             let (answer, mut stats) = query.evaluate(source, options, budget)?;
             stats.warnings.extend(gap_warnings(&query.selectors(), source, range));

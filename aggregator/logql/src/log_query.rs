@@ -1,10 +1,13 @@
 //! Log queries: the first lines of a time range in one direction.
 
-use crate::pipeline::{HELPER_BYTES, Pipeline, Scratch};
+mod accepted;
+
+use crate::pipeline::{HELPER_BYTES, Pipeline, Scratch, helper_budget};
 use crate::selector::Selector;
+use accepted::AcceptedTimes;
 use quorate_common::model::label::Labels;
 use quorate_logs::{Batch, Direction, Entry, Flow, Hints, Level, LogSource, Metadata, ScanStats, Visitor};
-use quorate_promql::{Budget, Error, Limits};
+use quorate_promql::{Budget, Error};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -83,10 +86,12 @@ impl LogQuery {
         if page.limit == 0 {
             return Ok(Lines::default());
         }
-        let (mut top, mut helped) = (Top::new(&self.pipeline, page, budget, usize::MAX), Ok(BTreeMap::new()));
+        let (accepted, mut helped) = (&AcceptedTimes::new(page.limit), Ok(BTreeMap::new()));
+        let mut top = Top::new(&self.pipeline, page, accepted, budget);
         let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
-            let budget = &mut Budget::new(Limits::default(), &|| None);
-            let mut top = Top::new(&self.pipeline, page, budget, HELPER_BYTES);
+            let budget = &mut helper_budget();
+            let mut top =
+                Top { stop_bytes: HELPER_BYTES, ..Top::new(&self.pipeline, page, accepted, budget) };
             scan(&mut top);
             helped = top.failure.map_or(Ok(top.best), Err);
         };
@@ -165,6 +170,7 @@ impl Candidate {
 struct Top<'a, 'b> {
     pipeline: &'a Pipeline,
     page: &'a Page,
+    accepted: &'a AcceptedTimes,
     budget: &'a mut Budget<'b>,
     scratch: Scratch,
     best: BTreeMap<Rank, Candidate>,
@@ -176,10 +182,26 @@ struct Top<'a, 'b> {
 }
 
 impl<'a, 'b> Top<'a, 'b> {
-    fn new(pipeline: &'a Pipeline, page: &'a Page, budget: &'a mut Budget<'b>, stop_bytes: usize) -> Self {
+    fn new(
+        pipeline: &'a Pipeline,
+        page: &'a Page,
+        accepted: &'a AcceptedTimes,
+        budget: &'a mut Budget<'b>,
+    ) -> Self {
         let scratch = Scratch::new(pipeline).extracting(pipeline.used_names(Some(Vec::new())));
         let (best, bytes, charged_bytes, failure) = Default::default();
-        Top { pipeline, page, budget, scratch, best, bytes, charged_bytes, stop_bytes, failure }
+        Top {
+            pipeline,
+            page,
+            accepted,
+            budget,
+            scratch,
+            best,
+            bytes,
+            charged_bytes,
+            stop_bytes: usize::MAX,
+            failure,
+        }
     }
 
     fn can_improve(&self, rank: Rank) -> bool {
@@ -211,6 +233,7 @@ impl<'a, 'b> Top<'a, 'b> {
         let candidate =
             Candidate { labels: labels.clone(), level: entry.level, text, line_bytes: entry.line.len() };
         self.best.insert(own, candidate);
+        self.accepted.add(own.0);
         Ok(())
     }
 
@@ -255,7 +278,7 @@ impl Visitor for Top<'_, '_> {
         match self.failure {
             Some(_) => Flow::Stop,
             None if self.bytes > self.stop_bytes => Flow::Stop,
-            None if self.can_improve((best_ns, 0)) => Flow::Read,
+            None if self.accepted.can_improve(best_ns) => Flow::Read,
             // The order of chunks is only a hint, so a later one may still be better.
             None => Flow::Skip,
         }

@@ -37,13 +37,8 @@ impl MetricQuery {
         options: Options,
         budget: &mut Budget<'_>,
     ) -> Result<(Answer, ScanStats), Error> {
-        let source = Aggregations {
-            query: self,
-            logs: source,
-            grid: options.grid,
-            may_share: true,
-            stats: RefCell::default(),
-        };
+        let source =
+            Aggregations { query: self, logs: source, grid: options.grid, stats: RefCell::default() };
         let answer =
             quorate_promql::evaluate(&self.promql, &source, Options { lookback_ms: 1, ..options }, budget)?;
         // Annotations refer to positions in the PromQL text, which the user has not seen.
@@ -57,6 +52,15 @@ impl MetricQuery {
         self
     }
 
+    /// Lets its scans use a second thread. That thread has a low priority, so a rule must not wait for it.
+    pub fn with_helper(mut self) -> MetricQuery {
+        // The last digits of a variance depend on the order in which its parts are merged.
+        let is_stable =
+            |one: &&mut RangeAggregation| !matches!(one.operation, Operation::Stddev | Operation::Stdvar);
+        self.aggregations.iter_mut().filter(is_stable).for_each(|aggregation| aggregation.has_helper = true);
+        self
+    }
+
     /// The query in PromQL, with a placeholder selector for each range aggregation.
     pub fn promql(&self) -> &str {
         &self.promql_text
@@ -64,7 +68,7 @@ impl MetricQuery {
 
     /// Answers the placeholders of [`MetricQuery::promql`] at the steps of a grid. Its series have no metric name.
     pub fn source<'a>(&'a self, logs: &'a dyn LogSource, grid: Grid) -> impl Source + 'a {
-        Aggregations { query: self, logs, grid, may_share: false, stats: RefCell::default() }
+        Aggregations { query: self, logs, grid, stats: RefCell::default() }
     }
 
     /// Its stream selectors, from left to right.
@@ -89,8 +93,6 @@ struct Aggregations<'a> {
     query: &'a MetricQuery,
     logs: &'a dyn LogSource,
     grid: Grid,
-    /// Whether a scan may use a second thread. A rule does not, because it would wait for one with a low priority.
-    may_share: bool,
     stats: RefCell<ScanStats>,
 }
 
@@ -106,8 +108,7 @@ impl Source for Aggregations<'_> {
         let Some(aggregation) = index.and_then(|index| self.query.aggregations.get(index)) else {
             return Ok(Vec::new());
         };
-        let (series, stats) =
-            aggregation.evaluate(self.logs, self.grid.bounded()?, self.may_share, budget)?;
+        let (series, stats) = aggregation.evaluate(self.logs, self.grid.bounded()?, budget)?;
         let mut found = Vec::new();
         for (labels, values) in series {
             let (mut samples, mut was_present) = (Vec::new(), false);

@@ -20,7 +20,7 @@ use line_filter::LineFilter;
 use pattern::Pattern;
 use quorate_common::model::label::Labels;
 use quorate_logs::{Direction, Entry, Helper, LogSource, Scan, ScanStats, Visitor};
-use quorate_promql::Error;
+use quorate_promql::{Budget, Error, Limits};
 use quorate_template::Template;
 use regex::Regex;
 use std::borrow::Cow;
@@ -114,6 +114,11 @@ impl Pipeline {
         let mut record = scratch.start(stream, entry);
         self.stages.iter().all(|stage| stage.apply(&mut record)).then_some(record)
     }
+}
+
+/// Limits what one chunk can add to `HELPER_BYTES`.
+pub(crate) fn helper_budget() -> Budget<'static> {
+    Budget::new(Limits { bytes_max: 4 * HELPER_BYTES, ..Limits::default() }, &|| None)
 }
 
 impl Stage {

@@ -60,7 +60,7 @@ fn evaluate(
     let Query::Metric(query) = Query::parse(text)? else { panic!("{text} is a log query") };
     let present =
         |values: Vec<f64>| values.into_iter().map(|value| (!is_absent(value)).then_some(value)).collect();
-    Ok(match query.evaluate(source, options, budget)?.0.data {
+    Ok(match query.with_helper().evaluate(source, options, budget)?.0.data {
         Data::Vector(all) => {
             all.into_iter().map(|one| (one.labels.to_string(), present(one.values))).collect()
         }

@@ -1,4 +1,4 @@
-//! An unchanging view of the blocks and the head. Memory holds one block's index and one chunk at a time.
+//! An unchanging view of the blocks and the head. A scan's thread holds one block's index and one chunk at a time.
 
 mod follow;
 mod helper;
@@ -12,7 +12,7 @@ pub use remote::{RemoteLogs, RemotePage};
 use crate::block::{Block, BlockFile, Run};
 use crate::head::Segment;
 use crate::shared::{Shared, State};
-use helper::Claims;
+use helper::{Claims, Progress};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_logs::{
@@ -136,7 +136,7 @@ impl LogSource for Snapshot {
             self,
             &Scan { range: self.retained(&scan.range)?, ..scan.clone() },
             visitor,
-            &Claims::default(),
+            &Claims::new(&Progress::default()),
         )
     }
 

@@ -24,13 +24,13 @@ pub struct Hints {
     pub projection: Option<Projection>,
 }
 
-/// The parts of an entry that a visitor reads, besides its stream, level, time and order. The line is not among them.
+/// The parts of an entry that a visitor reads, besides its stream, time and order. The line is not among them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Projection {
     /// Fields of the line.
     pub fields: Vec<(Parser, String)>,
-    /// Names in the metadata; `None` for all.
+    /// Names in the metadata, and that of the level; `None` for all.
     pub metadata: Option<Vec<String>>,
 }
 
@@ -38,7 +38,7 @@ pub struct Projection {
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Group<'a> {
-    /// Their level.
+    /// Their level; that of any one of them if the projection does not name it.
     pub level: Level,
     /// Their metadata. It may be empty if it has none of the projection's names.
     pub metadata: Metadata<'a>,

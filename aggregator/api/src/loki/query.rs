@@ -106,12 +106,7 @@ fn thin(
     loop {
         let Lines { lines, stats } = query.select(source, &rest, &mut budget.clone())?;
         let is_last = lines.len() < rest.limit;
-        kept.stats.chunks += stats.chunks;
-        kept.stats.lines += stats.lines;
-        kept.stats.bytes += stats.bytes;
-        kept.stats.warnings.extend(stats.warnings);
-        kept.stats.warnings.sort();
-        kept.stats.warnings.dedup();
+        kept.stats.add(stats);
         for line in lines {
             if rest.range.contains(&line.at_ns) && kept.lines.len() < page.limit {
                 match page.direction {

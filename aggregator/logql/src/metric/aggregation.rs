@@ -13,6 +13,8 @@ use quorate_promql::{Budget, Error, Grid, LabelSet};
 
 /// A function that needs every value evaluates its steps in several scans of about this many lines.
 const SCAN_LINES: u64 = if cfg!(test) { 16 } else { 500_000 };
+/// More than one scan returns.
+const WARNINGS_MAX: usize = 30;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Operation {
@@ -58,6 +60,7 @@ pub(crate) struct RangeAggregation {
     pub grouping: Option<Grouping>,
     /// Whether a label with an empty value differs from a missing one, as in Loki.
     pub keeps_empty_labels: bool,
+    pub has_helper: bool,
 }
 
 /// A series' labels and its value at each step.
@@ -96,7 +99,6 @@ impl RangeAggregation {
         &'a self,
         logs: &dyn LogSource,
         grid: Grid,
-        may_share: bool,
         budget: &mut Budget<'_>,
     ) -> Result<(impl Iterator<Item = Evaluated> + use<'a>, ScanStats), Error> {
         let windows = Windows::new(grid, self.range_ns, self.offset_ns);
@@ -104,7 +106,8 @@ impl RangeAggregation {
         let (steps, mut first) = (self.steps_per_scan(logs, &windows), 0);
         let last = loop {
             let part = windows.part(first, steps);
-            stats.add(collector.scan(logs, part, may_share)?);
+            stats.add(collector.scan(logs, part)?);
+            stats.warnings.truncate(WARNINGS_MAX);
             if first + part.count >= windows.count {
                 break part;
             }

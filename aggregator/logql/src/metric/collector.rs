@@ -3,12 +3,12 @@
 use super::aggregation::RangeAggregation;
 use super::fold::{Partial, Position};
 use super::windows::{Slice, SliceCache, Windows};
-use crate::pipeline::{HELPER_BYTES, Record, Scratch};
+use crate::pipeline::{HELPER_BYTES, Record, Scratch, helper_budget};
 use quorate_common::model::label::Labels;
 use quorate_logs::{
     Direction, Entry, Flow, Group, Helper, Hints, Level, LogSource, Metadata, Projection, ScanStats, Visitor,
 };
-use quorate_promql::{Budget, Error, LabelSet, Limits, Overrun};
+use quorate_promql::{Budget, Error, LabelSet, Overrun};
 use std::collections::{BTreeMap, HashMap};
 
 /// The memory of a series without its labels, and of one of its slices or kept values, with their containers.
@@ -87,23 +87,19 @@ impl<'a, 'b> Collector<'a, 'b> {
     }
 
     /// Collects the entries of some windows. The caller has emptied the series of the previous scan.
-    pub(super) fn scan(
-        &mut self,
-        logs: &dyn LogSource,
-        windows: Windows,
-        may_share: bool,
-    ) -> Result<ScanStats, Error> {
+    pub(super) fn scan(&mut self, logs: &dyn LogSource, windows: Windows) -> Result<ScanStats, Error> {
         (self.table.slices, self.table.held) = (SliceCache::new(windows), 0);
         let (aggregation, mut helped) = (self.table.aggregation, Ok((HashMap::new(), Vec::new())));
         let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
-            let unlimited = Limits { samples_max: usize::MAX, series_max: usize::MAX, bytes_max: usize::MAX };
-            let budget = &mut Budget::new(unlimited, &|| None);
+            let budget = &mut helper_budget();
             let mut collector =
                 Collector { stop_bytes: HELPER_BYTES, ..Collector::new(aggregation, windows, budget) };
+            // The steps take memory only after the merge.
+            collector.table.steps = 0;
             scan(&mut collector);
             helped = collector.failure.map_or(Ok((collector.table.by_key, collector.table.series)), Err);
         };
-        let helper: Option<Helper<'_>> = if may_share { Some(&mut helper) } else { None };
+        let helper: Option<Helper<'_>> = if aggregation.has_helper { Some(&mut helper) } else { None };
         let stats = aggregation.pipeline.scan(logs, windows.span(), Direction::Forward, self, helper)?;
         self.failure.take().map_or(Ok(()), Err)?;
         let (keys, mut all) = helped?;

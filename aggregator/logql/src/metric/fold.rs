@@ -29,7 +29,7 @@ pub(crate) enum Partial {
     Counter(Counter),
 }
 
-/// A sum and its rounding error. With that, the result does not depend on which thread added which values.
+/// A sum and its rounding error. With that, the order of the values matters only at extreme magnitudes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Total(f64, f64);
 

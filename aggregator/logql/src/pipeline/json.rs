@@ -55,7 +55,7 @@ impl Parameter {
 pub(crate) fn extract_all(line: &str, labels: &mut EntryLabels<'_>) {
     let outcome = labels.with_name_buffer(|labels, buffer| {
         flatten(line, buffer, 0, &mut |name, value| {
-            if !labels.skips(name, value.len()) {
+            if !labels.skips(name, value.len() - 2 * usize::from(value.starts_with('"'))) {
                 labels.extract(name, &text_of(value));
             }
         })

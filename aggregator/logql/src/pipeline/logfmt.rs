@@ -20,6 +20,9 @@ impl Logfmt {
     }
 
     pub(crate) fn extract(&self, line: &str, labels: &mut EntryLabels<'_>) {
+        if self.is_plain() {
+            return pairs(line).for_each(|(key, value)| labels.extract_key(key, &value));
+        }
         for (name, _) in &self.parameters {
             if labels.get(name).is_none() {
                 labels.set(name, "");

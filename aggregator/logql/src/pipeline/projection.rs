@@ -37,7 +37,7 @@ impl Pipeline {
         (names.len() <= NAMES_MAX).then(|| names.into_iter().map(str::to_owned).collect())
     }
 
-    /// The hints for a scan that reads every line.
+    /// The hints that need no projection.
     pub(crate) fn hints(&self) -> Hints {
         let mut hints = Hints::default();
         let labels = required_labels(&self.stages, |stage| stage.parser().is_some());

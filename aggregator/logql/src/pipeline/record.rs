@@ -52,8 +52,7 @@ struct Buffers {
     name: String,
     /// The only fields that parsers extract, if the query reads no others.
     wanted: Option<Vec<String>>,
-    /// The size of the fields that were not extracted. They count towards the limit too, so that it does not depend on
-    /// which ones are wanted.
+    /// The size of the fields that were not extracted, with their escapes. They count towards the limit too.
     skipped_bytes: usize,
     /// A bit for the length of each wanted name, modulo 64.
     wanted_lengths: u64,

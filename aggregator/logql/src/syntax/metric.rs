@@ -289,6 +289,7 @@ impl Parser<'_> {
             offset_ns,
             grouping,
             keeps_empty_labels: true,
+            has_helper: false,
         };
         if operation == Absent {
             aggregation.group(Grouping::By(Vec::new()));

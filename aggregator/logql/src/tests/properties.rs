@@ -53,8 +53,9 @@ impl LogSource for Pruning {
         visitor: &mut dyn Visitor,
         helper: Helper<'_>,
     ) -> io::Result<ScanStats> {
-        let mut stats = self.scan_some(scan, visitor, |number| number % 2 == 0);
-        helper(&mut |other| stats.add(self.scan_some(scan, other, |number| number % 2 == 1)));
+        let mut stats = ScanStats::default();
+        helper(&mut |other| stats = self.scan_some(scan, other, |number| number % 2 == 1));
+        stats.add(self.scan_some(scan, visitor, |number| number % 2 == 0));
         Ok(stats)
     }
 
@@ -289,4 +290,22 @@ fn sums_do_not_depend_on_the_order_of_lines() {
         let text = format!("{function}_over_time({{}} | logfmt | unwrap v [20s]) by (job)");
         assert_eq!(range(&text, &reversed, 0, 40, 2), range(&text, &plain, 0, 40, 2));
     }
+}
+
+#[test]
+fn lines_that_a_helper_found_end_the_scan() {
+    let batch = |second: i64| {
+        let mut batch = Batch::default();
+        let stream = batch.stream(&labels(&[("job", "a")]));
+        batch.push(
+            stream,
+            Entry::new(second * SECOND, Level::Info, if second == 1 { "found" } else { "other" }),
+        );
+        batch
+    };
+    let source = Pruning::new(&MemorySource((0..8).map(batch).collect()));
+    let found = log_query(r#"{} != "other""#)
+        .select(&source, &Page { limit: 1, ..everything() }, &mut budget())
+        .unwrap();
+    assert_eq!((found.lines.len(), found.stats.chunks), (1, 2));
 }

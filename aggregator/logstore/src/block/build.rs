@@ -16,10 +16,11 @@ use std::sync::Arc;
 use zstd::bulk::Compressor;
 use zstd::zstd_safe::CParameter;
 
-/// A seventh smaller than at level 3, which pays for the field index.
+/// With the two parameters below, an eighth smaller than at level 3, which pays for the field index.
 const TEXT_LEVEL: i32 = 8;
 /// Enough for one chunk. The level's own table does not fit in a CPU's cache.
 const TEXT_HASH_BITS: u32 = 17;
+const TEXT_SEARCH_BITS: u32 = 3;
 const COLUMN_LEVEL: i32 = 3;
 /// Shorter matches are mostly chance in IDs and numbers, and cost more than the bytes that they replace.
 const ZSTD_MATCH_BYTES_MIN: u32 = 7;
@@ -103,6 +104,7 @@ impl Builder {
     fn new() -> io::Result<Builder> {
         let (mut text_compressor, compressor) = (compressor(TEXT_LEVEL)?, compressor(COLUMN_LEVEL)?);
         text_compressor.set_parameter(CParameter::HashLog(TEXT_HASH_BITS))?;
+        text_compressor.set_parameter(CParameter::SearchLog(TEXT_SEARCH_BITS))?;
         let (frames, trailer, chunks, text, columns, runs, bytes) = Default::default();
         let fields = FieldBuilder::new();
         Ok(Builder {

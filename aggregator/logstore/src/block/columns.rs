@@ -17,18 +17,6 @@ use zstd::bulk::{Compressor, Decompressor};
 
 const LEVEL_BITS: u32 = 3;
 
-/// An entry without its line.
-#[derive(Clone, Copy)]
-pub(crate) struct Row<'a> {
-    /// The index of its run in the chunk.
-    pub run: usize,
-    pub order: u64,
-    pub at_ns: i64,
-    pub level: Level,
-    pub metadata: Metadata<'a>,
-    breaks: usize,
-}
-
 #[derive(Default)]
 pub(crate) struct Columns([Vec<u8>; 4]);
 
@@ -65,48 +53,55 @@ impl Columns {
         Some(columns)
     }
 
-    /// Each entry takes a byte of the shapes at least.
-    pub(crate) fn entries_max(&self) -> usize {
-        self.0[2].len()
+    /// The time and order of each entry. Like the other readers, it returns `None` if the parts do not fit together.
+    pub(crate) fn positions(&self, runs: &[Run]) -> Option<Vec<(i64, u64)>> {
+        let (mut times, mut orders) = (self.0[0].as_slice(), self.0[1].as_slice());
+        let mut positions = Vec::with_capacity(self.0[2].len());
+        for run in runs {
+            let (unit, mut at_ns, mut order) = (take_signed(&mut times)?, run.min_ns, 0_u64);
+            for _ in 0..run.lines {
+                at_ns = at_ns.wrapping_add(take_wide(&mut times)?.wrapping_mul(unit));
+                order = order.wrapping_add(take(&mut orders)?);
+                positions.push((at_ns, order));
+            }
+        }
+        Some(positions)
     }
 
-    /// Passes each entry to `visit`, with the index of its run and its order. `None` if the parts do not fit together.
+    /// The number of each entry's level.
+    pub(crate) fn levels(&self, entries: usize) -> Option<Vec<u8>> {
+        let (mut shapes, level) = (self.0[2].as_slice(), |shape: u64| (shape % (1 << LEVEL_BITS)) as u8);
+        if shapes.len() == entries {
+            return Some(shapes.iter().map(|shape| level((*shape).into())).collect());
+        }
+        (0..entries).map(|_| take(&mut shapes).map(level)).collect()
+    }
+
+    /// The metadata of each entry; empty if no entry has any.
+    pub(crate) fn metadata(&self, entries: usize) -> Option<Vec<Metadata<'_>>> {
+        let mut rest = self.0[3].as_slice();
+        (0..if rest.len() == entries { 0 } else { entries })
+            .map(|_| take_text(&mut rest).map(Metadata))
+            .collect()
+    }
+
+    /// Passes each entry to `visit`, with the index of its run and its order.
     pub(crate) fn entries(
         &self,
         text: &str,
         runs: &[Run],
         mut visit: impl FnMut(usize, u64, Entry<'_>),
     ) -> Option<()> {
-        let (mut ends, mut start) = (memchr::memchr_iter(b'\n', text.as_bytes()), 0);
-        self.rows(runs, |Row { run, order, at_ns, level, metadata, breaks }| {
-            let end = ends.nth(breaks)?;
-            visit(run, order, Entry { at_ns, level, line: text.get(start..end)?, metadata });
-            start = end + 1;
-            Some(())
-        })
-    }
-
-    /// Like `entries`, without the lines.
-    pub(crate) fn rows<'a>(
-        &'a self,
-        runs: &[Run],
-        mut visit: impl FnMut(Row<'a>) -> Option<()>,
-    ) -> Option<()> {
-        let [times, orders, shapes, metadata] = &mut self.0.each_ref().map(Vec::as_slice);
+        let (mut shapes, mut metadata) = (self.0[2].as_slice(), self.0[3].as_slice());
+        let (mut breaks, mut start) = (memchr::memchr_iter(b'\n', text.as_bytes()), 0);
+        let mut positions = self.positions(runs)?.into_iter();
         for (index, run) in runs.iter().enumerate() {
-            let (unit, mut time, mut order) = (take_signed(times)?, 0_i64, 0_u64);
-            for _ in 0..run.lines {
-                time = time.wrapping_add(take_wide(times)?);
-                order = order.wrapping_add(take(orders)?);
-                let shape: usize = take(shapes)?;
-                visit(Row {
-                    run: index,
-                    order,
-                    at_ns: run.min_ns.wrapping_add(time.wrapping_mul(unit)),
-                    level: Level::ALL[shape % (1 << LEVEL_BITS)],
-                    metadata: Metadata(take_text(metadata)?),
-                    breaks: shape >> LEVEL_BITS,
-                })?;
+            for (at_ns, order) in positions.by_ref().take(run.lines as usize) {
+                let shape: usize = take(&mut shapes)?;
+                let (end, level) = (breaks.nth(shape >> LEVEL_BITS)?, Level::ALL[shape % (1 << LEVEL_BITS)]);
+                let (line, metadata) = (text.get(start..end)?, Metadata(take_text(&mut metadata)?));
+                visit(index, order, Entry { at_ns, level, line, metadata });
+                start = end + 1;
             }
         }
         Some(())

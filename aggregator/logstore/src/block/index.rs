@@ -130,7 +130,8 @@ impl<'a> Index<'a> {
         let (trailer_at, streams) = (take(rest)?, take_list(rest, take_bytes)?);
         let mut chunks = take_list(rest, |rest| Chunk::decode(rest, streams.len()))?;
         if take(rest) == Some(FIELDS_VERSION) {
-            chunks.iter_mut().try_for_each(|chunk| chunk.decode_fields(rest))?;
+            // From a malformed entry on, chunks have no field index.
+            chunks.iter_mut().try_for_each(|chunk| chunk.decode_fields(rest));
         }
         Some(Index { trailer_at, streams, chunks })
     }

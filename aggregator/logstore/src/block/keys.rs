@@ -62,7 +62,9 @@ pub(crate) fn of(text: &[u8]) -> Vec<u32> {
         if std::mem::replace(slot, word) == word {
             continue;
         }
-        add_grams(word, &mut keys);
+        if word.iter().any(|byte| CLASSES[usize::from(*byte)] == OTHER) {
+            add_grams(word, &mut keys);
+        }
         if word.len() >= WINDOW_BYTES {
             add_minimizers(word, &mut hashes, &mut keys);
         }

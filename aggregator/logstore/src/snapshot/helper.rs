@@ -3,29 +3,55 @@
 use super::{Snapshot, is_selected, scan};
 use quorate_common::model::label::Labels;
 use quorate_logs::{Helper, LabelMatcher, Scan, ScanStats, Visitor};
+use std::cell::Cell;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::thread;
 
 /// As for metric queries: a helper uses only the time that sessions and rules leave.
 const HELPER_NICE: i32 = 15;
-/// With less data than this many chunks hold, a thread costs more than it saves.
+/// With fewer stored bytes than this many chunks have in text, a thread costs more than it saves.
 const CHUNKS_MIN: usize = 8;
+/// The helper leaves once it has taken this many chunks in a row, as when the query waits in the slow lane.
+const LEAD_MAX: u32 = 256;
 
-/// The place after the latest chunk that a thread has taken.
 #[derive(Default)]
-pub(super) struct Claims(AtomicU64);
+pub(super) struct Progress {
+    /// The place after the latest chunk that a thread has taken.
+    next: AtomicU64,
+    /// The chunks that the helper has taken since the query's own thread reached one.
+    lead: AtomicU32,
+}
 
-impl Claims {
-    /// Whether the caller is the first to reach a chunk of a block or segment. Both are numbered in the scan's order.
-    pub(super) fn take(&self, source: usize, chunk: usize) -> bool {
-        let place = (source as u64) << 32 | chunk as u64;
-        self.0.fetch_max(place + 1, Ordering::Relaxed) <= place
+/// One thread's access to the chunks. Blocks, segments and chunks are numbered in the scan's order.
+pub(super) struct Claims<'a> {
+    progress: &'a Progress,
+    is_helper: bool,
+    /// Final, because taking a later chunk would hide the earlier ones from the other thread.
+    has_left: Cell<bool>,
+}
+
+impl Claims<'_> {
+    pub(super) fn new(progress: &Progress) -> Claims<'_> {
+        Claims { progress, is_helper: false, has_left: Cell::new(false) }
     }
 
-    /// Whether a thread has gone on to a later block or segment.
+    /// Whether this thread is the first to reach a chunk of a block or segment.
+    pub(super) fn take(&self, source: usize, chunk: usize) -> bool {
+        let (Progress { next, lead }, place) = (self.progress, (source as u64) << 32 | chunk as u64);
+        if !self.is_helper {
+            lead.store(0, Ordering::Relaxed);
+        }
+        let is_first = !self.has_left.get() && next.fetch_max(place + 1, Ordering::Relaxed) <= place;
+        if is_first && self.is_helper && lead.fetch_add(1, Ordering::Relaxed) >= LEAD_MAX {
+            self.has_left.set(true);
+        }
+        is_first
+    }
+
+    /// Whether a block has no chunk left for this thread.
     pub(super) fn is_past(&self, source: usize) -> bool {
-        self.0.load(Ordering::Relaxed) >> 32 > source as u64
+        self.has_left.get() || self.progress.next.load(Ordering::Relaxed) >> 32 > source as u64
     }
 }
 
@@ -36,7 +62,8 @@ pub(super) fn run(
     visitor: &mut dyn Visitor,
     helper: Helper<'_>,
 ) -> io::Result<ScanStats> {
-    let (claims, shared) = (Claims::default(), &snapshot.shared);
+    let (progress, shared) = (&Progress::default(), &snapshot.shared);
+    let claims = Claims::new(progress);
     let in_blocks = snapshot.blocks_in(&scan.range).map(|block| block.bytes as usize);
     let bytes: usize =
         in_blocks.chain(snapshot.segments_in(&scan.range).map(|segment| segment.bytes())).sum();
@@ -49,6 +76,7 @@ pub(super) fn run(
         let streams = |labels: &Labels| is_selected(matchers, labels);
         let (scan, mut stats) =
             (Scan { streams: &streams, range, direction, needles, levels }, ScanStats::default());
+        let claims = Claims { is_helper: true, ..Claims::new(progress) };
         // A scan that fails has taken no chunk.
         helper(&mut |visitor| stats = scan::run(snapshot, &scan, visitor, &claims).unwrap_or_default());
         drop(permit);
@@ -58,7 +86,7 @@ pub(super) fn run(
         // Without the helper, this thread reads every chunk.
         let thread = thread::Builder::new().name("log-helper".to_owned()).spawn_scoped(scope, help).ok();
         let own = scan::run(snapshot, scan, visitor, &claims);
-        claims.0.store(u64::MAX, Ordering::Relaxed);
+        progress.next.store(u64::MAX, Ordering::Relaxed);
         let helped =
             thread.map(|thread| thread.join().map_err(|_| io::Error::other("a helper thread panicked")));
         let mut stats = own?;

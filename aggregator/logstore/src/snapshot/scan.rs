@@ -13,7 +13,7 @@ use crate::head::Segment;
 use crate::needles::Needles;
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{Direction, Flow, Level, Projection, Scan, ScanStats, Visitor};
+use quorate_logs::{Direction, Entry, Flow, Projection, Scan, ScanStats, Visitor};
 use std::cmp::Reverse;
 use std::io;
 
@@ -31,7 +31,7 @@ struct Scanner<'a> {
     snapshot: &'a Snapshot,
     scan: &'a Scan<'a>,
     visitor: &'a mut dyn Visitor,
-    claims: &'a Claims,
+    claims: &'a Claims<'a>,
     selection: Selection<'a>,
     needles: Needles,
     labels: Vec<LabelKeys>,
@@ -44,7 +44,7 @@ pub(super) fn run(
     snapshot: &Snapshot,
     scan: &Scan<'_>,
     visitor: &mut dyn Visitor,
-    claims: &Claims,
+    claims: &Claims<'_>,
 ) -> io::Result<ScanStats> {
     if scan.range.is_empty() {
         return Ok(ScanStats::default());
@@ -93,8 +93,8 @@ fn sorted<T>(items: impl Iterator<Item = (Times, T)>, direction: Direction) -> V
     items
 }
 
-fn is_wanted(scan: &Scan<'_>, at_ns: i64, level: Level) -> bool {
-    scan.range.contains(&at_ns) && scan.levels.contains(level)
+fn is_wanted(scan: &Scan<'_>, entry: &Entry<'_>) -> bool {
+    scan.range.contains(&entry.at_ns) && scan.levels.contains(entry.level)
 }
 
 impl Scanner<'_> {
@@ -113,10 +113,8 @@ impl Scanner<'_> {
         self.stats.lines += batch.len() as u64;
         for ((stream, entry), order) in batch.entries().zip(*first_order..) {
             self.stats.bytes += entry.line.len() as u64;
-            if selected[stream]
-                && is_wanted(self.scan, entry.at_ns, entry.level)
-                && self.needles.matches(entry.line.as_bytes())
-            {
+            // A visitor's own filter costs less than testing each line for the needles.
+            if selected[stream] && is_wanted(self.scan, &entry) {
                 self.visitor.entry(&batch.streams()[stream], order, entry);
             }
         }
@@ -158,7 +156,7 @@ impl Scanner<'_> {
             }
             self.stats.bytes += chunk.text_bytes();
             let read = self.reader.read(&file, &index, chunk, &mut self.needles, |run, order, entry| {
-                if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, entry.at_ns, entry.level)) {
+                if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, &entry)) {
                     self.visitor.entry(labels, order, entry);
                 }
             });
@@ -180,10 +178,8 @@ impl Scanner<'_> {
         let projection = self.projection.as_ref()?;
         let fields = self.reader.fields(file, index, chunk, projection)?;
         let columns = self.reader.columns(file, index, chunk)?;
-        let mut groups = Groups::new(&columns, &chunk.runs, projection, |row| {
-            of_runs[row.run].is_some() && is_wanted(self.scan, row.at_ns, row.level)
-        })?;
-        fields.iter().flatten().try_for_each(|column| groups.split(column))?;
+        let groups = Groups::new(&columns, &chunk.runs, |run| of_runs[run].is_some(), &self.scan.range)?;
+        let groups = groups.split(projection, &fields)?;
         groups.visit(&fields, |run, group| {
             of_runs[run].into_iter().for_each(|labels| self.visitor.group(labels, group))
         });

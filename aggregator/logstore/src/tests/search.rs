@@ -226,7 +226,7 @@ fn a_helper_takes_some_chunks_and_leaves_the_rest() {
             self.0.entry(labels, order, entry);
         }
     }
-    let (mut store, lines) = requests(3, Sizes { chunk_bytes: 8 << 10, ..Sizes::DEFAULT });
+    let (mut store, lines) = requests(3, Sizes { chunk_bytes: 4 << 10, ..Sizes::DEFAULT });
     store.push(&batch(&[("late", START, "in the head")]));
     for chunks in [20, usize::MAX] {
         let (sender, ended) = std::sync::mpsc::sync_channel(0);
@@ -239,7 +239,8 @@ fn a_helper_takes_some_chunks_and_leaves_the_rest() {
         };
         let stats = store.snapshot().scan_with_helper(&[], &scan, &mut own, &mut helper).unwrap();
         let (own, other) = (own.0.0, other.0.0);
-        assert!(!other.is_empty() && own.is_empty() == (chunks > 20));
+        assert!(!other.is_empty() && !own.is_empty(), "the helper does not go on alone for long");
+        assert_eq!(other.len() > own.len(), chunks > 20);
         let orders: std::collections::HashSet<u64> =
             own.iter().chain(&other).map(|(order, _)| *order).collect();
         assert_eq!([orders.len(), own.len() + other.len(), stats.lines as usize], [lines.len() + 1; 3]);

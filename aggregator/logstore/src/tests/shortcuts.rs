@@ -156,7 +156,7 @@ fn run(text: &str, source: &dyn LogSource) -> Option<(Vec<String>, ScanStats)> {
         }
         Query::Metric(query) => {
             let grid = Grid::range(FROM / 1_000_000 + 5_000, FROM / 1_000_000 + 35_000, 5_000).unwrap();
-            let evaluated = query.evaluate(source, Options::range(grid), budget);
+            let evaluated = query.with_helper().evaluate(source, Options::range(grid), budget);
             let (answer, stats) = evaluated
                 .inspect_err(|error| assert!(error.to_string().contains("pipeline error"), "{error}"))
                 .ok()?;

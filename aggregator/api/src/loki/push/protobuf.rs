@@ -74,7 +74,9 @@ fn entry(mut rest: &[u8]) -> Result<PushedEntry<'_>, String> {
         }
     }
     let at_ns = wall_time(&time.ok_or("an entry has no valid timestamp")?).0;
-    Ok(PushedEntry { at_ns, line: String::from_utf8_lossy(line), metadata })
+    // Validating alone is several times faster than the lossy conversion.
+    let line = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Into::into);
+    Ok(PushedEntry { at_ns, line, metadata })
 }
 
 fn pair(message: &[u8]) -> Result<Pair<'_>, ReadError> {

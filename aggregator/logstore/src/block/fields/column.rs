@@ -4,9 +4,7 @@
 //!   parser │ name │ compressed: the distinct values │ compressed: a code of 1, 2, 4 or 8 bits for each entry
 //! ```
 
-use crate::encoding::{
-    put, put_bytes, put_compressed, take, take_bytes, take_compressed, take_list, take_text,
-};
+use crate::encoding::{put, put_bytes, put_compressed, take, take_bytes, take_compressed, take_text};
 use quorate_logs::Parser;
 use std::io;
 use zstd::bulk::{Compressor, Decompressor};
@@ -56,9 +54,11 @@ impl Column {
             (0..2).try_for_each(|_| take::<u64>(rest).and(take_bytes(rest)).map(drop))?;
         }
         let (values, packed) = (take_compressed(rest, decompressor)?, take_compressed(rest, decompressor)?);
-        let values = take_list(&mut values.as_slice(), |rest| take_text(rest).map(str::to_owned))?;
+        let rest = &mut values.as_slice();
+        let values: Vec<String> =
+            (0..take::<u8>(rest)?).map(|_| take_text(rest).map(str::to_owned)).collect::<Option<_>>()?;
         let bits = code_bits(values.len());
-        if bits > 8 || entries.div_ceil(8 / bits) != packed.len() {
+        if entries.div_ceil(8 / bits) != packed.len() {
             return None;
         }
         let mut codes = vec![0; packed.len() * 8 / bits];
