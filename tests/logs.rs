@@ -7,6 +7,7 @@ mod backup;
 mod cli;
 mod client;
 mod collection;
+mod fields;
 mod flood;
 mod limits;
 mod listeners;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 /// The `job` label of the nodes' log, and a line that its rule counts.
 pub const LOG_JOB: &str = "app";
-pub const ERROR_LINE: &str = "ERROR failed to take the order";
+pub const ERROR_LINE: &str = "ERROR failed to take the order outcome=failed";
 
 const ALERTMANAGER: &str = "
 route:
@@ -28,8 +28,9 @@ receivers:
 pub async fn write(dir: &Path, setup: Setup, receiver: &Sink, aggregator: &Path, more: &str) -> PathBuf {
     let [config, rules, routes] =
         ["aggregator.toml", "rules.toml", "alertmanager.yml"].map(|name| dir.join(name));
-    let expr =
-        format!(r#"sum by (node) (count_over_time({{job="{LOG_JOB}"}} |= "ERROR" [{LOG_RANGE_S}s])) > 0"#);
+    let expr = format!(
+        r#"sum by (node) (count_over_time({{job="{LOG_JOB}"}} | logfmt | outcome="failed" [{LOG_RANGE_S}s])) > 0"#
+    );
     let rule = format!("[[rule]]\nname = 'ErrorLines'\nlanguage = 'logql'\nexpr = '{expr}'\n");
     quorate_common::atomic_file::replace(&rules, rule.as_bytes(), 0o644).unwrap();
     let native = if setup.is_imported { String::new() } else { receiver.receiver() };

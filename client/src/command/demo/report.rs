@@ -178,7 +178,7 @@ impl Ready {
             .into_iter()
             .chain(self.migration_commands())
             .chain(self.history_commands())
-            .chain([self.syslog_command()])
+            .chain([self.syslog_command(), self.log_fields_command()])
             .chain(self.operator_commands());
         steps.map(|(what, command)| format!("{what}:\n{command}\n")).collect::<Vec<_>>().join("\n")
     }
@@ -299,6 +299,14 @@ impl Ready {
         (
             "Send a syslog message to n1, and find it without its secret",
             format!(r#"{send}; sleep 1; {} logs '{{job="syslog"}}'"#, self.program()),
+        )
+    }
+
+    fn log_fields_command(&self) -> (&'static str, String) {
+        let query = r#"sum by (event_type) (count_over_time({service="chat-app"} | json [1m]))"#;
+        (
+            "Count the application's log lines by a JSON field",
+            format!("{} logs '{query}' --since 5m", self.program()),
         )
     }
 
