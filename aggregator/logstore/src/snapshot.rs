@@ -1,10 +1,10 @@
 //! An unchanging view of the blocks and the head. A scan's thread holds one block's index and one chunk at a time.
 
 mod follow;
-mod helper;
 mod remote;
 mod scan;
 mod selection;
+mod shared_scan;
 
 pub use follow::{Follower, Page};
 pub use remote::{RemoteLogs, RemotePage};
@@ -12,13 +12,13 @@ pub use remote::{RemoteLogs, RemotePage};
 use crate::block::{Block, BlockFile, Run};
 use crate::head::Segment;
 use crate::shared::{Shared, State};
-use helper::{Claims, Progress};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_logs::{
     GAP_JOB, Helper, LabelMatcher, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor,
 };
 use selection::Selection;
+use shared_scan::{Claims, Progress};
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
@@ -158,7 +158,7 @@ impl LogSource for Snapshot {
         helper: Helper<'_>,
     ) -> io::Result<ScanStats> {
         let local = Scan { range: self.retained(&scan.range)?, ..scan.clone() };
-        let stats = helper::run(self, matchers, &local, visitor, helper)?;
+        let stats = shared_scan::run(self, matchers, &local, visitor, helper)?;
         self.add_remote(matchers, scan, visitor, stats)
     }
 

@@ -13,7 +13,7 @@ use quorate_promql::{Budget, Error, Grid, LabelSet};
 
 /// A function that needs every value evaluates its steps in several scans of about this many lines.
 const SCAN_LINES: u64 = if cfg!(test) { 16 } else { 500_000 };
-/// More than one scan returns.
+/// Exceeds the warnings of a single scan.
 const WARNINGS_MAX: usize = 30;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

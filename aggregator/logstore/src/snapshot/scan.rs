@@ -5,8 +5,8 @@
 //!                                                                                    └► its columns ─► groups
 //! ```
 
-use super::helper::Claims;
 use super::selection::Selection;
+use super::shared_scan::Claims;
 use super::{Snapshot, report_damage};
 use crate::block::{Block, BlockFile, Chunk, ChunkReader, Groups, Index, LabelKeys, Run};
 use crate::head::Segment;
@@ -149,6 +149,7 @@ impl Scanner<'_> {
             }
             self.stats.chunks += 1;
             self.stats.lines += chunk.lines();
+            self.claims.count_read();
             let of_runs: Vec<Option<&Labels>> =
                 chunk.runs.iter().map(|run| selected[run.stream].as_ref()).collect();
             if self.groups(&file, &index, chunk, &of_runs).is_some() {

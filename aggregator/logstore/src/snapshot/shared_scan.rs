@@ -10,16 +10,16 @@ use std::thread;
 
 /// As for metric queries: a helper uses only the time that sessions and rules leave.
 const HELPER_NICE: i32 = 15;
-/// With fewer stored bytes than this many chunks have in text, a thread costs more than it saves.
+/// With fewer than `CHUNKS_MIN * chunk_bytes` stored bytes, a thread costs more than it saves.
 const CHUNKS_MIN: usize = 8;
-/// The helper leaves once it has taken this many chunks in a row, as when the query waits in the slow lane.
+/// The helper leaves once it has read this many chunks in a row, as when the query waits in the slow lane.
 const LEAD_MAX: u32 = 256;
 
 #[derive(Default)]
 pub(super) struct Progress {
     /// The place after the latest chunk that a thread has taken.
     next: AtomicU64,
-    /// The chunks that the helper has taken since the query's own thread reached one.
+    /// The chunks that the helper has read since the query's own thread reached one.
     lead: AtomicU32,
 }
 
@@ -42,11 +42,14 @@ impl Claims<'_> {
         if !self.is_helper {
             lead.store(0, Ordering::Relaxed);
         }
-        let is_first = !self.has_left.get() && next.fetch_max(place + 1, Ordering::Relaxed) <= place;
-        if is_first && self.is_helper && lead.fetch_add(1, Ordering::Relaxed) >= LEAD_MAX {
+        !self.has_left.get() && next.fetch_max(place + 1, Ordering::Relaxed) <= place
+    }
+
+    /// Counts a chunk that the filters did not rule out.
+    pub(super) fn count_read(&self) {
+        if self.is_helper && self.progress.lead.fetch_add(1, Ordering::Relaxed) >= LEAD_MAX {
             self.has_left.set(true);
         }
-        is_first
     }
 
     /// Whether a block has no chunk left for this thread.
