@@ -172,6 +172,12 @@ impl Disk for Shim {
         if skipped { Ok(()) } else { self.disk.sync(path) }
     }
 
+    fn sync_data(&self, path: &Path) -> io::Result<()> {
+        self.enter(Operation::Sync)?;
+        let skipped = self.is(Mutant::AcknowledgedBeforeSync) && begins(path, "log");
+        if skipped { Ok(()) } else { self.disk.sync_data(path) }
+    }
+
     fn shorten(&self, path: &Path, bytes: u64) -> io::Result<()> {
         self.enter(Operation::Write)?;
         self.disk.shorten(path, bytes)

@@ -12,8 +12,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long streams get to send the close reason.
 const FAREWELL: Duration = Duration::from_millis(500);
-/// How long data may wait in the socket of a connection whose reads are batched. From 50 ms on, the wait would be
-/// taken for a change of the node's clock offset.
+/// How long data may wait in the socket of a connection whose reads are batched. Together with network jitter, more
+/// than 50 ms cause a correction of the node's clock offset.
 pub const READ_DELAY: Duration = Duration::from_millis(40);
 
 /// The remote end of a connection. Every request has an `Arc<Peer>` in its extensions.

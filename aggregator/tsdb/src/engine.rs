@@ -5,7 +5,8 @@
 //!                  └─ commit, 100 ms                     └─ then the WAL file and head data are dropped
 //! ```
 //!
-//! The commit thread and the maintenance threads call it concurrently. Sessions and readers wait for none of them.
+//! The commit thread, the maintenance threads and remote writes call it concurrently. Sessions and readers wait for none
+//! of them.
 
 use crate::block::meta::Contents;
 use crate::block::store::BlockStore;
@@ -147,8 +148,9 @@ impl Engine {
     /// Commits on the calling thread, which saves waking two others. If a commit is in progress or the last one failed,
     /// it leaves the work to the commit thread, so a hung disk blocks at most one caller.
     pub(crate) fn commit_now(&self, nodes: &Nodes) {
-        let is_usable = !self.commits.borrow().is_failing && !self.log.is_over();
-        match self.writer.try_lock().ok().filter(|_| is_usable) {
+        // Tested under the lock, so that no commit begins after a stop has waited for that lock.
+        match self.writer.try_lock().ok().filter(|_| !self.commits.borrow().is_failing && !self.log.is_over())
+        {
             // Subscribers are notified of a failure.
             Some(mut writer) => drop(self.commit_with(nodes, &mut writer, self.reserve.lets_write())),
             None => self.log.request_commit(),
@@ -163,6 +165,8 @@ impl Engine {
     ) -> Result<(), CommitError> {
         let Some(batch) = self.log.take() else { return Ok(()) };
         let ticket = batch.ticket;
+        // Counting this batch would acknowledge the one that a panic lost.
+        assert!(self.commits.borrow().has(CommitId(ticket.0 - 1)), "an earlier commit panicked");
         if let Some(feed) = self.log.feed.get().filter(|_| may_write) {
             feed.sync();
         }
@@ -328,7 +332,7 @@ impl Engine {
     }
 
     /// Locks the WAL writer.
-    pub(super) fn writer(&self) -> MutexGuard<'_, Writer> {
+    pub(crate) fn writer(&self) -> MutexGuard<'_, Writer> {
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -389,7 +393,7 @@ mod tests {
         assert!(is_decided("b"));
         disk.fail(Fault { operation: Operation::Sync, after: 0, error: std::io::ErrorKind::Other });
         assert!(is_decided("c") && store.commits().borrow().is_failing);
-        assert!(!is_decided("d"), "only the commit thread retries, after its pause");
+        assert!(!is_decided("d"), "only the commit thread retries");
         store.commit().unwrap();
         assert!(is_decided("e"));
     }

@@ -48,7 +48,7 @@ pub const PATHS: [&str; 2] = ["/api/v1/write", "/prometheus/api/v1/write"];
 const ROOM_KIB: u32 = 64 * 1024;
 /// Maximum number of requests decoded concurrently. Each takes a thread and up to a few hundred megabytes.
 const TURNS: usize = 2;
-/// Timeout for each of the three waits: memory, permit and commit. Senders time out after 30 seconds.
+/// Timeout for each of the three waits: memory, permit and commit, which may get two. Senders time out after 30 seconds.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The `Retry-After` value, in seconds.
 const AGAIN_S: &str = "5";
@@ -159,12 +159,13 @@ impl Writes {
             decoded.send(()).ok();
             ((outcome.kept > 0).then(|| intake.commit_now()), (outcome, written, error))
         };
-        let mut task = tokio::task::spawn_blocking(work);
+        let (mut task, mut is_decoded) = (tokio::task::spawn_blocking(work), false);
         let (ticket, result) = loop {
             match timeout(PATIENCE, &mut task).await {
                 Ok(done) => break done.map_err(|error| format!("a request failed: {error}"))?,
-                Err(_) if decoding.try_recv().is_ok() => return Ok(None),
-                Err(_) => {}
+                // The commit has had one whole period at least.
+                Err(_) if is_decoded => return Ok(None),
+                Err(_) => is_decoded = decoding.try_recv().is_ok(),
             }
         };
         let Some(ticket) = ticket else { return Ok(Some(result)) };

@@ -47,7 +47,7 @@ impl ActiveSeries {
         self.entries.get(&key).map(|entry| entry.newest)
     }
 
-    /// Like [`ActiveSeries::admit`], for a series that is active, not idle, and whose newest time `accepts` the value.
+    /// Like [`ActiveSeries::admit`], for a series that is active and not idle, if `accepts` holds for its newest time.
     pub(crate) fn renew(
         &mut self,
         key: SeriesKey,

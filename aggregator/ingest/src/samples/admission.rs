@@ -124,7 +124,7 @@ impl Intake {
         Intake { store, writers: Mutex::default() }
     }
 
-    /// Checks and stores a writer's samples. They are durable once the batch from [`Intake::commit`] is.
+    /// Checks and stores a writer's samples. They are durable once the batch from [`Intake::commit_now`] is.
     pub fn take(&self, writer: &Writer, incoming: &[Incoming], settings: WriteSettings) -> Outcome {
         let series = incoming.iter().map(|one| (SeriesKey::of(&one.spec), one.samples.as_slice()));
         self.take_all(Account { writer, is_histogram: false }, series, settings, &|at| {

@@ -61,6 +61,8 @@ impl Running {
             // A panic was reported where it happened.
             thread.join().ok();
         }
+        // A remote write may be committing on its own thread.
+        self.store.engine.iter().for_each(|engine| drop(engine.writer()));
     }
 }
 

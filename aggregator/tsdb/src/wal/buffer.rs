@@ -119,10 +119,10 @@ struct BufferState {
     flying: Arc<LedgerUpdates>,
     /// A flush was requested.
     is_awaited: bool,
-    /// The writer is in [`Log::wait`].
+    /// The commit thread is in [`Log::wait`].
     is_idle: bool,
     is_over: bool,
-    /// The size of the last batch's largest part, to allocate the next one at once.
+    /// The size of the last batch's largest part, to allocate the next batch's first one at once.
     part_bytes: usize,
 }
 
@@ -277,7 +277,7 @@ impl Log {
         drop(self.changed.wait_timeout_while(self.lock(), least, waits));
     }
 
-    /// Wakes the writer only if it waits for a first record, and when the size threshold is crossed.
+    /// Wakes the commit thread only if it waits for a first record, and when the size threshold is crossed.
     fn wake(&self, before: usize, gathered: &BufferState) {
         if (before == 0 && gathered.is_idle) || (before < COMMIT_BYTES && gathered.bytes >= COMMIT_BYTES) {
             self.changed.notify_all();
@@ -301,7 +301,7 @@ impl BufferState {
     }
 
     fn put(&mut self, span: Span, number: FileNumber, record: &Record<'_>, learned: Option<LedgerUpdate>) {
-        let room = (self.part_bytes + self.part_bytes / 4).min(COMMIT_BYTES);
+        let room = (std::mem::take(&mut self.part_bytes) * 5 / 4).min(COMMIT_BYTES);
         let part =
             self.parts.entry(number).or_insert_with(|| Part { span, records: Vec::with_capacity(room) });
         let before = part.records.len();

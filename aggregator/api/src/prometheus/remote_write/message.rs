@@ -26,7 +26,7 @@ const SERIES_MAX: usize = 1 << 20;
 const HISTOGRAMS_MAX: u64 = 50_000;
 /// Samples per batch passed to ingest.
 const TOGETHER: usize = 10_000;
-/// Few series are smaller, so a batch that is sized by this seldom grows.
+/// The encoded size that most series exceed, for estimating their number.
 const SERIES_BYTES_USUAL: usize = 64;
 
 /// Stores a batch, given a function that decodes the series at a position.
