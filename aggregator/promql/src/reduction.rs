@@ -72,7 +72,7 @@ impl Reducer<'_> {
             return Ok(latest);
         };
         let mut columns = Columns { times, values, has_histograms: false };
-        if values.iter().fold(false, |has_nan, value| has_nan | value.is_nan()) {
+        if may_have_nan(values) {
             self.cleaned.clear();
             let kept = times.iter().zip(values).filter(|(_, value)| !is_stale(**value));
             kept.for_each(|(at_ms, value)| self.cleaned.push(*at_ms, number(*value)));
@@ -80,4 +80,12 @@ impl Reducer<'_> {
         }
         function.apply(&Ranges { series: Vec::new(), view, range_ms: back_ms }, columns, grid, budget)
     }
+}
+
+/// Whether the sum is NaN, which is cheaper to find than whether a value is. Opposite infinities also give it.
+fn may_have_nan(values: &[f64]) -> bool {
+    let (rounds, rest) = values.as_chunks::<8>();
+    let sums =
+        rounds.iter().fold([0.0; 8], |sums, round| std::array::from_fn(|lane| sums[lane] + round[lane]));
+    sums.iter().chain(rest).sum::<f64>().is_nan()
 }

@@ -155,10 +155,14 @@ fn count_pairs(
     if to <= window.from + window.values.len() / 2 {
         return rate::count_pairs(window.values, is_counted);
     }
+    let come = window.values.get(to - window.from - 1..).unwrap_or_default();
+    // No pair can leave a window that has none, as is usual for resets.
+    if count == 0.0 {
+        return rate::count_pairs(come, is_counted);
+    }
     let gone = window.before.get(from..).unwrap_or_default();
     let across =
         gone.last().zip(window.values.first()).is_some_and(|(last, first)| is_counted(*last, *first));
-    let come = window.values.get(to - window.from - 1..).unwrap_or_default();
     count - rate::count_pairs(gone, is_counted) - f64::from(across) + rate::count_pairs(come, is_counted)
 }
 

@@ -61,13 +61,22 @@ impl Chunk {
     /// # Errors
     /// [`ChunkError`].
     pub fn read(payload: &[u8]) -> Result<Chunk, ChunkError> {
+        let (chunk, block) = Chunk::read_header(payload)?;
+        Ok(Chunk { block: block.to_vec(), ..chunk })
+    }
+
+    /// Parses a chunk without its samples, and returns those as the rest of `payload`.
+    ///
+    /// # Errors
+    /// [`ChunkError`].
+    pub fn read_header(payload: &[u8]) -> Result<(Chunk, &[u8]), ChunkError> {
         let mut reader = Reader(payload);
         let (node, count) = (reader.node()?, reader.count()?);
         let (mut series, mut before) = (Vec::with_capacity(count.min(COLUMNS_MAX)), 0);
         for _ in 0..count {
             series.push((take_id(&mut reader, &mut before)?, reader.form()?));
         }
-        Ok(Chunk { node, series, block: reader.0.to_vec() })
+        Ok((Chunk { node, series, block: Vec::new() }, reader.0))
     }
 
     /// The times of its oldest and newest rows, and the number of rows.

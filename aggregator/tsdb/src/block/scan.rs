@@ -10,9 +10,15 @@ pub(crate) const END: u8 = 2;
 const ROLLED: u8 = 4;
 
 /// Parses the chunk that an index entry points to; `None` if it is corrupt.
-pub(crate) fn chunk_in(content: &[u8], volume: &BlockMeta, entry: &Entry) -> Option<Chunk> {
-    let (kind, payload) = record_at(content, volume.salt, entry.at)?;
-    Chunk::read(payload).ok().filter(|chunk| kind == kind_of(volume.contents) && chunk.node == entry.node)
+pub(crate) fn chunk_in(mut content: Vec<u8>, volume: &BlockMeta, entry: &Entry) -> Option<Chunk> {
+    let (kind, payload) = record_at(&content, volume.salt, entry.at)?;
+    let (chunk, block) = Chunk::read_header(payload).ok()?;
+    // The samples stay in this buffer, which is in the processor's cache.
+    let (start, length) = (block.as_ptr().addr() - content.as_ptr().addr(), block.len());
+    content.truncate(start + length);
+    content.drain(..start);
+    (kind == kind_of(volume.contents) && chunk.node == entry.node)
+        .then_some(Chunk { block: content, ..chunk })
 }
 
 /// Builds a chunk's index entry.

@@ -194,7 +194,7 @@ impl BlockStore {
             for entry in self.cache.get(&volume)?.with(node, wanted.ids(), (from, to)) {
                 let bytes = usize::try_from(entry.bytes.min(volume.bytes)).ok()?;
                 let content = self.recent.get(&volume)?.read_cached(entry.at, bytes)?;
-                chunk_in(&content, &volume, entry)?.samples(wanted, (from, to), samples).ok()?;
+                chunk_in(content, &volume, entry)?.samples(wanted, (from, to), samples).ok()?;
             }
         }
         Some(())
@@ -255,7 +255,7 @@ impl BlockStore {
     pub fn reader(&self, volume: &BlockMeta, entry: &Entry) -> Option<ChunkReader> {
         let file = self.recent.get(volume).filter(|_| entry.bytes <= volume.bytes);
         let content = file.and_then(|file| file.read_part(entry.at, entry.bytes as usize).ok());
-        let chunk = match content.and_then(|content| chunk_in(&content, volume, entry)) {
+        let chunk = match content.and_then(|content| chunk_in(content, volume, entry)) {
             None => self.chunk(volume, entry).inspect_err(|error| self.report_unread(volume, error)).ok()?,
             intact => intact,
         };
@@ -293,7 +293,7 @@ impl BlockStore {
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
             content => content.unwrap_or_default(),
         };
-        let chunk = chunk_in(&content, volume, entry);
+        let chunk = chunk_in(content, volume, entry);
         if chunk.is_none() {
             self.report_corrupt(volume, entry.at, entry.bytes);
         }

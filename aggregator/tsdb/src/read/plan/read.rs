@@ -10,6 +10,9 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::sync::PoisonError;
 
+/// The most samples that are allocated before they are decoded.
+const RESERVED_MAX: usize = 1 << 20;
+
 /// The samples of the series that a thread is reading. Reused, so that they stay in the processor's cache.
 #[derive(Default)]
 pub struct ReadBuffers {
@@ -79,6 +82,14 @@ impl ReadBuffers {
         range: Range,
     ) -> usize {
         self.values.clear();
+        // Growing step by step would copy the samples and touch twice as many fresh pages.
+        let chunks = series.columns.iter().map(|(chunk, _)| &plan.chunks[*chunk as usize].1);
+        let rows: usize = chunks.filter(|it| it.touches(range.0, range.1)).map(|it| it.rows as usize).sum();
+        let rows = rows.min(RESERVED_MAX);
+        if rows > self.values.capacity() {
+            self.values = Vec::with_capacity(rows + rows / 4);
+            self.times.reserve((rows + rows / 4).saturating_sub(self.times.len()));
+        }
         let (before, mut reused) = (std::mem::take(&mut self.open), 0);
         for (chunk, column) in &series.columns {
             let (block, entry) = &plan.chunks[*chunk as usize];

@@ -105,19 +105,16 @@ impl Rows {
                     usize::from(self.symbol(shape.columns[0], at)) < metric
                 })
             };
-            let rows = bound(filter.metrics.start)..bound(filter.metrics.end);
+            let mut rows = bound(filter.metrics.start)..bound(filter.metrics.end);
             let Some(tests) = self.tests(shape, filter).filter(|_| !rows.is_empty()) else { continue };
             let (keys, mut left) = shape.keys(filter).map_or((None, 0), |(keys, count)| (Some(keys), count));
             visited.clear();
             visited.resize(left.div_ceil(64), 0);
-            for at in rows {
+            while let Some(at) = self.next_allowed(&mut rows, &tests) {
                 let digit =
                     |key: usize, column: &Column| key * column.values() + usize::from(self.cell(*column, at));
                 let key = keys.as_ref().map(|keys| keys.iter().fold(0, digit));
                 if key.is_some_and(|key| visited[key / 64] >> (key % 64) & 1 == 1)
-                    || !tests
-                        .iter()
-                        .all(|(column, allowed)| allowed.binary_search(&self.symbol(*column, at)).is_ok())
                     || !is_wanted(shape.rows.start + at)
                 {
                     continue;
@@ -134,6 +131,21 @@ impl Rows {
             }
         }
         true
+    }
+
+    /// Advances to the next row that passes all tests.
+    #[inline]
+    fn next_allowed(&self, rows: &mut Range<usize>, tests: &[(Column, &[u16])]) -> Option<usize> {
+        let Some(&(first, allowed)) = tests.first() else { return rows.next() };
+        // The bounds of one list reject most rows in a tight loop.
+        let (least, spread) = (*allowed.first()?, allowed.last()? - allowed.first()?);
+        let passes = |(column, allowed): &(Column, &[u16]), at| {
+            allowed.binary_search(&self.symbol(*column, at)).is_ok()
+        };
+        rows.find(|at| {
+            self.symbol(first, *at).wrapping_sub(least) <= spread
+                && tests.iter().all(|test| passes(test, *at))
+        })
     }
 
     /// The column of each list of allowed symbols; `None` if no row of the shape can pass.
