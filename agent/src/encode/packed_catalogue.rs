@@ -1,4 +1,4 @@
-//! A [`Catalogue`] that takes a tenth of the memory when it has many series, and is read in parts.
+//! A [`Catalogue`] that takes a fraction of the memory when it has many series, and is read in parts.
 
 use super::{Catalogue, Changes, NewSeries};
 use quorate_common::model::series::SeriesClass;

@@ -11,6 +11,7 @@ use quorate_common::cell::{CellError, Encoder, Form};
 use quorate_common::model::series::Window;
 use quorate_common::model::session::{AgentMessage, Frame, Register, RegisterGroup};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// Registration messages are split at about this size.
 const REGISTER_BYTES_MAX: usize = 256 * 1024;
@@ -29,13 +30,16 @@ pub struct TickSequence {
     live: usize,
     /// The slot of every index. A retired index's slot may have been reused, so its cell is never read.
     slot_of: Vec<u32>,
+    /// The indices of each group.
+    indices_of: Vec<Vec<Range<usize>>>,
+    /// Current only for the groups of the last frame.
     row: Vec<i64>,
 }
 
 impl Default for TickSequence {
     fn default() -> Self {
-        let (groups, index_of, live, slot_of, row) = Default::default();
-        TickSequence { encoder: Encoder::new(), groups, index_of, live, slot_of, row }
+        let (groups, index_of, live, slot_of, indices_of, row) = Default::default();
+        TickSequence { encoder: Encoder::new(), groups, index_of, live, slot_of, indices_of, row }
     }
 }
 
@@ -113,12 +117,22 @@ impl TickSequence {
             self.slot_of.push(member.slot);
             self.row.push(0);
         }
+        self.indices_of.resize(self.groups.len(), Vec::new());
+        if let Some(ranges) = self.indices_of.get_mut(info.group as usize) {
+            match ranges.last_mut() {
+                Some(last) if last.end == first as usize => last.end = self.row.len(),
+                _ => ranges.push(first as usize..self.row.len()),
+            }
+        }
         parts.add(info, first, members);
     }
 
     fn frame(&mut self, tick: &Tick, echo: u64) -> Result<Frame, CellError> {
-        for (cell, slot) in self.row.iter_mut().zip(&self.slot_of) {
-            *cell = tick.cells.get(*slot as usize).copied().unwrap_or(*cell);
+        for indices in tick.sampled.iter().filter_map(|group| self.indices_of.get(*group as usize)).flatten()
+        {
+            for (cell, slot) in self.row[indices.clone()].iter_mut().zip(&self.slot_of[indices.clone()]) {
+                *cell = tick.cells.get(*slot as usize).copied().unwrap_or(*cell);
+            }
         }
         let mut frame = Frame {
             seq: tick.seq,
